@@ -18,7 +18,7 @@ pub use sources::near_sources;
 pub use steps::{copies_max, next_moves};
 pub use voters::metadata_votes;
 
-use crate::meta::{MetaState, Setting, SettingsRows, Why};
+use crate::meta::{MetaState, Setting, SettingsRows, Why, Work};
 use layout::Layout;
 
 /// Knowledge of a node.
@@ -168,7 +168,17 @@ pub fn plan(situation: &Situation<'_>) -> Plan {
 }
 
 fn planned<'a>(situation: &'a Situation<'a>) -> Layout<'a> {
+    let rebalance = situation.meta.balance.open.iter().find(|operation| operation.work == Work::Rebalance);
+    let has_begun = rebalance.is_some_and(|operation| operation.is_automatic || !operation.moves.is_empty());
+    let layout = follow_goals(situation, has_begun);
+    // An operator's rebalance needs the same reason to begin as an automatic one, because loads always vary a little. With
+    // a reason, its first plan already goes to the end, so that a dry run shows all moves.
+    if rebalance.is_some() && !has_begun && layout.rebalances() { follow_goals(situation, true) } else { layout }
+}
+
+fn follow_goals<'a>(situation: &'a Situation<'a>, is_under_way: bool) -> Layout<'a> {
     let mut layout = Layout::new(situation);
+    layout.is_under_way = is_under_way;
     layout.fill_up();
     layout.leave_full_disks();
     layout.replace_dead(false);

@@ -172,6 +172,12 @@ impl Admin {
         self.operation(id).await
     }
 
+    /// Changes a setting of the cluster.
+    pub async fn set(&self, name: &str, value: &str) -> Result<()> {
+        let request = self.http.patch(self.url("settings")).json(&serde_json::json!({ "settings": { name: value } }));
+        self.call::<serde_json::Value>(request.timeout(PATIENCE)).await.map(drop)
+    }
+
     /// Lets a node lead nothing for some seconds; 0 ends that.
     pub async fn maintain(&self, name: &str, for_s: u64) -> Result<()> {
         let change = match for_s {

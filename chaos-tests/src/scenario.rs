@@ -1,5 +1,6 @@
 //! What is done to clusters. Each scenario starts its own, and ends with a report or with what it found wrong.
 mod alerts;
+mod back_to_one;
 mod bad_input;
 mod check;
 mod grow;
@@ -32,6 +33,7 @@ use crate::report::Report;
 use crate::settings::Settings;
 
 pub use alerts::alerts;
+pub use back_to_one::back_to_one;
 pub use bad_input::bad_input;
 pub use grow::grow;
 pub use hot_stream::hot_stream;
@@ -82,6 +84,7 @@ pub const ALL: &[Scenario] = scenarios![
     grow,
     resize,
     zones,
+    back_to_one,
     planned_stop,
     rolling_restart,
     stop_behind,

@@ -33,6 +33,7 @@ tests![
     grow,
     resize,
     zones,
+    back_to_one,
     planned_stop,
     rolling_restart,
     stop_behind,

@@ -1,6 +1,6 @@
 //! Goals that share the work: disks that are not too full, and the same bytes and load on every node, by its weight.
 use super::layout::{Layout, Place, Shard, Standing};
-use crate::meta::{Why, Work};
+use crate::meta::Why;
 
 /// Least gain of a move, as a part of what the average node has: less is not worth a copy.
 const GAIN_LEAST: f64 = 0.02;
@@ -95,13 +95,13 @@ impl Layout<'_> {
         if !mean.is_normal() || (amount == Amount::Load && mean < LOAD_LEAST) {
             return;
         }
-        let begin = if self.is_under_way() { self.situation.policy.end } else { self.situation.policy.begin };
+        let begin = if self.is_under_way { self.situation.policy.end } else { self.situation.policy.begin };
         let differs = |place: &Place| is_of_share(place) && (amount.on(place) - mean).abs() > begin * mean;
         if !self.places.iter().any(differs) {
             return;
         }
         // Amounts vary on both nodes of a move, so the first one must be worth twice what counts as a difference.
-        let mut gain_least = if self.is_under_way() { GAIN_LEAST } else { 2.0 * begin };
+        let mut gain_least = if self.is_under_way { GAIN_LEAST } else { 2.0 * begin };
         // Every move makes the sum of the squares smaller, so this ends.
         while let Some((shard, from, to)) = self.best_move(amount, mean, gain_least) {
             gain_least = GAIN_LEAST;
@@ -110,11 +110,6 @@ impl Layout<'_> {
             // The same shard may move again: the executor waits for one move before the next.
             self.shards[shard].left.clear();
         }
-    }
-
-    /// Whether a rebalance is open: it goes on until the end, however small the difference is.
-    fn is_under_way(&self) -> bool {
-        self.situation.meta.balance.open.iter().any(|operation| operation.work == Work::Rebalance)
     }
 
     /// The move away from the fullest node that evens out most; from the next one if that has none.
@@ -156,7 +151,7 @@ impl Layout<'_> {
         let is_free = !held.places.contains(&to) && !held.left.contains(&to) && !returns;
         // A move for the load must not make the bytes less even, or the next plan would undo it. Bytes vary on both
         // nodes of a move, so the first one must also gain twice what counts as a difference in bytes.
-        let slack = if self.is_under_way() { 0.0 } else { 2.0 * self.situation.policy.begin };
+        let slack = if self.is_under_way { 0.0 } else { 2.0 * self.situation.policy.begin };
         let bytes_least = slack * Amount::Bytes.on(&self.places[from]) * held.bytes;
         let keeps_bytes = || amount == Amount::Bytes || self.gain(Amount::Bytes, shard, from, to) >= bytes_least;
         // Moves between nodes that both have their share would go on for ever.

@@ -77,6 +77,8 @@ pub(super) struct Layout<'a> {
     pub(super) situation: &'a Situation<'a>,
     pub(super) places: Vec<Place>,
     pub(super) shards: Vec<Shard>,
+    /// Whether a rebalance has begun: it goes on until the end, however small the difference is.
+    pub(super) is_under_way: bool,
     zones_count: usize,
     ring: HashRing<usize>,
     plan: Plan,
@@ -156,11 +158,16 @@ impl<'a> Layout<'a> {
         let mut ring = HashRing::new();
         ring.batch_add((0..places.len()).collect());
         let takers: BTreeSet<usize> = places.iter().filter(|p| p.standing.takes()).map(|p| p.zone).collect();
-        Self { situation, places, shards, zones_count: takers.len(), ring, plan: Plan::default() }
+        Self { situation, places, shards, is_under_way: false, zones_count: takers.len(), ring, plan: Plan::default() }
     }
 
     pub(super) fn into_plan(self) -> Plan {
         self.plan
+    }
+
+    /// Whether a move so far belongs to a rebalance.
+    pub(super) fn rebalances(&self) -> bool {
+        self.plan.moves.iter().any(|next| !matches!(next.why, Why::Missing | Why::Surplus | Why::Draining | Why::Asked))
     }
 
     pub(super) fn held(&self) -> BTreeMap<u64, Held> {

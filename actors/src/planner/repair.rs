@@ -34,10 +34,15 @@ impl Layout<'_> {
     /// Takes a replica away where it is missed least.
     fn take_away(&mut self, shard: usize) {
         let held = &self.shards[shard];
+        let record = &self.situation.meta.shards[&held.number];
+        let voters = self.situation.shards.get(&held.number).map(|facts| &facts.voters);
         let rank = |place: &usize| {
+            // A replica without a vote may still lack the data.
+            let replica = record.on_node(self.places[*place].node);
+            let learns = voters.zip(replica).is_some_and(|(voters, held)| !voters.contains(&held.replica));
             let standing = self.places[*place].standing;
             let fullness = self.places[*place].bytes / self.places[*place].weight;
-            (!self.is_alive(*place), standing == Standing::Draining, self.in_zone(held, *place, None), fullness)
+            (!self.is_alive(*place), standing == Standing::Draining, learns, self.in_zone(held, *place, None), fullness)
         };
         let worst = held.places.iter().copied().max_by(|a, b| rank(a).partial_cmp(&rank(b)).unwrap_or(a.cmp(b)));
         if let Some(place) = worst {

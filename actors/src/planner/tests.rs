@@ -1,4 +1,6 @@
 //! Plans for small clusters, goal by goal.
+mod changes;
+
 use super::*;
 use crate::balancer::decide;
 use crate::meta::{
@@ -539,7 +541,7 @@ fn the_load_brings_no_replica_back_to_where_it_was() {
     world.shards.get_mut(&2).expect("a shard").load = 1.2e6;
     let beside = BTreeSet::new();
     let work = Work::Rebalance;
-    let new = NewOperation { id: None, work, is_automatic: false, bytes_per_s: 0, at_ms: 0, generation: None, beside };
+    let new = NewOperation { id: None, work, is_automatic: true, bytes_per_s: 0, at_ms: 0, generation: None, beside };
     world.meta.apply(Command::StartOperation(new));
     assert_eq!(world.plan().moves.iter().map(|next| (next.shard, next.to)).collect::<Vec<_>>(), [(0, Some(2))]);
     let mut go = |shard: u32, from: u64, to: u64| {

@@ -187,14 +187,13 @@ async fn load(cluster: &Cluster, bytes: usize) -> Result<()> {
     const LINES: usize = 64;
     let (url, mut rng) = (format!("http://{}/loki/api/v1/push", cluster.http(0)), rand::rng());
     let client = crate::client::http();
+    let mut line = || -> String { (0..LINE_BYTES).map(|_| char::from(rng.random_range(b' '..b'~'))).collect() };
+    // The time 0 stands for now. All streams get the same lines, which lie too far apart to compress each other.
+    let values = (0..LINES).map(|_| json!(["0", line()])).collect::<serde_json::Value>().to_string();
     for batch in 0..bytes / (LINE_BYTES * LINES) {
-        let line = |rng: &mut rand::rngs::ThreadRng| -> String {
-            (0..LINE_BYTES).map(|_| char::from(rng.random_range(b' '..b'~'))).collect()
-        };
-        // The time 0 stands for now.
-        let values: Vec<_> = (0..LINES).map(|_| json!(["0", line(&mut rng)])).collect();
-        let body = json!({ "streams": [{ "stream": { "app": format!("load-{}", batch % 64) }, "values": values }] });
-        let sent = client.post(&url).json(&body).timeout(PATIENCE).send().await;
+        let body = format!(r#"{{"streams":[{{"stream":{{"app":"load-{batch}"}},"values":{values}}}]}}"#);
+        let request = client.post(&url).header("content-type", "application/json").body(body);
+        let sent = request.timeout(PATIENCE).send().await;
         let failed = |error: reqwest::Error| Error::Request { url: url.clone(), reason: error.to_string() };
         sent.and_then(reqwest::Response::error_for_status).map_err(failed)?;
     }

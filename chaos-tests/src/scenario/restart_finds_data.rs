@@ -75,7 +75,12 @@ pub async fn behind_a_purge(settings: Settings) -> Result<Report> {
     Ok(report)
 }
 
-async fn write_some(cluster: &Cluster, client: &Client, ledger: &Arc<Ledger>, nodes: &[usize]) -> Result<()> {
+pub(super) async fn write_some(
+    cluster: &Cluster,
+    client: &Client,
+    ledger: &Arc<Ledger>,
+    nodes: &[usize],
+) -> Result<()> {
     let writers = Writers::start(ledger, client, &cluster.https(nodes), &[]);
     writers.progress(REQUESTS, PATIENCE).await?;
     no_misses("a write to a sound majority succeeds", &writers.finish().await?)
