@@ -192,6 +192,7 @@ impl Health for ClusterBackend {
             restless: self.cluster.restless_shard(),
             other_files: self.cluster.other_files(),
             unsupported: self.cluster.prometheus().unsupported(),
+            scrape_jobs: self.cluster.prometheus().scrape_jobs(),
             configuration: self.cluster.prometheus().error(),
         }
     }

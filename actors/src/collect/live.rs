@@ -57,6 +57,11 @@ impl Configuration {
         self.current.borrow().unsupported.clone()
     }
 
+    /// Names of the scrape jobs.
+    pub fn scrape_jobs(&self) -> Vec<String> {
+        self.current.borrow().config.scrape_configs.iter().map(|job| job.job_name.clone()).collect()
+    }
+
     /// Loads the configuration. On an error the old one stays in force.
     pub async fn reload(&self) -> Result<(), NotLoaded> {
         let Some(path) = self.path.clone() else { return Ok(()) };

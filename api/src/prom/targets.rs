@@ -6,6 +6,8 @@ use trine_query::rules::status::Alertmanagers;
 use super::render::plain;
 use crate::call::{Call, Outcome, get};
 use crate::error::{ApiError, Family};
+use crate::notifications::idle_jobs;
+use crate::reply;
 use crate::state::Api;
 use crate::time::bad_parameter;
 
@@ -25,7 +27,11 @@ async fn targets(call: Call) -> Outcome {
     let state = call.params.get("state").unwrap_or_default().to_lowercase();
     let shows_dropped = matches!(state.as_str(), "" | "any" | "dropped");
     let counts = if shows_dropped { "{}" } else { "null" };
-    Ok(plain(&format!("{{\"activeTargets\":[],\"droppedTargets\":[],\"droppedTargetCounts\":{counts}}}")))
+    let data = format!("{{\"activeTargets\":[],\"droppedTargets\":[],\"droppedTargetCounts\":{counts}}}");
+    Ok(match &idle_jobs(&call.api.health().troubles())[..] {
+        [] => plain(&data),
+        warnings => reply::json(format!("{{\"status\":\"success\",\"data\":{data},\"warnings\":{}}}", json!(warnings))),
+    })
 }
 
 async fn metadata(call: Call) -> Outcome {

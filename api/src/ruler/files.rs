@@ -27,6 +27,7 @@ fn group_of(status: GroupStatus) -> Group {
         name: status.name,
         interval_ms: Some(status.interval_ms),
         query_offset_ms: None,
+        is_evaluation_delay: false,
         limit: status.limit,
         labels: BTreeMap::new(),
         rules: status.rules.into_iter().map(rule_of).collect(),

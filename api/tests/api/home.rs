@@ -67,3 +67,16 @@ async fn links_in_alerts_lead_to_the_expression() {
     }
     assert_eq!(client.get("/graph").await.status, StatusCode::OK);
 }
+
+#[tokio::test]
+async fn scrape_jobs_are_shown_as_not_running() {
+    let client = Client::new();
+    let scrape_jobs = vec!["node".to_owned(), "cloud".to_owned()];
+    let unsupported = vec![("cloud".to_owned(), "discovery of kind ec2".to_owned())];
+    *client.cluster.troubles.lock().unwrap() = Troubles { scrape_jobs, unsupported, ..Troubles::default() };
+    for path in ["/", "/api/v1/notifications", "/api/v1/targets"] {
+        let text = client.get_with(path, &[("accept", "text/html")]).await.text();
+        assert!(text.contains("running for these: node, cloud.") && text.contains("of kind ec2"), "{path}: {text}");
+    }
+    assert_eq!(client.get("/api/v1/targets").await.json()["warnings"].as_array().unwrap().len(), 2);
+}

@@ -2,6 +2,9 @@
 //!
 //! Each line of `sequences.txt` is a request: method, path, tenant, body, status and answer. A line with `#` names the command or
 //! the page.
+//!
+//! Terraform's requests are not recorded. They follow the source of the providers `fgouteroux/mimir` and `fgouteroux/loki`,
+//! which plan a change unless they read back each field as they sent it.
 use axum::body::Body;
 use http::Request;
 use trine_api::credentials::AccessMode;
@@ -36,6 +39,8 @@ async fn replay(client: &Client, authorization: Option<&str>) {
         let agent = if page.starts_with("Grafana") { "Grafana/12.3.0" } else { "Go-http-client/1.1" };
         let request = Request::builder().method(&*method).uri(&path).header("user-agent", agent);
         let request = if tenant.is_empty() { request } else { request.header("x-scope-orgid", tenant) };
+        let is_typed = page.starts_with("Terraform") && !body.is_empty();
+        let request = if is_typed { request.header("content-type", "application/yaml") } else { request };
         let request = match authorization {
             Some(value) => request.header("authorization", value),
             None => request,

@@ -23,6 +23,8 @@ pub struct Group {
     /// `None`: the configuration's evaluation interval.
     pub interval_ms: Option<u64>,
     pub query_offset_ms: Option<u64>,
+    /// Whether the offset was given as Mimir's `evaluation_delay`. Terraform plans a change unless it reads that name back.
+    pub is_evaluation_delay: bool,
     /// Most alerts or series of a rule; 0 is no limit.
     pub limit: usize,
     /// Labels of all results, unless a rule has its own.
@@ -128,7 +130,7 @@ impl Group {
 
 impl Serialize for Group {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { name, interval_ms, query_offset_ms, limit, labels, rules } = self;
+        let Self { name, interval_ms, query_offset_ms, is_evaluation_delay, limit, labels, rules } = self;
         let rule = |rule: &Rule| {
             let Rule { kind, expr, labels, line: _ } = rule;
             let mut raw = RawRule { expr: Some(expr.clone()), labels: labels.clone(), ..RawRule::default() };
@@ -146,7 +148,8 @@ impl Serialize for Group {
         RawGroupOut {
             name,
             interval: interval_ms.map(Duration),
-            query_offset: query_offset_ms.map(Duration),
+            query_offset: query_offset_ms.filter(|_| !is_evaluation_delay).map(Duration),
+            evaluation_delay: query_offset_ms.filter(|_| *is_evaluation_delay).map(Duration),
             limit: *limit,
             labels,
             rules: rules.iter().map(rule).collect(),
@@ -231,6 +234,8 @@ struct RawGroupOut<'g> {
     interval: Option<Duration>,
     #[serde(skip_serializing_if = "Option::is_none")]
     query_offset: Option<Duration>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    evaluation_delay: Option<Duration>,
     #[serde(skip_serializing_if = "is_zero")]
     limit: usize,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -291,6 +296,7 @@ fn group_of(raw: RawGroup, place: (u64, u64), language: Language, errors: &mut V
     Group {
         name,
         interval_ms: interval.map(|d| d.0).filter(|ms| *ms > 0),
+        is_evaluation_delay: query_offset.is_none() && evaluation_delay.is_some(),
         query_offset_ms: query_offset.or(evaluation_delay).map(|d| d.0),
         limit,
         labels,
