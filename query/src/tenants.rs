@@ -1,6 +1,7 @@
 //! Queries over several tenants: each one is asked alone, and its name becomes a label of what comes back.
 mod logql;
 mod promql;
+mod traceql;
 
 use std::sync::Arc;
 
@@ -57,24 +58,20 @@ impl Texts {
 }
 
 /// Change of the frames of one tenant.
-type Label = fn(Bytes, Texts, &str) -> Result<Bytes>;
+type Label = Box<dyn Fn(Bytes, &str) -> Result<Bytes> + Send>;
 
 /// The question to one tenant, and what happens to its answer; `None` if the question does not concern the tenant.
-fn narrowed(fragment: &Fragment, tenant: &str) -> Result<Option<(Fragment, Label, Texts)>> {
-    let narrowed = match fragment.language {
-        Language::PromQl => promql::narrowed(&fragment.payload, tenant)?
-            .map(|(payload, texts)| (payload, promql::label as Label, texts)),
-        Language::LogQl => {
-            logql::narrowed(&fragment.payload, tenant)?.map(|(payload, texts)| (payload, logql::label as Label, texts))
-        }
-        // Traces have ids of their own, and no labels.
-        Language::TraceQl => Some((fragment.payload.clone(), same as Label, Texts::Others)),
+fn narrowed(fragment: &Fragment, tenant: &str) -> Result<Option<(Fragment, Label)>> {
+    let Fragment { language, payload } = fragment;
+    let with = |label: fn(Bytes, Texts, &str) -> Result<Bytes>| {
+        move |(payload, texts)| -> (Bytes, Label) { (payload, Box::new(move |frame, name| label(frame, texts, name))) }
     };
-    Ok(narrowed.map(|(payload, label, texts)| (Fragment { language: fragment.language, payload }, label, texts)))
-}
-
-fn same(frame: Bytes, _: Texts, _: &str) -> Result<Bytes> {
-    Ok(frame)
+    let narrowed = match language {
+        Language::PromQl => promql::narrowed(payload, tenant)?.map(with(promql::label)),
+        Language::LogQl => logql::narrowed(payload, tenant)?.map(with(logql::label)),
+        Language::TraceQl => traceql::narrowed(payload, tenant)?,
+    };
+    Ok(narrowed.map(|(payload, label)| (Fragment { language: *language, payload }, label)))
 }
 
 impl Tenants {
@@ -87,7 +84,7 @@ impl Tenants {
     ) -> BoxStream<'static, Result<Item>> {
         let mut answers = Vec::with_capacity(self.names.len());
         for name in self.names.iter() {
-            let (fragment, label, texts) = match narrowed(fragment, name) {
+            let (fragment, label) = match narrowed(fragment, name) {
                 Ok(Some(asked)) => asked,
                 Ok(None) => continue,
                 Err(error) => return stream::iter([Err(error)]).boxed(),
@@ -95,7 +92,7 @@ impl Tenants {
             let ctx = QueryContext { tenant: name.clone(), ..ctx.clone() };
             let name = name.clone();
             let labelled = move |item: Result<Item>| match item? {
-                Item::Frame(frame) => label(frame, texts, &name).map(Item::Frame),
+                Item::Frame(frame) => label(frame, &name).map(Item::Frame),
                 done @ Item::ShardDone(_) => Ok(done),
             };
             answers.push(ask(&ctx, fragment).map(labelled));

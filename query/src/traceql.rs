@@ -9,9 +9,9 @@ pub mod duration;
 pub mod engine;
 mod eval;
 pub mod filter;
-mod fragment;
+pub(crate) mod fragment;
 mod legacy;
-mod lenient;
+pub(crate) mod lenient;
 mod lexer;
 pub(crate) mod local;
 pub mod model;
@@ -20,7 +20,7 @@ mod print;
 mod source;
 mod trace;
 pub mod validate;
-mod wire;
+pub(crate) mod wire;
 mod zipkin;
 
 #[cfg(test)]

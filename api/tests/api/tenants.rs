@@ -73,6 +73,63 @@ async fn logs_name_their_tenants() {
     assert_eq!(asked(&client, &format!("/loki/api/v1/label/__tenant_id__/values?{times}")).await, json!(["a", "b"]));
 }
 
+/// Three tenants with a span each, whose resource claims another tenant.
+async fn client_with_spans() -> Client {
+    let client = Client::new();
+    for tenant in ["a", "b", "c"] {
+        let time = format!("{}000000000", NOW_S - 100);
+        let (trace, span) = (tenant.repeat(32), tenant.repeat(16));
+        let span = json!({"traceId": trace, "spanId": span, "name": "work", "startTimeUnixNano": time, "endTimeUnixNano": time});
+        let resource = json!({"attributes": [text_pair("__tenant_id__", &format!("not {tenant}"))]});
+        let export = json!({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": [span]}]}]});
+        let headers = [("x-scope-orgid", tenant), ("content-type", "application/json")];
+        assert_eq!(client.post("/v1/traces", &headers, export.to_string()).await.status, 200);
+    }
+    client
+}
+
+fn text_pair(key: &str, value: &str) -> Value {
+    json!({"key": key, "value": {"stringValue": value}})
+}
+
+#[tokio::test]
+async fn traces_name_their_tenants() {
+    let client = client_with_spans().await;
+    let get = async |path: &str, query: &str| {
+        let path = format!("{path}{}&start={}&end={NOW_S}", enc(query), NOW_S - 600);
+        let answer = client.get_with(&path, &BOTH).await;
+        assert_eq!(answer.status, 200, "{path}: {}", answer.text());
+        answer.json()
+    };
+    let each = |list: &Value, pointer: &str| -> Value {
+        list.as_array().into_iter().flatten().map(|item| item.pointer(pointer).unwrap().clone()).collect()
+    };
+    let found = async |query| each(&get("/api/search?q=", query).await["traces"], "/spanSets/0/spans/0/attributes");
+    let [a, b] = ["a", "b"].map(|tenant| text_pair("__tenant_id__", tenant));
+    let original = text_pair("original___tenant_id__", "not a");
+    assert_eq!(found("{}").await, json!([[b], [a]]));
+    assert_eq!(found("{ resource.__tenant_id__ = `b` } | select(.__tenant_id__)").await, json!([[b]]));
+    assert_eq!(found("{ .__tenant_id__ =~ `c|not a` }").await, json!([]));
+    assert_eq!(found("{ .original___tenant_id__ = `not a` }").await, json!([[original, a]]));
+    let by_tag = get("/api/search?tags=", "__tenant_id__=a").await;
+    assert_eq!(each(&by_tag["traces"], "/traceID"), json!(["a".repeat(32)]));
+
+    let trace = client.get_with(&format!("/api/v2/traces/{}", "a".repeat(32)), &BOTH).await.json();
+    assert_eq!(trace["trace"]["resourceSpans"][0]["resource"]["attributes"], json!([a, original]));
+    let names = get("/api/v2/search/tags?scope=", "resource").await;
+    assert_eq!(names["scopes"][0]["tags"], json!(["__tenant_id__", "original___tenant_id__"]));
+    let values = get("/api/v2/search/tag/resource.__tenant_id__/values?q=", "").await;
+    assert_eq!(each(&values["tagValues"], "/value"), json!(["a", "b"]));
+    let values = get("/api/v2/search/tag/.original___tenant_id__/values?q=", "{ .__tenant_id__ = `b` && .x = }").await;
+    assert_eq!(each(&values["tagValues"], "/value"), json!(["not b"]));
+
+    let counts = get("/api/metrics/query?q=", "{} | count_over_time() by (resource.__tenant_id__, name)").await;
+    let labels = ["a", "b"].map(|tenant| [text_pair("resource.__tenant_id__", tenant), text_pair("name", "work")]);
+    assert_eq!(each(&counts["series"], "/labels"), json!(labels));
+    let total = get("/api/metrics/query?q=", "{} | count_over_time()").await;
+    assert_eq!(total["series"][0]["value"].as_f64(), Some(2.0), "{total}");
+}
+
 #[tokio::test]
 async fn writes_take_one_tenant() {
     let client = Client::new();
