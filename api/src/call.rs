@@ -1,6 +1,6 @@
 //! What happens around every request: readiness, tenant, body under limits, counters, errors in the protocol's words.
 use std::sync::{Arc, LazyLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::extract::rejection::RawPathParamsRejection;
 use axum::extract::{RawPathParams, Request, State};
@@ -32,6 +32,9 @@ const NO_CACHE: &str = "nocache";
 pub(crate) const STATS: &str = "stats";
 /// Bodies above this are decoded on the blocking pool instead of an HTTP thread.
 const DECODE_INLINE_BYTES_MAX: usize = 64 << 10;
+/// Delay of the answer to a tenant over its limit. A client that ignores `Retry-After` would otherwise send its body again
+/// at once, and take the CPU of other tenants.
+const REFUSAL_PAUSE: Duration = Duration::from_millis(250);
 
 /// Decodes at a time, one a core: more would take turns with the threads that answer queries.
 static DECODES: LazyLock<Semaphore> =
@@ -256,7 +259,18 @@ where
                     error
                 })
             };
-            finish(&api, family, operation, started, while_connected(connection, outcome).await)
+            let outcome = while_connected(connection, outcome).await;
+            let is_over_limit = match &outcome {
+                // Mimir's path words its refusals itself.
+                Ok(response) => response.status() == StatusCode::TOO_MANY_REQUESTS,
+                Err(error) => matches!(error, ApiError::OverLimit { .. }),
+            };
+            let response = finish(&api, family, operation, started, outcome);
+            // The request holds no budget any more, and the pause does not count as its duration.
+            if is_over_limit {
+                tokio::time::sleep(REFUSAL_PAUSE).await;
+            }
+            response
         }
     })
     .fallback(|| async { reply::text(StatusCode::METHOD_NOT_ALLOWED, "405 method not allowed, supported: [POST]") })

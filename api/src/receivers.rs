@@ -14,6 +14,7 @@ use axum::middleware::map_request;
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode, Uri};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use trine_store::model::Signal;
 pub use udp::{Packets, receive};
 
 use crate::budget::Held;
@@ -93,7 +94,7 @@ async fn store(
 
 /// `PostSpans`.
 async fn post_spans(call: Call) -> Outcome {
-    let (api, tenant, message, mut held) = otlp::grpc_message(call)?;
+    let (api, tenant, message, mut held) = otlp::grpc_message(call, Signal::Traces)?;
     held.decode(protobuf_bytes(&message)).await?;
     store(&api, tenant, message, held, jaeger::from_protobuf).await?;
     otlp::grpc_answer(&())
@@ -107,7 +108,7 @@ async fn thrift_batch(mut call: Call) -> Outcome {
             "Unsupported content type: {media}, supported: application/x-thrift"
         )));
     }
-    let (body, mut held) = otlp::open_body(&mut call)?;
+    let (body, mut held) = otlp::open_body(&mut call, Signal::Traces)?;
     held.decode(thrift::Reader::new(&body, thrift::Encoding::Binary).weigh(thrift::Kind::Struct)?).await?;
     store(&call.api, call.tenant, body, held, jaeger::from_thrift).await?;
     Ok(reply::empty(StatusCode::ACCEPTED))
@@ -116,7 +117,7 @@ async fn thrift_batch(mut call: Call) -> Outcome {
 /// Spans of Zipkin in any of its four forms.
 async fn zipkin_spans(mut call: Call) -> Outcome {
     let media = otlp::media_type(&call.headers).to_ascii_lowercase();
-    let (body, mut held) = otlp::open_body(&mut call)?;
+    let (body, mut held) = otlp::open_body(&mut call, Signal::Traces)?;
     let convert = match media.as_str() {
         "application/x-thrift" | "application/vnd.apache.thrift.binary" => {
             held.decode(thrift::Reader::new(&body, thrift::Encoding::Binary).weigh(thrift::Kind::List)?).await?;

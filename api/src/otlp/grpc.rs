@@ -12,6 +12,7 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use http_body_util::{BodyExt, Full};
 use prost::Message;
+use trine_store::model::Signal;
 
 use super::response::ExportResponse;
 use super::{bytes_max, pieces, store};
@@ -19,6 +20,7 @@ use crate::body::decode_content;
 use crate::budget::Held;
 use crate::call::{Call, Outcome, ingest};
 use crate::error::{ApiError, Family};
+use crate::limits::{Piece, check_rate};
 use crate::refusals::Partial;
 use crate::reply;
 use crate::state::Api;
@@ -47,25 +49,26 @@ pub(crate) fn services(router: Router, api: &Api) -> Router {
 }
 
 async fn traces(call: Call) -> Outcome {
-    let (api, tenant, message, held) = accept(call)?;
+    let (api, tenant, message, held) = accept(call, Signal::Traces)?;
     let store = |export, held| store::traces(&api, Arc::clone(&tenant), export, held);
     exported(pieces::store(message, held, store).await?.partial()?)
 }
 
 async fn logs(call: Call) -> Outcome {
-    let (api, tenant, message, held) = accept(call)?;
+    let (api, tenant, message, held) = accept(call, Signal::Logs)?;
     let store = |export, held| store::logs(&api, Arc::clone(&tenant), export, held);
     exported(pieces::store(message, held, store).await?.partial()?)
 }
 
 async fn metrics(call: Call) -> Outcome {
-    let (api, tenant, message, held) = accept(call)?;
+    let (api, tenant, message, held) = accept(call, Signal::Metrics)?;
     let store = |export, held| store::metrics(&api, Arc::clone(&tenant), export, held);
     exported(pieces::store(message, held, store).await?.partial()?)
 }
 
-/// The call's one message.
-pub(crate) fn accept(call: Call) -> Result<(Api, Arc<str>, Bytes, Held), ApiError> {
+/// The call's one message. A tenant over its rate is refused first.
+pub(crate) fn accept(call: Call, signal: Signal) -> Result<(Api, Arc<str>, Bytes, Held), ApiError> {
+    check_rate(&call.api, &call.tenant, (signal, Piece::First))?;
     let Call { api, tenant, headers, body, mut held, .. } = call;
     let message = message_of(&headers, body, api.config().otlp_bytes_max, &mut held)?;
     Ok((api, tenant, message, held))

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use axum::response::Response;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
+use trine_store::model::Signal;
 
 use super::json::Decoded;
 use super::response::{Rejected, success};
@@ -13,7 +14,7 @@ use crate::body::{decode_content, missing_header};
 use crate::budget::Held;
 use crate::call::{Call, Outcome};
 use crate::error::{ApiError, Family};
-use crate::limits::Piece;
+use crate::limits::{Piece, check_rate};
 use crate::refusals::Stored;
 use crate::reply;
 use crate::state::Api;
@@ -54,11 +55,12 @@ fn unknown_encoding(encoding: &str) -> ApiError {
 /// Decompresses, decodes and stores the body.
 async fn take<M: protobuf::Export, T: pieces::Outcome, F: Future<Output = Result<T, ApiError>>>(
     mut call: Call,
+    signal: Signal,
     json: bool,
     from_json: fn(&[u8]) -> Decoded<M>,
     store: impl Fn(Api, Arc<str>, Export<M>, Held) -> F,
 ) -> Result<T, ApiError> {
-    let (body, mut held) = open_body(&mut call)?;
+    let (body, mut held) = open_body(&mut call, signal)?;
     let store = |export, held| store(call.api.clone(), Arc::clone(&call.tenant), export, held);
     if !json {
         return pieces::store(body, held, store).await;
@@ -68,8 +70,9 @@ async fn take<M: protobuf::Export, T: pieces::Outcome, F: Future<Output = Result
     store(Export { request, refused, bytes_len: body.len(), piece: Piece::First }, held).await
 }
 
-/// The body without its content encoding, and its budget.
-pub(crate) fn open_body(call: &mut Call) -> Result<(Bytes, Held), ApiError> {
+/// The body without its content encoding, and its budget. A tenant over its rate is refused first.
+pub(crate) fn open_body(call: &mut Call, signal: Signal) -> Result<(Bytes, Held), ApiError> {
+    check_rate(&call.api, &call.tenant, (signal, Piece::First))?;
     let mut held = take_held(call)?;
     let body = decompress(call, &mut held)?;
     Ok((body, held))
@@ -92,7 +95,7 @@ fn unsupported_media(call: &Call) -> Response {
 pub(super) async fn traces(call: Call) -> Outcome {
     let Some(json) = is_json(&call.headers) else { return Ok(unsupported_media(&call)) };
     let store = async |api: Api, tenant, export, held| store::traces(&api, tenant, export, held).await;
-    let stored = take(call, json, json_trace::decode, store).await?;
+    let stored = take(call, Signal::Traces, json, json_trace::decode, store).await?;
     Ok(success(json, Rejected::Spans, Some(stored.partial()?)))
 }
 
@@ -120,7 +123,7 @@ pub(super) async fn loki_logs(call: Call) -> Outcome {
 
 async fn store_logs(call: Call, json: bool) -> Result<Stored, ApiError> {
     let store = async |api: Api, tenant, export, held| store::logs(&api, tenant, export, held).await;
-    take(call, json, json_logs::decode, store).await
+    take(call, Signal::Logs, json, json_logs::decode, store).await
 }
 
 /// `POST /v1/metrics`: the collector's rules.
@@ -153,5 +156,5 @@ pub(super) async fn mimir_metrics(call: Call) -> Outcome {
 
 async fn store_metrics(call: Call, json: bool) -> Result<store::StoredPoints, ApiError> {
     let store = async |api: Api, tenant, export, held| store::metrics(&api, tenant, export, held).await;
-    take(call, json, json_metrics::decode, store).await
+    take(call, Signal::Metrics, json, json_metrics::decode, store).await
 }

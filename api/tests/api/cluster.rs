@@ -217,11 +217,16 @@ impl Ingest for Cluster {
     }
 
     async fn admit(&self, tenant: &str, signal: Signal, amount: u64) -> Result<(), OverRate> {
-        if self.allowance.lock().unwrap().is_some_and(|left| left < 0) {
-            return Err(OverRate { per_second: 1, burst: 1, retry_after: Duration::from_secs(7) });
+        if let Some(over) = self.over_rate(tenant, signal) {
+            return Err(over);
         }
         self.charge(tenant, signal, amount);
         Ok(())
+    }
+
+    fn over_rate(&self, _tenant: &str, _signal: Signal) -> Option<OverRate> {
+        let is_over = self.allowance.lock().unwrap().is_some_and(|left| left < 0);
+        is_over.then_some(OverRate { per_second: 1, burst: 1, retry_after: Duration::from_secs(7) })
     }
 
     fn charge(&self, _tenant: &str, _signal: Signal, amount: u64) {

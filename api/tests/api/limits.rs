@@ -310,3 +310,21 @@ async fn limits_of_tenants_are_worded_as_in_mimir_loki_and_tempo() {
         assert_eq!(client.get(&path).await.status, 200, "{path}");
     }
 }
+
+/// The bodies are broken, so a node that decodes them answers 400.
+#[tokio::test]
+async fn a_tenant_over_its_rate_is_refused_before_its_request_is_decoded() {
+    let client = Client::new();
+    let gzip = [("content-type", "application/x-protobuf"), ("content-encoding", "gzip")];
+    let grpc = [("content-type", "application/grpc")];
+    for (allowance, status, grpc_status) in [(None, 400, "3"), (Some(-1), 429, "8")] {
+        *client.cluster.allowance.lock().unwrap() = allowance;
+        for path in ["/v1/traces", "/v1/logs", "/v1/metrics", "/otlp/v1/logs", "/otlp/v1/metrics", "/loki/api/v1/push"]
+        {
+            assert_eq!(client.post(path, &gzip, "broken").await.status, status, "{path}");
+        }
+        assert_eq!(client.post("/api/v1/write", &HEADERS, "broken").await.status, status);
+        let export = client.post("/opentelemetry.proto.collector.trace.v1.TraceService/Export", &grpc, "broken").await;
+        assert_eq!(export.headers["grpc-status"], grpc_status);
+    }
+}
