@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -91,6 +92,24 @@ impl Cluster {
         let start = |(n, command)| Program::start(&name(n), command, dir);
         self.programs = self.commands.iter_mut().enumerate().map(start).collect();
         self.wait_ready().await;
+    }
+
+    /// Asks a node to stop, starts it again, and waits until all are ready.
+    pub(crate) async fn restart(&mut self, n: usize) {
+        self.programs[n].signal(Signal::TERM);
+        until(&format!("the end of {}", name(n)), START_PATIENCE, || {
+            std::future::ready(self.programs[n].ended().ok_or_else(|| "it runs".to_owned()))
+        })
+        .await;
+        self.programs[n] = Program::start(&name(n), &mut self.commands[n], self.dir.path());
+        self.wait_ready().await;
+    }
+
+    /// Gives all nodes more settings from their next start on.
+    pub(crate) fn set(&mut self, settings: &[&str]) {
+        for command in &mut self.commands {
+            command.args(settings.iter().flat_map(|pair| ["--set", pair]));
+        }
     }
 
     async fn wait_ready(&mut self) {

@@ -3,6 +3,8 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
+
 /// Lines of a log that a failing test prints.
 const LOG_LINES: usize = 60;
 
@@ -32,6 +34,11 @@ impl Program {
             Ok(None) => None,
             Err(error) => Some(format!("{} cannot be watched: {error}", self.name)),
         }
+    }
+
+    /// Sends a signal to the program, which must still run.
+    pub(crate) fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).unwrap_or_else(|e| panic!("signal {}: {e}", self.name));
     }
 
     fn print_log(&self) {

@@ -7,6 +7,7 @@ mod harness;
 mod idle;
 mod no_drop;
 mod node;
+mod secured;
 mod tls;
 
 use std::io::Write;

@@ -16,14 +16,14 @@ const SECONDS: usize = 15;
 const EXPORTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/edges/busy_exporter.py");
 
 /// The number of a metric in Prometheus' text, or 0.
-async fn metric(prometheus: &Http, name: &str) -> Result<f64, String> {
+pub(crate) async fn metric(prometheus: &Http, name: &str) -> Result<f64, String> {
     let text = prometheus.try_get("/metrics", &[]).await?.success()?.text();
     let line = text.lines().find(|line| line.starts_with(name));
     Ok(line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).unwrap_or(0.0))
 }
 
 /// Scrapes that a server has, by time.
-async fn scrapes(of: &Http) -> Result<Vec<Value>, String> {
+pub(crate) async fn scrapes(of: &Http) -> Result<Vec<Value>, String> {
     let answer = of.try_get("/api/v1/query", &[("query", "up{job=\"p\"}[10m]")]).await?.success()?.json();
     Ok(answer["data"]["result"][0]["values"].as_array().cloned().unwrap_or_default())
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
@@ -20,29 +20,34 @@ const CERTIFICATES: usize = 4;
 /// Time between two of them: a hundred in a minute.
 const PACE: Duration = Duration::from_millis(600);
 
-struct Authority {
-    pem: String,
+pub(crate) struct Authority {
+    pub(crate) pem: String,
     issuer: Issuer<'static, KeyPair>,
 }
 
 impl Authority {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(vec![]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        // OpenSSL takes a certificate with the name of its issuer for a self-signed one.
+        params.distinguished_name.push(DnType::CommonName, "authority of a test");
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         let pem = params.self_signed(&key).unwrap().pem();
         Self { pem, issuer: Issuer::new(params, key) }
     }
 
     /// A certificate and its key, as PEM.
-    fn issue(&self, name: &str) -> [String; 2] {
+    pub(crate) fn issue(&self, name: &str) -> [String; 2] {
         let key = KeyPair::generate().unwrap();
-        let certificate = CertificateParams::new(vec![name.to_owned()]).unwrap().signed_by(&key, &self.issuer).unwrap();
+        let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
+        params.use_authority_key_identifier_extension = true;
+        let certificate = params.signed_by(&key, &self.issuer).unwrap();
         [certificate.pem(), key.serialize_pem()]
     }
 
     /// A client that trusts this authority, perhaps with a certificate.
-    fn client(&self, own: Option<&[String; 2]>) -> reqwest::Client {
+    pub(crate) fn client(&self, own: Option<&[String; 2]>) -> reqwest::Client {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(self.pem.as_bytes()).unwrap()).unwrap();
         #[expect(deprecated, reason = "the node has the same provider")]
@@ -62,7 +67,7 @@ impl Authority {
 }
 
 /// Replaces the files as Kubernetes does: a link leads to another directory.
-fn publish(dir: &Path, version: usize, [certificate, key]: &[String; 2]) {
+pub(crate) fn publish(dir: &Path, version: usize, [certificate, key]: &[String; 2]) {
     let new = dir.join(format!("v{version}"));
     std::fs::create_dir(&new).unwrap();
     std::fs::write(new.join("tls.crt"), certificate).unwrap();
