@@ -1,11 +1,13 @@
 //! P5: a cluster grows, is rebalanced, shrinks, and has a node replaced, while it is written to and asked.
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use rand::Rng;
 use serde_json::json;
 
 use super::check::{check_everything, no_misses, sound_answers};
+use crate::admin::replicated;
 use crate::client::Client;
 use crate::cluster::{Cluster, Options};
 use crate::error::{Error, Result};
@@ -19,16 +21,16 @@ use crate::writers::{Ledger, Writers};
 const PATIENCE: Duration = Duration::from_secs(300);
 /// Acknowledged requests of every writer in each stage.
 const REQUESTS: u64 = 20;
-/// Bytes of log lines that the long form moves, so that copies take a while.
-const LOAD_BYTES: usize = 1 << 30;
+/// Log lines that the long form moves, so that copies take a while. `TRINE_RESIZE_MIB` sets another amount.
+const LOAD_MIB: usize = 1024;
 /// Greatest rate of a copy in the long form.
 const BYTES_PER_S: u64 = 64 << 20;
 
 /// From one node to three and five, a rebalance, back to three, and one node in the place of another. In the long form, with data
-/// that take a while to copy, and a second time with a node that is killed in each stage, and an empty one in its place.
+/// that take a while to copy, and one of two times with a node that is killed in each stage, and an empty one in its place.
 pub async fn resize(settings: Settings) -> Result<Report> {
     let mut report = Report::new("resize", settings);
-    let kills = if settings.is_long() { vec![false, true] } else { vec![false] };
+    let kills = if settings.is_long() { vec![true, false] } else { vec![false] };
     for has_kills in kills {
         pass(&mut report, settings, has_kills).await?;
     }
@@ -41,15 +43,20 @@ async fn pass(report: &mut Report, settings: Settings, has_kills: bool) -> Resul
     let cluster = Cluster::start(options).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("resize")));
     if settings.is_long() {
-        load(&cluster, LOAD_BYTES).await?;
+        let mib = std::env::var("TRINE_RESIZE_MIB").ok().and_then(|text| text.parse().ok()).unwrap_or(LOAD_MIB);
+        load(&cluster, mib << 20).await?;
+        // Large replicas would wait five minutes for a new node, and for ever on a machine with a well-filled disk.
+        cluster.admin(0).set("balance.settle", "1s").await?;
+        cluster.admin(0).set("balance.disk", "95%").await?;
     }
     // Clients of the first node, which stays.
     let writing = Writers::start(&ledger, &client, &cluster.https(&[0]), &[]);
     let reading = Readers::start(&ledger, &client, &cluster.https(&[0]));
     let mut stages = Stages { cluster, writing, reading, has_kills, before: [Duration::ZERO; 2], rows: Vec::new() };
     stages.quiet().await?;
-    stages.grow([1, 2], 8).await?;
-    stages.grow([3, 4], 5).await?;
+    stages.grow([1, 2], 8..=8).await?;
+    // Nodes get equal bytes, and the shards of the long form differ in size.
+    stages.grow([3, 4], settings.pick(4..=6, 3..=7)).await?;
     stages.operate("rebalance", &json!({ "kind": "rebalance" }), 3).await?;
     let [second, fourth, fifth] = [1, 3, 4].map(|n| stages.cluster.name(n).to_owned());
     stages.operate("drain of two nodes", &json!({ "kind": "drain", "nodes": [fourth, fifth] }), 2).await?;
@@ -122,7 +129,7 @@ impl Stages {
     }
 
     /// Two nodes join, and get their share.
-    async fn grow(&mut self, joins: [usize; 2], share: u32) -> Result<()> {
+    async fn grow(&mut self, joins: [usize; 2], share: RangeInclusive<u32>) -> Result<()> {
         let started = Instant::now();
         drop((self.writing.times.take(), self.reading.times.take()));
         for _ in joins {
@@ -131,7 +138,7 @@ impl Stages {
         for n in joins {
             self.cluster.wait_ready(n).await?;
         }
-        self.cluster.wait_replicated(3).await?;
+        wait_copied(&self.cluster).await?;
         self.lose(joins[0]).await?;
         wait_shares(&self.cluster, share).await?;
         self.note(&format!("growth to {} nodes", self.cluster.len()), started);
@@ -166,7 +173,7 @@ impl Stages {
             let evidence = format!("planned {planned:?}, done {done:?}");
             return Err(Error::Promise { promise: "an operation does what its dry run has shown", evidence });
         }
-        self.cluster.wait_replicated(3).await
+        wait_copied(&self.cluster).await
     }
 
     /// Kills a node, and starts an empty one in its place.
@@ -177,7 +184,9 @@ impl Stages {
         self.cluster.kill(n)?;
         self.cluster.wipe(n)?;
         self.cluster.restart(n)?;
-        self.cluster.wait_ready(n).await
+        // The node is ready once it has copied all its replicas.
+        let admin = self.cluster.admin(n);
+        wait::until("an empty node in the place of a lost one", PATIENCE, || admin.ready()).await
     }
 }
 
@@ -193,22 +202,31 @@ async fn load(cluster: &Cluster, bytes: usize) -> Result<()> {
     for batch in 0..bytes / (LINE_BYTES * LINES) {
         let body = format!(r#"{{"streams":[{{"stream":{{"app":"load-{batch}"}},"values":{values}}}]}}"#);
         let request = client.post(&url).header("content-type", "application/json").body(body);
-        let sent = request.timeout(PATIENCE).send().await;
+        // Another tenant, because the ledger of the writers must have only their facts.
+        let sent = request.header("x-scope-orgid", "load").timeout(PATIENCE).send().await;
         let failed = |error: reqwest::Error| Error::Request { url: url.clone(), reason: error.to_string() };
         sent.and_then(reqwest::Response::error_for_status).map_err(failed)?;
     }
     cluster.admin(0).flush().await.map(drop)
 }
 
+/// Waits until every shard has three voters, for as long as large copies take.
+async fn wait_copied(cluster: &Cluster) -> Result<()> {
+    wait::until("three voters of every shard", PATIENCE, || async {
+        replicated(&cluster.admin(0).shards().await.map_err(|error| error.to_string())?, 3)
+    })
+    .await
+}
+
 /// Waits until each running node has about as many replicas.
-async fn wait_shares(cluster: &Cluster, share: u32) -> Result<()> {
+async fn wait_shares(cluster: &Cluster, share: RangeInclusive<u32>) -> Result<()> {
     wait::until("an equal share for every node", PATIENCE, || async {
         let nodes = cluster.admin(0).nodes().await.map_err(|error| error.to_string())?;
-        let is_equal = nodes.iter().all(|n| n.replicas_count.abs_diff(share) <= 1);
+        let is_equal = nodes.iter().all(|n| share.contains(&n.replicas_count));
         if is_equal { Ok(()) } else { Err(format!("{nodes:?}")) }
     })
     .await?;
-    cluster.wait_replicated(3).await
+    wait_copied(cluster).await
 }
 
 /// Waits until the leaders stay where they are for so many looks, half a second apart.
