@@ -3,7 +3,6 @@ use axum::http::Uri;
 use bytes::Bytes;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use prost::Message;
 use trine_store::model::{Slot, Spread, Spreads};
 
@@ -17,7 +16,7 @@ use crate::histogram::{Histogram, Side};
 use crate::log_entries::{Collector, EntryLimits};
 use crate::otlp::metrics::Rules;
 use crate::otlp::protobuf::Export;
-use crate::otlp::trace::SpanLimits;
+use crate::otlp::trace::{EncodedRequest, Request, SpanLimits};
 use crate::params::Params;
 use crate::prom::decode::{Context, decode};
 use crate::prom::read::request::ReadRequest;
@@ -47,7 +46,7 @@ pub const TARGETS: [Decoder; 26] = [
     ("loki_protobuf", |bytes| loki(bytes, crate::loki::push_decode::decode_protobuf)),
     ("loki_json", |bytes| loki(bytes, crate::loki::push_decode::decode_json)),
     ("loki_legacy_json", |bytes| loki(bytes, crate::loki::push_decode::decode_legacy_json)),
-    ("otlp_traces", |bytes| traces(protobuf(bytes))),
+    ("otlp_traces", |bytes| traces(protobuf::<EncodedRequest>(bytes))),
     ("otlp_logs", |bytes| logs(protobuf(bytes))),
     ("otlp_metrics", |bytes| metrics(protobuf(bytes))),
     ("otlp_traces_json", |bytes| traces(crate::otlp::json_trace::decode(bytes))),
@@ -201,7 +200,7 @@ fn loki(bytes: &[u8], decode: fn(&[u8], &mut Collector<'_>) -> Result<(), ApiErr
     }));
 }
 
-fn traces(request: Result<(ExportTraceServiceRequest, Refusals), ApiError>) {
+fn traces(request: Result<(impl Request, Refusals), ApiError>) {
     ignore(request.and_then(|(request, unread)| {
         with_held(|held| {
             crate::otlp::trace::decode("t", request, unread, SpanLimits::of_any_time(2048), &shard_of, held)

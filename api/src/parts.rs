@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 
 use trine_store::model::signal::{key_hash, slot_of_hash};
-use trine_store::model::{Demoted, Scope, SeriesDemotions, Signal, Slot, TenantDemotions, Value};
+use trine_store::model::{Demoted, Scope, SeriesDemotions, Signal, Slot, TenantDemotions};
 use trine_store::part::{
-    METRICS_PART_BYTES_TARGET, MetricsPartBuilder, PART_BODY_BYTES_TARGET, RowsPartBuilder, SampleKind,
+    METRICS_PART_BYTES_TARGET, MetricsPartBuilder, PART_BODY_BYTES_TARGET, RowValue, RowsPartBuilder, SampleKind,
 };
 
 use crate::backend::ShardPart;
@@ -327,7 +327,7 @@ impl<'a> RowsSplit<'a> {
         stream: StreamKey<'_>,
         time_ns: i64,
         body: &[u8],
-        attrs: impl Iterator<Item = (Scope, &'v str, &'v Value)> + Clone,
+        attrs: impl Iterator<Item = (Scope, &'v str, impl RowValue)> + Clone,
     ) -> usize {
         if self.is_refused() {
             return 0;
@@ -350,7 +350,7 @@ impl<'a> RowsSplit<'a> {
             open.part.assign_time(self.assigned_ns);
         }
         let before = open.part.bytes_len();
-        open.part.row(position, time_ns, body, attrs);
+        open.part.borrowed_row(position, time_ns, body, attrs);
         let took = open.part.bytes_len() - before;
         if open.part.bytes_len() >= PART_BODY_BYTES_TARGET
             && let Some(open) = self.open.remove(&shard)
@@ -458,7 +458,7 @@ mod tests {
         let mut split = RowsSplit::new(Signal::Logs, "t", &shard_of, 9, &mut held);
         let stream = StreamKey { number: 3, key: b"\x01a\x01b", hash: 1 };
         for t in 0..3 {
-            split.row(Slot(0), stream, t, b"line", std::iter::empty());
+            split.row(Slot(0), stream, t, b"line", std::iter::empty::<(_, _, &trine_store::model::Value)>());
         }
         let parts = split.finish().unwrap();
         let part = PartRef::decode(&parts[0].part).unwrap();

@@ -35,11 +35,13 @@ pub(crate) fn uvarint_len(v: u64) -> usize {
 }
 
 /// Appends `v` zigzag-coded, so that small magnitudes of either sign are short.
+#[inline]
 pub fn put_ivarint(out: &mut Vec<u8>, v: i64) {
     put_uvarint(out, ((v << 1) ^ (v >> 63)) as u64);
 }
 
 /// Appends the length of `bytes` as a varint, then `bytes`.
+#[inline]
 pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_uvarint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
@@ -176,6 +178,14 @@ impl<'a> Reader<'a> {
     pub fn str(&mut self, what: &'static str) -> Result<&'a str, Error> {
         let at = self.at;
         std::str::from_utf8(self.bytes(what)?).map_err(|_| Error::Invalid { what, at })
+    }
+
+    /// Checks and skips what [`Self::str`] reads. This is faster for ASCII.
+    #[inline]
+    pub(crate) fn skip_str(&mut self, what: &'static str) -> Result<(), Error> {
+        let at = self.at;
+        let bytes = self.bytes(what)?;
+        if bytes.is_ascii() || std::str::from_utf8(bytes).is_ok() { Ok(()) } else { Err(Error::Invalid { what, at }) }
     }
 }
 

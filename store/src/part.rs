@@ -8,7 +8,7 @@ mod rows;
 mod without;
 
 pub use metrics::{FloatRun, MetricRecord, MetricsBody, MetricsPartBuilder, SampleKind};
-pub use rows::{RowRef, RowsBody, RowsPartBuilder, ShapeColumn};
+pub use rows::{RowRef, RowValue, RowsBody, RowsPartBuilder, ShapeColumn};
 pub use without::Remainder;
 
 use xxhash_rust::xxh3::xxh3_128;

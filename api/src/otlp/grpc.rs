@@ -15,6 +15,7 @@ use prost::Message;
 use trine_store::model::Signal;
 
 use super::response::ExportResponse;
+use super::trace::EncodedRequest;
 use super::{bytes_max, pieces, store};
 use crate::body::decode_content;
 use crate::budget::Held;
@@ -50,7 +51,7 @@ pub(crate) fn services(router: Router, api: &Api) -> Router {
 
 async fn traces(call: Call) -> Outcome {
     let (api, tenant, message, held) = accept(call, Signal::Traces)?;
-    let store = |export, held| store::traces(&api, Arc::clone(&tenant), export, held);
+    let store = |export: store::Export<EncodedRequest>, held| store::traces(&api, Arc::clone(&tenant), export, held);
     exported(pieces::store(message, held, store).await?.partial()?)
 }
 

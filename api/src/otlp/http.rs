@@ -9,6 +9,7 @@ use trine_store::model::Signal;
 use super::json::Decoded;
 use super::response::{Rejected, success};
 use super::store::Export;
+use super::trace::EncodedRequest;
 use super::{json_logs, json_metrics, json_trace, pieces, protobuf, store, weigh};
 use crate::body::{decode_content, missing_header};
 use crate::budget::Held;
@@ -92,10 +93,17 @@ fn unsupported_media(call: &Call) -> Response {
 }
 
 /// `POST /v1/traces`.
-pub(super) async fn traces(call: Call) -> Outcome {
+pub(super) async fn traces(mut call: Call) -> Outcome {
     let Some(json) = is_json(&call.headers) else { return Ok(unsupported_media(&call)) };
-    let store = async |api: Api, tenant, export, held| store::traces(&api, tenant, export, held).await;
-    let stored = take(call, Signal::Traces, json, json_trace::decode, store).await?;
+    let stored = if json {
+        let store = async |api: Api, tenant, export, held| store::traces(&api, tenant, export, held).await;
+        take(call, Signal::Traces, json, json_trace::decode, store).await?
+    } else {
+        let (body, held) = open_body(&mut call, Signal::Traces)?;
+        let store =
+            |export: Export<EncodedRequest>, held| store::traces(&call.api, Arc::clone(&call.tenant), export, held);
+        pieces::store(body, held, store).await?
+    };
     Ok(success(json, Rejected::Spans, Some(stored.partial()?)))
 }
 

@@ -6,8 +6,8 @@ mod texts;
 
 use trine_store::codec::{put_bytes, put_uvarint};
 
-pub(crate) use self::texts::Export;
-use self::texts::{Fields, Kind};
+use self::texts::Kind;
+pub(crate) use self::texts::{Export, Fields};
 use crate::budget::Held;
 use crate::error::ApiError;
 use crate::utf8::lossy;

@@ -3,7 +3,6 @@ use std::sync::Arc;
 
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use trine_store::model::{Signal, Slot};
 
 use super::metrics::Points;
@@ -34,13 +33,13 @@ pub(crate) struct Export<M> {
 pub(crate) async fn traces(
     api: &Api,
     tenant: Arc<str>,
-    export: Export<ExportTraceServiceRequest>,
+    export: Export<impl trace::Request>,
     mut held: Held,
 ) -> Result<Stored, ApiError> {
     let Export { request, refused, bytes_len, piece } = export;
     limits::check_rate(api, &tenant, (Signal::Traces, piece))?;
     let (decoder, owner) = (api.clone(), Arc::clone(&tenant));
-    let spans = spans_of(&request) + refused.facts;
+    let spans = request.spans_count() as u64 + refused.facts;
     api.registry().count_tenant(&tenant, TenantCount { spans, ..TenantCount::default() });
     let decoded = decode_off_thread(bytes_len, move || {
         let shard_of = |slot: Slot| decoder.shard_of(slot);
@@ -63,11 +62,6 @@ pub(crate) async fn traces(
     api.write(parts).await?;
     drop(held);
     Ok(Stored { kept: spans.saturating_sub(refused.facts), refused })
-}
-
-fn spans_of(request: &ExportTraceServiceRequest) -> u64 {
-    let scopes = request.resource_spans.iter().flat_map(|r| &r.scope_spans);
-    scopes.map(|scope| scope.spans.len() as u64).sum()
 }
 
 /// Stores log records.

@@ -1,5 +1,6 @@
 //! Spans of an OTLP request into parts: each to its trace's shard, the stream being resource and scope.
 mod cutter;
+mod encoded;
 mod span;
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -19,7 +20,10 @@ use crate::time::rfc3339_text;
 use crate::units::{self, Unit};
 
 use super::ids::trace_id_of;
+use super::protobuf;
 use cutter::{Cutter, fitting_limit, saved_bytes};
+pub(crate) use encoded::EncodedRequest;
+use encoded::{Borrowed, read_usual};
 use span::{SPAN_BYTES_MAX, SpanColumns};
 
 /// Largest resource and scope of a span, encoded: a definition must fit into a log entry.
@@ -61,30 +65,70 @@ impl SpanLimits {
 /// `Err` when the budget has no room for the parts.
 pub(crate) fn decode(
     tenant: &str,
-    request: ExportTraceServiceRequest,
+    request: impl Request,
     unread: Refusals,
     limits: SpanLimits,
     shard_of: ShardOf<'_>,
     held: &mut Held,
 ) -> Result<Decoded, ApiError> {
+    let mending = held.beside();
     let split = RowsSplit::new(Signal::Traces, tenant, shard_of, limits.now_ns, held);
     let cutter = Cutter::new(limits.attribute_bytes);
-    let mut decoder = Decoder { tenant, oldest_ns: limits.oldest_ns, cutter, split, refused: unread };
-    let mut number = 0;
-    for resource_spans in request.resource_spans {
-        let resource = decoder.resource(resource_spans.resource.unwrap_or_default(), &resource_spans.schema_url);
-        for scope_spans in resource_spans.scope_spans {
-            let scope = scope_spans.scope.unwrap_or_default();
-            let key = decoder.stream_key(&resource, scope, &scope_spans.schema_url);
-            decoder.spans(number, &key, scope_spans.spans);
-            number += 1;
-        }
-    }
+    let mut decoder =
+        Decoder { tenant, oldest_ns: limits.oldest_ns, cutter, split, refused: unread, streams_count: 0, mending };
+    request.feed(&mut decoder)?;
     let Decoder { cutter, split, refused, .. } = decoder;
     Ok(Decoded { parts: split.finish()?, refused, cut_count: cutter.cut_count })
 }
 
-struct Decoder<'a> {
+/// An export request in one of its two forms.
+pub(crate) trait Request: Send + 'static {
+    fn spans_count(&self) -> usize;
+
+    /// Gives all spans to the decoder. `Err` for a span that is no protobuf.
+    fn feed(self, decoder: &mut Decoder<'_>) -> Result<(), ApiError>;
+}
+
+impl Request for ExportTraceServiceRequest {
+    fn spans_count(&self) -> usize {
+        self.resource_spans.iter().flat_map(|resource| &resource.scope_spans).map(|scope| scope.spans.len()).sum()
+    }
+
+    fn feed(self, decoder: &mut Decoder<'_>) -> Result<(), ApiError> {
+        for resource in self.resource_spans {
+            let attrs = decoder.resource(resource.resource.unwrap_or_default(), &resource.schema_url);
+            for scope in resource.scope_spans {
+                let key = decoder.stream_key(&attrs, scope.scope.unwrap_or_default(), &scope.schema_url);
+                let Some(stream) = decoder.stream(&key, scope.spans.len()) else { continue };
+                scope.spans.into_iter().for_each(|span| decoder.span(stream, span, &[]));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Request for EncodedRequest {
+    fn spans_count(&self) -> usize {
+        self.resource_spans.iter().flat_map(|resource| &resource.scope_spans).map(|scope| scope.spans.len()).sum()
+    }
+
+    fn feed(self, decoder: &mut Decoder<'_>) -> Result<(), ApiError> {
+        for resource in self.resource_spans {
+            let attrs = decoder.resource(resource.resource.unwrap_or_default(), &resource.schema_url);
+            for scope in resource.scope_spans {
+                let key = decoder.stream_key(&attrs, scope.scope.unwrap_or_default(), &scope.schema_url);
+                decoder.encoded_spans(&key, &scope.spans)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Turns the spans of one request into parts.
+pub(crate) struct Decoder<'a> {
+    streams_count: u32,
+    /// Budget for copies of spans whose texts are not UTF-8.
+    mending: Held,
     tenant: &'a str,
     oldest_ns: i64,
     cutter: Cutter,
@@ -119,19 +163,34 @@ impl Decoder<'_> {
         key
     }
 
-    /// Adds the spans of one resource and scope, whose encoding is `key`. `number` tells it from others of the request.
-    fn spans(&mut self, number: u32, key: &[u8], spans: Vec<Span>) {
+    /// The next stream of the request. `None` if its key is too large, which refuses its spans.
+    fn stream<'k>(&mut self, key: &'k [u8], spans_count: usize) -> Option<StreamKey<'k>> {
         if key.len() > STREAM_BYTES_MAX {
             let text = || format!("resource and scope attributes take {} bytes, limit {STREAM_BYTES_MAX}", key.len());
-            return self.refused.add("resource_too_large", spans.len() as u64, text);
+            self.refused.add("resource_too_large", spans_count as u64, text);
+            return None;
         }
-        let stream = StreamKey { number, key, hash: key_hash(self.tenant, key) };
-        for span in spans {
-            self.span(stream, span);
-        }
+        self.streams_count += 1;
+        Some(StreamKey { number: self.streams_count, key, hash: key_hash(self.tenant, key) })
     }
 
-    fn span(&mut self, stream: StreamKey<'_>, span: Span) {
+    fn encoded_spans(&mut self, key: &[u8], spans: &[bytes::Bytes]) -> Result<(), ApiError> {
+        let Some(stream) = self.stream(key, spans.len()) else { return Ok(()) };
+        let mut attrs = Vec::new();
+        for encoded in spans {
+            match read_usual(encoded, self.cutter.bytes_max, &mut attrs) {
+                Some(span) => self.span(stream, span, &attrs),
+                None => {
+                    let span = protobuf::decode(encoded, &mut self.mending)?;
+                    self.span(stream, span, &[]);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a span, with `attrs` after its own attributes.
+    fn span(&mut self, stream: StreamKey<'_>, span: Span, attrs: &[(&str, Borrowed<'_>)]) {
         let trace_id = match trace_id_of(&span) {
             Ok(trace_id) => trace_id,
             Err(bad) => {
@@ -156,7 +215,9 @@ impl Decoder<'_> {
             let text = || format!("span {span} starts at {start}, oldest acceptable time is {oldest}{hint}");
             return self.refused.add("too_old", 1, text);
         }
-        self.split.row(slot_of_trace(self.tenant, &trace_id), stream, columns.start_ns, &[], columns.iter());
+        let own = columns.iter().map(|(scope, key, value)| (scope, key, Borrowed::Model(value)));
+        let all = own.chain(attrs.iter().map(|&(key, value)| (Scope::Record, key, value)));
+        self.split.row(slot_of_trace(self.tenant, &trace_id), stream, columns.start_ns, &[], all);
     }
 }
 

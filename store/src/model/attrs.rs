@@ -83,6 +83,7 @@ pub fn read_column<'a>(r: &mut Reader<'a>) -> Result<(Scope, ValueType, &'a str)
 }
 
 /// Appends `scope type key`.
+#[inline]
 pub fn put_column(out: &mut Vec<u8>, scope: Scope, value_type: ValueType, key: &str) {
     out.push(scope as u8);
     out.push(value_type as u8);

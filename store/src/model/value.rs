@@ -119,9 +119,10 @@ impl Value {
     }
 
     /// Moves `r` past one value without building it. Refuses what [`Self::decode`] refuses.
+    #[inline]
     pub fn skip(r: &mut Reader<'_>, value_type: ValueType) -> Result<(), Error> {
         match value_type {
-            ValueType::Str => r.str("string value").map(|_| ()),
+            ValueType::Str => r.skip_str("string value"),
             ValueType::Bytes => r.bytes("bytes value").map(|_| ()),
             ValueType::Bool => r.u8("bool value").map(|_| ()),
             ValueType::Int => r.uvarint("int value").map(|_| ()),

@@ -13,12 +13,30 @@ pub struct ShapeColumn {
     pub key: String,
 }
 
+/// A value that a row can have. Decoders implement it for values that borrow from a request.
+pub trait RowValue: Copy {
+    fn value_type(self) -> ValueType;
+
+    /// Appends the bytes that [`Value::encode`] would.
+    fn encode(self, out: &mut Vec<u8>);
+}
+
+impl RowValue for &Value {
+    fn value_type(self) -> ValueType {
+        Value::value_type(self)
+    }
+
+    fn encode(self, out: &mut Vec<u8>) {
+        Value::encode(self, out);
+    }
+}
+
 /// Builds a part of log entries or spans. Rows of one part with the same attribute names share a *shape*.
 #[derive(Debug)]
 pub struct RowsPartBuilder {
     envelope: Envelope,
     shapes: Vec<u8>,
-    shape_ids: std::collections::HashMap<Vec<u8>, u32>,
+    shape_ids: hashbrown::HashMap<Vec<u8>, u32>,
     rows: Vec<u8>,
     last_ns: i64,
     scratch: Vec<u8>,
@@ -30,7 +48,7 @@ impl RowsPartBuilder {
         Self {
             envelope: Envelope::new(signal, tenant),
             shapes: Vec::new(),
-            shape_ids: std::collections::HashMap::new(),
+            shape_ids: hashbrown::HashMap::new(),
             rows: Vec::new(),
             last_ns: 0,
             scratch: Vec::new(),
@@ -60,6 +78,17 @@ impl RowsPartBuilder {
         time_ns: i64,
         body: &[u8],
         attrs: impl Iterator<Item = (Scope, &'v str, &'v Value)> + Clone,
+    ) {
+        self.borrowed_row(stream, time_ns, body, attrs);
+    }
+
+    /// The same for values of any form.
+    pub fn borrowed_row<'v>(
+        &mut self,
+        stream: u32,
+        time_ns: i64,
+        body: &[u8],
+        attrs: impl Iterator<Item = (Scope, &'v str, impl RowValue)> + Clone,
     ) {
         self.scratch.clear();
         let columns = attrs.clone().count();

@@ -2,10 +2,11 @@
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::trace::v1::Span;
 
 use self::Kind::{Message, Text};
 
-/// A request of one of the three export services.
+/// A request of one of the three export services, or a span of one.
 pub(crate) trait Export: prost::Message + Default {
     /// Its texts.
     const TEXTS: Fields;
@@ -13,6 +14,10 @@ pub(crate) trait Export: prost::Message + Default {
 
 impl Export for ExportTraceServiceRequest {
     const TEXTS: Fields = Fields(&[(1, Message(&RESOURCE_SPANS))]);
+}
+
+impl Export for Span {
+    const TEXTS: Fields = Fields(SPAN.0);
 }
 
 impl Export for ExportLogsServiceRequest {

@@ -12,6 +12,10 @@ pub(super) const SPAN_BYTES_MAX: usize = 768 << 10;
 /// Attributes are cut so that a span has at most so many bytes in protobuf, which leaves room for what the model adds.
 const SENT_BYTES_MAX: usize = SPAN_BYTES_MAX / 8 * 7;
 
+/// A span of up to this many bytes in protobuf fits into a log entry for sure: an empty link has two bytes in a request
+/// and six in a log entry, and nothing grows more.
+pub(super) const SMALL_BYTES_MAX: usize = SPAN_BYTES_MAX / 8;
+
 /// Columns of a span.
 pub(super) struct SpanColumns {
     pub(super) start_ns: i64,
@@ -33,8 +37,11 @@ impl SpanColumns {
     fn convert(span: Span, sent_bytes: usize, cutter: &mut Cutter) -> Self {
         let start_ns = span.start_time_unix_nano as i64;
         let duration_ns = span.end_time_unix_nano.wrapping_sub(span.start_time_unix_nano) as i64;
-        let mut own: Vec<(&str, Value)> =
-            vec![(intrinsic::TRACE_ID, Value::Bytes(span.trace_id)), (intrinsic::SPAN_ID, Value::Bytes(span.span_id))];
+        let mut own = Vec::with_capacity(12);
+        own.extend([
+            (intrinsic::TRACE_ID, Value::Bytes(span.trace_id)),
+            (intrinsic::SPAN_ID, Value::Bytes(span.span_id)),
+        ]);
         if span.parent_span_id.iter().any(|b| *b != 0) {
             own.push((intrinsic::PARENT_SPAN_ID, Value::Bytes(span.parent_span_id)));
         }
@@ -74,9 +81,7 @@ impl SpanColumns {
 
     /// Bytes that the span takes in a log entry, if they are more than [`SPAN_BYTES_MAX`].
     pub(super) fn oversize(&self) -> Option<usize> {
-        // An empty link has two bytes in a request and six in a log entry, and nothing grows more. So most spans need no second
-        // encoding.
-        if self.sent_bytes <= SPAN_BYTES_MAX / 8 {
+        if self.sent_bytes <= SMALL_BYTES_MAX {
             return None;
         }
         let mut columns = AttrsBuilder::default();

@@ -1,0 +1,165 @@
+//! Requests in protobuf whose spans are still encoded.
+//!
+//! The generated messages allocate twice for each attribute. Here the
+//! attributes of a usual span borrow from the request. Any other span goes through the generated decoder, and both ways
+//! give the same bytes.
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::trace::v1::Span;
+use prost::Message;
+use trine_store::codec::put_bytes;
+use trine_store::model::{Value, ValueType};
+use trine_store::part::RowValue;
+
+use super::span::SMALL_BYTES_MAX;
+use crate::otlp::protobuf::{Export, Fields};
+use crate::wire::{Field, fields};
+
+/// Field of a span's attributes.
+const ATTRIBUTES: u32 = 9;
+
+/// OTLP's `ExportTraceServiceRequest`.
+#[derive(Message)]
+pub(crate) struct EncodedRequest {
+    #[prost(message, repeated, tag = "1")]
+    pub(super) resource_spans: Vec<ResourceSpans>,
+}
+
+impl Export for EncodedRequest {
+    const TEXTS: Fields = ExportTraceServiceRequest::TEXTS;
+}
+
+#[derive(Message)]
+pub(super) struct ResourceSpans {
+    #[prost(message, optional, tag = "1")]
+    pub(super) resource: Option<Resource>,
+    #[prost(message, repeated, tag = "2")]
+    pub(super) scope_spans: Vec<ScopeSpans>,
+    #[prost(string, tag = "3")]
+    pub(super) schema_url: String,
+}
+
+#[derive(Message)]
+pub(super) struct ScopeSpans {
+    #[prost(message, optional, tag = "1")]
+    pub(super) scope: Option<InstrumentationScope>,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub(super) spans: Vec<bytes::Bytes>,
+    #[prost(string, tag = "3")]
+    pub(super) schema_url: String,
+}
+
+/// The value of an attribute on its way into a part.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Borrowed<'a> {
+    Text(&'a str),
+    Bool(bool),
+    Int(i64),
+    Double(f64),
+    Model(&'a Value),
+}
+
+impl RowValue for Borrowed<'_> {
+    fn value_type(self) -> ValueType {
+        match self {
+            Self::Text(_) => ValueType::Str,
+            Self::Bool(_) => ValueType::Bool,
+            Self::Int(_) => ValueType::Int,
+            Self::Double(_) => ValueType::Double,
+            Self::Model(value) => value.value_type(),
+        }
+    }
+
+    fn encode(self, out: &mut Vec<u8>) {
+        match self {
+            Self::Text(text) => put_bytes(out, text.as_bytes()),
+            Self::Bool(b) => Value::Bool(b).encode(out),
+            Self::Int(int) => Value::Int(int).encode(out),
+            Self::Double(double) => Value::Double(double).encode(out),
+            Self::Model(value) => value.encode(out),
+        }
+    }
+}
+
+/// Reads a span without its attributes, which replace those in `attrs`. `None` if the span is large or broken, or if an
+/// attribute has more than `attribute_bytes`, is no scalar, or is written in an unusual way.
+pub(super) fn read_usual<'a>(
+    span: &'a [u8],
+    attribute_bytes: usize,
+    attrs: &mut Vec<(&'a str, Borrowed<'a>)>,
+) -> Option<Span> {
+    if span.len() > SMALL_BYTES_MAX {
+        return None;
+    }
+    attrs.clear();
+    let mut rest = Span::default();
+    let mut walk = fields(span, "Span");
+    loop {
+        let start = span.len() - walk.left();
+        match walk.next_field().ok()? {
+            None => return Some(rest),
+            Some((ATTRIBUTES, field)) => {
+                attrs.push(attribute(field.bytes().filter(|pair| pair.len() <= attribute_bytes)?)?)
+            }
+            Some(_) => rest.merge(&span[start..span.len() - walk.left()]).ok()?,
+        }
+    }
+}
+
+#[inline]
+fn attribute(pair: &[u8]) -> Option<(&str, Borrowed<'_>)> {
+    let mut pair = fields(pair, "KeyValue");
+    let (1, Field::Bytes(key)) = pair.next_field().ok()?? else { return None };
+    let (2, Field::Bytes(any)) = pair.next_field().ok()?? else { return None };
+    let mut any = fields(any, "AnyValue");
+    let value = match any.next_field().ok()?? {
+        (1, Field::Bytes(text)) => Borrowed::Text(std::str::from_utf8(text).ok()?),
+        (2, Field::Varint(b)) => Borrowed::Bool(b != 0),
+        (3, Field::Varint(int)) => Borrowed::Int(int as i64),
+        (4, Field::Fixed64(bits)) => Borrowed::Double(f64::from_bits(bits)),
+        _ => return None,
+    };
+    (pair.left() == 0 && any.left() == 0).then_some((std::str::from_utf8(key).ok()?, value))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::otlp::trace::{Request, SpanLimits, decode};
+    use crate::otlp::{json_trace, protobuf};
+    use crate::refusals::Refusals;
+
+    const REQUEST: &str = r#"{"resourceSpans": [{"scopeSpans": [{"spans": [
+        {"traceId": "0102030405060708090a0b0c0d0e0f10", "spanId": "0102030405060708", "name": "usual", "kind": 2,
+         "status": {"code": 2}, "events": [{"name": "e"}], "attributes": [
+            {"key": "s", "value": {"stringValue": "a text"}}, {"key": "b", "value": {"boolValue": false}},
+            {"key": "i", "value": {"intValue": "-7"}}, {"key": "d", "value": {"doubleValue": 0.5}}]},
+        {"traceId": "0102030405060708090a0b0c0d0e0f10", "spanId": "0202030405060708", "attributes": [
+            {"key": "s", "value": {"stringValue": ""}}, {"key": "a", "value": {"arrayValue": {"values": [{}]}}}]}
+    ]}]}]}"#;
+
+    /// The parts of a request, and the numbers of refused spans and cut texts.
+    fn stored<M: Export + Request>(body: &[u8], limit: usize) -> Option<(Vec<bytes::Bytes>, u64, u64)> {
+        let mut held = crate::budget::Budget::new(64 << 20).take(0).unwrap();
+        let request: M = protobuf::decode(body, &mut held).ok()?;
+        let decoded =
+            decode("t", request, Refusals::default(), SpanLimits::of_any_time(limit), &|_| 0, &mut held).ok()?;
+        Some((decoded.parts.into_iter().map(|part| part.part).collect(), decoded.refused.facts, decoded.cut_count))
+    }
+
+    proptest! {
+        /// Nodes of two releases must make the same parts of a request, or a shard would not know its repetition (P3).
+        #[test]
+        fn both_ways_give_the_same_parts(changes in prop::collection::vec(any::<(prop::sample::Index, u8)>(), 0..3), limit in 4..40usize) {
+            let mut body = json_trace::decode(REQUEST.as_bytes()).unwrap().0.encode_to_vec();
+            changes.iter().for_each(|(at, byte)| *at.get_mut(&mut body) = *byte);
+            let expected = stored::<ExportTraceServiceRequest>(&body, limit);
+            let found = stored::<EncodedRequest>(&body, limit);
+            prop_assert!(found == expected || expected.is_none(), "{found:?} {expected:?}");
+            prop_assert!(found.is_some() || !changes.is_empty());
+        }
+    }
+}
