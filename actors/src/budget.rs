@@ -17,7 +17,7 @@ pub struct Shares {
     pub heads_hard: u64,
     /// Recent log records kept in memory for replication and apply.
     pub wal_cache: u64,
-    /// Decoded pieces of blocks' indexes.
+    /// Decoded indexes of metrics, and decoded columns of spans.
     pub block_cache: u64,
     /// Open and sealing heads of all shards before a replay waits: it leaves room to shards that serve already.
     pub heads_replay: u64,

@@ -63,3 +63,13 @@ impl Error {
 }
 
 pub type Result<T> = std::result::Result<T, Error>;
+
+impl From<trine_store::rows::Error> for Error {
+    fn from(error: trine_store::rows::Error) -> Self {
+        match error {
+            trine_store::rows::Error::Read { source, .. } => Self::Io(source),
+            trine_store::rows::Error::Memory(exceeded) => Self::Memory(exceeded),
+            error => Self::Corrupt { what: "rows", reason: trine_store::error_chain(&error) },
+        }
+    }
+}

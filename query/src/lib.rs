@@ -9,6 +9,7 @@ pub mod completeness;
 pub mod error;
 pub mod fragment;
 pub mod helpers;
+mod lanes;
 pub mod logql;
 pub mod memory;
 pub mod promql;

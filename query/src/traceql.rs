@@ -3,6 +3,7 @@
 //! Start at [`engine`]: it parses the text ([`model`] has what goes in and comes out), scatters one fragment, and merges.
 //! A trace lives whole in one shard, so a shard evaluates complete traces and the asking node only merges hits.
 pub mod ast;
+mod columns;
 mod conditions;
 mod counting;
 pub mod duration;

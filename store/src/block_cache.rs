@@ -1,12 +1,11 @@
 //! Decoded pieces of blocks, bounded in bytes.
 use std::any::Any;
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::tsdb::Result;
+use hashbrown::HashMap;
 
-/// Holds decoded index pieces of any number of blocks; the least recently used go first. Share one among all blocks of a
+/// Holds decoded indexes and columns of any number of blocks; the least recently used go first. Share one among all blocks of a
 /// node, so that their number does not matter for memory.
 #[derive(Debug)]
 pub struct BlockCache {
@@ -35,18 +34,18 @@ impl BlockCache {
         Self { bytes_max, state: Mutex::default() }
     }
 
-    /// A number that no other block of this process has or had.
-    pub(super) fn register() -> u64 {
+    /// A number that no other block or piece of this process has or had.
+    pub(crate) fn register() -> u64 {
         static BLOCKS: AtomicU64 = AtomicU64::new(0);
         BLOCKS.fetch_add(1, Ordering::Relaxed)
     }
 
     /// The piece, loaded when it is not there. Two threads may load the same piece; nobody waits while another reads.
-    pub(super) fn get<T: Send + Sync + 'static>(
+    pub(crate) fn get<T: Send + Sync + 'static, E>(
         &self,
         key: (u64, u64),
-        load: impl FnOnce() -> Result<(T, usize)>,
-    ) -> Result<Arc<T>> {
+        load: impl FnOnce() -> Result<(T, usize), E>,
+    ) -> Result<Arc<T>, E> {
         if let Some(piece) = self.find(key) {
             return Ok(piece);
         }
@@ -56,7 +55,7 @@ impl BlockCache {
         Ok(piece)
     }
 
-    fn find<T: Send + Sync + 'static>(&self, key: (u64, u64)) -> Option<Arc<T>> {
+    pub(crate) fn find<T: Send + Sync + 'static>(&self, key: (u64, u64)) -> Option<Arc<T>> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.tick += 1;
         let tick = state.tick;
@@ -65,7 +64,7 @@ impl BlockCache {
         cached.piece.clone().downcast().ok()
     }
 
-    fn insert(&self, key: (u64, u64), piece: Arc<dyn Any + Send + Sync>, bytes: usize) {
+    pub(crate) fn insert(&self, key: (u64, u64), piece: Arc<dyn Any + Send + Sync>, bytes: usize) {
         if bytes > self.bytes_max {
             return;
         }
@@ -81,7 +80,7 @@ impl BlockCache {
     }
 
     /// Drops what is cached of a block that is closed.
-    pub(super) fn forget(&self, block: u64) {
+    pub(crate) fn forget(&self, block: u64) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let mut freed = 0;
         state.pieces.retain(|key, cached| {
@@ -115,7 +114,7 @@ mod tests {
     #[test]
     fn the_least_recently_used_go_first() {
         let cache = BlockCache::new(80);
-        let load = |at: u64| *cache.get((0, at), || Ok((at, 10))).unwrap();
+        let load = |at: u64| *cache.get((0, at), || Ok::<_, ()>((at, 10))).unwrap();
         (0..8).for_each(|at| assert_eq!(load(at), at));
         load(0);
         load(8);

@@ -4,6 +4,7 @@
 //! the columnar engine that serves log entries and spans, [`wal`] the one write-ahead log of a node. Nothing here awaits,
 //! reads a clock or opens a socket: callers pass `now_ms`.
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests may read clocks"))]
+mod block_cache;
 pub mod codec;
 pub mod entry;
 mod error_chain;

@@ -6,11 +6,11 @@
 mod attr_names;
 mod block;
 mod column;
+mod columns;
 mod config;
 mod count;
 mod error;
 mod filter;
-mod find;
 mod format;
 mod freeze;
 mod granule;
@@ -20,29 +20,34 @@ mod measure;
 mod merge;
 mod piece;
 mod presence;
+mod reading;
 mod region;
 mod row;
 mod run;
 mod scan;
 mod select;
+mod spans;
 mod stream;
 mod stream_table;
 mod tail;
-mod traces;
 mod view;
 mod write;
 
 pub(crate) use block::decode_tables;
 pub use block::{Block, BlockSummary, compact, contents, recount, seal, seal_counted, verify};
 pub(crate) use column::decode_columns;
+pub use columns::{Chunk, Mask, Values};
 pub use config::HeadConfig;
 pub use count::CountRows;
 pub use error::{Error, Result};
-pub use find::FoundTrace;
 pub use freeze::{FreezeJob, Frozen};
 pub use head::{HeadStats, HeadView, RowsHead};
 pub use measure::MeasureStreams;
 pub use row::{AttrRef, Row, RowBatch, TraceRows, ValueRef};
 pub use scan::{AttrCondition, AttrTest, RowOrder, RowScan, ScanStats, StreamSelector};
+pub use spans::{
+    EventColumns, Joiner, Parent, Place, SpanChunk, SpanChunks, SpanKey, TraceEntry, TraceId, TraceScan, TraceTable,
+    Tree, link_parents,
+};
 pub use stream::{StreamInfo, StreamRef, StreamStats};
-pub use view::{RowsView, Scan, TraceScan};
+pub use view::{RowsView, Scan};

@@ -7,12 +7,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proptest::prelude::*;
 use trine_store::index::{MatchOp, Matcher};
+use trine_store::level::Level;
 use trine_store::memory::{Account, QueryMemory};
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Attr, AttrsBuilder, Labels, Scope, Signal, Value, intrinsic};
 use trine_store::part::{PartRef, RowsPartBuilder};
 use trine_store::rows::{
-    AttrCondition, AttrTest, Block, HeadConfig, Row, RowOrder, RowScan, RowsHead, RowsView, StreamSelector, seal,
+    AttrCondition, AttrTest, Block, HeadConfig, Mask, Row, RowOrder, RowScan, RowsHead, RowsView, StreamSelector,
+    compact, seal, verify,
 };
 
 /// A row as the model keeps it.
@@ -45,6 +47,7 @@ struct Both {
     head: RowsHead,
     view: RowsView,
     position: u64,
+    level: Level,
     config: HeadConfig,
 }
 
@@ -58,7 +61,7 @@ impl Both {
             ..HeadConfig::default()
         };
         let head = RowsHead::new(signal, config.clone());
-        Self { signal, rows: Vec::new(), head, view: RowsView::new(signal), position: 0, config }
+        Self { signal, rows: Vec::new(), head, view: RowsView::new(signal), position: 0, level: Level::FIRST, config }
     }
 
     fn append(&mut self, tenant: usize, rows: &[ModelRow]) {
@@ -105,12 +108,26 @@ impl Both {
     }
 
     fn seal(&mut self) {
-        let head = std::mem::replace(&mut self.head, RowsHead::new(self.signal, self.config.clone())).view();
+        let head =
+            std::mem::replace(&mut self.head, RowsHead::new(self.signal, self.config.clone()).at(self.level)).view();
         let mut file = Vec::new();
         let summary = seal(&head, &mut file).unwrap();
         let block = Block::open(Arc::new(Bytes::from(file))).unwrap();
         assert_eq!(block.summary(), summary);
         self.view.blocks.push(Arc::new(block));
+    }
+
+    fn raise(&mut self) {
+        self.level = Level::SECOND;
+        self.head.raise(self.level);
+    }
+
+    fn compact(&mut self) {
+        self.view.blocks.iter().for_each(|block| verify(block).unwrap());
+        let mut file = Vec::new();
+        compact(self.signal, &self.config, &self.view.blocks, &self.view.cutoffs, &mut |_| Ok(()), &mut file).unwrap();
+        self.view.blocks = vec![Arc::new(Block::open(Arc::new(Bytes::from(file))).unwrap())];
+        verify(&self.view.blocks[0]).unwrap();
     }
 
     fn view(&mut self) -> RowsView {
@@ -219,8 +236,6 @@ fn trace_id(row: &ModelRow) -> [u8; 16] {
 }
 
 /// Whether a scan asks for a row.
-type Wanted<'f> = &'f dyn Fn(&ModelRow) -> bool;
-
 fn check_traces(both: &mut Both) {
     let view = both.view();
     for (tenant, name) in TENANTS.into_iter().enumerate() {
@@ -243,25 +258,16 @@ fn check_traces(both: &mut Both) {
                 assert_eq!(sorted(rows), sorted(of_trace[&trace.trace_id].clone()), "a trace comes whole");
                 got.push(trace.trace_id);
             }
+            if both.level == Level::SECOND {
+                got.sort_unstable();
+            }
             assert!(got.is_sorted_by(|a, b| a < b));
             for (id, rows) in &of_trace {
                 let matches = rows.iter().any(|r| in_range(r) && has_user(r));
                 assert!(got.contains(id) || !(exact || matches));
             }
         }
-        let first = |rows: &[ModelRow], wanted: &dyn Fn(&ModelRow) -> bool| {
-            rows.iter().filter(|r| wanted(r)).map(|r| r.time_ns).min()
-        };
-        let wanted: [(&RowScan, Wanted<'_>); 2] = [(&all, &|_| true), (&some, &|r| in_range(r) && has_user(r))];
-        for (scan, wanted) in wanted {
-            let found = view.find_traces(scan).unwrap();
-            assert!(found.is_sorted_by_key(|trace| std::cmp::Reverse((trace.time_ns, trace.trace_id))));
-            let found: BTreeMap<_, _> = found.iter().map(|trace| (trace.trace_id, trace.time_ns)).collect();
-            // Repeated spans with other times, and lists that may have the value, are found, too.
-            for (id, time_ns) in of_trace.iter().filter_map(|(id, rows)| Some((id, first(rows, wanted)?))) {
-                assert!(found.get(id).is_some_and(|found| *found <= time_ns), "{id:?} {time_ns}: {found:?}");
-            }
-        }
+        check_chunks(&view, tenant, &of_trace);
         for (id, rows) in &of_trace {
             let found = view.trace(name, id, &Account::unbounded()).unwrap();
             let found: Vec<_> = found.rows().map(|r| model_row(Signal::Traces, tenant, r)).collect();
@@ -273,10 +279,35 @@ fn check_traces(both: &mut Both) {
     }
 }
 
+/// Chunks have each span once, and each trace comes once and whole.
+fn check_chunks(view: &RowsView, tenant: usize, of_trace: &BTreeMap<[u8; 16], Vec<ModelRow>>) {
+    let chunks = view.span_chunks(&RowScan::new(TENANTS[tenant], i64::MIN, i64::MAX)).unwrap();
+    let mut spans = Vec::new();
+    let mut claimed = Vec::new();
+    for chunk in (0..chunks.latest_starts().count()).map(|at| chunks.chunk(at)) {
+        let mut rows = Mask::all(chunk.rows());
+        chunks.drop_repeats(&chunk, &mut rows).unwrap();
+        spans.extend(rows.iter().map(|row| model_row(Signal::Traces, tenant, chunk.row(row).unwrap())));
+        let split = chunks.split_rows(&chunk).unwrap();
+        let table = chunk.traces().unwrap();
+        for (trace, at) in table.traces.iter().zip(0..) {
+            assert!(split.contains(table.rows_of(at)[0]) || trace.span_count as usize == of_trace[&trace.id].len());
+            let Some(whole) = chunks.joiner(&chunk).claim(&trace.id).unwrap() else { continue };
+            let whole = whole.rows().map(|row| model_row(Signal::Traces, tenant, row)).collect();
+            assert_eq!(sorted(whole), sorted(of_trace[&trace.id].clone()));
+            claimed.push(trace.id);
+        }
+    }
+    claimed.sort_unstable();
+    assert!(claimed.iter().eq(of_trace.keys()));
+    assert_eq!(sorted(spans), sorted(of_trace.values().flatten().cloned().collect()));
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Append(usize, Vec<ModelRow>),
     Repeat,
+    Raise,
     Freeze,
     Seal,
 }
@@ -327,6 +358,7 @@ fn any_steps(signal: Signal) -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         6 => (0..2usize, rows).prop_map(|(tenant, rows)| Step::Append(tenant, rows)),
         1 => Just(Step::Repeat),
+        1 => Just(Step::Raise),
         2 => Just(Step::Freeze),
         1 => Just(Step::Seal),
     ];
@@ -348,12 +380,15 @@ fn run(signal: Signal, steps: &[Step]) {
                 }
             }
             Step::Freeze => both.freeze(),
+            Step::Raise => both.raise(),
             Step::Seal => both.seal(),
         }
     }
     let check = if signal == Signal::Logs { check_logs } else { check_traces };
     check(&mut both);
     both.seal();
+    check(&mut both);
+    both.compact();
     check(&mut both);
 }
 
@@ -379,6 +414,7 @@ proptest! {
                 for step in steps {
                     match step {
                         Step::Append(tenant, rows) => both.append(*tenant, rows),
+                        Step::Raise => both.raise(),
                         Step::Freeze if freezes => both.freeze(),
                         _ => {}
                     }

@@ -30,7 +30,10 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "entry_apply" => vec![split::join(entries().iter().map(Vec::as_slice))],
         "manifest" => manifests(),
         "metrics_block" => vec![include_bytes!("../../../store/tests/fixtures/metrics-block-v1.trnm").to_vec()],
-        "rows_block" => vec![include_bytes!("../../../store/tests/fixtures/rows-block-v1.trnr").to_vec()],
+        "rows_block" => vec![
+            include_bytes!("../../../store/tests/fixtures/rows-block-v1.trnr").to_vec(),
+            include_bytes!("../../../store/tests/fixtures/rows-block-v2.trnr").to_vec(),
+        ],
         "wal_segment" => wal_segment().into_iter().collect(),
         "promql" | "promql_eval" => texts(&PROMQL),
         "promql_selector" => texts(&["up", r#"{__name__=~"a|b", job!="x", i!~"y.*"}"#]),

@@ -108,6 +108,7 @@ fn rows_block(bytes: &[u8]) {
         let scan = RowScan { memory: memory.clone(), ..RowScan::new(tenant, i64::MIN, i64::MAX) };
         if signal == Signal::Traces {
             drop(view.trace(tenant, &[7; 16], &memory));
+            drop(span_chunks(&view, &scan));
         }
         let Ok(mut scan) = view.scan(&scan) else { continue };
         for _ in 0..BATCHES_MAX {
@@ -117,6 +118,20 @@ fn rows_block(bytes: &[u8]) {
             }
         }
     }
+}
+
+/// Reads the tables, trees and events of some chunks, as a query does.
+fn span_chunks(view: &RowsView, scan: &RowScan) -> rows::Result<()> {
+    let chunks = view.span_chunks(scan)?;
+    for chunk in (0..chunks.latest_starts().count().min(BATCHES_MAX)).map(|at| chunks.chunk(at)) {
+        assert_eq!(chunk.tree()?.order.len(), chunk.rows() as usize, "spans of the trees");
+        chunks.drop_repeats(&chunk, &mut chunks.split_rows(&chunk)?)?;
+        chunk.events()?;
+        for trace in &chunk.traces()?.traces {
+            chunks.joiner(&chunk).claim(&trace.id)?;
+        }
+    }
+    Ok(())
 }
 
 /// The only segment of a log that is opened again.

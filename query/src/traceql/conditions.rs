@@ -3,8 +3,7 @@ use trine_store::model::{Scope, intrinsic};
 use trine_store::rows::{AttrCondition, AttrTest};
 
 use crate::traceql::ast::{
-    AttributeScope, BinaryOp, Body, Field, FieldExpr, Form, Intrinsic, Pipeline, Query, SpansetExpr, SpansetOp, Stage,
-    Static,
+    AttributeScope, BinaryOp, Field, FieldExpr, Form, Intrinsic, Pipeline, SpansetExpr, SpansetOp, Stage, Static,
 };
 use crate::traceql::eval::lookup::SERVICE_NAME;
 
@@ -14,72 +13,62 @@ type Needed = Option<Vec<Vec<AttrCondition>>>;
 /// Beyond this many alternatives the statistics are not asked.
 const ALTERNATIVES_MAX: usize = 64;
 
-/// Lists of alternatives for a scan. Of each list, some span of a match satisfies one. Empty when nothing can be skipped.
-pub(crate) fn of_query(query: &Query) -> Vec<Vec<Vec<AttrCondition>>> {
-    match &query.body {
-        Body::Spans(pipeline) => sides_of_pipeline(pipeline),
-        Body::ScalarPipelines { .. } | Body::Metrics(_) => Vec::new(),
-    }
+/// Filters of which some span of each matching trace passes one. `None`: any span may do.
+pub(crate) fn of_matches(pipeline: &Pipeline) -> Option<Vec<&FieldExpr>> {
+    of_matching_set(first_set(pipeline)?)
 }
 
-fn sides_of_pipeline(pipeline: &Pipeline) -> Vec<Vec<Vec<AttrCondition>>> {
-    match pipeline.stages.first() {
-        Some(Stage::Spanset(expr)) => sides(expr),
-        _ => Vec::new(),
-    }
-}
-
-/// Alternatives of each side, where both must have spans.
-fn sides(expr: &SpansetExpr) -> Vec<Vec<Vec<AttrCondition>>> {
+fn of_matching_set(expr: &SpansetExpr) -> Option<Vec<&FieldExpr>> {
     match expr {
-        SpansetExpr::Pipeline(pipeline) => sides_of_pipeline(pipeline),
-        SpansetExpr::Op { op: SpansetOp::Relation(_, Form::Not), right, .. } => sides(right),
-        SpansetExpr::Filter(_) | SpansetExpr::Op { op: SpansetOp::Or, .. } => of_set(expr).into_iter().collect(),
-        SpansetExpr::Op { left, right, .. } => [sides(left), sides(right)].concat(),
+        SpansetExpr::Filter(filter) => Some(vec![filter.as_ref()?]),
+        SpansetExpr::Pipeline(pipeline) => of_matches(pipeline),
+        SpansetExpr::Op { op: SpansetOp::Or, left, right } => {
+            Some([of_matching_set(left)?, of_matching_set(right)?].concat())
+        }
+        SpansetExpr::Op { op: SpansetOp::Relation(_, Form::Not), right, .. } => of_matching_set(right),
+        // Both sides must have spans, so either one will do.
+        SpansetExpr::Op { left, right, .. } => {
+            [of_matching_set(left), of_matching_set(right)].into_iter().flatten().max_by_key(|side| rarity(side))
+        }
     }
 }
 
-/// Alternatives, one of which each span satisfies that a pipeline leaves; empty when nothing can be skipped.
-pub(crate) fn of_results(pipeline: &Pipeline) -> Vec<Vec<AttrCondition>> {
-    of_first(pipeline).unwrap_or_default()
+/// A guess at how few spans pass one of the filters: the higher, the fewer.
+fn rarity(filters: &[&FieldExpr]) -> Option<u32> {
+    let weight = |condition: &AttrCondition| match (condition.scope, condition.key.as_str()) {
+        _ if condition.test == AttrTest::Exists => 1,
+        (Some(Scope::Intrinsic), intrinsic::KIND) => 1,
+        (Some(Scope::Resource), _) => 2,
+        _ => 4,
+    };
+    of_any(filters)?.iter().map(|all| all.iter().map(weight).sum()).min()
 }
 
-fn of_first(pipeline: &Pipeline) -> Needed {
-    match pipeline.stages.first()? {
-        Stage::Spanset(expr) => of_result_set(expr),
-        Stage::Scalar { .. } | Stage::By(_) | Stage::Coalesce | Stage::Select(_) => None,
-    }
+/// Filters of which each span passes one that the pipeline leaves. `None`: any span may be left.
+pub(crate) fn of_results(pipeline: &Pipeline) -> Option<Vec<&FieldExpr>> {
+    of_result_set(first_set(pipeline)?)
 }
 
-fn of_result_set(expr: &SpansetExpr) -> Needed {
+fn of_result_set(expr: &SpansetExpr) -> Option<Vec<&FieldExpr>> {
     match expr {
-        SpansetExpr::Filter(filter) => of_expr(filter.as_ref()?),
-        SpansetExpr::Pipeline(pipeline) => of_first(pipeline),
+        SpansetExpr::Filter(filter) => Some(vec![filter.as_ref()?]),
+        SpansetExpr::Pipeline(pipeline) => of_results(pipeline),
         SpansetExpr::Op { op: SpansetOp::Relation(_, Form::Plain | Form::Not), right, .. } => of_result_set(right),
         // Spans of both sides are left.
-        SpansetExpr::Op { left, right, .. } => either(of_result_set(left), of_result_set(right)),
+        SpansetExpr::Op { left, right, .. } => Some([of_result_set(left)?, of_result_set(right)?].concat()),
     }
 }
 
-fn of_pipeline(pipeline: &Pipeline) -> Needed {
-    match pipeline.stages.first()? {
-        Stage::Spanset(expr) => of_set(expr),
-        Stage::Scalar { .. } | Stage::By(_) | Stage::Coalesce | Stage::Select(_) => None,
-    }
+fn first_set(pipeline: &Pipeline) -> Option<&SpansetExpr> {
+    if let Stage::Spanset(expr) = pipeline.stages.first()? { Some(expr) } else { None }
 }
 
-fn of_set(expr: &SpansetExpr) -> Needed {
-    match expr {
-        SpansetExpr::Filter(filter) => of_expr(filter.as_ref()?),
-        SpansetExpr::Pipeline(pipeline) => of_pipeline(pipeline),
-        SpansetExpr::Op { op: SpansetOp::Or, left, right } => either(of_set(left), of_set(right)),
-        SpansetExpr::Op { op: SpansetOp::Relation(_, Form::Not), right, .. } => of_set(right),
-        // Spans of both sides must be there: the side with fewer alternatives says more.
-        SpansetExpr::Op { left, right, .. } => fewer(of_set(left), of_set(right)),
-    }
+/// Conditions for a span that passes one of the filters.
+pub(crate) fn of_any(filters: &[&FieldExpr]) -> Needed {
+    filters.iter().map(|filter| of_expr(filter)).reduce(either)?
 }
 
-/// The same over one span.
+/// Conditions for a span that passes a filter.
 pub(crate) fn of_expr(expr: &FieldExpr) -> Needed {
     match expr {
         FieldExpr::Binary { op: BinaryOp::And, left, right } => both(of_expr(left), of_expr(right)),
@@ -220,12 +209,16 @@ fn exactly(value: i64) -> AttrTest {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::traceql::eval::pipeline::searched;
     use crate::traceql::parser::parse;
 
     #[test]
     fn conditions_of_queries() {
-        let shape =
-            |text: &str| -> Vec<usize> { of_query(&parse(text).unwrap()).concat().iter().map(Vec::len).collect() };
+        let shape = |text: &str| -> Vec<usize> {
+            let query = parse(text).unwrap();
+            let needed = of_matches(searched(&query).unwrap());
+            needed.as_deref().and_then(of_any).iter().flatten().map(Vec::len).collect()
+        };
         for (text, expected) in [
             ("{}", vec![]),
             ("{ span.a = 1 }", vec![1]),
@@ -235,7 +228,7 @@ mod tests {
             ("{ span.a = 1 || rootName = \"x\" }", vec![]),
             ("{ span.a = nil }", vec![]),
             ("{ status = unset }", vec![]),
-            ("{ status = error } >> { .a = 1 }", vec![1, 1, 1]),
+            ("{ status = error } >> { .a = 1 }", vec![1]),
             ("{ span.a = 1 } !>> {}", vec![]),
             ("{} >> { span.a = 1 }", vec![1]),
             ("by(span.a)", vec![]),

@@ -1,8 +1,5 @@
 //! First-stage functions of metrics queries, as shards evaluate them and the asking node ends them.
-use crate::traceql::ast::{
-    AttributeScope, BinaryOp, Field, FieldExpr, Intrinsic, MetricsExpr, MetricsFunction, Pipeline, SpansetExpr, Stage,
-    Static,
-};
+use crate::traceql::ast::{Field, FieldExpr, MetricsExpr, MetricsFunction, Pipeline};
 
 /// Buckets of time: bucket `i` holds `start_ns + i * step_ns < t <= start_ns + (i + 1) * step_ns`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,79 +41,6 @@ pub(crate) fn counted(expr: &MetricsExpr) -> Vec<Counted<'_>> {
         MetricsExpr::Rank { input, .. } | MetricsExpr::Filter { input, .. } => counted(input),
         MetricsExpr::Math { left, right, .. } => counted(left).into_iter().chain(counted(right)).collect(),
         MetricsExpr::Number(_) => Vec::new(),
-    }
-}
-
-/// Fields that a function reads, if those of each span alone say whether and how the span counts. `None` if the trace does.
-pub(crate) fn own_fields<'q>(counted: &Counted<'q>) -> Option<Vec<&'q Field>> {
-    let [Stage::Spanset(SpansetExpr::Filter(filter))] = &counted.pipeline.stages[..] else { return None };
-    // It shows the root's names.
-    if matches!(counted.function, MetricsFunction::Compare(..)) {
-        return None;
-    }
-    let mut fields: Vec<&Field> = counted.by.iter().chain(measured(counted.function)).collect();
-    if !fields.iter().all(|field| is_own(field)) || !filter.iter().all(|filter| reads_own(filter, &mut fields)) {
-        return None;
-    }
-    Some(fields)
-}
-
-/// Whether an expression reads only fields of its span, which are added to `fields`.
-fn reads_own<'q>(expr: &'q FieldExpr, fields: &mut Vec<&'q Field>) -> bool {
-    match expr {
-        FieldExpr::Static(_) => true,
-        FieldExpr::Field(field) => {
-            fields.push(field);
-            is_own(field)
-        }
-        FieldExpr::Unary { expr, .. } => reads_own(expr, fields),
-        FieldExpr::Binary { op: BinaryOp::Less, left, right } if is_root_test(left, right) => {
-            left.fields(&mut |field| fields.push(field));
-            true
-        }
-        FieldExpr::Binary { left, right, .. } => reads_own(left, fields) && reads_own(right, fields),
-    }
-}
-
-/// Whether `left < right` is `nestedSetParent < 0`, which only says that a span has no parent.
-fn is_root_test(left: &FieldExpr, right: &FieldExpr) -> bool {
-    let is_parent = matches!(left, FieldExpr::Field(Field::Intrinsic { intrinsic: Intrinsic::NestedSetParent, .. }));
-    is_parent && *right == FieldExpr::Static(Static::Int(0))
-}
-
-/// Whether all spans of a stream have the same value.
-pub(crate) fn is_of_stream(field: &Field) -> bool {
-    match field {
-        Field::Attribute { scope, parent, .. } => {
-            !parent && matches!(scope, AttributeScope::Resource | AttributeScope::Instrumentation)
-        }
-        Field::Intrinsic { intrinsic, .. } => {
-            matches!(intrinsic, Intrinsic::InstrumentationName | Intrinsic::InstrumentationVersion)
-        }
-    }
-}
-
-fn is_own(field: &Field) -> bool {
-    use Intrinsic::*;
-    match field {
-        Field::Attribute { parent, .. } => !parent,
-        Field::Intrinsic { intrinsic, .. } => match intrinsic {
-            Duration
-            | Name
-            | Status
-            | StatusMessage
-            | Kind
-            | SpanId
-            | ParentId
-            | EventName
-            | EventTimeSinceStart
-            | LinkSpanId
-            | LinkTraceId
-            | InstrumentationName
-            | InstrumentationVersion => true,
-            ChildCount | RootName | RootServiceName | TraceDuration | TraceId | NestedSetLeft | NestedSetRight
-            | NestedSetParent | Parent => false,
-        },
     }
 }
 
@@ -208,27 +132,6 @@ pub(crate) fn quantile(q: f64, counts: &[(i32, u64)]) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::traceql::ast::Body;
-    use crate::traceql::parser::parse;
-
-    #[test]
-    fn most_functions_need_no_whole_trace() {
-        for (text, is_own) in [
-            ("{} | rate()", true),
-            ("{ nestedSetParent<0 && true && status=error } | rate() by (resource.service.name)", true),
-            ("{ span.a = 1 || event:name = \"e\" } | quantile_over_time(duration, 0.9) by (name)", true),
-            ("{ nestedSetParent < 5 } | rate()", false),
-            ("{ rootName = \"a\" } | rate()", false),
-            ("{} | rate() by (rootServiceName)", false),
-            ("{} >> {} | rate()", false),
-            ("{} | count() > 2 | rate()", false),
-            ("{} | compare({ status = error })", false),
-        ] {
-            let query = parse(text).unwrap();
-            let Body::Metrics(expr) = &query.body else { panic!("{text}") };
-            assert_eq!(own_fields(&counted(expr)[0]).is_some(), is_own, "{text}");
-        }
-    }
 
     #[test]
     fn an_edge_belongs_to_the_bucket_that_ends_there() {

@@ -114,12 +114,12 @@ fn kept(trace: &Trace, matched: &[usize], around: Around) -> Vec<bool> {
     matched.iter().for_each(|&i| below[i] = Some(0));
     let mut above = below.clone();
     // `order` has parents before children.
-    for &i in &trace.order {
-        let from_parent = trace.spans[i].parent.and_then(|p| below[p]).map(|d| d + 1);
+    for (i, parent) in trace.top_down() {
+        let from_parent = parent.and_then(|p| below[p]).map(|d| d + 1);
         below[i] = below[i].or(from_parent);
     }
-    for &i in trace.order.iter().rev().filter(|_| around.keep_hierarchy) {
-        if let (Some(parent), Some(distance)) = (trace.spans[i].parent, above[i]) {
+    for (i, parent) in trace.top_down().rev().filter(|_| around.keep_hierarchy) {
+        if let (Some(parent), Some(distance)) = (parent, above[i]) {
             above[parent] = Some(above[parent].map_or(distance + 1, |d| d.min(distance + 1)));
         }
     }

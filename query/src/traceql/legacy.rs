@@ -1,8 +1,9 @@
 //! Search by tags, as it was before TraceQL: a trace matches when each tag is found on some resource or span.
 use trine_store::model::{Attr, Scope, Value};
-use trine_store::rows::{AttrCondition, AttrTest};
 
-use crate::traceql::ast::Status;
+use crate::traceql::ast::{
+    AttributeScope, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline, SpansetExpr, Stage, Static, Status,
+};
 use crate::traceql::eval::pipeline::hit;
 use crate::traceql::model::TraceHit;
 use crate::traceql::trace::Trace;
@@ -41,13 +42,25 @@ impl TagMatch {
         fits.then(|| hit(trace, Vec::new()))
     }
 
-    /// What the storage may skip by: all tags are needed, so one that is an attribute for sure decides.
-    pub(crate) fn conditions(&self) -> Vec<Vec<AttrCondition>> {
-        let is_attribute =
-            |key: &str| !["name", "root.name", "root.service.name", "status.code", "error"].contains(&key);
-        let exists =
-            |(key, _): &(String, String)| AttrCondition { scope: None, key: key.clone(), test: AttrTest::Exists };
-        self.tags.iter().find(|(key, _)| is_attribute(key)).map(exists).into_iter().map(|c| vec![c]).collect()
+    /// A pipeline that every match passes, and that reads the attributes of all tags.
+    pub(crate) fn candidates(&self) -> Pipeline {
+        let attribute = |scope, key: &str| Field::Attribute { scope, parent: false, name: key.to_owned() };
+        let binary = |op, left, right| FieldExpr::Binary { op, left: Box::new(left), right: Box::new(right) };
+        let compare = |field, op, value| binary(op, FieldExpr::Field(field), FieldExpr::Static(value));
+        let keys = self.tags.iter().map(|(key, _)| key.as_str());
+        // All tags are needed, so one that is an attribute for sure is enough.
+        let mut attributes = keys
+            .clone()
+            .filter(|key| !["name", "root.name", "root.service.name", "status.code", "error"].contains(key));
+        let exists = attributes.next().map(|key| {
+            let exists = |scope| compare(attribute(scope, key), BinaryOp::NotEq, Static::Nil);
+            binary(BinaryOp::Or, exists(AttributeScope::Span), exists(AttributeScope::Resource))
+        });
+        let duration = Field::Intrinsic { intrinsic: Intrinsic::TraceDuration, scoped: false };
+        let lasts = self.min_duration_ns.map(|ns| compare(duration, BinaryOp::GreaterEq, Static::Duration(ns)));
+        let filters = [exists, lasts].map(|filter| Stage::Spanset(SpansetExpr::Filter(filter)));
+        let read = Stage::Select(keys.map(|key| attribute(AttributeScope::Span, key)).collect());
+        Pipeline { stages: filters.into_iter().chain([read]).collect() }
     }
 }
 

@@ -1,18 +1,23 @@
 //! Runs a fragment over the shards of one node.
+mod chunks;
 mod frames;
-mod lanes;
 mod search;
 mod series;
 mod tags;
+mod visit;
 
 use std::sync::Arc;
 
+use trine_store::rows::RowsView;
 use trine_store::shard::ShardView;
 
 use crate::error::{Error, Result};
 use crate::fragment::{Fragment, FragmentLimits, Sink};
+use crate::traceql::eval::pipeline::searched;
 use crate::traceql::fragment::{Ask, Bounds, Request};
-use crate::traceql::source::{Range, TraceSource};
+use crate::traceql::legacy::TagMatch;
+use crate::traceql::parser::parse;
+use crate::traceql::source::Range;
 
 use frames::Frames;
 
@@ -24,38 +29,43 @@ pub(crate) fn run(
     limits: &FragmentLimits,
     sink: &mut Sink<'_>,
 ) -> Result<()> {
-    lanes::run(&fragment.payload, tenant, shards, limits, sink)
-}
-
-/// The sources that a thread works on, one after the other.
-type Sources<'i, 's> = dyn Iterator<Item = &'s dyn TraceSource> + 'i;
-
-/// The same over any sources.
-pub(crate) fn run_over(
-    payload: &[u8],
-    sources: &mut Sources<'_, '_>,
-    limits: &FragmentLimits,
-    sink: &mut Sink<'_>,
-) -> Result<()> {
+    let shards = Shards { tenant, views: shards };
     let mut frames = Frames::new(limits, sink);
-    match Request::read(payload)? {
+    match Request::read(&fragment.payload)? {
         Ask::Trace(id) => {
             let id = id.try_into().map_err(|_| Error::Corrupt {
                 what: "TraceQL message",
                 reason: "trace id of the wrong length".to_owned(),
             })?;
-            search::trace(&id, sources, &mut frames)?;
+            search::trace(&id, shards, &mut frames)?;
         }
-        Ask::Search(ask) => search::search(&search::Matcher::of_query(&ask.query)?, ask.bounds, sources, &mut frames)?,
+        Ask::Search(ask) => search::search(searched(&parse(&ask.query)?)?, None, ask.bounds, shards, &mut frames)?,
         Ask::TagSearch(ask) => {
-            let bounds = ask.bounds;
-            search::search(&search::Matcher::of_tags(ask), bounds, sources, &mut frames)?;
+            let tags = TagMatch {
+                tags: ask.tags.into_iter().map(|pair| (pair.key, pair.value)).collect(),
+                min_duration_ns: ask.min_duration_ns,
+                max_duration_ns: ask.max_duration_ns,
+            };
+            search::search(&tags.candidates(), Some(tags), ask.bounds, shards, &mut frames)?;
         }
-        Ask::Series(ask) => series::series(&ask, sources, &mut frames)?,
-        Ask::Tags(ask) => tags::names(&ask, sources, &mut frames)?,
-        Ask::TagValues(ask) => tags::values(&ask, sources, &mut frames)?,
+        Ask::Series(ask) => series::series(&ask, shards, &mut frames)?,
+        Ask::Tags(ask) => tags::names(&ask, shards, &mut frames)?,
+        Ask::TagValues(ask) => tags::values(&ask, shards, &mut frames)?,
     }
     frames.flush()
+}
+
+/// The data that a fragment may read: one tenant's, in the shards of this node.
+#[derive(Clone, Copy)]
+struct Shards<'a> {
+    tenant: &'a str,
+    views: &'a [Arc<ShardView>],
+}
+
+impl<'a> Shards<'a> {
+    fn traces(self) -> impl Iterator<Item = &'a RowsView> {
+        self.views.iter().map(|shard| &shard.traces)
+    }
 }
 
 impl Bounds {

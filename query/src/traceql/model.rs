@@ -195,17 +195,11 @@ pub struct SearchAnswer {
 pub struct SearchMetrics {
     pub inspected_traces: u64,
     pub inspected_spans: u64,
-    /// Bytes of the spans that were looked at, about as many as their encoding has.
+    /// Bytes of the columns that were decompressed and of the spans that were copied.
     pub inspected_bytes: u64,
 }
 
 impl SearchMetrics {
-    /// Counts spans that were looked at.
-    pub(crate) fn inspect(&mut self, spans: &[SpanRow]) {
-        self.inspected_spans += spans.len() as u64;
-        self.inspected_bytes += spans.iter().map(|s| s.bytes_len() as u64).sum::<u64>();
-    }
-
     pub(crate) fn add(&mut self, other: Self) {
         self.inspected_traces += other.inspected_traces;
         self.inspected_spans += other.inspected_spans;

@@ -1,6 +1,7 @@
 //! Tests that need more than one module.
 mod corpus;
 mod evaluate;
+mod generate;
 mod metrics;
 mod roundtrip;
 mod rows;

@@ -33,3 +33,12 @@ pub const SCOPE_DROPPED_ATTRIBUTES_COUNT: &str = "scope_dropped_attributes_count
 pub const RESOURCE_DROPPED_ATTRIBUTES_COUNT: &str = "resource_dropped_attributes_count";
 pub const RESOURCE_SCHEMA_URL: &str = "resource_schema_url";
 pub const SCOPE_SCHEMA_URL: &str = "scope_schema_url";
+/// The intrinsics in the key of a span stream.
+pub const OF_STREAMS: [&str; 6] = [
+    SCOPE_NAME,
+    SCOPE_VERSION,
+    SCOPE_DROPPED_ATTRIBUTES_COUNT,
+    RESOURCE_DROPPED_ATTRIBUTES_COUNT,
+    RESOURCE_SCHEMA_URL,
+    SCOPE_SCHEMA_URL,
+];

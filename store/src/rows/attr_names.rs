@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::error::{Result, decoding};
-use super::granule::{Granule, OpenGranule, ReadCounters};
+use super::granule::{Granule, OpenGranule};
 use super::piece::{ClosedPiece, Source};
 use super::presence::present;
+use super::reading::Reading;
 use super::row::AttrRef;
 use super::scan::{StreamSelector, overlaps};
 use super::tail::TailBatch;
@@ -22,7 +23,7 @@ pub(crate) fn attr_columns(
     range: (i64, i64),
     memory: &Account,
 ) -> Result<Vec<(Scope, String, ValueType)>> {
-    let counters = Arc::new(ReadCounters { memory: memory.clone(), ..ReadCounters::default() });
+    let reading = Reading::new(memory, None);
     let mut found = Columns::new();
     let mut cut = Vec::new();
     for piece in pieces(sources, range) {
@@ -42,7 +43,7 @@ pub(crate) fn attr_columns(
         if columns.all(|c| found.contains(&(c.scope, c.key.clone(), c.value_type))) {
             continue;
         }
-        let open = OpenGranule::open(granule.clone(), counters.clone())?;
+        let open = OpenGranule::open(granule.clone(), reading.clone())?;
         let is_present = open.columns_of((0..open.len() as u32).filter(|row| contains(range, open.time_ns(*row))))?;
         for (column, _) in granule.meta.columns.iter().zip(is_present).filter(|(_, is)| *is) {
             add(&mut found, column.scope, &column.key, column.value_type);
@@ -84,15 +85,15 @@ pub(crate) fn attr_values(
     (scope, key): (Scope, &str),
     range: (i64, i64),
     limit: usize,
-    memory: &Account,
+    reading: &Arc<Reading>,
 ) -> Result<Vec<Value>> {
+    let memory = &reading.memory;
     let mut found = Distinct { limit, values: BTreeMap::new(), held: memory.open() };
     for stream in present(tenant, &StreamSelector::All, range, sources, memory)? {
         for attr in stream.attrs().iter().filter(|a| a.scope == scope && a.key == key) {
             found.add(attr.value.clone())?;
         }
     }
-    let counters = Arc::new(ReadCounters { memory: memory.clone(), ..ReadCounters::default() });
     for piece in pieces(sources, range) {
         match piece {
             ClosedPiece::Granule(granule) => {
@@ -101,7 +102,7 @@ pub(crate) fn attr_values(
                 if columns.is_empty() {
                     continue;
                 }
-                let open = OpenGranule::open(granule.clone(), counters.clone())?;
+                let open = OpenGranule::open(granule.clone(), reading.clone())?;
                 for (at, column) in columns {
                     if is_within(piece, range) {
                         for value in open.column(at)?.candidates(column.value_type) {
@@ -116,6 +117,7 @@ pub(crate) fn attr_values(
                     }
                 }
             }
+            ClosedPiece::Tail(batch) if !batch.has(scope, key) => {}
             ClosedPiece::Tail(batch) => tail_values(batch, (scope, key), range, &mut found)?,
         }
     }
@@ -171,7 +173,7 @@ impl Distinct {
 
 /// Pieces with rows that may be in the time range.
 fn pieces(sources: &[Source], (min_ns, max_ns): (i64, i64)) -> impl Iterator<Item = &ClosedPiece> {
-    sources.iter().flat_map(|s| &s.pieces).filter(move |p| overlaps(p.times(), min_ns, max_ns))
+    sources.iter().flat_map(|s| s.pieces.iter()).filter(move |p| overlaps(p.times(), min_ns, max_ns))
 }
 
 fn contains((min_ns, max_ns): (i64, i64), time_ns: i64) -> bool {

@@ -1,4 +1,5 @@
 //! Sealed blocks of rows: one file, per-tenant sections, read by range.
+mod digest;
 mod footer;
 mod inspect;
 mod seal;
@@ -12,11 +13,11 @@ pub use seal::{compact, seal, seal_counted};
 pub use verify::{recount, verify};
 
 use self::footer::{Footer, SectionEntry, decode_header, decode_trailer};
-use self::section::{decode_granules, decode_labels, decode_streams};
+use self::section::{Directory, decode_labels, decode_streams};
 use super::error::{Error, Result, decoding};
-use super::format::{HEADER_BYTES, TRAILER_BYTES};
+use super::format::{HEADER_BYTES, TRAILER_BYTES, Version};
 use super::granule::Granule;
-use super::piece::{ClosedPiece, Source};
+use super::piece::{ClosedPiece, Source, StoredIndex};
 use super::region::Region;
 use super::stream_table::{Segment, StreamTable};
 use crate::model::Signal;
@@ -57,6 +58,7 @@ pub struct Block {
     name: String,
     file: Arc<dyn ReadAt>,
     signal: Signal,
+    pub(super) version: Version,
     footer: Footer,
     sections: Vec<OnceLock<Source>>,
     /// What is known of a block whose file is gone: then everything else is an [`Error::Lost`].
@@ -73,7 +75,7 @@ impl Block {
     pub fn lost(name: &str, signal: Signal, summary: BlockSummary) -> Self {
         let file = Arc::new(bytes::Bytes::new());
         let (footer, sections) = (Footer { digest: summary.digest, ..Footer::default() }, Vec::new());
-        Self { name: name.to_owned(), file, signal, footer, sections, lost: Some(summary) }
+        Self { name: name.to_owned(), file, signal, version: Version::First, footer, sections, lost: Some(summary) }
     }
 
     /// The name it was opened by.
@@ -102,7 +104,7 @@ impl Block {
         let read = |region, at| move |source| Error::Read { region, at, source };
         file.read_exact_at(&mut header, 0).map_err(read("block header", 0))?;
         file.read_exact_at(&mut trailer, trailer_at).map_err(read("block trailer", trailer_at))?;
-        let signal = decode_header(&header)?;
+        let (signal, version) = decode_header(&header)?;
         let footer = decode_trailer(&trailer, trailer_at)?.read(&*file, 0, "block footer")?;
         let footer = Footer::decode(&footer).map_err(decoding("block footer"))?;
         let is_inside = |s: &SectionEntry| s.at.checked_add(s.len).is_some_and(|end| end <= len);
@@ -110,7 +112,7 @@ impl Block {
             return Err(Error::Mismatch { region: "block footer" });
         }
         let sections = footer.sections.iter().map(|_| OnceLock::new()).collect();
-        Ok(Self { name: name.to_owned(), file, signal, footer, sections, lost: None })
+        Ok(Self { name: name.to_owned(), file, signal, version, footer, sections, lost: None })
     }
 
     pub fn signal(&self) -> Signal {
@@ -156,18 +158,20 @@ impl Block {
             .map_err(decoding("streams"))?;
         let index =
             decode_labels(&read(&entry.labels, "label index")?, entry.streams_len).map_err(decoding("label index"))?;
-        let granules = decode_granules(&read(&entry.granules, "granule directory")?, entry.streams_len)
-            .map_err(decoding("granule directory"))?;
+        let Directory { granules, pages } =
+            Directory::decode(&read(&entry.granules, "granule directory")?, entry.streams_len, self.version)
+                .map_err(decoding("granule directory"))?;
         let mut table = StreamTable::default();
         table.push(Arc::new(Segment::with_index(&Arc::from(entry.tenant.as_str()), streams, index)));
         let pieces = granules
             .into_iter()
             .map(|(base, meta)| {
                 let base = entry.at.saturating_add(base);
-                ClosedPiece::Granule(Arc::new(Granule { meta, file: self.file.clone(), base }))
+                ClosedPiece::Granule(Arc::new(Granule::new(meta, self.file.clone(), base)))
             })
             .collect();
-        Ok(Source { streams: Arc::new(table), pieces })
+        let index = pages.map(|pages| Arc::new(StoredIndex { file: self.file.clone(), base: entry.at, pages }));
+        Ok(Source { index, ..Source::new(Arc::new(table), pieces) })
     }
 }
 
@@ -178,6 +182,8 @@ pub(crate) fn decode_tables(bytes: &[u8]) {
     drop(decode_streams(bytes, STREAMS, Signal::Logs));
     drop(decode_streams(bytes, STREAMS, Signal::Traces));
     drop(decode_labels(bytes, STREAMS));
-    drop(decode_granules(bytes, STREAMS));
+    drop(Directory::decode(bytes, STREAMS, Version::First));
+    drop(Directory::decode(bytes, STREAMS, Version::Second));
+    super::spans::decode_derived(bytes);
     super::granule::decode_pieces(bytes);
 }

@@ -25,6 +25,7 @@ pub(crate) struct Blobs {
 }
 
 impl Blobs {
+    #[inline]
     pub(crate) fn push(&mut self, blob: &[u8]) {
         self.bytes.extend_from_slice(blob);
         self.ends.push(self.bytes.len() as u32);
@@ -34,6 +35,7 @@ impl Blobs {
         self.ends.len()
     }
 
+    #[inline]
     pub(crate) fn get(&self, i: usize) -> Option<&[u8]> {
         let from = if i == 0 { 0 } else { *self.ends.get(i - 1)? as usize };
         self.bytes.get(from..*self.ends.get(i)? as usize)
@@ -92,6 +94,7 @@ impl Column {
     }
 
     /// Appends a value of the column's type and returns its raw bytes; a value of another type is a caller's mistake.
+    #[inline]
     pub(crate) fn push(&mut self, value: ValueRef<'_>) -> usize {
         match (self, value) {
             (Self::Empty(n), ValueRef::Empty) => {
@@ -133,7 +136,19 @@ impl Column {
         }
     }
 
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let of_blobs = |all: &Blobs| all.bytes.capacity() + all.ends.capacity() * size_of::<u32>();
+        match self {
+            Self::Empty(_) => 0,
+            Self::Bools(all) => all.len(),
+            Self::Ints(_) | Self::Doubles(_) => self.len() * size_of::<u64>(),
+            Self::Blobs(all) => of_blobs(all),
+            Self::Dict(all, ids) => of_blobs(all) + size_of_val(&ids[..]),
+        }
+    }
+
     /// Blob `i` of a blob column.
+    #[inline]
     pub(crate) fn blob(&self, i: usize) -> Option<&[u8]> {
         match self {
             Self::Blobs(all) => all.get(i),
@@ -143,6 +158,7 @@ impl Column {
     }
 
     /// Value `i` as `value_type`; strings were checked when the column was decoded.
+    #[inline]
     pub(crate) fn value(&self, i: usize, value_type: ValueType) -> Option<ValueRef<'_>> {
         Some(match self {
             Self::Empty(_) => ValueRef::Empty,
@@ -175,7 +191,7 @@ impl Column {
                 out.push(encoding::DOUBLES);
                 all.iter().for_each(|v| out.extend_from_slice(&v.to_bits().to_le_bytes()));
             }
-            Self::Blobs(all) => encode_blobs(all, out),
+            Self::Blobs(all) => drop(encode_blobs(all, out)),
             Self::Dict(all, ids) => encode_dict(all, ids, out),
         }
     }
@@ -221,6 +237,7 @@ impl Column {
 }
 
 /// A blob as a value; `None` for a string that is not UTF-8.
+#[inline]
 pub(crate) fn blob_value(blob: &[u8], value_type: ValueType) -> Option<ValueRef<'_>> {
     Some(match value_type {
         ValueType::Str => ValueRef::Str(std::str::from_utf8(blob).ok()?),
@@ -250,38 +267,43 @@ fn decode_ints(r: &mut Reader<'_>, count: usize, delta: bool) -> Result<Vec<i64>
         return Err(Error::Truncated { what: "ints", at: r.position() });
     }
     let mut last = 0i64;
-    (0..count)
-        .map(|_| {
-            let v = r.ivarint("int")?;
-            last = if delta { last.wrapping_add(v) } else { v };
-            Ok(last)
-        })
-        .collect()
+    let mut ints = Vec::with_capacity(count);
+    for _ in 0..count {
+        let v = r.ivarint("int")?;
+        last = if delta { last.wrapping_add(v) } else { v };
+        ints.push(last);
+    }
+    Ok(ints)
 }
 
-/// Fixed-width, dictionary or plain, whichever is expected to be smallest.
-fn encode_blobs(all: &Blobs, out: &mut Vec<u8>) {
+/// Fixed-width, dictionary or plain, whichever is expected to be smallest. Returns the distinct values.
+pub(crate) fn encode_blobs(all: &Blobs, out: &mut Vec<u8>) -> Blobs {
     let (distinct, ids) = distinct(all);
-    if distinct.len() * 4 <= all.len() * 3 {
-        return encode_dict(&distinct, &ids, out);
-    }
     let width = all.get(0).map_or(0, <[u8]>::len);
-    if width > 0 && all.iter().all(|b| b.len() == width) {
+    if distinct.len() * 4 <= all.len() * 3 {
+        encode_dict(&distinct, &ids, out);
+    } else if width > 0 && all.iter().all(|b| b.len() == width) {
         out.push(encoding::BLOBS_FIXED);
         put_uvarint(out, width as u64);
         out.extend_from_slice(&all.bytes);
-        return;
+    } else {
+        out.push(encoding::BLOBS);
+        all.encode(out);
     }
-    out.push(encoding::BLOBS);
-    all.encode(out);
+    distinct
 }
 
 /// Distinct blobs in order of their first use, and the position of each value in them.
-fn distinct(all: &Blobs) -> (Blobs, Vec<u32>) {
+pub(crate) fn distinct(all: &Blobs) -> (Blobs, Vec<u32>) {
     let mut distinct = Blobs::default();
-    let mut table: HashTable<u32> = HashTable::new();
+    let mut table: HashTable<u32> = HashTable::with_capacity(all.len());
     let mut ids = Vec::with_capacity(all.len());
+    let mut last = None;
     for blob in all.iter() {
+        if last.replace(blob) == Some(blob) {
+            ids.push(ids[ids.len() - 1]);
+            continue;
+        }
         let hash = super::filter::value_hash(blob);
         let known = table.find(hash, |&id| distinct.get(id as usize) == Some(blob)).copied();
         ids.push(known.unwrap_or_else(|| {
@@ -296,11 +318,6 @@ fn distinct(all: &Blobs) -> (Blobs, Vec<u32>) {
     (distinct, ids)
 }
 
-/// Distinct values of a blob column, for its filter and statistics.
-pub(crate) fn distinct_blobs(all: &Blobs) -> Blobs {
-    distinct(all).0
-}
-
 fn encode_dict(all: &Blobs, ids: &[u32], out: &mut Vec<u8>) {
     out.push(encoding::BLOBS_DICT);
     put_uvarint(out, all.len() as u64);
@@ -311,7 +328,11 @@ fn encode_dict(all: &Blobs, ids: &[u32], out: &mut Vec<u8>) {
         _ => 4,
     };
     out.push(width as u8);
-    ids.iter().for_each(|id| out.extend_from_slice(&id.to_le_bytes()[..width]));
+    match width {
+        1 => out.extend(ids.iter().map(|id| *id as u8)),
+        2 => out.extend(ids.iter().flat_map(|id| (*id as u16).to_le_bytes())),
+        _ => out.extend(ids.iter().flat_map(|id| id.to_le_bytes())),
+    }
 }
 
 fn decode_dict(r: &mut Reader<'_>, count: usize) -> Result<Column, Error> {
@@ -324,12 +345,13 @@ fn decode_dict(r: &mut Reader<'_>, count: usize) -> Result<Column, Error> {
     }
     let width = usize::from(width);
     let len = count.checked_mul(width).ok_or(Error::Invalid { what: "ids count", at })?;
-    let ids: Vec<u32> = r
-        .take(len, "dictionary ids")?
-        .chunks_exact(width)
-        .map(|c| c.iter().rev().fold(0u32, |id, &b| id << 8 | u32::from(b)))
-        .collect();
-    if ids.iter().any(|&id| id as usize >= n) {
+    let bytes = r.take(len, "dictionary ids")?;
+    let ids: Vec<u32> = match width {
+        1 => bytes.iter().map(|id| u32::from(*id)).collect(),
+        2 => bytes.as_chunks().0.iter().map(|id| u32::from(u16::from_le_bytes(*id))).collect(),
+        _ => bytes.as_chunks().0.iter().map(|id| u32::from_le_bytes(*id)).collect(),
+    };
+    if ids.iter().copied().max().is_some_and(|id| id as usize >= n) {
         return Err(Error::Invalid { what: "dictionary id", at });
     }
     Ok(Column::Dict(all, ids))

@@ -3,6 +3,7 @@ use std::sync::Arc;
 
 use super::config::HeadConfig;
 use super::error::Result;
+use super::format::Version;
 use super::head::RowsHead;
 use super::run::{Run, build_run};
 use super::stream_table::StreamTable;
@@ -13,6 +14,7 @@ use crate::model::Signal;
 #[derive(Debug)]
 pub struct FreezeJob {
     pub(super) signal: Signal,
+    pub(super) version: Version,
     pub(super) config: HeadConfig,
     pub(super) streams: Arc<StreamTable>,
     /// The newest runs, to be merged; or none.
@@ -32,7 +34,7 @@ pub struct Frozen {
 impl FreezeJob {
     /// Runs on the pool. Fails only if the head's memory is damaged.
     pub fn run(self) -> Result<Frozen> {
-        let run = build_run(self.signal, &self.config, &self.streams, &self.runs, &self.tail)?;
+        let run = build_run((self.signal, self.version), &self.config, &self.streams, &self.runs, &self.tail)?;
         Ok(Frozen { run: Arc::new(run), runs_len: self.runs.len(), tail_len: self.tail.len() })
     }
 }
@@ -48,7 +50,7 @@ impl RowsHead {
         let (runs, tail) = if is_full { (Vec::new(), self.tail.clone()) } else { (self.runs_to_merge()?, Vec::new()) };
         self.job_in_flight = true;
         let streams = self.view().streams.clone();
-        Some(FreezeJob { signal: self.signal, config: self.config.clone(), streams, runs, tail })
+        Some(FreezeJob { signal: self.signal, version: self.version, config: self.config.clone(), streams, runs, tail })
     }
 
     /// Takes the result of the job in flight. Views published before keep their pieces.

@@ -5,13 +5,15 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 
 use super::config::HeadConfig;
+use super::format::Version;
 use super::piece::Source;
-use super::run::{Run, source_of};
+use super::run::{Run, sources_of};
 use super::stream::{StreamInfo, StreamRef};
 use super::stream_table::{Segment, StreamTable, TenantStream};
 use super::tail::TailBatch;
 use crate::codec::Error;
 use crate::facts::PartOutcome;
+use crate::level::Level;
 use crate::model::Signal;
 
 /// Streams that are scanned before they become an indexed segment.
@@ -21,6 +23,8 @@ const OPEN_STREAMS_MAX: usize = 512;
 #[derive(Debug)]
 pub struct HeadView {
     pub(crate) signal: Signal,
+    /// Version of the block that the seal writes.
+    pub(crate) version: Version,
     pub(crate) config: HeadConfig,
     pub(crate) streams: Arc<StreamTable>,
     /// Oldest first.
@@ -31,8 +35,8 @@ pub struct HeadView {
 
 impl HeadView {
     /// The tenant's pieces, oldest first.
-    pub(crate) fn source(&self, tenant: &str) -> Source {
-        source_of(tenant, &self.streams, &self.runs, &self.tail)
+    pub(crate) fn sources(&self, tenant: &str) -> Vec<Source> {
+        sources_of(self.signal, tenant, &self.streams, &self.runs, &self.tail)
     }
 
     /// Repeated rows of the tenant that were left out when the head was compressed.
@@ -65,6 +69,7 @@ pub struct HeadStats {
 #[derive(Debug)]
 pub struct RowsHead {
     pub(super) signal: Signal,
+    pub(super) version: Version,
     pub(super) config: HeadConfig,
     tenants: HashSet<Arc<str>>,
     defined: Vec<TenantStream>,
@@ -87,6 +92,7 @@ impl RowsHead {
     pub fn new(signal: Signal, config: HeadConfig) -> Self {
         Self {
             signal,
+            version: Version::First,
             config,
             tenants: HashSet::new(),
             defined: Vec::new(),
@@ -100,6 +106,20 @@ impl RowsHead {
             last_position: 0,
             view: None,
             stats: HeadStats::default(),
+        }
+    }
+
+    /// The same head in a shard of another feature level than the first.
+    pub fn at(mut self, level: Level) -> Self {
+        self.raise(level);
+        self
+    }
+
+    /// Follows the shard to a higher feature level.
+    pub fn raise(&mut self, level: Level) {
+        if level >= Level::SECOND && self.signal == Signal::Traces {
+            self.version = Version::Second;
+            self.view = None;
         }
     }
 
@@ -163,6 +183,7 @@ impl RowsHead {
         self.publish_streams();
         let view = Arc::new(HeadView {
             signal: self.signal,
+            version: self.version,
             config: self.config.clone(),
             streams: self.streams.clone(),
             runs: self.runs.clone(),

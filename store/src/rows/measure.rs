@@ -170,9 +170,10 @@ fn unclear(scan: &RowScan, stretches: &[Stretch], pieces_count: usize) -> Vec<bo
 fn of_pieces(sources: Vec<Source>, is_chosen: &[bool]) -> Vec<Source> {
     let mut is_chosen = is_chosen.iter();
     let mut next = || is_chosen.next().copied().unwrap_or(false);
-    let chosen = sources.into_iter().map(|Source { streams, mut pieces }| {
+    let chosen = sources.into_iter().map(|Source { streams, pieces, .. }| {
+        let mut pieces = pieces.to_vec();
         pieces.retain(|_| next());
-        Source { streams, pieces }
+        Source::new(streams, pieces)
     });
     chosen.filter(|source| !source.pieces.is_empty()).collect()
 }

@@ -8,8 +8,9 @@ use std::sync::atomic::Ordering;
 
 use super::error::Result;
 use super::filter::{needle_keys, value_hash};
-use super::granule::{Granule, ReadCounters};
+use super::granule::Granule;
 use super::piece::{ClosedPiece, Piece, Source};
+use super::reading::Reading;
 use super::row::{AttrRef, Row, RowBatch, ValueRef};
 use super::scan::{RowOrder, RowScan, ScanStats};
 use super::select::{NOT_SELECTED, Selection};
@@ -40,7 +41,7 @@ pub(crate) struct LogMerge {
     /// Rows yielded at `recent_key`, by hash, while another piece may repeat them.
     recent_key: Key,
     recent: HashMap<u64, Vec<(Arc<Piece>, u32)>>,
-    counters: Arc<ReadCounters>,
+    reading: Arc<Reading>,
     stats: ScanStats,
     /// For the selection and the list of pieces.
     _held: Charge,
@@ -64,7 +65,7 @@ impl LogMerge {
     pub(crate) fn new(scan: RowScan, sources: Vec<Source>) -> Result<Self> {
         let held = scan.memory.charge(Selection::bytes(&sources))?;
         let selection = Selection::new(&scan.tenant, &scan.streams, &sources);
-        let counters = Arc::new(ReadCounters { memory: scan.memory.clone(), ..ReadCounters::default() });
+        let reading = Reading::new(&scan.memory, None);
         let mut merge = Self {
             needle_keys: scan.needles.iter().flat_map(|n| needle_keys(n)).collect(),
             scan,
@@ -73,13 +74,13 @@ impl LogMerge {
             heap: BinaryHeap::new(),
             recent_key: 0,
             recent: HashMap::new(),
-            counters,
+            reading,
             stats: ScanStats::default(),
             sources: Vec::new(),
             _held: held,
         };
         for (at, source) in sources.iter().enumerate() {
-            for piece in &source.pieces {
+            for piece in source.pieces.iter() {
                 if let Some(least) = merge.least_key(at, piece) {
                     merge.heap.push(Reverse((least, merge.slots.len())));
                     merge.slots.push((at, State::Closed(piece.clone())));
@@ -92,8 +93,8 @@ impl LogMerge {
 
     pub(crate) fn stats(&self) -> ScanStats {
         ScanStats {
-            bytes_read: self.counters.read.load(Ordering::Relaxed),
-            bytes_decompressed: self.counters.decompressed.load(Ordering::Relaxed),
+            bytes_read: self.reading.read.load(Ordering::Relaxed),
+            bytes_decompressed: self.reading.decompressed.load(Ordering::Relaxed),
             ..self.stats
         }
     }
@@ -152,7 +153,7 @@ impl LogMerge {
             ClosedPiece::Granule(_) => self.stats.granules_opened += 1,
             ClosedPiece::Tail(_) => self.stats.batches_opened += 1,
         }
-        let piece = closed.open(&source.streams, &self.counters)?;
+        let piece = closed.open(&source.streams, &self.reading)?;
         let mut rows = Vec::with_capacity(piece.len());
         for row in 0..piece.len() as u32 {
             let time = piece.time_ns(row);
@@ -176,7 +177,7 @@ impl LogMerge {
 
     fn is_pruned(&self, granule: &Granule, source: &Source) -> Result<bool> {
         Ok(!granule.may_have_tokens(&self.needle_keys)?
-            || !granule.may_satisfy(&self.scan.conditions, &source.streams)?)
+            || !granule.may_satisfy(&self.scan.conditions, &source.streams, &self.reading)?)
     }
 
     /// Yields rows of an open piece until another piece is due or the batch is full; returns the next key if any is left.

@@ -2,14 +2,16 @@
 use std::sync::Arc;
 
 use super::error::{Error, Result, decoding};
-use super::granule::{Granule, OpenGranule, ReadCounters, stream_has, value_passes, wants};
+use super::granule::{Granule, OpenGranule};
+use super::reading::Reading;
+use super::region::Region;
 use super::row::{AttrRef, ValueRef};
-use super::scan::AttrCondition;
 use super::stream::{StreamInfo, StreamRef};
 use super::stream_table::StreamTable;
 use super::tail::TailBatch;
 use crate::memory::Charge;
 use crate::model::Scope;
+use crate::read_at::ReadAt;
 
 /// A piece that has not been opened yet.
 #[derive(Clone, Debug)]
@@ -18,15 +20,43 @@ pub(crate) enum ClosedPiece {
     Granule(Arc<Granule>),
 }
 
-/// All pieces of one tenant in one head or block, oldest first.
+/// The pieces of one tenant in a block or in a head, or in one run or the tail of a head, oldest first. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
     pub(crate) streams: Arc<StreamTable>,
-    pub(crate) pieces: Vec<ClosedPiece>,
+    pub(crate) pieces: Arc<[ClosedPiece]>,
+    pub(crate) rows: u64,
+    /// Earliest time of a row, and latest end.
+    pub(crate) min_ns: i64,
+    pub(crate) end_ns: i64,
+    pub(crate) index: Option<Arc<StoredIndex>>,
+}
+
+/// The index of trace ids in a block's section.
+#[derive(Debug)]
+pub(crate) struct StoredIndex {
+    pub(crate) file: Arc<dyn ReadAt>,
+    pub(crate) base: u64,
+    /// First key and region of each page.
+    pub(crate) pages: Vec<(u64, Region)>,
+}
+
+impl Source {
+    pub(crate) fn new(streams: Arc<StreamTable>, pieces: Vec<ClosedPiece>) -> Self {
+        let rows = pieces.iter().map(|piece| u64::from(piece.rows())).sum();
+        let extents = pieces.iter().map(ClosedPiece::extent);
+        let (min_ns, end_ns) = extents.fold((i64::MAX, i64::MIN), |all, one| (all.0.min(one.0), all.1.max(one.1)));
+        Self { streams, pieces: pieces.into(), rows, min_ns, end_ns, index: None }
+    }
+
+    /// Id of the first piece, and the number of pieces. They name the content, because a tail only grows at its end.
+    pub(crate) fn identity(&self) -> [u64; 2] {
+        [self.pieces.first().map_or(u64::MAX, ClosedPiece::id), self.pieces.len() as u64]
+    }
 }
 
 #[derive(Debug)]
-enum Rows {
+pub(crate) enum Rows {
     Tail(Arc<TailBatch>),
     Granule(Box<OpenGranule>),
 }
@@ -34,7 +64,7 @@ enum Rows {
 /// Opened rows; positions are `0..len`.
 #[derive(Debug)]
 pub(crate) struct Piece {
-    rows: Rows,
+    pub(crate) rows: Rows,
     streams: Arc<StreamTable>,
     /// The order that a merge keeps of the rows; a granule's columns have a charge of their own.
     _held: Charge,
@@ -45,19 +75,42 @@ const ROW_ORDER_BYTES: u64 = 32;
 
 impl ClosedPiece {
     /// Reads what every row needs: times and streams.
-    pub(crate) fn open(&self, streams: &Arc<StreamTable>, counters: &Arc<ReadCounters>) -> Result<Piece> {
+    pub(crate) fn open(&self, streams: &Arc<StreamTable>, reading: &Arc<Reading>) -> Result<Piece> {
         let rows = match self {
             Self::Tail(batch) => Rows::Tail(batch.clone()),
             Self::Granule(granule) => {
                 if granule.meta.spans.iter().any(|s| s.stream >= streams.len()) {
                     return Err(Error::Mismatch { region: "granule streams" });
                 }
-                Rows::Granule(Box::new(OpenGranule::open(granule.clone(), counters.clone())?))
+                Rows::Granule(Box::new(OpenGranule::open(granule.clone(), reading.clone())?))
             }
         };
-        let mut piece = Piece { rows, streams: streams.clone(), _held: counters.memory.open() };
+        let mut piece = Piece { rows, streams: streams.clone(), _held: reading.memory.open() };
         piece._held.add(piece.len() as u64 * ROW_ORDER_BYTES)?;
         Ok(piece)
+    }
+
+    /// Names the piece in the cache.
+    pub(crate) fn id(&self) -> u64 {
+        match self {
+            Self::Tail(batch) => batch.id,
+            Self::Granule(granule) => granule.id,
+        }
+    }
+
+    pub(crate) fn rows(&self) -> u32 {
+        match self {
+            Self::Tail(batch) => batch.len() as u32,
+            Self::Granule(granule) => granule.meta.rows,
+        }
+    }
+
+    /// Earliest time, and a time at which all spans have ended.
+    pub(crate) fn extent(&self) -> (i64, i64) {
+        match self {
+            Self::Tail(batch) => (batch.min_ns, batch.end_ns),
+            Self::Granule(granule) => (granule.meta.min_ns, granule.end_ns),
+        }
     }
 
     /// Earliest and latest time.
@@ -153,36 +206,23 @@ impl Piece {
         }
     }
 
-    /// Marks the rows that satisfy all tests of an alternative; `None` if there are no alternatives.
-    pub(crate) fn satisfying(&self, alternatives: &[Vec<AttrCondition>]) -> Result<Option<Vec<bool>>> {
-        if alternatives.is_empty() {
-            return Ok(None);
-        }
-        match &self.rows {
-            Rows::Granule(granule) => granule.satisfying(alternatives, &self.streams).map(Some),
-            Rows::Tail(_) => {
-                let rows = (0..self.len() as u32).map(|row| self.satisfies(row, alternatives));
-                rows.collect::<Result<_>>().map(Some)
-            }
-        }
+    /// Id of the piece and number of the row's shape. Rows that agree in both have the same attributes.
+    pub(crate) fn shape_id(&self, row: u32) -> Result<(u64, u32)> {
+        Ok(match &self.rows {
+            Rows::Tail(batch) => (batch.id, batch.shape_number(row)),
+            Rows::Granule(granule) => (granule.granule.id, granule.shapes()?.ids[row as usize]),
+        })
     }
 
-    fn satisfies(&self, row: u32, alternatives: &[Vec<AttrCondition>]) -> Result<bool> {
-        for all in alternatives {
-            let mut holds = true;
-            for condition in all {
-                let mut passes = stream_has(self.stream(row), condition);
-                self.for_each_attr(row, &mut |attr| {
-                    let is_asked = attr.key == condition.key && wants(condition, attr.scope);
-                    passes |= is_asked && value_passes(attr.value, &condition.test);
-                })?;
-                holds &= passes;
+    /// Calls `each` for the row's values in their order. Strings come as bytes, and arrays and maps may.
+    #[inline]
+    pub(crate) fn for_each_raw_value(&self, row: u32, mut each: impl FnMut(ValueRef<'_>)) -> Result<()> {
+        match &self.rows {
+            Rows::Tail(batch) => {
+                batch.raw_values(row).try_for_each(|value| value.map(&mut each)).map_err(decoding("tail row"))
             }
-            if holds {
-                return Ok(true);
-            }
+            Rows::Granule(granule) => granule.for_each_raw_value(row, each),
         }
-        Ok(false)
     }
 
     pub(crate) fn attr<'a>(&'a self, row: u32, scope: Scope, key: &str) -> Result<Option<ValueRef<'a>>> {
@@ -198,7 +238,7 @@ impl Piece {
                 batch.walk_attrs(row, &mut each).map_err(decoding("tail row"))?;
                 Ok(found)
             }
-            Rows::Granule(granule) => granule.attr(row, scope, key, None),
+            Rows::Granule(granule) => granule.attr(row, scope, key),
         }
     }
 }

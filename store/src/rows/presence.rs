@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use super::error::Result;
-use super::granule::{Granule, OpenGranule, ReadCounters};
+use super::granule::{Granule, OpenGranule};
 use super::piece::{ClosedPiece, Source};
+use super::reading::Reading;
 use super::scan::{StreamSelector, overlaps};
 use super::select::{NOT_SELECTED, Selection};
 use super::stream::StreamInfo;
@@ -53,7 +54,7 @@ pub(crate) fn present(
             }
         }
     }
-    let counters = Arc::new(ReadCounters { memory: memory.clone(), ..ReadCounters::default() });
+    let reading = Reading::new(memory, None);
     for (at, granule) in undecided {
         let number = |stream: u32| Some(selection.number(at, stream)).filter(|number| *number != NOT_SELECTED);
         let in_range = granule.meta.spans.iter().filter(|span| overlaps((span.min_ns, span.max_ns), min_ns, max_ns));
@@ -62,7 +63,7 @@ pub(crate) fn present(
         if streams.all(|number| is_present[number as usize]) {
             continue;
         }
-        let open = OpenGranule::open(granule.clone(), counters.clone())?;
+        let open = OpenGranule::open(granule.clone(), reading.clone())?;
         for row in (0..open.len() as u32).filter(|row| is_in_range(open.time_ns(*row))) {
             if let Some(number) = number(open.stream_ref(row)) {
                 is_present[number as usize] = true;

@@ -1,10 +1,17 @@
 //! Regions: compressed, checksummed byte ranges, the unit in which granules and blocks are read.
+use std::cell::RefCell;
+
 use super::error::{Error, Result};
 use crate::codec::{self, Reader, put_uvarint};
 use crate::read_at::{DamageKind, ReadAt};
 
 /// Most raw bytes of one region; a bigger one is damage. Granules stay far below, tables of some million streams as well.
 pub(crate) const REGION_RAW_BYTES_MAX: u64 = 1 << 30;
+
+thread_local! {
+    /// Making a context takes longer than decompressing most regions.
+    static DECOMPRESSOR: RefCell<zstd::bulk::Decompressor<'static>> = RefCell::default();
+}
 
 /// How a region is stored. On disk: never reuse a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +74,8 @@ impl Region {
         }
         let raw = match self.codec {
             Codec::Raw => stored,
-            Codec::Zstd => zstd::bulk::decompress(&stored, self.raw_len as usize)
+            Codec::Zstd => DECOMPRESSOR
+                .with_borrow_mut(|zstd| zstd.decompress(&stored, self.raw_len as usize))
                 .map_err(|_| Error::Decompress { region: name, at })?,
         };
         if raw.len() != self.raw_len as usize {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::config::HeadConfig;
 use super::error::Result;
+use super::format::Version;
 use super::granule::Granule;
 use super::piece::{ClosedPiece, Piece, Source};
 use super::stream_table::StreamTable;
@@ -32,7 +33,7 @@ impl Run {
 
 /// Sorts and compresses runs and tail batches, oldest first, into one run.
 pub(crate) fn build_run(
-    signal: Signal,
+    (signal, version): (Signal, Version),
     config: &HeadConfig,
     streams: &Arc<StreamTable>,
     runs: &[Arc<Run>],
@@ -45,14 +46,14 @@ pub(crate) fn build_run(
         *run.dropped.entry(tenant.clone()).or_default() += count;
     }
     for tenant in tenants {
-        let source = source_of(tenant, streams, runs, tail);
-        let limits = GranuleLimits::new(config, config.run_level);
-        let scan = scan_everything(signal, tenant, i64::MIN, vec![source])?;
+        let sources = sources_of(signal, tenant, streams, runs, tail);
+        let limits = GranuleLimits::new(config, config.run_level, version);
+        let scan = scan_everything(signal, version, tenant, i64::MIN, sources)?;
         let renumber = |piece: &Piece, row| piece.stream_ref(row);
         let dropped = write_granules(signal, scan, limits, &renumber, &mut |_| Ok(()), &mut |meta, bytes| {
             run.bytes += bytes.len() as u64;
             let file = Arc::new(Bytes::from(bytes));
-            run.granules.push((tenant.clone(), Arc::new(Granule { meta, file, base: 0 })));
+            run.granules.push((tenant.clone(), Arc::new(Granule::new(meta, file, 0))));
             Ok(())
         })?;
         if dropped > 0 {
@@ -62,14 +63,21 @@ pub(crate) fn build_run(
     Ok(run)
 }
 
-/// The tenant's pieces of some runs and the tail after them.
-pub(crate) fn source_of(
+/// The tenant's pieces of some runs and the tail after them. Log rows are one source, because their streams
+/// are selected once for each. Spans have a source for each run and for the tail, because each has its own order.
+pub(crate) fn sources_of(
+    signal: Signal,
     tenant: &str,
     streams: &Arc<StreamTable>,
     runs: &[Arc<Run>],
     tail: &[Arc<TailBatch>],
-) -> Source {
+) -> Vec<Source> {
     let of_tail = tail.iter().filter(|b| *b.tenant == *tenant).map(|b| ClosedPiece::Tail(b.clone()));
-    let pieces = runs.iter().flat_map(|r| r.of_tenant(tenant)).chain(of_tail).collect();
-    Source { streams: streams.clone(), pieces }
+    let lists = runs.iter().map(|run| run.of_tenant(tenant).collect::<Vec<_>>()).chain([of_tail.collect()]);
+    match signal {
+        Signal::Traces => {
+            lists.filter(|list| !list.is_empty()).map(|list| Source::new(streams.clone(), list)).collect()
+        }
+        Signal::Logs | Signal::Metrics => vec![Source::new(streams.clone(), lists.flatten().collect())],
+    }
 }

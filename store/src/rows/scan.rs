@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use crate::index::Matcher;
 use crate::memory::Account;
-use crate::model::Scope;
+use crate::model::{Scope, intrinsic};
 
 /// Which streams of the tenant to read.
 #[derive(Clone, Debug, Default)]
@@ -49,6 +49,16 @@ pub struct AttrCondition {
     pub scope: Option<Scope>,
     pub key: String,
     pub test: AttrTest,
+}
+
+impl AttrCondition {
+    /// Whether only rows can have the attribute, and no stream.
+    pub fn is_of_rows(&self) -> bool {
+        match self.scope {
+            Some(Scope::Intrinsic) => !intrinsic::OF_STREAMS.contains(&self.key.as_str()),
+            scope => scope == Some(Scope::Record),
+        }
+    }
 }
 
 /// A request for rows of one tenant. Times are half-open, `min_ns <= t < max_ns`, but `i64::MAX` is no bound at all.

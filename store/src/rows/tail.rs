@@ -3,8 +3,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::granule::RowHeads;
 use super::row::{AttrRef, ValueRef};
+use super::scan::AttrCondition;
 use super::stream::StreamRef;
+use crate::block_cache::BlockCache;
 use crate::codec::{Error, Reader};
 use crate::model::{Scope, Signal, Value, ValueType, intrinsic};
 use crate::part::{RowRef, RowsBody, ShapeColumn};
@@ -32,6 +35,10 @@ pub(crate) struct TailBatch {
     trace_ids: Vec<[u8; 16]>,
     pub(crate) min_ns: i64,
     pub(crate) max_ns: i64,
+    /// Latest end of a span. For log rows, this is the greatest time.
+    pub(crate) end_ns: i64,
+    /// Names the batch in the cache.
+    pub(crate) id: u64,
 }
 
 impl TailBatch {
@@ -48,16 +55,22 @@ impl TailBatch {
         let defs = u32::try_from(refs.len()).map_err(too_long)?;
         let bytes = Bytes::copy_from_slice(body);
         let mut walk = RowsBody::new(&bytes, defs)?;
+        let head_len =
+            |shape: &Vec<ShapeColumn>| shape.iter().rposition(|c| c.scope == Scope::Intrinsic).map_or(0, |at| at + 1);
+        let heads: Vec<usize> = walk.shapes.iter().map(head_len).collect();
         let mut rows = Vec::new();
         let mut trace_ids = Vec::new();
         let (mut min_ns, mut max_ns) = (i64::MAX, i64::MIN);
+        let mut end_ns = i64::MIN;
         while let Some(row) = walk.next_row()? {
-            let trace_id = check_values(&row, &walk.shapes[row.shape as usize])?;
+            let (trace_id, duration_ns) =
+                span_head(&row, &walk.shapes[row.shape as usize][..heads[row.shape as usize]])?;
             if signal == Signal::Traces {
                 trace_ids.push(trace_id);
             }
             let time_ns = if row.time_ns == 0 { assigned_ns } else { row.time_ns };
             (min_ns, max_ns) = (min_ns.min(time_ns), max_ns.max(time_ns));
+            end_ns = end_ns.max(time_ns.saturating_add(duration_ns));
             rows.push(TailRow {
                 time_ns,
                 stream: refs[row.stream as usize].0,
@@ -72,7 +85,17 @@ impl TailBatch {
         rows.shrink_to_fit();
         let shapes = std::mem::take(&mut walk.shapes);
         drop(walk);
-        Ok(Self { tenant: tenant.clone(), bytes, shapes, rows, trace_ids, min_ns, max_ns })
+        Ok(Self {
+            tenant: tenant.clone(),
+            bytes,
+            shapes,
+            rows,
+            trace_ids,
+            min_ns,
+            max_ns,
+            end_ns,
+            id: BlockCache::register(),
+        })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -125,6 +148,47 @@ impl TailBatch {
         &self.bytes[row.values_at as usize..][..row.values_len as usize]
     }
 
+    /// The trace id of each span.
+    pub(crate) fn trace_ids(&self) -> &[[u8; 16]] {
+        &self.trace_ids
+    }
+
+    pub(crate) fn heads(&self) -> RowHeads {
+        let mut streams: Vec<u32> = self.rows.chunk_by(|a, b| a.stream == b.stream).map(|run| run[0].stream).collect();
+        streams.sort_unstable();
+        streams.dedup();
+        let places =
+            self.rows.iter().map(|row| streams.partition_point(|stream| *stream < row.stream) as u32).collect();
+        RowHeads { times: self.rows.iter().map(|row| row.time_ns).collect(), places, streams }
+    }
+
+    /// Whether some row has an attribute.
+    pub(crate) fn has(&self, scope: Scope, key: &str) -> bool {
+        self.shapes.iter().flatten().any(|column| column.scope == scope && column.key == key)
+    }
+
+    /// Whether the rows have the attributes that some alternative tests. No alternatives: yes.
+    pub(crate) fn may_satisfy(&self, alternatives: &[Vec<AttrCondition>]) -> bool {
+        let may_have = |c: &AttrCondition| !c.is_of_rows() || c.scope.is_some_and(|scope| self.has(scope, &c.key));
+        alternatives.is_empty() || alternatives.iter().any(|all| all.iter().all(may_have))
+    }
+
+    /// The row's values in their order. Strings come as bytes, which saves checking them again.
+    #[inline]
+    pub(crate) fn raw_values(&self, row: u32) -> impl Iterator<Item = Result<ValueRef<'_>, Error>> {
+        let values = self.values(row);
+        let mut r = Reader::new(values);
+        self.shape(row).iter().map(move |column| match column.value_type {
+            ValueType::Str | ValueType::Bytes => r.bytes("value").map(ValueRef::Bytes),
+            value_type => read_value(&mut r, values, value_type),
+        })
+    }
+
+    /// The value at a position of the row's shape, in the form of [`Self::raw_values`].
+    pub(crate) fn raw_value(&self, row: u32, position: usize) -> Result<ValueRef<'_>, Error> {
+        self.raw_values(row).take(position + 1).try_fold(ValueRef::Empty, |_, value| value)
+    }
+
     /// Calls `each` in order until it returns false.
     pub(crate) fn walk_attrs<'a>(&'a self, row: u32, each: &mut dyn FnMut(AttrRef<'a>) -> bool) -> Result<(), Error> {
         let mut r = Reader::new(self.values(row));
@@ -148,6 +212,7 @@ fn offset_in(outer: &[u8], inner: &[u8]) -> u32 {
 }
 
 /// Reads one value without copying. `all` is what `r` reads.
+#[inline]
 pub(crate) fn read_value<'a>(r: &mut Reader<'a>, all: &'a [u8], t: ValueType) -> Result<ValueRef<'a>, Error> {
     Ok(match t {
         ValueType::Str => ValueRef::Str(r.str("string value")?),
@@ -164,10 +229,11 @@ pub(crate) fn read_value<'a>(r: &mut Reader<'a>, all: &'a [u8], t: ValueType) ->
     })
 }
 
-/// Checks every value of a row, so that readers cannot meet a bad one, and returns the trace id.
-fn check_values(row: &RowRef<'_>, shape: &[ShapeColumn]) -> Result<[u8; 16], Error> {
+/// Trace id and duration of a span. `shape` may end after the last intrinsic.
+fn span_head(row: &RowRef<'_>, shape: &[ShapeColumn]) -> Result<([u8; 16], i64), Error> {
     let mut r = Reader::new(row.values);
     let mut trace_id = None;
+    let mut duration_ns = 0;
     for column in shape {
         let value = read_value(&mut r, row.values, column.value_type)?;
         if let (ValueRef::Bytes(id), Scope::Intrinsic, None) = (value, column.scope, trace_id)
@@ -175,6 +241,11 @@ fn check_values(row: &RowRef<'_>, shape: &[ShapeColumn]) -> Result<[u8; 16], Err
         {
             trace_id = Some(id.try_into().unwrap_or_default());
         }
+        if let (ValueRef::Int(ns), Scope::Intrinsic) = (value, column.scope)
+            && column.key == intrinsic::DURATION_NS
+        {
+            duration_ns = duration_ns.max(ns);
+        }
     }
-    Ok(trace_id.unwrap_or_default())
+    Ok((trace_id.unwrap_or_default(), duration_ns))
 }

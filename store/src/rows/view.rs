@@ -5,16 +5,18 @@ use std::sync::Arc;
 use super::attr_names::{attr_columns, attr_columns_nearby, attr_values};
 use super::block::Block;
 use super::error::Result;
-use super::find::{FoundTrace, find_traces};
+use super::format::Version;
 use super::head::HeadView;
 use super::measure::MeasureStreams;
 use super::merge::LogMerge;
 use super::piece::Source;
 use super::presence::{nearby, present};
-use super::row::{Row, RowBatch, TraceRows};
+use super::reading::Reading;
+use super::row::{RowBatch, TraceRows};
 use super::scan::{RowScan, ScanStats, StreamSelector};
+use super::spans::{SpanChunks, TraceScan, lookup};
 use super::stream::StreamInfo;
-use super::traces::TraceMerge;
+use crate::block_cache::BlockCache;
 use crate::index::Matcher;
 use crate::limits::Cutoffs;
 use crate::memory::Account;
@@ -30,6 +32,8 @@ pub struct RowsView {
     pub blocks: Vec<Arc<Block>>,
     /// Rows before their tenant's cut-off are not seen although they are there.
     pub cutoffs: Arc<Cutoffs>,
+    /// Keeps decoded columns from one query to the next.
+    pub cache: Option<Arc<BlockCache>>,
 }
 
 /// Of a trace all spans are wanted, whatever their time.
@@ -44,7 +48,7 @@ impl Default for RowsView {
 impl RowsView {
     /// A view without rows.
     pub fn new(signal: Signal) -> Self {
-        Self { signal, heads: Vec::new(), blocks: Vec::new(), cutoffs: Arc::default() }
+        Self { signal, heads: Vec::new(), blocks: Vec::new(), cutoffs: Arc::default(), cache: None }
     }
 
     /// Tenants with rows, sorted. Those of a block in quarantine are not known.
@@ -106,7 +110,7 @@ impl RowsView {
         let scan = self.unexpired(scan);
         let times = if self.signal == Signal::Traces { ALL_TIMES } else { (scan.min_ns, scan.max_ns) };
         let sources = self.sources(&scan.tenant, times)?;
-        scan_sources(self.signal, scan, sources)
+        scan_sources(self.signal, self.version(), scan, sources)
     }
 
     /// All spans of a trace by start time; empty when there is none. `memory` is charged for what the rows hold open.
@@ -117,20 +121,18 @@ impl RowsView {
 
     /// The same for some traces, by id. That costs less than one after the other, because traces of a time are stored together.
     pub fn traces_by_id(&self, tenant: &str, ids: &BTreeSet<[u8; 16]>, memory: &Account) -> Result<Vec<TraceRows>> {
-        let scan = RowScan { memory: memory.clone(), ..RowScan::new(tenant, i64::MIN, i64::MAX) };
-        TraceMerge::lookup(self.unexpired(&scan), self.sources(tenant, ALL_TIMES)?, ids)
+        lookup(&self.sources(tenant, ALL_TIMES)?, ids, self.cutoffs.of(tenant), &self.reading(memory))
     }
 
-    /// Traces with a span that starts in the scan's time range and satisfies one of its conditions, by trace id, each with
-    /// all its spans whatever their time. Order and needles of the scan are not used.
+    /// Traces with a span that starts in the scan's time range, each with all its spans whatever their time. Streams,
+    /// order, needles and conditions of the scan are not used.
     pub fn traces(&self, scan: &RowScan) -> Result<TraceScan> {
-        Ok(TraceScan { merge: TraceMerge::new(self.unexpired(scan), self.sources(&scan.tenant, ALL_TIMES)?)? })
+        TraceScan::new(self.unexpired(scan), &self.sources(&scan.tenant, ALL_TIMES)?, self.version())
     }
 
-    /// Traces with a span in the scan's time range that satisfies one of its conditions, newest first, without their spans.
-    pub fn find_traces(&self, scan: &RowScan) -> Result<Vec<FoundTrace>> {
-        let scan = self.unexpired(scan);
-        find_traces(&scan, &self.sources(&scan.tenant, (scan.min_ns, scan.max_ns))?)
+    /// Lists the chunks with spans that overlap the scan's time range, to be read by column. Reads no rows.
+    pub fn span_chunks(&self, scan: &RowScan) -> Result<SpanChunks> {
+        SpanChunks::new(self.unexpired(scan), self.sources(&scan.tenant, ALL_TIMES)?, self.reading(&scan.memory))
     }
 
     /// Attributes that rows in the time range or their span streams have, sorted, without duplicates. `memory` is charged for
@@ -166,7 +168,7 @@ impl RowsView {
         memory: &Account,
     ) -> Result<Vec<Value>> {
         let range = (self.kept_from(tenant, min_ns), max_ns);
-        attr_values(&self.sources(tenant, range)?, tenant, (scope, key), range, limit, memory)
+        attr_values(&self.sources(tenant, range)?, tenant, (scope, key), range, limit, &self.reading(memory))
     }
 
     /// The same with all that has expired and is still there.
@@ -184,21 +186,32 @@ impl RowsView {
         RowScan { expired_ns, min_ns: scan.min_ns.max(expired_ns), ..scan.clone() }
     }
 
-    /// The tenant's pieces, oldest first. A block in quarantine is an error only when it may have rows in `times`.
+    fn reading(&self, memory: &Account) -> Arc<Reading> {
+        Reading::new(memory, self.cache.clone())
+    }
+
+    /// The newest version of a head or block.
+    fn version(&self) -> Version {
+        let of_blocks = self.blocks.iter().map(|block| block.version);
+        of_blocks.chain(self.heads.iter().map(|head| head.version)).max().unwrap_or_default()
+    }
+
+    /// The tenant's pieces in heads and in the blocks that may have rows in `times`, oldest first. Such a block is an
+    /// error if it is in quarantine.
     fn sources(&self, tenant: &str, times: (i64, i64)) -> Result<Vec<Source>> {
         let mut sources = Vec::with_capacity(self.blocks.len() + self.heads.len());
-        for block in self.blocks.iter().filter(|b| !b.is_lost() || b.overlaps(times.0, times.1)) {
+        for block in self.blocks.iter().filter(|b| b.overlaps(times.0, times.1)) {
             sources.extend(block.source(tenant)?);
         }
-        sources.extend(self.heads.iter().map(|head| head.source(tenant)));
+        sources.extend(self.heads.iter().flat_map(|head| head.sources(tenant)));
         Ok(sources)
     }
 }
 
 /// Starts a scan over `sources`, oldest first.
-pub(super) fn scan_sources(signal: Signal, scan: RowScan, sources: Vec<Source>) -> Result<Scan> {
+pub(super) fn scan_sources(signal: Signal, version: Version, scan: RowScan, sources: Vec<Source>) -> Result<Scan> {
     Ok(Scan(match signal {
-        Signal::Traces => Merge::Traces(Box::new(TraceMerge::new(scan, sources)?)),
+        Signal::Traces => Merge::Traces(Box::new(TraceScan::new(scan, &sources, version)?)),
         Signal::Logs | Signal::Metrics => Merge::Logs(Box::new(LogMerge::new(scan, sources)?)),
     }))
 }
@@ -206,7 +219,7 @@ pub(super) fn scan_sources(signal: Signal, scan: RowScan, sources: Vec<Source>) 
 #[derive(Debug)]
 enum Merge {
     Logs(Box<LogMerge>),
-    Traces(Box<TraceMerge>),
+    Traces(Box<TraceScan>),
 }
 
 /// A running scan; owns what it reads, so it may outlive the view.
@@ -218,7 +231,7 @@ impl Scan {
     pub fn next_batch(&mut self) -> Result<Option<RowBatch>> {
         match &mut self.0 {
             Merge::Logs(merge) => merge.next_batch(),
-            Merge::Traces(merge) => next_spans(merge),
+            Merge::Traces(merge) => merge.next_batch(),
         }
     }
 
@@ -228,37 +241,5 @@ impl Scan {
             Merge::Logs(merge) => merge.stats(),
             Merge::Traces(merge) => merge.stats(),
         }
-    }
-}
-
-fn next_spans(merge: &mut TraceMerge) -> Result<Option<RowBatch>> {
-    let mut batch = RowBatch::default();
-    while batch.len() < merge.batch_rows_max() {
-        let Some(trace) = merge.next_trace()? else { break };
-        for &(piece, row) in &trace.rows.rows {
-            let piece = &trace.rows.pieces[piece as usize];
-            if merge.is_wanted(Row { piece, row }) {
-                batch.push(piece, row);
-            }
-        }
-    }
-    Ok((!batch.is_empty()).then_some(batch))
-}
-
-/// A running scan of traces.
-#[derive(Debug)]
-pub struct TraceScan {
-    merge: TraceMerge,
-}
-
-impl TraceScan {
-    /// The next trace by id, or `None` at the end.
-    pub fn next_trace(&mut self) -> Result<Option<TraceRows>> {
-        self.merge.next_trace()
-    }
-
-    /// What the scan has done so far.
-    pub fn stats(&self) -> ScanStats {
-        self.merge.stats()
     }
 }

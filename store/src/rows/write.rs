@@ -1,9 +1,10 @@
 //! Writes the merged rows of one tenant as granules: what freezing, merging runs and sealing have in common.
 use super::config::HeadConfig;
 use super::error::Result;
+use super::format::Version;
 use super::granule::{GranuleBuilder, GranuleMeta};
 use super::piece::{Piece, Source};
-use super::row::{Row, RowBatch};
+use super::row::Row;
 use super::scan::{RowOrder, RowScan};
 use super::view::{Scan, scan_sources};
 use crate::model::Signal;
@@ -21,21 +22,35 @@ pub(crate) struct GranuleLimits {
     pub(crate) rows_max: usize,
     pub(crate) bytes_max: usize,
     pub(crate) level: i32,
+    pub(crate) version: Version,
 }
 
 impl GranuleLimits {
-    pub(crate) fn new(config: &HeadConfig, level: i32) -> Self {
-        Self { rows_max: config.granule_rows_max.max(1), bytes_max: config.granule_bytes_max, level }
+    pub(crate) fn new(config: &HeadConfig, level: i32, version: Version) -> Self {
+        Self { rows_max: config.granule_rows_max.max(1), bytes_max: config.granule_bytes_max, level, version }
+    }
+
+    /// Whether a granule ends before the next row. Version 2 keeps a trace in one granule, up to twice the usual size.
+    fn is_full(&self, builder: &GranuleBuilder, continues_trace: bool) -> bool {
+        let factor = if continues_trace && self.version == Version::Second { 2 } else { 1 };
+        builder.rows() > 0
+            && (builder.rows() / factor >= self.rows_max || builder.raw_bytes() / factor >= self.bytes_max)
     }
 }
 
 /// Every row of the tenant from `expired_ns` on in granule order, without repeated ones. Sources come oldest first. Only the
 /// rows of open pieces are in memory.
-pub(crate) fn scan_everything(signal: Signal, tenant: &str, expired_ns: i64, sources: Vec<Source>) -> Result<Scan> {
+pub(crate) fn scan_everything(
+    signal: Signal,
+    version: Version,
+    tenant: &str,
+    expired_ns: i64,
+    sources: Vec<Source>,
+) -> Result<Scan> {
     let mut scan = RowScan::new(tenant, expired_ns, i64::MAX);
     scan.expired_ns = expired_ns;
     scan.order = RowOrder::Unordered;
-    scan_sources(signal, scan, sources)
+    scan_sources(signal, version, scan, sources)
 }
 
 /// Writes the rows of a scan in granule order ([`scan_everything`]); how many repeated ones were left out.
@@ -47,36 +62,23 @@ pub(crate) fn write_granules(
     tap: &mut RowTap<'_>,
     sink: &mut GranuleSink<'_>,
 ) -> Result<u64> {
-    let mut builder = GranuleBuilder::new(signal, limits.level);
+    let mut builder = GranuleBuilder::new(signal, limits.level).with_version(limits.version);
+    let mut last_trace = None;
     while let Some(batch) = scan.next_batch()? {
-        write_batch(&batch, &mut builder, limits, renumber, tap, sink)?;
+        for row in batch.rows() {
+            let trace_id = row.trace_id()?;
+            if limits.is_full(&builder, last_trace.replace(trace_id) == Some(trace_id)) {
+                let (meta, bytes) = builder.finish();
+                sink(meta, bytes)?;
+            }
+            tap(row)?;
+            builder.begin_row(renumber(row.piece, row.row), row.time_ns(), trace_id, row.body()?);
+            builder.copy_attrs(row)?;
+        }
     }
     if builder.rows() > 0 {
         let (meta, bytes) = builder.finish();
         sink(meta, bytes)?;
     }
     Ok(scan.stats().rows_repeated)
-}
-
-fn write_batch(
-    batch: &RowBatch,
-    builder: &mut GranuleBuilder,
-    limits: GranuleLimits,
-    renumber: &Renumber<'_>,
-    tap: &mut RowTap<'_>,
-    sink: &mut GranuleSink<'_>,
-) -> Result<()> {
-    for row in batch.rows() {
-        let piece: &Piece = row.piece;
-        let stream = renumber(piece, row.row);
-        tap(row)?;
-        builder.begin_row(stream, row.time_ns(), piece.trace_id(row.row)?, row.body()?);
-        row.for_each_attr(&mut |attr| builder.push_attr(attr))?;
-        builder.end_row();
-        if builder.rows() >= limits.rows_max || builder.raw_bytes() >= limits.bytes_max {
-            let (meta, bytes) = builder.finish();
-            sink(meta, bytes)?;
-        }
-    }
-    Ok(())
 }

@@ -64,6 +64,7 @@ impl ShardState {
     /// An empty shard, or the shard that `manifest` and its opened blocks describe.
     pub fn new(shard: u32, config: super::ShardConfig, recovered: Option<(Manifest, super::OpenBlocks)>) -> Self {
         let (manifest, blocks) = recovered.unwrap_or_default();
+        let cache = Some(config.block_cache.clone());
         let mut state = Self {
             shard,
             level: manifest.level,
@@ -81,11 +82,11 @@ impl ShardState {
             touched: BTreeSet::new(),
             metrics: MetricsHead::new(config.metrics.clone()).at(manifest.level),
             logs: RowsHead::new(Signal::Logs, config.rows.clone()),
-            traces: RowsHead::new(Signal::Traces, config.rows.clone()),
+            traces: RowsHead::new(Signal::Traces, config.rows.clone()).at(manifest.level),
             config,
             metrics_view: MetricsView { blocks: blocks.metrics, ..MetricsView::default() },
             logs_view: RowsView { blocks: blocks.logs, ..RowsView::new(Signal::Logs) },
-            traces_view: RowsView { blocks: blocks.traces, ..RowsView::new(Signal::Traces) },
+            traces_view: RowsView { blocks: blocks.traces, cache, ..RowsView::new(Signal::Traces) },
         };
         state.limit_views();
         state
@@ -167,6 +168,7 @@ impl ShardState {
             Entry::Raise { level } => {
                 self.level = self.level.max(level);
                 self.metrics.raise(self.level);
+                self.traces.raise(self.level);
                 Ok(Applied::Limited)
             }
             // A manifest of level 1 would not keep it.
@@ -317,7 +319,8 @@ impl ShardState {
         let metrics = std::mem::replace(&mut self.metrics, fresh).view();
         let logs = std::mem::replace(&mut self.logs, RowsHead::new(Signal::Logs, self.config.rows.clone())).view();
         let traces =
-            std::mem::replace(&mut self.traces, RowsHead::new(Signal::Traces, self.config.rows.clone())).view();
+            std::mem::replace(&mut self.traces, RowsHead::new(Signal::Traces, self.config.rows.clone()).at(self.level))
+                .view();
         self.metrics_view.heads.push(metrics.clone());
         self.logs_view.heads.push(logs.clone());
         self.traces_view.heads.push(traces.clone());

@@ -1,5 +1,4 @@
 //! Sealed blocks of metrics, read by range.
-mod cache;
 mod compact;
 mod format;
 mod inspect;
@@ -12,7 +11,7 @@ mod tenant;
 
 use std::sync::Arc;
 
-pub use cache::BlockCache;
+pub use crate::block_cache::BlockCache;
 pub use compact::compact;
 pub use inspect::contents;
 pub use retain::retain_tenants;

@@ -66,7 +66,7 @@ fn all_fulfilled<'a>(parts: &[Part], mut at: At<'a>) -> Result<Option<At<'a>>> {
 }
 
 /// Operands of a run of `op`, left to right.
-fn operands(expr: &FieldExpr, op: BinaryOp) -> Vec<&FieldExpr> {
+pub(crate) fn operands(expr: &FieldExpr, op: BinaryOp) -> Vec<&FieldExpr> {
     let mut out = Vec::new();
     let mut rest = expr;
     while let FieldExpr::Binary { op: found, left, right } = rest

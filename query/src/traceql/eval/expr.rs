@@ -38,6 +38,17 @@ pub(crate) enum Step {
     Arithmetic(BinaryOp, Expr),
 }
 
+/// Gives an expression the fields of one span.
+pub(crate) trait Fields<'a>: Copy {
+    fn field(self, field: &Field) -> Val<'a>;
+}
+
+impl<'a> Fields<'a> for At<'a> {
+    fn field(self, field: &Field) -> Val<'a> {
+        At::field(self, field)
+    }
+}
+
 fn is_nil(expr: &FieldExpr) -> bool {
     matches!(expr, FieldExpr::Static(Static::Nil))
 }
@@ -105,7 +116,7 @@ impl Expr {
     }
 
     /// The value at one span. Only division of integers by zero fails.
-    pub(crate) fn eval<'a>(&'a self, at: At<'a>) -> Result<Val<'a>> {
+    pub(crate) fn eval<'a>(&'a self, at: impl Fields<'a>) -> Result<Val<'a>> {
         Ok(match self {
             Self::Static(value) => Val::from_static(value),
             Self::Field(field) => at.field(field),
@@ -130,7 +141,7 @@ impl Expr {
     }
 
     /// Whether the span passes a filter.
-    pub(crate) fn holds(&self, at: At<'_>) -> Result<bool> {
+    pub(crate) fn holds<'a>(&'a self, at: impl Fields<'a>) -> Result<bool> {
         Ok(self.eval(at)?.is_true())
     }
 }
@@ -155,7 +166,7 @@ impl Step {
         })
     }
 
-    fn apply<'a>(&'a self, left: Val<'a>, at: At<'a>) -> Result<Val<'a>> {
+    fn apply<'a>(&'a self, left: Val<'a>, at: impl Fields<'a>) -> Result<Val<'a>> {
         Ok(match self {
             Self::And(right) => Val::Bool(left.is_true() && right.holds(at)?),
             Self::Or(right) => Val::Bool(left.is_true() || right.holds(at)?),

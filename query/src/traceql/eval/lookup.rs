@@ -47,6 +47,7 @@ impl<'a, T> Chosen<'a, T> {
 pub(crate) struct At<'a> {
     pub(crate) trace: &'a Trace,
     pub(crate) span: &'a Span,
+    pub(crate) position: usize,
     pub(crate) event: Chosen<'a, Event>,
     pub(crate) link: Chosen<'a, Link>,
 }
@@ -54,7 +55,7 @@ pub(crate) struct At<'a> {
 impl<'a> At<'a> {
     /// The span at a position of the trace, with all its events and links.
     pub(crate) fn new(trace: &'a Trace, position: usize) -> Self {
-        Self { trace, span: &trace.spans[position], event: Chosen::All, link: Chosen::All }
+        Self { trace, span: &trace.spans[position], position, event: Chosen::All, link: Chosen::All }
     }
 
     /// [`Val::Nil`] when the span has no such field, [`Val::Nowhere`] when it has no event or link that could have it.
@@ -110,6 +111,7 @@ impl<'a> At<'a> {
     fn intrinsic(self, intrinsic: Intrinsic) -> Val<'a> {
         let (trace, span) = (self.trace, self.span);
         let row = &span.row;
+        let place = &trace.tree.places[self.position];
         let hex = |id: &[u8]| Val::Str(Cow::Owned(hex(id)));
         match intrinsic {
             Intrinsic::Duration => Val::Duration(row.duration_ns()),
@@ -117,7 +119,7 @@ impl<'a> At<'a> {
             Intrinsic::Status => Val::Status(Status::from_code(row.status_code())),
             Intrinsic::StatusMessage => str(text(row, intrinsic::STATUS_MESSAGE)),
             Intrinsic::Kind => Val::Kind(Kind::from_code(row.kind())),
-            Intrinsic::ChildCount => Val::Int(span.child_count),
+            Intrinsic::ChildCount => Val::Int(place.child_count.into()),
             Intrinsic::RootName => str(trace.root_name()),
             Intrinsic::RootServiceName => str(trace.root_service()),
             Intrinsic::TraceDuration => Val::Duration(trace.duration_ns()),
@@ -134,9 +136,9 @@ impl<'a> At<'a> {
             Intrinsic::LinkTraceId => self.link.value(&span.links, |l| hex(&l.trace_id)),
             Intrinsic::InstrumentationName => str(stream_text(row, intrinsic::SCOPE_NAME)),
             Intrinsic::InstrumentationVersion => str(stream_text(row, intrinsic::SCOPE_VERSION)),
-            Intrinsic::NestedSetLeft => Val::Int(span.nested_left),
-            Intrinsic::NestedSetRight => Val::Int(span.nested_right),
-            Intrinsic::NestedSetParent => Val::Int(span.nested_parent),
+            Intrinsic::NestedSetLeft => Val::Int(place.left.into()),
+            Intrinsic::NestedSetRight => Val::Int(place.right.into()),
+            Intrinsic::NestedSetParent => Val::Int(trace.tree.parent_left(self.position as u32)),
             Intrinsic::Parent => Val::Nil,
         }
     }
@@ -182,11 +184,9 @@ fn named<'a>(attrs: &'a [Attr], name: &str) -> Val<'a> {
 
 /// Lower-case hexadecimal digits of an id.
 pub(crate) fn hex(id: &[u8]) -> String {
-    use std::fmt::Write;
     let mut out = String::with_capacity(2 * id.len());
-    for byte in id {
-        // Writing to a string cannot fail.
-        let _always_ok = write!(out, "{byte:02x}");
-    }
+    out.extend(
+        id.iter().flat_map(|byte| [byte >> 4, byte & 15]).filter_map(|digit| char::from_digit(digit.into(), 16)),
+    );
     out
 }

@@ -2,11 +2,12 @@
 use std::collections::{BTreeSet, HashMap};
 
 use trine_store::model::{Value, intrinsic};
+use trine_store::rows::Mask;
 
 use super::condition::Condition;
 use super::expr::Expr;
 use super::lookup::At;
-use super::relation::{Marks, related};
+use super::relation::related;
 use super::value::{Val, arithmetic, compare};
 use crate::error::{Error, Result};
 use crate::traceql::ast::{
@@ -72,14 +73,7 @@ struct Group {
 impl Plan {
     /// Checks and compiles a query of span sets; [`Error::Unsupported`] for what is not evaluated.
     pub(crate) fn new(query: &Query) -> Result<Self> {
-        validate(query)?;
-        match &query.body {
-            Body::Spans(pipeline) => Self::of_pipeline(pipeline),
-            Body::ScalarPipelines { .. } => Err(Error::Unsupported { what: "scalar filter of pipelines".to_owned() }),
-            Body::Metrics(_) => {
-                Err(Error::Unsupported { what: "a metrics query as a search. Ask /api/metrics/query_range".to_owned() })
-            }
-        }
+        Self::of_pipeline(searched(query)?)
     }
 
     /// Compiles the pipeline of a search or of a metrics query.
@@ -146,6 +140,18 @@ impl Plan {
     /// Positions of the spans that are left in any span set.
     pub(crate) fn spans(&self, trace: &Trace) -> Result<Vec<usize>> {
         Ok(merged(run(&self.stages, trace, vec![all(trace)])?).spans)
+    }
+}
+
+/// Checks a search and returns its pipeline; [`Error::Unsupported`] for other queries.
+pub(crate) fn searched(query: &Query) -> Result<&Pipeline> {
+    validate(query)?;
+    match &query.body {
+        Body::Spans(pipeline) => Ok(pipeline),
+        Body::ScalarPipelines { .. } => Err(Error::Unsupported { what: "scalar filter of pipelines".to_owned() }),
+        Body::Metrics(_) => {
+            Err(Error::Unsupported { what: "a metrics query as a search. Ask /api/metrics/query_range".to_owned() })
+        }
     }
 }
 
@@ -322,20 +328,21 @@ fn apply_set(set: &Set, trace: &Trace, input: &Group) -> Result<Vec<usize>> {
             if *op == SpansetOp::And && (left.is_empty() || right.is_empty()) {
                 return Ok(Vec::new());
             }
-            let (left, right) = (to_marks(trace, &left), to_marks(trace, &right));
-            let out = match op {
-                SpansetOp::And | SpansetOp::Or => left.iter().zip(&right).map(|(l, r)| *l || *r).collect(),
-                SpansetOp::Relation(relation, form) => related(trace, *relation, *form, &left, &right),
-            };
-            Ok((0..out.len()).filter(|&i| out[i]).collect())
+            let left = to_mask(trace, &left);
+            let mut out = to_mask(trace, &right);
+            match op {
+                SpansetOp::And | SpansetOp::Or => out.add(&left),
+                SpansetOp::Relation(relation, form) => out = related(&trace.tree, *relation, *form, &left, &out),
+            }
+            Ok(out.iter().map(|i| i as usize).collect())
         }
     }
 }
 
-fn to_marks(trace: &Trace, spans: &[usize]) -> Marks {
-    let mut marks = vec![false; trace.spans.len()];
-    spans.iter().for_each(|&i| marks[i] = true);
-    marks
+fn to_mask(trace: &Trace, spans: &[usize]) -> Mask {
+    let mut mask = Mask::none(trace.spans.len() as u32);
+    spans.iter().for_each(|&i| mask.insert(i as u32));
+    mask
 }
 
 fn group_by(expr: &Expr, label: &str, trace: &Trace, groups: Vec<Group>) -> Result<Vec<Group>> {

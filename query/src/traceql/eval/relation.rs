@@ -1,22 +1,23 @@
-//! Structural operators between sets of spans of one trace.
-use crate::traceql::ast::{Form, Relation};
-use crate::traceql::trace::Trace;
+//! Structural operators between sets of spans, in the tree of one trace or in the trees of a chunk.
+use trine_store::rows::{Mask, Tree};
 
-/// Spans of a trace by position; as long as the trace.
-pub(crate) type Marks = Vec<bool>;
+use crate::traceql::ast::{Form, Relation};
 
 /// Spans that `left op right` yields.
-pub(crate) fn related(trace: &Trace, relation: Relation, form: Form, left: &Marks, right: &Marks) -> Marks {
-    let of_left = marks(trace, relation, left);
-    let pairs = right.iter().zip(&of_left);
+pub(crate) fn related(tree: &Tree, relation: Relation, form: Form, left: &Mask, right: &Mask) -> Mask {
+    let of_left = relatives(tree, relation, left);
+    let mut out = right.clone();
     match form {
-        Form::Plain => pairs.map(|(r, m)| *r && *m).collect(),
-        Form::Not => pairs.map(|(r, m)| *r && !*m).collect(),
+        Form::Plain => out.intersect(&of_left),
+        Form::Not => out.subtract(&of_left),
         Form::Union => {
-            let of_right = marks(trace, inverse(relation), right);
-            pairs.zip(left.iter().zip(&of_right)).map(|((r, m), (l, n))| (*r && *m) || (*l && *n)).collect()
+            out.intersect(&of_left);
+            let mut of_right = relatives(tree, inverse(relation), right);
+            of_right.intersect(left);
+            out.add(&of_right);
         }
     }
+    out
 }
 
 fn inverse(relation: Relation) -> Relation {
@@ -29,30 +30,27 @@ fn inverse(relation: Relation) -> Relation {
     }
 }
 
-/// All spans that are children, ancestors … of a span of `of`.
-fn marks(trace: &Trace, relation: Relation, of: &Marks) -> Marks {
-    let parent = |i: usize| trace.spans[i].parent;
-    let mut out = vec![false; of.len()];
+/// All spans that are children, ancestors … of one of `spans`.
+fn relatives(tree: &Tree, relation: Relation, spans: &Mask) -> Mask {
+    let parent = |row: u32| tree.places[row as usize].parent;
+    // Parents come before their children.
+    let edges = tree.order.iter().filter_map(|&row| Some((parent(row)?, row)));
+    let mut out = Mask::none(tree.places.len() as u32);
+    let mut inherit = |from: u32, to: u32| {
+        if spans.contains(from) || out.contains(from) {
+            out.insert(to);
+        }
+    };
     match relation {
-        Relation::Child => (0..of.len()).for_each(|i| out[i] = parent(i).is_some_and(|p| of[p])),
-        // `order` has parents before children.
-        Relation::Descendant => {
-            trace.order.iter().for_each(|&i| out[i] = parent(i).is_some_and(|p| of[p] || out[p]));
-        }
-        Relation::Parent => {
-            (0..of.len()).filter(|&i| of[i]).filter_map(parent).for_each(|p| out[p] = true);
-        }
-        Relation::Ancestor => {
-            for &i in trace.order.iter().rev() {
-                if let Some(p) = parent(i).filter(|_| of[i] || out[i]) {
-                    out[p] = true;
-                }
-            }
-        }
+        Relation::Descendant => edges.for_each(|(parent, child)| inherit(parent, child)),
+        Relation::Ancestor => edges.rev().for_each(|(parent, child)| inherit(child, parent)),
+        Relation::Child => edges.filter(|(parent, _)| spans.contains(*parent)).for_each(|(_, child)| out.insert(child)),
+        Relation::Parent => spans.iter().filter_map(parent).for_each(|parent| out.insert(parent)),
         Relation::Sibling => {
-            let mut counts = vec![0usize; of.len()];
-            (0..of.len()).filter(|&i| of[i]).filter_map(parent).for_each(|p| counts[p] += 1);
-            (0..of.len()).for_each(|i| out[i] = parent(i).is_some_and(|p| counts[p] > usize::from(of[i])));
+            let mut counts = vec![0; tree.places.len()];
+            spans.iter().filter_map(parent).for_each(|parent| counts[parent as usize] += 1);
+            let siblings = edges.filter(|(parent, child)| counts[*parent as usize] > u32::from(spans.contains(*child)));
+            siblings.for_each(|(_, child)| out.insert(child));
         }
     }
     out

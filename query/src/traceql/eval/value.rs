@@ -72,8 +72,25 @@ impl<'a> Val<'a> {
         }
     }
 
+    /// The same value with copies of its texts.
+    pub(crate) fn into_owned(self) -> Val<'static> {
+        match self {
+            Self::Str(text) => Val::Str(text.into_owned().into()),
+            Self::List(items) => Val::List(items.into_iter().map(Self::into_owned).collect()),
+            Self::Nil => Val::Nil,
+            Self::Nowhere => Val::Nowhere,
+            Self::Bool(b) => Val::Bool(b),
+            Self::Int(i) => Val::Int(i),
+            Self::Float(f) => Val::Float(f),
+            Self::Duration(ns) => Val::Duration(ns),
+            Self::Status(status) => Val::Status(status),
+            Self::Kind(kind) => Val::Kind(kind),
+            Self::Other => Val::Other,
+        }
+    }
+
     pub(crate) fn is_true(&self) -> bool {
-        *self == Self::Bool(true)
+        matches!(self, Self::Bool(true))
     }
 
     /// As a number; durations in ns.

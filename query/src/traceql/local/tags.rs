@@ -1,27 +1,24 @@
 //! Names and values of attributes in a shard.
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
 
 use trine_store::model::events::{decode_events, decode_links};
-use trine_store::model::{Attr, Scope, Value, intrinsic};
+use trine_store::model::{Attr, Scope, intrinsic};
+use trine_store::rows::{Mask, SpanChunk, TraceId};
 
-use super::Sources;
+use super::Shards;
 use super::frames::Frames;
+use super::visit::{Visitor, visit};
 use crate::error::{Error, Result};
-use crate::fragment::FragmentLimits;
 use crate::memory::{Account, Charge, Exceeded, text_bytes};
 use crate::traceql::ast::{AttributeScope, Field, Intrinsic, Query};
-use crate::traceql::conditions;
-use crate::traceql::eval::Plan;
+use crate::traceql::columns::{FieldColumn, narrow_by_events};
 use crate::traceql::eval::lookup::At;
-use crate::traceql::eval::pipeline::needs_of;
+use crate::traceql::eval::pipeline::searched;
 use crate::traceql::eval::value::Val;
 use crate::traceql::fragment::{NameMessage, TagValues, Tags};
 use crate::traceql::lenient;
 use crate::traceql::model::{SearchMetrics, TagType, TagValue};
 use crate::traceql::parser::{parse, parse_field};
-use crate::traceql::source::{Columns, Range, TraceSource};
-use crate::traceql::trace::{Needs, Trace};
 use crate::traceql::wire::{encode_metrics, encode_value};
 
 /// Scopes whose attributes have names that users know.
@@ -30,7 +27,7 @@ const SCOPES: [Scope; 5] = [Scope::Resource, Scope::Record, Scope::Event, Scope:
 /// What a value of a column weighs, besides long texts.
 const VALUE_BYTES: u64 = 96;
 
-/// A set that stops growing at a limit and remembers that it wanted to.
+/// The least items up to a limit, whatever order they come in.
 struct Bounded<T> {
     items: BTreeSet<T>,
     limit: usize,
@@ -51,7 +48,10 @@ impl<T: Ord + Weighed> Bounded<T> {
         }
         if self.items.len() >= self.limit {
             self.truncated = true;
-            return;
+            if self.items.last().is_none_or(|last| *last < item) {
+                return;
+            }
+            self.held.sub(self.items.pop_last().map_or(0, |last| last.weight()));
         }
         match self.held.add(item.weight()) {
             Ok(()) => drop(self.items.insert(item)),
@@ -82,177 +82,180 @@ impl Weighed for TagValue {
 }
 
 /// Sends the names of attributes by scope.
-pub(super) fn names(ask: &Tags, sources: &mut Sources<'_, '_>, frames: &mut Frames<'_, '_>) -> Result<()> {
-    let wanted: Vec<Scope> = SCOPES.into_iter().filter(|s| ask.scope.is_none_or(|w| w == *s as u32)).collect();
-    let limit = ask.bounds.limit();
-    let limits = frames.limits;
-    let new = |s: &Scope| (*s, Bounded::new(limit, &limits.memory));
-    let mut names: BTreeMap<Scope, Bounded<String>> = wanted.iter().map(new).collect();
-    let mut note = |scope: Scope, name: &str| {
-        if let Some(set) = names.get_mut(&scope) {
-            set.insert(name.to_owned());
-        }
-    };
+pub(super) fn names(ask: &Tags, shards: Shards<'_>, frames: &mut Frames<'_, '_>) -> Result<()> {
+    let scopes = SCOPES.into_iter().filter(|scope| ask.scope.is_none_or(|wanted| wanted == *scope as u32)).collect();
+    let names = Names { scopes, limit: ask.bounds.limit() };
+    let filter = or_all(lenient::filter(&ask.filter)?)?;
     let mut metrics = SearchMetrics::default();
-    let range = ask.bounds.range();
-    let filter = lenient::filter(&ask.filter)?;
-    for source in sources {
-        limits.stop.check()?;
-        match &filter {
-            Some(query) => {
-                let needs = Needs { events: true, links: true };
-                filtered(query, needs, source, range, limits, &mut metrics, &mut |at| {
-                    all_attrs(at, &mut |a| note(a.scope, &a.key));
-                })?;
-            }
-            None => {
-                for (scope, name) in source.columns(range, &limits.memory)? {
-                    note(scope, &name);
-                }
-                for scope in wanted.iter().copied().filter(|s| matches!(s, Scope::Event | Scope::Link)) {
-                    blob_attrs(scope, source, range, limits, &mut |a| note(a.scope, &a.key))?;
-                }
-            }
-        }
-    }
-    names.values().try_for_each(Bounded::check)?;
-    let truncated = names.values().any(|n| n.truncated);
-    for (scope, set) in names {
-        for name in set.items {
-            frames.name(NameMessage { scope: scope as u32, name })?;
-        }
+    let partials = visit(names, searched(&filter)?, (shards, ask.bounds.range()), frames.limits, &mut metrics)?;
+    let mut truncated = false;
+    for (scope, found) in partials.into_iter().flat_map(|found| found.0) {
+        found.check()?;
+        truncated |= found.truncated;
+        found.items.into_iter().try_for_each(|name| frames.name(NameMessage { scope: scope as u32, name }))?;
     }
     frames.metrics(encode_metrics(metrics, truncated))
 }
 
 /// Sends the distinct values of fields.
-pub(super) fn values(ask: &TagValues, sources: &mut Sources<'_, '_>, frames: &mut Frames<'_, '_>) -> Result<()> {
-    let fields: Vec<Field> = ask.fields.iter().map(|f| parse_field(f)).collect::<Result<_>>()?;
+pub(super) fn values(ask: &TagValues, shards: Shards<'_>, frames: &mut Frames<'_, '_>) -> Result<()> {
     let limits = frames.limits;
-    let mut found = Bounded::new(ask.bounds.limit(), &limits.memory);
-    let mut metrics = SearchMetrics::default();
+    let limit = ask.bounds.limit();
     let range = ask.bounds.range();
     let filter = lenient::filter(&ask.filter)?;
-    let all = parse("{}")?;
-    let mut needs = Needs::default();
-    fields.iter().for_each(|f| needs_of(f, &mut needs));
-    for source in sources {
-        let mut left = Vec::new();
-        for field in &fields {
-            limits.stop.check()?;
-            if filter.is_some() || !direct_values(field, source, range, limits, &mut found)? {
-                left.push(field);
-            }
-        }
-        if !left.is_empty() {
-            let query = filter.as_ref().unwrap_or(&all);
-            filtered(query, needs, source, range, limits, &mut metrics, &mut |at| {
-                left.iter().for_each(|field| each_value(&at.field(field), &mut |v| found.insert(v)));
-            })?;
-        }
-    }
-    found.check()?;
-    let truncated = found.truncated;
-    for value in &found.items {
-        frames.value(encode_value(value))?;
-    }
-    frames.metrics(encode_metrics(metrics, truncated))
-}
-
-/// Calls `each` for the spans that start in the range and pass the filter. `needs` is what `each` looks into.
-fn filtered(
-    query: &Query,
-    needs: Needs,
-    source: &dyn TraceSource,
-    range: Range,
-    limits: &FragmentLimits,
-    metrics: &mut SearchMetrics,
-    each: &mut dyn FnMut(At<'_>),
-) -> Result<()> {
-    let plan = Plan::new(query)?;
-    let needs = Needs { events: needs.events || plan.needs.events, links: needs.links || plan.needs.links };
-    let conditions = conditions::of_query(query).into_iter().next().unwrap_or_default();
-    source.traces(range, &conditions, &Columns::All, &limits.memory, &mut |id, spans| {
-        limits.stop.check()?;
-        metrics.inspect(&spans);
-        metrics.inspected_traces += 1;
-        if let Some(trace) = Trace::assemble(id, spans, needs)? {
-            let _evaluating = limits.memory.charge(trace.spans.len() as u64 * plan.span_bytes())?;
-            let starts_in_range = |i: &usize| (range.start_ns..=range.end_ns).contains(&trace.spans[*i].row.time_ns);
-            for i in plan.spans(&trace)?.into_iter().filter(starts_in_range) {
-                each(At::new(&trace, i));
-            }
-        }
-        Ok(ControlFlow::Continue(()))
-    })
-}
-
-fn all_attrs(at: At<'_>, each: &mut dyn FnMut(&Attr)) {
-    let row = &at.span.row;
-    let events = at.span.events.iter().flat_map(|e| &e.attrs);
-    let links = at.span.links.iter().flat_map(|l| &l.attrs);
-    row.attrs.iter().chain(&row.stream.attrs).chain(events).chain(links).for_each(each);
-}
-
-/// Calls `each` for the attributes of all events or links.
-fn blob_attrs(
-    scope: Scope,
-    source: &dyn TraceSource,
-    range: Range,
-    limits: &FragmentLimits,
-    each: &mut dyn FnMut(&Attr),
-) -> Result<()> {
-    let corrupt = |e: trine_store::codec::Error| Error::Corrupt { what: "span events or links", reason: e.to_string() };
-    let column = if scope == Scope::Event { intrinsic::EVENTS } else { intrinsic::LINKS };
-    source.blobs(column, range, &limits.memory, &mut |bytes| {
-        limits.stop.check()?;
-        let attrs: Vec<Attr> = if scope == Scope::Event {
-            decode_events(bytes).map_err(corrupt)?.into_iter().flat_map(|e| e.attrs).collect()
-        } else {
-            decode_links(bytes).map_err(corrupt)?.into_iter().flat_map(|l| l.attrs).collect()
+    let is_filtered = filter.is_some();
+    let filter = or_all(filter)?;
+    let mut metrics = SearchMetrics::default();
+    let mut partials = Vec::new();
+    for field in &ask.fields {
+        let field = parse_field(field)?;
+        let Some(column) = stream_column(&field).filter(|_| !is_filtered) else {
+            partials.extend(visit(
+                FieldValues { field, limit },
+                searched(&filter)?,
+                (shards, range),
+                limits,
+                &mut metrics,
+            )?);
+            continue;
         };
-        attrs.iter().for_each(&mut *each);
-        Ok(ControlFlow::Continue(()))
-    })
+        // The directories know the streams of a range.
+        let mut found = Bounded::new(limit, &limits.memory);
+        for view in shards.traces() {
+            limits.stop.check()?;
+            let values =
+                view.attr_values(shards.tenant, column, range.half_open(), limit.saturating_add(1), &limits.memory)?;
+            let _held = limits.memory.charge(values.len() as u64 * VALUE_BYTES)?;
+            values.iter().for_each(|value| each_value(&Val::from_value(value), &mut |value| found.insert(value)));
+        }
+        partials.push(found);
+    }
+    for found in &partials {
+        found.check()?;
+        found.items.iter().try_for_each(|value| frames.value(encode_value(value)))?;
+    }
+    frames.metrics(encode_metrics(metrics, partials.iter().any(|found| found.truncated)))
 }
 
-/// Reads values from columns where they are; `false` when the field needs whole traces.
-fn direct_values(
-    field: &Field,
-    source: &dyn TraceSource,
-    range: Range,
-    limits: &FragmentLimits,
-    found: &mut Bounded<TagValue>,
-) -> Result<bool> {
-    let (scope, key) = match field {
-        Field::Attribute { scope: AttributeScope::Event | AttributeScope::Link, name, .. } => {
-            let is_event = matches!(field, Field::Attribute { scope: AttributeScope::Event, .. });
-            let scope = if is_event { Scope::Event } else { Scope::Link };
-            blob_attrs(scope, source, range, limits, &mut |a| {
-                if a.key == *name {
-                    each_value(&Val::from_value(&a.value), &mut |v| found.insert(v));
+fn or_all(filter: Option<Query>) -> Result<Query> {
+    filter.map_or_else(|| parse("{}"), Ok)
+}
+
+/// Scope and key of a field that all spans of a stream share.
+fn stream_column(field: &Field) -> Option<(Scope, &str)> {
+    match field {
+        Field::Attribute { scope: AttributeScope::Resource, name, .. } => Some((Scope::Resource, name)),
+        Field::Attribute { scope: AttributeScope::Instrumentation, name, .. } => Some((Scope::Instrumentation, name)),
+        _ => None,
+    }
+}
+
+/// Collects the names of attributes.
+struct Names {
+    scopes: Vec<Scope>,
+    limit: usize,
+}
+
+struct FoundNames(BTreeMap<Scope, Bounded<String>>);
+
+impl FoundNames {
+    fn add(&mut self, scope: Scope, name: &str) {
+        if let Some(names) = self.0.get_mut(&scope).filter(|names| !names.items.contains(name)) {
+            names.insert(name.to_owned());
+        }
+    }
+
+    fn add_all(&mut self, attrs: &[Attr]) {
+        attrs.iter().for_each(|attr| self.add(attr.scope, &attr.key));
+    }
+}
+
+impl Visitor for Names {
+    type Partial = FoundNames;
+
+    const READS_ALL: bool = true;
+
+    fn fields(&self) -> Vec<Field> {
+        [Intrinsic::EventName, Intrinsic::LinkSpanId]
+            .map(|intrinsic| Field::Intrinsic { intrinsic, scoped: true })
+            .into()
+    }
+
+    fn begin(&self, memory: &Account) -> FoundNames {
+        FoundNames(self.scopes.iter().map(|scope| (*scope, Bounded::new(self.limit, memory))).collect())
+    }
+
+    fn columns(&self, chunk: &SpanChunk<'_>, rows: &mut Mask, found: &mut FoundNames) -> Result<()> {
+        let keys = chunk.keys(rows)?;
+        keys.iter().for_each(|(scope, key)| found.add(*scope, key));
+        let (streams, places) = chunk.streams()?;
+        rows.ids(places, streams.len() as u32).iter().for_each(|at| found.add_all(streams[at as usize].attrs()));
+        let corrupt =
+            |e: trine_store::codec::Error| Error::Corrupt { what: "span events or links", reason: e.to_string() };
+        if self.scopes.contains(&Scope::Event) && keys.contains(&(Scope::Intrinsic, intrinsic::EVENTS)) {
+            if let Some(events) = chunk.events()? {
+                events.chunk.keys(&events.of_spans(rows))?.iter().for_each(|(scope, key)| found.add(*scope, key));
+            } else {
+                let events = chunk.values(Scope::Intrinsic, intrinsic::EVENTS)?;
+                for row in rows.iter() {
+                    decode_events(events.bytes(row))
+                        .map_err(corrupt)?
+                        .iter()
+                        .for_each(|event| found.add_all(&event.attrs));
                 }
-            })?;
-            return Ok(true);
+            }
         }
-        Field::Attribute { scope: AttributeScope::Span, name, .. } => (Scope::Record, name.as_str()),
-        Field::Attribute { scope: AttributeScope::Resource, name, .. } => (Scope::Resource, name.as_str()),
-        Field::Attribute { scope: AttributeScope::Instrumentation, name, .. } => {
-            (Scope::Instrumentation, name.as_str())
+        if self.scopes.contains(&Scope::Link) && keys.contains(&(Scope::Intrinsic, intrinsic::LINKS)) {
+            let links = chunk.values(Scope::Intrinsic, intrinsic::LINKS)?;
+            for row in rows.iter() {
+                decode_links(links.bytes(row)).map_err(corrupt)?.iter().for_each(|link| found.add_all(&link.attrs));
+            }
         }
-        Field::Attribute { scope: AttributeScope::Any, .. } => return Ok(false),
-        Field::Intrinsic { intrinsic, .. } => match intrinsic {
-            Intrinsic::Name => (Scope::Intrinsic, intrinsic::NAME),
-            Intrinsic::StatusMessage => (Scope::Intrinsic, intrinsic::STATUS_MESSAGE),
-            Intrinsic::InstrumentationName => (Scope::Intrinsic, intrinsic::SCOPE_NAME),
-            Intrinsic::InstrumentationVersion => (Scope::Intrinsic, intrinsic::SCOPE_VERSION),
-            _ => return Ok(false),
-        },
-    };
-    let values: Vec<Value> = source.values(scope, key, range, found.limit.saturating_add(1), &limits.memory)?;
-    let _held = limits.memory.charge(values.len() as u64 * VALUE_BYTES)?;
-    values.iter().for_each(|v| each_value(&Val::from_value(v), &mut |v| found.insert(v)));
-    Ok(true)
+        rows.clear();
+        Ok(())
+    }
+
+    fn span(&self, at: At<'_>, _: TraceId, found: &mut FoundNames) -> Result<()> {
+        found.add_all(&at.span.row.attrs);
+        found.add_all(&at.span.row.stream.attrs);
+        at.span.events.iter().for_each(|event| found.add_all(&event.attrs));
+        at.span.links.iter().for_each(|link| found.add_all(&link.attrs));
+        Ok(())
+    }
+}
+
+/// Collects the values of one field.
+struct FieldValues {
+    field: Field,
+    limit: usize,
+}
+
+impl Visitor for FieldValues {
+    type Partial = Bounded<TagValue>;
+
+    fn fields(&self) -> Vec<Field> {
+        vec![self.field.clone()]
+    }
+
+    fn begin(&self, memory: &Account) -> Self::Partial {
+        Bounded::new(self.limit, memory)
+    }
+
+    fn columns(&self, chunk: &SpanChunk<'_>, rows: &mut Mask, found: &mut Self::Partial) -> Result<()> {
+        let Some(column) = FieldColumn::read(chunk, &self.field)? else {
+            return narrow_by_events(chunk, &self.field, rows, |value| !matches!(value, Ok(Val::Nil | Val::Nowhere)));
+        };
+        for id in rows.ids(column.ids(), column.count()).iter() {
+            each_value(&column.value(id)?, &mut |value| found.insert(value));
+        }
+        rows.clear();
+        Ok(())
+    }
+
+    fn span(&self, at: At<'_>, _: TraceId, found: &mut Self::Partial) -> Result<()> {
+        each_value(&at.field(&self.field), &mut |value| found.insert(value));
+        Ok(())
+    }
 }
 
 /// The value, or the elements of a list, as the query editor shows them; empty strings are left out.

@@ -1,13 +1,19 @@
 //! What single queries mean, over a small trace.
+use std::sync::Arc;
+
+use futures::executor::block_on;
 use trine_store::model::events::{Event, Link, encode_events, encode_links};
 use trine_store::model::{Attr, Scope, Value, intrinsic};
 
-use super::support::SpanBuilder;
+use super::rows::RowsCluster;
+use super::support::{SpanBuilder, context};
 use crate::error::{Error, Result};
+use crate::scatter::Scatter;
 use crate::traceql::eval::Plan;
 use crate::traceql::model::{SpanRow, TraceHit};
 use crate::traceql::parser::parse;
 use crate::traceql::trace::{Needs, Trace};
+use crate::traceql::{SearchQuery, SearchRequest, search};
 
 const MS: i64 = 1_000_000;
 
@@ -350,17 +356,17 @@ fn odd_traces_are_assembled() {
     // Repeated spans count once, a cycle ends, a missing root shows.
     let trace = assemble(vec![new(1, 2, 0), new(2, 1, 0), new(2, 1, 0), new(3, 3, 0)]).unwrap();
     assert_eq!(trace.spans.len(), 3);
-    assert_eq!(trace.order.len(), 3);
+    assert_eq!(trace.tree.order.len(), 3);
     assert_eq!(trace.root_service_shown(), crate::traceql::model::ROOT_MISSING);
     // Zipkin: client and server share id 2 and their parent; the server is the parent of 3.
     let trace = assemble(vec![new(1, 0, 2), new(2, 1, 3), new(2, 1, 2), new(3, 2, 1)]).unwrap();
     let at = |id: u8, kind: i64| trace.spans.iter().position(|s| s.row.span_id()[0] == id && s.row.kind() == kind);
-    assert_eq!(trace.spans[at(2, 2).unwrap()].parent, at(1, 2));
-    assert_eq!(trace.spans[at(2, 3).unwrap()].parent, at(1, 2));
-    assert_eq!(trace.spans[at(3, 1).unwrap()].parent, at(2, 2));
+    assert_eq!(trace.tree.places[at(2, 2).unwrap()].parent.map(|at| at as usize), at(1, 2));
+    assert_eq!(trace.tree.places[at(2, 3).unwrap()].parent.map(|at| at as usize), at(1, 2));
+    assert_eq!(trace.tree.places[at(3, 1).unwrap()].parent.map(|at| at as usize), at(2, 2));
     // Three spans of one id: no nested-set numbers.
     let trace = assemble(vec![new(1, 0, 2), new(2, 1, 3), new(2, 1, 2), new(2, 1, 1)]).unwrap();
-    assert!(trace.spans.iter().all(|s| s.nested_left == 0 && s.nested_parent == 0));
+    assert!((0..4).all(|at| trace.tree.places[at as usize].left == 0 && trace.tree.parent_left(at) == 0));
 }
 
 #[test]
@@ -376,7 +382,16 @@ fn the_largest_queries_fit_a_small_stack() {
             let tree = parse(&query).unwrap();
             assert!(tree.to_string().len() > 50);
             hit(&query).unwrap();
-            crate::traceql::conditions::of_query(&tree);
+            let spans = [1, 2, 3].map(|id| SpanBuilder::new(id, 1, 0, "a").attr("b", Value::Int(2)).build());
+            let node: Arc<dyn Scatter> = Arc::new(RowsCluster::new(&spans, 1));
+            let request = SearchRequest {
+                query: SearchQuery::TraceQl(query),
+                start_ns: 0,
+                end_ns: i64::MAX,
+                limit: 9,
+                spans_per_set: 1,
+            };
+            assert_eq!(block_on(search(&node, &context(), &request)).unwrap().traces.len(), 3);
         }
     };
     // Half of what threads have by default.

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::executor::block_on;
 use futures::stream::BoxStream;
+use trine_store::level::Level;
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Signal, Value, intrinsic};
 use trine_store::part::{PartRef, RowsPartBuilder};
@@ -14,12 +15,13 @@ use trine_store::shard::ShardView;
 use super::support::{SpanBuilder, context};
 use crate::error::Result;
 use crate::fragment::{Fragment, FragmentLimits};
+use crate::helpers::Helpers;
 use crate::run_fragment;
 use crate::scatter::{Item, QueryContext, Scatter, ShardAnswer};
 use crate::traceql::model::{SearchQuery, SearchRequest, SpanRow};
 use crate::traceql::search;
 
-const TENANT: &str = "t";
+pub(super) const TENANT: &str = "t";
 
 /// One node with some shards.
 pub(super) struct RowsCluster {
@@ -58,7 +60,14 @@ impl RowsCluster {
 
 fn head() -> RowsHead {
     let config = HeadConfig { tail_batches_max: 1, granule_rows_max: 128, ..HeadConfig::default() };
-    RowsHead::new(Signal::Traces, config)
+    RowsHead::new(Signal::Traces, config).at(Level::NEWEST)
+}
+
+/// Spans in the tail of a head.
+pub(super) fn fresh(spans: &[&SpanRow]) -> RowsView {
+    let mut head = head();
+    append(&mut head, 0, spans);
+    RowsView { heads: vec![head.view()], ..RowsView::new(Signal::Traces) }
 }
 
 pub(super) fn freeze(head: &mut RowsHead) {
@@ -88,7 +97,7 @@ pub(super) fn append(head: &mut RowsHead, position: u64, spans: &[&SpanRow]) {
 
 impl Scatter for RowsCluster {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
-        let limits = FragmentLimits::new(u64::MAX, ctx.deadline, ctx.memory.clone());
+        let limits = FragmentLimits::new(u64::MAX, ctx.deadline, ctx.memory.clone()).with_helpers(Helpers::new(1));
         let mut items = Vec::new();
         let result = run_fragment(&fragment, &ctx.tenant, &self.shards, &limits, &mut |frame| {
             items.push(Ok(Item::Frame(frame)));

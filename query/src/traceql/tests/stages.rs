@@ -1,185 +1,241 @@
-//! Answers do not depend on the stage of the rows: fresh in the tail, frozen, sealed in several blocks, or merged.
+//! Answers do not depend on the stage of the spans: fresh, frozen, sealed in either version, or merged.
+//!
+//! The expected answers come from the evaluator alone, without columns, statistics and stored trees.
+//! `TRINE_STAGE_SEEDS` asks for more seeds.
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::executor::block_on;
 use rand::rngs::StdRng;
-use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
+use trine_store::level::Level;
 use trine_store::limits::Cutoffs;
-use trine_store::model::events::{Event, encode_events};
-use trine_store::model::{Attr, Scope, Signal, Value, intrinsic};
-use trine_store::rows::{Block, HeadConfig, RowsHead, RowsView, compact, seal};
+use trine_store::model::Signal;
+use trine_store::rows::{Block, HeadConfig, RowScan, RowsHead, RowsView, compact, seal};
+use trine_store::tsdb::BlockCache;
 
-use super::rows::{RowsCluster, append, freeze};
+use super::generate::{self, FUNCTIONS, MINUTE_NS, MINUTES, TRACES, pick};
+use super::rows::{RowsCluster, TENANT, append, freeze, fresh};
 use super::support::{SpanBuilder, context};
 use crate::scatter::Scatter;
+use crate::traceql::eval::Plan;
 use crate::traceql::model::{SearchQuery, SearchRequest, SpanRow, TagScope};
-use crate::traceql::{search, tag_values, tags, trace_by_id};
+use crate::traceql::parser::parse;
+use crate::traceql::trace::{Needs, Trace};
+use crate::traceql::{MetricsRequest, MetricsSeries, metrics, search, tag_values, tags, trace_by_id};
 
-const MINUTE_NS: i64 = 60_000_000_000;
-const TRACES: u8 = 12;
-/// Hours over which the spans of one trace may lie.
-const HOURS: i64 = 6;
-const SEEDS: u64 = 6;
+const QUERIES: usize = 60;
 
-const QUERIES: [&str; 16] = [
-    "{}",
-    "{ span.a = 1 }",
-    "{ span.a > 2 && .b = \"x\" }",
-    "{ .b != \"x\" }",
-    "{ .a = nil }",
-    "{ event.a = 1 }",
-    "{ event:name = \"e1\" && event.a != 1 }",
-    "{ resource.service.name = \"s1\" && status = error }",
-    "{ name = \"n3\" } >> { span.a = 2 }",
-    "{ span.a = 1 } && { span.a = 3 }",
-    "{ span.a = 1 } || { duration > 30m }",
-    "{ span.a = 1 } !> { name = \"n2\" }",
-    "{ nestedSetParent < 0 } | select(nestedSetLeft, nestedSetRight)",
-    "{ span.a = 1 } | by(name) | count() > 0",
-    "{ rootName = \"n1\" }",
-    "{ kind = server } | select(span:childCount)",
-];
+/// The same spans in each stage.
+struct Stages {
+    seed: u64,
+    rng: StdRng,
+    /// The traces without repeated and expired spans.
+    traces: Vec<Trace>,
+    views: Vec<(&'static str, RowsView)>,
+}
 
-/// Spans of traces that last for hours: with and without roots, repeated, and with ids that a client and a server share.
-fn spans(rng: &mut StdRng) -> Vec<SpanRow> {
-    let mut out = Vec::new();
-    for trace in 1..=TRACES {
-        let begin = rng.random_range(0..HOURS * 60);
-        for id in 1..=rng.random_range(1..9u8) {
-            let parent = if id == 1 && rng.random_bool(0.7) { 0 } else { rng.random_range(1..10) };
-            let start = (begin + rng.random_range(0..HOURS * 60)) * MINUTE_NS;
-            let duration = [0, 5, 50 * MINUTE_NS].choose(rng).copied().unwrap();
-            let service = ["s1", "s2"].choose(rng).unwrap();
-            let kind = rng.random_range(0..4);
-            let text = |text: String| Value::Str(text);
-            let mut span = SpanBuilder::new(trace, id, parent, service)
-                .at(start, duration)
-                .intrinsic(intrinsic::NAME, text(format!("n{}", rng.random_range(1..5))))
-                .intrinsic(intrinsic::STATUS_CODE, Value::Int(rng.random_range(0..3)));
-            if rng.random_bool(0.5) {
-                span = span.attr("a", Value::Int(rng.random_range(1..5)));
-            }
-            if rng.random_bool(0.5) {
-                span = span.attr("b", text(["x", "y"].choose(rng).unwrap().to_string()));
-            }
-            if rng.random_bool(0.3) {
-                let attr = |a| vec![Attr { scope: Scope::Event, key: "a".to_owned(), value: Value::Int(a) }];
-                let event =
-                    |n: i64| Event { name: format!("e{n}"), time_ns: start, attrs: attr(n), ..Event::default() };
-                let events: Vec<Event> = (0..rng.random_range(1..3)).map(event).collect();
-                span = span.intrinsic(intrinsic::EVENTS, Value::Bytes(encode_events(&events)));
-            }
-            out.push(span.clone().intrinsic(intrinsic::KIND, Value::Int(kind)).build());
-            if rng.random_bool(0.1) {
-                // Zipkin's clients and servers share an id.
-                out.push(span.clone().intrinsic(intrinsic::KIND, Value::Int(5 - kind)).build());
-            }
-            if rng.random_bool(0.1) {
-                out.push(out[out.len() - 1].clone());
-            }
+fn seeds() -> impl Iterator<Item = Stages> {
+    (0..std::env::var("TRINE_STAGE_SEEDS").map_or(6, |count| count.parse().unwrap())).map(Stages::new)
+}
+
+impl Stages {
+    fn new(seed: u64) -> Self {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let spans = generate::spans(&mut rng);
+        let expired_ns = if seed % 3 == 2 { MINUTES / 3 * MINUTE_NS } else { i64::MIN };
+        let mut seen = BTreeSet::new();
+        let mut traces: BTreeMap<[u8; 16], Vec<SpanRow>> = BTreeMap::new();
+        for span in
+            spans.iter().filter(|s| s.time_ns >= expired_ns && seen.insert((s.trace_id(), s.span_id(), s.kind())))
+        {
+            traces.entry(span.trace_id().try_into().unwrap()).or_default().push(span.clone());
+        }
+        let needs = Needs { events: true, links: true };
+        let traces = traces.into_iter().filter_map(|(id, spans)| Trace::assemble(id, spans, needs).unwrap()).collect();
+        // Small granules cut traces, and conditions skip many of them.
+        let config =
+            HeadConfig { granule_rows_max: [3, 20][seed as usize % 2], tail_batches_max: 3, ..HeadConfig::default() };
+        // The stages share blocks and the cache, as the views of a shard do over time.
+        let cache = Arc::new(BlockCache::new(4 << 20));
+        let mut views = views(&spans, &config);
+        for (_, view) in &mut views {
+            view.cache = Some(cache.clone());
+            view.cutoffs = Arc::new(Cutoffs::new(expired_ns, []));
+        }
+        Self { seed, rng, traces, views }
+    }
+
+    fn range(&mut self) -> (i64, i64) {
+        let start = self.rng.random_range(0..MINUTES);
+        (start * MINUTE_NS, (start + pick(&mut self.rng, &[10, MINUTES / 2, 2 * MINUTES])) * MINUTE_NS)
+    }
+
+    /// Asserts that each stage gives the expected answer.
+    fn check<T: PartialEq + std::fmt::Debug>(
+        &self,
+        question: &str,
+        expected: &T,
+        ask: impl Fn(&Arc<dyn Scatter>) -> T,
+    ) {
+        for (stage, view) in &self.views {
+            assert_eq!(&ask(&scatter(view.clone())), expected, "seed {}, {stage}: {question}", self.seed);
         }
     }
-    out.shuffle(rng);
-    out
+
+    /// A node that has only the spans that count, in a tail.
+    fn plain(&self) -> Arc<dyn Scatter> {
+        scatter(fresh(&self.traces.iter().flat_map(|trace| &trace.spans).map(|span| &span.row).collect::<Vec<_>>()))
+    }
 }
 
-/// Small granules, so that conditions skip many of them.
-fn config() -> HeadConfig {
-    HeadConfig { granule_rows_max: 3, ..HeadConfig::default() }
+fn scatter(view: RowsView) -> Arc<dyn Scatter> {
+    Arc::new(RowsCluster::of(view))
 }
 
-fn head(position: usize, spans: &[SpanRow]) -> RowsHead {
-    let mut head = RowsHead::new(Signal::Traces, config());
-    append(&mut head, position as u64, &spans.iter().collect::<Vec<_>>());
+fn head(spans: &[SpanRow], config: &HeadConfig, level: Level) -> RowsHead {
+    let mut head = RowsHead::new(Signal::Traces, config.clone()).at(level);
+    for part in spans.chunks(7) {
+        append(&mut head, 0, &part.iter().collect::<Vec<_>>());
+        freeze(&mut head);
+    }
     head
 }
 
-fn block(bytes: Vec<u8>) -> Arc<Block> {
-    Arc::new(Block::open(Arc::new(Bytes::from(bytes))).unwrap())
+fn block<T>(write: impl FnOnce(&mut Vec<u8>) -> std::io::Result<T>) -> Arc<Block> {
+    let mut file = Vec::new();
+    write(&mut file).unwrap();
+    Arc::new(Block::open(Arc::new(Bytes::from(file))).unwrap())
 }
 
-/// The same spans in each stage, by its name.
-fn stages(spans: &[SpanRow], rng: &mut StdRng) -> Vec<(&'static str, RowsCluster)> {
-    let view = |blocks: &[Arc<Block>], heads: Vec<RowsHead>| {
-        let mut view = RowsView::new(Signal::Traces);
-        view.blocks = blocks.to_vec();
-        view.heads = heads.into_iter().map(|mut head| head.view()).collect();
-        RowsCluster::of(view)
+fn views(spans: &[SpanRow], config: &HeadConfig) -> Vec<(&'static str, RowsView)> {
+    let view = |blocks: &[Arc<Block>], unsealed: &[SpanRow]| {
+        let heads = vec![head(unsealed, config, Level::SECOND).view()];
+        RowsView { blocks: blocks.to_vec(), heads, ..RowsView::new(Signal::Traces) }
     };
-    let mut frozen = head(0, spans);
-    freeze(&mut frozen);
-    let mut blocks = Vec::new();
-    let mut rest = spans;
-    let mut position = 0;
-    while !rest.is_empty() {
-        let (part, later) = rest.split_at(rng.random_range(1..=rest.len().min(30)));
-        let mut file = Vec::new();
-        seal(&head(position, part).view(), &mut file).unwrap();
-        blocks.push(block(file));
-        position += part.len();
-        rest = later;
-    }
+    let thirds: Vec<&[SpanRow]> = spans.chunks(spans.len().div_ceil(3)).collect();
+    let sealed = |level| [0, 1, 2].map(|at| block(|file| seal(&head(thirds[at], config, level).view(), file)));
     let merged = |blocks: &[Arc<Block>]| {
-        let mut file = Vec::new();
-        compact(Signal::Traces, &config(), blocks, &Cutoffs::default(), &mut |_| Ok(()), &mut file).unwrap();
-        block(file)
+        block(|file| compact(Signal::Traces, config, blocks, &Cutoffs::default(), &mut |_| Ok(()), file))
     };
-    let half = blocks.len().div_ceil(2);
-    let halves: Vec<Arc<Block>> = blocks.chunks(half).map(merged).collect();
+    let [old, new] = [Level::FIRST, Level::SECOND].map(sealed);
+    let both = [old[0].clone(), new[1].clone()];
     vec![
-        ("fresh", view(&[], vec![head(0, spans)])),
-        ("frozen", view(&[], vec![frozen])),
-        ("sealed", view(&blocks, Vec::new())),
-        ("half merged", view(&halves, Vec::new())),
-        ("merged", view(&[merged(&blocks)], Vec::new())),
+        ("fresh", fresh(&spans.iter().collect::<Vec<_>>())),
+        ("frozen", view(&[], spans)),
+        ("sealed in version 1", view(&old, &[])),
+        ("merged in version 1", view(&[merged(&old)], &[])),
+        ("both versions and a head", view(&both, thirds[2])),
+        ("both versions merged", view(&[merged(&both), new[2].clone()], &[])),
+        ("sealed", view(&new, &[])),
+        ("merged", view(&[merged(&new)], &[])),
     ]
 }
 
-/// Everything that one stage answers, each with its question.
-fn answers(cluster: RowsCluster, ranges: &[(i64, i64)]) -> Vec<(String, String)> {
-    let scatter: Arc<dyn Scatter> = Arc::new(cluster);
-    let ctx = context();
-    let mut out = Vec::new();
-    for &(start_ns, end_ns) in ranges {
-        for text in QUERIES {
-            for limit in [2, 100] {
-                let query = SearchQuery::TraceQl(text.to_owned());
-                let request = SearchRequest { query, start_ns, end_ns, limit, spans_per_set: 3 };
-                let answer = block_on(search(&scatter, &ctx, &request)).unwrap();
-                out.push((format!("{text} from {start_ns} to {end_ns}, {limit}"), format!("{:#?}", answer.traces)));
-            }
+#[test]
+fn searches_do_not_depend_on_the_stage() {
+    for mut stages in seeds() {
+        let mut answered = 0;
+        for _ in 0..QUERIES {
+            let text = generate::pipeline(&mut stages.rng);
+            let (start_ns, end_ns) = stages.range();
+            let limit = pick(&mut stages.rng, &[2, 100]);
+            let plan = Plan::new(&parse(&text).unwrap()).unwrap();
+            let in_range = stages.traces.iter().filter(|trace| trace.overlaps(start_ns, end_ns));
+            let mut hits: Vec<_> = in_range.filter_map(|trace| plan.evaluate(trace, 3).unwrap()).collect();
+            hits.sort_by_key(|hit| std::cmp::Reverse((hit.start_ns, hit.trace_id)));
+            hits.truncate(limit);
+            answered += usize::from(!hits.is_empty());
+            let request =
+                SearchRequest { query: SearchQuery::TraceQl(text), start_ns, end_ns, limit, spans_per_set: 3 };
+            stages.check(&format!("{request:?}"), &hits, |node| {
+                block_on(search(node, &context(), &request)).unwrap().traces
+            });
         }
-        for filter in ["{ span.a = 1 }", "{ event.a != nil }"] {
-            let names = block_on(tags(&scatter, &ctx, TagScope::Any, filter, start_ns, end_ns, 0)).unwrap().scopes;
-            let values = block_on(tag_values(&scatter, &ctx, "span.b", filter, start_ns, end_ns, 0)).unwrap().values;
-            out.push((format!("tags of {filter} from {start_ns} to {end_ns}"), format!("{names:#?} {values:#?}")));
-        }
+        assert!(answered > QUERIES / 3, "seed {}: {answered} searches found something", stages.seed);
     }
-    for trace in 1..=TRACES {
-        let spans = block_on(trace_by_id(&scatter, &ctx, [trace; 16])).unwrap().spans;
-        out.push((format!("trace {trace}"), format!("{spans:#?}")));
-    }
-    out
 }
 
 #[test]
-fn answers_do_not_depend_on_the_stage_of_rows() {
-    for seed in 0..SEEDS {
-        let mut rng = StdRng::seed_from_u64(seed);
-        let spans = spans(&mut rng);
-        let mut time = || rng.random_range(0..2 * HOURS * 60) * MINUTE_NS;
-        let mut ranges: Vec<(i64, i64)> = (0..6).map(|_| (time(), time())).map(|(a, b)| (a.min(b), a.max(b))).collect();
-        ranges.push((0, i64::MAX));
-        let mut all = stages(&spans, &mut rng).into_iter();
-        let (_, fresh) = all.next().unwrap();
-        let expected = answers(fresh, &ranges);
-        assert!(expected.iter().filter(|(_, answer)| answer.contains("TraceHit")).count() > expected.len() / 3);
-        for (stage, cluster) in all {
-            for ((question, expected), (_, answer)) in expected.iter().zip(answers(cluster, &ranges)) {
-                assert_eq!(&answer, expected, "seed {seed}, {stage}: {question}");
+fn metrics_do_not_depend_on_the_stage() {
+    for mut stages in seeds() {
+        let plain = stages.plain();
+        for _ in 0..QUERIES {
+            let text = format!("{} | {}", generate::pipeline(&mut stages.rng), pick(&mut stages.rng, &FUNCTIONS));
+            let (start_ns, end_ns) = stages.range();
+            let ask = |node: &Arc<dyn Scatter>, query: String| -> Vec<MetricsSeries> {
+                let query = format!("{query} with(exemplars=false)");
+                let step_ns = (end_ns - start_ns) / 5;
+                let request = MetricsRequest { query, start_ns, step_ns, count: 5, exemplars: None, series_max: 0 };
+                block_on(metrics(node, &context(), &request)).unwrap().series
+            };
+            // A first stage without a condition sends every trace of a tail to the evaluator.
+            let expected = ask(&plain, format!("{{}} | {text}"));
+            stages.check(&format!("{text} from {start_ns} to {end_ns}"), &expected, |node| ask(node, text.clone()));
+        }
+    }
+}
+
+#[test]
+fn tags_and_traces_do_not_depend_on_the_stage() {
+    for mut stages in seeds() {
+        let plain = stages.plain();
+        for id in 1..=TRACES {
+            let filter = if id % 4 == 0 { String::new() } else { generate::filter(&mut stages.rng) };
+            let tag = pick(&mut stages.rng, &["span.a", ".b", "name", "event.a", "event.long", "rootName"]);
+            let (start_ns, end_ns) = stages.range();
+            let ask = |node: &Arc<dyn Scatter>| {
+                let names = block_on(tags(node, &context(), TagScope::Any, &filter, start_ns, end_ns, 0)).unwrap();
+                let values = block_on(tag_values(node, &context(), tag, &filter, start_ns, end_ns, 3)).unwrap();
+                (names.scopes, values.values, block_on(trace_by_id(node, &context(), [id; 16])).unwrap().spans)
+            };
+            stages.check(&format!("{tag} of {filter} from {start_ns} to {end_ns}, trace {id}"), &ask(&plain), ask);
+        }
+    }
+}
+
+#[test]
+fn stored_trees_equal_trees_built_anew() {
+    for stages in seeds() {
+        let (_, merged) = stages.views.last().unwrap();
+        let chunks = merged.span_chunks(&RowScan::new(TENANT, i64::MIN, i64::MAX)).unwrap();
+        let mut compared = 0;
+        for chunk in (0..chunks.latest_starts().count()).map(|at| chunks.chunk(at)) {
+            let split = chunks.split_rows(&chunk).unwrap();
+            let table = chunk.traces().unwrap();
+            for (stored, at) in table.traces.iter().zip(0..).filter(|(_, at)| !split.contains(table.rows_of(*at)[0])) {
+                let anew = stages.traces.iter().find(|trace| trace.id == stored.id).unwrap();
+                let rows = table.rows_of(at);
+                assert_eq!(
+                    (stored.start_ns, stored.end_ns, rows.len()),
+                    (anew.start_ns, anew.end_ns, anew.spans.len())
+                );
+                assert_eq!(stored.root, anew.root.map(|root| rows[root]));
+                for (row, mut place) in rows.iter().zip(anew.tree.places.iter().copied()) {
+                    place.parent = place.parent.map(|parent| rows[parent as usize]);
+                    assert_eq!(chunk.tree().unwrap().places[*row as usize], place);
+                }
+                compared += 1;
             }
         }
+        assert!(compared > 0);
+    }
+}
+
+#[test]
+fn a_search_reads_neither_older_spans_nor_more_than_its_limit_needs() {
+    let span = |n: u8| SpanBuilder::new(n.wrapping_mul(77), 1, 0, "s").at(i64::from(n) * MINUTE_NS, 5).build();
+    let spans: Vec<SpanRow> = (1..=250).map(span).collect();
+    let config = HeadConfig { granule_rows_max: 10, ..HeadConfig::default() };
+    let node = scatter(views(&spans, &config).pop().unwrap().1);
+    for (from_minute, limit) in [(241, 1000), (0, 10)] {
+        let query = SearchQuery::TraceQl("{ duration > 1ns }".to_owned());
+        let request =
+            SearchRequest { query, start_ns: from_minute * MINUTE_NS, end_ns: i64::MAX, limit, spans_per_set: 3 };
+        let answer = block_on(search(&node, &context(), &request)).unwrap();
+        assert_eq!(answer.traces.len(), 10);
+        // A helper may have begun the next granule.
+        assert!(answer.metrics.inspected_spans <= 20, "{:?}", answer.metrics);
     }
 }

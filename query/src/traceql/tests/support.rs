@@ -1,5 +1,4 @@
 //! Shards in memory, a scatter over them, and a reader of OTLP/JSON.
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -8,154 +7,19 @@ use futures::stream::BoxStream;
 use serde_json::Value as Json;
 use trine_store::model::events::{Event, encode_events};
 use trine_store::model::{Attr, AttrsBuilder, Scope, Value, intrinsic};
-use trine_store::rows::{AttrCondition, AttrTest};
+use trine_store::shard::ShardView;
 
+use super::rows::fresh;
 use crate::error::Result;
 use crate::fragment::{Fragment, FragmentLimits};
-use crate::memory::{Account, Charge};
+use crate::memory::Account;
+use crate::run_fragment;
 use crate::scatter::{Item, QueryContext, Scatter, ShardAnswer};
-use crate::traceql::local::run_over;
 use crate::traceql::model::{SpanRow, SpanStream};
-use crate::traceql::source::{Columns, EachBatch, EachBlob, EachTrace, Found, Range, TraceSource};
-
-/// Whole traces in memory. Skips as eagerly as a storage may: by each single span.
-#[derive(Debug, Default)]
-pub(crate) struct MemShard {
-    pub(crate) traces: BTreeMap<[u8; 16], Vec<SpanRow>>,
-}
-
-impl MemShard {
-    fn in_range(&self, range: Range) -> impl Iterator<Item = &SpanRow> {
-        let fits = move |s: &&SpanRow| (range.start_ns..=range.end_ns).contains(&s.time_ns);
-        self.traces.values().flatten().filter(fits)
-    }
-}
-
-fn attrs_of(span: &SpanRow) -> impl Iterator<Item = &Attr> {
-    span.attrs.iter().chain(&span.stream.attrs)
-}
-
-fn satisfies(span: &SpanRow, condition: &AttrCondition) -> bool {
-    let scopes = [Scope::Resource, Scope::Record, Scope::Instrumentation];
-    attrs_of(span)
-        .filter(|a| condition.scope.map_or(scopes.contains(&a.scope), |s| s == a.scope) && a.key == condition.key)
-        .any(|a| passes(&a.value, &condition.test))
-}
-
-fn passes(value: &Value, test: &AttrTest) -> bool {
-    match (value, test) {
-        (Value::Array(items), test) => *test == AttrTest::Exists || items.iter().any(|v| passes(v, test)),
-        (_, AttrTest::Exists) => true,
-        (Value::Str(s), AttrTest::StrIn(all)) => all.contains(s),
-        (Value::Bool(b), AttrTest::Bool(wanted)) => b == wanted,
-        (Value::Int(i), AttrTest::Int { min, max }) => (min..=max).contains(&i),
-        (Value::Int(i), AttrTest::Number { min, max }) => (*min..=*max).contains(&(*i as f64)),
-        (Value::Double(d), AttrTest::Number { min, max }) => (min..=max).contains(&d),
-        _ => false,
-    }
-}
-
-impl TraceSource for MemShard {
-    fn trace(&self, id: &[u8; 16], _columns: &Columns, _held: &mut Charge) -> Result<Vec<SpanRow>> {
-        Ok(self.traces.get(id).cloned().unwrap_or_default())
-    }
-
-    fn traces_by_id(
-        &self,
-        ids: &BTreeSet<[u8; 16]>,
-        _columns: &Columns,
-        _memory: &Account,
-        each: &mut EachTrace<'_>,
-    ) -> Result<()> {
-        for id in ids {
-            if each(*id, self.traces.get(id).cloned().unwrap_or_default())?.is_break() {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    fn find(&self, range: Range, conditions: &[Vec<AttrCondition>], memory: &Account) -> Result<Vec<Found>> {
-        let mut found = Vec::new();
-        let starts = |s: &&SpanRow| (range.start_ns..=range.end_ns).contains(&s.time_ns);
-        let fits =
-            |s: &&SpanRow| conditions.is_empty() || conditions.iter().any(|all| all.iter().all(|c| satisfies(s, c)));
-        self.traces(range, conditions, &Columns::All, memory, &mut |id, spans| {
-            found.push((id, spans.iter().filter(starts).filter(fits).map(|s| s.time_ns).min().unwrap()));
-            Ok(std::ops::ControlFlow::Continue(()))
-        })?;
-        found.sort_by_key(|(id, time_ns)| std::cmp::Reverse((*time_ns, *id)));
-        Ok(found)
-    }
-
-    fn traces(
-        &self,
-        range: Range,
-        conditions: &[Vec<AttrCondition>],
-        _columns: &Columns,
-        _memory: &Account,
-        each: &mut EachTrace<'_>,
-    ) -> Result<()> {
-        for (id, spans) in &self.traces {
-            let starts = |s: &SpanRow| (range.start_ns..=range.end_ns).contains(&s.time_ns);
-            let fits = |s: &SpanRow| conditions.iter().any(|all| all.iter().all(|c| satisfies(s, c)));
-            let is_candidate = |s: &SpanRow| starts(s) && (conditions.is_empty() || fits(s));
-            if spans.iter().any(is_candidate) && each(*id, spans.clone())?.is_break() {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    fn spans(
-        &self,
-        range: Range,
-        _conditions: &[Vec<AttrCondition>],
-        _columns: &Columns,
-        _memory: &Account,
-        each: &mut EachBatch<'_>,
-    ) -> Result<()> {
-        each(self.in_range(range).cloned().collect())
-    }
-
-    fn pieces(&self, range: Range, conditions: &[Vec<AttrCondition>], memory: &Account) -> Result<u64> {
-        let mut count = 0;
-        self.traces(range, conditions, &Columns::All, memory, &mut |_, _| {
-            count += 1;
-            Ok(std::ops::ControlFlow::Continue(()))
-        })?;
-        Ok(count)
-    }
-
-    fn columns(&self, range: Range, _memory: &Account) -> Result<Vec<(Scope, String)>> {
-        Ok(self.in_range(range).flat_map(attrs_of).map(|a| (a.scope, a.key.clone())).collect())
-    }
-
-    fn values(&self, scope: Scope, key: &str, range: Range, limit: usize, _memory: &Account) -> Result<Vec<Value>> {
-        let mut out: Vec<Value> = Vec::new();
-        for attr in self.in_range(range).flat_map(attrs_of).filter(|a| a.scope == scope && a.key == key) {
-            if !out.contains(&attr.value) && out.len() < limit {
-                out.push(attr.value.clone());
-            }
-        }
-        Ok(out)
-    }
-
-    fn blobs(&self, key: &str, range: Range, _memory: &Account, each: &mut EachBlob<'_>) -> Result<()> {
-        for span in self.in_range(range) {
-            if let Some(Value::Bytes(bytes)) = span.intrinsic(key)
-                && each(bytes)?.is_break()
-            {
-                break;
-            }
-        }
-        Ok(())
-    }
-}
 
 /// Asks shards in memory, `per_node` of them in one fragment.
 pub(crate) struct MemCluster {
-    pub(crate) shards: Vec<Arc<MemShard>>,
+    pub(crate) shards: Vec<Arc<ShardView>>,
     pub(crate) per_node: usize,
     pub(crate) reply_bytes_max: u64,
     /// This shard does not answer.
@@ -165,12 +29,9 @@ pub(crate) struct MemCluster {
 impl MemCluster {
     /// Spreads traces over `count` shards by the first byte of their id.
     pub(crate) fn new(spans: Vec<SpanRow>, count: usize, per_node: usize) -> Self {
-        let mut shards: Vec<MemShard> = (0..count).map(|_| MemShard::default()).collect();
-        for span in spans {
-            let id: [u8; 16] = span.trace_id().try_into().unwrap();
-            shards[usize::from(id[0]) % count].traces.entry(id).or_default().push(span);
-        }
-        let shards = shards.into_iter().map(Arc::new).collect();
+        let of_shard = |n| spans.iter().filter(|s| usize::from(s.trace_id()[0]) % count == n).collect::<Vec<_>>();
+        let shards =
+            (0..count).map(|n| Arc::new(ShardView { traces: fresh(&of_shard(n)), ..ShardView::default() })).collect();
         Self { shards, per_node, reply_bytes_max: u64::MAX, missing: None }
     }
 
@@ -193,13 +54,9 @@ impl Scatter for MemCluster {
                 error: (self.missing == Some(first + n as u32)).then(|| "gone".to_owned()),
             };
             let answers: Vec<ShardAnswer> = (0..shards.len()).map(answer).collect();
-            let there: Vec<&dyn TraceSource> = shards
-                .iter()
-                .zip(&answers)
-                .filter(|(_, a)| a.error.is_none())
-                .map(|(s, _)| &**s as &dyn TraceSource)
-                .collect();
-            let result = run_over(&fragment.payload, &mut there.iter().copied(), &limits, &mut |frame| {
+            let there: Vec<Arc<ShardView>> =
+                shards.iter().zip(&answers).filter(|(_, a)| a.error.is_none()).map(|(s, _)| s.clone()).collect();
+            let result = run_fragment(&fragment, &ctx.tenant, &there, &limits, &mut |frame| {
                 assert!(frame.len() < 1 << 20, "a frame has {} bytes", frame.len());
                 items.push(Ok(Item::Frame(frame)));
                 Ok(())

@@ -2,7 +2,7 @@
 use crate::codec::{Error, Reader, crc_differs, put_bytes, put_ivarint, put_uvarint};
 use crate::model::Signal;
 use crate::rows::error;
-use crate::rows::format::{BLOCK_MAGIC, BLOCK_VERSION, HEADER_BYTES, TRAILER_BYTES};
+use crate::rows::format::{BLOCK_MAGIC, HEADER_BYTES, TRAILER_BYTES, Version};
 use crate::rows::region::{Codec, REGION_RAW_BYTES_MAX, Region};
 
 /// Where one tenant's section lies and what it holds.
@@ -88,10 +88,10 @@ impl Footer {
 }
 
 /// The 16 bytes at the start.
-pub(crate) fn encode_header(signal: Signal) -> [u8; HEADER_BYTES] {
+pub(crate) fn encode_header(signal: Signal, version: Version) -> [u8; HEADER_BYTES] {
     let mut header = [0; HEADER_BYTES];
     header[..4].copy_from_slice(&BLOCK_MAGIC);
-    header[4] = BLOCK_VERSION;
+    header[4] = version as u8;
     header[5] = signal as u8;
     header[6..8].copy_from_slice(&(HEADER_BYTES as u16).to_le_bytes());
     let crc = crc32fast::hash(&header[..12]);
@@ -99,22 +99,24 @@ pub(crate) fn encode_header(signal: Signal) -> [u8; HEADER_BYTES] {
     header
 }
 
-/// Checks the header and names the signal.
-pub(crate) fn decode_header(header: &[u8; HEADER_BYTES]) -> error::Result<Signal> {
+/// Checks the header and names signal and version.
+pub(crate) fn decode_header(header: &[u8; HEADER_BYTES]) -> error::Result<(Signal, Version)> {
     let mut magic = [0; 4];
     magic.copy_from_slice(&header[..4]);
     if magic != BLOCK_MAGIC {
         return Err(error::Error::Magic { magic });
     }
-    if header[4] != BLOCK_VERSION {
-        return Err(error::Error::Version { version: header[4] });
-    }
+    let version = match header[4] {
+        1 => Version::First,
+        2 => Version::Second,
+        version => return Err(error::Error::Version { version }),
+    };
     let [.., a, b, c, d] = *header;
     if crc_differs(crc32fast::hash(&header[..12]), u32::from_le_bytes([a, b, c, d])) {
         return Err(error::Error::Checksum { region: "block header", at: 0 });
     }
     match Signal::from_u8(header[5]) {
-        Some(signal @ (Signal::Logs | Signal::Traces)) => Ok(signal),
+        Some(signal @ (Signal::Logs | Signal::Traces)) => Ok((signal, version)),
         _ => Err(error::Error::Mismatch { region: "block header" }),
     }
 }

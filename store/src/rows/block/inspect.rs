@@ -29,7 +29,7 @@ fn of_section(block: &Arc<Block>, entry: &SectionEntry) -> Result<TenantContents
     };
     let Some(source) = block.source(&entry.tenant)? else { return Ok(out) };
     let (mut streams, mut columns, mut sizes) = (BTreeMap::new(), BTreeMap::new(), Sizes::default());
-    for piece in &source.pieces {
+    for piece in source.pieces.iter() {
         let ClosedPiece::Granule(granule) = piece else { continue };
         sizes.add(&granule.meta);
         for span in &granule.meta.spans {
@@ -54,6 +54,14 @@ fn of_section(block: &Arc<Block>, entry: &SectionEntry) -> Result<TenantContents
         ("columns", sizes.columns),
         ("value filters", sizes.filters),
     ];
+    if let Some(index) = &source.index {
+        let pages = index.pages.iter().map(|(_, page)| u64::from(page.len)).sum();
+        out.sections.extend([
+            ("traces and trees", sizes.traces),
+            ("columns of events", sizes.events),
+            ("trace index", pages),
+        ]);
+    }
     (out.groups, out.columns) = (Weight::list(streams), Weight::list(columns));
     Ok(out)
 }
@@ -68,6 +76,8 @@ struct Sizes {
     tokens: u64,
     columns: u64,
     filters: u64,
+    traces: u64,
+    events: u64,
 }
 
 impl Sizes {
@@ -80,6 +90,12 @@ impl Sizes {
         for column in &granule.columns {
             self.columns += u64::from(column.data.len);
             self.filters += optional(column.filter.as_ref());
+        }
+        let Some(derived) = &granule.derived else { return };
+        self.traces += u64::from(derived.traces.len) + u64::from(derived.parents.len);
+        if let Some((_, events)) = &derived.events {
+            let heads = [events.times, events.shapes, events.body].map(|region| u64::from(region.len));
+            self.events += heads.into_iter().chain(events.columns.iter().map(column_bytes)).sum::<u64>();
         }
     }
 }

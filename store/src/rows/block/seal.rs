@@ -1,27 +1,28 @@
 //! Writes the rows of a sealed head as one block file, a granule at a time.
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use xxhash_rust::xxh3::Xxh3;
+use hashbrown::HashMap;
 
+use super::digest::Digest;
 use super::footer::{Footer, SectionEntry, encode_header, encode_trailer};
-use super::section::{encode_granules, encode_labels, encode_streams};
+use super::section::{Directory, encode_labels, encode_streams};
 use super::{Block, BlockSummary};
-use crate::codec::{put_bytes, put_uvarint};
 use crate::facts::{CompactedFacts, SealedFacts};
 use crate::limits::Cutoffs;
 use crate::model::Signal;
-use crate::model::attrs::put_column;
 use crate::rows::config::HeadConfig;
-use crate::rows::error::{Error, Result};
+use crate::rows::error::Error;
+use crate::rows::format::Version;
 use crate::rows::granule::GranuleMeta;
 use crate::rows::head::HeadView;
 use crate::rows::label_index::LabelIndex;
 use crate::rows::piece::{ClosedPiece, Source};
 use crate::rows::region::{REGION_RAW_BYTES_MAX, Region, RegionWriter};
-use crate::rows::row::{Row, ValueRef};
+use crate::rows::spans::{IndexEntry, add_derived, encode_pages};
 use crate::rows::stream::{StreamInfo, StreamRef};
+use crate::rows::stream_table::{Segment, StreamTable};
 use crate::rows::write::{GranuleLimits, scan_everything, write_granules};
 
 /// zstd level of the directories of a block; they are small.
@@ -34,10 +35,10 @@ pub fn seal(view: &HeadView, out: &mut impl Write) -> io::Result<BlockSummary> {
 
 /// As [`seal`], and what became of each tenant's rows.
 pub fn seal_counted(view: &HeadView, out: &mut impl Write) -> io::Result<(BlockSummary, Vec<SealedFacts>)> {
-    let mut writer = Sealer::begin(view.signal, &view.config, out)?;
+    let mut writer = Sealer::begin(view.signal, view.version, &view.config, out)?;
     let mut counts = Vec::new();
     for tenant in view.tenants() {
-        let (facts, dropped) = writer.section(&tenant, i64::MIN, vec![view.source(&tenant)], &mut |_| Ok(()))?;
+        let (facts, dropped) = writer.section(&tenant, i64::MIN, view.sources(&tenant), &mut |_| Ok(()))?;
         let folded = view.dropped(&tenant) + dropped;
         counts.push(SealedFacts { tenant, facts, folded });
     }
@@ -57,7 +58,10 @@ pub fn compact(
     progress: &mut dyn FnMut(u64) -> io::Result<()>,
     out: &mut impl Write,
 ) -> io::Result<(BlockSummary, Vec<CompactedFacts>)> {
-    let mut writer = Sealer::begin(signal, config, out)?;
+    // The inputs decide, and not the shard's level: replicas carry a compaction out at different levels, and their
+    // digests must agree.
+    let version = blocks.iter().map(|block| block.version).max().unwrap_or_default();
+    let mut writer = Sealer::begin(signal, version, config, out)?;
     let tenants: BTreeSet<&str> = blocks.iter().flat_map(|block| block.tenants()).collect();
     let mut counts = Vec::new();
     for tenant in tenants {
@@ -88,15 +92,15 @@ struct Sealer<'a, W: Write> {
     signal: Signal,
     limits: GranuleLimits,
     at: u64,
-    digest: Xxh3,
+    digest: Digest,
     footer: Footer,
 }
 
 impl<'a, W: Write> Sealer<'a, W> {
-    fn begin(signal: Signal, config: &HeadConfig, out: &'a mut W) -> io::Result<Self> {
-        let limits = GranuleLimits::new(config, config.seal_level);
-        let mut writer = Self { out, signal, limits, at: 0, digest: Xxh3::new(), footer: Footer::default() };
-        writer.write(&encode_header(signal))?;
+    fn begin(signal: Signal, version: Version, config: &HeadConfig, out: &'a mut W) -> io::Result<Self> {
+        let limits = GranuleLimits::new(config, config.seal_level, version);
+        let mut writer = Self { out, signal, limits, at: 0, digest: Digest::new(version), footer: Footer::default() };
+        writer.write(&encode_header(signal, version))?;
         Ok(writer)
     }
 
@@ -117,25 +121,24 @@ impl<'a, W: Write> Sealer<'a, W> {
         let (streams, numbers) = number_streams(&sources);
         let section_at = self.at;
         let mut granules: Vec<(u64, GranuleMeta)> = Vec::new();
-        let mut began = false;
+        let version = self.limits.version;
+        let mut table = StreamTable::default();
+        table.push(Arc::new(Segment::with_index(tenant, streams.clone(), LabelIndex::default())));
+        let table = Arc::new(table);
+        let mut traces = Vec::new();
         let digest = &mut self.digest;
         let (out, at) = (&mut self.out, &mut self.at);
-        let mut scratch = Vec::new();
         let dropped = write_granules(
             self.signal,
-            scan_everything(self.signal, tenant, cutoff_ns, sources)?,
+            scan_everything(self.signal, version, tenant, cutoff_ns, sources)?,
             self.limits,
             &|piece, row| numbers.get(&stream_id(piece.stream(row))).copied().unwrap_or_default(),
-            &mut |row| {
-                if !began {
-                    put_prefixed(digest, tenant.as_bytes());
-                    began = true;
+            &mut |row| digest.add(tenant, row),
+            &mut |mut meta, mut bytes| {
+                if version == Version::Second {
+                    let found = add_derived(&mut meta, &mut bytes, &table)?.traces;
+                    traces.extend(found.iter().map(|trace| IndexEntry::new(&trace.id, granules.len())));
                 }
-                encode_canonical(row, &mut scratch)?;
-                digest.update(&scratch);
-                Ok(())
-            },
-            &mut |meta, bytes| {
                 let failed = |at| move |source| Error::Read { region: "block file", at, source };
                 out.write_all(&bytes).map_err(failed(*at))?;
                 granules.push((*at - section_at, meta));
@@ -143,11 +146,13 @@ impl<'a, W: Write> Sealer<'a, W> {
                 progress(bytes.len() as u64).map_err(failed(*at))
             },
         )?;
+        self.digest.end_tenant();
         if granules.is_empty() {
             return Ok((0, dropped));
         }
         let mut index = LabelIndex::default();
         streams.iter().enumerate().for_each(|(i, s)| index.insert(i as u32, s));
+        let pages = (version == Version::Second).then(|| self.trace_index(section_at, traces)).transpose()?;
         let entry = SectionEntry {
             tenant: tenant.to_string(),
             at: section_at,
@@ -160,11 +165,24 @@ impl<'a, W: Write> Sealer<'a, W> {
             max_ns: granules.iter().map(|(_, g)| g.max_ns).max().unwrap_or_default(),
             streams: self.region(section_at, &encode_streams(&streams))?,
             labels: self.region(section_at, &encode_labels(&index)?)?,
-            granules: self.region(section_at, &encode_granules(&granules))?,
+            granules: self.region(section_at, &Directory { granules, pages }.encode())?,
         };
         let rows = entry.rows;
         self.footer.sections.push(SectionEntry { len: self.at - section_at, ..entry });
         Ok((rows, dropped))
+    }
+
+    /// Writes the pages of a section's trace index. They stay raw, because hashes do not compress.
+    fn trace_index(&mut self, base: u64, mut entries: Vec<IndexEntry>) -> io::Result<Vec<(u64, Region)>> {
+        entries.sort_unstable();
+        entries.dedup();
+        let mut writer = RegionWriter::new(TABLE_LEVEL);
+        let mut pages = Vec::new();
+        for (first_key, raw) in encode_pages(&entries) {
+            pages.push((first_key, Region { at: self.at - base, ..writer.put_raw(&raw) }));
+            self.write(&std::mem::take(&mut writer.out))?;
+        }
+        Ok(pages)
     }
 
     fn region(&mut self, base: u64, raw: &[u8]) -> io::Result<Region> {
@@ -178,7 +196,7 @@ impl<'a, W: Write> Sealer<'a, W> {
     }
 
     fn finish(mut self) -> io::Result<BlockSummary> {
-        self.footer.digest = self.digest.digest128();
+        self.footer.digest = self.digest.finish();
         let footer = self.region(0, &self.footer.encode())?;
         self.write(&encode_trailer(&footer))?;
         self.out.flush()?;
@@ -196,7 +214,7 @@ fn number_streams(sources: &[Source]) -> (Vec<Arc<StreamInfo>>, HashMap<usize, u
     let mut found: Vec<Arc<StreamInfo>> = Vec::new();
     for source in sources {
         let mut used = vec![false; source.streams.len() as usize];
-        for piece in &source.pieces {
+        for piece in source.pieces.iter() {
             match piece {
                 ClosedPiece::Granule(granule) => granule.meta.spans.iter().for_each(|s| used[s.stream as usize] = true),
                 ClosedPiece::Tail(batch) => {
@@ -216,31 +234,4 @@ fn number_streams(sources: &[Source]) -> (Vec<Arc<StreamInfo>>, HashMap<usize, u
         numbers.insert(stream_id(&stream), streams.len() as u32 - 1);
     }
     (streams, numbers)
-}
-
-/// `u64` length, then the bytes.
-pub(super) fn put_prefixed(digest: &mut Xxh3, bytes: &[u8]) {
-    digest.update(&(bytes.len() as u64).to_le_bytes());
-    digest.update(bytes);
-}
-
-/// `stream_key time(i64) body attributes length`, the same whatever encodes the granules.
-pub(super) fn encode_canonical(row: Row<'_>, out: &mut Vec<u8>) -> Result<()> {
-    out.clear();
-    put_bytes(out, row.stream().key());
-    out.extend_from_slice(&row.time_ns().to_le_bytes());
-    put_bytes(out, row.body()?);
-    row.for_each_attr(&mut |attr| {
-        put_column(out, attr.scope, attr.value.value_type(), attr.key);
-        match attr.value {
-            ValueRef::Str(s) => put_bytes(out, s.as_bytes()),
-            ValueRef::Bytes(b) | ValueRef::Nested(_, b) => put_bytes(out, b),
-            ValueRef::Bool(b) => out.push(u8::from(b)),
-            ValueRef::Int(i) => out.extend_from_slice(&i.to_le_bytes()),
-            ValueRef::Double(d) => out.extend_from_slice(&d.to_bits().to_le_bytes()),
-            ValueRef::Empty => {}
-        }
-    })?;
-    put_uvarint(out, out.len() as u64);
-    Ok(())
 }

@@ -6,8 +6,10 @@ use roaring::RoaringBitmap;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::model::Signal;
-use crate::rows::granule::GranuleMeta;
+use crate::rows::format::Version;
+use crate::rows::granule::{Derived, GranuleMeta};
 use crate::rows::label_index::LabelIndex;
+use crate::rows::region::Region;
 use crate::rows::stream::StreamInfo;
 
 /// `slot(u16) hash(u64) key` of each stream, in key order.
@@ -78,25 +80,52 @@ pub(crate) fn decode_labels(bytes: &[u8], streams_len: u32) -> Result<LabelIndex
     Ok(LabelIndex { all: (0..streams_len).collect(), names })
 }
 
-/// Base offset in the section, then the entry, of each granule.
-pub(crate) fn encode_granules(granules: &[(u64, GranuleMeta)]) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_uvarint(&mut out, granules.len() as u64);
-    for (base, meta) in granules {
-        put_uvarint(&mut out, *base);
-        meta.encode(&mut out);
-    }
-    out
+/// The granule directory of a section.
+#[derive(Debug, Default)]
+pub(crate) struct Directory {
+    /// Base offset in the section, and entry, of each granule.
+    pub(crate) granules: Vec<(u64, GranuleMeta)>,
+    /// Version 2: first key and region of each page of the trace index.
+    pub(crate) pages: Option<Vec<(u64, Region)>>,
 }
 
-pub(crate) fn decode_granules(bytes: &[u8], streams_len: u32) -> Result<Vec<(u64, GranuleMeta)>, Error> {
-    let mut r = Reader::new(bytes);
-    let n = r.count(48, "granules count")?;
-    let mut granules = Vec::with_capacity(n);
-    for _ in 0..n {
-        granules.push((r.uvarint("granule offset")?, GranuleMeta::decode(&mut r, streams_len)?));
+impl Directory {
+    /// `count {base entry}`, and in version 2 `count {key region}`.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        put_uvarint(&mut out, self.granules.len() as u64);
+        for (base, meta) in &self.granules {
+            put_uvarint(&mut out, *base);
+            meta.encode(&mut out);
+        }
+        if let Some(pages) = &self.pages {
+            put_uvarint(&mut out, pages.len() as u64);
+            for (first_key, region) in pages {
+                put_uvarint(&mut out, *first_key);
+                region.encode(&mut out);
+            }
+        }
+        out
     }
-    Ok(granules)
+
+    pub(crate) fn decode(bytes: &[u8], streams_len: u32, version: Version) -> Result<Self, Error> {
+        let mut r = Reader::new(bytes);
+        let mut directory = Self::default();
+        for _ in 0..r.count(48, "granules count")? {
+            let base = r.uvarint("granule offset")?;
+            let mut meta = GranuleMeta::decode(&mut r, streams_len)?;
+            if version == Version::Second {
+                meta.derived = Some(Derived::decode(&mut r)?);
+            }
+            directory.granules.push((base, meta));
+        }
+        if version == Version::Second {
+            let pages =
+                (0..r.count(9, "index pages count")?).map(|_| Ok((r.uvarint("first key")?, Region::decode(&mut r)?)));
+            directory.pages = Some(pages.collect::<Result<_, Error>>()?);
+        }
+        Ok(directory)
+    }
 }
 
 #[cfg(test)]
@@ -126,14 +155,18 @@ mod tests {
             builder.push_attr(AttrRef { scope: Scope::Record, key: "s", value: ValueRef::Str("text") });
             builder.end_row();
         }
-        [encode_streams(&streams), encode_labels(&index).unwrap(), encode_granules(&[(5, builder.finish().0)])]
+        [
+            encode_streams(&streams),
+            encode_labels(&index).unwrap(),
+            Directory { granules: vec![(5, builder.finish().0)], pages: None }.encode(),
+        ]
     }
 
     fn decode(bytes: &[u8]) -> [bool; 4] {
         [
             decode_streams(bytes, 2, Signal::Logs).is_ok(),
             decode_labels(bytes, 2).is_ok(),
-            decode_granules(bytes, 2).is_ok(),
+            Directory::decode(bytes, 2, Version::First).is_ok(),
             Footer::decode(bytes).is_ok(),
         ]
     }
@@ -143,8 +176,8 @@ mod tests {
         let [streams, labels, granules] = tables();
         assert_eq!(decode_streams(&streams, 2, Signal::Logs).unwrap().len(), 2);
         assert_eq!(encode_labels(&decode_labels(&labels, 2).unwrap()).unwrap(), labels);
-        assert_eq!(encode_granules(&decode_granules(&granules, 2).unwrap()), granules);
-        assert!(decode_granules(&granules, 1).is_err(), "a stream beyond the table");
+        assert_eq!(Directory::decode(&granules, 2, Version::First).unwrap().encode(), granules);
+        assert!(Directory::decode(&granules, 1, Version::First).is_err(), "a stream beyond the table");
     }
 
     proptest! {

@@ -2,10 +2,8 @@
 use std::io;
 use std::sync::Arc;
 
-use xxhash_rust::xxh3::Xxh3;
-
 use super::Block;
-use super::seal::{encode_canonical, put_prefixed};
+use super::digest::Digest;
 use crate::facts::SealedFacts;
 use crate::rows::error::Result;
 use crate::rows::write::scan_everything;
@@ -29,20 +27,20 @@ pub fn recount(block: &Arc<Block>) -> io::Result<Vec<SealedFacts>> {
 
 /// The digest over the decoded content, and the rows.
 fn digest_of(block: &Arc<Block>) -> Result<(u128, Vec<SealedFacts>)> {
-    let (mut digest, mut counts, mut scratch) = (Xxh3::new(), Vec::new(), Vec::new());
+    let mut digest = Digest::new(block.version);
+    let mut counts = Vec::new();
     for tenant in block.tenants() {
-        put_prefixed(&mut digest, tenant.as_bytes());
         let Some(source) = block.source(tenant)? else { continue };
         let mut facts = 0;
-        let mut scan = scan_everything(block.signal(), tenant, i64::MIN, vec![source])?;
+        let mut scan = scan_everything(block.signal(), block.version, tenant, i64::MIN, vec![source])?;
         while let Some(batch) = scan.next_batch()? {
             for row in batch.rows() {
-                encode_canonical(row, &mut scratch)?;
-                digest.update(&scratch);
+                digest.add(tenant, row)?;
                 facts += 1;
             }
         }
+        digest.end_tenant();
         counts.push(SealedFacts { tenant: tenant.into(), facts, folded: 0 });
     }
-    Ok((digest.digest128(), counts))
+    Ok((digest.finish(), counts))
 }

@@ -1,15 +1,17 @@
 //! Builds a granule from rows in their final order.
-use std::collections::HashMap;
+use std::ops::Range;
 
-use hashbrown::HashTable;
+use hashbrown::{HashMap, HashTable};
 
 use super::meta::{ColumnMeta, ColumnStats, GranuleMeta, StreamSpan};
 use crate::codec::{put_ivarint, put_uvarint};
-use crate::model::{Scope, Signal, ValueType};
-use crate::rows::column::{Blobs, Column, distinct_blobs};
+use crate::model::{Scope, Signal, ValueType, intrinsic};
+use crate::rows::column::{Blobs, Column, encode_blobs};
+use crate::rows::error::Result;
 use crate::rows::filter::{KeySet, add_line, build_filter, value_hash};
+use crate::rows::format::Version;
 use crate::rows::region::{Region, RegionWriter};
-use crate::rows::row::AttrRef;
+use crate::rows::row::{AttrRef, Row};
 
 /// Longest string kept in statistics, in bytes.
 const STAT_BYTES_MAX: usize = 64;
@@ -40,7 +42,11 @@ pub(crate) struct GranuleBuilder {
     /// Columns of the row being pushed, and of the one before as a guess.
     shape: Vec<u32>,
     last_shape: Vec<u32>,
+    /// For each shape of a piece that rows came from: its shape here, and its columns as a range of `copied_columns`.
+    copied: HashMap<(u64, u32), (u32, Range<usize>)>,
+    copied_columns: Vec<u32>,
     raw_bytes: usize,
+    version: Version,
 }
 
 fn column_hash(scope: Scope, value_type: ValueType, key: &str) -> u64 {
@@ -64,8 +70,20 @@ impl GranuleBuilder {
             shapes: HashMap::new(),
             shape: Vec::new(),
             last_shape: Vec::new(),
+            copied: HashMap::new(),
+            copied_columns: Vec::new(),
             raw_bytes: 0,
+            version: Version::First,
         }
+    }
+
+    /// The same for another version than the first.
+    pub(crate) fn with_version(self, version: Version) -> Self {
+        Self { version, ..self }
+    }
+
+    pub(crate) fn column_count(&self) -> usize {
+        self.columns.len()
     }
 
     pub(crate) fn rows(&self) -> usize {
@@ -97,6 +115,26 @@ impl GranuleBuilder {
         self.raw_bytes += body.len() + 16;
     }
 
+    /// Copies the attributes of a row and ends it. Columns are looked up once for each shape of the row's piece.
+    pub(crate) fn copy_attrs(&mut self, row: Row<'_>) -> Result<()> {
+        let source_shape = row.piece.shape_id(row.row)?;
+        if let Some((shape, columns)) = self.copied.get(&source_shape) {
+            self.shape_ids.push(*shape);
+            let mut columns = self.copied_columns[columns.clone()].iter();
+            return row.piece.for_each_raw_value(row.row, |value| {
+                if let Some(&at) = columns.next() {
+                    self.raw_bytes += self.columns[at as usize].values.push(value);
+                }
+            });
+        }
+        row.for_each_attr(&mut |attr| self.push_attr(attr))?;
+        let first = self.copied_columns.len();
+        self.copied_columns.extend_from_slice(&self.shape);
+        let shape = self.end_row();
+        self.copied.insert(source_shape, (shape, first..self.copied_columns.len()));
+        Ok(())
+    }
+
     pub(crate) fn push_attr(&mut self, attr: AttrRef<'_>) {
         let value_type = attr.value.value_type();
         let is_it = |c: &ColumnBuild| c.scope == attr.scope && c.value_type == value_type && c.key == attr.key;
@@ -126,21 +164,14 @@ impl GranuleBuilder {
         at
     }
 
-    pub(crate) fn end_row(&mut self) {
-        let shape = match (self.shape_ids.last(), self.shape == self.last_shape) {
-            (Some(&last), true) => last,
-            _ => match self.shapes.get(&self.shape) {
-                Some(&known) => known,
-                None => {
-                    let id = self.shapes.len() as u32;
-                    self.shapes.insert(self.shape.clone(), id);
-                    id
-                }
-            },
-        };
+    /// Ends a row and returns the number of its shape.
+    pub(crate) fn end_row(&mut self) -> u32 {
+        let next = self.shapes.len() as u32;
+        let shape = *self.shapes.entry_ref(&self.shape[..]).or_insert(next);
         self.shape_ids.push(shape);
         std::mem::swap(&mut self.shape, &mut self.last_shape);
         self.shape.clear();
+        shape
     }
 
     /// The directory entry and the regions' bytes; the builder is empty afterwards.
@@ -152,14 +183,7 @@ impl GranuleBuilder {
             put_runs(&self.stream_ids, &mut raw);
             self.writer.put(&raw)
         });
-        let body = put_column(&mut self.writer, &Column::Blobs(std::mem::take(&mut self.body)), &mut |body| {
-            let Column::Blobs(body) = body else { return None };
-            (!body.bytes.is_empty()).then(|| {
-                let mut keys = KeySet::default();
-                body.iter().for_each(|line| add_line(&mut keys, line));
-                build_filter(&keys)
-            })
-        });
+        let (body, tokens) = self.put_body();
         let (min_id, max_id) = self.ids.take().unwrap_or_default();
         let columns = std::mem::take(&mut self.columns).into_iter().map(|c| self.put_attr_column(c)).collect();
         let meta = GranuleMeta {
@@ -172,9 +196,10 @@ impl GranuleBuilder {
             times,
             shapes,
             stream_ids,
-            body: body.0,
-            tokens: body.1,
+            body,
+            tokens,
             columns,
+            derived: None,
         };
         self.times.clear();
         self.span_of.clear();
@@ -183,6 +208,8 @@ impl GranuleBuilder {
         self.shape_ids.clear();
         self.shapes.clear();
         self.last_shape.clear();
+        self.copied.clear();
+        self.copied_columns.clear();
         self.raw_bytes = 0;
         (meta, std::mem::take(&mut self.writer.out))
     }
@@ -201,38 +228,44 @@ impl GranuleBuilder {
         self.writer.put(&raw)
     }
 
+    /// Writes the bodies and their token filter. Filters stay raw, so that a check decompresses nothing.
+    fn put_body(&mut self) -> (Region, Option<Region>) {
+        let mut raw = Vec::new();
+        let distinct = encode_blobs(&std::mem::take(&mut self.body), &mut raw);
+        let data = self.writer.put(&raw);
+        let tokens = (!distinct.bytes.is_empty()).then(|| {
+            let mut keys = KeySet::default();
+            distinct.iter().for_each(|line| add_line(&mut keys, line));
+            self.writer.put_raw(&build_filter(&keys))
+        });
+        (data, tokens)
+    }
+
     fn put_attr_column(&mut self, column: ColumnBuild) -> ColumnMeta {
         let ColumnBuild { scope, value_type, key, values } = column;
-        let mut stats = column_stats(&values);
-        let (data, filter) = put_column(&mut self.writer, &values, &mut |values| {
-            let Column::Blobs(all) = values else { return None };
-            let distinct = distinct_blobs(all);
-            if value_type == ValueType::Str {
-                stats = string_stats(&distinct);
-            }
-            matches!(value_type, ValueType::Str | ValueType::Bytes)
-                .then(|| build_filter(&distinct.iter().map(value_hash).collect()))
-        });
-        ColumnMeta { scope, value_type, key, count: values.len() as u32, stats, data, filter }
+        let count = values.len() as u32;
+        let mut raw = Vec::new();
+        let Column::Blobs(all) = &values else {
+            values.encode(&mut raw);
+            let data = self.writer.put(&raw);
+            return ColumnMeta { scope, value_type, key, count, stats: column_stats(&values), data, filter: None };
+        };
+        let distinct = encode_blobs(all, &mut raw);
+        let data = self.writer.put(&raw);
+        let stats = if value_type == ValueType::Str { string_stats(&distinct) } else { ColumnStats::None };
+        // Readers ask no filter of other bytes than trace ids, but version 1 has them.
+        let has_filter = value_type == ValueType::Str
+            || value_type == ValueType::Bytes && (self.version == Version::First || key == intrinsic::TRACE_ID);
+        let filter = has_filter.then(|| self.writer.put_raw(&build_filter(&distinct.iter().map(value_hash).collect())));
+        ColumnMeta { scope, value_type, key, count, stats, data, filter }
     }
-}
-
-/// Writes a column and the filter that `filter_of` makes of it, which is kept raw so that a check decompresses nothing.
-fn put_column(
-    writer: &mut RegionWriter,
-    values: &Column,
-    filter_of: &mut dyn FnMut(&Column) -> Option<Vec<u8>>,
-) -> (Region, Option<Region>) {
-    let mut raw = Vec::new();
-    values.encode(&mut raw);
-    let data = writer.put(&raw);
-    (data, filter_of(values).map(|filter| writer.put_raw(&filter)))
 }
 
 /// `first(zigzag) divisor`, then the zigzag deltas divided by it: times often are whole milliseconds or seconds.
 fn encode_times(times: &[i64]) -> Vec<u8> {
     let delta = |pair: &[i64]| pair[1].wrapping_sub(pair[0]);
-    let divisor = times.windows(2).map(delta).fold(0u64, |g, d| gcd(g, d.unsigned_abs())).max(1);
+    let divisor =
+        times.windows(2).map(delta).fold(0u64, |g, d| if g == 1 { g } else { gcd(g, d.unsigned_abs()) }).max(1);
     // A divisor beyond i64 is a lone difference of 2^63, which no i64 division can express.
     let divisor = i64::try_from(divisor).unwrap_or(1);
     let mut out = Vec::with_capacity(times.len() + 16);

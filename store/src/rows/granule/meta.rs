@@ -57,6 +57,40 @@ pub(crate) struct GranuleMeta {
     /// Filter over the tokens of the lines; none when no row has a body.
     pub(crate) tokens: Option<Region>,
     pub(crate) columns: Vec<ColumnMeta>,
+    /// Only sealed spans of version 2 have them.
+    pub(crate) derived: Option<Derived>,
+}
+
+/// Regions that follow from the columns of spans.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Derived {
+    pub(crate) traces: Region,
+    pub(crate) parents: Region,
+    /// Offset and entry of the granule of events.
+    pub(crate) events: Option<(u64, Box<GranuleMeta>)>,
+}
+
+impl Derived {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.traces.encode(out);
+        self.parents.encode(out);
+        out.push(u8::from(self.events.is_some()));
+        if let Some((offset, events)) = &self.events {
+            put_uvarint(out, *offset);
+            events.encode(out);
+        }
+    }
+
+    /// Reads what follows a granule's entry in version 2.
+    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+        let traces = Region::decode(r)?;
+        let parents = Region::decode(r)?;
+        let events = match r.u8("presence of events")? {
+            0 => None,
+            _ => Some((r.uvarint("offset of events")?, Box::new(GranuleMeta::decode(r, 1)?))),
+        };
+        Ok(Self { traces, parents, events })
+    }
 }
 
 impl GranuleMeta {
@@ -83,6 +117,9 @@ impl GranuleMeta {
         for column in &self.columns {
             column.encode(out);
         }
+        if let Some(derived) = &self.derived {
+            derived.encode(out);
+        }
     }
 
     /// `streams_len` bounds the stream references.
@@ -102,7 +139,21 @@ impl GranuleMeta {
         let tokens = decode_optional(r)?;
         let n = r.count(12, "granule columns")?;
         let columns = (0..n).map(|_| ColumnMeta::decode(r)).collect::<Result<_, _>>()?;
-        Ok(Self { rows, min_ns, max_ns, min_id, max_id, spans, times, shapes, stream_ids, body, tokens, columns })
+        Ok(Self {
+            rows,
+            min_ns,
+            max_ns,
+            min_id,
+            max_id,
+            spans,
+            times,
+            shapes,
+            stream_ids,
+            body,
+            tokens,
+            columns,
+            derived: None,
+        })
     }
 }
 
@@ -128,6 +179,16 @@ fn decode_spans(r: &mut Reader<'_>, granule_min_ns: i64, streams_len: u32) -> Re
 }
 
 impl ColumnMeta {
+    #[inline]
+    pub(crate) fn is(&self, scope: Scope, key: &str) -> bool {
+        self.scope == scope && self.key == key
+    }
+
+    /// Bytes of the decoded values at most: numbers widen to eight bytes, and blobs get an end and an id each.
+    pub(crate) fn decoded_bytes(&self) -> usize {
+        self.data.raw_len as usize + self.count as usize * size_of::<u64>()
+    }
+
     fn encode(&self, out: &mut Vec<u8>) {
         put_column(out, self.scope, self.value_type, &self.key);
         put_uvarint(out, u64::from(self.count));

@@ -1,30 +1,40 @@
 //! A granule being read: times and streams decoded, columns on demand.
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use super::{ColumnMeta, Granule};
 use crate::codec::{self, Reader};
-use crate::memory::{Account, Charge};
+use crate::memory::Charge;
 use crate::model::{Scope, ValueType, intrinsic};
 use crate::rows::column::Column;
 use crate::rows::error::{Error, Result, decoding};
+use crate::rows::reading::{Form, Reading};
 use crate::rows::region::Region;
 use crate::rows::row::{AttrRef, ValueRef};
 
-/// Bytes read by everything one scan has opened, and the account that pays for what it keeps of them.
+/// Time and stream of each row.
 #[derive(Debug, Default)]
-pub(crate) struct ReadCounters {
-    pub(crate) memory: Account,
-    pub(crate) read: AtomicU64,
-    pub(crate) decompressed: AtomicU64,
+pub(crate) struct RowHeads {
+    pub(crate) times: Vec<i64>,
+    /// For each row, the position of its stream in `streams`.
+    pub(crate) places: Vec<u32>,
+    /// References into the stream table.
+    pub(crate) streams: Vec<u32>,
 }
 
+impl RowHeads {
+    pub(crate) fn bytes(rows: usize) -> usize {
+        rows * (size_of::<i64>() + size_of::<u32>())
+    }
+}
+
+/// The attributes that each row has.
 #[derive(Debug)]
-struct Shapes {
-    /// Of each shape: (column, how many of the row's values of that column come before).
-    shapes: Vec<Vec<(u32, u32)>>,
+pub(crate) struct Shapes {
+    /// For each attribute of a shape: its column, and the number of the row's values in that column before it.
+    pub(crate) shapes: Vec<Vec<(u32, u32)>>,
     /// Shape of each row.
-    ids: Vec<u32>,
+    pub(crate) ids: Vec<u32>,
 }
 
 /// A column with the position of each row's first value.
@@ -38,35 +48,39 @@ struct OpenColumn {
 #[derive(Debug)]
 pub(crate) struct OpenGranule {
     pub(crate) granule: Arc<Granule>,
-    counters: Arc<ReadCounters>,
-    times: Vec<i64>,
-    streams: Vec<u32>,
-    shapes: OnceLock<Shapes>,
+    reading: Arc<Reading>,
+    pub(crate) heads: Arc<RowHeads>,
+    shapes: OnceLock<Arc<Shapes>>,
+    /// The column of trace ids.
+    trace_ids: Option<usize>,
     body: OnceLock<Column>,
-    columns: Vec<OnceLock<OpenColumn>>,
+    columns: Vec<OnceLock<Arc<OpenColumn>>>,
     held: Mutex<Charge>,
 }
 
 impl OpenGranule {
     /// Reads times and streams.
-    pub(crate) fn open(granule: Arc<Granule>, counters: Arc<ReadCounters>) -> Result<Self> {
+    pub(crate) fn open(granule: Arc<Granule>, reading: Arc<Reading>) -> Result<Self> {
         let columns = granule.meta.columns.iter().map(|_| OnceLock::new()).collect();
-        let held = Mutex::new(counters.memory.open());
+        let held = Mutex::new(reading.memory.open());
         let mut open = Self {
+            trace_ids: trace_id_column(&granule.meta.columns),
             granule,
-            counters,
-            times: Vec::new(),
-            streams: Vec::new(),
+            reading,
+            heads: Arc::default(),
             shapes: OnceLock::new(),
             body: OnceLock::new(),
             columns,
             held,
         };
         let rows = open.len();
-        open.hold(rows * (size_of::<i64>() + size_of::<u32>()))?;
-        let raw = open.read(&open.granule.meta.times, "times")?;
-        open.times = decode_times(&raw, rows).map_err(decoding("times"))?;
-        open.streams = open.read_streams(rows)?;
+        open.hold(RowHeads::bytes(rows))?;
+        open.heads = open.reading.cached(open.granule.id, Form::RowHeads, || {
+            let raw = open.read(&open.granule.meta.times, "times")?;
+            let times = decode_times(&raw, rows).map_err(decoding("times"))?;
+            let streams = open.granule.meta.spans.iter().map(|span| span.stream).collect();
+            Ok((RowHeads { times, places: open.read_places(rows)?, streams }, RowHeads::bytes(rows)))
+        })?;
         Ok(open)
     }
 
@@ -75,11 +89,11 @@ impl OpenGranule {
     }
 
     pub(crate) fn time_ns(&self, row: u32) -> i64 {
-        self.times[row as usize]
+        self.heads.times[row as usize]
     }
 
     pub(crate) fn stream_ref(&self, row: u32) -> u32 {
-        self.streams[row as usize]
+        self.heads.streams[self.heads.places[row as usize] as usize]
     }
 
     pub(crate) fn body(&self, row: u32) -> Result<&[u8]> {
@@ -92,7 +106,8 @@ impl OpenGranule {
     }
 
     pub(crate) fn trace_id(&self, row: u32) -> Result<[u8; 16]> {
-        Ok(match self.attr(row, Scope::Intrinsic, intrinsic::TRACE_ID, Some(ValueType::Bytes))? {
+        let Some(at) = self.trace_ids else { return Ok([0; 16]) };
+        Ok(match self.values_of(at, row)?.next() {
             Some(ValueRef::Bytes(id)) => id.try_into().unwrap_or_default(),
             _ => [0; 16],
         })
@@ -119,15 +134,9 @@ impl OpenGranule {
         Ok(())
     }
 
-    /// The first attribute of the row with this scope and key, and type if one is given.
-    pub(crate) fn attr<'a>(
-        &'a self,
-        row: u32,
-        scope: Scope,
-        key: &str,
-        value_type: Option<ValueType>,
-    ) -> Result<Option<ValueRef<'a>>> {
-        let is_it = |c: &ColumnMeta| c.scope == scope && c.key == key && value_type.is_none_or(|t| c.value_type == t);
+    /// The first attribute of the row with this scope and key.
+    pub(crate) fn attr<'a>(&'a self, row: u32, scope: Scope, key: &str) -> Result<Option<ValueRef<'a>>> {
+        let is_it = |c: &ColumnMeta| c.is(scope, key);
         let columns = &self.granule.meta.columns;
         if !columns.iter().any(is_it) {
             return Ok(None);
@@ -160,18 +169,16 @@ impl OpenGranule {
         Ok(values.filter_map(|i| column.values.value(i as usize, meta.value_type)))
     }
 
-    /// Marks the rows with a value of column `at` that passes. `passing` marks the values.
-    pub(super) fn mark_rows(
-        &self,
-        at: usize,
-        passing: impl FnOnce(&Column) -> Vec<bool>,
-        rows: &mut [bool],
-    ) -> Result<()> {
-        let column = self.open_column(at as u32)?;
-        let passing = passing(&column.values);
-        for (row, is_marked) in rows.iter_mut().enumerate() {
-            let end = column.starts.get(row + 1).map_or(passing.len(), |end| *end as usize);
-            *is_marked |= passing[column.starts[row] as usize..end].contains(&true);
+    /// Calls `each` for the row's values in their order. Strings come as bytes, which saves checking them again.
+    #[inline]
+    pub(crate) fn for_each_raw_value(&self, row: u32, mut each: impl FnMut(ValueRef<'_>)) -> Result<()> {
+        let shapes = self.shapes()?;
+        for &(at, nth) in &shapes.shapes[shapes.ids[row as usize] as usize] {
+            let column = self.open_column(at)?;
+            match column.values.value((column.starts[row as usize] + nth) as usize, ValueType::Bytes) {
+                Some(value) => each(value),
+                None => return Err(Error::Mismatch { region: "attribute column" }),
+            }
         }
         Ok(())
     }
@@ -188,48 +195,63 @@ impl OpenGranule {
         column.values.value(i as usize, value_type).ok_or(Error::Mismatch { region: "attribute column" })
     }
 
+    #[inline]
     fn open_column(&self, at: u32) -> Result<&OpenColumn> {
-        init(&self.columns[at as usize], || {
-            let meta = &self.granule.meta.columns[at as usize];
-            // Values widen to eight bytes, blobs keep an end each, and every row gets the start of its values.
-            let widened = meta.count as usize * size_of::<u64>() + self.len() * size_of::<u32>();
-            self.hold(meta.data.raw_len as usize + widened)?;
-            let raw = self.read(&meta.data, "attribute column")?;
-            let values =
-                Column::decode(&raw, meta.count as usize, meta.value_type).map_err(decoding("attribute column"))?;
+        Ok(init(&self.columns[at as usize], || self.load_column(at))?)
+    }
+
+    #[cold]
+    fn load_column(&self, at: u32) -> Result<Arc<OpenColumn>> {
+        let meta = &self.granule.meta.columns[at as usize];
+        let bytes = meta.decoded_bytes() + self.len() * size_of::<u32>();
+        self.hold(bytes)?;
+        self.reading.cached(self.granule.id, Form::Column(at), || {
+            let values = self.decode_column(at)?;
             let shapes = self.shapes()?;
             let of_shape: Vec<u32> =
                 shapes.shapes.iter().map(|s| s.iter().filter(|(c, _)| *c == at).count() as u32).collect();
-            let mut next = 0u32;
-            let mut starts = Vec::with_capacity(shapes.ids.len());
-            for &shape in &shapes.ids {
-                starts.push(next);
-                next = next.saturating_add(of_shape[shape as usize]);
-            }
-            if next != meta.count {
+            let mut next = 0u64;
+            let start = |shape: &u32| {
+                let start = next as u32;
+                next += u64::from(of_shape[*shape as usize]);
+                start
+            };
+            let starts = shapes.ids.iter().map(start).collect();
+            if next != u64::from(meta.count) {
                 return Err(Error::Mismatch { region: "attribute column" });
             }
-            Ok(OpenColumn { values, starts })
+            Ok((OpenColumn { values, starts }, bytes))
         })
     }
 
-    fn shapes(&self) -> Result<&Shapes> {
-        init(&self.shapes, || {
+    /// Reads the values of column `at`. The caller charges them.
+    pub(crate) fn decode_column(&self, at: u32) -> Result<Column> {
+        let meta = &self.granule.meta.columns[at as usize];
+        let raw = self.read(&meta.data, "attribute column")?;
+        Column::decode(&raw, meta.count as usize, meta.value_type).map_err(decoding("attribute column"))
+    }
+
+    pub(crate) fn shapes(&self) -> Result<&Shapes> {
+        Ok(init(&self.shapes, || {
             self.hold(self.granule.meta.shapes.raw_len as usize * size_of::<u64>() + self.len() * size_of::<u32>())?;
-            let raw = self.read(&self.granule.meta.shapes, "shapes")?;
-            decode_shapes(&raw, self.len(), self.columns.len()).map_err(decoding("shapes"))
-        })
+            self.reading.cached(self.granule.id, Form::Shapes, || {
+                let raw = self.read(&self.granule.meta.shapes, "shapes")?;
+                let shapes = decode_shapes(&raw, self.len(), self.columns.len()).map_err(decoding("shapes"))?;
+                let lists: usize = shapes.shapes.iter().map(|shape| size_of_val(shape) + size_of_val(&shape[..])).sum();
+                Ok((shapes, lists + self.len() * size_of::<u32>()))
+            })
+        })?)
     }
 
-    fn read_streams(&self, rows: usize) -> Result<Vec<u32>> {
+    fn read_places(&self, rows: usize) -> Result<Vec<u32>> {
         let spans = &self.granule.meta.spans;
         let Some(region) = &self.granule.meta.stream_ids else {
-            let repeat = |s: &super::StreamSpan| std::iter::repeat_n(s.stream, s.rows as usize);
-            return Ok(spans.iter().flat_map(repeat).collect());
+            let mut places = Vec::with_capacity(rows);
+            spans.iter().zip(0..).for_each(|(span, at)| places.resize(places.len() + span.rows as usize, at));
+            return Ok(places);
         };
         let raw = self.read(region, "stream ids")?;
-        let ids = decode_runs(&mut Reader::new(&raw), rows, spans.len()).map_err(decoding("stream ids"))?;
-        Ok(ids.into_iter().map(|i| spans[i as usize].stream).collect())
+        decode_runs(&mut Reader::new(&raw), rows, spans.len()).map_err(decoding("stream ids"))
     }
 
     /// Charges what is decoded and kept until the granule is closed.
@@ -239,14 +261,15 @@ impl OpenGranule {
 
     fn read(&self, region: &Region, name: &'static str) -> Result<Vec<u8>> {
         let raw = self.granule.read(region, name)?;
-        self.counters.read.fetch_add(u64::from(region.len), Ordering::Relaxed);
-        self.counters.decompressed.fetch_add(raw.len() as u64, Ordering::Relaxed);
+        self.reading.read.fetch_add(u64::from(region.len), Ordering::Relaxed);
+        self.reading.decompressed.fetch_add(raw.len() as u64, Ordering::Relaxed);
         Ok(raw)
     }
 }
 
 /// Like `get_or_try_init`: two threads may both read, one result is kept.
-fn init<T>(cell: &OnceLock<T>, make: impl FnOnce() -> Result<T>) -> Result<&T> {
+#[inline]
+pub(crate) fn init<T>(cell: &OnceLock<T>, make: impl FnOnce() -> Result<T>) -> Result<&T> {
     if let Some(made) = cell.get() {
         return Ok(made);
     }
@@ -273,7 +296,7 @@ fn decode_times(raw: &[u8], rows: usize) -> std::result::Result<Vec<i64>, codec:
 
 /// Reads repeated `value run_length` to the end: `rows` values, each below `bound`.
 fn decode_runs(r: &mut Reader<'_>, rows: usize, bound: usize) -> std::result::Result<Vec<u32>, codec::Error> {
-    let mut values: Vec<u32> = Vec::new();
+    let mut values: Vec<u32> = Vec::with_capacity(rows);
     while !r.is_empty() {
         let at = r.position();
         let (value, run) = (r.uvarint("run value")?, r.uvarint("run length")?);
@@ -311,11 +334,9 @@ fn decode_shapes(raw: &[u8], rows: usize, columns: usize) -> std::result::Result
     Ok(Shapes { ids: decode_runs(&mut r, rows, n)?, shapes })
 }
 
-/// Trace id column of a granule, for its filter.
-pub(super) fn trace_id_column(columns: &[ColumnMeta]) -> Option<&ColumnMeta> {
-    columns
-        .iter()
-        .find(|c| c.scope == Scope::Intrinsic && c.value_type == ValueType::Bytes && c.key == intrinsic::TRACE_ID)
+/// Position of the column of trace ids.
+pub(super) fn trace_id_column(columns: &[ColumnMeta]) -> Option<usize> {
+    columns.iter().position(|c| c.is(Scope::Intrinsic, intrinsic::TRACE_ID) && c.value_type == ValueType::Bytes)
 }
 
 /// Runs the decoders of a granule's pieces over bytes that no checksum vouches for. The first says how many rows it has.

@@ -1,9 +1,14 @@
 //! Decides from statistics and filters that a granule cannot hold what is asked for.
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use super::open::trace_id_column;
 use super::{ColumnMeta, ColumnStats, Granule};
 use crate::model::{Scope, Value, ValueType};
 use crate::rows::error::Result;
 use crate::rows::filter::{may_contain, value_hash};
+use crate::rows::reading::{Form, Reading};
+use crate::rows::region::Region;
 use crate::rows::scan::{AttrCondition, AttrTest};
 use crate::rows::stream::{StreamInfo, StreamRef};
 use crate::rows::stream_table::StreamTable;
@@ -24,11 +29,16 @@ impl Granule {
     }
 
     /// Whether some row may satisfy all tests of some alternative. No alternatives: yes.
-    pub(crate) fn may_satisfy(&self, alternatives: &[Vec<AttrCondition>], streams: &StreamTable) -> Result<bool> {
+    pub(crate) fn may_satisfy(
+        &self,
+        alternatives: &[Vec<AttrCondition>],
+        streams: &StreamTable,
+        reading: &Reading,
+    ) -> Result<bool> {
         for all in alternatives {
             let mut may = true;
             for condition in all {
-                may = may && self.may_have(condition, streams)?;
+                may = may && self.may_have(condition, streams, reading)?;
             }
             if may {
                 return Ok(true);
@@ -37,30 +47,37 @@ impl Granule {
         Ok(alternatives.is_empty())
     }
 
-    /// Whether the trace is between the granule's first and last.
-    pub(crate) fn spans_trace(&self, trace_id: &[u8; 16]) -> bool {
-        (self.meta.min_id..=self.meta.max_id).contains(trace_id)
-    }
-
-    /// The filter over the granule's trace ids; empty, which passes everything, when no row has one.
-    pub(crate) fn trace_filter(&self) -> Result<Vec<u8>> {
-        match trace_id_column(&self.meta.columns).and_then(|c| c.filter.as_ref()) {
-            Some(region) => self.read(region, "trace filter"),
-            None => Ok(Vec::new()),
+    /// Whether the granule may have a span of one of the traces.
+    pub(crate) fn may_have_traces(&self, ids: &BTreeSet<[u8; 16]>, reading: &Reading) -> Result<bool> {
+        let mut within = ids.range(self.meta.min_id..).take_while(|id| **id <= self.meta.max_id).peekable();
+        if within.peek().is_none() {
+            return Ok(false);
         }
+        let columns = &self.meta.columns;
+        let Some(region) = trace_id_column(columns).and_then(|at| columns[at].filter.as_ref()) else { return Ok(true) };
+        let filter = self.filter(region, "trace filter", reading)?;
+        // Rows without an id count as zeros, which no filter knows.
+        Ok(within.any(|id| *id == [0; 16] || may_contain(&filter, value_hash(id))))
     }
 
-    fn may_have(&self, condition: &AttrCondition, streams: &StreamTable) -> Result<bool> {
+    fn filter(&self, region: &Region, name: &'static str, reading: &Reading) -> Result<Arc<Vec<u8>>> {
+        reading.cached(self.id, Form::Filter(region.at), || Ok((self.read(region, name)?, region.raw_len as usize)))
+    }
+
+    fn may_have(&self, condition: &AttrCondition, streams: &StreamTable, reading: &Reading) -> Result<bool> {
         for column in self.meta.columns.iter().filter(|c| c.key == condition.key && wants(condition, c.scope)) {
-            if self.column_may_have(column, &condition.test)? {
+            if self.column_may_have(column, &condition.test, reading)? {
                 return Ok(true);
             }
+        }
+        if condition.is_of_rows() {
+            return Ok(false);
         }
         let spans = &self.meta.spans;
         Ok(spans.iter().filter_map(|s| streams.get(StreamRef(s.stream))).any(|s| stream_has(s, condition)))
     }
 
-    fn column_may_have(&self, column: &ColumnMeta, test: &AttrTest) -> Result<bool> {
+    fn column_may_have(&self, column: &ColumnMeta, test: &AttrTest, reading: &Reading) -> Result<bool> {
         Ok(match (test, &column.stats) {
             (AttrTest::Exists, _) => true,
             // An element may satisfy the test, and elements have no statistics.
@@ -74,7 +91,7 @@ impl Granule {
                 match &column.filter {
                     _ if wanted.is_empty() => false,
                     Some(region) => {
-                        let filter = self.read(region, "value filter")?;
+                        let filter = self.filter(region, "value filter", reading)?;
                         wanted.iter().any(|&k| may_contain(&filter, k))
                     }
                     None => true,
@@ -91,7 +108,7 @@ impl Granule {
 }
 
 /// Whether an attribute of `scope` is what the condition asks for.
-pub(crate) fn wants(condition: &AttrCondition, scope: Scope) -> bool {
+fn wants(condition: &AttrCondition, scope: Scope) -> bool {
     match condition.scope {
         Some(wanted) => wanted == scope,
         None => matches!(scope, Scope::Resource | Scope::Instrumentation | Scope::Record),
@@ -99,7 +116,7 @@ pub(crate) fn wants(condition: &AttrCondition, scope: Scope) -> bool {
 }
 
 /// Whether an attribute of the stream itself satisfies the condition.
-pub(crate) fn stream_has(stream: &StreamInfo, condition: &AttrCondition) -> bool {
+fn stream_has(stream: &StreamInfo, condition: &AttrCondition) -> bool {
     stream
         .attrs()
         .iter()

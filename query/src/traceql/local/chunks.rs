@@ -1,0 +1,68 @@
+//! The chunks of a node's shards that a fragment reads, newest first.
+use std::cmp::Reverse;
+
+use trine_store::rows::{Mask, RowScan, SpanChunk, SpanChunks};
+
+use super::Shards;
+use crate::error::Result;
+use crate::fragment::FragmentLimits;
+use crate::memory::Charge;
+use crate::traceql::ast::FieldExpr;
+use crate::traceql::columns::{Filter, Traces};
+use crate::traceql::conditions;
+use crate::traceql::source::Range;
+
+/// The chunks with a span that overlaps a range.
+pub(super) struct Chunks {
+    shards: Vec<SpanChunks>,
+    /// Latest start of a span, shard, and position in the shard, of each chunk.
+    order: Vec<(i64, u32, u32)>,
+    needed: Filter,
+    _held: Charge,
+}
+
+impl Chunks {
+    /// The query needs only spans that pass one of the filters in `needed`; `None` stands for all spans.
+    pub(super) fn list(
+        shards: Shards<'_>,
+        range: Range,
+        needed: Option<Vec<&FieldExpr>>,
+        limits: &FragmentLimits,
+    ) -> Result<Self> {
+        let (min_ns, max_ns) = range.half_open();
+        let conditions = needed.as_deref().and_then(conditions::of_any).unwrap_or_default();
+        let scan = RowScan { conditions, memory: limits.memory.clone(), ..RowScan::new(shards.tenant, min_ns, max_ns) };
+        let shards: Vec<SpanChunks> =
+            shards.traces().map(|view| Ok(view.span_chunks(&scan)?)).collect::<Result<_>>()?;
+        let mut order = Vec::new();
+        for (chunks, shard) in shards.iter().zip(0..) {
+            order.extend(chunks.latest_starts().zip(0..).map(|(latest_ns, at)| (latest_ns, shard, at)));
+        }
+        order.sort_unstable_by_key(|chunk| Reverse(chunk.0));
+        let needed = match needed {
+            Some(filters) => Filter::Any(filters.into_iter().map(Some).map(Filter::compile).collect::<Result<_>>()?),
+            None => Filter::compile(None)?,
+        };
+        Ok(Self { _held: limits.memory.charge(size_of_val(&order[..]) as u64)?, shards, order, needed })
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.order.len()
+    }
+
+    /// A chunk with its shard. Reads nothing.
+    pub(super) fn get(&self, at: usize) -> (&SpanChunks, SpanChunk<'_>) {
+        let (_, shard, position) = self.order[at];
+        let shard = &self.shards[shard as usize];
+        (shard, shard.chunk(position as usize))
+    }
+
+    /// Removes spans of split traces that the query does not need. Another part may still bring their trace in.
+    pub(super) fn retain_needed(&self, chunk: &SpanChunk<'_>, rows: &mut Mask) -> Result<()> {
+        self.needed.apply(chunk, Traces::Split, rows).map(drop)
+    }
+
+    pub(super) fn bytes_decompressed(&self) -> u64 {
+        self.shards.iter().map(SpanChunks::bytes_decompressed).sum()
+    }
+}

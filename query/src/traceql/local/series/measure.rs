@@ -1,0 +1,197 @@
+//! All first-stage functions but `compare`: counts, sums, extremes and histograms, by labels.
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+use trine_store::rows::{Mask, SpanChunk, TraceId};
+
+use super::counts::{Counts, Labels, SERIES_BYTES, Spans, label};
+use crate::error::Result;
+use crate::memory::Account;
+use crate::traceql::ast::{Field, MetricsFunction};
+use crate::traceql::columns::FieldColumn;
+use crate::traceql::counting::{Counted, Grid, INTEGERS, Sum, measured, power_of};
+use crate::traceql::eval::lookup::At;
+use crate::traceql::eval::value::Val;
+use crate::traceql::local::visit::Visitor;
+
+/// A tally is kept for later queries if it has at most this many bytes for each span that it counts.
+const KEPT_BYTES_PER_SPAN: usize = 32;
+
+/// A first-stage function.
+pub(super) struct Measure {
+    by: Vec<Field>,
+    measured: Option<Field>,
+    is_histogram: bool,
+    sum: Sum,
+    grid: Grid,
+    exemplars: u32,
+    /// Names the function among kept tallies.
+    name: String,
+}
+
+/// The result of one chunk. It does not depend on the query's range, so a dashboard that moves finds it again.
+#[derive(Default)]
+struct Tally {
+    /// Key and labels of each group.
+    groups: Vec<(Vec<u8>, Labels)>,
+    /// Group, row of the example, and spans.
+    cells: Vec<(u32, u32, Spans)>,
+}
+
+impl Measure {
+    pub(super) fn new(counted: &Counted<'_>, grid: Grid, exemplars: u32) -> Self {
+        let Counted { function, by, .. } = counted;
+        let is_histogram =
+            matches!(function, MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_));
+        let measured = measured(function).cloned();
+        let sum = Sum::of(function);
+        let name = format!("{:?}", (by, &measured, is_histogram, sum));
+        Self { by: by.to_vec(), measured, is_histogram, sum, grid, exemplars, name }
+    }
+
+    /// One span with the value of the measured field, if the function has one. `None` if the span does not count.
+    #[inline]
+    fn one_span(&self, time_ns: i64, found: Option<Val<'_>>) -> Option<Spans> {
+        let Some(found) = found else { return Some(Spans { count: 1, value: 0.0, power: 0, example: (time_ns, 0.0) }) };
+        let number = found.number().filter(|number| !number.is_nan())?;
+        // Durations are shown in seconds.
+        let value = if matches!(found, Val::Duration(_)) { number / 1e9 } else { number };
+        let power = match found {
+            _ if !self.is_histogram => 0,
+            Val::Duration(ns) => power_of(ns)?,
+            Val::Int(int) => power_of(int)? + INTEGERS,
+            _ => return None,
+        };
+        Some(Spans { count: 1, value, power, example: (time_ns, value) })
+    }
+
+    /// Everything that the tally of some rows depends on.
+    fn question(&self, chunk: &SpanChunk<'_>, rows: &Mask) -> Vec<u8> {
+        let Grid { start_ns, step_ns, .. } = self.grid;
+        let (first_ns, last_ns) = chunk.time_range();
+        let has_no_edge = self.grid.bucket(first_ns).is_some_and(|first| Some(first) == self.grid.bucket(last_ns));
+        let edges = if has_no_edge { [0, 0] } else { [step_ns, start_ns.rem_euclid(step_ns)] };
+        let mut question = self.name.as_bytes().to_vec();
+        question.extend(edges.map(i64::to_le_bytes).as_flattened());
+        rows.push_key(&mut question);
+        question
+    }
+
+    /// Counts rows by their columns; `None` if a field has no column.
+    fn tally(&self, chunk: &SpanChunk<'_>, rows: &Mask) -> Result<Option<Tally>> {
+        let columns = self.by.iter().chain(&self.measured).map(|field| FieldColumn::read(chunk, field));
+        let Some(columns) = columns.collect::<Result<Option<Vec<_>>>>()? else { return Ok(None) };
+        let (by, measured) = columns.split_at(self.by.len());
+        let mut tally = Tally::default();
+        let groups = self.group(by, chunk, rows, &mut tally)?;
+        let times = chunk.times()?;
+        let mut positions: HashMap<(u32, i32, u32), usize> = HashMap::new();
+        for row in rows.iter() {
+            let time_ns = times[row as usize];
+            let found = measured.first().map(|column| column.at(row)).transpose()?;
+            let (Some(bucket), Some(span)) = (self.grid.bucket(time_ns), self.one_span(time_ns, found)) else {
+                continue;
+            };
+            let group = groups[row as usize];
+            let position = *positions.entry((group, span.power, bucket)).or_insert(tally.cells.len());
+            match tally.cells.get_mut(position) {
+                Some((.., spans)) => {
+                    spans.count += 1;
+                    spans.value = self.sum.add(spans.value, span.value);
+                }
+                None => tally.cells.push((group, row, span)),
+            }
+        }
+        Ok(Some(tally))
+    }
+
+    /// Lists the groups in `tally`, and returns the group of each row. Values are read once for each combination of ids.
+    fn group(&self, by: &[FieldColumn<'_>], chunk: &SpanChunk<'_>, rows: &Mask, tally: &mut Tally) -> Result<Vec<u32>> {
+        let mut ids = by.first().map_or_else(|| vec![0; chunk.rows() as usize], |first| first.ids().to_vec());
+        let mut count = by.first().map_or(1, FieldColumn::count) as usize;
+        for column in by.iter().skip(1) {
+            let mut pairs = HashMap::new();
+            for row in rows.iter().map(|row| row as usize) {
+                let next = pairs.len() as u32;
+                ids[row] = *pairs.entry((ids[row], column.ids()[row])).or_insert(next);
+            }
+            count = pairs.len();
+        }
+        let mut groups: Vec<Option<u32>> = vec![None; count];
+        let mut by_key: HashMap<Vec<u8>, u32> = HashMap::new();
+        let mut key = Vec::new();
+        for row in rows.iter() {
+            let group = &mut groups[ids[row as usize] as usize];
+            if group.is_none() {
+                let values = by.iter().map(|column| column.at(row)).collect::<Result<Vec<_>>>()?;
+                key.clear();
+                values.iter().for_each(|value| value.push_key(&mut key));
+                let found = *by_key.entry_ref(&key[..]).or_insert(tally.groups.len() as u32);
+                if found as usize == tally.groups.len() {
+                    chunk.hold(3 * key.len() + SERIES_BYTES)?;
+                    tally.groups.push((key.clone(), self.labels(&values)));
+                }
+                *group = Some(found);
+            }
+            ids[row as usize] = group.unwrap_or_default();
+        }
+        Ok(ids)
+    }
+
+    /// Labels of the groups that a span has. Without any, the first one is `nil`.
+    fn labels(&self, values: &[Val<'_>]) -> Labels {
+        let present =
+            self.by.iter().zip(values).filter(|(_, value)| !matches!(value, Val::Nil | Val::Nowhere | Val::Other));
+        let labels: Labels = present.map(|(field, value)| (field.to_string(), value.to_value())).collect();
+        match self.by.first() {
+            Some(first) if labels.is_empty() => vec![label(&first.to_string(), "nil")],
+            _ => labels,
+        }
+    }
+}
+
+impl Visitor for Measure {
+    type Partial = Counts;
+
+    fn fields(&self) -> Vec<Field> {
+        self.by.iter().chain(&self.measured).cloned().collect()
+    }
+
+    fn begin(&self, memory: &Account) -> Counts {
+        Counts::new(self.grid, self.sum, self.exemplars, memory)
+    }
+
+    fn columns(&self, chunk: &SpanChunk<'_>, rows: &mut Mask, counts: &mut Counts) -> Result<()> {
+        let question = self.question(chunk, rows);
+        let tally = match chunk.kept_answer::<Tally>(&question) {
+            Some(kept) => kept,
+            None => {
+                let Some(tally) = self.tally(chunk, rows)?.map(Arc::new) else { return Ok(()) };
+                let groups: usize = tally.groups.iter().map(|(key, _)| 2 * key.len() + SERIES_BYTES).sum();
+                let bytes = groups + 2 * size_of_val(&tally.cells[..]);
+                if bytes <= KEPT_BYTES_PER_SPAN * rows.count() as usize {
+                    chunk.keep_answer(&question, tally.clone(), bytes);
+                }
+                tally
+            }
+        };
+        for &(group, row, spans) in &tally.cells {
+            let (key, labels) = &tally.groups[group as usize];
+            counts.key.clone_from(key);
+            counts.key.extend(spans.power.to_le_bytes());
+            counts.add(spans, || labels.clone(), || Ok(chunk.trace_id(row)?))?;
+        }
+        rows.clear();
+        Ok(())
+    }
+
+    fn span(&self, at: At<'_>, trace_id: TraceId, counts: &mut Counts) -> Result<()> {
+        let found = self.measured.as_ref().map(|field| at.field(field));
+        let Some(span) = self.one_span(at.span.row.time_ns, found) else { return Ok(()) };
+        let values: Vec<Val<'_>> = self.by.iter().map(|field| at.field(field)).collect();
+        counts.key.clear();
+        values.iter().for_each(|value| value.push_key(&mut counts.key));
+        counts.key.extend(span.power.to_le_bytes());
+        counts.add(span, || self.labels(&values), || Ok(trace_id))
+    }
+}

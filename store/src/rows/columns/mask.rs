@@ -1,0 +1,133 @@
+//! One bit for each row of a chunk.
+
+/// A set of rows. Masks that are combined must belong to chunks of equal length.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mask {
+    words: Vec<u64>,
+}
+
+impl Mask {
+    /// No row of `rows`.
+    pub fn none(rows: u32) -> Self {
+        Self { words: vec![0; (rows as usize).div_ceil(64)] }
+    }
+
+    /// Every row of `rows`.
+    pub fn all(rows: u32) -> Self {
+        let mut words = vec![u64::MAX; (rows as usize).div_ceil(64)];
+        if let Some(last) = words.last_mut() {
+            *last >>= (64 - rows % 64) % 64;
+        }
+        Self { words }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.words.iter().all(|word| *word == 0)
+    }
+
+    /// Number of rows in the set.
+    pub fn count(&self) -> u32 {
+        self.words.iter().map(|word| word.count_ones()).sum()
+    }
+
+    #[inline]
+    pub fn contains(&self, row: u32) -> bool {
+        self.words[row as usize / 64] >> (row % 64) & 1 == 1
+    }
+
+    #[inline]
+    pub fn insert(&mut self, row: u32) {
+        self.words[row as usize / 64] |= 1 << (row % 64);
+    }
+
+    pub fn clear(&mut self) {
+        self.words.fill(0);
+    }
+
+    /// Adds the rows of `other`.
+    pub fn add(&mut self, other: &Self) {
+        self.words.iter_mut().zip(&other.words).for_each(|(word, other)| *word |= other);
+    }
+
+    /// Removes the rows of `other`.
+    pub fn subtract(&mut self, other: &Self) {
+        self.words.iter_mut().zip(&other.words).for_each(|(word, other)| *word &= !other);
+    }
+
+    /// Keeps the rows that `other` has, too.
+    pub fn intersect(&mut self, other: &Self) {
+        self.words.iter_mut().zip(&other.words).for_each(|(word, other)| *word &= other);
+    }
+
+    /// The rows, rising.
+    #[inline]
+    pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
+        self.words.iter().enumerate().flat_map(|(at, word)| bits(*word).map(move |bit| at as u32 * 64 + bit))
+    }
+
+    /// Keeps the rows that pass a test.
+    #[inline]
+    pub fn retain(&mut self, mut passes: impl FnMut(u32) -> bool) {
+        for (at, word) in self.words.iter_mut().enumerate() {
+            *word = bits(*word).fold(0, |kept, bit| kept | u64::from(passes(at as u32 * 64 + bit)) << bit);
+        }
+    }
+
+    /// Keeps the rows whose id passes a test. `ids` has an id below `count` for each row. Each id is tested at most
+    /// once, and only if a row of the set has it.
+    pub fn retain_by_id(&mut self, ids: &[u32], count: u32, mut passes: impl FnMut(u32) -> bool) {
+        let mut known: Vec<Option<bool>> = vec![None; count as usize];
+        self.retain(|row| {
+            let id = ids[row as usize];
+            *known[id as usize].get_or_insert_with(|| passes(id))
+        });
+    }
+
+    /// The set of the rows' ids. `ids` has an id below `count` for each row.
+    pub fn ids(&self, ids: &[u32], count: u32) -> Self {
+        let mut used = Self::none(count);
+        self.iter().for_each(|row| used.insert(ids[row as usize]));
+        used
+    }
+
+    /// Appends bytes that differ for different sets.
+    pub fn push_key(&self, key: &mut Vec<u8>) {
+        self.words.iter().for_each(|word| key.extend_from_slice(&word.to_le_bytes()));
+    }
+}
+
+/// Positions of the set bits, rising.
+#[inline]
+fn bits(mut word: u64) -> impl Iterator<Item = u32> {
+    std::iter::from_fn(move || {
+        let bit = (word != 0).then(|| word.trailing_zeros())?;
+        word &= word - 1;
+        Some(bit)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_mask_ends_with_its_rows() {
+        for rows in [0, 1, 63, 64, 65, 128] {
+            assert!(Mask::all(rows).iter().eq(0..rows), "{rows}");
+        }
+    }
+
+    #[test]
+    fn each_id_is_tested_once() {
+        let ids: Vec<u32> = (0..200).map(|row| row % 4).collect();
+        let mut mask = Mask::all(200);
+        mask.retain(|row| row % 4 != 3);
+        let mut tested = Vec::new();
+        mask.retain_by_id(&ids, 4, |id| {
+            tested.push(id);
+            id == 1
+        });
+        assert_eq!(tested, [0, 1, 2]);
+        assert!(mask.iter().eq((1..200).step_by(4)));
+    }
+}

@@ -1,0 +1,117 @@
+//! State that all reads of one scan share: its account, its statistics and the cache.
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::error::Result;
+use crate::block_cache::BlockCache;
+use crate::memory::Account;
+use crate::model::Scope;
+
+/// Bytes of an entry of the cache besides its payload.
+const ENTRY_BYTES: usize = 320;
+
+/// Bytes that one scan has read, the account that pays for what it holds, and the cache of decoded data.
+#[derive(Debug, Default)]
+pub(crate) struct Reading {
+    pub(crate) memory: Account,
+    /// Merges have none, because they read everything once.
+    pub(crate) cache: Option<Arc<BlockCache>>,
+    pub(crate) read: AtomicU64,
+    pub(crate) decompressed: AtomicU64,
+}
+
+/// A decoded form of a piece, or of the source that begins with the piece.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Form<'a> {
+    RowHeads,
+    Shapes,
+    Column(u32),
+    /// The filter at this offset.
+    Filter(u64),
+    Values(Scope, &'a str),
+    Traces,
+    Tree,
+    Repeats,
+    IndexPage(usize),
+    Splits,
+    /// Traces in common with the source that begins with this piece.
+    Common(u64),
+    Answer(&'a [u8]),
+}
+
+impl Form<'_> {
+    fn number(self) -> u64 {
+        let (tag, detail) = match self {
+            Self::RowHeads => (0, 0),
+            Self::Shapes => (1, 0),
+            Self::Column(at) => (2, u64::from(at)),
+            Self::Filter(offset) => (3, offset),
+            Self::Values(scope, key) => (4, xxh3_64_with_seed(key.as_bytes(), scope as u64)),
+            Self::Traces => (5, 0),
+            Self::Tree => (6, 0),
+            Self::Repeats => (7, 0),
+            Self::IndexPage(page) => (8, page as u64),
+            Self::Splits => (9, 0),
+            Self::Common(other) => (10, other),
+            Self::Answer(question) => (11, xxh3_64_with_seed(question, 0)),
+        };
+        detail << 4 | tag
+    }
+}
+
+impl Reading {
+    pub(crate) fn new(memory: &Account, cache: Option<Arc<BlockCache>>) -> Arc<Self> {
+        Arc::new(Self { memory: memory.clone(), cache, ..Self::default() })
+    }
+
+    /// Returns a form of a piece from the cache, or loads it. `load` also returns the form's bytes.
+    pub(crate) fn cached<T: Send + Sync + 'static>(
+        &self,
+        piece: u64,
+        form: Form<'_>,
+        load: impl FnOnce() -> Result<(T, usize)>,
+    ) -> Result<Arc<T>> {
+        if let Some(found) = self.find(piece, form) {
+            return Ok(found);
+        }
+        let (loaded, bytes) = load()?;
+        let loaded = Arc::new(loaded);
+        self.insert(piece, form, loaded.clone(), bytes);
+        Ok(loaded)
+    }
+
+    /// The same for a form that depends on other pieces, too. `inputs` is their fingerprint; a new one replaces the
+    /// entry.
+    pub(crate) fn cached_while<T: Send + Sync + 'static>(
+        &self,
+        piece: u64,
+        form: Form<'_>,
+        inputs: u64,
+        load: impl FnOnce() -> Result<(T, usize)>,
+    ) -> Result<Arc<T>> {
+        if let Some(found) = self.find::<(u64, Arc<T>)>(piece, form).filter(|found| found.0 == inputs) {
+            return Ok(found.1.clone());
+        }
+        let (loaded, bytes) = load()?;
+        let loaded = Arc::new(loaded);
+        self.insert(piece, form, Arc::new((inputs, loaded.clone())), bytes);
+        Ok(loaded)
+    }
+
+    pub(crate) fn find<T: Send + Sync + 'static>(&self, piece: u64, form: Form<'_>) -> Option<Arc<T>> {
+        self.cache.as_ref()?.find((piece, form.number()))
+    }
+
+    pub(crate) fn insert<T: Send + Sync + 'static>(&self, piece: u64, form: Form<'_>, value: Arc<T>, bytes: usize) {
+        if let Some(cache) = &self.cache {
+            cache.insert((piece, form.number()), value, bytes + ENTRY_BYTES);
+        }
+    }
+}
+
+/// Hash of a list of numbers, for [`Reading::cached_while`].
+pub(crate) fn fingerprint(numbers: impl IntoIterator<Item = u64>) -> u64 {
+    numbers.into_iter().fold(0, |hash, number| xxh3_64_with_seed(&number.to_le_bytes(), hash))
+}

@@ -1,0 +1,267 @@
+//! The chunks of spans that a query reads in one shard, and the traces that cross their borders.
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use hashbrown::{HashMap, HashSet};
+
+use super::TraceId;
+use super::chunk::SpanChunk;
+use super::index::trace_key;
+use super::join::Joining;
+use super::splits::{Address, Splits};
+use crate::memory::Charge;
+use crate::model::{Scope, intrinsic};
+use crate::rows::columns::{Chunk, Mask};
+use crate::rows::error::Result;
+use crate::rows::granule::init;
+use crate::rows::piece::{ClosedPiece, Source};
+use crate::rows::reading::{Form, Reading, fingerprint};
+use crate::rows::row::RowBatch;
+use crate::rows::scan::RowScan;
+
+/// Bytes of a trace in the set of those that were joined.
+const JOINED_BYTES: u64 = 64;
+/// Spans of other chunks that a [`Joiner`] keeps open from one trace to the next.
+const OPEN_ROWS_MAX: u32 = 1 << 16;
+
+/// The chunks with a span that overlaps the time range of a scan. Threads may share it.
+#[derive(Debug)]
+pub struct SpanChunks {
+    scan: RowScan,
+    /// All sources of the tenant, in log order.
+    sources: Vec<Source>,
+    chunks: Vec<Address>,
+    /// For each source: its split traces.
+    splits: Vec<OnceLock<(Arc<Splits>, Charge)>>,
+    /// For each source: pieces outside of the range that share a trace with it and may satisfy the scan's conditions.
+    outside: Vec<OnceLock<Vec<Address>>>,
+    /// Split traces that were joined, with their first piece.
+    joined: Mutex<(HashSet<(TraceId, Address)>, Charge)>,
+    reading: Arc<Reading>,
+}
+
+impl SpanChunks {
+    pub(in crate::rows) fn new(scan: RowScan, sources: Vec<Source>, reading: Arc<Reading>) -> Result<Self> {
+        let mut chunks = Vec::new();
+        for (source, at) in sources.iter().zip(0..).filter(|(source, _)| scan.overlaps((source.min_ns, source.end_ns)))
+        {
+            let inside = source.pieces.iter().zip(0..).filter(|(piece, _)| scan.overlaps(piece.extent()));
+            chunks.extend(inside.map(|(_, piece)| Address { source: at, piece }));
+        }
+        Ok(Self {
+            splits: sources.iter().map(|_| OnceLock::new()).collect(),
+            outside: sources.iter().map(|_| OnceLock::new()).collect(),
+            joined: Mutex::new((HashSet::new(), scan.memory.charge(size_of_val(&chunks[..]) as u64)?)),
+            scan,
+            sources,
+            chunks,
+            reading,
+        })
+    }
+
+    /// The latest start of a span in each chunk, in ns.
+    pub fn latest_starts(&self) -> impl Iterator<Item = i64> + '_ {
+        self.chunks.iter().map(|address| self.piece(*address).times().1)
+    }
+
+    /// The chunk at a position of [`Self::latest_starts`]. Reads nothing.
+    pub fn chunk(&self, at: usize) -> SpanChunk<'_> {
+        self.open(self.chunks[at])
+    }
+
+    /// Bytes that were decompressed so far.
+    pub fn bytes_decompressed(&self) -> u64 {
+        self.reading.decompressed.load(Ordering::Relaxed)
+    }
+
+    /// Whether a span of the chunk may satisfy the scan's conditions, by statistics and filters.
+    pub fn may_match(&self, chunk: &SpanChunk<'_>) -> Result<bool> {
+        chunk.may_satisfy(&self.scan.conditions)
+    }
+
+    /// Spans that start in the range and have not expired.
+    pub fn rows_in_range(&self, chunk: &SpanChunk<'_>) -> Result<Mask> {
+        chunk.rows_in(self.scan.min_ns, self.scan.max_ns)
+    }
+
+    /// Spans of traces that the chunk alone does not describe, because they have spans elsewhere or expired ones. All
+    /// traces of a tail batch count, because it may repeat spans.
+    pub fn split_rows(&self, chunk: &SpanChunk<'_>) -> Result<Mask> {
+        if let ClosedPiece::Tail(_) = chunk.closed {
+            return Ok(Mask::all(chunk.rows()));
+        }
+        let mut rows = rows_with_keys(chunk, self.splits(chunk.address.source)?.keys_in(chunk.address.piece))?;
+        if chunk.time_range().0 < self.scan.expired_ns {
+            let table = chunk.traces()?;
+            let mut expired = Mask::all(chunk.rows());
+            expired.retain(|row| table.traces[table.trace_of[row as usize] as usize].start_ns < self.scan.expired_ns);
+            rows.add(&expired);
+        }
+        Ok(rows)
+    }
+
+    /// Spans of traces that may satisfy the scan's conditions in a piece outside of the range, if there are any.
+    pub fn rows_matching_outside(&self, chunk: &SpanChunk<'_>) -> Result<Option<Mask>> {
+        let Address { source, piece } = chunk.address;
+        let splits = self.splits(source)?;
+        let outside = init(&self.outside[source as usize], || {
+            let mut outside = Vec::new();
+            for &address in splits.pieces.iter().filter(|address| !self.scan.overlaps(self.piece(**address).extent())) {
+                outside.extend(self.may_match(&self.open(address))?.then_some(address));
+            }
+            Ok(outside)
+        })?;
+        if outside.is_empty() {
+            return Ok(None);
+        }
+        let reaches_out = |key: &u64| splits.pieces_of(*key).any(|address| outside.binary_search(&address).is_ok());
+        let rows = rows_with_keys(chunk, splits.keys_in(piece).filter(reaches_out))?;
+        Ok((!rows.is_empty()).then_some(rows))
+    }
+
+    /// Removes the spans that repeat a span at a lower log position.
+    pub fn drop_repeats(&self, chunk: &SpanChunk<'_>, rows: &mut Mask) -> Result<()> {
+        let Address { source, piece } = chunk.address;
+        if matches!(chunk.closed, ClosedPiece::Granule(_)) && self.splits(source)?.keys_in(piece).next().is_none() {
+            return Ok(());
+        }
+        let older = self.sources[..source as usize].iter().flat_map(Source::identity);
+        let inputs = fingerprint(older.chain([self.scan.expired_ns as u64]));
+        let load = || Ok((self.find_repeats(chunk)?, chunk.rows() as usize / 8));
+        rows.subtract(&*self.reading.cached_while(chunk.closed.id(), Form::Repeats, inputs, load)?);
+        Ok(())
+    }
+
+    fn find_repeats(&self, chunk: &SpanChunk<'_>) -> Result<Mask> {
+        let is_tail = matches!(chunk.closed, ClosedPiece::Tail(_));
+        let splits = self.splits(chunk.address.source)?;
+        // The granules of one source never repeat each other.
+        let first = Address { piece: if is_tail { chunk.address.piece } else { 0 }, ..chunk.address };
+        let mut older: BTreeMap<Address, Vec<u64>> = BTreeMap::new();
+        for key in splits.keys_in(chunk.address.piece) {
+            splits.pieces_of(key).take_while(|at| *at < first).for_each(|at| older.entry(at).or_default().push(key));
+        }
+        let mut repeats = Mask::none(chunk.rows());
+        let rows =
+            if is_tail { Mask::all(chunk.rows()) } else { rows_with_keys(chunk, older.values().flatten().copied())? };
+        let mut own = HashMap::with_capacity(rows.count() as usize);
+        self.natural_keys(chunk, &rows, |key, row| {
+            if *own.entry(key).or_insert(row) != row {
+                repeats.insert(row);
+            }
+        })?;
+        for (address, keys) in older {
+            let other = self.open(address);
+            let rows = rows_with_keys(&other, keys.into_iter())?;
+            self.natural_keys(&other, &rows, |key, _| own.get(&key).into_iter().for_each(|row| repeats.insert(*row)))?;
+        }
+        Ok(repeats)
+    }
+
+    /// Calls `each` with trace id, span id and kind of the rows that have not expired.
+    fn natural_keys(
+        &self,
+        chunk: &SpanChunk<'_>,
+        rows: &Mask,
+        mut each: impl FnMut((TraceId, [u8; 8], i64), u32),
+    ) -> Result<()> {
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let traces = chunk.values(Scope::Intrinsic, intrinsic::TRACE_ID)?;
+        let ids = chunk.values(Scope::Intrinsic, intrinsic::SPAN_ID)?;
+        let kinds = chunk.values(Scope::Intrinsic, intrinsic::KIND)?;
+        let times = chunk.times()?;
+        for row in rows.iter().filter(|row| times[*row as usize] >= self.scan.expired_ns) {
+            if let Ok(id) = ids.bytes(row).try_into() {
+                each((traces.bytes(row).try_into().unwrap_or_default(), id, kinds.int(row)), row);
+            }
+        }
+        Ok(())
+    }
+
+    /// Begins to put traces of a chunk together.
+    pub fn joiner<'c>(&'c self, chunk: &'c SpanChunk<'c>) -> Joiner<'c> {
+        Joiner { chunks: self, chunk, others: BTreeMap::new(), joining: Joining::default() }
+    }
+
+    /// All pieces of a trace in log order. Each part leads to its neighbours, so every part gives the same list.
+    fn pieces_of(&self, id: &TraceId, known: Address) -> Result<Vec<Address>> {
+        let mut pieces = vec![known];
+        let mut asked = Vec::new();
+        while let Some(source) = pieces.iter().map(|piece| piece.source).find(|source| !asked.contains(source)) {
+            asked.push(source);
+            pieces.extend(self.splits(source)?.pieces_of(trace_key(id)));
+            pieces.sort_unstable();
+            pieces.dedup();
+        }
+        Ok(pieces)
+    }
+
+    fn splits(&self, source: u32) -> Result<&Splits> {
+        let (splits, _) = init(&self.splits[source as usize], || {
+            let splits = Splits::find(&self.sources, source as usize, &self.reading)?;
+            let held = self.scan.memory.charge(splits.memory_bytes() as u64)?;
+            Ok((splits, held))
+        })?;
+        Ok(splits)
+    }
+
+    fn piece(&self, address: Address) -> &ClosedPiece {
+        &self.sources[address.source as usize].pieces[address.piece as usize]
+    }
+
+    fn open(&self, address: Address) -> SpanChunk<'_> {
+        let streams = &self.sources[address.source as usize].streams;
+        SpanChunk::new(Chunk::new(self.piece(address), streams, &self.reading), address)
+    }
+}
+
+/// Puts the traces of one chunk together.
+#[derive(Debug)]
+pub struct Joiner<'c> {
+    chunks: &'c SpanChunks,
+    chunk: &'c SpanChunk<'c>,
+    others: BTreeMap<Address, SpanChunk<'c>>,
+    joining: Joining,
+}
+
+impl Joiner<'_> {
+    /// All spans of a trace by start, without repeated and expired ones. Returns `None` if another chunk has asked for
+    /// the trace before, so a query sees each trace once.
+    pub fn claim(&mut self, id: &TraceId) -> Result<Option<RowBatch>> {
+        let pieces = self.chunks.pieces_of(id, self.chunk.address)?;
+        if pieces.len() > 1 {
+            let (joined, held) = &mut *self.chunks.joined.lock().unwrap_or_else(PoisonError::into_inner);
+            if !joined.insert((*id, pieces[0])) {
+                return Ok(None);
+            }
+            held.add(JOINED_BYTES)?;
+        }
+        if self.others.values().map(|other| other.rows()).sum::<u32>() > OPEN_ROWS_MAX {
+            self.others.clear();
+        }
+        for (rank, address) in pieces.into_iter().enumerate() {
+            let part = match self.others.entry(address) {
+                _ if address == self.chunk.address => self.chunk,
+                Entry::Occupied(open) => open.into_mut(),
+                Entry::Vacant(place) => place.insert(self.chunks.open(address)),
+            };
+            let piece = part.piece()?;
+            self.joining.found.extend(part.traces()?.rows_with_id(id).iter().map(|row| (rank, piece.clone(), *row)));
+        }
+        self.joining.finish(self.chunks.scan.expired_ns).map(Some)
+    }
+}
+
+/// The spans of the traces with some index keys. Reads nothing without keys.
+fn rows_with_keys(chunk: &SpanChunk<'_>, keys: impl Iterator<Item = u64>) -> Result<Mask> {
+    let mut rows = Mask::none(chunk.rows());
+    for key in keys {
+        let table = chunk.traces()?;
+        table.with_key(key).flat_map(|trace| table.rows_of(trace)).for_each(|row| rows.insert(*row));
+    }
+    Ok(rows)
+}

@@ -1,0 +1,191 @@
+//! The index of trace ids of one source: it names the pieces that have spans of a trace.
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use super::TraceId;
+use crate::codec::{self, Reader, put_uvarint};
+use crate::model::{Scope, intrinsic};
+use crate::rows::columns::Chunk;
+use crate::rows::error::{Result, decoding};
+use crate::rows::filter::value_hash;
+use crate::rows::piece::{ClosedPiece, Source};
+use crate::rows::reading::{Form, Reading};
+
+/// Bits of an entry for the number of its piece. The others are the key.
+const PIECE_BITS: u32 = 24;
+/// Greatest key.
+pub(super) const KEY_MAX: u64 = u64::MAX >> PIECE_BITS;
+/// Entries of a stored page, which then has about 5 KiB.
+const PAGE_ENTRIES: usize = 1024;
+
+/// The upper 40 bits of the id's hash. Two traces with one key cost time, but change no answer.
+pub(super) fn trace_key(id: &TraceId) -> u64 {
+    value_hash(id) >> PIECE_BITS
+}
+
+/// A trace's key, and a piece with spans of it. Entries sort by key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct IndexEntry(u64);
+
+impl IndexEntry {
+    pub(crate) fn new(id: &TraceId, piece: usize) -> Self {
+        assert!(piece < 1 << PIECE_BITS, "a source has {piece} pieces");
+        Self(trace_key(id) << PIECE_BITS | piece as u64)
+    }
+
+    pub(super) fn key(self) -> u64 {
+        self.0 >> PIECE_BITS
+    }
+
+    pub(super) fn piece(self) -> u32 {
+        (self.0 & ((1 << PIECE_BITS) - 1)) as u32
+    }
+}
+
+/// Reads the index of a source. A source without a stored index has one page, which is built from its trace ids.
+#[derive(Debug)]
+pub(crate) struct TraceIndex<'a> {
+    source: &'a Source,
+    reading: &'a Arc<Reading>,
+    /// The page that was read last, with its number.
+    page: Option<(usize, Arc<Vec<IndexEntry>>)>,
+}
+
+impl<'a> TraceIndex<'a> {
+    pub(crate) fn new(source: &'a Source, reading: &'a Arc<Reading>) -> Self {
+        Self { source, reading, page: None }
+    }
+
+    /// Numbers of the pieces that may have spans of a trace, rising.
+    pub(crate) fn pieces_of(&mut self, id: &TraceId) -> Result<impl Iterator<Item = u32>> {
+        Ok(self.find(trace_key(id))?.iter().map(|entry| entry.piece()))
+    }
+
+    /// The entries with a key. Rising keys read each page once.
+    pub(super) fn find(&mut self, key: u64) -> Result<&[IndexEntry]> {
+        let page = self.page(self.page_of(key))?;
+        let rest = &page[page.partition_point(|entry| entry.key() < key)..];
+        Ok(&rest[..rest.iter().take_while(|entry| entry.key() == key).count()])
+    }
+
+    /// Calls `each` with the entries of each key in a range.
+    pub(super) fn for_each(
+        &mut self,
+        keys: RangeInclusive<u64>,
+        mut each: impl FnMut(&[IndexEntry]) -> Result<()>,
+    ) -> Result<()> {
+        for number in self.page_of(*keys.start())..=self.page_of(*keys.end()) {
+            let page = self.page(number)?;
+            let rest = &page[page.partition_point(|entry| entry.key() < *keys.start())..];
+            let by_key = rest.chunk_by(|a, b| a.key() == b.key());
+            by_key.take_while(|entries| entries[0].key() <= *keys.end()).try_for_each(&mut each)?;
+        }
+        Ok(())
+    }
+
+    fn page_of(&self, key: u64) -> usize {
+        let Some(stored) = &self.source.index else { return 0 };
+        stored.pages.partition_point(|(first_key, _)| *first_key <= key).saturating_sub(1)
+    }
+
+    fn page(&mut self, number: usize) -> Result<&[IndexEntry]> {
+        let page = match self.page.take() {
+            Some((known, page)) if known == number => page,
+            _ => {
+                let [first, pieces] = self.source.identity();
+                self.reading.cached_while(first, Form::IndexPage(number), pieces, || {
+                    let entries = self.load(number)?;
+                    let bytes = entries.capacity() * size_of::<IndexEntry>();
+                    Ok((entries, bytes))
+                })?
+            }
+        };
+        Ok(&self.page.insert((number, page)).1)
+    }
+
+    fn load(&self, number: usize) -> Result<Vec<IndexEntry>> {
+        let Some(stored) = &self.source.index else { return self.build() };
+        let Some((first_key, region)) = stored.pages.get(number) else { return Ok(Vec::new()) };
+        let raw = region.read(&*stored.file, stored.base, "trace index")?;
+        decode_page(&raw, *first_key, self.source.pieces.len()).map_err(decoding("trace index"))
+    }
+
+    fn build(&self) -> Result<Vec<IndexEntry>> {
+        // Pieces outside of a query's range are read, too. Their columns would only crowd the cache.
+        let reading = Reading::new(&self.reading.memory, None);
+        let mut held = reading.memory.open();
+        let mut entries = Vec::new();
+        for (at, piece) in self.source.pieces.iter().enumerate() {
+            match piece {
+                ClosedPiece::Tail(batch) => {
+                    entries.extend(batch.trace_ids().chunk_by(|a, b| a == b).map(|ids| IndexEntry::new(&ids[0], at)));
+                }
+                ClosedPiece::Granule(_) => {
+                    let chunk = Chunk::new(piece, &self.source.streams, &reading);
+                    let ids = chunk.values(Scope::Intrinsic, intrinsic::TRACE_ID)?;
+                    let firsts = (0..chunk.rows())
+                        .filter(|&row| row == 0 || ids.ids()[row as usize - 1] != ids.ids()[row as usize]);
+                    entries
+                        .extend(firsts.map(|row| IndexEntry::new(&ids.bytes(row).try_into().unwrap_or_default(), at)));
+                }
+            }
+            held.set(size_of_val(&entries[..]) as u64)?;
+        }
+        entries.sort_unstable();
+        entries.dedup();
+        entries.shrink_to_fit();
+        Ok(entries)
+    }
+}
+
+/// Cuts sorted entries into pages, each with its first key. A page has `uv key - key before, uv piece` for each entry.
+/// All entries of a key are in one page.
+pub(crate) fn encode_pages(mut entries: &[IndexEntry]) -> impl Iterator<Item = (u64, Vec<u8>)> {
+    std::iter::from_fn(move || {
+        let first_key = entries.first()?.key();
+        let last_key = entries[entries.len().min(PAGE_ENTRIES) - 1].key();
+        let (page, rest) = entries.split_at(entries.partition_point(|entry| entry.key() <= last_key));
+        entries = rest;
+        let mut out = Vec::new();
+        let mut key = first_key;
+        for entry in page {
+            put_uvarint(&mut out, entry.key() - std::mem::replace(&mut key, entry.key()));
+            put_uvarint(&mut out, u64::from(entry.piece()));
+        }
+        Some((first_key, out))
+    })
+}
+
+pub(super) fn decode_page(
+    bytes: &[u8],
+    mut key: u64,
+    pieces: usize,
+) -> std::result::Result<Vec<IndexEntry>, codec::Error> {
+    let mut r = Reader::new(bytes);
+    let mut entries = Vec::new();
+    while !r.is_empty() {
+        let at = r.position();
+        key = key.saturating_add(r.uvarint("index key")?);
+        let piece = r.uvarint("index granule")?;
+        if key > KEY_MAX || piece >= pieces as u64 {
+            return Err(codec::Error::Invalid { what: "index entry", at });
+        }
+        entries.push(IndexEntry(key << PIECE_BITS | piece));
+    }
+    Ok(entries)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_holds_all_entries_of_its_keys() {
+        let mut entries: Vec<_> =
+            (0..3000usize).map(|n| IndexEntry::new(&(n as u128 / 3).to_le_bytes(), n % 3)).collect();
+        entries.sort_unstable();
+        let pages: Vec<_> = encode_pages(&entries).map(|(key, page)| decode_page(&page, key, 3).unwrap()).collect();
+        assert_eq!(pages.iter().map(Vec::len).collect::<Vec<_>>(), [1026, 1026, 948]);
+        assert_eq!(pages.concat(), entries);
+    }
+}
