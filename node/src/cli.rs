@@ -15,7 +15,7 @@ pub(crate) use self::admin::{
     AdminCommand, AdminFlags, DemotionCommand, DrainFlags, LimitsCommand, LimitsSystem, NewOperationFlags,
     RebalanceFlags, RecoverMetadataFlags, SettingsCommand, SpreadCommand, TokenCommand, UpgradeCommand,
 };
-pub(crate) use self::bench::{BenchFlags, BenchSignal, BenchTarget};
+pub(crate) use self::bench::{BenchFlags, BenchSignal, BenchTarget, BenchTraces, Switch};
 pub(crate) use self::check::{CheckFlags, CheckWhat};
 pub(crate) use self::node::{DevFlags, NodeFlags};
 pub(crate) use self::rules::{
@@ -23,7 +23,8 @@ pub(crate) use self::rules::{
 };
 pub(crate) use self::sign_in::SignIn;
 pub(crate) use self::tools::{
-    ExportFlags, InspectFlags, InspectFormat, InspectWhat, PromqlFlags, QueryFlags, QueryFormat, QueryLanguage,
+    ExportFlags, ExportSignal, InspectFlags, InspectFormat, InspectWhat, PromqlFlags, QueryFlags, QueryFormat,
+    QueryLanguage,
 };
 
 /// Metrics, logs and traces in one replicated binary.
@@ -67,7 +68,7 @@ pub(crate) enum Command {
     Rules(RulesFlags),
     /// Show the contents of a node's data file.
     Inspect(InspectFlags),
-    /// Export samples as OpenMetrics text.
+    /// Export samples as OpenMetrics text, or traces as OTLP.
     Export(ExportFlags),
     /// Check files of Prometheus before Trine uses them.
     Check(CheckFlags),

@@ -1,7 +1,7 @@
 //! Flags of `trine bench`.
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 
 use super::SignIn;
 
@@ -15,10 +15,15 @@ pub(crate) struct BenchFlags {
 const BENCH_EXAMPLES: &str = "Examples:
   trine bench metrics --local 1 --local 3                         start one node, then three, in a temporary directory
   trine bench metrics --local 1 --prometheus /usr/bin/prometheus  compare with Prometheus, same requests and queries
+  trine bench traces --local 1 --tempo ./tempo --queries 15       compare with Tempo, same requests and queries
   trine bench logs --url http://n1:9090 --url http://n2:9090      a running cluster (add --pid to measure its CPU)
   trine bench metrics --url http://p:9090/api/v1/write            any remote-write endpoint";
 
 impl BenchFlags {
+    pub(crate) fn traces(&self) -> Option<&BenchTraces> {
+        if let BenchSignal::Traces(traces) = &self.signal { Some(traces) } else { None }
+    }
+
     pub(crate) fn target(&self) -> &BenchTarget {
         match &self.signal {
             BenchSignal::Metrics(m) => &m.target,
@@ -138,4 +143,28 @@ pub(crate) struct BenchTraces {
     /// Number of times to run each query of the query benchmark after the writes. 0 runs none.
     #[arg(long, default_value_t = 0)]
     pub(crate) queries: u32,
+    /// Fill each span up to this number of attributes, at most 20. Its resource has 10 more.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=20))]
+    pub(crate) attributes: u8,
+    /// Compress the requests with gzip.
+    #[arg(long)]
+    pub(crate) gzip: bool,
+    /// Also start this Tempo binary and measure it with the same requests.
+    #[arg(long, value_name = "PROGRAM")]
+    pub(crate) tempo: Option<PathBuf>,
+    /// Also start this VictoriaTraces binary (single node) and measure it with the same requests.
+    #[arg(long, value_name = "PROGRAM")]
+    pub(crate) victoria_traces: Option<PathBuf>,
+    /// Measure the nodes of --local with metrics from traces `off`, `on`, or both as `off,on` [default: their settings].
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "STATE")]
+    pub(crate) metrics_from_traces: Vec<Switch>,
+    /// Also time searches in the first cluster of --local with and without so many times their data before their range.
+    #[arg(long, value_name = "TIMES", requires_all = ["local", "queries"], value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) history: Option<u32>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Switch {
+    Off,
+    On,
 }

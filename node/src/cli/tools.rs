@@ -92,7 +92,7 @@ pub(crate) enum InspectWhat {
         /// Decode all data and compare it with the digest in the footer.
         #[arg(long)]
         verify: bool,
-        /// Number of metrics, streams, labels and columns to list.
+        /// Number of metrics, streams, traces, labels and columns to list.
         #[arg(long, default_value_t = 10)]
         top: usize,
         /// Output format.
@@ -111,6 +111,8 @@ const EXPORT_EXAMPLES: &str = "Examples:
   trine export --start -1d --output day.om
   trine export --match '{job=\"api\"}' --match up --start 2026-11-01 --end 2026-11-08 | gzip > week.om.gz
   promtool tsdb create-blocks-from openmetrics day.om ./prometheus-data
+  trine export --signal traces --start -1h --output ./traces
+  trine export --signal traces --match '{ status = error }' --start -1d --to http://127.0.0.1:4318
 
 Native histograms are written as classic ones: NAME_bucket, NAME_count and NAME_sum. Histograms with custom bounds lose
 nothing. Exponential histograms lose their schema, and each sample has the bounds of its own buckets. Exemplars are written
@@ -130,16 +132,31 @@ pub(crate) struct ExportFlags {
     /// Tenant to read from [default: the tenant of requests that name none].
     #[arg(long)]
     pub(crate) tenant: Option<String>,
-    /// PromQL selector for the series to export. May be repeated [default: all series].
+    /// Data to export.
+    #[arg(long, value_enum, default_value = "metrics")]
+    pub(crate) signal: ExportSignal,
+    /// PromQL selector for the series to export, which may be repeated, or one TraceQL search [default: everything].
     #[arg(long = "match", value_name = "SELECTOR")]
     pub(crate) selectors: Vec<String>,
-    /// Time of the first sample: an age such as `-1d`, an RFC 3339 time, a date, or Unix time in seconds.
+    /// Time of the first sample or trace: an age such as `-1d`, an RFC 3339 time, a date, or Unix time in seconds.
     #[arg(long, allow_hyphen_values = true)]
     pub(crate) start: Moment,
-    /// Time of the last sample [default: now].
+    /// Time of the last sample or trace [default: now].
     #[arg(long, allow_hyphen_values = true)]
     pub(crate) end: Option<Moment>,
-    /// File to write, or `-` for standard output. An existing file is replaced.
+    /// File to write, or `-` for standard output. An existing file is replaced. For traces: a new or empty directory.
     #[arg(long, default_value = "-")]
     pub(crate) output: PathBuf,
+    /// Send traces to this receiver of OTLP over HTTP. A URL without a path gets `/v1/traces`.
+    #[arg(long, value_name = "URL", conflicts_with = "output")]
+    pub(crate) to: Option<reqwest::Url>,
+    /// Header for the receiver, such as `X-Scope-OrgID: team-a`. May be repeated.
+    #[arg(long, value_name = "HEADER", requires = "to")]
+    pub(crate) to_header: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ExportSignal {
+    Metrics,
+    Traces,
 }

@@ -3,6 +3,7 @@
 //! Requests are generated from a seed and encoded before the clock starts ([`load`]); each connection sends its own in order
 //! ([`send`]); only acknowledged facts count. CPU time is read until the servers have sealed everything and are idle again,
 //! so that no work is hidden behind the acknowledgement ([`mod@measure`]).
+mod history;
 mod lines;
 mod load;
 mod local;
@@ -22,7 +23,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
+use serde_json::json;
 
+use self::history::{History, search_recent};
 use self::load::{Load, Signal};
 use self::local::Local;
 use self::measure::{Measured, measure};
@@ -30,14 +33,14 @@ use self::queries::Asked;
 use self::report::{LoadSize, Machine, Report};
 use self::target::{Target, endpoint, recognise};
 use super::out;
-use crate::cli::{BenchFlags, BenchSignal, BenchTarget};
+use crate::cli::{BenchFlags, BenchSignal, BenchTarget, BenchTraces, Switch};
 use crate::error::{Error, io};
 use crate::moment::now_ns;
 use crate::stop::Stop;
 
 pub(crate) fn run(flags: &BenchFlags) -> Result<(), Error> {
     check(flags)?;
-    let load = generate(flags)?;
+    let (load, recent) = generate(flags)?;
     // One thread: what the generator takes is what the servers on this machine cannot have.
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
@@ -46,7 +49,7 @@ pub(crate) fn run(flags: &BenchFlags) -> Result<(), Error> {
     let report = runtime.block_on(async {
         let mut stop = Stop::by_signals()?;
         tokio::select! {
-            report = bench(flags, &load, &scratch.path) => report,
+            report = bench(flags, &load, recent.as_ref(), &scratch.path) => report,
             () = stop.asked() => Err(Error::Bench("interrupted".into())),
         }
     });
@@ -68,8 +71,9 @@ fn check(flags: &BenchFlags) -> Result<(), Error> {
         return bad("--local must be 1 or 3");
     }
     let peers = [&target.prometheus, &target.victoria_metrics];
-    if target.url.is_empty() && target.local.is_empty() && peers.iter().all(|peer| peer.is_none()) {
-        return bad("no server to measure: use --url, --local, --prometheus or --victoria-metrics");
+    let has_trace_peer = flags.traces().is_some_and(|t| t.tempo.is_some() || t.victoria_traces.is_some());
+    if !has_trace_peer && target.url.is_empty() && target.local.is_empty() && peers.iter().all(|peer| peer.is_none()) {
+        return bad("no server to measure: use --url, --local, or a peer such as --prometheus or --tempo");
     }
     if peers.iter().any(|peer| peer.is_some()) && !matches!(flags.signal, BenchSignal::Metrics(_)) {
         return bad("--prometheus and --victoria-metrics work with metrics only");
@@ -80,13 +84,15 @@ fn check(flags: &BenchFlags) -> Result<(), Error> {
     Ok(())
 }
 
-fn generate(flags: &BenchFlags) -> Result<Load, Error> {
+/// Returns the load, and the recent spans of `--history`.
+fn generate(flags: &BenchFlags) -> Result<(Load, Option<Load>), Error> {
     let t = flags.target();
     let spinner = ProgressBar::new_spinner().with_message("encoding requests");
     spinner.enable_steady_tick(Duration::from_millis(100));
     let (seed, connections) = (t.seed, t.connections);
     let end_ns = t.end_ms.map_or_else(now_ns, |ms| ms.saturating_mul(1_000_000));
     let span_ns = i64::try_from(t.span_s).unwrap_or(i64::MAX).saturating_mul(1_000_000_000);
+    let mut recent = None;
     let load = match &flags.signal {
         BenchSignal::Metrics(m) => metrics::generate(&metrics::MetricsShape {
             seed,
@@ -108,20 +114,120 @@ fn generate(flags: &BenchFlags) -> Result<Load, Error> {
             span_ns,
             end_ns,
         }),
-        BenchSignal::Traces(s) => traces::generate(&traces::TracesShape {
-            seed,
-            connections,
-            spans: s.spans,
-            spans_per_request: s.spans_per_request.max(1),
-            span_ns,
-            end_ns,
-        }),
+        BenchSignal::Traces(s) => {
+            let mut shape = traces::TracesShape {
+                seed,
+                connections,
+                spans: s.spans,
+                spans_per_request: s.spans_per_request.max(1),
+                attributes: usize::from(s.attributes),
+                is_gzip: s.gzip,
+                span_ns,
+                end_ns,
+            };
+            if let Some(times) = s.history {
+                let (older, newer) = history::shapes(shape, times);
+                recent = Some(traces::generate(&newer)?);
+                shape = older;
+            }
+            traces::generate(&shape)
+        }
     };
     spinner.finish_and_clear();
-    load
+    Ok((load?, recent))
 }
 
-async fn bench(flags: &BenchFlags, load: &Load, dir: &Path) -> Result<Report, Error> {
+/// One run of the command.
+struct Bench<'a> {
+    flags: &'a BenchFlags,
+    client: reqwest::Client,
+    load: &'a Load,
+    /// The spans of `--history`.
+    recent: Option<&'a Load>,
+    asked: Option<Asked>,
+    dir: &'a Path,
+}
+
+impl Bench<'_> {
+    /// Measures each cluster of `--local` in each state of metrics from traces.
+    async fn clusters(&self, run: u32, history: &mut Option<History>) -> Result<Vec<Measured>, Error> {
+        let states: Vec<Option<Switch>> = match self.flags.traces().map(|t| &t.metrics_from_traces[..]) {
+            None | Some([]) => vec![None],
+            Some(states) => states.iter().copied().map(Some).collect(),
+        };
+        let mut runs = Vec::new();
+        for &nodes in &self.flags.target().local {
+            for &state in &states {
+                let (local, target) = self.cluster(nodes, state, &run.to_string()).await?;
+                let wanted = self.recent.zip(self.flags.traces()).filter(|_| history.is_none());
+                let Some((recent, &BenchTraces { history: Some(times), queries, .. })) = wanted else {
+                    runs.push(self.measure((local, target)).await?);
+                    continue;
+                };
+                let both = async {
+                    runs.push(measure(&self.client, self.load, &target, self.asked).await?);
+                    search_recent(&self.client, recent, &target, queries).await
+                };
+                let after_load = local.stop_after(both).await?;
+                let (local, target) = self.cluster(nodes, state, "recent").await?;
+                let alone = local.stop_after(search_recent(&self.client, recent, &target, queries)).await?;
+                *history = Some(History { times, alone, after_load });
+            }
+        }
+        Ok(runs)
+    }
+
+    /// Starts a cluster with metrics from traces in that state.
+    async fn cluster(&self, nodes: u16, state: Option<Switch>, run: &str) -> Result<(Local, Target), Error> {
+        let name = format!("trine-{nodes}-{run}");
+        let start = async |name: &str| {
+            Local::trine(&self.dir.join(name), nodes, self.load.signal, &self.flags.target().set).await
+        };
+        let (word, settings) = match state {
+            None => return start(&name).await,
+            Some(Switch::Off) => ("off", json!({"metrics_generator.processors": "none"})),
+            // The spans are as old as the load is long, and all of them must be counted.
+            Some(Switch::On) => (
+                "on",
+                json!({"metrics_generator.ingestion_time_range_slack": format!("{}s", self.flags.target().span_s.saturating_add(3600))}),
+            ),
+        };
+        let (local, target) = start(&format!("{name}-{word}")).await?;
+        target.change_settings(&self.client, settings).await?;
+        Ok((local, Target { name: format!("{}, metrics {word}", target.name), ..target }))
+    }
+
+    /// Measures the other programs that the flags name.
+    async fn peers(&self, run: u32) -> Result<Vec<Measured>, Error> {
+        let dir = |name: &str| self.dir.join(format!("{name}-{run}"));
+        let mut runs = Vec::new();
+        if let Some(program) = &self.flags.target().prometheus {
+            runs.push(self.measure(Local::prometheus(&dir("prometheus"), program).await?).await?);
+        }
+        if let Some(program) = &self.flags.target().victoria_metrics {
+            runs.push(self.measure(Local::victoria_metrics(&dir("victoria-metrics"), program).await?).await?);
+        }
+        if let Some(program) = self.flags.traces().and_then(|t| t.tempo.as_ref()) {
+            runs.push(self.measure(Local::tempo(&dir("tempo"), program).await?).await?);
+        }
+        if let Some(program) = self.flags.traces().and_then(|t| t.victoria_traces.as_ref()) {
+            runs.push(self.measure(Local::victoria_traces(&dir("victoria-traces"), program).await?).await?);
+        }
+        Ok(runs)
+    }
+
+    /// Measures a started server and stops it.
+    async fn measure(&self, (local, target): (Local, Target)) -> Result<Measured, Error> {
+        let mut measured = local.stop_after(measure(&self.client, self.load, &target, self.asked)).await?;
+        if matches!(target.kind, target::Kind::VictoriaMetrics | target::Kind::VictoriaTraces) {
+            // It keeps its newest parts in memory and writes them when it ends.
+            measured.rest_bytes = target.bytes_at_rest()?;
+        }
+        Ok(measured)
+    }
+}
+
+async fn bench(flags: &BenchFlags, load: &Load, recent: Option<&Load>, dir: &Path) -> Result<Report, Error> {
     let t = flags.target();
     let client = t.sign_in.client(reqwest::Client::builder().no_proxy()).map_err(Error::Bench)?;
     let asked = asked(flags, load);
@@ -130,22 +236,12 @@ async fn bench(flags: &BenchFlags, load: &Load, dir: &Path) -> Result<Report, Er
         let target = given(&client, load.signal, t).await?;
         runs.push(measure(&client, load, &target, asked).await?);
     }
+    let bench = Bench { flags, client, load, recent, asked, dir };
+    let mut history = None;
     for run in 0..t.repeat.max(1) {
         // A server at a time: each has the machine for itself.
-        for &nodes in &t.local {
-            let at = dir.join(format!("trine-{nodes}-{run}"));
-            let (local, target) = Local::trine(&at, nodes, load.signal, &t.set).await?;
-            runs.push(measure_local(&client, load, local, &target, asked).await?);
-        }
-        if let Some(program) = &t.prometheus {
-            let (local, target) = Local::prometheus(&dir.join(format!("prometheus-{run}")), program).await?;
-            runs.push(measure_local(&client, load, local, &target, asked).await?);
-        }
-        if let Some(program) = &t.victoria_metrics {
-            let at = dir.join(format!("victoria-metrics-{run}"));
-            let (local, target) = Local::victoria_metrics(&at, program).await?;
-            runs.push(measure_local(&client, load, local, &target, asked).await?);
-        }
+        runs.extend(bench.clusters(run, &mut history).await?);
+        runs.extend(bench.peers(run).await?);
     }
     Ok(Report {
         signal: load.signal,
@@ -155,6 +251,7 @@ async fn bench(flags: &BenchFlags, load: &Load, dir: &Path) -> Result<Report, Er
         machine: Machine::this(),
         load: LoadSize::of(load),
         runs,
+        history,
     })
 }
 
@@ -165,26 +262,7 @@ fn asked(flags: &BenchFlags, load: &Load) -> Option<Asked> {
         BenchSignal::Traces(t) => t.queries,
         BenchSignal::Logs(_) => 0,
     };
-    let (first_ms, last_ms) = load.times_ms?;
-    let asked = Asked { signal: load.signal, end_ms: last_ms, span_ms: last_ms - first_ms, repeat };
-    (repeat > 0).then_some(asked)
-}
-
-async fn measure_local(
-    client: &reqwest::Client,
-    load: &Load,
-    local: Local,
-    target: &Target,
-    asked: Option<Asked>,
-) -> Result<Measured, Error> {
-    let measured = measure(client, load, target, asked).await;
-    local.stop().await;
-    let mut measured = measured?;
-    if target.kind == target::Kind::VictoriaMetrics {
-        // It keeps its newest parts in memory and writes them when it ends.
-        measured.rest_bytes = target.bytes_at_rest()?;
-    }
-    Ok(measured)
+    Asked::over(load, repeat)
 }
 
 /// The server that the URLs name.

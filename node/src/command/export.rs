@@ -1,15 +1,17 @@
-//! `trine export`: samples of a cluster as OpenMetrics text.
+//! `trine export`: samples of a cluster as OpenMetrics text, or its [`traces`] as OTLP.
 //!
 //! A metric at a time, read as a stream of chunks: what is held is a frame of them. A metric that a node will not read at once
 //! is read a series at a time, and a series that is too long in windows, so the text's order never changes: families, in them
 //! series, in them times. Native histograms go as classic ones; exemplars stand behind the samples that they came with.
 mod classic;
+mod destination;
 mod exemplar;
 mod family;
 mod series;
 mod skipped;
 mod source;
 mod text;
+mod traces;
 mod wire;
 
 use std::collections::BTreeSet;
@@ -27,7 +29,7 @@ use self::family::{Families, Head, is_spelled, parts};
 use self::series::Labels;
 use self::source::Source;
 use self::text::{Series, Text};
-use crate::cli::ExportFlags;
+use crate::cli::{ExportFlags, ExportSignal};
 use crate::error::{Error, io};
 use crate::moment::{Moment, now_ms};
 
@@ -41,10 +43,17 @@ pub(crate) fn run(flags: &ExportFlags) -> Result<(), Error> {
     if range.end_ms < range.start_ms {
         return Err(Error::Export("--end is before --start".into()));
     }
-    let selectors = flags.selectors.iter().map(|s| selector(s)).collect::<Result<Vec<_>, _>>()?;
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
     let source = Source::new(&flags.url, flags.tenant.clone(), &flags.sign_in)?;
+    if flags.signal == ExportSignal::Traces {
+        let summary = runtime.block_on(traces::export(&source, flags, range))?;
+        return writeln!(stderr(), "{summary}").map_err(io("write to standard error"));
+    }
+    if flags.to.is_some() {
+        return Err(Error::Export("--to works with --signal traces only".into()));
+    }
+    let selectors = flags.selectors.iter().map(|s| selector(s)).collect::<Result<Vec<_>, _>>()?;
     let left_out = if flags.output == Path::new("-") {
         runtime.block_on(export(&source, &flags.selectors, &selectors, range, stdout().lock()))?
     } else {

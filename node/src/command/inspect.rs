@@ -1,15 +1,19 @@
 //! `trine inspect block`: contents and integrity of a block file. Needs no node.
 mod file;
 mod report;
+mod traces;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use trine_store::inspect::TenantContents;
+use trine_store::model::Signal;
 use trine_store::{rows, tsdb};
 
 use self::file::{Watched, damage};
 use self::report::Report;
+use self::traces::Traces;
 use super::out;
 use crate::cli::{InspectFlags, InspectFormat, InspectWhat};
 use crate::error::{Error, io};
@@ -20,7 +24,7 @@ const ROWS: [u8; 4] = *b"TRNR";
 
 pub(crate) fn run(flags: &InspectFlags) -> Result<(), Error> {
     let InspectWhat::Block { file, verify, top, format } = &flags.what;
-    let report = block(file, *verify)?;
+    let report = block(file, *verify, *top)?;
     match format {
         InspectFormat::Table => out::print(report.table(*top)),
         InspectFormat::Json => {
@@ -30,14 +34,14 @@ pub(crate) fn run(flags: &InspectFlags) -> Result<(), Error> {
     }
 }
 
-fn block(path: &Path, verify: bool) -> Result<Report, Error> {
+fn block(path: &Path, verify: bool, top: usize) -> Result<Report, Error> {
     let name = path.display().to_string();
     let file = Arc::new(Watched::open(path).map_err(io(format!("open {name}")))?);
     let magic = file.magic().map_err(io(format!("read {name}")))?;
     let damaged = |error: &(dyn std::error::Error + 'static)| Error::Inspect(damage(&name, &file, error));
     match magic {
         METRICS => metrics(&name, file.clone(), verify).map_err(|e| damaged(&*e)),
-        ROWS => row_block(&name, file.clone(), verify).map_err(|e| damaged(&*e)),
+        ROWS => row_block(&name, file.clone(), verify, top).map_err(|e| damaged(&*e)),
         other => Err(Error::Inspect(format!(
             "{name} is not a block file: it begins with {other:02x?}, not with TRNM (metrics) or TRNR (logs and traces)"
         ))),
@@ -57,14 +61,20 @@ fn metrics(name: &str, file: Arc<Watched>, verify: bool) -> Result<Report, Failu
     Ok(report(name, "metrics", summary.bytes, summary.digest, tenants, verify))
 }
 
-fn row_block(name: &str, file: Arc<Watched>, verify: bool) -> Result<Report, Failure> {
+fn row_block(name: &str, file: Arc<Watched>, verify: bool, top: usize) -> Result<Report, Failure> {
     let block = Arc::new(rows::Block::open_with(file, name)?);
     let summary = block.summary();
     let tenants = rows::contents(&block)?;
     if verify {
         rows::verify(&block)?;
     }
-    Ok(report(name, block.signal().as_str(), summary.bytes, summary.digest, tenants, verify))
+    let mut report = report(name, block.signal().as_str(), summary.bytes, summary.digest, tenants, verify);
+    if block.signal() == Signal::Traces {
+        for tenant in block.tenants() {
+            report.traces.insert(tenant.to_owned(), Traces::read(&block, tenant, top)?);
+        }
+    }
+    Ok(report)
 }
 
 /// Decoded pieces that are kept.
@@ -78,7 +88,7 @@ fn report(
     tenants: Vec<TenantContents>,
     verified: bool,
 ) -> Report {
-    Report { name: name.to_owned(), signal, bytes, digest, tenants, verified }
+    Report { name: name.to_owned(), signal, bytes, digest, tenants, traces: BTreeMap::new(), verified }
 }
 
 #[cfg(test)]
@@ -92,7 +102,7 @@ mod tests {
     #[test]
     fn a_kept_block_of_each_kind_is_explained() {
         for (name, signal) in [("metrics-block-v1.trnm", "metrics"), ("rows-block-v1.trnr", "logs")] {
-            let report = block(&fixture(name), true).unwrap();
+            let report = block(&fixture(name), true, 3).unwrap();
             assert_eq!(report.signal, signal);
             let bytes: u64 = report.tenants.iter().map(|t| t.bytes).sum();
             let sections: u64 = report.tenants.iter().flat_map(|t| &t.sections).map(|s| s.1).sum();
@@ -124,17 +134,17 @@ mod tests {
                 std::fs::write(&path, &bytes).unwrap();
                 tried += 1;
                 // Reserved bytes, filters, and padding between pieces are not content.
-                if let Err(error) = block(&path, true) {
+                if let Err(error) = block(&path, true, 3) {
                     let text = error.to_string();
                     assert!(text.contains(&path.display().to_string()), "{text}");
                     named += usize::from(text.contains("at byte"));
                 }
                 std::fs::write(&path, &whole[..at]).unwrap();
-                assert!(block(&path, true).is_err(), "{name} cut at {at}");
+                assert!(block(&path, true, 3).is_err(), "{name} cut at {at}");
             }
             assert!(named * 10 > tried * 7, "{name}: only {named} of {tried} have an offset");
         }
         std::fs::write(&path, "no block").unwrap();
-        assert!(block(&path, false).unwrap_err().to_string().contains("is not a block file"));
+        assert!(block(&path, false, 3).unwrap_err().to_string().contains("is not a block file"));
     }
 }

@@ -116,8 +116,13 @@ impl SignIn {
             value.set_sensitive(true);
             headers.insert(AUTHORIZATION, value);
         }
+        self.client_without_token(builder.default_headers(headers))
+    }
+
+    /// A client that sends no token, not even that of the environment.
+    pub(crate) fn client_without_token(&self, builder: ClientBuilder) -> Result<Client, String> {
         let builder = builder.user_agent(concat!("trine/", env!("CARGO_PKG_VERSION")));
-        let builder = builder.default_headers(headers).tls_backend_preconfigured(self.tls()?);
+        let builder = builder.tls_backend_preconfigured(self.tls()?);
         builder.build().map_err(|error| format!("make a client: {error}"))
     }
 

@@ -4,6 +4,7 @@
 #[path = "../common/harness.rs"]
 mod harness;
 mod metrics;
+mod traces;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -110,6 +111,7 @@ async fn tools_show_what_was_written() {
     assert_eq!(export(&cluster, &request, start_ms), lines, "from blocks as from heads");
     blocks(&cluster, &request);
     exemplars(&cluster, start_ms).await;
+    traces::check(&cluster).await;
     metrics::nodes_serve_what_the_page_lists(&cluster).await;
 }
 
@@ -261,12 +263,12 @@ fn selected(cluster: &Cluster, start_ms: i64) {
 }
 
 /// Every block of metrics of node 1.
-fn block_files(dir: &Path, out: &mut Vec<PathBuf>) {
+fn block_files(dir: &Path, magic: &[u8], out: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            block_files(&path, out);
-        } else if std::fs::read(&path).is_ok_and(|bytes| bytes.starts_with(b"TRNM")) {
+            block_files(&path, magic, out);
+        } else if std::fs::read(&path).is_ok_and(|bytes| bytes.starts_with(magic)) {
             out.push(path);
         }
     }
@@ -274,7 +276,7 @@ fn block_files(dir: &Path, out: &mut Vec<PathBuf>) {
 
 fn blocks(cluster: &Cluster, request: &WriteRequest) {
     let mut files = Vec::new();
-    block_files(&cluster.dir().join("node-1"), &mut files);
+    block_files(&cluster.dir().join("node-1"), b"TRNM", &mut files);
     let inspect = |file: &Path, more: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
         command.args(["inspect", "block", "--verify"]).arg(file).args(more);

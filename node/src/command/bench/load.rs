@@ -1,8 +1,12 @@
 //! What a run sends: requests, encoded before the clock starts, in one lane a connection.
+use std::io::Write;
+
 use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use serde::Serialize;
 
-use crate::error::Error;
+use crate::error::{Error, io};
 
 /// What is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -61,6 +65,8 @@ pub(super) struct Request {
 #[derive(Clone, Debug)]
 pub(super) struct Load {
     pub(super) signal: Signal,
+    /// Headers of every request.
+    pub(super) headers: &'static [(&'static str, &'static str)],
     pub(super) lanes: Vec<Vec<Request>>,
     /// Time of the first and the last scrape, for metrics.
     pub(super) times_ms: Option<(i64, i64)>,
@@ -83,7 +89,7 @@ impl Load {
                 .map(|t| t.join().unwrap_or_else(|_| Err(Error::Bench("a generator failed".into()))))
                 .collect::<Result<Vec<_>, _>>()
         })?;
-        Ok(Self { signal, lanes: built, times_ms: None, series: None })
+        Ok(Self { signal, headers: signal.headers(), lanes: built, times_ms: None, series: None })
     }
 
     fn all(&self) -> impl Iterator<Item = &Request> {
@@ -110,4 +116,10 @@ impl Load {
 /// A snappy block of `message`.
 pub(super) fn snappy(encoder: &mut snap::raw::Encoder, message: &[u8]) -> Result<Bytes, Error> {
     encoder.compress_vec(message).map(Bytes::from).map_err(|e| Error::Bench(format!("compress a request: {e}")))
+}
+
+/// Compresses `message` with gzip at its default level, as collectors do.
+pub(super) fn gzip(message: &[u8]) -> Result<Bytes, Error> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    encoder.write_all(message).and_then(|()| encoder.finish()).map(Bytes::from).map_err(io("compress a request"))
 }

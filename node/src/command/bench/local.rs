@@ -1,4 +1,4 @@
-//! Servers that the bench starts itself: release nodes of this binary, and a Prometheus to compare with.
+//! Servers that the bench starts itself: release nodes of this binary, and peers to compare with.
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -12,13 +12,13 @@ use super::target::{Kind, Target};
 use crate::cli::SignIn;
 use crate::error::{Error, io};
 
-/// A started server; call [`Local::stop`] when it is measured.
+/// A started server; call [`Local::stop_after`] to measure it.
 pub(super) enum Local {
     Trine(Peers),
     Program(Child),
 }
 
-const START_PATIENCE: Duration = Duration::from_secs(30);
+const START_PATIENCE: Duration = Duration::from_secs(90);
 const STOP_PATIENCE: Duration = Duration::from_secs(60);
 
 impl Local {
@@ -52,8 +52,7 @@ impl Local {
 
     /// Starts `program` with an empty configuration under `dir`.
     pub(super) async fn prometheus(dir: &Path, program: &Path) -> Result<(Self, Target), Error> {
-        let data = dir.join("data");
-        std::fs::create_dir_all(&data).map_err(io(format!("create {}", data.display())))?;
+        let data = data_dir(dir)?;
         let config = dir.join("prometheus.yml");
         std::fs::write(&config, "global: {}\n").map_err(io(format!("write {}", config.display())))?;
         let address = free_address()?;
@@ -70,11 +69,40 @@ impl Local {
 
     /// Starts `program`, a single-node VictoriaMetrics, with its defaults under `dir`.
     pub(super) async fn victoria_metrics(dir: &Path, program: &Path) -> Result<(Self, Target), Error> {
-        let data = dir.join("data");
-        std::fs::create_dir_all(&data).map_err(io(format!("create {}", data.display())))?;
+        let data = data_dir(dir)?;
         let address = free_address()?;
         let arguments = vec![format!("-storageDataPath={}", data.display()), format!("-httpListenAddr={address}")];
         Self::program("victoria-metrics", Kind::VictoriaMetrics, program, &arguments, &address, dir, data).await
+    }
+
+    /// Starts `program`, a single-node VictoriaTraces, with its defaults under `dir`.
+    pub(super) async fn victoria_traces(dir: &Path, program: &Path) -> Result<(Self, Target), Error> {
+        let data = data_dir(dir)?;
+        let address = free_address()?;
+        let arguments = [format!("-storageDataPath={}", data.display()), format!("-httpListenAddr={address}")];
+        let (local, target) =
+            Self::program("victoria-traces", Kind::VictoriaTraces, program, &arguments, &address, dir, data).await?;
+        Ok((local, Target { urls: vec![format!("http://{address}/insert/opentelemetry/v1/traces")], ..target }))
+    }
+
+    /// Starts `program`, a Tempo 3, as one process with its blocks under `dir`.
+    pub(super) async fn tempo(dir: &Path, program: &Path) -> Result<(Self, Target), Error> {
+        let data = data_dir(dir)?;
+        let mut held = Vec::new();
+        let mut port = || free_port(&mut held);
+        let (http, otlp) = (port()?, port()?);
+        let mut text = include_str!("tempo.yaml").to_owned();
+        for (name, port) in [("$HTTP", http), ("$OTLP", otlp), ("$GRPC", port()?), ("$GOSSIP", port()?)] {
+            text = text.replace(name, &port.to_string());
+        }
+        drop(held);
+        let config = dir.join("tempo.yaml");
+        let text = text.replace("$DATA", &data.to_string_lossy());
+        std::fs::write(&config, text).map_err(io(format!("write {}", config.display())))?;
+        let arguments = [format!("-config.file={}", config.display())];
+        let address = format!("127.0.0.1:{http}");
+        let (local, target) = Self::program("tempo", Kind::Tempo, program, &arguments, &address, dir, data).await?;
+        Ok((local, Target { urls: vec![format!("http://127.0.0.1:{otlp}{}", Signal::Traces.path())], ..target }))
     }
 
     /// Starts a server that listens on `address` and waits until it is ready; its log goes to `dir`.
@@ -100,7 +128,7 @@ impl Local {
         let child = command.spawn().map_err(io(format!("start {}", program.display())))?;
         let pid = child.id().ok_or_else(|| Error::Bench(format!("{} ended immediately", program.display())))?;
         let base = format!("http://{address}");
-        wait_ready(&base, &log_path).await?;
+        wait_ready(&base, if kind == Kind::Tempo { "/ready" } else { "/-/ready" }, &log_path).await?;
         let target = Target {
             name: name.to_owned(),
             kind,
@@ -113,7 +141,9 @@ impl Local {
         Ok((Self::Program(child), target))
     }
 
-    pub(super) async fn stop(self) {
+    /// Runs `work` and then stops the server, whatever the outcome.
+    pub(super) async fn stop_after<T>(self, work: impl Future<Output = T>) -> T {
+        let outcome = work.await;
         match self {
             Self::Trine(mut peers) => peers.stop().await,
             Self::Program(mut child) => {
@@ -121,7 +151,14 @@ impl Local {
                 await_end(&mut child, Instant::now() + STOP_PATIENCE).await;
             }
         }
+        outcome
     }
+}
+
+fn data_dir(dir: &Path) -> Result<PathBuf, Error> {
+    let data = dir.join("data");
+    std::fs::create_dir_all(&data).map_err(io(format!("create {}", data.display())))?;
+    Ok(data)
 }
 
 fn free_address() -> Result<String, Error> {
@@ -136,11 +173,11 @@ fn free_port(held: &mut Vec<TcpListener>) -> Result<u16, Error> {
     Ok(port)
 }
 
-async fn wait_ready(base: &str, log: &Path) -> Result<(), Error> {
-    let client = reqwest::Client::new();
+async fn wait_ready(base: &str, path: &str, log: &Path) -> Result<(), Error> {
+    let client = SignIn::default().client_without_token(reqwest::Client::builder().no_proxy()).map_err(Error::Bench)?;
     let deadline = Instant::now() + START_PATIENCE;
     loop {
-        let reply = client.get(format!("{base}/-/ready")).timeout(Duration::from_secs(1)).send().await;
+        let reply = client.get(format!("{base}{path}")).timeout(Duration::from_secs(1)).send().await;
         if reply.is_ok_and(|r| r.status().is_success()) {
             return Ok(());
         }

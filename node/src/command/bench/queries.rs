@@ -1,14 +1,15 @@
 //! Queries that dashboards ask, timed against a target that is at rest, and how soon acknowledged data is seen.
 mod traces;
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::load::{Signal, snappy};
-use super::target::Target;
+use super::load::{Load, Signal, snappy};
+use super::target::{Kind, Target};
 use super::{now_ns, wire};
 use crate::error::Error;
 
@@ -22,6 +23,14 @@ pub(super) struct Asked {
     pub(super) span_ms: i64,
     /// How often each query is asked.
     pub(super) repeat: u32,
+}
+
+impl Asked {
+    /// Queries over the times of `load`; `None` if there are none to run.
+    pub(super) fn over(load: &Load, repeat: u32) -> Option<Self> {
+        let (first_ms, last_ms) = load.times_ms?;
+        (repeat > 0).then_some(Self { signal: load.signal, end_ms: last_ms, span_ms: last_ms - first_ms, repeat })
+    }
 }
 
 /// How long answers to one query took.
@@ -60,12 +69,26 @@ impl Question {
     }
 }
 
+/// A write of something new, and the query that finds it.
+struct Probe {
+    body: bytes::Bytes,
+    path: String,
+    parameters: Parameters,
+}
+
+/// Makes a probe for a kind of server at a time in Unix ns.
+type NewProbe = fn(Kind, i64) -> Result<Probe, Error>;
+
 const HOUR_S: i64 = 3600;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// A sample that is not seen by then counts as that late.
-const VISIBLE_PATIENCE: Duration = Duration::from_secs(30);
+const VISIBLE_PATIENCE: Duration = Duration::from_secs(60);
 const VISIBLE_POLL: Duration = Duration::from_micros(200);
-const VISIBLE_REPEAT: u32 = 5;
+const VISIBLE_REPEAT: usize = 5;
+/// A probe is not repeated once its delays add up to this.
+const VISIBLE_TOTAL: Duration = Duration::from_secs(15);
+
+const PROBES: [(&str, NewProbe); 1] = [("delay from acknowledged to visible", new_series)];
 
 const QUESTIONS: [Question; 6] = [
     Question::new("sum by (mode) of rate, 9 h, step 60 s", "/api/v1/query_range", sum_of_rates),
@@ -118,43 +141,64 @@ fn series_by_regex(end_s: i64, span_s: i64) -> Parameters {
     all
 }
 
-/// Asks every query `asked.repeat` times, each time for a minute earlier, so that no answer serves twice.
+/// Times every query, and then the delay until new data is visible.
 pub(super) async fn ask(client: &reqwest::Client, target: &Target, asked: Asked) -> Result<Vec<QueryTime>, Error> {
-    let base = target.bases.first().ok_or_else(|| Error::Bench("no URL is given".into()))?;
-    let questions = match asked.signal {
-        Signal::Traces => &traces::QUESTIONS[..],
-        Signal::Metrics | Signal::Logs => &QUESTIONS[..],
+    // Each repetition asks for an earlier time, so that no answer serves twice.
+    let (questions, shift_s) = match asked.signal {
+        Signal::Traces if target.kind == Kind::VictoriaTraces => (&traces::JAEGER_QUESTIONS[..], 1),
+        Signal::Traces => (&traces::QUESTIONS[..], 1),
+        Signal::Metrics | Signal::Logs => (&QUESTIONS[..], 60),
     };
-    let mut trace = String::new();
-    let bar = ProgressBar::new(questions.len() as u64 * u64::from(asked.repeat) + u64::from(VISIBLE_REPEAT))
+    let mut times = time_all(client, target, asked, questions, shift_s).await?;
+    let probes = if asked.signal == Signal::Traces { &traces::PROBES[..] } else { &PROBES[..] };
+    for (name, probe) in probes {
+        let mut took = Vec::new();
+        while took.len() < VISIBLE_REPEAT && took.iter().sum::<Duration>() < VISIBLE_TOTAL {
+            took.push(until_visible(client, target, asked.signal, probe(target.kind, now_ns())?).await?);
+        }
+        times.push(QueryTime::of(name, took, 1));
+    }
+    Ok(times)
+}
+
+/// Times the searches for traces over exactly the range of a load.
+pub(super) async fn search(client: &reqwest::Client, target: &Target, asked: Asked) -> Result<Vec<QueryTime>, Error> {
+    let searches: Vec<Question> = traces::QUESTIONS.into_iter().filter(|q| q.path == traces::SEARCH).collect();
+    time_all(client, target, asked, &searches, 0).await
+}
+
+/// Asks each question `asked.repeat` times, each time for `shift_s` seconds earlier.
+async fn time_all(
+    client: &reqwest::Client,
+    target: &Target,
+    asked: Asked,
+    questions: &[Question],
+    shift_s: i64,
+) -> Result<Vec<QueryTime>, Error> {
+    let base = target.bases.first().ok_or_else(|| Error::Bench("no URL is given".into()))?;
+    let bar = ProgressBar::new(questions.len() as u64 * u64::from(asked.repeat))
         .with_message(format!("queries to {}", target.name));
+    let mut trace_ids = BTreeSet::new();
     let mut times = Vec::new();
     for question in questions {
         let mut took = Vec::new();
         let mut results = 0;
         // One more, to open the connection and what a first query opens.
-        for nth in 0..=i64::from(asked.repeat) {
-            let parameters = (question.parameters)(asked.end_ms / 1000 - 60 * nth, asked.span_ms / 1000);
-            let started = Instant::now();
-            let path = question.path.replace(traces::TRACE, &trace);
-            let answer = get(client, &format!("{base}{path}"), &parameters).await?;
+        for nth in 0..=asked.repeat {
+            let parameters =
+                (question.parameters)(asked.end_ms / 1000 - shift_s * i64::from(nth), asked.span_ms / 1000);
+            let trace_id = trace_ids.iter().cycle().nth(nth as usize).map_or("0", String::as_str);
+            let url = format!("{base}{}", question.path.replace(traces::TRACE, trace_id));
+            let (answer, elapsed) = get(client, &url, &parameters).await?;
             if nth > 0 {
-                took.push(started.elapsed());
+                took.push(elapsed);
                 bar.inc(1);
             }
             results = count_results(&answer);
-            if let Some(found) = answer["traces"][0]["traceID"].as_str() {
-                found.clone_into(&mut trace);
-            }
+            trace_ids.extend(traces::ids(&answer));
         }
         times.push(QueryTime { may_be_empty: question.may_be_empty, ..QueryTime::of(question.name, took, results) });
     }
-    let mut took = Vec::new();
-    for nth in 0..VISIBLE_REPEAT {
-        took.push(until_visible(client, target, (base, asked.signal), nth).await?);
-        bar.inc(1);
-    }
-    times.push(QueryTime::of("delay from acknowledged to visible", took, 1));
     bar.finish_and_clear();
     Ok(times)
 }
@@ -174,18 +218,31 @@ impl QueryTime {
     }
 }
 
-async fn get(client: &reqwest::Client, url: &str, parameters: &[(&'static str, String)]) -> Result<Value, Error> {
+/// Returns the answer and the time until its last byte.
+async fn get(
+    client: &reqwest::Client,
+    url: &str,
+    parameters: &[(&'static str, String)],
+) -> Result<(Value, Duration), Error> {
     let failed = |e: reqwest::Error| Error::Bench(format!("query {url}: {}", crate::error::chain(&e)));
     let url =
         reqwest::Url::parse_with_params(url, parameters).map_err(|e| Error::Bench(format!("query {url}: {e}")))?;
+    let started = Instant::now();
     let reply = client.get(url.clone()).timeout(QUERY_TIMEOUT).send().await.map_err(failed)?;
     let status = reply.status();
     let body = reply.bytes().await.map_err(failed)?;
+    let took = started.elapsed();
+    // Jaeger's API answers so for a trace that is not visible yet.
+    if status == reqwest::StatusCode::NOT_FOUND && url.path().starts_with(traces::JAEGER_SEARCH) {
+        return Ok((Value::Null, took));
+    }
     if !status.is_success() {
         let text = String::from_utf8_lossy(&body);
         return Err(Error::Bench(format!("query {url}: {status}: {}", text.chars().take(300).collect::<String>())));
     }
-    serde_json::from_slice(&body).map_err(|e| Error::Bench(format!("query {url}: the answer is not JSON: {e}")))
+    serde_json::from_slice(&body)
+        .map(|answer| (answer, took))
+        .map_err(|e| Error::Bench(format!("query {url}: the answer is not JSON: {e}")))
 }
 
 /// Elements of `data` or of its `result`; of a single series with values, those. Elements of Tempo's lists.
@@ -206,22 +263,12 @@ fn count_results(answer: &Value) -> usize {
 async fn until_visible(
     client: &reqwest::Client,
     target: &Target,
-    (base, signal): (&str, Signal),
-    nth: u32,
+    signal: Signal,
+    probe: Probe,
 ) -> Result<Duration, Error> {
-    let url = target.urls.first().ok_or_else(|| Error::Bench("no URL is given".into()))?;
-    let now_ns = now_ns();
-    let now_ms = now_ns / 1_000_000;
-    let (body, path, query) = if signal == Signal::Traces {
-        let id = (u128::from(now_ns.unsigned_abs()) << 64) | u128::from(nth + 1);
-        let body = traces::one_span(id, now_ns.unsigned_abs()).into();
-        (body, format!("/api/v2/traces/{id:032x}"), Vec::new())
-    } else {
-        let run = format!("{now_ms}-{nth}");
-        let query = instant(&format!(r#"trine_bench_visible{{run="{run}"}}"#), now_ms / 1000 + 1);
-        (one_sample(&run, now_ms)?, "/api/v1/query".to_owned(), query)
-    };
-    let mut post = client.post(url).body(body);
+    let ends = target.urls.first().zip(target.bases.first());
+    let (url, base) = ends.ok_or_else(|| Error::Bench("no URL is given".into()))?;
+    let mut post = client.post(url).body(probe.body);
     for (name, value) in signal.headers() {
         post = post.header(*name, *value);
     }
@@ -229,12 +276,18 @@ async fn until_visible(
     post.send().await.map_err(failed)?.error_for_status().map_err(failed)?;
     let acknowledged = Instant::now();
     loop {
-        let answer = get(client, &format!("{base}{path}"), &query).await?;
+        let (answer, _) = get(client, &format!("{base}{}", probe.path), &probe.parameters).await?;
         if count_results(&answer) > 0 || acknowledged.elapsed() > VISIBLE_PATIENCE {
             return Ok(acknowledged.elapsed());
         }
-        tokio::time::sleep(VISIBLE_POLL).await;
+        tokio::time::sleep(VISIBLE_POLL.max(acknowledged.elapsed() / 100)).await;
     }
+}
+
+fn new_series(_: Kind, now_ns: i64) -> Result<Probe, Error> {
+    let now_ms = now_ns / 1_000_000;
+    let parameters = instant(&format!(r#"trine_bench_visible{{run="{now_ns}"}}"#), now_ms / 1000 + 1);
+    Ok(Probe { body: one_sample(&now_ns.to_string(), now_ms)?, path: "/api/v1/query".to_owned(), parameters })
 }
 
 fn one_sample(run: &str, at_ms: i64) -> Result<bytes::Bytes, Error> {

@@ -3,6 +3,7 @@ use std::fmt::Write;
 
 use serde::Serialize;
 
+use super::history::History;
 use super::load::{Load, Signal};
 use super::measure::Measured;
 
@@ -17,6 +18,8 @@ pub(super) struct Report {
     pub(super) machine: Machine,
     pub(super) load: LoadSize,
     pub(super) runs: Vec<Measured>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) history: Option<History>,
 }
 
 #[derive(Debug, Serialize)]
@@ -63,28 +66,8 @@ impl LoadSize {
 impl Report {
     /// A table with a column for each target, in Markdown that a terminal shows well too.
     pub(super) fn table(&self) -> String {
-        let rows = self.rows();
-        let width =
-            |column: usize| rows.iter().filter_map(|r| r.get(column)).map(|c| c.chars().count()).max().unwrap_or(0);
-        let widths: Vec<usize> = (0..=self.runs.len()).map(width).collect();
-        let mut out = self.heading();
-        for (at, row) in rows.iter().enumerate() {
-            for (column, (cell, width)) in row.iter().zip(&widths).enumerate() {
-                let written =
-                    if column == 0 { write!(out, "| {cell:<width$} ") } else { write!(out, "| {cell:>width$} ") };
-                written.expect("writing to a string does not fail");
-            }
-            out.push_str("|\n");
-            if at == 0 {
-                for (column, width) in widths.iter().enumerate() {
-                    out.push_str(if column == 0 { "|-" } else { "|--" });
-                    out.push_str(&"-".repeat(if column == 0 { *width } else { width.saturating_sub(1) }));
-                    out.push_str(if column == 0 { "-" } else { ":" });
-                }
-                out.push_str("|\n");
-            }
-        }
-        out
+        let history = self.history.as_ref().map(|history| format!("\n{}", markdown(&history_rows(history))));
+        [self.heading(), markdown(&self.rows()), history.unwrap_or_default()].concat()
     }
 
     fn heading(&self) -> String {
@@ -144,13 +127,51 @@ impl Report {
             rows.push(row("peak memory in bytes per series".into(), &|m| per(m.memory_bytes_per_series(), 0)));
         }
         rows.push(row("compression (raw bytes / bytes on disk)".into(), &|m| per(m.compression_ratio(), 1)));
-        for (at, query) in self.runs.first().map(|m| m.queries.as_slice()).unwrap_or_default().iter().enumerate() {
+        for query in self.runs.iter().map(|m| &m.queries).max_by_key(|queries| queries.len()).into_iter().flatten() {
             rows.push(row(format!("ms: {}", query.name), &|m| {
-                m.queries.get(at).map_or("-".into(), |q| format!("{:.1}", q.p50_ms))
+                per(m.queries.iter().find(|q| q.name == query.name).map(|q| q.p50_ms), 2)
+            }));
+        }
+        if let [first, _, ..] = &self.runs[..] {
+            rows.push(row(format!("{facts}/s against the first column"), &|m| {
+                format!("{:.2}x", m.facts_per_second() / first.facts_per_second())
             }));
         }
         rows
     }
+}
+
+fn history_rows(history: &History) -> Vec<Vec<String>> {
+    let after = format!("with {} times the data before the range", history.times);
+    let head = ["ms: search over recent spans", "alone", &after, "ratio"].map(str::to_owned).to_vec();
+    let rows = history.alone.iter().zip(&history.after_load).map(|(alone, after)| {
+        let ratio = format!("{:.2}x", after.p50_ms / alone.p50_ms);
+        vec![alone.name.to_owned(), format!("{:.2}", alone.p50_ms), format!("{:.2}", after.p50_ms), ratio]
+    });
+    std::iter::once(head).chain(rows).collect()
+}
+
+/// Aligns rows as a table whose head is the first row.
+fn markdown(rows: &[Vec<String>]) -> String {
+    let width = |column: usize| rows.iter().filter_map(|r| r.get(column)).map(|c| c.chars().count()).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..rows.first().map_or(0, Vec::len)).map(width).collect();
+    let mut out = String::new();
+    for (at, row) in rows.iter().enumerate() {
+        for (column, (cell, width)) in row.iter().zip(&widths).enumerate() {
+            let written = if column == 0 { write!(out, "| {cell:<width$} ") } else { write!(out, "| {cell:>width$} ") };
+            written.expect("writing to a string does not fail");
+        }
+        out.push_str("|\n");
+        if at == 0 {
+            for (column, width) in widths.iter().enumerate() {
+                out.push_str(if column == 0 { "|-" } else { "|--" });
+                out.push_str(&"-".repeat(if column == 0 { *width } else { width.saturating_sub(1) }));
+                out.push_str(if column == 0 { "-" } else { ":" });
+            }
+            out.push_str("|\n");
+        }
+    }
+    out
 }
 
 /// A whole number in groups of three.
@@ -204,6 +225,7 @@ mod tests {
             machine,
             load,
             runs: vec![measured()],
+            history: None,
         };
         let table = report.table();
         for cell in ["2,000,000", "400.0", "1.500", "2.00 |", "100.0", "100, 100, 100"] {

@@ -55,7 +55,7 @@ pub(super) async fn send(load: &Load, (urls, sign_in): (&[String], &SignIn), bar
         let client = reqwest::Client::builder().no_proxy().http1_only().pool_max_idle_per_host(1).tcp_nodelay(true);
         let client = sign_in.client(client).map_err(Error::Bench)?;
         let url = urls.get(at % urls.len().max(1)).ok_or_else(|| Error::Bench("no URL is given".into()))?;
-        clients.push(Lane { client, url, at, requests: lane, pace: &pace, headers: load.signal.headers(), bar });
+        clients.push(Lane { client, url, at, requests: lane, pace: &pace, headers: load.headers, bar });
     }
     let started = Instant::now();
     let lanes = futures::future::join_all(clients.into_iter().map(Lane::run)).await;

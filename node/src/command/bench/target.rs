@@ -2,6 +2,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use serde_json::{Value, json};
 use trine_api::admin_model::{AdminCluster, AdminShard};
 
 use super::super::url::server_url;
@@ -14,6 +15,8 @@ pub(super) enum Kind {
     Trine,
     Prometheus,
     VictoriaMetrics,
+    Tempo,
+    VictoriaTraces,
     /// Anything else that takes the protocol: nothing but the load is measured by HTTP.
     Other,
 }
@@ -40,6 +43,8 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(300);
 const SETTLE_PATIENCE: Duration = Duration::from_secs(60);
 /// Without an election for so long, a cluster is at rest.
 const SETTLE_WINDOW: Duration = Duration::from_secs(4);
+/// Tempo has written its last block after so long without a new one: it cuts a block every 30 s.
+const BLOCK_WINDOW: Duration = Duration::from_secs(45);
 
 /// Base and endpoint of a URL: its own path, or `path` when it has none.
 pub(super) fn endpoint(url: &str, path: &str) -> Result<(String, String), Error> {
@@ -127,7 +132,8 @@ impl Target {
             match self.kind {
                 Kind::Trine => "/admin/v1/flush",
                 Kind::Prometheus => "/api/v1/admin/tsdb/snapshot",
-                Kind::VictoriaMetrics => "/internal/force_flush",
+                Kind::VictoriaMetrics | Kind::VictoriaTraces => "/internal/force_flush",
+                Kind::Tempo => return self.await_last_block().await,
                 Kind::Other => return Ok(()),
             },
         ) else {
@@ -144,6 +150,38 @@ impl Target {
         Ok(())
     }
 
+    /// Waits until a server that cannot be flushed has stopped writing blocks.
+    async fn await_last_block(&self) -> Result<(), Error> {
+        let deadline = Instant::now() + FLUSH_TIMEOUT;
+        let mut since = Instant::now();
+        let mut before = None;
+        while Instant::now() < deadline {
+            let bytes = self.bytes_at_rest()?;
+            if bytes != before || bytes == Some(0) {
+                since = Instant::now();
+                before = bytes;
+            } else if since.elapsed() >= BLOCK_WINDOW {
+                return Ok(());
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        Err(Error::Bench(format!("{} has not written all blocks after {FLUSH_TIMEOUT:?}", self.name)))
+    }
+
+    /// Changes live settings of a Trine cluster.
+    pub(super) async fn change_settings(&self, client: &reqwest::Client, settings: Value) -> Result<(), Error> {
+        self.settle(client).await?;
+        let base = self.bases.first().ok_or_else(|| Error::Bench("no URL is given".into()))?;
+        let url = format!("{base}/admin/v1/settings");
+        let failed = |e: reqwest::Error| Error::Bench(format!("change {url}: {}", crate::error::chain(&e)));
+        let request = client.patch(&url).json(&json!({"settings": settings})).timeout(SETTLE_PATIENCE);
+        let reply = request.send().await.map_err(failed)?;
+        match reply.status() {
+            status if status.is_success() => Ok(()),
+            status => Err(Error::Bench(format!("change {url}: {status}: {}", reply.text().await.map_err(failed)?))),
+        }
+    }
+
     /// Bytes of sealed data, of all nodes together. `None` without a data directory to look into.
     pub(super) fn bytes_at_rest(&self) -> Result<Option<u64>, Error> {
         if self.data_dirs.is_empty() {
@@ -155,7 +193,8 @@ impl Target {
                 Kind::Trine => trine_blocks_bytes(dir)?,
                 Kind::Prometheus => prometheus_blocks_bytes(dir)?,
                 Kind::VictoriaMetrics => tree_bytes(&dir.join("data"))? + tree_bytes(&dir.join("indexdb"))?,
-                Kind::Other => tree_bytes(dir)?,
+                Kind::Tempo => complete_blocks_bytes(&dir.join("blocks/single-tenant"))?,
+                Kind::VictoriaTraces | Kind::Other => tree_bytes(dir)?,
             };
         }
         Ok(Some(bytes))
@@ -179,6 +218,11 @@ fn prometheus_blocks_bytes(dir: &Path) -> Result<u64, Error> {
     if let Some(newest) = snapshots.last() {
         return tree_bytes(newest);
     }
+    complete_blocks_bytes(dir)
+}
+
+/// Bytes of the blocks with a `meta.json`. The others are being written or were merged.
+fn complete_blocks_bytes(dir: &Path) -> Result<u64, Error> {
     let mut bytes = 0;
     for block in entries(dir)? {
         if block.join("meta.json").is_file() {

@@ -11,7 +11,7 @@ use prost::Message;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::load::{Load, Request, Signal};
+use super::load::{Load, Request, Signal, gzip};
 use crate::error::Error;
 
 /// How much is sent.
@@ -21,6 +21,9 @@ pub(super) struct TracesShape {
     pub(super) connections: usize,
     pub(super) spans: u64,
     pub(super) spans_per_request: u64,
+    /// Least number of attributes of a span.
+    pub(super) attributes: usize,
+    pub(super) is_gzip: bool,
     /// Time over which the traces begin.
     pub(super) span_ns: i64,
     pub(super) end_ns: i64,
@@ -34,33 +37,36 @@ const SERVICES: [(&str, &str); 5] = [
     ("payment", "io.opentelemetry.spring-webmvc-6.0"),
     ("database", "opentelemetry.instrumentation.sqlite3"),
 ];
-/// About the spans of one trace.
-const TRACE_SPANS: u64 = 10;
+const GZIP_HEADERS: [(&str, &str); 2] = [("content-type", "application/x-protobuf"), ("content-encoding", "gzip")];
 
 /// Encodes the run's requests. The same shape gives the same bytes.
 pub(super) fn generate(shape: &TracesShape) -> Result<Load, Error> {
-    let load = Load::build(Signal::Traces, shape.connections, |lane| Ok(generate_lane(shape, lane)))?;
+    let load = Load::build(Signal::Traces, shape.connections, |lane| generate_lane(shape, lane))?;
     let ms = |ns: i64| ns / 1_000_000;
-    Ok(Load { times_ms: Some((ms(shape.end_ns - shape.span_ns), ms(shape.end_ns))), ..load })
+    let headers = if shape.is_gzip { &GZIP_HEADERS } else { load.headers };
+    Ok(Load { headers, times_ms: Some((ms(shape.end_ns - shape.span_ns), ms(shape.end_ns))), ..load })
 }
 
-fn generate_lane(shape: &TracesShape, lane: usize) -> Vec<Request> {
+fn generate_lane(shape: &TracesShape, lane: usize) -> Result<Vec<Request>, Error> {
     let mut rng = StdRng::seed_from_u64(shape.seed ^ LANE_STRIDE.wrapping_mul(lane as u64 + 1));
     let wanted = shape.spans.div_ceil(shape.connections as u64);
-    let step_ns = shape.span_ns / i64::try_from(wanted.div_ceil(TRACE_SPANS).max(1)).unwrap_or(i64::MAX);
+    let first_ns = u64::try_from(shape.end_ns - shape.span_ns).unwrap_or(0);
+    let ns_per_span = shape.span_ns.unsigned_abs() / wanted.max(1);
     let instances: Vec<Resource> = SERVICES.iter().map(|(name, _)| resource(&mut rng, name, lane)).collect();
     let mut out = Vec::new();
-    let (mut spans, mut start_ns) = (0, shape.end_ns - shape.span_ns);
+    let mut spans = 0;
     while spans < wanted {
         let mut batch = Batch { services: Default::default() };
         while batch.len() < shape.spans_per_request.min(wanted - spans) {
-            start_ns += rng.random_range(0..2 * step_ns.max(1));
-            trace(&mut rng, start_ns as u64, &mut batch);
+            let start_ns = first_ns + (spans + batch.len()) * ns_per_span + rng.random_range(0..=ns_per_span);
+            trace(&mut rng, start_ns, &mut batch);
         }
         spans += batch.len();
-        out.push(batch.finish(&instances));
+        batch.services.iter_mut().flatten().for_each(|span| fill(span, shape.attributes, &mut rng));
+        let request = batch.finish(&instances);
+        out.push(if shape.is_gzip { Request { body: gzip(&request.body)?, ..request } } else { request });
     }
-    out
+    Ok(out)
 }
 
 struct Batch {
@@ -98,7 +104,7 @@ fn attribute(key: &str, value: Value) -> KeyValue {
     KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..Default::default() }
 }
 
-fn text(key: &str, value: impl Into<String>) -> KeyValue {
+pub(super) fn text(key: &str, value: impl Into<String>) -> KeyValue {
     attribute(key, Value::StringValue(value.into()))
 }
 
@@ -121,6 +127,41 @@ fn resource(rng: &mut StdRng, service: &str, lane: usize) -> Resource {
         text("k8s.node.name", format!("worker-{}", lane + 1)),
     ];
     Resource { attributes, ..Default::default() }
+}
+
+/// Further attributes with their numbers of values, as instrumentation and applications add them.
+const FURTHER: [(&str, u32); 20] = [
+    ("thread.name", 16),
+    ("code.function", 40),
+    ("app.customer.tier", 3),
+    ("app.payload.size", 4_000),
+    ("network.transport", 1),
+    ("app.region", 4),
+    ("code.namespace", 8),
+    ("app.feature.flag", 2),
+    ("app.queue.size", 30),
+    ("app.tenant", 200),
+    ("app.locale", 6),
+    ("app.build", 1),
+    ("app.cache.result", 2),
+    ("app.pool.size", 10),
+    ("app.channel", 3),
+    ("app.experiment", 5),
+    ("app.currency", 4),
+    ("app.device", 3),
+    ("app.priority", 2),
+    ("app.api.version", 2),
+];
+
+/// Adds attributes until the span has `count`.
+fn fill(span: &mut Span, count: usize, rng: &mut StdRng) {
+    for (key, values) in FURTHER.iter().take(count.saturating_sub(span.attributes.len())) {
+        let value = rng.random_range(0..*values);
+        span.attributes.push(match key.rsplit('.').next().unwrap_or_default() {
+            "size" => int(key, i64::from(value)),
+            word => text(key, format!("{word}-{value}")),
+        });
+    }
 }
 
 /// A span that is being timed: its id, start and how long it has taken.
@@ -280,6 +321,8 @@ mod tests {
             connections: 2,
             spans: 10_000,
             spans_per_request: 1_000,
+            attributes: 20,
+            is_gzip: false,
             span_ns: 600_000_000_000,
             end_ns: 1_800_000_000_000_000_000,
         };
@@ -297,6 +340,7 @@ mod tests {
         assert!((8.0..12.0).contains(&mean), "{mean} spans a trace");
         for trace in spans.values() {
             assert_eq!(trace.iter().filter(|s| s.parent_span_id.is_empty()).count(), 1);
+            assert!(trace.iter().all(|s| s.attributes.len() == 20));
             let known = |id: &Vec<u8>| id.is_empty() || trace.iter().any(|s| s.span_id == *id);
             assert!(trace.iter().all(|s| known(&s.parent_span_id) && s.start_time_unix_nano <= s.end_time_unix_nano));
         }

@@ -106,6 +106,23 @@ impl Source {
         Ok(Ok(Stream { reply, url: self.url.clone(), buffer: Vec::new() }))
     }
 
+    /// An answer of Tempo's API in protobuf. The inner error is the node's refusal of the parameters.
+    pub(super) async fn message<M: Message + Default>(
+        &self,
+        path: &str,
+        query: &[(&'static str, String)],
+    ) -> Result<Result<M, String>, Error> {
+        let url = format!("{}{path}", self.url);
+        let reply = self.send(self.http.get(&url).query(query).header("accept", "application/protobuf")).await?;
+        let status = reply.status();
+        let body = reply.bytes().await.map_err(|e| self.lost(&e))?;
+        if status.is_success() {
+            return M::decode(body).map(Ok).map_err(|e| Error::Export(format!("{url} sent a damaged answer: {e}")));
+        }
+        let refusal = format!("{url} answered {status}: {}", String::from_utf8_lossy(&body).trim());
+        if status == reqwest::StatusCode::BAD_REQUEST { Ok(Err(refusal)) } else { Err(Error::Export(refusal)) }
+    }
+
     async fn send(&self, mut request: reqwest::RequestBuilder) -> Result<reqwest::Response, Error> {
         if let Some(tenant) = &self.tenant {
             request = request.header("x-scope-orgid", tenant);

@@ -1,9 +1,11 @@
 //! What is said of a block.
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use serde_json::{Value as Json, json};
 use trine_store::inspect::{TenantContents, Weight};
 
+use super::traces::Traces;
 use crate::command::admin::bytes;
 use crate::command::columns::aligned;
 use crate::moment::utc;
@@ -17,6 +19,8 @@ pub(super) struct Report {
     pub(super) bytes: u64,
     pub(super) digest: u128,
     pub(super) tenants: Vec<TenantContents>,
+    /// Traces by tenant, in a block of spans.
+    pub(super) traces: BTreeMap<String, Traces>,
     /// Everything was decoded and is what the digest says.
     pub(super) verified: bool,
 }
@@ -77,6 +81,7 @@ impl Report {
             } else {
                 out.push_str(&list("COLUMNS BY BYTES", column, "granules", "values", &t.columns, top, |w| w.bytes));
             }
+            out.extend(self.traces.get(&t.tenant).map(Traces::table));
         }
         out
     }
@@ -97,7 +102,7 @@ impl Report {
                 "bytes_per_fact": per(t.bytes, t.facts), "kinds": pairs(&t.kinds), "sections": pairs(&t.sections),
                 "groups_count": t.groups.len(), "top_by_facts": best(&t.groups, |w| w.facts),
                 "top_by_bytes": best(&t.groups, |w| w.bytes), "top_by_members": best(&t.groups, |w| w.members),
-                "columns_by_bytes": best(&t.columns, |w| w.bytes),
+                "columns_by_bytes": best(&t.columns, |w| w.bytes), "traces": self.traces.get(&t.tenant),
             })
         };
         json!({
