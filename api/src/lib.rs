@@ -46,6 +46,7 @@ mod ruler;
 mod series_cache;
 pub mod server;
 mod shown_rules;
+mod slow;
 mod snappy;
 mod state;
 mod stopping;

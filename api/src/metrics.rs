@@ -75,6 +75,16 @@ const METRICS: &[Metric<Snapshot>] = &[
             s.rejected.iter().map(row).collect()
         },
     ),
+    Metric::labelled(
+        Counter,
+        "trine_api_dropped_packets_total",
+        &[
+            ("listener", "jaeger_compact, jaeger_binary"),
+            ("reason", "not_thrift, truncated, too_deep, invalid, no_tenant, over_limit, unavailable"),
+        ],
+        "UDP packets whose spans were not all stored, by port and reason.",
+        |s| s.packets.iter().map(|(labels, count)| (labels.map(str::to_owned).to_vec(), *count as f64)).collect(),
+    ),
     Metric::counter(
         "trine_api_cut_attributes_total",
         "Attribute keys and values of spans that were longer than `limits.span_attribute_bytes` and were cut.",

@@ -15,7 +15,6 @@ pub(crate) mod replica;
 mod rules;
 pub(crate) mod search;
 mod series;
-mod slow;
 mod status;
 mod targets;
 mod tsdb;

@@ -28,8 +28,8 @@ mod zipkin;
 mod tests;
 
 pub use engine::{
-    Exemplar, INTRINSIC_TAGS, MetricsAnswer, MetricsRequest, MetricsSeries, metrics, search, tag_values, tag_values_v1,
-    tags, tags_v1, trace_by_id,
+    Exemplar, INTRINSIC_TAGS, MetricsAnswer, MetricsRequest, MetricsSeries, OnSlice, metrics, metrics_in_slices,
+    search, search_in_slices, tag_values, tag_values_v1, tags, tags_v1, trace_by_id,
 };
 pub use filter::{Around, FilteredTrace, TraceFilter};
 pub use model::{

@@ -32,6 +32,7 @@ pub(crate) struct TenantCount {
 pub(crate) struct Registry {
     requests: Mutex<BTreeMap<(&'static str, u16), RequestCount>>,
     rejected: Mutex<BTreeMap<(&'static str, &'static str), u64>>,
+    packets: Mutex<BTreeMap<[&'static str; 2], u64>>,
     tenants: Mutex<BTreeMap<Box<str>, TenantCount>>,
     body_bytes: AtomicU64,
     cut: AtomicU64,
@@ -46,6 +47,8 @@ pub(crate) struct Registry {
 pub(crate) struct Snapshot {
     pub(super) requests: BTreeMap<(&'static str, u16), RequestCount>,
     pub(super) rejected: BTreeMap<(&'static str, &'static str), u64>,
+    /// Dropped packets by listener and reason.
+    pub(super) packets: BTreeMap<[&'static str; 2], u64>,
     pub(super) tenants: BTreeMap<Box<str>, TenantCount>,
     /// Facts by what the shards did with them.
     pub(super) outcomes: [(&'static str, u64); 4],
@@ -72,6 +75,11 @@ impl Registry {
             let mut rejected = self.rejected.lock().unwrap_or_else(PoisonError::into_inner);
             *rejected.entry((signal, reason)).or_default() += facts;
         }
+    }
+
+    /// Counts a UDP packet whose spans were not all stored.
+    pub(crate) fn count_dropped_packet(&self, listener: &'static str, reason: &'static str) {
+        *self.packets.lock().unwrap_or_else(PoisonError::into_inner).entry([listener, reason]).or_default() += 1;
     }
 
     /// Adds the data of one request to its tenant's. The tenants beyond [`Ledger::TENANTS_MAX`] share one empty name, as
@@ -120,6 +128,7 @@ impl Registry {
         Snapshot {
             requests: self.requests.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             rejected: self.rejected.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            packets: self.packets.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             tenants: self.tenants.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             outcomes: outcomes.map(|(outcome, count)| (outcome, count.load(Ordering::Relaxed))),
             body_bytes: self.body_bytes.load(Ordering::Relaxed),

@@ -7,11 +7,11 @@ use trine_query::promql::{self, Answer, InstantQuery, RangeQuery, Stats, StepCou
 use trine_query::scatter::QueryContext;
 
 use super::render;
-use super::slow::Watched;
 use crate::call::{Call, Outcome, STATS};
 use crate::error::ApiError;
 use crate::limits;
 use crate::params::Params;
+use crate::slow::Watched;
 use crate::time::{bad_parameter, prom_time_ms, seconds_or_duration_ms};
 
 /// Most points of one series of a range query.

@@ -61,20 +61,27 @@ pub(super) struct Reader<'a> {
     structs: usize,
     /// Value of the current field, if it is a boolean of the compact protocol.
     flag: Option<bool>,
+    /// Reason of the last error, as a label of a metric.
+    pub(super) flaw: &'static str,
 }
 
 impl<'a> Reader<'a> {
     pub(super) fn new(bytes: &'a [u8], encoding: Encoding) -> Self {
-        Self { rest: bytes, len: bytes.len(), encoding, depth: 0, structs: 0, flag: None }
+        Self { rest: bytes, len: bytes.len(), encoding, depth: 0, structs: 0, flag: None, flaw: "not_thrift" }
     }
 
     fn bad(&self, what: &str) -> ApiError {
         ApiError::BadRequest(format!("thrift: {what} at byte {} of {}", self.len - self.rest.len(), self.len))
     }
 
+    fn beyond_the_end(&mut self, what: &str) -> ApiError {
+        self.flaw = "truncated";
+        self.bad(what)
+    }
+
     fn take(&mut self, len: usize) -> Result<&'a [u8]> {
         let Some((taken, rest)) = self.rest.split_at_checked(len) else {
-            return Err(self.bad("a length beyond the end of the message"));
+            return Err(self.beyond_the_end("a length beyond the end of the message"));
         };
         self.rest = rest;
         Ok(taken)
@@ -170,7 +177,11 @@ impl<'a> Reader<'a> {
 
     fn enter(&mut self) -> Result<()> {
         self.depth += 1;
-        if self.depth > DEPTH_MAX { Err(self.bad("too many nested values")) } else { Ok(()) }
+        if self.depth > DEPTH_MAX {
+            self.flaw = "too_deep";
+            return Err(self.bad("too many nested values"));
+        }
+        Ok(())
     }
 
     /// Reads a structure. `take` reads the value of a field, or returns `false` for one that it does not know.
@@ -200,7 +211,7 @@ impl<'a> Reader<'a> {
         if count > 0 {
             let kind = self.kind(kind)?;
             if count > self.rest.len() {
-                return Err(self.bad("more items than bytes"));
+                return Err(self.beyond_the_end("more items than bytes"));
             }
             for _ in 0..count {
                 take(self, kind)?;
@@ -249,7 +260,7 @@ impl<'a> Reader<'a> {
             },
         };
         if count > self.rest.len() {
-            return Err(self.bad("more items than bytes"));
+            return Err(self.beyond_the_end("more items than bytes"));
         }
         for _ in 0..count {
             for code in [key, value] {
@@ -262,9 +273,9 @@ impl<'a> Reader<'a> {
     }
 
     /// Estimate of what the next value takes once it is decoded. Fails if it is not whole.
-    pub(super) fn weigh(&self, kind: Kind) -> Result<usize> {
+    pub(super) fn weigh(&mut self, kind: Kind) -> Result<usize> {
         let mut ahead = self.clone();
-        ahead.skip(kind)?;
+        ahead.skip(kind).inspect_err(|_| self.flaw = ahead.flaw)?;
         Ok(2 * self.len + ahead.structs.saturating_mul(MESSAGE_BYTES))
     }
 

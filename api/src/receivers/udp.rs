@@ -46,6 +46,24 @@ impl Packets {
     }
 }
 
+/// The error of a packet, with its reason for the metric.
+struct Dropped {
+    reason: &'static str,
+    error: ApiError,
+}
+
+impl From<ApiError> for Dropped {
+    fn from(error: ApiError) -> Self {
+        let reason = match error.status(Family::Tempo).as_u16() {
+            401 | 403 => "no_tenant",
+            429 => "over_limit",
+            400..500 => "invalid",
+            _ => "unavailable",
+        };
+        Self { reason, error }
+    }
+}
+
 /// Stores the packets of a socket for a tenant. An empty name is the default tenant, as long as requests need no credentials.
 /// Never returns.
 pub async fn receive(api: Api, socket: UdpSocket, packets: Packets, tenant: String) {
@@ -63,7 +81,7 @@ pub async fn receive(api: Api, socket: UdpSocket, packets: Packets, tenant: Stri
         };
         let started = Instant::now();
         let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
-            tell(&api, packets, started, Err(ApiError::Busy { retry_after_s: 1 }));
+            tell(&api, packets, started, Err(ApiError::Busy { retry_after_s: 1 }.into()));
             continue;
         };
         let (api, tenant) = (api.clone(), tenant.clone());
@@ -76,15 +94,16 @@ pub async fn receive(api: Api, socket: UdpSocket, packets: Packets, tenant: Stri
 }
 
 /// Counts a packet, and reports one that is refused.
-fn tell(api: &Api, packets: Packets, started: Instant, outcome: Result<(), ApiError>) {
-    let status = outcome.as_ref().map_or_else(|error| error.status(Family::Tempo).as_u16(), |()| 202);
-    if let Err(error) = outcome {
+fn tell(api: &Api, packets: Packets, started: Instant, outcome: Result<(), Dropped>) {
+    let status = outcome.as_ref().map_or_else(|dropped| dropped.error.status(Family::Tempo).as_u16(), |()| 202);
+    if let Err(Dropped { reason, error }) = outcome {
+        api.registry().count_dropped_packet(packets.operation(), reason);
         failures::tell_refused(TENANT_DEFAULT, packets.operation(), &error);
     }
     api.registry().count_request(packets.operation(), status, started.elapsed());
 }
 
-async fn take(api: &Api, tenant: Option<Arc<str>>, packet: Bytes, packets: Packets) -> Result<(), ApiError> {
+async fn take(api: &Api, tenant: Option<Arc<str>>, packet: Bytes, packets: Packets) -> Result<(), Dropped> {
     api.check_ready()?;
     let is_open = api.access().mode != AccessMode::Required && !api.config().require_tenant;
     let tenant = match tenant {
@@ -92,13 +111,14 @@ async fn take(api: &Api, tenant: Option<Arc<str>>, packet: Bytes, packets: Packe
         None if is_open => TENANT_DEFAULT.into(),
         None => {
             let text = "packets have no credentials: name their tenant in the section `receiver_tenants`".to_owned();
-            return Err(ApiError::Unauthorized(text));
+            return Err(ApiError::Unauthorized(text).into());
         }
     };
     let mut held = api.budget().take(packet.len())?;
     let mut reader = thrift::Reader::new(&packet, packets.encoding());
-    reader.call()?;
-    held.decode(reader.weigh(thrift::Kind::Struct)?).await?;
+    reader.call().map_err(|error| Dropped { reason: "not_thrift", error })?;
+    let weight = reader.weigh(thrift::Kind::Struct);
+    held.decode(weight.map_err(|error| Dropped { reason: reader.flaw, error })?).await?;
     let encoding = packets.encoding();
-    store(api, tenant, packet, held, move |packet| jaeger::from_packet(packet, encoding)).await
+    Ok(store(api, tenant, packet, held, move |packet| jaeger::from_packet(packet, encoding)).await?)
 }

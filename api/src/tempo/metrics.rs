@@ -12,6 +12,7 @@ use crate::call::{Call, Outcome};
 use crate::error::ApiError;
 use crate::params::Params;
 use crate::reply;
+use crate::slow::Watched;
 use crate::time::{go_duration_ns, prom_duration_ms, rfc3339_time_ns};
 
 const NS: i64 = 1_000_000_000;
@@ -134,7 +135,7 @@ fn step_ns(text: &str) -> Result<i64, ApiError> {
     }
 }
 
-fn default_step_ns(range_ns: i64) -> i64 {
+pub(super) fn default_step_ns(range_ns: i64) -> i64 {
     let wanted = range_ns / STEPS;
     if range_ns < 60 * NS {
         return (wanted / SHORT_STEP_NS).max(1) * SHORT_STEP_NS;
@@ -156,7 +157,9 @@ async fn answer(call: Call, is_range: bool) -> Outcome {
     let asked = Asked::of_url(&call.params, call.api.now_ns(), is_range)?;
     let request = asked.request(call.api.limits_of(&call.tenant).traces_metrics_range_ms)?;
     let ctx = call.context(None);
+    let mut watched = Watched::span_metrics(&ctx.tenant, &request, call.api.config().slow_query_ms);
     let answer = traceql::metrics(&call.scatter(), &ctx, &request).await?;
+    watched.inspected(answer.metrics, answer.series.len());
     let _rendering = search::rendering(&ctx, answer.held.as_deref())?;
     let text = if is_range {
         json_of_range(&range_message(&answer, request.series_max))

@@ -10,14 +10,16 @@ use super::json::{Message, push_pair};
 use super::otlp::pair_of;
 use super::{params, pb};
 use crate::call::{Call, Outcome};
-use crate::error::ApiError;
 use crate::reply;
+use crate::slow::Watched;
 
 /// `/api/search`.
 pub(super) async fn search(call: Call) -> Outcome {
     let request = params::search(&call.params, &call.api.config_of(&call.tenant), call.api.now_ns())?;
     let ctx = call.context(None);
+    let mut watched = Watched::search(&ctx.tenant, &request, call.api.config().slow_query_ms);
     let answer = traceql::search(&call.scatter(), &ctx, &request).await?;
+    watched.inspected(answer.metrics, answer.traces.len());
     let _rendering = rendering(&ctx, answer.held.as_deref())?;
     let response = response_of(&answer);
     let reply = match accept_of(&call.headers) {
@@ -31,9 +33,9 @@ pub(super) async fn search(call: Call) -> Outcome {
 const RENDERING_FACTOR: u64 = 2;
 
 /// A charge for the time in which an answer of that weight is put into its protocol's form.
-pub(super) fn rendering(ctx: &QueryContext, answer: Option<&Charge>) -> Result<Charge, ApiError> {
+pub(super) fn rendering(ctx: &QueryContext, answer: Option<&Charge>) -> trine_query::Result<Charge> {
     let bytes = answer.map_or(0, Charge::bytes);
-    Ok(ctx.memory.charge(RENDERING_FACTOR * bytes).map_err(trine_query::Error::from)?)
+    Ok(ctx.memory.charge(RENDERING_FACTOR * bytes)?)
 }
 
 /// A search answer as its message. Jobs are shards, so a missing one shows in the progress.

@@ -1,30 +1,29 @@
-//! `tempopb.StreamingQuerier`: one complete answer a call, split into messages that clients can take.
-use std::pin::Pin;
+//! `tempopb.StreamingQuerier`: searches and metrics send updates and then their complete answer. Tags come in one message.
+mod pace;
+mod update;
+
 use std::sync::Arc;
 use std::time::Instant;
 
 use axum::Router;
-use futures::stream::{self, Stream};
-use prost::Message as _;
+use futures::stream::{self, StreamExt};
 use tonic::server::NamedService;
 use tonic::{Request, Response, Status};
 use trine_query::scatter::QueryContext;
-use trine_query::traceql::{self, MetricsAnswer, SearchQuery, SearchRequest, TagScope};
+use trine_query::traceql::{self, MetricsAnswer, SearchAnswer, SearchQuery, SearchRequest, TagScope};
 
+use self::pace::{Charged, Messages, Pending, paced};
+use self::update::Update;
 use super::metrics::{self, Asked};
 use super::pb::streaming_querier_server::{StreamingQuerier, StreamingQuerierServer};
 use super::{params, pb, search, tags};
 use crate::call::scatter_of;
 use crate::error::{ApiError, Family};
+use crate::slow::Watched;
 use crate::state::Api;
 use crate::tenant::tenants_of;
 
-/// Messages are split at this: clients refuse more than 4 MiB.
-const MESSAGE_BYTES_MAX: usize = 1 << 20;
-
 const METRICS: &str = "tempo_metrics_stream";
-
-type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[derive(Clone, Debug)]
 struct Querier(Api);
@@ -58,12 +57,37 @@ impl Querier {
         started: Instant,
         outcome: Result<Vec<T>, ApiError>,
     ) -> Result<Response<Messages<T>>, Status> {
-        let status = outcome.as_ref().map_or_else(|e| e.status(Family::Tempo).as_u16(), |_| 200);
-        self.0.registry().count_request(operation, status, started.elapsed());
+        self.count(operation, started, &outcome);
         outcome.map(|items| Response::new(messages(items))).map_err(|e| e.to_grpc())
     }
 
-    async fn run_search(&self, request: Request<pb::SearchRequest>) -> Result<Vec<pb::SearchResponse>, ApiError> {
+    fn count<T>(&self, operation: &'static str, started: Instant, outcome: &Result<T, ApiError>) {
+        let status = outcome.as_ref().map_or_else(|e| e.status(Family::Tempo).as_u16(), |_| 200);
+        self.0.registry().count_request(operation, status, started.elapsed());
+    }
+
+    /// Answers with the updates of a query. An error before the first message is the status of the call.
+    async fn stream<T: Update, F: Future<Output = Result<Charged<T>, ApiError>> + Send + 'static>(
+        &self,
+        operation: &'static str,
+        run: impl FnOnce(Self, Pending<T>) -> F + Send + 'static,
+    ) -> Result<Response<Messages<T>>, Status> {
+        let started = Instant::now();
+        let querier = self.clone();
+        let mut messages = paced(|pending| async move {
+            let outcome = run(querier.clone(), pending).await;
+            querier.count(operation, started, &outcome);
+            outcome
+        });
+        let first = messages.next().await.ok_or_else(|| Status::internal("the query ended without an answer"))??;
+        Ok(Response::new(stream::iter([Ok(first)]).chain(messages).boxed()))
+    }
+
+    async fn run_search(
+        self,
+        request: Request<pb::SearchRequest>,
+        pending: Pending<pb::SearchResponse>,
+    ) -> Result<Charged<pb::SearchResponse>, ApiError> {
         let (r, ctx) = self.accept(request, "tempo_search")?;
         let (start_ns, end_ns) = self.range_ns(&ctx, r.start, r.end)?;
         params::check_query(&r.query)?;
@@ -85,46 +109,64 @@ impl Querier {
             limit: params::check_limit(limit, self.0.config())?,
             spans_per_set: params::check_spans(r.spans_per_span_set as usize)?,
         };
-        let answer = traceql::search(&scatter_of(&self.0, &ctx.tenant), &ctx, &request).await?;
-        let _rendering = search::rendering(&ctx, answer.held.as_deref())?;
-        Ok(split(search::response_of(&answer)))
+        let mut watched = Watched::search(&ctx.tenant, &request, self.0.config().slow_query_ms);
+        let message = |answer: &SearchAnswer| {
+            search::rendering(&ctx, answer.held.as_deref()).map(|held| (search::response_of(answer), held))
+        };
+        let mut report = |done, part: &SearchAnswer| message(part).map(|update| pending.add(done, update));
+        let answer = traceql::search_in_slices(&scatter_of(&self.0, &ctx.tenant), &ctx, &request, &mut report).await?;
+        watched.inspected(answer.metrics, answer.traces.len());
+        Ok(message(&answer)?)
     }
 
-    async fn run_metrics(&self, asked: Asked, ctx: &QueryContext) -> Result<(MetricsAnswer, usize), ApiError> {
+    async fn run_metrics<T: Update>(
+        &self,
+        asked: Asked,
+        ctx: &QueryContext,
+        pending: Pending<T>,
+        render: fn(&MetricsAnswer, usize) -> T,
+    ) -> Result<Charged<T>, ApiError> {
         let request = asked.request(self.0.limits_of(&ctx.tenant).traces_metrics_range_ms)?;
-        Ok((traceql::metrics(&scatter_of(&self.0, &ctx.tenant), ctx, &request).await?, request.series_max))
+        let mut watched = Watched::span_metrics(&ctx.tenant, &request, self.0.config().slow_query_ms);
+        let message = |answer: &MetricsAnswer| {
+            search::rendering(ctx, answer.held.as_deref()).map(|held| (render(answer, request.series_max), held))
+        };
+        let mut report = |done, part: &MetricsAnswer| message(part).map(|update| pending.add(done, update));
+        let answer = traceql::metrics_in_slices(&scatter_of(&self.0, &ctx.tenant), ctx, &request, &mut report).await?;
+        watched.inspected(answer.metrics, answer.series.len());
+        Ok(message(&answer)?)
     }
 
     async fn run_range(
-        &self,
+        self,
         request: Request<pb::QueryRangeRequest>,
-    ) -> Result<Vec<pb::QueryRangeResponse>, ApiError> {
+        pending: Pending<pb::QueryRangeResponse>,
+    ) -> Result<Charged<pb::QueryRangeResponse>, ApiError> {
         let (r, ctx) = self.accept(request, "tempo_metrics")?;
         let ns = |ns: u64| i64::try_from(ns).unwrap_or(i64::MAX);
+        // A message without a step has 0 in its place.
+        let step_ns = if r.step == 0 { metrics::default_step_ns(ns(r.end) - ns(r.start)) } else { ns(r.step) };
         let asked = Asked {
             query: r.query,
             start_ns: ns(r.start),
             end_ns: ns(r.end),
-            step_ns: (!r.instant).then(|| ns(r.step)),
+            step_ns: (!r.instant).then_some(step_ns),
             exemplars: r.exemplars as usize,
             series_max: r.max_series as usize,
         };
-        let (answer, series_max) = self.run_metrics(asked, &ctx).await?;
-        let _rendering = search::rendering(&ctx, answer.held.as_deref())?;
-        Ok(split_series(metrics::range_message(&answer, series_max)))
+        self.run_metrics(asked, &ctx, pending, metrics::range_message).await
     }
 
     async fn run_instant(
-        &self,
+        self,
         request: Request<pb::QueryInstantRequest>,
-    ) -> Result<Vec<pb::QueryInstantResponse>, ApiError> {
+        pending: Pending<pb::QueryInstantResponse>,
+    ) -> Result<Charged<pb::QueryInstantResponse>, ApiError> {
         let (r, ctx) = self.accept(request, "tempo_metrics")?;
         let ns = |ns: u64| i64::try_from(ns).unwrap_or(i64::MAX);
         let (start_ns, end_ns) = (ns(r.start), ns(r.end));
         let asked = Asked { query: r.query, start_ns, end_ns, step_ns: None, exemplars: 0, series_max: 0 };
-        let (answer, series_max) = self.run_metrics(asked, &ctx).await?;
-        let _rendering = search::rendering(&ctx, answer.held.as_deref())?;
-        Ok(vec![metrics::instant_message(&answer, series_max)])
+        self.run_metrics(asked, &ctx, pending, metrics::instant_message).await
     }
 
     async fn run_tags(
@@ -161,42 +203,6 @@ impl Querier {
     }
 }
 
-/// Cuts an answer into messages of bounded size; every one has the metrics.
-fn split(response: pb::SearchResponse) -> Vec<pb::SearchResponse> {
-    let metrics = response.metrics;
-    let empty = || pb::SearchResponse { traces: Vec::new(), metrics };
-    let (mut out, mut open, mut bytes) = (Vec::new(), empty(), 0);
-    for trace in response.traces {
-        let len = trace.encoded_len();
-        if bytes + len > MESSAGE_BYTES_MAX && !open.traces.is_empty() {
-            out.push(std::mem::replace(&mut open, empty()));
-            bytes = 0;
-        }
-        bytes += len;
-        open.traces.push(trace);
-    }
-    out.push(open);
-    out
-}
-
-/// Cuts series into messages of bounded size; status and message come with the last one.
-fn split_series(response: pb::QueryRangeResponse) -> Vec<pb::QueryRangeResponse> {
-    let pb::QueryRangeResponse { series, metrics, status, message } = response;
-    let empty = || pb::QueryRangeResponse { metrics, ..pb::QueryRangeResponse::default() };
-    let (mut out, mut open, mut bytes) = (Vec::new(), empty(), 0);
-    for one in series {
-        let len = one.encoded_len();
-        if bytes + len > MESSAGE_BYTES_MAX && !open.series.is_empty() {
-            out.push(std::mem::replace(&mut open, empty()));
-            bytes = 0;
-        }
-        bytes += len;
-        open.series.push(one);
-    }
-    out.push(pb::QueryRangeResponse { status, message, ..open });
-    out
-}
-
 #[tonic::async_trait]
 impl StreamingQuerier for Querier {
     type MetricsQueryRangeStream = Messages<pb::QueryRangeResponse>;
@@ -206,18 +212,14 @@ impl StreamingQuerier for Querier {
         &self,
         request: Request<pb::QueryRangeRequest>,
     ) -> Result<Response<Self::MetricsQueryRangeStream>, Status> {
-        let started = Instant::now();
-        let outcome = self.run_range(request).await;
-        self.finish(METRICS, started, outcome)
+        self.stream(METRICS, |querier, pending| querier.run_range(request, pending)).await
     }
 
     async fn metrics_query_instant(
         &self,
         request: Request<pb::QueryInstantRequest>,
     ) -> Result<Response<Self::MetricsQueryInstantStream>, Status> {
-        let started = Instant::now();
-        let outcome = self.run_instant(request).await;
-        self.finish(METRICS, started, outcome)
+        self.stream(METRICS, |querier, pending| querier.run_instant(request, pending)).await
     }
 
     type SearchStream = Messages<pb::SearchResponse>;
@@ -227,9 +229,7 @@ impl StreamingQuerier for Querier {
     type SearchTagValuesV2Stream = Messages<pb::SearchTagValuesV2Response>;
 
     async fn search(&self, request: Request<pb::SearchRequest>) -> Result<Response<Self::SearchStream>, Status> {
-        let started = Instant::now();
-        let outcome = self.run_search(request).await;
-        self.finish("tempo_search_stream", started, outcome)
+        self.stream("tempo_search_stream", |querier, pending| querier.run_search(request, pending)).await
     }
 
     async fn search_tags(
@@ -266,21 +266,5 @@ impl StreamingQuerier for Querier {
         let started = Instant::now();
         let outcome = self.run_values(request, false).await.map(|a| vec![tags::values_v2_message(&a)]);
         self.finish("tempo_tag_values_stream", started, outcome)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn big_answers_are_split_and_keep_their_metrics() {
-        let trace =
-            pb::TraceSearchMetadata { root_trace_name: "x".repeat(300_000), ..pb::TraceSearchMetadata::default() };
-        let metrics = Some(pb::SearchMetrics { total_jobs: 2, ..pb::SearchMetrics::default() });
-        let parts = split(pb::SearchResponse { traces: vec![trace; 10], metrics });
-        assert!(parts.len() >= 3 && parts.iter().all(|p| p.metrics.is_some() && p.encoded_len() < 2 << 20));
-        assert_eq!(parts.iter().map(|p| p.traces.len()).sum::<usize>(), 10);
-        assert_eq!(split(pb::SearchResponse::default()).len(), 1);
     }
 }

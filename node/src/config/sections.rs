@@ -321,7 +321,7 @@ pub(crate) struct LimitsConfig {
     /// Number of samples that a PromQL query may read on one node, or hold on the node that answers it: 1 to
     /// 1000000000. A query that needs more is refused.
     pub(crate) query_samples: u64,
-    /// Duration in ms from which on a PromQL query is logged as slow. 0: never. See `docs/operations/slow-queries.md`.
+    /// Duration in ms from which on a PromQL or TraceQL query is logged as slow. 0: never. See `docs/operations/slow-queries.md`.
     pub(crate) slow_query_ms: u64,
     /// Time in seconds that samples and log lines may lie in the future: 0 to 43200. Later ones are refused. A new
     /// spread of a log stream begins no earlier than that.

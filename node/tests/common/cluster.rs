@@ -40,7 +40,7 @@ pub(crate) struct Cluster {
     pub(crate) otlp_grpc: String,
     /// Base URL of node 1's OTLP over HTTP.
     pub(crate) otlp_http: String,
-    /// Ports of node 1 for Jaeger's and Zipkin's clients, by listener.
+    /// Ports of node 1 for clients that send spans, by listener.
     pub(crate) receivers: BTreeMap<&'static str, u16>,
     dir: TempDir,
     _turn: MutexGuard<'static, ()>,
@@ -61,7 +61,7 @@ impl Cluster {
         let (http, rpc, otlp) = (&tcp[..NODES], &tcp[NODES..2 * NODES], &tcp[2 * NODES..]);
         let over_tcp = ["jaeger_grpc", "jaeger_http", "zipkin"].into_iter().zip(otlp[2..].iter().copied());
         let over_udp = ["jaeger_compact", "jaeger_binary"].into_iter().zip(udp[NODES..].iter().copied());
-        let receivers: BTreeMap<&str, u16> = over_tcp.chain(over_udp).collect();
+        let mut receivers: BTreeMap<&str, u16> = over_tcp.chain(over_udp).collect();
         let join: Vec<String> = udp[..NODES].iter().map(|port| format!("127.0.0.1:{port}")).collect();
         let (mut programs, mut commands) = (Vec::new(), Vec::new());
         for n in 0..NODES {
@@ -78,6 +78,7 @@ impl Cluster {
             programs.push(Program::start(&name(n), &mut command, dir.path()));
             commands.push(command);
         }
+        receivers.extend([("otlp_grpc", otlp[0]), ("otlp_http", otlp[1])]);
         let nodes = http.iter().map(|port| Node::at(*port)).collect();
         let (otlp_grpc, otlp_http) = (format!("127.0.0.1:{}", otlp[0]), format!("http://127.0.0.1:{}", otlp[1]));
         let mut cluster = Self { programs, commands, nodes, otlp_grpc, otlp_http, receivers, dir, _turn: turn };

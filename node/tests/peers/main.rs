@@ -16,3 +16,4 @@ mod prometheus_remote_write;
 mod promtool;
 mod receivers;
 mod shop_jsonl;
+mod traceql;

@@ -1,4 +1,4 @@
-"""Sends spans with one client of Jaeger or Zipkin.
+"""Sends spans with one client of Jaeger, Zipkin or OpenTelemetry.
 
 Usage: receivers.py CLIENT HOST PORT COUNT
 
@@ -7,6 +7,7 @@ Every span is called `work`, has the kind `server` and the tag `n`, and every th
 """
 
 import sys
+import time
 from typing import Callable
 
 
@@ -27,6 +28,8 @@ def with_opentelemetry(exporter: object, service: str, count: int) -> None:
                 with tracer.start_as_current_span("work", kind=SpanKind.SERVER, attributes={"n": child}) as span:
                     if child % 3 == 0:
                         span.set_status(Status(StatusCode.ERROR, "broken"))
+    # The shutdown drops the spans that a busy machine has not sent within 30 s.
+    provider.force_flush(300_000)
     provider.shutdown()
 
 
@@ -35,6 +38,62 @@ def jaeger_thrift_udp(host: str, port: int, service: str, count: int) -> None:
 
     exporter = JaegerExporter(agent_host_name=host, agent_port=port, udp_split_oversized_batches=True)
     with_opentelemetry(exporter, service, count)
+
+
+def jaeger_binary_udp(host: str, port: int, service: str, count: int) -> None:
+    from opentelemetry.exporter.jaeger.thrift import JaegerExporter
+    from thrift.protocol.TBinaryProtocol import TBinaryProtocol
+
+    exporter = JaegerExporter(agent_host_name=host, agent_port=port, udp_split_oversized_batches=True)
+    # The exporter has no option for the binary protocol.
+    agent = exporter._agent_client
+    agent.client = type(agent.client)(iprot=TBinaryProtocol(agent.buffer))
+    with_opentelemetry(Paced(exporter), service, count)
+
+
+class Paced:
+    """Waits after each packet, because the kernel drops a burst that exceeds the buffer of the receiving socket."""
+
+    def __init__(self, exporter) -> None:
+        self.exporter = exporter
+        self.shutdown = exporter.shutdown
+
+    def export(self, spans):
+        time.sleep(0.1)
+        return self.exporter.export(spans)
+
+
+def otlp_grpc(host: str, port: int, service: str, count: int) -> None:
+    from opentelemetry.exporter.otlp.proto.grpc.trace_exporter import OTLPSpanExporter
+
+    with_opentelemetry(OTLPSpanExporter(endpoint=f"{host}:{port}", insecure=True, timeout=60), service, count)
+
+
+def otlp_protobuf(host: str, port: int, service: str, count: int) -> None:
+    from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
+
+    with_opentelemetry(OTLPSpanExporter(endpoint=f"http://{host}:{port}/v1/traces", timeout=60), service, count)
+
+
+def otlp_json(host: str, port: int, service: str, count: int) -> None:
+    """Sends the SDK's messages in protobuf's JSON, with ids in hex as OTLP wants them."""
+    import base64
+    import re
+    from urllib.request import Request, urlopen
+
+    from google.protobuf.json_format import MessageToJson
+    from opentelemetry.exporter.otlp.proto.common.trace_encoder import encode_spans
+    from opentelemetry.sdk.trace.export import SpanExporter, SpanExportResult
+
+    class Exporter(SpanExporter):
+        def export(self, spans):
+            text = MessageToJson(encode_spans(spans), use_integers_for_enums=True)
+            text = re.sub(r'(?<=Id": ")[^"]+', lambda found: base64.b64decode(found[0]).hex(), text)
+            request = Request(f"http://{host}:{port}/v1/traces", text.encode(), {"Content-Type": "application/json"})
+            urlopen(request, timeout=30).close()
+            return SpanExportResult.SUCCESS
+
+    with_opentelemetry(Exporter(), service, count)
 
 
 def jaeger_thrift_http(host: str, port: int, service: str, count: int) -> None:
@@ -63,12 +122,12 @@ def zipkin_proto(host: str, port: int, service: str, count: int) -> None:
 
 
 def jaeger_client(host: str, port: int, service: str, count: int) -> None:
-    import time
-
     from jaeger_client import Config
 
     agent = {"reporting_host": host, "reporting_port": port}
-    config = Config({"sampler": {"type": "const", "param": 1}, "local_agent": agent}, service_name=service)
+    # On a busy machine, the default queue of 100 spans overflows, and many small packets fill the socket's buffer.
+    reporter = {"reporter_queue_size": 2 * count, "reporter_batch_size": 100}
+    config = Config({"sampler": {"type": "const", "param": 1}, "local_agent": agent, **reporter}, service_name=service)
     tracer = config.initialize_tracer()
     for n in range(count // 10):
         with tracer.start_span("work", tags={"span.kind": "server", "n": 10 * n}) as root:
@@ -115,6 +174,10 @@ def py_zipkin(encoding: str) -> Callable[[str, int, str, int], None]:
 
 CLIENTS: dict[str, Callable[[str, int, str, int], None]] = {
     "jaeger-thrift-udp": jaeger_thrift_udp,
+    "jaeger-binary-udp": jaeger_binary_udp,
+    "otlp-grpc": otlp_grpc,
+    "otlp-protobuf": otlp_protobuf,
+    "otlp-json": otlp_json,
     "jaeger-thrift-http": jaeger_thrift_http,
     "jaeger-grpc": jaeger_grpc,
     "zipkin-json": zipkin_json,

@@ -2,6 +2,7 @@
 mod gather;
 mod merge;
 mod metrics;
+mod slices;
 mod tags;
 
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use crate::traceql::trace::deduplicated;
 use crate::traceql::wire;
 use crate::traceql::zipkin::untangle;
 
-pub use metrics::{Exemplar, MetricsAnswer, MetricsRequest, MetricsSeries, metrics};
+pub use metrics::{Exemplar, MetricsAnswer, MetricsRequest, MetricsSeries, metrics, metrics_in_slices};
+pub use slices::OnSlice;
 pub use tags::{INTRINSIC_TAGS, tag_values, tag_values_v1, tags, tags_v1};
 
 /// All spans of one trace; none when no shard knows it. A server span that shares its id with a client span, as Zipkin has
@@ -78,4 +80,38 @@ pub async fn search(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, request: &Se
     held.set(traces.iter().map(TraceHit::weight).sum())?;
     let held = Some(Arc::new(held));
     Ok(SearchAnswer { traces, metrics: gathered.metrics, completeness: gathered.completeness, held })
+}
+
+/// Gives the answer of [`search`], and reports the traces of newer times while older ones are still searched.
+pub async fn search_in_slices(
+    scatter: &Arc<dyn Scatter>,
+    ctx: &QueryContext,
+    request: &SearchRequest,
+    report: &mut OnSlice<'_, SearchAnswer>,
+) -> Result<SearchAnswer> {
+    let mut slices = slices::Slices::new(request.end_ns.saturating_sub(request.start_ns).saturating_add(1), 1);
+    let mut whole = SearchAnswer::default();
+    let mut held = ctx.memory.open();
+    while let Some(slice) = slices.next(&whole.completeness) {
+        let (start_ns, end_ns) = (request.start_ns + slice.start, request.start_ns + (slice.end - 1));
+        let limit = request.limit.saturating_sub(whole.traces.len());
+        let mut part = search(scatter, ctx, &SearchRequest { start_ns, end_ns, limit, ..request.clone() }).await?;
+        // A trace belongs to the slice in which it starts. Those that start before the range belong to the last one.
+        let is_last = slice.start == 0;
+        part.traces.retain(|hit| is_last || hit.start_ns >= start_ns);
+        part.metrics.add(whole.metrics);
+        part.completeness.add_all(whole.completeness);
+        held.add(part.traces.iter().map(TraceHit::weight).sum())?;
+        let is_full = limit > 0 && part.traces.len() == limit;
+        if !is_last && !is_full {
+            report(slices.done(), &part)?;
+        }
+        whole.traces.append(&mut part.traces);
+        (whole.metrics, whole.completeness) = (part.metrics, part.completeness);
+        if is_full {
+            break;
+        }
+    }
+    // A late span may have moved the start of a trace into a second slice.
+    Ok(SearchAnswer { traces: merge::newest(whole.traces, request.limit), held: Some(Arc::new(held)), ..whole })
 }

@@ -6,5 +6,6 @@ mod metrics;
 mod roundtrip;
 mod rows;
 mod shop;
+mod slices;
 mod stages;
 pub(crate) mod support;

@@ -8,10 +8,12 @@ use std::sync::Arc;
 use trine_store::model::Value;
 
 use super::gather::gather;
+use super::slices::{OnSlice, Slices};
 use crate::error::{Error, Result};
 use crate::memory::Charge;
 use crate::scatter::{Completeness, QueryContext, Scatter};
-use crate::traceql::ast::{Body, MetricsExpr, Query, Static};
+use crate::stop::off_thread;
+use crate::traceql::ast::{Body, MetricsExpr, MetricsFunction, Query, Static};
 use crate::traceql::counting::{Grid, Sum, counted};
 use crate::traceql::fragment::{Ask, Series, SeriesMessage};
 use crate::traceql::model::SearchMetrics;
@@ -86,48 +88,160 @@ pub async fn metrics(
     ctx: &QueryContext,
     request: &MetricsRequest,
 ) -> Result<MetricsAnswer> {
-    let query = parse(&request.query)?;
-    validate(&query)?;
-    let Body::Metrics(expr) = &query.body else {
-        let message = "invalid TraceQL query: expected a metrics query, such as {} | rate()".to_owned();
-        return Err(Error::Parse { message });
-    };
-    let grid = Grid { start_ns: request.start_ns, step_ns: request.step_ns.max(1), count: request.count };
-    let sums: Vec<Sum> = counted(expr).iter().map(|counted| Sum::of(counted.function)).collect();
-    let mut partials: Vec<Partials> = sums.iter().map(|_| Partials::new()).collect();
-    let exemplars = exemplars_max(&query, request);
-    let ask = Series {
-        query: request.query.clone(),
-        start_ns: grid.start_ns,
-        step_ns: grid.step_ns,
-        count: grid.count,
-        exemplars: exemplars as u32,
-    };
-    let mut held = ctx.memory.open();
-    let gathered = gather(scatter, ctx, Ask::Series(ask), &mut |frame| {
-        for message in frame.series {
-            let function = message.function as usize;
-            let (Some(partials), Some(sum)) = (partials.get_mut(function), sums.get(function)) else {
-                return Err(Error::Corrupt { what: "TraceQL message", reason: "unknown function".to_owned() });
-            };
-            held.add(SERIES_BYTES + message.labels.len() as u64 + message.buckets.len() as u64 * BUCKET_BYTES)?;
-            merge(partials, *sum, message);
+    let mut run = Run::new(ctx, request)?;
+    run.count(scatter, run.grid, 0).await?;
+    run.finish().await
+}
+
+/// Gives the answer of [`metrics`], and reports the samples of newer times while older ones are still counted. A query whose
+/// samples depend on the whole range reports only its progress.
+pub async fn metrics_in_slices(
+    scatter: &Arc<dyn Scatter>,
+    ctx: &QueryContext,
+    request: &MetricsRequest,
+    report: &mut OnSlice<'_, MetricsAnswer>,
+) -> Result<MetricsAnswer> {
+    let mut run = Run::new(ctx, request)?;
+    let whole = run.grid;
+    let has_steps = whole.count > 1;
+    let shows_slices = has_steps && request.series_max == 0 && is_final_by_step(&run.expr);
+    let mut slices =
+        Slices::new(whole.end_ns().saturating_sub(whole.start_ns), if has_steps { whole.step_ns } else { 1 });
+    while let Some(slice) = slices.next(&run.completeness) {
+        let width_ns = slice.end - slice.start;
+        let step_ns = whole.step_ns.min(width_ns);
+        let grid = Grid { start_ns: whole.start_ns + slice.start, step_ns, count: (width_ns / step_ns) as u32 };
+        let first = (slice.start / whole.step_ns) as u32;
+        run.count(scatter, grid, first).await?;
+        if slice.start > 0 {
+            let _copy = ctx.memory.charge(if shows_slices { run.held.bytes() } else { 0 })?;
+            let shown = run.partials.iter().filter(|_| shows_slices).map(|all| buckets_of(all, first, grid.count));
+            let mut part = run.answer(grid, shown.collect()).await?;
+            part.series.retain(|series| shows_slices && !series.samples.is_empty());
+            report(slices.done(), &part)?;
         }
-        Ok(())
-    })
-    .await?;
-    // A series has a sample for every step, also where it counted nothing.
-    let samples = partials.iter().map(BTreeMap::len).sum::<usize>() as u64 * u64::from(grid.count);
-    held.add(samples.saturating_mul(SAMPLE_BYTES))?;
-    let mut series = evaluate(expr, grid, &mut partials.into_iter())?;
-    series.sort_by(combine::by_labels);
-    let truncated = request.series_max > 0 && series.len() > request.series_max;
-    if truncated {
-        series.truncate(request.series_max);
     }
-    finish::thin_out(&mut series, exemplars);
-    let held = Some(Arc::new(held));
-    Ok(MetricsAnswer { series, truncated, metrics: gathered.metrics, completeness: gathered.completeness, held })
+    run.finish().await
+}
+
+/// A query with the counts that the shards have sent.
+struct Run<'a> {
+    ctx: &'a QueryContext,
+    request: &'a MetricsRequest,
+    expr: Arc<MetricsExpr>,
+    grid: Grid,
+    exemplars: usize,
+    /// Counts of each first-stage function.
+    partials: Vec<Partials>,
+    /// Memory of `partials`.
+    held: Charge,
+    metrics: SearchMetrics,
+    completeness: Completeness,
+}
+
+impl<'a> Run<'a> {
+    fn new(ctx: &'a QueryContext, request: &'a MetricsRequest) -> Result<Self> {
+        let query = parse(&request.query)?;
+        validate(&query)?;
+        let exemplars = exemplars_max(&query, request);
+        let Body::Metrics(expr) = query.body else {
+            let message = "invalid TraceQL query: expected a metrics query, such as {} | rate()".to_owned();
+            return Err(Error::Parse { message });
+        };
+        Ok(Self {
+            ctx,
+            request,
+            partials: counted(&expr).iter().map(|_| Partials::new()).collect(),
+            expr: expr.into(),
+            grid: Grid { start_ns: request.start_ns, step_ns: request.step_ns.max(1), count: request.count },
+            exemplars,
+            held: ctx.memory.open(),
+            metrics: SearchMetrics::default(),
+            completeness: Completeness::default(),
+        })
+    }
+
+    /// Adds the counts over `grid` to the query's buckets from `first` on.
+    async fn count(&mut self, scatter: &Arc<dyn Scatter>, grid: Grid, first: u32) -> Result<()> {
+        let sums: Vec<Sum> = counted(&self.expr).iter().map(|counted| Sum::of(counted.function)).collect();
+        let ask = Series {
+            query: self.request.query.clone(),
+            start_ns: grid.start_ns,
+            step_ns: grid.step_ns,
+            count: grid.count,
+            // Each slice gets its share, so that the exemplars spread over the range.
+            exemplars: (self.exemplars as u32).saturating_mul(grid.count).div_ceil(self.grid.count.max(1)),
+        };
+        let gathered = gather(scatter, self.ctx, Ask::Series(ask), &mut |frame| {
+            for message in frame.series {
+                let function = message.function as usize;
+                let (Some(partials), Some(sum)) = (self.partials.get_mut(function), sums.get(function)) else {
+                    return Err(Error::Corrupt { what: "TraceQL message", reason: "unknown function".to_owned() });
+                };
+                self.held.add(merge(partials, *sum, first, message))?;
+            }
+            Ok(())
+        })
+        .await?;
+        self.metrics.add(gathered.metrics);
+        self.completeness.add_all(gathered.completeness);
+        Ok(())
+    }
+
+    async fn finish(mut self) -> Result<MetricsAnswer> {
+        let partials = std::mem::take(&mut self.partials);
+        self.answer(self.grid, partials).await
+    }
+
+    /// Makes the series of the counts over `grid`.
+    async fn answer(&self, grid: Grid, partials: Vec<Partials>) -> Result<MetricsAnswer> {
+        let each = counted(&self.expr).into_iter().zip(&partials);
+        let bytes = each.map(|(counted, all)| series_bytes(counted.function, all, grid)).fold(0, u64::saturating_add);
+        let held = self.ctx.memory.charge(bytes)?;
+        let expr = Arc::clone(&self.expr);
+        let mut series = off_thread(move || evaluate(&expr, grid, &mut partials.into_iter())).await?;
+        series.sort_by(combine::by_labels);
+        let truncated = self.request.series_max > 0 && series.len() > self.request.series_max;
+        if truncated {
+            series.truncate(self.request.series_max);
+        }
+        finish::thin_out(&mut series, self.exemplars);
+        let completeness = self.completeness.clone();
+        Ok(MetricsAnswer { series, truncated, metrics: self.metrics, completeness, held: Some(Arc::new(held)) })
+    }
+}
+
+/// Memory of the series of a function. Each has a sample for every step, also where it counted nothing.
+fn series_bytes(function: &MetricsFunction, partials: &Partials, grid: Grid) -> u64 {
+    let bytes = |(labels, partial): (&Vec<u8>, &Partial)| {
+        let count =
+            if let MetricsFunction::QuantileOverTime(_, all) = function { all.len() } else { partial.powers.len() };
+        let own = (labels.len() + size_of_val(&partial.exemplars[..])) as u64;
+        count as u64 * (SERIES_BYTES + own + u64::from(grid.count) * SAMPLE_BYTES)
+    };
+    partials.iter().map(bytes).fold(0, u64::saturating_add)
+}
+
+/// Whether a sample stays in the answer whatever other steps hold. A series of another step takes part in a rank with its zeros.
+fn is_final_by_step(expr: &MetricsExpr) -> bool {
+    match expr {
+        MetricsExpr::Aggregate { function, .. } => !matches!(function, MetricsFunction::Compare(..)),
+        MetricsExpr::Rank { .. } => false,
+        MetricsExpr::Filter { input, .. } => is_final_by_step(input),
+        MetricsExpr::Math { left, right, .. } => is_final_by_step(left) && is_final_by_step(right),
+        MetricsExpr::Number(_) => true,
+    }
+}
+
+/// Copies `count` buckets from `first` on and numbers them from 0. Exemplars stay for the complete answer.
+fn buckets_of(partials: &Partials, first: u32, count: u32) -> Partials {
+    let cut = |partial: &Partial| {
+        let powers = partial.powers.iter().map(|(power, cells)| {
+            (*power, cells.range(first..first + count).map(|(bucket, cell)| (bucket - first, *cell)).collect())
+        });
+        Partial { powers: powers.collect(), exemplars: Vec::new() }
+    };
+    partials.iter().map(|(labels, partial)| (labels.clone(), cut(partial))).collect()
 }
 
 fn exemplars_max(query: &Query, request: &MetricsRequest) -> usize {
@@ -139,20 +253,25 @@ fn exemplars_max(query: &Query, request: &MetricsRequest) -> usize {
     wanted.min(EXEMPLARS)
 }
 
-fn merge(partials: &mut Partials, sum: Sum, message: SeriesMessage) {
+/// Adds a message whose bucket 0 is the bucket `first`. Returns the bytes by which `partials` has grown.
+fn merge(partials: &mut Partials, sum: Sum, first: u32, message: SeriesMessage) -> u64 {
     let SeriesMessage { labels, power, buckets, counts, values, exemplars, .. } = message;
+    let own_bytes = SERIES_BYTES + labels.len() as u64;
     let partial = partials.entry(labels).or_default();
     let cells = partial.powers.entry(power).or_default();
+    let cells_before = cells.len();
     for (at, (bucket, count)) in buckets.into_iter().zip(counts).enumerate() {
         let value = values.get(at).copied().unwrap_or(0.0);
-        let cell = cells.entry(bucket);
+        let cell = cells.entry(first.saturating_add(bucket));
         cell.and_modify(|(before, total)| (*before, *total) = (*before + count, sum.add(*total, value)))
             .or_insert((count, value));
     }
+    let added = (cells.len() - cells_before + exemplars.len()) as u64;
     partial.exemplars.extend(exemplars.into_iter().filter_map(|exemplar| {
         let trace_id = exemplar.trace_id.try_into().ok()?;
         Some(Exemplar { trace_id, time_ms: exemplar.time_ns / 1_000_000, value: exemplar.value })
     }));
+    added * BUCKET_BYTES + if cells_before == 0 { own_bytes } else { 0 }
 }
 
 /// Series of an expression. Takes the partial counts of its first-stage functions from left to right.

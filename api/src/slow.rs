@@ -1,15 +1,16 @@
-//! The log of slow queries: one line for each PromQL query that took longer than `limits.slow_query_ms`, or failed after
-//! that long.
+//! The log of slow queries: one line for each PromQL or TraceQL query that took longer than `limits.slow_query_ms`, or
+//! failed after that long.
 use std::time::{Duration, Instant};
 
 use trine_query::promql::{InstantQuery, RangeQuery, Stats};
+use trine_query::traceql::{MetricsRequest, SearchMetrics, SearchQuery, SearchRequest};
 
 /// Longer texts are cut in the log.
 const TEXT_BYTES_MAX: usize = 4096;
 
 /// A query on its way, as the log will tell of it.
 #[derive(Debug)]
-pub(super) struct Watched {
+pub(crate) struct Watched {
     tenant: std::sync::Arc<str>,
     text: String,
     start_ms: i64,
@@ -19,6 +20,8 @@ pub(super) struct Watched {
     started: Instant,
     slow: Duration,
     stats: Stats,
+    /// Costs of a TraceQL query.
+    inspected: Option<SearchMetrics>,
     answered: Option<Instant>,
 }
 
@@ -46,19 +49,44 @@ impl Watched {
         let slow = if slow_ms == 0 { Duration::MAX } else { Duration::from_millis(slow_ms) };
         let (tenant, text) = (tenant.clone(), cut(query).to_owned());
         let (stats, answered) = (Stats::default(), None);
-        Self { tenant, text, start_ms, end_ms, step_ms, started, slow, stats, answered }
+        Self { tenant, text, start_ms, end_ms, step_ms, started, slow, stats, inspected: None, answered }
     }
 
-    pub(super) fn instant(tenant: &std::sync::Arc<str>, query: &InstantQuery, started: Instant, slow_ms: u64) -> Self {
+    pub(crate) fn instant(tenant: &std::sync::Arc<str>, query: &InstantQuery, started: Instant, slow_ms: u64) -> Self {
         Self::new(tenant, &query.query, (query.time_ms, query.time_ms, 0), started, slow_ms)
     }
 
-    pub(super) fn range(tenant: &std::sync::Arc<str>, query: &RangeQuery, started: Instant, slow_ms: u64) -> Self {
+    pub(crate) fn range(tenant: &std::sync::Arc<str>, query: &RangeQuery, started: Instant, slow_ms: u64) -> Self {
         Self::new(tenant, &query.query, (query.start_ms, query.end_ms, query.step_ms), started, slow_ms)
     }
 
+    pub(crate) fn search(tenant: &std::sync::Arc<str>, request: &SearchRequest, slow_ms: u64) -> Self {
+        let text = match &request.query {
+            SearchQuery::TraceQl(text) => cut(text).to_owned(),
+            SearchQuery::Tags { tags, .. } => {
+                tags.iter().map(|(k, v)| format!("{k}={v}")).collect::<Vec<_>>().join(" ")
+            }
+        };
+        let times_ms = [request.start_ns, request.end_ns, 0].map(|ns| ns / 1_000_000);
+        Self::new(tenant, &text, times_ms.into(), Instant::now(), slow_ms)
+    }
+
+    pub(crate) fn span_metrics(tenant: &std::sync::Arc<str>, request: &MetricsRequest, slow_ms: u64) -> Self {
+        let end_ns = request.start_ns.saturating_add(request.step_ns.saturating_mul(request.count.into()));
+        let times_ms = [request.start_ns, end_ns, request.step_ns].map(|ns| ns / 1_000_000);
+        Self::new(tenant, &request.query, times_ms.into(), Instant::now(), slow_ms)
+    }
+
+    /// The answer of a TraceQL query is there, with so many traces or series.
+    pub(crate) fn inspected(&mut self, metrics: SearchMetrics, results: usize) {
+        self.stats.series = results as u64;
+        self.stats.phases.fetch = self.started.elapsed();
+        self.inspected = Some(metrics);
+        self.answered = Some(Instant::now());
+    }
+
     /// The answer is there and is about to be written.
-    pub(super) fn answered(&mut self, stats: &Stats) {
+    pub(crate) fn answered(&mut self, stats: &Stats) {
         self.stats = *stats;
         self.answered = Some(Instant::now());
     }
@@ -96,6 +124,8 @@ impl Drop for Watched {
             series,
             samples_read,
             frame_bytes,
+            inspected_spans = self.inspected.map(|metrics| metrics.inspected_spans),
+            inspected_bytes = self.inspected.map(|metrics| metrics.inspected_bytes),
             total_ms = line.total_ms,
             plan_ms = line.plan_ms,
             fetch_ms = line.fetch_ms,
