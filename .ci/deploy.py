@@ -133,7 +133,7 @@ def grafana(folder):
         links = {
             "prometheus": [("exemplarTraceIdDestinations", "tempo")],
             "loki": [("derivedFields", "tempo")],
-            "tempo": [("tracesToLogsV2", "loki"), ("tracesToMetrics", "prometheus")],
+            "tempo": [("tracesToLogsV2", "loki"), ("tracesToMetrics", "prometheus"), ("serviceMap", "prometheus")],
         }
         for source in sources:
             for key, kind in links[source["type"]]:

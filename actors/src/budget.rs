@@ -27,6 +27,8 @@ pub struct Shares {
     pub replay: u64,
     /// Memory of running queries: what they read, group, sort and answer.
     pub query: u64,
+    /// Counters, span ids and open edges of metrics from traces, in all shards.
+    pub generator: u64,
 }
 
 impl Shares {
@@ -43,6 +45,7 @@ impl Shares {
             heads_replay: budget_bytes / 10 * 3,
             replay: budget_bytes / 64,
             query: budget_bytes / 5,
+            generator: budget_bytes / 16,
         }
     }
 }

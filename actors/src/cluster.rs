@@ -157,6 +157,13 @@ impl Cluster {
         &self.services.registers
     }
 
+    /// State of the metrics from traces in each shard that this node leads.
+    pub fn generators(&self) -> Vec<(u32, Arc<trine_store::generator::Status>)> {
+        let handles = self.context.handles();
+        let led = handles.values().filter(|handle| handle.group.status().is_leader);
+        led.map(|handle| (handle.shard, handle.observed().generator.load_full())).collect()
+    }
+
     /// The shard of a slot; 0 before the node belongs to a cluster.
     pub fn shard_of(&self, slot: Slot) -> u32 {
         self.context.shard_of(slot)

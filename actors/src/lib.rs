@@ -5,7 +5,7 @@
 //! ```text
 //! cluster                                                boots the node, serves its peers
 //! router scatter spread scrub ledger limits retention settings
-//! registers steward balancer                                       services, each with its own state
+//! registers steward balancer generator                   services, each with its own state
 //! context                                                configuration, identity and handles for all services
 //! background                                             long work, one run at a time
 //! rpc                                                    messages between nodes, clients of peers
@@ -32,6 +32,7 @@ pub mod disk;
 pub mod error;
 #[doc(hidden)]
 pub mod fuzz;
+mod generator;
 pub mod gossip;
 pub mod healing;
 pub mod identity;
@@ -50,6 +51,7 @@ pub mod retention;
 pub mod router;
 pub mod rpc;
 pub mod ruler;
+mod sample_parts;
 pub mod scatter;
 mod scrub;
 mod settings;

@@ -31,7 +31,7 @@ pub use operations::{
 pub use rules::{StoredGroup, StoredGroups};
 pub use settings::{
     ChangeRecord, ChangeState, ImportError, ImportedLimits, LimitsSource, NewValues, Row, Setting, SettingError,
-    SettingsChange, SettingsRows, SettingsTable, hours_of, import_limits,
+    SettingValue, SettingsChange, SettingsRows, SettingsTable, hours_of, import_limits,
 };
 pub use spread::{SpreadRecord, StreamPlaces};
 pub use state::{GoneNode, LeavingReplica, MetaState, NodeRecord, ReplicaRecord, ShardRecord};

@@ -10,6 +10,7 @@ use trine_store::shard::{Conflict, OverLimit, PartOutcome};
 
 use crate::context::NodeContext;
 use crate::error::{PeerError, WriteError};
+use crate::generator::Generators;
 use crate::limits::Limits;
 use crate::rpc::answer;
 use crate::rpc::proto::{self, part_result};
@@ -40,11 +41,17 @@ pub(crate) struct Router {
     /// Counts what leaders on this node take.
     hot: Arc<HotStreams>,
     limits: Arc<Limits>,
+    generators: Arc<Generators>,
 }
 
 impl Router {
-    pub(crate) fn new(context: Arc<NodeContext>, hot: Arc<HotStreams>, limits: Arc<Limits>) -> Self {
-        Self { context, hot, limits }
+    pub(crate) fn new(
+        context: Arc<NodeContext>,
+        hot: Arc<HotStreams>,
+        limits: Arc<Limits>,
+        generators: Arc<Generators>,
+    ) -> Self {
+        Self { context, hot, limits, generators }
     }
 
     /// Hands a part to a shard's replica on this node.
@@ -53,6 +60,7 @@ impl Router {
         match (handle, self.context.closed.load().get(&shard)) {
             (Some(handle), _) => {
                 let (part, left_out) = self.limits.admit_series(&handle, part).await;
+                self.generators.before_part(&handle, &part);
                 let outcome = match &left_out {
                     // Nothing is left to store.
                     Some(left_out) if left_out.is_all => PartOutcome::default(),

@@ -7,6 +7,7 @@ mod error;
 mod expiry;
 mod failure;
 mod fetch;
+mod generator;
 mod handle;
 mod healer;
 mod hot;

@@ -486,6 +486,27 @@ impl Cluster {
         .await
     }
 
+    /// Changes settings of the cluster, and waits until every node shows these values.
+    pub async fn change_settings(&self, values: &[(&str, &str)]) -> Result<()> {
+        let url = |n: usize| format!("http://{}/admin/v1/settings", self.http(n));
+        let settings: serde_json::Value = values.iter().copied().collect();
+        let ask = |request: reqwest::RequestBuilder| async {
+            let reply = request.timeout(READY_PATIENCE).send().await.and_then(reqwest::Response::error_for_status);
+            reply.map_err(|e| e.to_string())?.json::<serde_json::Value>().await.map_err(|e| e.to_string())
+        };
+        let change = || ask(self.http.patch(url(0)).json(&serde_json::json!({ "settings": settings })));
+        wait::until("a change of the settings", READY_PATIENCE, change).await?;
+        for n in 0..self.len() {
+            wait::until("the new settings", READY_PATIENCE, || async {
+                let shown = ask(self.http.get(url(n))).await?;
+                let is_new = values.iter().all(|(name, value)| shown["cluster"][name] == *value);
+                if is_new { Ok(()) } else { Err(shown.to_string()) }
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
     /// Positions of nodes, those that lead most shards first.
     pub async fn by_leaders(&self) -> Result<Vec<usize>> {
         let states: Vec<NodeState> = self.admin(self.some_running()).nodes().await?;

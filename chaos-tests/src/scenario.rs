@@ -3,6 +3,7 @@ mod alerts;
 mod back_to_one;
 mod bad_input;
 mod check;
+mod counting;
 mod grow;
 mod hot_stream;
 mod kill_all;
@@ -35,6 +36,7 @@ use crate::settings::Settings;
 pub use alerts::alerts;
 pub use back_to_one::back_to_one;
 pub use bad_input::bad_input;
+pub use counting::counting;
 pub use grow::grow;
 pub use hot_stream::hot_stream;
 pub use kill_all::kill_all;
@@ -104,6 +106,7 @@ pub const ALL: &[Scenario] = scenarios![
     only_replica_lost,
     retry_crosses,
     hot_stream,
+    counting,
     alerts,
     wrong_clock,
     upgrade

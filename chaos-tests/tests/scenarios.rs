@@ -53,6 +53,7 @@ tests![
     only_replica_lost,
     retry_crosses,
     hot_stream,
+    counting,
     alerts,
     wrong_clock,
     upgrade

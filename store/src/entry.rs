@@ -20,10 +20,13 @@
 //!   level(uvarint)
 //! kind 7, change a register (from level 2 on):
 //!   key slot(u16) replaces value seen              compare-and-swap of a small value
+//! kind 8, steer the metrics generator (from level 2 on):
+//!   command                                        `docs/formats/generator.md`
 //! ```
 //! All counts, positions, references and lengths are uvarints.
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::facts::CompactRequest;
+use crate::generator::Command;
 use crate::level::Level;
 use crate::limits::{Cutoffs, DeleteSeries};
 use crate::model::{Signal, TENANT_BYTES_MAX};
@@ -98,6 +101,7 @@ pub enum Entry<'a> {
         change: RegisterChange,
         seen: u64,
     },
+    Generator(Command),
 }
 
 impl<'a> Entry<'a> {
@@ -123,6 +127,7 @@ impl<'a> Entry<'a> {
             7 => whole(&mut r, |r| {
                 Ok(Self::Register { change: RegisterChange::decode(r)?, seen: r.uvarint("last log index")? })
             }),
+            8 => whole(&mut r, |r| Command::decode(r).map(Self::Generator)),
             other => Err(Error::Unknown { what: "entry kind", value: u64::from(other), at: 1 }),
         }
     }
@@ -247,6 +252,13 @@ pub fn encode_register(change: &RegisterChange, seen: u64) -> Vec<u8> {
     let mut out = vec![ENTRY_VERSION, 7];
     change.encode(&mut out);
     put_uvarint(&mut out, seen);
+    out
+}
+
+/// Encodes a command for the metrics generator. The cluster must have level 2.
+pub fn encode_generator(command: &Command) -> Vec<u8> {
+    let mut out = vec![ENTRY_VERSION, 8];
+    command.encode(&mut out);
     out
 }
 
@@ -452,7 +464,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn garbage_never_panics(mut bytes: Vec<u8>, kind in 0u8..8) {
+        fn garbage_never_panics(mut bytes: Vec<u8>, kind in 0u8..9) {
             if kind > 0 { bytes.splice(0..0, [1, kind]); }
             let _unchecked = Entry::decode(&bytes);
         }

@@ -12,6 +12,7 @@ mod facts;
 pub(crate) mod faults;
 #[doc(hidden)]
 pub mod fuzz;
+pub mod generator;
 pub mod go_string;
 pub mod index;
 pub mod inspect;

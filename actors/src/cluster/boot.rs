@@ -510,6 +510,7 @@ async fn run_services(context: Arc<NodeContext>, services: Arc<Services>, log: A
         tokio::spawn(leave::lead_nothing_when_asked(context.clone())),
         tokio::spawn(watches::measure_disk(context.clone())),
         tokio::spawn(balancer::run(context.clone())),
+        tokio::spawn(services.clone().generate()),
     ];
     let scrubbing = tokio::spawn(services.scrubber.clone().schedule());
     let deleting = tokio::spawn(crate::deletions::finish(context.clone()));

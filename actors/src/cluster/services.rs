@@ -3,6 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::context::NodeContext;
+use crate::generator::Generators;
 use crate::ledger::NodeLedger;
 use crate::limits::Limits;
 use crate::registers::ClusterRegisters;
@@ -30,14 +31,27 @@ pub(crate) struct Services {
     pub(super) merges: Arc<Merges>,
     pub(super) ruler: Arc<Ruler>,
     pub(super) limits: Arc<Limits>,
+    pub(super) generators: Arc<Generators>,
 }
 
 impl Services {
+    /// Writes metrics from traces for as long as the node runs. Their samples count as received by this node.
+    pub(super) async fn generate(self: Arc<Self>) {
+        let services = &*self;
+        let write = |parts: Vec<(u32, bytes::Bytes)>| async move {
+            let on_their_way = services.ledger.intake.begin(parts.iter().map(|(_, part)| part));
+            on_their_way.acknowledge(&services.router.write(parts).await?);
+            Ok(())
+        };
+        self.generators.run(write).await;
+    }
+
     pub(super) fn new(context: &Arc<NodeContext>) -> Self {
         let config = &context.config;
         let hot = Arc::new(HotStreams::new(Duration::from_millis(config.spread_after_ms)));
         let limits = Arc::new(Limits::new(context.clone()));
-        let router = Router::new(context.clone(), hot.clone(), limits.clone());
+        let generators = Arc::new(Generators::new(context.clone()));
+        let router = Router::new(context.clone(), hot.clone(), limits.clone(), generators.clone());
         let scatter = ClusterScatter::new(context.clone());
         let ledger = Arc::new(NodeLedger::new(context.clone()));
         let spreader = Arc::new(Spreader::new(context.clone(), hot));
@@ -50,6 +64,7 @@ impl Services {
                 spreader.clone(),
             )),
             limits,
+            generators,
             registers: ClusterRegisters::new(context.clone()),
             router,
             scatter,

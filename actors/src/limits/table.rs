@@ -52,7 +52,7 @@ impl From<&SettingsRows> for LimitsTable {
     fn from(rows: &SettingsRows) -> Self {
         let limits = |own: Option<&Row>| {
             let value =
-                |limit: Setting| own.and_then(|row| row.get(&limit)).or_else(|| rows.cluster.get(&limit)).copied();
+                |limit: Setting| own.and_then(|row| row.get(&limit)).or_else(|| rows.cluster.get(&limit))?.number();
             let set = Setting::LIMITS.into_iter().filter_map(|limit| Some((limit, value(limit).filter(|v| *v > 0)?)));
             let set: BTreeMap<Setting, u64> = set.collect();
             (!set.is_empty()).then(|| Arc::new(TenantLimits(set)))

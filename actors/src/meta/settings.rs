@@ -2,9 +2,12 @@
 //!
 //! A change that shortens a retention or takes copies away deletes data, so it waits and can be undone until it is in force. The leader of the
 //! metadata enforces it by the clocks of all nodes.
+mod generator;
 mod import;
 mod limit;
+mod list;
 mod setting;
+mod value;
 
 use std::collections::BTreeMap;
 
@@ -13,6 +16,7 @@ use trine_store::model::TENANT_BYTES_MAX;
 
 pub use import::{ImportError, ImportedLimits, LimitsSource, import_limits};
 pub use setting::{Setting, SettingError, hours_of};
+pub use value::SettingValue;
 
 use crate::ages::{Ages, SignalAges};
 use crate::words::Refusal;
@@ -23,9 +27,11 @@ const TENANTS_MAX: usize = 1024;
 const WAITING_MAX: usize = 64;
 /// Changes that are remembered, waiting ones included.
 const CHANGES_MAX: usize = 128;
+/// Bytes of all lists of one change.
+const LISTS_BYTES_MAX: usize = 128 << 10;
 
 /// Values by setting. The meaning and unit of a value are those of its [`Setting`].
-pub type Row = BTreeMap<Setting, u64>;
+pub type Row = BTreeMap<Setting, SettingValue>;
 
 /// Values of the cluster and its tenants.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,27 +45,36 @@ pub struct SettingsRows {
 impl SettingsRows {
     /// The first rows of a cluster.
     pub fn new(ages: &Ages, replication_factor: u64) -> Self {
-        let row = |ms: SignalAges| Setting::AGES.into_iter().zip(ms).collect::<Row>();
-        let others = Setting::ALL.into_iter().map(|setting| (setting, setting.first_value()));
+        let row = |ms: SignalAges| Setting::AGES.into_iter().zip(ms.map(SettingValue::Number)).collect::<Row>();
+        let others = Setting::ALL.into_iter().map(|setting| (setting, SettingValue::Number(setting.first_value())));
         let mut cluster: Row = others.chain(row(ages.all_ms)).collect();
-        cluster.insert(Setting::ReplicationFactor, replication_factor);
+        cluster.insert(Setting::ReplicationFactor, SettingValue::Number(replication_factor));
         let tenants = ages.tenants_ms.iter().map(|(tenant, ms)| (tenant.clone(), row(*ms))).collect();
         Self { cluster, tenants }
     }
 
     /// Value for a tenant, or for the whole cluster if no tenant is named.
     pub fn get(&self, tenant: Option<&str>, setting: Setting) -> u64 {
+        self.value(tenant, setting).and_then(SettingValue::number).unwrap_or_else(|| setting.first_value())
+    }
+
+    /// Number or list for a tenant or the cluster, as people write it.
+    pub fn text(&self, tenant: Option<&str>, setting: Setting) -> String {
+        self.value(tenant, setting).map_or_else(|| setting.text(setting.first_value()), |value| setting.show(value))
+    }
+
+    fn value(&self, tenant: Option<&str>, setting: Setting) -> Option<&SettingValue> {
         let own = tenant.and_then(|tenant| self.tenants.get(tenant)?.get(&setting));
-        own.or_else(|| self.cluster.get(&setting)).copied().unwrap_or_else(|| setting.first_value())
+        own.or_else(|| self.cluster.get(&setting))
     }
 
     /// The value that the row of a change has now.
-    fn own(&self, change: &SettingsChange, setting: Setting) -> Option<u64> {
+    fn own(&self, change: &SettingsChange, setting: Setting) -> Option<SettingValue> {
         let row = match &change.tenant {
             None => Some(&self.cluster),
             Some(tenant) => self.tenants.get(tenant),
         };
-        row?.get(&setting).copied()
+        row?.get(&setting).cloned()
     }
 
     /// Retention of every tenant.
@@ -92,12 +107,12 @@ impl SettingsRows {
 }
 
 /// New values of settings. `None` removes a tenant's own value, so that the cluster's counts again.
-pub type NewValues = BTreeMap<Setting, Option<u64>>;
+pub type NewValues = BTreeMap<Setting, Option<SettingValue>>;
 
 fn set(row: &mut Row, values: &NewValues) {
     for (setting, value) in values {
         match value {
-            Some(value) => drop(row.insert(*setting, *value)),
+            Some(value) => drop(row.insert(*setting, value.clone())),
             None => drop(row.remove(setting)),
         }
     }
@@ -138,6 +153,10 @@ impl SettingsChange {
         if values.is_empty() && others.values().all(BTreeMap::is_empty) {
             return Err(SettingError::Nothing);
         }
+        let all = others.values().chain([&values]).flat_map(BTreeMap::values).flatten();
+        if all.filter_map(SettingValue::text).map(str::len).sum::<usize>() > LISTS_BYTES_MAX {
+            return Err(SettingError::LongLists { bytes_max: LISTS_BYTES_MAX });
+        }
         Ok(Self { tenant: tenant.map(str::to_owned), values, others })
     }
 
@@ -161,7 +180,7 @@ fn values_of<'t>(
     let read = |(name, text): (&str, &str)| {
         let setting = Setting::from_name(name)?;
         setting.check_tenant(is_of_tenant)?;
-        Ok((setting, setting.parse(text, is_of_tenant)?))
+        Ok((setting, setting.parse_value(text, is_of_tenant)?))
     };
     texts.into_iter().map(read).collect()
 }
@@ -183,7 +202,7 @@ pub struct ChangeRecord {
     pub request: u64,
     pub change: SettingsChange,
     /// Own values of the row before the change, of the settings that it names.
-    pub before: BTreeMap<Setting, Option<u64>>,
+    pub before: NewValues,
     /// Unix ms.
     pub made_ms: u64,
     /// Time from which the change is in force, Unix ms.

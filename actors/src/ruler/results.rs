@@ -1,57 +1,18 @@
 //! Results of rules on their way to the shards.
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use prost::Message;
 use trine_query::promql::MatrixSeries;
 use trine_query::promql::histogram::Histogram;
 use trine_query::promql::histogram::wire::HistogramMessage;
 use trine_query::rules::Sample;
-use trine_store::model::signal::{key_hash, slot_of_hash};
-use trine_store::model::{Labels, Slot};
-use trine_store::part::{METRICS_PART_BYTES_TARGET, MetricsPartBuilder, SampleKind};
+use trine_store::model::Slot;
+
+use crate::sample_parts::Parts;
 
 /// Samples of a series that are added to a part at a time.
 const SAMPLES_AT_ONCE: usize = 1_000;
 
-/// Parts that fill up with one tenant's results, each with its shard.
-struct Parts<'a, F> {
-    tenant: &'a str,
-    origin: u128,
-    shard_of: F,
-    open: BTreeMap<u32, MetricsPartBuilder>,
-    full: Vec<(u32, Bytes)>,
-}
-
-impl<'a, F: Fn(Slot) -> u32> Parts<'a, F> {
-    fn new(tenant: &'a str, origin: u128, shard_of: F) -> Self {
-        Self { tenant, origin, shard_of, open: BTreeMap::new(), full: Vec::new() }
-    }
-
-    /// Writes to the open part of a series' shard.
-    fn write(&mut self, labels: &Labels, write: impl FnOnce(&mut MetricsPartBuilder, u32)) {
-        let hash = key_hash(self.tenant, labels.as_bytes());
-        let shard = (self.shard_of)(slot_of_hash(hash));
-        let new = || MetricsPartBuilder::new(self.tenant).with_origin(self.origin);
-        let part = self.open.entry(shard).or_insert_with(new);
-        let series = part.series(hash, labels.as_bytes());
-        write(part, series);
-        if part.bytes_len() >= METRICS_PART_BYTES_TARGET {
-            self.full.push((shard, part.take().into()));
-        }
-    }
-
-    fn histogram(&mut self, labels: &Labels, time_ms: i64, histogram: &Histogram) {
-        let message = HistogramMessage { timestamp: time_ms, ..HistogramMessage::from(histogram) };
-        self.write(labels, |part, series| {
-            part.blob(series, SampleKind::FloatHistogram, time_ms, &message.encode_to_vec());
-        });
-    }
-
-    fn finish(self) -> Vec<(u32, Bytes)> {
-        let open = self.open.into_iter().filter(|(_, part)| !part.is_empty());
-        self.full.into_iter().chain(open.map(|(shard, part)| (shard, part.finish().into()))).collect()
-    }
+fn message(time_ms: i64, histogram: &Histogram) -> HistogramMessage {
+    HistogramMessage { timestamp: time_ms, ..HistogramMessage::from(histogram) }
 }
 
 /// Parts of the samples of one tenant, each with its shard.
@@ -59,10 +20,10 @@ pub(super) fn parts(tenant: &str, samples: &[Sample], shard_of: impl Fn(Slot) ->
     let mut parts = Parts::new(tenant, 0, shard_of);
     for sample in samples {
         match &sample.histogram {
-            None => parts.write(&sample.labels, |part, series| {
+            None => parts.write(sample.labels.as_bytes(), |part, series| {
                 part.floats(series, [(sample.time_ms, sample.value.to_bits())].into_iter());
             }),
-            Some(histogram) => parts.histogram(&sample.labels, sample.time_ms, histogram),
+            Some(histogram) => parts.histogram(sample.labels.as_bytes(), &message(sample.time_ms, histogram)),
         }
     }
     parts.finish()
@@ -77,12 +38,12 @@ pub(super) fn parts_of_series(
     let mut parts = Parts::new(tenant, origin, shard_of);
     for MatrixSeries { labels, points, histograms } in found {
         for points in points.chunks(SAMPLES_AT_ONCE) {
-            parts.write(labels, |part, series| {
+            parts.write(labels.as_bytes(), |part, series| {
                 part.floats(series, points.iter().map(|(time_ms, value)| (*time_ms, value.to_bits())));
             });
         }
         for (time_ms, histogram) in histograms {
-            parts.histogram(labels, *time_ms, histogram);
+            parts.histogram(labels.as_bytes(), &message(*time_ms, histogram));
         }
     }
     parts.finish()
@@ -90,7 +51,9 @@ pub(super) fn parts_of_series(
 
 #[cfg(test)]
 mod tests {
-    use trine_store::part::PartRef;
+    use trine_store::model::Labels;
+    use trine_store::model::signal::slot_of_hash;
+    use trine_store::part::{METRICS_PART_BYTES_TARGET, PartRef};
 
     use super::*;
 

@@ -16,7 +16,7 @@ use trine_store::shard::{
     Applied, BlockDamage, Compacted, Compaction, FileError, Ledger, LogPosition, Manifest, OpenBlocks, SealJob, Sealed,
     ShardState, ShardView,
 };
-use trine_store::{rows, tsdb};
+use trine_store::{generator, rows, tsdb};
 
 use super::error::{Failed, WorkError};
 use super::fetch::Copying;
@@ -59,6 +59,8 @@ pub struct Observed {
     pub load: Load,
     /// Progress of the copy that the replica needs before it can take part.
     pub copying: Copying,
+    /// Summary of the metrics from traces.
+    pub generator: ArcSwap<generator::Status>,
 }
 
 impl Observed {
@@ -187,6 +189,7 @@ impl ShardActor {
         self.observed.head_bytes.store(head, Ordering::Relaxed);
         self.observed.head_facts.store(self.state.head_facts(), Ordering::Relaxed);
         self.observed.level.store(self.state.level().number(), Ordering::Relaxed);
+        self.observed.generator.store(Arc::new(self.state.generator().status()));
         let now = head + self.sealing_bytes.iter().sum::<u64>();
         self.budget.heads_changed(self.accounted_bytes, now);
         self.accounted_bytes = now;

@@ -114,6 +114,12 @@ impl ShardHandle {
         Ok(self.propose_entry(payload, ends_table).await?.index)
     }
 
+    /// Queues an entry ahead of all later parts, and does not wait for it. Returns whether the queue had room.
+    pub(crate) fn propose_ahead(&self, payload: Vec<u8>) -> bool {
+        let (done, _) = oneshot::channel();
+        self.work.try_send(Work::Entry { payload: payload.into(), ends_table: false, done }).is_ok()
+    }
+
     async fn propose_entry(&self, payload: Vec<u8>, ends_table: bool) -> Result<Answered, SubmitError> {
         let (done, proposed) = oneshot::channel();
         let work = Work::Entry { payload: payload.into(), ends_table, done };

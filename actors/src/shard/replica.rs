@@ -113,6 +113,7 @@ impl Replica {
             no_room: AtomicBool::new(false),
             load: Load::default(),
             copying: Copying::default(),
+            generator: ArcSwap::default(),
         });
         let (writing, merging) = (Arc::new(Semaphore::new(1)), Arc::new(Semaphore::new(1)));
         let parts = ActorParts {

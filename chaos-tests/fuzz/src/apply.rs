@@ -3,7 +3,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use trine_store::codec::Error;
-use trine_store::entry::{Entry, SealReason, WriteEntryBuilder, check_body, encode_seal};
+use trine_store::entry::{
+    Entry, SealReason, WriteEntryBuilder, check_body, encode_generator, encode_raise, encode_seal,
+};
+use trine_store::generator::{ALL_TENANTS, Clock, Command, Feature, Saved, Settings};
+use trine_store::level::Level;
 use trine_store::part::PartRef;
 use trine_store::rows;
 use trine_store::shard::{
@@ -29,7 +33,44 @@ impl Default for Log {
     }
 }
 
+/// Entries that turn all processors of metrics from traces on, for spans of any time.
+pub(crate) fn generator_entries() -> [Vec<u8>; 4] {
+    use Feature as F;
+    let metrics = [F::Calls, F::Latency, F::Requests, F::RequestLatency, F::TargetInfo, F::HostInfo];
+    let options = [F::ClassicHistograms, F::NativeHistograms, F::MessagingLatency, F::SpanThreshold];
+    let settings = Settings {
+        features: metrics.into_iter().chain(options).collect(),
+        slack_ms: 1 << 50,
+        wait_ms: 1,
+        span_dimensions: vec!["k".to_owned()],
+        graph_dimensions: vec!["k".to_owned()],
+        span_buckets: vec![1.0],
+        ..Settings::default()
+    };
+    let rows = vec![(ALL_TENANTS.into(), Some(Arc::new(settings)))];
+    [
+        encode_raise(Level::SECOND),
+        encode_generator(&Command::Configure { version: 1, rows }),
+        encode_generator(&Command::Clock(Clock { now_ms: 9, bytes_max: 1 << 20, shards_count: 1 })),
+        encode_generator(&Command::Collect { time_ms: 9, interval_ms: 1, stored_ms: 0 }),
+    ]
+}
+
 impl Log {
+    /// A shard that makes metrics from traces.
+    pub(crate) fn counting() -> Self {
+        let mut log = Self::default();
+        for entry in generator_entries() {
+            log.apply(&entry).expect("an entry that was just built");
+        }
+        log
+    }
+
+    /// State of the metrics from traces.
+    pub(crate) fn generator(&self) -> Saved {
+        self.state.generator().save()
+    }
+
     /// Checks a part as a leader does, and applies it. An error is the leader's refusal.
     pub(crate) fn write(&mut self, part: &[u8]) -> Result<PartOutcome, Error> {
         let part = PartRef::decode(part)?;
@@ -64,6 +105,8 @@ impl Log {
 
 /// The blocks of a seal, in memory, each read again and compared with its digest.
 fn written(job: &SealJob) -> OpenBlocks {
+    let saved = job.generator.save();
+    assert_eq!(saved.restore().save(), saved, "the generator comes back");
     let mut blocks = OpenBlocks::default();
     let mut file = Vec::new();
     tsdb::seal(&job.metrics, &mut file).expect("metrics are sealed");
@@ -83,7 +126,7 @@ fn written(job: &SealJob) -> OpenBlocks {
 
 /// A part from another node.
 fn part(bytes: &[u8]) {
-    let mut log = Log::default();
+    let mut log = Log::counting();
     if log.write(bytes).is_ok() {
         drop(log.view());
         log.write(bytes).expect("a part is taken again");

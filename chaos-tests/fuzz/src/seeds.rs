@@ -10,7 +10,7 @@ use trine_query::fragment::{Fragment, Language};
 use trine_query::scatter::{Item, QueryContext, Scatter};
 use trine_raft::fuzz as raft;
 use trine_store::codec::put_uvarint;
-use trine_store::entry::{SealReason, WriteEntryBuilder, encode_raise, encode_register, encode_seal};
+use trine_store::entry::{SealReason, WriteEntryBuilder, encode_register, encode_seal};
 use trine_store::level::Level;
 use trine_store::model::{AttrsBuilder, LabelsBuilder, Scope, Signal, Value, intrinsic};
 use trine_store::part::{MetricsPartBuilder, PartRef, RowsPartBuilder, SampleKind};
@@ -162,7 +162,7 @@ fn entries() -> Vec<Vec<u8>> {
         })
         .collect();
     entries.push(encode_seal(SealReason::HeadAge));
-    entries.push(encode_raise(Level::SECOND));
+    entries.extend(crate::apply::generator_entries());
     entries.push(encode_register(&register_change(0, b"v"), 4));
     entries
 }
@@ -178,7 +178,9 @@ fn manifests() -> Vec<Vec<u8>> {
     {
         registers.change(index, change, index).expect("a register of the right version");
     }
-    let second = Manifest { level: Level::SECOND, registers, ..manifest() };
+    let mut log = crate::apply::Log::counting();
+    log.write(&rows_part(Signal::Traces)).expect("a part that was just built");
+    let second = Manifest { level: Level::SECOND, registers, generator: log.generator(), ..manifest() };
     vec![manifest().encode(), second.encode()]
 }
 

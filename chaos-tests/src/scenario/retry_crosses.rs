@@ -40,6 +40,8 @@ struct Kept<'c> {
 pub async fn retry_crosses(settings: Settings) -> Result<Report> {
     let mut report = Report::new("retry_crosses", settings);
     let mut cluster = Cluster::start(Options::nodes(3).with(&spread::ARGUMENTS)).await?;
+    // Spans of the present would make samples, and the ledger must have exactly those of the clients.
+    cluster.change_settings(&[("metrics_generator.processors", "none")]).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::from_now("retry-crosses")));
     let mut kept = Kept { client: &client, ledger: &ledger, batches: Vec::new(), turn: 0 };
     let leader = cluster.by_leaders().await?[0];

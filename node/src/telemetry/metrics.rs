@@ -2,6 +2,7 @@
 //! `docs/metrics.md`.
 #[cfg(test)]
 mod document;
+mod generator;
 mod rules;
 
 use std::collections::BTreeMap;
@@ -403,7 +404,7 @@ impl NodeMetrics {
 impl MetricsSource for NodeMetrics {
     fn families(&self) -> Vec<MetricFamily> {
         let snapshot = Snapshot::new(&self.cluster);
-        let of_rules = rules::METRICS.iter().map(|metric| metric.family(&self.cluster));
-        METRICS.iter().map(|metric| metric.family(&snapshot)).chain(of_rules).collect()
+        let others = rules::METRICS.iter().chain(generator::METRICS).map(|metric| metric.family(&self.cluster));
+        METRICS.iter().map(|metric| metric.family(&snapshot)).chain(others).collect()
     }
 }

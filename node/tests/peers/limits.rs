@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Time after which a change of a setting is in force on every node.
 const KNOWN_AFTER: Duration = Duration::from_secs(5);
 
-async fn set(cluster: &Cluster, tenant: &str, settings: Value) {
+pub(crate) async fn set(cluster: &Cluster, tenant: &str, settings: Value) {
     until("settings of the new cluster", PATIENCE, || async {
         cluster.nodes[2].http.try_get("/admin/v1/settings", &[]).await?.success()
     })

@@ -15,5 +15,6 @@ mod prometheus_reads;
 mod prometheus_remote_write;
 mod promtool;
 mod receivers;
+mod service_graph;
 mod shop_jsonl;
 mod traceql;

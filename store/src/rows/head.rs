@@ -145,6 +145,11 @@ impl RowsHead {
         Ok(StreamRef(at))
     }
 
+    /// Key of a stream that [`Self::resolve`] has returned.
+    pub(crate) fn stream_key(&self, stream: StreamRef) -> &[u8] {
+        self.defined[stream.0 as usize].stream.key()
+    }
+
     /// Applies one part's body, all or nothing. `refs` gives the stream of each definition; rows without a time take
     /// `assigned_ns`. Repeated parts are dropped by the caller; repeated rows are dropped by readers and merges.
     pub fn append(

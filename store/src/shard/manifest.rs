@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::facts::is_file_name;
+use crate::generator::Saved;
 use crate::level::Level;
 use crate::limits::{Cutoffs, Tombstone};
 use crate::model::Signal;
@@ -15,7 +16,7 @@ use crate::shard::{Compaction, Ledger};
 const MAGIC: &[u8; 4] = b"TRNF";
 /// Version of shards at level 1.
 const VERSION: u8 = 3;
-/// Version from level 2 on. The feature level (uvarint) stands behind it, and the registers behind all other fields.
+/// Version from level 2 on. The feature level (uvarint) stands behind it, and registers and generator at the end.
 const LEVELLED_VERSION: u8 = 4;
 /// Stands before the ledger.
 const LEDGER_TAG: u8 = 1;
@@ -74,6 +75,8 @@ pub struct Manifest {
     pub ledger: Ledger,
     /// Registers at `position`. Shards at level 1 have none.
     pub registers: Registers,
+    /// Counters of spans at `position`. Shards at level 1 have none.
+    pub generator: Saved,
 }
 
 /// What readers do not see at the manifest's position, by signal.
@@ -173,6 +176,7 @@ impl Manifest {
         self.ledger.encode(&mut out);
         if self.level >= Level::SECOND {
             self.registers.encode(&mut out);
+            out.extend_from_slice(self.generator.as_bytes());
         }
         let crc = crc32fast::hash(&out);
         out.extend_from_slice(&crc.to_le_bytes());
@@ -216,7 +220,21 @@ impl Manifest {
         }
         let ledger = Ledger::decode(&mut r)?;
         let registers = if level >= Level::SECOND { Registers::decode(&mut r)? } else { Registers::default() };
-        Ok(Self { shard, level, epoch, position: last, membership, blocks, dedup, limits, pending, ledger, registers })
+        let generator = if level >= Level::SECOND { Saved::decode(&mut r)? } else { Saved::default() };
+        Ok(Self {
+            shard,
+            level,
+            epoch,
+            position: last,
+            membership,
+            blocks,
+            dedup,
+            limits,
+            pending,
+            ledger,
+            registers,
+            generator,
+        })
     }
 }
 
@@ -278,6 +296,7 @@ mod tests {
             pending: Vec::new(),
             ledger: ledger(),
             registers: Registers::default(),
+            generator: Saved::default(),
         }
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::entry::SealReason;
 use crate::faults::{self, Operation};
+use crate::generator::Generator;
 use crate::level::Level;
 use crate::model::Signal;
 use crate::registers::Registers;
@@ -34,6 +35,8 @@ pub struct SealJob {
     pub ledger: Ledger,
     /// Registers at `position`.
     pub registers: Registers,
+    /// Counters of spans at `position`.
+    pub generator: Generator,
     /// For the blocks that are opened once they are written.
     pub opener: BlockOpener,
     /// Signals that have anything to write.
@@ -78,6 +81,7 @@ impl SealJob {
             pending: self.pending.clone(),
             ledger: self.ledger.clone().with_blocks_of(&before.ledger),
             registers: self.registers.clone(),
+            generator: self.generator.save(),
         };
         let first_new = manifest.blocks.len();
         for signal in Signal::ALL {

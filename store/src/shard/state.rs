@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::codec;
 use crate::entry::{Entry, EntryPart, NewDef, SealReason};
+use crate::generator::Generator;
 use crate::level::Level;
 use crate::limits::{DeleteSeries, Limits, Tombstone};
 use crate::model::Signal;
@@ -23,7 +24,7 @@ pub enum Applied {
     UnknownTable,
     /// A compaction was noted in [`ShardState::pending`].
     Compacting,
-    /// The view of readers was limited, or the shard's feature level was raised.
+    /// The view of readers was limited, the shard's feature level was raised, or the generator took a command.
     Limited,
     /// New version of a register, 0 after a deletion.
     Register(Result<u64, RegisterRefusal>),
@@ -49,6 +50,7 @@ pub struct ShardState {
     /// Account of the facts that were applied.
     ledger: Ledger,
     registers: Registers,
+    generator: Generator,
     /// Signals of the parts in the open head.
     touched: BTreeSet<Signal>,
     pub metrics: MetricsHead,
@@ -79,6 +81,7 @@ impl ShardState {
             frozen: Vec::new(),
             ledger: manifest.ledger,
             registers: manifest.registers,
+            generator: manifest.generator.restore(),
             touched: BTreeSet::new(),
             metrics: MetricsHead::new(config.metrics.clone()).at(manifest.level),
             logs: RowsHead::new(Signal::Logs, config.rows.clone()),
@@ -176,6 +179,12 @@ impl ShardState {
             Entry::Register { change, seen } => {
                 Ok(Applied::Register(self.registers.change(position.index, change, seen)))
             }
+            Entry::Generator(command) => {
+                if self.level >= Level::SECOND {
+                    self.generator.apply(command);
+                }
+                Ok(Applied::Limited)
+            }
         }
     }
 
@@ -228,7 +237,10 @@ impl ShardState {
             }
             Signal::Traces => {
                 let refs: Vec<_> = refs.map(|(_, r)| StreamRef(r)).collect();
-                self.traces.append(&tenant, index, &refs, part.body, part.assigned_ns)?
+                let outcome = self.traces.append(&tenant, index, &refs, part.body, part.assigned_ns)?;
+                let streams = refs.iter().map(|stream| self.traces.stream_key(*stream));
+                self.generator.count(&tenant, streams, part.body, outcome.accepted)?;
+                outcome
             }
         };
         self.touched.insert(part.signal);
@@ -273,6 +285,11 @@ impl ShardState {
     /// Forgets compactions that are done or void. Every seal before them must be in `manifest`.
     pub fn settle_pending(&mut self, manifest: &Manifest) {
         Compaction::settle(&mut self.pending, manifest);
+    }
+
+    /// Counters of spans at the position.
+    pub fn generator(&self) -> &Generator {
+        &self.generator
     }
 
     /// Registers at the position.
@@ -338,6 +355,7 @@ impl ShardState {
             pending: self.pending.clone(),
             ledger: self.ledger.clone(),
             registers: self.registers.clone(),
+            generator: self.generator.clone(),
             opener: self.config.opener(),
             touched: std::mem::take(&mut self.touched),
             metrics,

@@ -100,7 +100,9 @@ impl LimitsSource {
             let (signal, key) = limit.name().split_once('.')?;
             (signal == self.signal()).then(|| (key, limit.name()))
         });
-        own.chain(self.aliases().iter().copied())
+        let generator = Setting::GENERATOR.into_iter().filter(move |_| self == Self::Tempo);
+        let generator = generator.filter(|setting| setting.check_tenant(true).is_ok());
+        own.chain(self.aliases().iter().copied()).chain(generator.map(|setting| (setting.name(), setting.name())))
     }
 
     fn setting(self, key: &str) -> Option<&'static str> {
@@ -157,8 +159,12 @@ fn place_of(tenant: Option<&str>) -> String {
     tenant.map_or_else(|| "all tenants".to_owned(), |tenant| format!("tenant {tenant:?}"))
 }
 
-/// The originals keep data for ever with a retention of 0.
+/// The originals keep data for ever with a retention of 0. Tempo's generator takes an empty value for its default.
 fn value_of(setting: &str, text: &str) -> String {
+    let is_generator = setting.starts_with("metrics_generator.") && setting != Setting::GeneratorProcessors.name();
+    if is_generator && ["", "0s"].contains(&text) {
+        return "default".to_owned();
+    }
     let is_forever = setting.starts_with("retention.") && ["0", "0s", "0h"].contains(&text);
     if is_forever { "forever".to_owned() } else { text.to_owned() }
 }
@@ -180,8 +186,10 @@ fn flat(place: &str, limits: &Value) -> Result<Texts, ImportError> {
             Value::String(text) => drop(texts.insert(key.clone(), text.clone())),
             Value::Number(number) => drop(texts.insert(key.clone(), number.to_string())),
             Value::Bool(value) => drop(texts.insert(key.clone(), value.to_string())),
-            // Lists belong to limits that Trine does not have.
-            Value::Array(_) => drop(texts.insert(key.clone(), String::new())),
+            Value::Array(items) => {
+                let item = |item: &Value| item.as_str().map_or_else(|| item.to_string(), str::to_owned);
+                texts.insert(key.clone(), items.iter().map(item).collect::<Vec<_>>().join(","));
+            }
             Value::Null => return Err(ImportError::NoScalar { place: place.to_owned(), key: key.clone() }),
         }
     }
@@ -213,7 +221,7 @@ fn nearest(source: LimitsSource, key: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::meta::SettingsChange;
+    use crate::meta::{SettingValue, SettingsChange};
 
     fn texts(pairs: &[(&str, &str)]) -> Texts {
         pairs.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect()
@@ -228,7 +236,7 @@ mod tests {
         assert_eq!(found.tenants["1234"], texts(&[("retention.metrics", "1y")]));
         assert_eq!(found.unused, ["tenant \"team-a\": ruler_max_rules_per_rule_group"]);
         let change = SettingsChange::parse_all(None, [], &found.tenants).unwrap();
-        assert_eq!(change.others["team-a"][&Setting::MetricsRate], Some(1_000_000));
+        assert_eq!(change.others["team-a"][&Setting::MetricsRate], Some(SettingValue::Number(1_000_000)));
 
         let loki = "limits_config:\n  ingestion_rate_mb: 4\n  retention_period: 0s\noverrides:\n  b:\n    max_line_size: 256KB\n    retention_stream:\n    - selector: '{a=\"b\"}'\n      priority: 1\n";
         let found = import_limits(loki, None).unwrap();

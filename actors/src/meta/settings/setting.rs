@@ -4,6 +4,8 @@ use trine_query::logql::parse_bytes;
 use trine_query::promql::{format_duration_ms, parse_duration_ms};
 
 use super::limit::{LimitForm, nearest_hint};
+use super::list::ListForm;
+use super::value::SettingValue;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -84,11 +86,39 @@ pub enum Setting {
     TracesSearchRange,
     /// Time range of a metrics query over traces, in ms.
     TracesMetricsRange,
+    /// Processors that make metrics from traces. This and what follows are [`Setting::GENERATOR`].
+    GeneratorProcessors,
+    /// Time between two samples, in ms.
+    GeneratorInterval,
+    /// Bound for late spans, in ms.
+    GeneratorSlack,
+    GeneratorSeries,
+    /// Histograms: 0 classic, 1 native, 2 both.
+    GeneratorHistograms,
+    GeneratorTraceLabel,
+    SpanDimensions,
+    SpanBuckets,
+    SpanStatusMessage,
+    SpanTargetInfo,
+    SpanTargetExcluded,
+    SpanMultiplier,
+    SpanThreshold,
+    GraphDimensions,
+    GraphBuckets,
+    GraphPeers,
+    /// Time for which a span waits for the other end of its edge, in ms.
+    GraphWait,
+    GraphPrefix,
+    GraphMessaging,
+    GraphVirtualLabel,
+    GraphMultiplier,
+    GraphThreshold,
+    HostIdentifiers,
 }
 
 /// Values that a setting takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
+pub(super) enum Form {
     Age,
     /// A duration between two, in ms.
     Time(u64, u64),
@@ -96,10 +126,12 @@ enum Form {
     /// From the first to the second.
     Percent(u64, u64),
     /// One of some words. The value is its position.
-    Word([&'static str; 3]),
+    Word(&'static [&'static str]),
     Hours,
     Rate,
     Limit(LimitForm),
+    /// A list with its default.
+    List(ListForm, &'static str),
 }
 
 const DAY_MINUTES: u64 = 24 * 60;
@@ -124,7 +156,7 @@ fn parse_hours(text: &str) -> Option<u64> {
 /// Refusal of a setting or its value, in words for the operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingError {
-    #[error("there is no setting {name:?}{}; the settings are {}, and the limits that `trine admin limits show` lists", nearest_hint(name), Setting::ALL.map(Setting::name).join(", "))]
+    #[error("there is no setting {name:?}{}; the settings are {}, those below metrics_generator, and the limits that `trine admin limits show` lists", nearest_hint(name), Setting::ALL.map(Setting::name).join(", "))]
     Unknown { name: String },
     #[error("name at least one setting, such as retention.logs=14d")]
     Nothing,
@@ -136,6 +168,8 @@ pub enum SettingError {
     Value { setting: Setting, text: String },
     #[error("{}: the cluster needs a value; only a tenant's own value can be `default`", setting.name())]
     NoDefault { setting: Setting },
+    #[error("the lists of one change may have {bytes_max} bytes together; change fewer tenants at a time")]
+    LongLists { bytes_max: usize },
 }
 
 impl Setting {
@@ -168,7 +202,7 @@ impl Setting {
             Self::RetentionTraces => ("retention.traces", Form::Age, 0),
             Self::ReplicationFactor => ("replication_factor", Form::Copies, 3),
             Self::RetentionDelay => ("retention.delay", Form::Time(0, 30 * DAY_MS), HOUR_MS),
-            Self::BalanceMode => ("balance.mode", Form::Word(["off", "repair", "full"]), 2),
+            Self::BalanceMode => ("balance.mode", Form::Word(&["off", "repair", "full"]), 2),
             Self::BalanceHours => ("balance.hours", Form::Hours, 0),
             Self::BalanceRate => ("balance.rate", Form::Rate, 0),
             Self::BalanceBegin => ("balance.begin", Form::Percent(2, 100), 15),
@@ -177,11 +211,11 @@ impl Setting {
             Self::BalanceRest => ("balance.rest", Form::Time(0, 7 * DAY_MS), HOUR_MS / 2),
             Self::BalanceSettle => ("balance.settle", Form::Time(0, DAY_MS), HOUR_MS / 12),
             Self::BalanceDead => ("balance.dead", Form::Time(1_000, 7 * DAY_MS), HOUR_MS / 2),
-            Self::AccessMode => ("access.mode", Form::Word(["off", "observe", "required"]), 0),
-            limit => {
-                let (name, form) = limit.limit_row();
+            Self::AccessMode => ("access.mode", Form::Word(&["off", "observe", "required"]), 0),
+            other => other.generator_row().unwrap_or_else(|| {
+                let (name, form) = other.limit_row();
                 (name, Form::Limit(form), 0)
-            }
+            }),
         }
     }
 
@@ -190,7 +224,8 @@ impl Setting {
     }
 
     pub fn from_name(name: &str) -> Result<Self, SettingError> {
-        let known = Self::ALL.into_iter().chain(Self::LIMITS).find(|setting| setting.name() == name);
+        let known =
+            Self::ALL.into_iter().chain(Self::LIMITS).chain(Self::GENERATOR).find(|setting| setting.name() == name);
         known.ok_or_else(|| SettingError::Unknown { name: name.to_owned() })
     }
 
@@ -200,7 +235,8 @@ impl Setting {
     }
 
     pub(super) fn check_tenant(self, is_of_tenant: bool) -> Result<(), SettingError> {
-        let is_refused = is_of_tenant && !Self::AGES.contains(&self) && !Self::LIMITS.contains(&self);
+        let is_generator = Self::GENERATOR.contains(&self) && self != Self::GeneratorInterval;
+        let is_refused = is_of_tenant && !Self::AGES.contains(&self) && !Self::LIMITS.contains(&self) && !is_generator;
         if is_refused { Err(SettingError::NotOfTenants { setting: self }) } else { Ok(()) }
     }
 
@@ -218,10 +254,31 @@ impl Setting {
             Form::Hours => "`always` or two times of the day in UTC, such as 22:00-06:00".to_owned(),
             Form::Rate => "`default` or bytes a second, such as 64MiB".to_owned(),
             Form::Limit(form) => form.expected(),
+            Form::List(form, _) => form.expected(),
         }
     }
 
-    /// Reads a value; `None` for a tenant's `default`.
+    /// Reads a number or a list; `None` for the `default` of a tenant or of a list.
+    pub(super) fn parse_value(self, text: &str, is_of_tenant: bool) -> Result<Option<SettingValue>, SettingError> {
+        match self.row().1 {
+            Form::List(..) if text.trim() == "default" => Ok(None),
+            Form::List(form, _) => match form.parse(text.trim()) {
+                Some(list) => Ok(Some(SettingValue::Text(list))),
+                None => Err(SettingError::Value { setting: self, text: text.to_owned() }),
+            },
+            _ => Ok(self.parse(text, is_of_tenant)?.map(SettingValue::Number)),
+        }
+    }
+
+    /// A number or a list as people write it.
+    pub fn show(self, value: &SettingValue) -> String {
+        match value {
+            SettingValue::Number(number) => self.text(*number),
+            SettingValue::Text(text) => text.clone(),
+        }
+    }
+
+    /// Reads a number; `None` for a tenant's `default`.
     pub(super) fn parse(self, text: &str, is_of_tenant: bool) -> Result<Option<u64>, SettingError> {
         let text = text.trim();
         let value = match self.row().1 {
@@ -241,11 +298,12 @@ impl Setting {
             Form::Hours => parse_hours(text),
             Form::Rate => text.parse().ok().or_else(|| parse_bytes(text)).filter(|bytes| *bytes > 0),
             Form::Limit(form) => form.parse(text),
+            Form::List(..) => None,
         };
         value.map(Some).ok_or_else(|| SettingError::Value { setting: self, text: text.to_owned() })
     }
 
-    /// Inverse of reading a value.
+    /// Inverse of reading a number. A list has no number, and gives its default.
     pub fn text(self, value: u64) -> String {
         match self.row().1 {
             Form::Copies => value.to_string(),
@@ -256,6 +314,7 @@ impl Setting {
                 |(from, to)| format!("{:02}:{:02}-{:02}:{:02}", from / 60, from % 60, to / 60, to % 60),
             ),
             Form::Limit(form) => form.text(value),
+            Form::List(_, default) => default.to_owned(),
             Form::Rate if value == 0 => "default".to_owned(),
             Form::Rate if value.is_multiple_of(1 << 20) => format!("{}MiB", value >> 20),
             Form::Rate => format!("{value}B"),

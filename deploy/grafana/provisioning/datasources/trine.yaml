@@ -88,10 +88,17 @@ datasources:
         spanEndTimeShift: 5m
         tags:
           - key: service.name
-            value: job
+            value: service
         queries:
-          - name: Metrics of this service
-            query: '{$$__tags}'
+          - name: Rate
+            query: 'sum by (span_name) (rate(traces_spanmetrics_calls_total{$$__tags}[$$__rate_interval]))'
+          - name: Errors
+            query: 'sum by (span_name) (rate(traces_spanmetrics_calls_total{$$__tags, status_code="STATUS_CODE_ERROR"}[$$__rate_interval]))'
+          - name: Duration, 90th percentile
+            query: 'histogram_quantile(0.9, sum by (span_name, le) (rate(traces_spanmetrics_latency_bucket{$$__tags}[$$__rate_interval])))'
+      # Trine makes the metrics of the graph from the spans.
+      serviceMap:
+        datasourceUid: trine-metrics
       nodeGraph:
         enabled: true
       search:

@@ -2,7 +2,9 @@
 use std::collections::BTreeMap;
 
 use trine_actors::cluster::{SettingsError, TakenChange};
-use trine_actors::meta::{self, ChangeRecord, ChangeState, Row, Setting, SettingsChange, SettingsTable, TokenRecord};
+use trine_actors::meta::{
+    self, ChangeRecord, ChangeState, NewValues, Row, Setting, SettingValue, SettingsChange, SettingsTable, TokenRecord,
+};
 use trine_actors::{Cluster, Refusal};
 use trine_api::admin_model::{
     AdminChangeState, AdminLimit, AdminLimits, AdminSettings, AdminSettingsChange, SettingsRequest,
@@ -16,9 +18,11 @@ use crate::moment::now_ms;
 
 pub(super) async fn settings(cluster: &Cluster) -> Result<AdminSettings, NotChanged> {
     let SettingsTable { rows, changes, .. } = cluster.settings().await.map_err(refused)?;
-    let texts = |row: &Row| row.iter().map(|(setting, value)| text(*setting, Some(*value))).collect();
+    let texts = |row: &Row| row.iter().map(|(setting, value)| text(*setting, Some(value))).collect::<BTreeMap<_, _>>();
+    // The table names these only after a change.
+    let generator = Setting::GENERATOR.map(|setting| (setting.name().to_owned(), rows.text(None, setting)));
     Ok(AdminSettings {
-        cluster: texts(&rows.cluster),
+        cluster: generator.into_iter().chain(texts(&rows.cluster)).collect(),
         tenants: rows.tenants.iter().map(|(tenant, row)| (tenant.clone(), texts(row))).collect(),
         changes: changes.into_iter().map(|record| document(record, Vec::new())).collect(),
     })
@@ -37,7 +41,7 @@ pub(super) async fn limits(cluster: &Cluster, tenant: Option<&str>) -> Result<Ad
         let of_cluster = Setting::LIMITS.into_iter().map(|setting| limit(None, setting, rows.get(None, setting)));
         let own = rows.tenants.iter().flat_map(|(tenant, row)| {
             let limits = row.iter().filter(|(setting, _)| Setting::LIMITS.contains(setting));
-            limits.map(move |(setting, value)| limit(Some(tenant), *setting, *value))
+            limits.filter_map(move |(setting, value)| Some(limit(Some(tenant), *setting, value.number()?)))
         });
         return Ok(AdminLimits { limits: of_cluster.chain(own).collect() });
     };
@@ -70,7 +74,8 @@ pub(super) async fn change(cluster: &Cluster, request: SettingsRequest) -> Resul
     let texts = request.settings.iter().map(|(name, text)| (name.as_str(), text.as_str()));
     let change = SettingsChange::parse_all(request.tenant.as_deref(), texts, &request.tenants);
     let change = change.map_err(|error| NotChanged::Invalid(error.to_string()))?;
-    if change.values.get(&Setting::AccessMode) == Some(&Some(REQUIRED)) && !has_admin(cluster, "") {
+    if change.values.get(&Setting::AccessMode) == Some(&Some(SettingValue::Number(REQUIRED))) && !has_admin(cluster, "")
+    {
         let reason =
             "no token has the scope admin, so nobody could take this back; make one with `trine admin token create`";
         return Err(NotChanged::Conflict(reason.to_owned()));
@@ -97,12 +102,12 @@ pub(super) async fn undo(cluster: &Cluster, id: u64) -> Result<AdminSettingsChan
     Ok(document(record, Vec::new()))
 }
 
-fn text(setting: Setting, value: Option<u64>) -> (String, String) {
-    (setting.name().to_owned(), value.map_or_else(|| "default".to_owned(), |value| setting.text(value)))
+fn text(setting: Setting, value: Option<&SettingValue>) -> (String, String) {
+    (setting.name().to_owned(), value.map_or_else(|| "default".to_owned(), |value| setting.show(value)))
 }
 
 fn document(record: ChangeRecord, not_counted: Vec<String>) -> AdminSettingsChange {
-    let texts = |values: &BTreeMap<Setting, Option<u64>>| values.iter().map(|(s, value)| text(*s, *value)).collect();
+    let texts = |values: &NewValues| values.iter().map(|(s, value)| text(*s, value.as_ref())).collect();
     AdminSettingsChange {
         id: record.id,
         settings: texts(&record.change.values),

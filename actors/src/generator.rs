@@ -1,0 +1,158 @@
+//! Metrics from traces in the shards that this node leads (ADR 0023).
+//!
+//! Apply does the counting (`trine_store::generator`). This service puts time and settings into the shards' logs, and
+//! writes the counters as samples. A shard without spans gets no entry.
+mod collect;
+mod samples;
+mod wanted;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use trine_store::entry::{encode_generator, encode_raise};
+use trine_store::generator::{Clock, Command};
+use trine_store::model::Signal;
+use trine_store::part::PartHead;
+
+use crate::clock::unix_ms;
+use crate::context::NodeContext;
+use crate::error::WriteError;
+use crate::level::Level;
+use crate::meta::MetaState;
+use crate::shard::ShardHandle;
+use collect::Collector;
+use wanted::Wanted;
+
+const TICK: Duration = Duration::from_millis(500);
+/// Age at which a shard's time is renewed.
+const CLOCK_EVERY: Duration = Duration::from_millis(950);
+/// This node's clock counts unless it differs by more from that of most nodes, which is known to a second only.
+const SKEW_MS_MAX: u64 = 3_000;
+/// Time for which a new leader keeps settings that are newer than its own, because its metadata may be behind.
+const METADATA_PATIENCE: Duration = Duration::from_secs(30);
+/// Least memory of a shard's generator.
+const SHARD_BYTES_MIN: u64 = 512 << 10;
+
+/// The latest entries that this node has proposed to a shard.
+#[derive(Clone, Copy, Debug)]
+struct Steered {
+    term: u64,
+    /// Time of the first entries in this term.
+    began: Instant,
+    at: Instant,
+    settings_version: u64,
+}
+
+#[derive(Debug, Default)]
+struct Steering {
+    wanted: Wanted,
+    shards: BTreeMap<u32, Steered>,
+}
+
+/// The service.
+pub(crate) struct Generators {
+    context: Arc<NodeContext>,
+    steering: Mutex<Steering>,
+}
+
+impl Generators {
+    pub(crate) fn new(context: Arc<NodeContext>) -> Self {
+        Self { context, steering: Mutex::default() }
+    }
+
+    /// Makes sure that spans find the current time and settings ahead of them in the log.
+    pub(crate) fn before_part(&self, handle: &ShardHandle, part: &[u8]) {
+        if PartHead::decode(part).is_ok_and(|head| head.signal == Signal::Traces) {
+            self.steer(handle);
+        }
+    }
+
+    /// Collects in every interval, and stores the samples by `write`.
+    pub(crate) async fn run<F>(&self, write: impl Fn(Vec<(u32, Bytes)>) -> F)
+    where
+        F: Future<Output = Result<(), WriteError>>,
+    {
+        let collector = &Collector::new(self.context.clone(), write);
+        let mut running = FuturesUnordered::new();
+        let mut busy = BTreeSet::new();
+        let mut ticks = tokio::time::interval(TICK);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                Some(shard) = running.next() => drop(busy.remove(&shard)),
+                _ = ticks.tick() => {
+                    let interval_ms = wanted::interval_ms(&self.context.meta());
+                    for handle in self.due(interval_ms).into_iter().filter(|handle| busy.insert(handle.shard)) {
+                        running.push(async move {
+                            collector.collect(&handle, interval_ms).await;
+                            handle.shard
+                        });
+                    }
+                }
+            }
+        }
+    }
+
+    /// Keeps the time of shards with waiting spans going, and returns the shards that are due for a collection.
+    fn due(&self, interval_ms: i64) -> Vec<ShardHandle> {
+        let now_ms = now_ms(&self.context);
+        // A wrong time in samples would stay, so they wait until the clocks of most nodes are known.
+        let is_timed = self.context.clocks.median_ms(self.context.meta().nodes_in_use()).is_some();
+        let mut due = Vec::new();
+        for handle in self.context.handles().values() {
+            let status = handle.observed().generator.load();
+            let is_due = is_timed && status.is_due(now_ms, interval_ms);
+            let is_steered = (is_due || status.is_waiting) && self.steer(handle);
+            if is_due && is_steered {
+                due.push(handle.clone());
+            }
+        }
+        due
+    }
+
+    /// Proposes time and settings unless the shard has fresh ones. Returns whether this node may write to the shard.
+    fn steer(&self, handle: &ShardHandle) -> bool {
+        let meta = self.context.meta();
+        let group = handle.group.status();
+        if meta.level < Level::SECOND || !group.is_leader || self.context.disk.is_full() {
+            return false;
+        }
+        // The lock is held until the entries are queued, so that no other part overtakes them.
+        let Steering { wanted, shards } = &mut *self.steering.lock().unwrap_or_else(PoisonError::into_inner);
+        wanted.update(&meta);
+        let last = shards.get(&handle.shard).filter(|last| last.term == group.term);
+        if last.is_none_or(|last| last.at.elapsed() >= CLOCK_EVERY || last.settings_version != wanted.version) {
+            let at = Instant::now();
+            let began = last.map_or(at, |last| last.began);
+            if self.entries(handle, &meta, wanted, began).into_iter().all(|entry| handle.propose_ahead(entry)) {
+                shards.insert(handle.shard, Steered { term: group.term, began, at, settings_version: wanted.version });
+            }
+        }
+        true
+    }
+
+    fn entries(&self, handle: &ShardHandle, meta: &MetaState, wanted: &Wanted, began: Instant) -> Vec<Vec<u8>> {
+        let status = handle.observed().generator.load();
+        let is_behind = wanted.version < status.settings_version && began.elapsed() < METADATA_PATIENCE;
+        let mut commands = if is_behind { Vec::new() } else { wanted.changes(&status.settings) };
+        if wanted.is_on() || is_behind || status.bytes > 0 {
+            let shards_count = meta.shards.len().max(1) as u64;
+            let bytes_max = (self.context.budget.shares.generator / shards_count).max(SHARD_BYTES_MIN);
+            commands.push(Command::Clock(Clock { now_ms: now_ms(&self.context), bytes_max, shards_count }));
+        }
+        // The first spans of a new cluster may come before the steward has raised the shard.
+        let raise = (handle.observed().level() < meta.level).then(|| encode_raise(meta.level));
+        raise.into_iter().chain(commands.iter().map(encode_generator)).collect()
+    }
+}
+
+/// The time for entries and samples, Unix ms.
+fn now_ms(context: &NodeContext) -> i64 {
+    let own_ms = unix_ms();
+    let median_ms = context.clocks.median_ms(context.meta().nodes_in_use());
+    median_ms.filter(|median_ms| median_ms.abs_diff(own_ms) > SKEW_MS_MAX).unwrap_or(own_ms) as i64
+}

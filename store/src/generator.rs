@@ -1,0 +1,283 @@
+//! Metrics from traces: counters that apply keeps of a shard's spans (ADR 0023). Bytes: `docs/formats/generator.md`.
+//!
+//! Time, settings and bounds arrive as [`Command`]s in the shard's log, so every replica counts alike. Nothing here
+//! writes a sample: the shard's leader reads a [`Collection`] and stores it as any client would.
+mod collection;
+mod command;
+mod edges;
+mod histogram;
+mod labels;
+mod numbers;
+mod plan;
+mod processors;
+mod seen;
+mod series;
+mod settings;
+mod span;
+mod tenant;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+pub use collection::{Collection, Overflow, Point};
+pub use command::{Clock, Command};
+pub use histogram::Native;
+pub use settings::{Feature, Features, ITEMS_MAX, Settings};
+pub use tenant::Counts;
+
+use crate::codec::{Error, Reader, put_bytes, put_uvarint};
+use numbers::{put_times, times};
+use plan::Plan;
+use tenant::{Around, Tenant, Usage};
+
+/// Name of the settings that apply to tenants without settings of their own.
+pub const ALL_TENANTS: &str = "";
+/// Longest step of the time that spans wait by. An outage therefore does not use up their wait.
+const STEP_MS_MAX: i64 = 2_000;
+/// All series begin anew after the clock was set back by more than this.
+const SET_BACK_MS: i64 = 10 * 60_000;
+
+/// Settings by tenant, and under [`ALL_TENANTS`].
+pub type SettingsByTenant = BTreeMap<Arc<str>, Arc<Settings>>;
+
+/// Counters of one shard. It counts nothing until its log has settings and a time.
+#[derive(Clone, Debug, Default)]
+pub struct Generator {
+    settings: Arc<SettingsByTenant>,
+    settings_version: u64,
+    clock: Clock,
+    /// Time that spans wait by, in ms. It never goes back.
+    running_ms: i64,
+    /// Time of the latest collection, Unix ms.
+    collected_ms: i64,
+    /// Time of the latest collection whose samples were all stored, Unix ms.
+    stored_ms: i64,
+    /// Tenants that are forgotten may have counted spans that end before this Unix second.
+    floor_s: i64,
+    counts: Counts,
+    tenants: BTreeMap<Arc<str>, Tenant>,
+    /// Sum over the tenants.
+    usage: Usage,
+}
+
+/// Summary of a [`Generator`], by which the leader decides on the next commands.
+#[derive(Clone, Debug, Default)]
+pub struct Status {
+    pub settings: Arc<SettingsByTenant>,
+    pub settings_version: u64,
+    pub counts: Counts,
+    /// Series that a collection writes.
+    pub series_count: u64,
+    /// Estimate of the memory in use.
+    pub bytes: u64,
+    /// Whether spans wait for their partners.
+    pub is_waiting: bool,
+    collected_ms: i64,
+}
+
+impl Status {
+    /// Whether an interval has begun that has no collection yet.
+    pub fn is_due(&self, now_ms: i64, interval_ms: i64) -> bool {
+        let is_next = now_ms / interval_ms > self.collected_ms / interval_ms;
+        self.bytes > 0 && (is_next || now_ms < self.collected_ms - SET_BACK_MS)
+    }
+}
+
+impl Generator {
+    pub fn status(&self) -> Status {
+        Status {
+            settings: self.settings.clone(),
+            settings_version: self.settings_version,
+            counts: self.counts,
+            series_count: self.usage.series_count,
+            bytes: self.usage.bytes(),
+            is_waiting: self.usage.edges_bytes > 0,
+            collected_ms: self.collected_ms,
+        }
+    }
+
+    /// The counters as they are now, if the latest collection has this time. Copies a pointer for each set of labels.
+    pub fn collections(&self, time_ms: i64) -> Option<Vec<Collection>> {
+        let collection = |(name, tenant): (&Arc<str>, &Tenant)| {
+            Collection::new(name.clone(), tenant.plan.settings.clone(), &tenant.series, time_ms, self.stored_ms)
+        };
+        (time_ms == self.collected_ms).then(|| self.tenants.iter().map(collection).collect())
+    }
+
+    pub(crate) fn apply(&mut self, command: Command) {
+        match command {
+            Command::Configure { version, rows } => self.configure(version, rows),
+            Command::Clock(clock) => self.advance(clock),
+            Command::Collect { time_ms, interval_ms, stored_ms } => self.collect(time_ms, interval_ms, stored_ms),
+        }
+        let forgotten = self.tenants.values().filter(|tenant| tenant.is_empty());
+        let floor_s = forgotten.map(Tenant::floor_s).fold(self.floor_s, i64::max);
+        self.floor_s = floor_s.min(self.clock.now_ms / 1000);
+        self.tenants.retain(|_, tenant| !tenant.is_empty());
+        self.sum_usage();
+    }
+
+    /// Counts the spans of a checked part. `streams` has the keys of its definitions.
+    pub(crate) fn count<'a>(
+        &mut self,
+        name: &Arc<str>,
+        streams: impl Iterator<Item = &'a [u8]>,
+        body: &'a [u8],
+        spans_count: u32,
+    ) -> Result<(), Error> {
+        let Some(settings) = settings_for(&self.settings, name).filter(|settings| settings.is_on()) else {
+            return Ok(());
+        };
+        if !self.tenants.contains_key(name) && self.usage.has_room_for_tenant(&self.clock) {
+            let tenant = Tenant::new(Plan::new(settings.clone()), self.floor_s);
+            self.usage = self.usage.plus(tenant.usage());
+            self.tenants.insert(name.clone(), tenant);
+        }
+        let around = self.around();
+        let Some(tenant) = self.tenants.get_mut(name) else {
+            self.counts.no_memory += u64::from(spans_count);
+            return Ok(());
+        };
+        let others = self.usage.minus(tenant.usage());
+        let counted = tenant.count(streams, body, &Around { others, ..around }, &mut self.counts);
+        self.usage = others.plus(tenant.usage());
+        counted
+    }
+
+    fn around(&self) -> Around {
+        Around { clock: self.clock, running_ms: self.running_ms, collected_ms: self.collected_ms, others: self.usage }
+    }
+
+    fn sum_usage(&mut self) {
+        self.usage = self.tenants.values().map(Tenant::usage).fold(Usage::default(), Usage::plus);
+    }
+
+    fn configure(&mut self, version: u64, rows: Vec<(Arc<str>, Option<Arc<Settings>>)>) {
+        self.settings_version = version;
+        let all = Arc::make_mut(&mut self.settings);
+        for (name, settings) in rows {
+            match settings {
+                Some(settings) => all.insert(name, settings),
+                None => all.remove(&name),
+            };
+        }
+        self.tenants.retain(|name, tenant| settings_for(all, name).map(|new| tenant.configure(new)).is_some());
+    }
+
+    fn advance(&mut self, clock: Clock) {
+        self.running_ms += (clock.now_ms - self.clock.now_ms).clamp(0, STEP_MS_MAX);
+        self.clock = clock;
+        let around = self.around();
+        for tenant in self.tenants.values_mut() {
+            let others = self.usage.minus(tenant.usage());
+            tenant.expire(&Around { others, ..around }, &mut self.counts);
+            self.usage = others.plus(tenant.usage());
+        }
+    }
+
+    fn collect(&mut self, time_ms: i64, interval_ms: i64, stored_ms: i64) {
+        if time_ms < self.collected_ms - SET_BACK_MS {
+            self.tenants.values_mut().for_each(|tenant| tenant.series = Default::default());
+            (self.collected_ms, self.stored_ms) = (0, 0);
+        }
+        // Times of samples rise with the log, so no counter goes down. The zero of new series lies between two of them.
+        let zero_ms = (time_ms - interval_ms).max(self.collected_ms + 1);
+        if zero_ms >= time_ms {
+            return;
+        }
+        if stored_ms <= self.collected_ms {
+            self.stored_ms = self.stored_ms.max(stored_ms);
+        }
+        self.collected_ms = time_ms;
+        for tenant in self.tenants.values_mut() {
+            tenant.series.stamp(&tenant.plan.settings, time_ms, zero_ms, self.stored_ms);
+        }
+    }
+
+    /// The state for a manifest. Equal states have equal bytes.
+    pub fn save(&self) -> Saved {
+        if self.settings.is_empty() && self.clock == Clock::default() && self.collected_ms == 0 {
+            return Saved::default();
+        }
+        let mut out = Vec::new();
+        put_uvarint(&mut out, self.settings_version);
+        put_uvarint(&mut out, self.settings.len() as u64);
+        for (name, settings) in self.settings.iter() {
+            put_bytes(&mut out, name.as_bytes());
+            settings.encode(&mut out);
+        }
+        self.clock.encode(&mut out);
+        put_times(&mut out, [self.running_ms, self.collected_ms, self.stored_ms, self.floor_s]);
+        self.counts.encode(&mut out);
+        put_uvarint(&mut out, self.tenants.len() as u64);
+        for (name, tenant) in &self.tenants {
+            put_bytes(&mut out, name.as_bytes());
+            tenant.encode(&mut out);
+        }
+        Saved(out.into_boxed_slice().into())
+    }
+
+    fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+        if r.is_empty() {
+            return Ok(Self::default());
+        }
+        let settings_version = r.uvarint("settings version")?;
+        let mut settings = SettingsByTenant::new();
+        for _ in 0..r.count(2, "settings count")? {
+            settings.insert(r.str("tenant")?.into(), Arc::new(Settings::decode(r)?));
+        }
+        let clock = Clock::decode(r)?;
+        let [running_ms, collected_ms, stored_ms, floor_s] = times(r)?;
+        let counts = Counts::decode(r)?;
+        let mut tenants = BTreeMap::new();
+        for _ in 0..r.count(2, "tenants count")? {
+            let at = r.position();
+            let name = r.str("tenant")?;
+            let own = settings_for(&settings, name).ok_or(Error::Invalid { what: "tenant without settings", at })?;
+            tenants.insert(name.into(), Tenant::decode(r, Plan::new(own.clone()))?);
+        }
+        let mut generator = Self {
+            settings: Arc::new(settings),
+            settings_version,
+            clock,
+            running_ms,
+            collected_ms,
+            stored_ms,
+            floor_s,
+            counts,
+            tenants,
+            usage: Usage::default(),
+        };
+        generator.sum_usage();
+        Ok(generator)
+    }
+}
+
+fn settings_for<'s>(all: &'s SettingsByTenant, tenant: &str) -> Option<&'s Arc<Settings>> {
+    all.get(tenant).or_else(|| all.get(ALL_TENANTS))
+}
+
+/// An encoded [`Generator`] that is known to decode. It is empty for a shard that never had a command.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Saved(Bytes);
+
+impl Saved {
+    /// Checks the state that begins at the reader's position, and takes a copy.
+    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+        let mut behind = r.clone();
+        Generator::decode(&mut behind)?;
+        Ok(Self(Bytes::copy_from_slice(r.take(behind.position() - r.position(), "generator")?)))
+    }
+
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    pub fn restore(&self) -> Generator {
+        Generator::decode(&mut Reader::new(&self.0)).expect("the bytes were encoded or checked by this module")
+    }
+}

@@ -1,0 +1,85 @@
+//! Log entries by which a leader steers the generator. Bytes: `docs/formats/generator.md`.
+use std::sync::Arc;
+
+use super::numbers::{numbers, put_numbers, put_times, times};
+use super::settings::Settings;
+use crate::codec::{Error, Reader, put_bytes, put_uvarint};
+
+/// The leader's time and bounds, which apply to the spans behind them in the log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Clock {
+    /// Unix ms.
+    pub now_ms: i64,
+    /// Memory for the generator of this shard.
+    pub bytes_max: u64,
+    /// Shards that divide a tenant's bound of series among them.
+    pub shards_count: u64,
+}
+
+impl Clock {
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        put_times(out, [self.now_ms]);
+        put_numbers(out, [self.bytes_max, self.shards_count]);
+    }
+
+    pub(super) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+        let [now_ms] = times(r)?;
+        let [bytes_max, shards_count] = numbers(r)?;
+        Ok(Self { now_ms, bytes_max, shards_count })
+    }
+}
+
+/// Content of an entry of kind 8. Each command is safe to repeat.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Command {
+    /// Sets or removes the settings of tenants. `version` counts the changes of the table that they come from.
+    Configure { version: u64, rows: Vec<(Arc<str>, Option<Arc<Settings>>)> },
+    /// Sets the time, which ends waits and forgets ids.
+    Clock(Clock),
+    /// Gives the next samples their time. `stored_ms` is the latest collection that the leader has stored whole, or 0.
+    Collect { time_ms: i64, interval_ms: i64, stored_ms: i64 },
+}
+
+impl Command {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Configure { version, rows } => {
+                out.push(1);
+                put_uvarint(out, *version);
+                put_uvarint(out, rows.len() as u64);
+                for (tenant, settings) in rows {
+                    put_bytes(out, tenant.as_bytes());
+                    out.push(u8::from(settings.is_some()));
+                    settings.iter().for_each(|settings| settings.encode(out));
+                }
+            }
+            Self::Clock(clock) => {
+                out.push(2);
+                clock.encode(out);
+            }
+            Self::Collect { time_ms, interval_ms, stored_ms } => {
+                out.push(3);
+                put_times(out, [*time_ms, *interval_ms, *stored_ms]);
+            }
+        }
+    }
+
+    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+        let at = r.position();
+        match r.u8("generator command")? {
+            1 => {
+                let version = r.uvarint("settings version")?;
+                let mut rows = Vec::new();
+                for _ in 0..r.count(2, "settings count")? {
+                    let tenant = r.str("tenant")?.into();
+                    let settings = (r.u8("settings tag")? != 0).then(|| Settings::decode(r)).transpose()?;
+                    rows.push((tenant, settings.map(Arc::new)));
+                }
+                Ok(Self::Configure { version, rows })
+            }
+            2 => Clock::decode(r).map(Self::Clock),
+            3 => times(r).map(|[time_ms, interval_ms, stored_ms]| Self::Collect { time_ms, interval_ms, stored_ms }),
+            other => Err(Error::Unknown { what: "generator command", value: u64::from(other), at }),
+        }
+    }
+}
