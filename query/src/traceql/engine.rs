@@ -91,17 +91,20 @@ pub async fn search_in_slices(
 ) -> Result<SearchAnswer> {
     let mut slices = slices::Slices::new(request.end_ns.saturating_sub(request.start_ns).saturating_add(1), 1);
     let mut whole = SearchAnswer::default();
+    let mut early = Vec::new();
     let mut held = ctx.memory.open();
     while let Some(slice) = slices.next(&whole.completeness) {
         let (start_ns, end_ns) = (request.start_ns + slice.start, request.start_ns + (slice.end - 1));
         let limit = request.limit.saturating_sub(whole.traces.len());
         let mut part = search(scatter, ctx, &SearchRequest { start_ns, end_ns, limit, ..request.clone() }).await?;
-        // A trace belongs to the slice in which it starts. Those that start before the range belong to the last one.
+        // A trace belongs to the slice in which it starts. One that starts before the range waits for the end, because
+        // no older slice may have a span of it.
         let is_last = slice.start == 0;
-        part.traces.retain(|hit| is_last || hit.start_ns >= start_ns);
+        part.traces.retain(|hit| !(request.start_ns..start_ns).contains(&hit.start_ns));
         part.metrics.add(whole.metrics);
         part.completeness.add_all(whole.completeness);
         held.add(part.traces.iter().map(TraceHit::weight).sum())?;
+        early.extend(part.traces.extract_if(.., |hit| hit.start_ns < request.start_ns));
         let is_full = limit > 0 && part.traces.len() == limit;
         if !is_last && !is_full {
             report(slices.done(), &part)?;
@@ -112,6 +115,7 @@ pub async fn search_in_slices(
             break;
         }
     }
+    whole.traces.append(&mut early);
     // A late span may have moved the start of a trace into a second slice.
     Ok(SearchAnswer { traces: merge::newest(whole.traces, request.limit), held: Some(Arc::new(held)), ..whole })
 }

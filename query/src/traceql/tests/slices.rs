@@ -4,7 +4,7 @@ use std::sync::Arc;
 use futures::executor::block_on;
 
 use super::rows::RowsCluster;
-use super::support::{context, shop};
+use super::support::{SpanBuilder, context, shop};
 use crate::scatter::Scatter;
 use crate::traceql::{
     MetricsRequest, SearchQuery, SearchRequest, metrics, metrics_in_slices, search, search_in_slices,
@@ -38,6 +38,18 @@ fn a_search_reports_the_beginning_of_its_answer() {
         assert_eq!(sliced.unwrap().traces, whole, "{text}");
         assert!(!reported.is_empty() && whole.starts_with(&reported), "{text}");
     }
+}
+
+#[test]
+fn a_search_keeps_a_trace_that_starts_before_the_range_and_pauses() {
+    let spans =
+        [(1, 59), (2, 118)].map(|(id, minute)| SpanBuilder::new(1, id, id - 1, "a").at(minute * MINUTE_NS, 5).build());
+    let scatter: Arc<dyn Scatter> = Arc::new(RowsCluster::new(&spans, 1));
+    let query = SearchQuery::TraceQl("{}".to_owned());
+    let request =
+        SearchRequest { query, start_ns: 60 * MINUTE_NS, end_ns: 120 * MINUTE_NS, limit: 20, spans_per_set: 3 };
+    let sliced = block_on(search_in_slices(&scatter, &context(), &request, &mut |_, _| Ok(()))).unwrap();
+    assert_eq!(sliced.traces.len(), 1);
 }
 
 #[test]
