@@ -145,11 +145,13 @@ impl SettingsRows {
         let processors = PROCESSORS.iter().filter(|(name, _)| chosen.iter().any(|item| item == name));
         let options = FEATURES.iter().filter(|(_, setting, on)| on.contains(&number(*setting)));
         let features = processors.flat_map(|(_, features)| *features).chain(options.map(|(feature, ..)| feature));
+        // Metrics from traces are on by default, so they leave half of a tenant's series to its clients.
+        let series_bounds = [number(Setting::GeneratorSeries), number(Setting::MetricsSeries).div_ceil(2)];
         Settings {
             features: features.copied().collect(),
             slack_ms: number(Setting::GeneratorSlack) as i64,
             wait_ms: number(Setting::GraphWait) as i64,
-            series_max: number(Setting::GeneratorSeries),
+            series_max: series_bounds.into_iter().filter(|bound| *bound > 0).min().unwrap_or(0),
             span_dimensions: names(Setting::SpanDimensions),
             graph_dimensions: names(Setting::GraphDimensions),
             peer_attributes: names(Setting::GraphPeers),
@@ -202,6 +204,13 @@ mod tests {
             ..rows.generator(Some("other"))
         };
         assert_eq!(rows.generator(Some("a")), expected);
+    }
+
+    #[test]
+    fn half_of_a_limit_of_series_is_left_to_clients() {
+        let change = SettingsChange::parse(Some("a"), [(Setting::MetricsSeries.name(), "150000")]).unwrap();
+        let rows = SettingsRows::default().with(&change);
+        assert_eq!(["a", "b"].map(|tenant| rows.generator(Some(tenant)).series_max), [75_000, 300_000]);
     }
 
     #[test]
