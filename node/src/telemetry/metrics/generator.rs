@@ -8,7 +8,7 @@ pub(super) const METRICS: &[Metric<Cluster>] = &[
     Metric::labelled(
         Counter,
         "trine_generator_spans_total",
-        &[("shard", ""), ("outcome", "`counted`, `repeated`, `late`, `no_memory`")],
+        &[("shard", ""), ("outcome", "counted, repeated, late, no_memory")],
         "Spans that metrics from traces have seen since the shard began. The shard's leader reports them.",
         |cluster| {
             let outcomes = |(shard, Counts { counted, repeated, late, no_memory, .. }): (String, Counts)| {
