@@ -70,6 +70,10 @@ pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Ne
     let admitted =
         check::admit(&table, rule, request.headers_mut(), certified.as_ref(), now_ms, require_tenant).map(|holder| {
             holder.uses.note(now_ms, from);
+            if rule == Rule::Admin && table.mode == AccessMode::Required {
+                // An admin route that shows a tenant's data checks the token once more.
+                request.extensions_mut().insert(holder.clone());
+            }
             holder.name.clone()
         });
     let is_recorded = is_change(request.uri().path(), request.method()) || api.config().audit_reads;

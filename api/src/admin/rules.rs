@@ -1,9 +1,9 @@
 //! `/admin/v1/rules/backtest`: rules over a past time.
-use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::Query;
 use axum::response::Response;
 use axum::routing::post;
+use axum::{Extension, Router};
 use futures::StreamExt;
 use http::StatusCode;
 use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
@@ -11,6 +11,7 @@ use trine_query::yaml;
 
 use super::known::Known;
 use crate::backend::BacktestEvent;
+use crate::credentials::Holder;
 use crate::error::{ApiError, Family};
 use crate::reply;
 use crate::state::Api;
@@ -57,14 +58,23 @@ pub(super) struct BacktestParams {
         (status = 503, description = "the node evaluates enough backtests already")
     )
 )]
-pub(super) async fn backtest(Known(api): Known, Query(params): Query<BacktestParams>, body: Bytes) -> Response {
-    begin(&api, params, &body).unwrap_or_else(|error| error.respond(Family::Admin))
+pub(super) async fn backtest(
+    Known(api): Known,
+    Query(params): Query<BacktestParams>,
+    holder: Option<Extension<Holder>>,
+    body: Bytes,
+) -> Response {
+    begin(&api, holder.as_deref(), params, &body).unwrap_or_else(|error| error.respond(Family::Admin))
 }
 
-fn begin(api: &Api, params: BacktestParams, body: &[u8]) -> Result<Response, ApiError> {
+fn begin(api: &Api, holder: Option<&Holder>, params: BacktestParams, body: &[u8]) -> Result<Response, ApiError> {
     let BacktestParams { tenant, language, start_unix_ms: start_ms, end_unix_ms } = params;
     let tenant = tenant.unwrap_or_else(|| TENANT_DEFAULT.to_owned());
     check_name(&tenant)?;
+    if let Some(Holder { name, .. }) = holder.filter(|holder| !(holder.has("read") && holder.covers(&tenant))) {
+        let reason = format!("a backtest shows data: the token {name:?} also needs the scope read for {tenant:?}");
+        return Err(ApiError::Forbidden(reason));
+    }
     let end_ms = end_unix_ms.unwrap_or_else(|| api.now_ms());
     if start_ms < 0 || start_ms > end_ms {
         let reason = format!("start_unix_ms must be from 0 to the end, {end_ms}; got {start_ms}");

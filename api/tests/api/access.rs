@@ -121,6 +121,18 @@ async fn each_route_asks_for_the_right_that_it_declares() {
 }
 
 #[tokio::test]
+async fn a_backtest_needs_the_right_to_read_its_tenant() {
+    let client = Client::new();
+    client.api.set_access(table(AccessMode::Required));
+    let router = server::main_router(&client.api);
+    // The start is wrong, so a token with both rights gets 400.
+    let path = "/admin/v1/rules/backtest?tenant=a&start_unix_ms=-1";
+    for (token, status) in [("admin", 403), ("reader", 403), ("proxy", 400)] {
+        assert_eq!(asked(&router, &Method::POST, path, Some(token)).await, status, "{token}");
+    }
+}
+
+#[tokio::test]
 async fn other_listeners_ask_for_credentials_too() {
     let client = Client::new();
     client.api.set_access(table(AccessMode::Required));
