@@ -21,13 +21,7 @@ impl Known {
     /// Asks every node.
     pub(crate) async fn ask(context: &NodeContext) -> Self {
         let statuses = statuses(context).await;
-        let mut known = Self { statuses, ..Self::default() };
-        for (node, status) in &known.statuses {
-            let Ok(status) = status else { continue };
-            for replica in status.replicas.iter().filter(|replica| replica.shard != META_SHARD) {
-                take_in(known.shards.entry(replica.shard).or_default(), *node, replica);
-            }
-        }
+        let mut known = Self { shards: shard_facts(&statuses), statuses, nodes: BTreeMap::new() };
         known.look(context);
         known
     }
@@ -60,11 +54,43 @@ impl Known {
     }
 }
 
-fn take_in(facts: &mut ShardFacts, node: u64, replica: &proto::ReplicaStatus) {
-    facts.bytes = facts.bytes.max(replica.blocks_bytes + replica.head_bytes);
-    if replica.leads {
-        facts.leader = Some(node);
-        facts.load = replica.load_bytes_per_s as f64;
-        facts.voters = replica.voters.iter().copied().collect();
+/// Facts of the shards that some node has reported.
+fn shard_facts(statuses: &Statuses) -> BTreeMap<u32, ShardFacts> {
+    let mut replicas: BTreeMap<u32, Vec<(u64, &proto::ReplicaStatus)>> = BTreeMap::new();
+    for (node, status) in statuses {
+        for replica in status.iter().flat_map(|status| &status.replicas).filter(|replica| replica.shard != META_SHARD) {
+            replicas.entry(replica.shard).or_default().push((*node, replica));
+        }
+    }
+    replicas.into_iter().map(|(shard, replicas)| (shard, facts_of(&replicas))).collect()
+}
+
+fn facts_of(replicas: &[(u64, &proto::ReplicaStatus)]) -> ShardFacts {
+    // The load must not depend on the leader. A replica that has just caught up reports more than the others, and a
+    // change of leaders for the load would then be taken back in the next round.
+    let mut loads: Vec<u64> = replicas.iter().map(|(_, replica)| replica.load_bytes_per_s).collect();
+    loads.sort_unstable();
+    let leader = replicas.iter().rfind(|(_, replica)| replica.leads);
+    ShardFacts {
+        bytes: replicas.iter().map(|(_, replica)| replica.blocks_bytes + replica.head_bytes).max().unwrap_or(0),
+        load: loads.get(loads.len().saturating_sub(1) / 2).map_or(0.0, |load| *load as f64),
+        leader: leader.map(|(node, _)| *node),
+        voters: leader.iter().flat_map(|(_, replica)| &replica.voters).copied().collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_load_of_a_shard_does_not_depend_on_its_leader() {
+        for leader in [None, Some(1), Some(2), Some(3)] {
+            let replicas = [(1, 1000), (2, 1010), (3, 90_000)].map(|(node, load_bytes_per_s)| {
+                (node, proto::ReplicaStatus { leads: leader == Some(node), load_bytes_per_s, ..Default::default() })
+            });
+            let facts = facts_of(&replicas.each_ref().map(|(node, replica)| (*node, replica)));
+            assert_eq!((facts.load, facts.leader), (1010.0, leader));
+        }
     }
 }
