@@ -19,7 +19,7 @@ use trine_api::{Api, Backend, Ingest, ShardPart};
 use crate::config::{Config, TelemetryConfig};
 use crate::error::Error;
 use crate::moment::now_ns;
-use capture::{CaptureLayer, LogLine};
+use capture::LogLine;
 
 /// Tenant of the nodes' own telemetry.
 pub(crate) const TENANT: &str = "trine";
@@ -40,7 +40,7 @@ pub(crate) fn init(config: &TelemetryConfig) -> Result<Captured, Error> {
     let terminal =
         if config.log_format == "json" { terminal.json().boxed() } else { terminal.with_ansi(false).boxed() };
     let (tx, lines) = mpsc::channel(4 * LINES_A_SECOND);
-    let capture = config.ingest_own.then(|| CaptureLayer::new(tx));
+    let capture = config.ingest_own.then(|| capture::layer(tx));
     tracing_subscriber::registry()
         .with(terminal.with_filter(filter))
         .with(capture)

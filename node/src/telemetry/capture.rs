@@ -5,7 +5,9 @@ use tokio::sync::mpsc;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::Context;
+use tracing_subscriber::registry::LookupSpan;
 
 /// One log event.
 #[derive(Clone, Debug)]
@@ -18,24 +20,20 @@ pub(super) struct LogLine {
 }
 
 /// Copies events of our own crates at info and above; a full queue drops them.
-#[derive(Debug)]
-pub(super) struct CaptureLayer {
-    tx: mpsc::Sender<LogLine>,
+pub(super) fn layer<S: Subscriber + for<'a> LookupSpan<'a>>(tx: mpsc::Sender<LogLine>) -> impl Layer<S> {
+    // A layer without a filter would switch on every span and event of every library, such as those of each heartbeat.
+    let ours = Targets::new().with_target("trine", Level::INFO).with_target("trine::telemetry", LevelFilter::OFF);
+    CaptureLayer { tx }.with_filter(ours)
 }
 
-impl CaptureLayer {
-    pub(super) fn new(tx: mpsc::Sender<LogLine>) -> Self {
-        Self { tx }
-    }
+#[derive(Debug)]
+struct CaptureLayer {
+    tx: mpsc::Sender<LogLine>,
 }
 
 impl<S: Subscriber> Layer<S> for CaptureLayer {
     fn on_event(&self, event: &Event<'_>, _ctx: Context<'_, S>) {
         let meta = event.metadata();
-        let ours = meta.target().starts_with("trine") && !meta.target().starts_with("trine::telemetry");
-        if !ours || *meta.level() > Level::INFO {
-            return;
-        }
         let mut text = Logfmt::default();
         event.record(&mut text);
         let line = LogLine {
@@ -78,5 +76,25 @@ impl Logfmt {
         } else {
             write!(self.fields, " {name}={quoted}").expect("writing to a string does not fail");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing_subscriber::layer::SubscriberExt;
+
+    use super::*;
+
+    #[test]
+    fn only_our_own_events_are_switched_on() {
+        let (tx, mut lines) = mpsc::channel(8);
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(layer(tx)), || {
+            assert!(tracing::debug_span!(target: "openraft", "heartbeat").is_disabled());
+            tracing::debug!(target: "trine_actors", "too fine");
+            tracing::info!(target: "trine::telemetry", "about itself");
+            tracing::info!(target: "trine_actors", "kept");
+        });
+        assert!(lines.try_recv().unwrap().line.contains("kept"));
+        assert!(lines.try_recv().is_err());
     }
 }
