@@ -94,7 +94,9 @@ pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Ne
     }
     if is_new {
         let (status, reason) = (refusal.status(family).as_u16(), short(&refusal.to_string()));
-        api.record(AuditRecord { status, reason, ..recorded(&request, from, api.now_ns()) });
+        let known = check::identify(&table, request.headers(), certified.as_ref());
+        let user = known.map(|holder| holder.name.to_string()).unwrap_or_default();
+        api.record(AuditRecord { user, status, reason, ..recorded(&request, from, api.now_ns()) });
     }
     if is_page(&request) {
         let mut response = reply::empty(StatusCode::SEE_OTHER);

@@ -17,6 +17,21 @@ fn unknown(reason: &str) -> ApiError {
     ApiError::Unauthorized(reason.to_owned())
 }
 
+/// Finds the token of a request.
+pub(super) fn identify<'t>(
+    table: &'t AccessTable,
+    headers: &HeaderMap,
+    certified: Option<&CertifiedNames>,
+) -> Result<&'t Holder, ApiError> {
+    let by_name = |names: &CertifiedNames| names.0.iter().find_map(|name| table.certified.get(name));
+    match certified.filter(|_| !headers.contains_key(AUTHORIZATION)).and_then(by_name) {
+        Some(holder) => Ok(holder),
+        None => {
+            table.find(&value_of(headers)?).ok_or_else(|| unknown("the token is not known; it may have been revoked"))
+        }
+    }
+}
+
 /// Finds who sends a request, and whether they may. Names the tenant in the headers if the token has only one.
 pub(super) fn admit<'t>(
     table: &'t AccessTable,
@@ -26,13 +41,7 @@ pub(super) fn admit<'t>(
     now_ms: i64,
     require_tenant: bool,
 ) -> Result<&'t Holder, ApiError> {
-    let by_name = |names: &CertifiedNames| names.0.iter().find_map(|name| table.certified.get(name));
-    let holder = match certified.filter(|_| !headers.contains_key(AUTHORIZATION)).and_then(by_name) {
-        Some(holder) => holder,
-        None => table
-            .find(&value_of(headers)?)
-            .ok_or_else(|| unknown("the token is not known; it may have been revoked"))?,
-    };
+    let holder = identify(table, headers, certified)?;
     let name = &holder.name;
     if now_ms >= holder.ends_ms {
         return Err(ApiError::Unauthorized(format!("this value of the token {name:?} has expired")));

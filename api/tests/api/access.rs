@@ -133,6 +133,19 @@ async fn a_backtest_needs_the_right_to_read_its_tenant() {
 }
 
 #[tokio::test]
+async fn the_audit_trail_names_the_token_that_lacked_a_right() {
+    let client = Client::new();
+    client.api.set_access(table(AccessMode::Required));
+    let mut records = client.api.audit().unwrap();
+    let router = server::main_router(&client.api);
+    for (token, status, user) in [("reader", 403, "reader"), ("unknown", 401, "")] {
+        assert_eq!(asked(&router, &Method::GET, "/admin/v1/tokens", Some(token)).await, status);
+        let record = records.try_recv().unwrap();
+        assert_eq!((record.status, record.user.as_str()), (status, user));
+    }
+}
+
+#[tokio::test]
 async fn other_listeners_ask_for_credentials_too() {
     let client = Client::new();
     client.api.set_access(table(AccessMode::Required));
