@@ -4,6 +4,7 @@ pub mod demotion;
 pub mod events;
 pub mod intrinsic;
 pub mod labels;
+pub mod sampling;
 pub mod signal;
 pub mod spread;
 pub mod value;

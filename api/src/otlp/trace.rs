@@ -330,6 +330,13 @@ mod tests {
     }
 
     #[test]
+    fn a_span_without_a_start_has_no_duration() {
+        let spans = vec![Span { end_time_unix_nano: 1_800_000_000_000_000_000, ..span(1) }];
+        let decoded = run_request(ExportTraceServiceRequest { resource_spans: vec![request(Vec::new(), spans)] });
+        assert_eq!(get(&rows(&decoded)[0], intrinsic::DURATION_NS), None);
+    }
+
+    #[test]
     fn spans_that_cannot_be_stored_leave_the_others() {
         let no_trace = Span { trace_id: vec![1; 8], ..span(2) };
         let no_span = Span { span_id: vec![0; 8], ..span(3) };

@@ -126,6 +126,8 @@ async fn traces_name_their_tenants() {
     let counts = get("/api/metrics/query?q=", "{} | count_over_time() by (resource.__tenant_id__, name)").await;
     let labels = ["a", "b"].map(|tenant| [text_pair("resource.__tenant_id__", tenant), text_pair("name", "work")]);
     assert_eq!(each(&counts["series"], "/labels"), json!(labels));
+    let lacking = get("/api/metrics/query?q=", "{} | count_over_time() by (.__tenant_id__, .absent)").await;
+    assert_eq!(each(&lacking["series"], "/labels"), json!(["a", "b"].map(|t| [text_pair(".__tenant_id__", t)])));
     let total = get("/api/metrics/query?q=", "{} | count_over_time()").await;
     assert_eq!(total["series"][0]["value"].as_f64(), Some(2.0), "{total}");
 }

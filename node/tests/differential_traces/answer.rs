@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use crate::harness::{Ids, spans_of};
 
-/// Traces of a search by their id, or spans of a trace by theirs.
+/// Traces of a search by their id, spans of a trace by theirs, or series by their labels.
 pub(crate) type Answer = BTreeMap<String, Value>;
 
 /// Reads a reply; the error says why it is no answer.
@@ -20,6 +20,9 @@ pub(crate) fn read(status: u16, body: &[u8]) -> Result<Answer, String> {
         let status =
             [("status", &json["status"]), ("message", &json["message"])].map(|(k, v)| (k.to_owned(), v.clone()));
         return Ok(spans.map(|((id, _), span)| (id, span)).chain(status).collect());
+    }
+    if json.get("traces").is_none() && json.get("metrics").is_some() {
+        return Ok(crate::series::read(items(&json["series"])));
     }
     let traces = json["traces"].as_array().ok_or_else(text)?;
     Ok(traces.iter().map(|t| (t["traceID"].as_str().unwrap_or_default().to_owned(), trace(t))).collect())

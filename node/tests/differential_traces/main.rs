@@ -1,17 +1,19 @@
-//! The same spans in Trine and in a Tempo, and the same searches of both, made up at random: the answers agree.
+//! The same spans in Trine and in a Tempo, and the same queries of both, made up at random: the answers agree.
 //!
 //! `TRINE_TEMPO` names Tempo's program. Without it, the test sends and asks what a recorded run did, and compares with what
-//! Tempo answered then. `TRINE_TEMPO_RECORD=N` records a run of N searches. The seed is new in every run and printed first;
+//! Tempo answered then. `TRINE_TEMPO_RECORD=N` records a run of N queries. The seed is new in every run and printed first;
 //! `TRINE_DIFFERENTIAL_SEED` repeats one, `TRINE_DIFFERENTIAL_QUESTIONS` asks more. Where Trine differs from Tempo on purpose
-//! is a list: [`rules`].
+//! is a list: [`rules`] and [`series`].
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 mod answer;
 #[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
 #[path = "../common/harness.rs"]
 mod harness;
+mod metrics;
 mod questions;
 mod rules;
 mod sample;
+mod series;
 mod spans;
 mod tempo;
 
@@ -30,7 +32,7 @@ use rules::{Verdict, judge};
 use sample::Sample;
 use tempo::Tempo;
 
-const SEARCHES: usize = 1000;
+const QUERIES: usize = 1000;
 const PATIENCE: Duration = Duration::from_secs(120);
 const JSON: [(&str, &str); 1] = [("Content-Type", "application/json")];
 /// The data is of an hour ago: Tempo answers nothing about the last 30 s.
@@ -78,10 +80,20 @@ fn without_repeated(request: &Value, sent: &mut Sent) -> Value {
     request
 }
 
+/// One kind of queries.
+struct Kind {
+    /// File of the recorded run.
+    name: &'static str,
+    /// Share of the traces that have their root.
+    rooted: f64,
+    /// Makes a number of queries, given the ids of all traces.
+    make: fn(&mut Generator<'_>, usize, &[String]) -> Vec<Question>,
+}
+
 /// Records what a Tempo answers about new data.
-async fn record(program: &str, searches: usize, cluster: &Cluster, rng: &mut StdRng) -> Sample {
+async fn record(program: &str, (kind, count): (&Kind, usize), cluster: &Cluster, rng: &mut StdRng) -> Sample {
     let start_ms = (now_ms() - AGE_MS) / 1000 * 1000;
-    let requests = spans::requests(start_ms, rng);
+    let requests = spans::requests(start_ms, kind.rooted, rng);
     let tempo = Tempo::start(program, cluster.dir());
     until("Tempo", PATIENCE, || async { tempo.http.try_get("/ready", &[]).await?.success().map(drop) }).await;
     let mut sent = Sent::new();
@@ -91,7 +103,7 @@ async fn record(program: &str, searches: usize, cluster: &Cluster, rng: &mut Std
         assert_eq!(reply.status, 200, "{}", reply.text());
     }
     let ids: Vec<String> = sent.keys().cloned().collect();
-    let questions = Generator::new(start_ms / 1000, rng).questions(searches, &ids);
+    let questions = (kind.make)(&mut Generator::new(start_ms / 1000, rng), count, &ids);
     until("spans in Tempo's searches", PATIENCE, || all_are_found(&tempo.http, start_ms / 1000, &sent)).await;
     let mut asked = Vec::new();
     let count = questions.len();
@@ -120,20 +132,35 @@ async fn all_are_found(http: &Http, start_s: i64, sent: &Sent) -> Result<(), Str
 
 #[tokio::test]
 async fn searches_agree_with_tempo() {
+    run(Kind { name: "sample", rooted: 0.8, make: |generator, count, ids| generator.questions(count, ids) }).await;
+}
+
+#[tokio::test]
+async fn metrics_agree_with_tempo() {
+    // Rule `rootless`: a count cannot leave traces out.
+    run(Kind {
+        name: "metrics",
+        rooted: 1.0,
+        make: |generator, count, _| (0..count).map(|_| generator.metrics()).collect(),
+    })
+    .await;
+}
+
+async fn run(kind: Kind) {
     let seed: u64 = setting("TRINE_DIFFERENTIAL_SEED").unwrap_or_else(rand::random);
     let recorded: Option<usize> = setting("TRINE_TEMPO_RECORD");
-    let searches = recorded.or_else(|| setting("TRINE_DIFFERENTIAL_QUESTIONS")).unwrap_or(SEARCHES);
+    let count = recorded.or_else(|| setting("TRINE_DIFFERENTIAL_QUESTIONS")).unwrap_or(QUERIES);
     println!("TRINE_DIFFERENTIAL_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let cluster = Cluster::start_with(&SETTINGS).await;
     let sample = match std::env::var("TRINE_TEMPO") {
-        Ok(program) => record(&program, searches, &cluster, &mut rng).await,
-        Err(_) => Sample::read(),
+        Ok(program) => record(&program, (&kind, count), &cluster, &mut rng).await,
+        Err(_) => Sample::read(kind.name),
     };
     push(&cluster, &sample.requests, &mut rng).await;
     compare(&cluster, &sample.asked, seed).await;
     if recorded.is_some() {
-        sample.write();
+        sample.write(kind.name);
     }
 }
 

@@ -22,16 +22,16 @@ impl Question {
         self.path == "/api/search"
     }
 
-    fn new(path: &str, parameters: &[(&str, String)], features: Vec<Feature>) -> Self {
-        let parameters = parameters.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect();
-        Self { path: path.to_owned(), parameters, features }
+    /// Whether the question asks for series.
+    pub(crate) fn is_metrics(&self) -> bool {
+        self.path.starts_with("/api/metrics")
     }
 }
 
 /// Makes questions about data that begins at `start_s`.
 pub(crate) struct Generator<'r> {
-    rng: &'r mut StdRng,
-    start_s: i64,
+    pub(crate) rng: &'r mut StdRng,
+    pub(crate) start_s: i64,
     features: Vec<Feature>,
     /// Whether the question tests for `nil` already: rule `absence`.
     has_nil: bool,
@@ -69,14 +69,43 @@ impl<'r> Generator<'r> {
         let mut out: Vec<Question> = (0..searches).map(|_| self.search()).collect();
         for id in trace_ids {
             let path = format!("/api/v2/traces/{id}");
-            out.push(Question::new(&path, &[], Vec::new()));
+            self.begin();
+            out.push(self.question(&path, &[]));
             out.push(self.filtered(&path));
         }
         out
     }
 
-    fn filtered(&mut self, path: &str) -> Question {
+    /// Forgets the last question.
+    pub(crate) fn begin(&mut self) {
         self.features.clear();
+        self.has_nil = false;
+    }
+
+    pub(crate) fn question(&self, path: &str, parameters: &[(&str, String)]) -> Question {
+        let parameters = parameters.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect();
+        Question { path: path.to_owned(), parameters, features: self.features.clone() }
+    }
+
+    pub(crate) fn has_features(&self) -> bool {
+        !self.features.is_empty()
+    }
+
+    pub(crate) fn whole_range_s(&self) -> (i64, i64) {
+        (self.start_s - 5, self.start_s + LENGTH_S + 60)
+    }
+
+    /// The range of all data, or a part of it.
+    pub(crate) fn range_s(&mut self) -> (i64, i64) {
+        if self.rng.random_bool(0.6) {
+            return self.whole_range_s();
+        }
+        let start_s = self.start_s + self.rng.random_range(0..LENGTH_S / 2);
+        (start_s, start_s + self.rng.random_range(1..LENGTH_S / 2))
+    }
+
+    fn filtered(&mut self, path: &str) -> Question {
+        self.begin();
         let mut parameters = vec![("q", format!("{{ {} }}", self.span_condition()))];
         if self.rng.random_bool(0.4) {
             parameters.push(("match_depth", self.rng.random_range(-1..3).to_string()));
@@ -85,7 +114,7 @@ impl<'r> Generator<'r> {
             parameters.push(("keep_hierarchy", "true".to_owned()));
             parameters.push(("ancestor_depth", self.rng.random_range(-1..3).to_string()));
         }
-        Question::new(path, &parameters, std::mem::take(&mut self.features))
+        self.question(path, &parameters)
     }
 
     /// A condition on one span, without its trace.
@@ -98,14 +127,9 @@ impl<'r> Generator<'r> {
     }
 
     fn search(&mut self) -> Question {
-        self.features.clear();
-        self.has_nil = false;
+        self.begin();
         let query = self.pipeline();
-        let (mut start_s, mut end_s) = (self.start_s - 5, self.start_s + LENGTH_S + 60);
-        if self.rng.random_bool(0.3) {
-            start_s = self.start_s + self.rng.random_range(0..LENGTH_S);
-            end_s = start_s + self.rng.random_range(1..LENGTH_S / 2);
-        }
+        let (start_s, end_s) = self.range_s();
         let parameters = [
             ("q", query),
             ("start", start_s.to_string()),
@@ -113,14 +137,14 @@ impl<'r> Generator<'r> {
             ("limit", "1000".to_owned()),
             ("spss", "100".to_owned()),
         ];
-        Question::new("/api/search", &parameters, std::mem::take(&mut self.features))
+        self.question("/api/search", &parameters)
     }
 
-    fn one<'t>(&mut self, all: &[&'t str]) -> &'t str {
+    pub(crate) fn one<'t>(&mut self, all: &[&'t str]) -> &'t str {
         all.choose(self.rng).expect("not empty")
     }
 
-    fn note(&mut self, feature: Feature) {
+    pub(crate) fn note(&mut self, feature: Feature) {
         if !self.features.contains(&feature) {
             self.features.push(feature);
         }
@@ -153,7 +177,7 @@ impl<'r> Generator<'r> {
         out
     }
 
-    fn spanset(&mut self, depth: u32) -> String {
+    pub(crate) fn spanset(&mut self, depth: u32) -> String {
         if depth > 0 && self.rng.random_bool(0.3) {
             let op = if self.rng.random_bool(0.3) { self.one(&["&&", "||"]) } else { self.one(&RELATIONS) };
             if !matches!(op, "&&" | "||") {

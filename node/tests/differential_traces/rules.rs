@@ -40,6 +40,12 @@ pub(crate) enum Feature {
     Event,
     /// Relations between spans, and a span's place in its trace.
     Structure,
+    /// `topk` or `bottomk`.
+    Rank,
+    /// The function `compare`.
+    Compare,
+    /// Arithmetic between series.
+    Arithmetic,
 }
 
 /// Outcome of a question.
@@ -52,6 +58,9 @@ pub(crate) enum Verdict {
 
 /// Compares two answers to a question.
 pub(crate) fn judge(question: &Question, ours: &Answer, theirs: &Answer) -> Verdict {
+    if question.is_metrics() {
+        return crate::series::judge(question, ours, theirs);
+    }
     let is_structural = question.features.contains(&Feature::Structure);
     let is_of_events = question.features.contains(&Feature::Event) && question.is_search();
     let keys: BTreeSet<&String> = ours.keys().chain(theirs.keys()).collect();

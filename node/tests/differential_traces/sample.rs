@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::answer::Answer;
 use crate::questions::Question;
 
-const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/differential_traces/sample.json.zst");
+const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/differential_traces");
 /// Most bytes of the file, so that the repository stays small.
 const BYTES_MAX: usize = 100_000;
 const LEVEL: i32 = 19;
@@ -18,16 +18,16 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    pub(crate) fn read() -> Self {
-        let packed = std::fs::read(PATH).expect("the sample can be read");
+    pub(crate) fn read(name: &str) -> Self {
+        let packed = std::fs::read(format!("{DIR}/{name}.json.zst")).expect("the sample can be read");
         let text = zstd::decode_all(&*packed).expect("the sample is zstd");
         serde_json::from_slice(&text).expect("the sample is JSON")
     }
 
-    pub(crate) fn write(&self) {
+    pub(crate) fn write(&self, name: &str) {
         let text = serde_json::to_vec(self).expect("the sample becomes JSON");
         let packed = zstd::encode_all(&*text, LEVEL).expect("the sample can be packed");
         assert!(packed.len() < BYTES_MAX, "the sample has {} bytes: record fewer questions", packed.len());
-        std::fs::write(PATH, packed).expect("the sample can be written");
+        std::fs::write(format!("{DIR}/{name}.json.zst"), packed).expect("the sample can be written");
     }
 }

@@ -20,6 +20,10 @@ pub(crate) const SERVICES: [&str; 3] = ["shop", "cart", "db"];
 pub(crate) const EVENTS: [&str; 3] = ["exception", "retry", "log"];
 pub(crate) const WORDS: [&str; 4] = ["x", "y", "xy", "z"];
 pub(crate) const SCOPES: [&str; 2] = ["http", "sql"];
+/// Keys of the attributes of spans, resources and scopes that are no arrays.
+pub(crate) const SCALARS: [&str; 9] = ["a", "b", "f", "ok", "both", "some", "service.name", "zone", "lang"];
+/// Spans that were kept always, one of two times, and one of ten times.
+const TRACE_STATES: [&str; 4] = ["", "a=b", "ot=th:8", "a=b,ot=th:e6666666666666"];
 
 /// A span with the resource and the scope that it belongs to.
 #[derive(Clone, Debug)]
@@ -29,9 +33,9 @@ struct Sent {
     span: Value,
 }
 
-/// Requests in OTLP/JSON.
-pub(crate) fn requests(start_ms: i64, rng: &mut StdRng) -> Vec<Value> {
-    let mut spans: Vec<Sent> = (1..=TRACES).flat_map(|number| trace(number, start_ms, rng)).collect();
+/// Requests in OTLP/JSON. `rooted` is the share of traces that have their root.
+pub(crate) fn requests(start_ms: i64, rooted: f64, rng: &mut StdRng) -> Vec<Value> {
+    let mut spans: Vec<Sent> = (1..=TRACES).flat_map(|number| trace(number, start_ms, rooted, rng)).collect();
     // Some spans come twice, as after a retry.
     let repeated: Vec<Sent> = spans.iter().filter(|_| rng.random_bool(0.05)).cloned().collect();
     spans.extend(repeated);
@@ -71,10 +75,10 @@ fn span_id(trace: u64, number: u64) -> String {
     format!("{:016x}", trace * 0x100 + number)
 }
 
-fn trace(number: u64, start_ms: i64, rng: &mut StdRng) -> Vec<Sent> {
+fn trace(number: u64, start_ms: i64, rooted: f64, rng: &mut StdRng) -> Vec<Sent> {
     let begin_ms = start_ms + rng.random_range(0..LENGTH_S / 2) * 1000;
     let count = rng.random_range(1..=SPANS_MAX);
-    let has_root = rng.random_bool(0.8);
+    let has_root = rng.random_bool(rooted);
     let mut starts: Vec<i64> = Vec::new();
     let mut out = Vec::new();
     for n in 1..=count {
@@ -104,6 +108,7 @@ fn span(trace: u64, number: u64, parent: &str, start_ms: i64, rng: &mut StdRng) 
         "spanId": span_id(trace, number),
         "parentSpanId": parent,
         "name": NAMES.choose(rng),
+        "traceState": TRACE_STATES.choose(rng),
         "kind": rng.random_range(0..6),
         "startTimeUnixNano": nanos(start_ms),
         "endTimeUnixNano": nanos(start_ms + duration_ms),

@@ -29,10 +29,11 @@ impl Tempo {
         let text = format!(
             "usage_report: {{reporting_enabled: false}}\n\
              server: {{http_listen_address: 127.0.0.1, http_listen_port: {http}, grpc_listen_address: 127.0.0.1, grpc_listen_port: {grpc}, log_level: warn}}\n\
-             query_frontend: {{search: {{query_backend_after: 24h}}}}\n\
+             query_frontend: {{search: {{query_backend_after: 24h}}, metrics: {{query_backend_after: 24h}}}}\n\
+             overrides: {{defaults: {{read: {{metrics_spanonly_fetch: false}}}}}}\n\
              memberlist: {{bind_addr: [127.0.0.1], bind_port: {gossip}, advertise_addr: 127.0.0.1}}\n\
              distributor: {{receivers: {{otlp: {{protocols: {{http: {{endpoint: \"127.0.0.1:{otlp}\"}}}}}}}}}}\n\
-             live_store: {{wal: {{path: {data}/live, {OLD}}}, shutdown_marker_dir: {data}/marker}}\n\
+             live_store: {{complete_block_timeout: 25h, wal: {{path: {data}/live, {OLD}}}, shutdown_marker_dir: {data}/marker}}\n\
              block_builder: {{wal: {{path: {data}/builder, {OLD}}}}}\n\
              storage: {{trace: {{backend: local, local: {{path: {data}/blocks}}, wal: {{path: {data}/wal, {OLD}}}}}}}\n"
         );

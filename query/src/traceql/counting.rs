@@ -109,18 +109,15 @@ pub(crate) fn power_of(value: i64) -> Option<i32> {
 
 /// Value at quantile `q` of counts by power of two, in the unit of the values; 0 without any. Counts within a bucket are taken
 /// to grow exponentially.
-pub(crate) fn quantile(q: f64, counts: &[(i32, u64)]) -> f64 {
-    let total: u64 = counts.iter().map(|(_, count)| count).sum();
-    if total == 0 {
-        return 0.0;
-    }
-    let rank = ((q * total as f64).ceil() as u64).clamp(1, total);
-    let mut below = 0;
+pub(crate) fn quantile(q: f64, counts: &[(i32, f64)]) -> f64 {
+    let total: f64 = counts.iter().map(|(_, count)| count).sum();
+    let rank = (q * total).ceil().max(1.0).min(total);
+    let mut below = 0.0;
     let mut edge = None;
-    for (power, count) in counts.iter().filter(|(_, count)| *count > 0) {
+    for (power, count) in counts.iter().filter(|(_, count)| *count > 0.0) {
         let (upper, lower) = (f64::from(*power), edge.unwrap_or(f64::from(*power) - 1.0));
         if below + count >= rank {
-            let part = (rank - below) as f64 / *count as f64;
+            let part = (rank - below) / count;
             return (lower + (upper - lower) * part).exp2();
         }
         below += count;
@@ -150,12 +147,12 @@ mod tests {
     #[test]
     fn quantiles_lie_between_the_edges_of_their_bucket() {
         assert_eq!(quantile(0.5, &[]), 0.0);
-        assert_eq!(quantile(0.5, &[(3, 0)]), 0.0);
+        assert_eq!(quantile(0.5, &[(3, 0.0)]), 0.0);
         // All of the first bucket: its upper edge.
-        assert_eq!(quantile(0.5, &[(3, 10), (4, 10)]), 8.0);
-        assert_eq!(quantile(1.0, &[(3, 10), (4, 10)]), 16.0);
+        assert_eq!(quantile(0.5, &[(3, 10.0), (4, 10.0)]), 8.0);
+        assert_eq!(quantile(1.0, &[(3, 10.0), (4, 10.0)]), 16.0);
         // Half of the second bucket, half-way between 8 and 16 on a logarithmic scale.
-        assert!((quantile(0.75, &[(3, 10), (4, 10)]) - 8.0 * 2f64.sqrt()).abs() < 1e-9);
-        assert!(quantile(0.0, &[(3, 10)]) > 4.0);
+        assert!((quantile(0.75, &[(3, 10.0), (4, 10.0)]) - 8.0 * 2f64.sqrt()).abs() < 1e-9);
+        assert!(quantile(0.0, &[(3, 10.0)]) > 4.0);
     }
 }

@@ -46,6 +46,9 @@ pub(crate) struct Series {
     /// Most exemplars.
     #[prost(uint32, tag = "5")]
     pub(crate) exemplars: u32,
+    /// Count anew, whatever is kept from earlier queries.
+    #[prost(bool, tag = "6")]
+    pub(crate) no_cache: bool,
 }
 
 /// Partial results of one series.
@@ -63,8 +66,9 @@ pub(crate) struct SeriesMessage {
     /// Buckets of time with spans, ascending.
     #[prost(uint32, repeated, tag = "4")]
     pub(crate) buckets: Vec<u32>,
-    #[prost(uint64, repeated, tag = "5")]
-    pub(crate) counts: Vec<u64>,
+    /// Spans in each bucket. The hint `extrapolate` gives fractions.
+    #[prost(double, repeated, tag = "5")]
+    pub(crate) counts: Vec<f64>,
     /// Sum, least or greatest value in each bucket; none for counts.
     #[prost(double, repeated, tag = "6")]
     pub(crate) values: Vec<f64>,

@@ -9,7 +9,7 @@ use super::labels::Cell;
 use super::plan::{DURATION, KIND, SPAN_ID, STATUS, Slot, Slots, TRACE_ID, TRACE_STATE};
 use crate::codec::{Error, Reader};
 use crate::model::value::read_type;
-use crate::model::{Scope, ValueType};
+use crate::model::{Scope, ValueType, sampling};
 
 /// A longer duration comes from a start that was never set. It counts as 0, as a negative one does.
 const DURATION_NS_MAX: i64 = 365 * 86_400 * 1_000_000_000;
@@ -26,8 +26,6 @@ const STATUSES: [&str; 3] = ["STATUS_CODE_UNSET", "STATUS_CODE_OK", "STATUS_CODE
 const OTLP_SPAN_BYTES: usize = 15;
 const OTLP_FIELD_BYTES: usize = 1;
 const OTLP_ATTRIBUTE_BYTES: usize = 7;
-/// A smaller sampling ratio is a mistake, and would make a counter too large to count single spans.
-const RATIO_MIN: f64 = 1e-9;
 
 /// One span with its resource. Both have a value for each slot.
 #[derive(Debug)]
@@ -95,27 +93,21 @@ impl<'a> Span<'_, 'a> {
 
     /// Number of spans that this one stands for, by its trace state or else by an attribute with the sampling ratio.
     pub(super) fn weight(&self, by_threshold: bool, ratio: Option<Slot>) -> f64 {
-        let from_state = by_threshold.then(|| threshold_ratio(self.own[TRACE_STATE])).flatten();
+        let from_state = match self.own[TRACE_STATE] {
+            Cell::Text(state) if by_threshold => std::str::from_utf8(state).ok().and_then(sampling::threshold_ratio),
+            _ => None,
+        };
         let ratio = from_state.or_else(|| match self.own[ratio?].or(self.resource[ratio?]) {
             Cell::Double(ratio) => Some(ratio),
             _ => None,
         });
-        ratio.filter(|ratio| ratio.is_finite() && *ratio >= RATIO_MIN).map_or(1.0, f64::recip)
+        sampling::weight(ratio)
     }
 }
 
 /// The duration, or 0 for one that no span has.
 pub(super) fn plausible_ns(duration_ns: i64) -> i64 {
     if (0..=DURATION_NS_MAX).contains(&duration_ns) { duration_ns } else { 0 }
-}
-
-/// Sampling ratio by OpenTelemetry's `ot=th:HEX`, whose digits are the share that is dropped.
-fn threshold_ratio(state: Cell<'_>) -> Option<f64> {
-    let Cell::Text(state) = state else { return None };
-    let own = std::str::from_utf8(state).ok()?.split(',').find_map(|member| member.trim().strip_prefix("ot="))?;
-    let digits = own.split(';').find_map(|field| field.strip_prefix("th:")).filter(|digits| digits.len() <= 14)?;
-    let whole = 1u64 << (4 * digits.len());
-    Some((whole - u64::from_str_radix(digits, 16).ok()?) as f64 / whole as f64)
 }
 
 /// Reads the number of a column's scope, its type and its key.

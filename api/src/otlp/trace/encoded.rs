@@ -94,21 +94,42 @@ pub(super) fn read_usual<'a>(
     }
     attrs.clear();
     let mut rest = Span::default();
-    let mut walk = fields(span, "Span");
+    let mut left = span;
+    let mut add =
+        |pair: &'a [u8]| attribute(pair).filter(|_| pair.len() <= attribute_bytes).map(|attr| attrs.push(attr));
     loop {
-        let start = span.len() - walk.left();
-        match walk.next_field().ok()? {
-            None => return Some(rest),
-            Some((ATTRIBUTES, field)) => {
-                attrs.push(attribute(field.bytes().filter(|pair| pair.len() <= attribute_bytes)?)?)
-            }
-            Some(_) => rest.merge(&span[start..span.len() - walk.left()]).ok()?,
+        while let Some((pair, after)) = short_field(left, (ATTRIBUTES as u8) << 3 | 2) {
+            add(pair)?;
+            left = after;
         }
+        let mut walk = fields(left, "Span");
+        let Some(field) = walk.next_field().ok()? else { return Some(rest) };
+        let (encoded, after) = left.split_at(left.len() - walk.left());
+        match field {
+            (ATTRIBUTES, pair) => add(pair.bytes()?)?,
+            _ => rest.merge(encoded).ok()?,
+        }
+        left = after;
+    }
+}
+
+/// Splits a field off whose tag is `tag` and whose length has one byte, as nearly all keys and values have.
+#[inline(always)]
+fn short_field(bytes: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
+    match bytes {
+        [found, len @ 0..0x80, rest @ ..] if *found == tag => rest.split_at_checked(usize::from(*len)),
+        _ => None,
     }
 }
 
 #[inline]
 fn attribute(pair: &[u8]) -> Option<(&str, Borrowed<'_>)> {
+    if let Some((key, rest)) = short_field(pair, 1 << 3 | 2)
+        && let Some((any, [])) = short_field(rest, 2 << 3 | 2)
+        && let Some((text, [])) = short_field(any, 1 << 3 | 2)
+    {
+        return Some((std::str::from_utf8(key).ok()?, Borrowed::Text(std::str::from_utf8(text).ok()?)));
+    }
     let mut pair = fields(pair, "KeyValue");
     let (1, Field::Bytes(key)) = pair.next_field().ok()?? else { return None };
     let (2, Field::Bytes(any)) = pair.next_field().ok()?? else { return None };

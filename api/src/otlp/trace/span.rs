@@ -36,7 +36,8 @@ impl SpanColumns {
 
     fn convert(span: Span, sent_bytes: usize, cutter: &mut Cutter) -> Self {
         let start_ns = span.start_time_unix_nano as i64;
-        let duration_ns = span.end_time_unix_nano.wrapping_sub(span.start_time_unix_nano) as i64;
+        // A span without a start has no duration. It would otherwise last for decades, and overlap every later search.
+        let duration_ns = if start_ns == 0 { 0 } else { (span.end_time_unix_nano as i64).wrapping_sub(start_ns) };
         let mut own = Vec::with_capacity(12);
         own.extend([
             (intrinsic::TRACE_ID, Value::Bytes(span.trace_id)),

@@ -75,7 +75,7 @@ pub struct MetricsAnswer {
 /// Partial counts of one series: by power of two of the value for histograms, then by bucket of time.
 #[derive(Debug, Default)]
 struct Partial {
-    powers: BTreeMap<i32, BTreeMap<u32, (u64, f64)>>,
+    powers: BTreeMap<i32, BTreeMap<u32, (f64, f64)>>,
     exemplars: Vec<Exemplar>,
 }
 
@@ -171,6 +171,7 @@ impl<'a> Run<'a> {
             count: grid.count,
             // Each slice gets its share, so that the exemplars spread over the range.
             exemplars: (self.exemplars as u32).saturating_mul(grid.count).div_ceil(self.grid.count.max(1)),
+            no_cache: self.ctx.no_cache,
         };
         let gathered = gather(scatter, self.ctx, Ask::Series(ask), &mut |frame| {
             for message in frame.series {
@@ -284,7 +285,7 @@ fn evaluate(
         MetricsExpr::Aggregate { function, by, .. } => {
             let partials = partials.next().unwrap_or_default();
             let decoded = partials.into_iter().map(|(labels, partial)| Ok((decode_pairs(&labels)?, partial)));
-            finish::series(function, by.is_empty(), grid, decoded.collect::<Result<_>>()?)
+            finish::series(function, by, grid, decoded.collect::<Result<_>>()?)
         }
         MetricsExpr::Rank { input, bottom, n } => {
             combine::rank(evaluate(input, grid, partials)?, *bottom, usize::try_from(*n).unwrap_or(0))

@@ -2,9 +2,11 @@
 mod compare;
 mod counts;
 mod measure;
+mod weights;
 
 use self::compare::Compare;
 use self::measure::Measure;
+use self::weights::Weights;
 use super::Shards;
 use super::frames::Frames;
 use super::visit::visit;
@@ -26,23 +28,20 @@ pub(super) fn series(ask: &Series, shards: Shards<'_>, frames: &mut Frames<'_, '
     let grid = Grid { start_ns: ask.start_ns, step_ns: ask.step_ns.max(1), count: ask.count };
     // The left edge belongs to the bucket before.
     let spans = (shards, Range { start_ns: grid.start_ns.saturating_add(1), end_ns: grid.end_ns() });
+    let weights = Weights::of_query(&query);
     let mut metrics = SearchMetrics::default();
     for (function, counted) in (0..).zip(counted(expr)) {
         let partials = match selection(counted.function) {
             Some(selection) => visit(
-                Compare::new(selection, grid, ask.exemplars)?,
+                Compare::new(selection, grid, ask.exemplars, weights)?,
                 counted.pipeline,
                 spans,
                 frames.limits,
                 &mut metrics,
             )?,
-            None => visit(
-                Measure::new(&counted, grid, ask.exemplars),
-                counted.pipeline,
-                spans,
-                frames.limits,
-                &mut metrics,
-            )?,
+            None => {
+                visit(Measure::new(&counted, grid, ask, weights), counted.pipeline, spans, frames.limits, &mut metrics)?
+            }
         };
         partials.into_iter().try_for_each(|counts| counts.send(function, frames))?;
     }

@@ -34,6 +34,11 @@ pub(super) trait Visitor: Send + Sync + 'static {
     /// The fields that it reads.
     fn fields(&self) -> Vec<Field>;
 
+    /// Keys of stored values that it reads, and that no field of TraceQL names.
+    fn stored_fields(&self) -> &'static [&'static str] {
+        &[]
+    }
+
     fn begin(&self, memory: &Account) -> Self::Partial;
 
     /// Takes spans of a chunk. Spans that it leaves in `rows` come to [`Self::span`], perhaps with the other spans of
@@ -55,7 +60,10 @@ pub(super) fn visit<V: Visitor>(
     let fields = visitor.fields();
     fields.iter().for_each(|field| needs_of(field, &mut plan.needs));
     match &mut plan.columns {
-        Columns::Named(names) if !V::READS_ALL => fields.iter().for_each(|field| add_columns(field, names)),
+        Columns::Named(names) if !V::READS_ALL => {
+            fields.iter().for_each(|field| add_columns(field, names));
+            names.extend(visitor.stored_fields().iter().map(|key| (*key).to_owned()));
+        }
         columns => *columns = Columns::All,
     }
     let job = Arc::new(Visit {

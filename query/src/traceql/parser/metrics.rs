@@ -211,7 +211,8 @@ fn fold(op: BinaryOp, left: &Static, right: &Static) -> Option<Static> {
             BinaryOp::Add => a.checked_add(*b),
             BinaryOp::Sub => a.checked_sub(*b),
             BinaryOp::Mul => a.checked_mul(*b),
-            BinaryOp::Div if a.checked_rem(*b) == Some(0) => a.checked_div(*b),
+            // Integers divide without a remainder: `1 / 2` is 0.
+            BinaryOp::Div => a.checked_div(*b),
             _ => None,
         };
         if let Some(value) = exact {

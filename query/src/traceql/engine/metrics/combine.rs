@@ -104,6 +104,14 @@ fn own_labels(series: &MetricsSeries) -> Vec<(String, Value)> {
     series.labels.iter().filter(|(name, _)| name != "__name__").cloned().collect()
 }
 
+/// The name of two series without labels, as in `(rate / rate)`.
+fn joined_name(left: &MetricsSeries, right: &MetricsSeries, op: BinaryOp) -> Option<(String, Value)> {
+    let ([(name, Value::Str(left))], [(_, Value::Str(right))]) = (&left.labels[..], &right.labels[..]) else {
+        return None;
+    };
+    Some((name.clone(), Value::Str(format!("({left} {op} {right})"))))
+}
+
 fn key_of(labels: &[(String, Value)]) -> String {
     let mut labels: Vec<String> = labels.iter().map(|(name, value)| format!("{name:?}{value:?}")).collect();
     labels.sort();
@@ -121,7 +129,9 @@ pub(super) fn together(left: Vec<MetricsSeries>, right: Vec<MetricsSeries>, op: 
             .filter_map(|(time_ms, value)| Some((*time_ms, calculate(op, *value, *others.get(time_ms)?)?)));
         MetricsSeries { labels, samples: joined.collect(), exemplars: Vec::new() }
     };
-    let mut found: Vec<MetricsSeries> = if is_single(&left) && !is_single(&right) {
+    let mut found: Vec<MetricsSeries> = if is_single(&left) && is_single(&right) {
+        vec![join(&left[0], &right[0], joined_name(&left[0], &right[0], op).into_iter().collect())]
+    } else if is_single(&left) {
         right.iter().map(|one| join(&left[0], one, own_labels(one))).collect()
     } else if is_single(&right) {
         left.iter().map(|one| join(one, &right[0], own_labels(one))).collect()

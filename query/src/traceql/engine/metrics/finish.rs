@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use trine_store::model::Value;
 
 use super::{Exemplar, MetricsSeries, Partial};
-use crate::traceql::ast::MetricsFunction;
+use crate::traceql::ast::{Field, MetricsFunction};
 use crate::traceql::counting::{Grid, INTEGERS, quantile};
 
 /// Series by attribute that `compare` shows, unless the query says otherwise.
@@ -14,28 +14,39 @@ type Labels = Vec<(String, Value)>;
 
 pub(super) fn series(
     function: &MetricsFunction,
-    is_whole: bool,
+    by: &[Field],
     grid: Grid,
-    partials: Vec<(Labels, Partial)>,
+    mut partials: Vec<(Labels, Partial)>,
 ) -> Vec<MetricsSeries> {
     use MetricsFunction::*;
-    let named = |labels: Labels| match is_whole {
+    if partials.is_empty() && by.is_empty() && matches!(function, Rate | CountOverTime) {
+        // A count of all spans is 0 without any.
+        partials.push(Default::default());
+    }
+    let named = |labels: Labels| match by.is_empty() {
         true => vec![("__name__".to_owned(), Value::Str(name_of(function).to_owned()))],
         false => labels,
     };
     let step_s = grid.step_ns as f64 / 1e9;
     let mut found = Vec::new();
     for (labels, Partial { powers, exemplars }) in partials {
+        let labels = match by.first() {
+            // Spans without any of the fields get a label, unless the function gives them one.
+            Some(first) if labels.is_empty() && !matches!(function, HistogramOverTime(_) | QuantileOverTime(..)) => {
+                vec![(first.to_string(), Value::Str("nil".to_owned()))]
+            }
+            _ => labels,
+        };
         let cells = || powers.values().next().cloned().unwrap_or_default();
         match function {
-            Rate => found.push(filled(named(labels), grid, &cells(), exemplars, |count| count as f64 / step_s)),
+            Rate => found.push(filled(named(labels), grid, &cells(), exemplars, |count| count / step_s)),
             CountOverTime | Compare(..) => {
                 let labels = if matches!(function, Compare(..)) { labels } else { named(labels) };
-                found.push(filled(labels, grid, &cells(), exemplars, |count| count as f64));
+                found.push(filled(labels, grid, &cells(), exemplars, |count| count));
             }
             MinOverTime(_) | MaxOverTime(_) | SumOverTime(_) | AvgOverTime(_) => {
-                let value = |count: u64, value: f64| match function {
-                    AvgOverTime(_) => value / count as f64,
+                let value = |count: f64, value: f64| match function {
+                    AvgOverTime(_) => value / count,
                     _ => value,
                 };
                 let samples = cells().into_iter().map(|(at, (count, sum))| (grid.sample_ms(at), value(count, sum)));
@@ -45,7 +56,7 @@ pub(super) fn series(
                 for (power, cells) in &powers {
                     let labels = with(labels.clone(), "__bucket", edge(*power));
                     let of_bucket = exemplars.iter().filter(|exemplar| is_within(exemplar.value, *power)).cloned();
-                    found.push(filled(labels, grid, cells, of_bucket.collect(), |count| count as f64));
+                    found.push(filled(labels, grid, cells, of_bucket.collect(), |count| count));
                 }
             }
             QuantileOverTime(_, quantiles) => {
@@ -98,11 +109,11 @@ fn is_within(value: f64, power: i32) -> bool {
 fn filled(
     labels: Labels,
     grid: Grid,
-    cells: &BTreeMap<u32, (u64, f64)>,
+    cells: &BTreeMap<u32, (f64, f64)>,
     exemplars: Vec<Exemplar>,
-    value: impl Fn(u64) -> f64,
+    value: impl Fn(f64) -> f64,
 ) -> MetricsSeries {
-    let of = |at: u32| value(cells.get(&at).map_or(0, |(count, _)| *count));
+    let of = |at: u32| value(cells.get(&at).map_or(0.0, |(count, _)| *count));
     let samples = (0..grid.count).map(|at| (grid.sample_ms(at), of(at))).collect();
     let exemplars = exemplars.into_iter().map(|exemplar| {
         // Its time is in whole ms, and the span may be a part of one later.
@@ -112,8 +123,8 @@ fn filled(
     MetricsSeries { labels, samples, exemplars: exemplars.collect() }
 }
 
-fn quantile_at(q: f64, powers: &BTreeMap<i32, BTreeMap<u32, (u64, f64)>>, at: u32) -> f64 {
-    let of = |is_integer: bool| -> Vec<(i32, u64)> {
+fn quantile_at(q: f64, powers: &BTreeMap<i32, BTreeMap<u32, (f64, f64)>>, at: u32) -> f64 {
+    let of = |is_integer: bool| -> Vec<(i32, f64)> {
         let powers = powers.iter().filter(|(power, _)| (**power >= INTEGERS) == is_integer);
         let shift = if is_integer { INTEGERS } else { 0 };
         powers.filter_map(|(power, cells)| Some((power - shift, cells.get(&at)?.0))).collect()

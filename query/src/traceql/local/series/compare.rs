@@ -6,6 +6,7 @@ use trine_store::model::{Attr, Scope};
 use trine_store::rows::{Mask, SpanChunk, TraceId};
 
 use super::counts::{Counts, Spans, label};
+use super::weights::Weights;
 use crate::error::Result;
 use crate::memory::Account;
 use crate::traceql::ast::{Field, Intrinsic};
@@ -19,10 +20,20 @@ use crate::traceql::local::visit::Visitor;
 /// Values of one attribute that are counted; beyond them only totals are known.
 const VALUES_MAX: usize = 2_000;
 const META: &str = "__meta_type";
-/// The intrinsics that are compared, unless they are empty.
-const INTRINSICS: [Intrinsic; 6] = {
+/// The intrinsics that are compared, and whether their names have a scope.
+const INTRINSICS: [(Intrinsic, bool); 9] = {
     use Intrinsic::*;
-    [Name, RootName, RootServiceName, StatusMessage, Kind, Status]
+    [
+        (Name, false),
+        (RootName, false),
+        (RootServiceName, false),
+        (StatusMessage, false),
+        (Kind, false),
+        (Status, false),
+        (ChildCount, true),
+        (InstrumentationName, true),
+        (InstrumentationVersion, true),
+    ]
 };
 
 /// The function `compare`.
@@ -32,30 +43,36 @@ pub(super) struct Compare {
     filter: Filter,
     range: (i64, i64),
     fields: Vec<Field>,
+    /// The compared intrinsics with the names of their labels.
+    intrinsics: Vec<(Field, String)>,
     grid: Grid,
     exemplars: u32,
+    weights: Weights,
 }
 
 /// Spans in one bucket of time, all in the selection or all outside of it.
 #[derive(Clone, Copy)]
 struct Alike<'t> {
     is_selected: bool,
-    count: u64,
+    count: f64,
     time_ns: i64,
     trace_id: &'t dyn Fn() -> Result<TraceId>,
 }
 
 impl Compare {
-    pub(super) fn new((filter, range): Selection<'_>, grid: Grid, exemplars: u32) -> Result<Self> {
+    pub(super) fn new((filter, range): Selection<'_>, grid: Grid, exemplars: u32, weights: Weights) -> Result<Self> {
         let mut fields: Vec<Field> = intrinsics().collect();
         filter.inspect(|filter| filter.fields(&mut |field| fields.push(field.clone())));
         Ok(Self {
             condition: filter.map(Condition::compile).transpose()?,
             filter: Filter::compile(filter)?,
-            range: range.unwrap_or((i64::MIN, i64::MAX)),
+            // A span on an edge belongs to the range that ends there.
+            range: range.map_or((i64::MIN, i64::MAX), |(start_ns, end_ns)| (start_ns.saturating_add(1), end_ns)),
             fields,
+            intrinsics: intrinsics().map(|field| (field.clone(), field.to_string())).collect(),
             grid,
             exemplars,
+            weights,
         })
     }
 
@@ -68,10 +85,11 @@ impl Compare {
         mut each: impl FnMut(u32, Alike<'_>) -> Result<()>,
     ) -> Result<()> {
         let times = chunk.times()?;
-        let mut cells: HashMap<_, (u64, u32)> = HashMap::new();
+        let weight = self.weights.of_rows(chunk)?;
+        let mut cells: HashMap<_, (f64, u32)> = HashMap::new();
         for row in rows.iter() {
             let key = (ids[row as usize], selected.contains(row), self.grid.bucket(times[row as usize]));
-            cells.entry(key).or_insert((0, row)).0 += 1;
+            cells.entry(key).or_insert((0.0, row)).0 += weight(row);
         }
         cells.into_iter().try_for_each(|((id, is_selected, _), (count, row))| {
             each(id, Alike { is_selected, count, time_ns: times[row as usize], trace_id: &|| Ok(chunk.trace_id(row)?) })
@@ -99,11 +117,9 @@ impl Visitor for Compare {
             return Ok(());
         }
         let masks = (&*rows, &selected);
-        for field in intrinsics() {
-            let Some(column) = FieldColumn::read(chunk, &field)? else { continue };
-            self.by_id(chunk, masks, column.ids(), |id, spans| {
-                count_intrinsic(&field, &column.value(id)?, spans, counts)
-            })?;
+        for (field, name) in &self.intrinsics {
+            let Some(column) = FieldColumn::read(chunk, field)? else { continue };
+            self.by_id(chunk, masks, column.ids(), |id, spans| count(["", name], &column.value(id)?, spans, counts))?;
         }
         for (_, key) in chunk.keys(rows)?.into_iter().filter(|(scope, _)| *scope == Scope::Record) {
             let passing = chunk.again();
@@ -122,34 +138,29 @@ impl Visitor for Compare {
         let row = &at.span.row;
         let is_selected = (self.range.0..=self.range.1).contains(&row.time_ns)
             && self.condition.as_ref().map_or(Ok(true), |condition| condition.holds(at))?;
-        let span = Alike { is_selected, count: 1, time_ns: row.time_ns, trace_id: &|| Ok(trace_id) };
-        intrinsics().try_for_each(|field| count_intrinsic(&field, &at.field(&field), span, counts))?;
+        let span =
+            Alike { is_selected, count: self.weights.of_span(at), time_ns: row.time_ns, trace_id: &|| Ok(trace_id) };
+        self.intrinsics.iter().try_for_each(|(field, name)| count(["", name], &at.field(field), span, counts))?;
         count_attrs(&row.attrs, span, counts)?;
         count_attrs(&row.stream.attrs, span, counts)
     }
 }
 
 fn intrinsics() -> impl Iterator<Item = Field> {
-    INTRINSICS.into_iter().map(|intrinsic| Field::Intrinsic { intrinsic, scoped: false })
+    INTRINSICS.into_iter().map(|(intrinsic, scoped)| Field::Intrinsic { intrinsic, scoped })
 }
 
-fn count_intrinsic(field: &Field, value: &Val<'_>, spans: Alike<'_>, counts: &mut Counts) -> Result<()> {
-    if matches!(value, Val::Str(text) if text.is_empty()) {
-        return Ok(());
-    }
-    count(["", field.bare_name()], value, spans, counts)
-}
-
-/// Counts the first value of each attribute of a span or of a resource.
+/// Counts the first value of each attribute of a span, or of its resource and scope.
 fn count_attrs(attrs: &[Attr], spans: Alike<'_>, counts: &mut Counts) -> Result<()> {
     let mut seen = BTreeSet::new();
     for attr in attrs {
         let name = match attr.scope {
             Scope::Record => ["span.", &attr.key],
             Scope::Resource => ["resource.", &attr.key],
+            Scope::Instrumentation => ["instrumentation.", &attr.key],
             _ => continue,
         };
-        if seen.insert(&attr.key) {
+        if seen.insert(name) {
             count(name, &Val::from_value(&attr.value), spans, counts)?;
         }
     }

@@ -20,7 +20,8 @@ pub(super) type Labels = Vec<(String, Value)>;
 /// Spans of one series in one bucket of time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Spans {
-    pub(super) count: u64,
+    /// Their number, or the sum of their weights.
+    pub(super) count: f64,
     /// Sum, least or greatest of their values.
     pub(super) value: f64,
     /// Their bucket of a histogram.
@@ -35,7 +36,7 @@ struct Counting {
     labels: Labels,
     power: i32,
     /// Count and value by bucket of time.
-    cells: HashMap<u32, (u64, f64)>,
+    cells: HashMap<u32, (f64, f64)>,
     exemplars: Vec<ExemplarMessage>,
 }
 
@@ -113,7 +114,7 @@ impl Counts {
 
     pub(super) fn send(self, function: u32, frames: &mut Frames<'_, '_>) -> Result<()> {
         for Counting { labels, power, cells, mut exemplars } in self.series.into_values() {
-            let mut cells: Vec<(u32, (u64, f64))> = cells.into_iter().collect();
+            let mut cells: Vec<(u32, (f64, f64))> = cells.into_iter().collect();
             cells.sort_unstable_by_key(|(bucket, _)| *bucket);
             exemplars.sort_unstable_by_key(|exemplar| exemplar.time_ns);
             frames.series(SeriesMessage {

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use hashbrown::HashMap;
 use trine_store::rows::{Mask, SpanChunk, TraceId};
 
-use super::counts::{Counts, Labels, SERIES_BYTES, Spans, label};
+use super::counts::{Counts, Labels, SERIES_BYTES, Spans};
+use super::weights::Weights;
 use crate::error::Result;
 use crate::memory::Account;
 use crate::traceql::ast::{Field, MetricsFunction};
@@ -12,6 +13,7 @@ use crate::traceql::columns::FieldColumn;
 use crate::traceql::counting::{Counted, Grid, INTEGERS, Sum, measured, power_of};
 use crate::traceql::eval::lookup::At;
 use crate::traceql::eval::value::Val;
+use crate::traceql::fragment::Series;
 use crate::traceql::local::visit::Visitor;
 
 /// A tally is kept for later queries if it has at most this many bytes for each span that it counts.
@@ -25,6 +27,8 @@ pub(super) struct Measure {
     sum: Sum,
     grid: Grid,
     exemplars: u32,
+    weights: Weights,
+    no_cache: bool,
     /// Names the function among kept tallies.
     name: String,
 }
@@ -39,20 +43,22 @@ struct Tally {
 }
 
 impl Measure {
-    pub(super) fn new(counted: &Counted<'_>, grid: Grid, exemplars: u32) -> Self {
+    pub(super) fn new(counted: &Counted<'_>, grid: Grid, ask: &Series, weights: Weights) -> Self {
+        let Series { exemplars, no_cache, .. } = *ask;
         let Counted { function, by, .. } = counted;
         let is_histogram =
             matches!(function, MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_));
         let measured = measured(function).cloned();
         let sum = Sum::of(function);
-        let name = format!("{:?}", (by, &measured, is_histogram, sum));
-        Self { by: by.to_vec(), measured, is_histogram, sum, grid, exemplars, name }
+        let name = format!("{:?}", (by, &measured, is_histogram, sum, weights));
+        Self { by: by.to_vec(), measured, is_histogram, sum, grid, exemplars, weights, no_cache, name }
     }
 
-    /// One span with the value of the measured field, if the function has one. `None` if the span does not count.
+    /// One span that stands for `count` spans, with the value of the measured field if the function has one. `None` if
+    /// the span does not count.
     #[inline]
-    fn one_span(&self, time_ns: i64, found: Option<Val<'_>>) -> Option<Spans> {
-        let Some(found) = found else { return Some(Spans { count: 1, value: 0.0, power: 0, example: (time_ns, 0.0) }) };
+    fn one_span(&self, time_ns: i64, count: f64, found: Option<Val<'_>>) -> Option<Spans> {
+        let Some(found) = found else { return Some(Spans { count, value: 0.0, power: 0, example: (time_ns, 0.0) }) };
         let number = found.number().filter(|number| !number.is_nan())?;
         // Durations are shown in seconds.
         let value = if matches!(found, Val::Duration(_)) { number / 1e9 } else { number };
@@ -62,7 +68,8 @@ impl Measure {
             Val::Int(int) => power_of(int)? + INTEGERS,
             _ => return None,
         };
-        Some(Spans { count: 1, value, power, example: (time_ns, value) })
+        let weighed = if self.sum == Sum::Total { value * count } else { value };
+        Some(Spans { count, value: weighed, power, example: (time_ns, value) })
     }
 
     /// Everything that the tally of some rows depends on.
@@ -85,18 +92,20 @@ impl Measure {
         let mut tally = Tally::default();
         let groups = self.group(by, chunk, rows, &mut tally)?;
         let times = chunk.times()?;
+        let weight = self.weights.of_rows(chunk)?;
         let mut positions: HashMap<(u32, i32, u32), usize> = HashMap::new();
         for row in rows.iter() {
             let time_ns = times[row as usize];
             let found = measured.first().map(|column| column.at(row)).transpose()?;
-            let (Some(bucket), Some(span)) = (self.grid.bucket(time_ns), self.one_span(time_ns, found)) else {
+            let (Some(bucket), Some(span)) = (self.grid.bucket(time_ns), self.one_span(time_ns, weight(row), found))
+            else {
                 continue;
             };
             let group = groups[row as usize];
             let position = *positions.entry((group, span.power, bucket)).or_insert(tally.cells.len());
             match tally.cells.get_mut(position) {
                 Some((.., spans)) => {
-                    spans.count += 1;
+                    spans.count += span.count;
                     spans.value = self.sum.add(spans.value, span.value);
                 }
                 None => tally.cells.push((group, row, span)),
@@ -138,15 +147,11 @@ impl Measure {
         Ok(ids)
     }
 
-    /// Labels of the groups that a span has. Without any, the first one is `nil`.
+    /// Labels of the groups that a span has.
     fn labels(&self, values: &[Val<'_>]) -> Labels {
         let present =
             self.by.iter().zip(values).filter(|(_, value)| !matches!(value, Val::Nil | Val::Nowhere | Val::Other));
-        let labels: Labels = present.map(|(field, value)| (field.to_string(), value.to_value())).collect();
-        match self.by.first() {
-            Some(first) if labels.is_empty() => vec![label(&first.to_string(), "nil")],
-            _ => labels,
-        }
+        present.map(|(field, value)| (field.to_string(), value.to_value())).collect()
     }
 }
 
@@ -157,13 +162,17 @@ impl Visitor for Measure {
         self.by.iter().chain(&self.measured).cloned().collect()
     }
 
+    fn stored_fields(&self) -> &'static [&'static str] {
+        self.weights.stored_fields()
+    }
+
     fn begin(&self, memory: &Account) -> Counts {
         Counts::new(self.grid, self.sum, self.exemplars, memory)
     }
 
     fn columns(&self, chunk: &SpanChunk<'_>, rows: &mut Mask, counts: &mut Counts) -> Result<()> {
         let question = self.question(chunk, rows);
-        let tally = match chunk.kept_answer::<Tally>(&question) {
+        let tally = match chunk.kept_answer::<Tally>(&question).filter(|_| !self.no_cache) {
             Some(kept) => kept,
             None => {
                 let Some(tally) = self.tally(chunk, rows)?.map(Arc::new) else { return Ok(()) };
@@ -187,7 +196,7 @@ impl Visitor for Measure {
 
     fn span(&self, at: At<'_>, trace_id: TraceId, counts: &mut Counts) -> Result<()> {
         let found = self.measured.as_ref().map(|field| at.field(field));
-        let Some(span) = self.one_span(at.span.row.time_ns, found) else { return Ok(()) };
+        let Some(span) = self.one_span(at.span.row.time_ns, self.weights.of_span(at), found) else { return Ok(()) };
         let values: Vec<Val<'_>> = self.by.iter().map(|field| at.field(field)).collect();
         counts.key.clear();
         values.iter().for_each(|value| value.push_key(&mut counts.key));
