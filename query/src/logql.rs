@@ -1,7 +1,7 @@
 //! LogQL: parse and plan on the node that was asked, one fragment a node beside the data, merge.
 //!
 //! Start at [`engine`] for the calls that `api` makes and at [`local`] for what a node does with a fragment. [`ast`] and
-//! [`parser`] know the whole language; constructs that are not evaluated are refused by name while planning.
+//! [`parser`] know the whole language.
 pub mod answer;
 pub mod ast;
 pub mod engine;
@@ -14,7 +14,6 @@ mod pipeline;
 mod plan;
 mod print;
 mod series_labels;
-pub mod source;
 mod state;
 mod units;
 mod values;

@@ -71,7 +71,7 @@ fn measure(parts: &[(Vec<u8>, usize)], raw: usize, seal_level: i32) {
         ("absent id", RowOrder::Backward, 100, "b1946ac92492d2347c6235b4d2611184"),
     ] {
         let mut scan = RowScan { order, ..RowScan::new(TENANT, i64::MIN, i64::MAX) };
-        scan.needles.extend((!needle.is_empty()).then(|| needle.as_bytes().to_vec()));
+        scan.needles.require_any([needle.as_bytes()]);
         let start = Instant::now();
         let mut scan = view.scan(&scan).expect("in memory");
         let (mut seen, mut bytes) = (0, 0);

@@ -5,8 +5,10 @@
 //! The grammar is that of Go's package `regexp/syntax` with its flags `Perl`; errors are in its words.
 mod class;
 mod escape;
+mod literals;
 
 use escape::{Escape, put_literal};
+pub use literals::required_literals;
 
 /// Most repetitions that `{n,m}` may ask for.
 const REPEAT_MAX: u32 = 1000;

@@ -121,7 +121,7 @@ fn needles_are_proved_absent_or_found(view: &RowsView, files: &[(String, Vec<u8>
         let line = bytes.split(|&b| b == b'\n').nth(77 + i).unwrap();
         let find = |needle: &[u8]| {
             let mut scan = RowScan::new(TENANT, i64::MIN, i64::MAX);
-            scan.needles = vec![needle.to_vec()];
+            scan.needles.require_any([&needle[..]]);
             let mut scan = view.scan(&scan).unwrap();
             let mut hits = 0;
             while let Some(batch) = scan.next_batch().unwrap() {
@@ -161,7 +161,8 @@ fn any_damaged_byte_is_an_error_and_never_other_rows() {
     let whole = small_block();
     let read = |file: Vec<u8>| -> trine_store::rows::Result<_> {
         let view = open(file)?;
-        let needle = RowScan { needles: vec![b" from ".to_vec()], ..RowScan::new("acme", i64::MIN, i64::MAX) };
+        let mut needle = RowScan::new("acme", i64::MIN, i64::MAX);
+        needle.needles.require_any([&b" from "[..]]);
         while view.scan(&needle)?.next_batch()?.is_some_and(|b| b.is_empty()) {}
         Ok((read_all(&view, "acme")?, read_all(&view, "zeta")?))
     };

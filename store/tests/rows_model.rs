@@ -178,7 +178,8 @@ fn check_logs(both: &mut Both) {
             let wanted = |r: &ModelRow| (20..60).contains(&r.time_ns) && ["web", "db"][r.stream % 2] == "web";
             let want: Vec<_> = of_tenant.iter().filter(|r| wanted(r)).cloned().collect();
             assert_eq!(sorted(read(&view, tenant, &scan)), sorted(want.clone()));
-            scan.needles = vec![b"needle-3".to_vec(), b"aaaa".to_vec()];
+            scan.needles.require_any([&b"needle-3"[..]]);
+            scan.needles.require_any([&b"aaaa"[..]]);
             scan.conditions =
                 vec![vec![AttrCondition { scope: None, key: "user".into(), test: AttrTest::StrIn(vec!["u1".into()]) }]];
             let holds = |r: &ModelRow| {

@@ -14,8 +14,6 @@ const SCRIPT_MS: i64 = HOUR_MS / 2;
 /// Labels that a push adds by itself. They are pushed with fixed values, which answers leave out.
 const SERVICE: (&str, &str) = ("service_name", "s");
 const LEVEL: (&str, &str) = ("detected_level", "unknown");
-/// Start of a refusal for a function that the engine does not have.
-const UNSUPPORTED: &str = "unsupported: ";
 
 /// Every `clear` begins a tenant of its own, so that the nodes run on.
 pub(crate) struct HttpEngine {
@@ -45,8 +43,7 @@ impl HttpEngine {
         let reply = node.get_with(path, &query, &[("x-scope-orgid", &tenant)]).await;
         if (400..500).contains(&reply.status) {
             let text = reply.text();
-            let missing = text.strip_prefix(UNSUPPORTED).map(|what| what.trim().to_owned());
-            return Err(Refusal { text, missing });
+            return Err(Refusal { text });
         }
         Ok(self.answer(&reply.json()["data"]))
     }

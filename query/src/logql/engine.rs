@@ -44,6 +44,10 @@ pub async fn query_range_within(
     match parse(&query.query)? {
         Expr::Log(log) => logs::query(scatter, ctx, query, &log).await,
         Expr::Metric(expr) => {
+            if approximates(&expr) {
+                let message = "approx_topk is only supported on instant queries; use topk".to_owned();
+                return Err(Error::Execution { message });
+            }
             let grid = range_grid(query)?;
             let (evaluated, mut held, cost) = metric::evaluate(scatter, ctx, &expr, grid).await?;
             let mut series = matrix(evaluated, &grid, &mut held)?;
@@ -100,14 +104,24 @@ pub async fn instant_within(
 
 /// Whether the expression itself orders its samples. An operation with a number keeps the order of the other side.
 fn is_ordered(expr: &MetricExpr) -> bool {
-    use super::ast::AggregateOp::{BottomK, Sort, SortDesc, TopK};
+    use super::ast::AggregateOp::{ApproxTopK, BottomK, Sort, SortDesc, TopK};
     match expr {
-        MetricExpr::Aggregate { op, .. } => matches!(op, TopK | BottomK | Sort | SortDesc),
+        MetricExpr::Aggregate { op, .. } => matches!(op, TopK | ApproxTopK | BottomK | Sort | SortDesc),
         MetricExpr::Binary(b) => match (&b.lhs, &b.rhs) {
             (MetricExpr::Literal(_), other) | (other, MetricExpr::Literal(_)) => is_ordered(other),
             _ => false,
         },
         MetricExpr::LabelReplace { expr, .. } => is_ordered(expr),
+        MetricExpr::Range(_) | MetricExpr::Literal(_) | MetricExpr::Vector(_) => false,
+    }
+}
+
+/// Whether the expression has an `approx_topk`.
+fn approximates(expr: &MetricExpr) -> bool {
+    match expr {
+        MetricExpr::Aggregate { op, expr, .. } => *op == super::ast::AggregateOp::ApproxTopK || approximates(expr),
+        MetricExpr::Binary(b) => approximates(&b.lhs) || approximates(&b.rhs),
+        MetricExpr::LabelReplace { expr, .. } => approximates(expr),
         MetricExpr::Range(_) | MetricExpr::Literal(_) | MetricExpr::Vector(_) => false,
     }
 }

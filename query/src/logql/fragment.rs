@@ -68,6 +68,9 @@ pub struct MetricAsk {
     pub step_ns: i64,
     #[prost(uint32, tag = "4")]
     pub steps: u32,
+    /// Count anew, whatever is kept from earlier queries. The first release keeps nothing and drops this field.
+    #[prost(bool, tag = "5")]
+    pub no_cache: bool,
 }
 
 /// Streams of any of the selectors; all without selectors.
@@ -257,6 +260,15 @@ pub struct Cost {
     pub structured_metadata_bytes: u64,
     #[prost(uint64, tag = "4")]
     pub post_filter_lines: u64,
+}
+
+impl Cost {
+    pub(super) fn add(&mut self, other: Self) {
+        self.bytes += other.bytes;
+        self.lines += other.lines;
+        self.structured_metadata_bytes += other.structured_metadata_bytes;
+        self.post_filter_lines += other.post_filter_lines;
+    }
 }
 
 /// A request as a fragment.

@@ -1,8 +1,11 @@
 //! Runs a fragment over the views of one node's shards.
+mod entries;
 mod first;
 mod logs;
+mod metadata;
 mod metric;
 mod reply;
+mod select;
 mod streams;
 
 use std::sync::Arc;
@@ -12,7 +15,6 @@ use trine_store::shard::ShardView;
 
 use self::reply::Replies;
 use super::fragment::{Ask, Cost, Reply, decode_request};
-use super::source::LogSource;
 use crate::error::Result;
 use crate::fragment::{FragmentLimits, Sink};
 
@@ -24,20 +26,8 @@ pub fn run(
     limits: &FragmentLimits,
     sink: &mut Sink<'_>,
 ) -> Result<()> {
-    let sources: Vec<&dyn LogSource> = shards.iter().map(|s| &s.logs as &dyn LogSource).collect();
-    run_over(payload, tenant, &sources, limits, sink)
-}
-
-/// [`run`] over any sources.
-pub(super) fn run_over(
-    payload: &Bytes,
-    tenant: &str,
-    sources: &[&dyn LogSource],
-    limits: &FragmentLimits,
-    sink: &mut Sink<'_>,
-) -> Result<()> {
     let ask = decode_request(payload)?;
-    let mut job = Job { tenant, sources, replies: Replies::new(limits, sink), cost: Cost::default() };
+    let mut job = Job { tenant, shards, replies: Replies::new(limits, sink), cost: Cost::default() };
     match &ask {
         Ask::Logs(ask) => logs::run(&mut job, ask)?,
         Ask::Metric(ask) => metric::run(&mut job, ask)?,
@@ -52,7 +42,7 @@ pub(super) fn run_over(
 /// One run of a fragment.
 struct Job<'a, 's> {
     tenant: &'a str,
-    sources: &'a [&'a dyn LogSource],
+    shards: &'a [Arc<ShardView>],
     replies: Replies<'a, 's>,
     cost: Cost,
 }

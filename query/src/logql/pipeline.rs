@@ -6,12 +6,13 @@ mod labels;
 mod line;
 mod logfmt;
 mod pattern;
+mod required;
 mod template;
 #[cfg(test)]
 mod tests;
 
 use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::vec::IntoIter;
 
 use regex::Regex;
@@ -20,11 +21,13 @@ use trine_store::re2;
 
 use self::json::JsonPath;
 pub(super) use self::label_filter::Filter;
-pub(super) use self::labels::{EXTRACTED, EntryLabels};
-use self::line::LineMatcher;
+use self::labels::EXTRACTED;
+pub(super) use self::labels::EntryLabels;
+pub(super) use self::line::{LineMatcher, text_of};
 use self::pattern::Pattern;
+pub(super) use self::required::{Required, required_labels};
 use self::template::{Failed, Template};
-use super::ast::{LabelFilter, LabelFormat, LabelPick, LineOp, LineTerm, Stage};
+use super::ast::{LabelFilter, LabelFormat, LabelPick, Stage};
 use crate::error::{Error, Result};
 use crate::memory::Exceeded;
 
@@ -42,25 +45,24 @@ pub(super) enum Wanted {
     All,
     /// Only these labels, besides those that stages refer to.
     Names {
-        names: HashSet<String>,
+        names: BTreeSet<String>,
         /// Whether the line matters, too.
         line: bool,
     },
 }
 
 impl Wanted {
-    /// Whether a parsed label of this name matters, be it under its own name or with the suffix of a clash.
-    fn has(&self, name: &str) -> bool {
+    /// Whether a label of this name matters, be it under its own name or with the suffix of a clash.
+    #[inline]
+    pub(super) fn has(&self, name: &str) -> bool {
         match self {
             Self::All => true,
-            Self::Names { names, .. } => {
-                names.contains(name) || names.iter().any(|n| n.strip_suffix(EXTRACTED) == Some(name))
-            }
+            Self::Names { names, .. } => names
+                .iter()
+                .any(|wanted| wanted.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest == EXTRACTED)),
         }
     }
-}
 
-impl Wanted {
     /// Whether no label matters. A parser with a list of labels reads all of them or none.
     fn is_nothing(&self) -> bool {
         matches!(self, Self::Names { names, .. } if names.is_empty())
@@ -144,8 +146,7 @@ impl FormatSource {
 }
 
 impl Pipeline {
-    /// Compiles `stages`. Fails with [`Error::Parse`] for a broken pattern and [`Error::Unsupported`] for what is not
-    /// evaluated.
+    /// Compiles `stages`. Fails with [`Error::Parse`] for a broken pattern.
     pub(super) fn compile(stages: &[Stage], wanted: Wanted) -> Result<Self> {
         let stages = &errors_last(stages);
         let compiled = |stage| compile_stage(stage).map_err(|refused| refused.of_stage(stage));
@@ -163,6 +164,31 @@ impl Pipeline {
     /// The labels that matter, those that stages refer to included.
     pub(super) fn wanted(&self) -> &Wanted {
         &self.wanted
+    }
+
+    /// Removes the line filters that see the line as it is stored. They give the same result before any other stage.
+    pub(super) fn take_filters_of_stored_line(&mut self) -> Vec<LineMatcher> {
+        let end = self.steps.iter().position(Step::changes_line).unwrap_or(self.steps.len());
+        let taken = self.steps.extract_if(..end, |step| matches!(step, Step::Line(_)));
+        taken.filter_map(|step| if let Step::Line(matcher) = step { Some(matcher) } else { None }).collect()
+    }
+
+    /// Whether a stage looks at the line or at its time. Otherwise the result depends only on stream and metadata.
+    pub(super) fn reads_lines(&self) -> bool {
+        self.steps.iter().any(|step| match step {
+            Step::Filter(_) | Step::Drop(_) | Step::Keep(_) | Step::LabelFormat(_) => step.has_template(),
+            Step::Line(_) | Step::LineFormat(_) | Step::Decolorize(_) | Step::Unpack { line: true } => true,
+            // A parser does nothing if no label matters.
+            _ => !self.wanted.is_nothing(),
+        })
+    }
+
+    pub(super) fn changes_lines(&self) -> bool {
+        self.steps.iter().any(Step::changes_line)
+    }
+
+    pub(super) fn has_templates(&self) -> bool {
+        self.steps.iter().any(Step::has_template)
     }
 
     /// Runs the stages over one line. `false` drops the line; otherwise `line` and `labels` are the result. Errors when the
@@ -206,66 +232,6 @@ fn errors_last(stages: &[Stage]) -> Vec<Stage> {
         ordered[from..=from + passed].rotate_left(1);
     }
     ordered
-}
-
-/// Literals that every line which passes must contain before any stage has changed it: for skipping blocks of rows.
-pub(super) fn needles(stages: &[Stage]) -> Vec<Vec<u8>> {
-    let mut out = Vec::new();
-    for stage in stages {
-        match stage {
-            Stage::LineFilter(filter) => match (filter.op, filter.terms.as_slice()) {
-                (LineOp::Contains, [LineTerm::Text(text)]) if !text.is_empty() => out.push(text.as_bytes().to_vec()),
-                _ => {}
-            },
-            Stage::LineFormat(_) | Stage::Unpack | Stage::Decolorize => return out,
-            _ => {}
-        }
-    }
-    out
-}
-
-/// Labels that every entry which passes comes with, with their possible values: for skipping blocks of rows. Only filters
-/// before the first stage that makes labels count.
-pub(super) fn required_labels(stages: &[Stage]) -> Vec<(String, Vec<String>)> {
-    let mut out = Vec::new();
-    for stage in stages {
-        match stage {
-            Stage::LabelFilter(filter) => required_by(filter, &mut out),
-            Stage::LineFilter(_) | Stage::LineFormat(_) | Stage::Decolorize | Stage::Drop(_) | Stage::Keep(_) => {}
-            Stage::Json(_)
-            | Stage::Logfmt { .. }
-            | Stage::Regexp(_)
-            | Stage::Pattern(_)
-            | Stage::Unpack
-            | Stage::LabelFormat(_) => break,
-        }
-    }
-    out
-}
-
-fn required_by(filter: &LabelFilter, out: &mut Vec<(String, Vec<String>)>) {
-    match filter {
-        LabelFilter::And(a, b) => {
-            required_by(a, out);
-            required_by(b, out);
-        }
-        LabelFilter::Match(m) if m.name != ERROR_LABEL && m.name != ERROR_DETAILS_LABEL => {
-            if let Some(values) = m.literal_set().filter(|values| values.iter().all(|v| !v.is_empty())) {
-                out.push((m.name.clone(), values.into_iter().map(str::to_owned).collect()));
-            }
-        }
-        _ => {}
-    }
-}
-
-/// Whether any stage looks at the line; stages about labels alone do not.
-pub(super) fn reads_lines(stages: &[Stage]) -> bool {
-    stages.iter().any(|stage| match stage {
-        Stage::LabelFilter(_) | Stage::Drop(_) | Stage::Keep(_) => false,
-        // A template may name the line.
-        Stage::LabelFormat(formats) => formats.iter().any(|f| matches!(f, LabelFormat::Template { .. })),
-        _ => true,
-    })
 }
 
 fn compile_stage(stage: &Stage) -> Checked<Step> {
@@ -318,9 +284,9 @@ fn regex(pattern: &str) -> Checked<Regex> {
 
 /// Adds the labels that stages read; `false` if a template reads all. `line` says whether the line matters after the last
 /// stage. What makes a line that nothing reads needs no labels.
-fn referenced_names(stages: &[Stage], steps: &mut [Step], mut line: bool, names: &mut HashSet<String>) -> bool {
+fn referenced_names(stages: &[Stage], steps: &mut [Step], mut line: bool, names: &mut BTreeSet<String>) -> bool {
     let mut is_known = true;
-    let mut read_by = |template: &Template, names: &mut HashSet<String>| {
+    let mut read_by = |template: &Template, names: &mut BTreeSet<String>| {
         let read = template.labels();
         is_known &= read.is_some();
         names.extend(read.iter().flatten().map(|name| (*name).to_owned()));
@@ -354,7 +320,7 @@ fn referenced_names(stages: &[Stage], steps: &mut [Step], mut line: bool, names:
 }
 
 /// Adds the labels that a filter reads.
-pub(super) fn filter_names(filter: &LabelFilter, names: &mut HashSet<String>) {
+pub(super) fn filter_names(filter: &LabelFilter, names: &mut BTreeSet<String>) {
     match filter {
         LabelFilter::And(a, b) | LabelFilter::Or(a, b) => {
             filter_names(a, names);
@@ -376,6 +342,17 @@ pub(super) fn filter_names(filter: &LabelFilter, names: &mut HashSet<String>) {
 }
 
 impl Step {
+    fn changes_line(&self) -> bool {
+        matches!(self, Self::LineFormat(_) | Self::Unpack { .. } | Self::Decolorize(_))
+    }
+
+    fn has_template(&self) -> bool {
+        match self {
+            Self::LabelFormat(formats) => formats.iter().any(|(_, source)| source.template().is_some()),
+            step => matches!(step, Self::LineFormat(_)),
+        }
+    }
+
     fn run(
         &self,
         wanted: &Wanted,

@@ -22,6 +22,17 @@ impl Grid {
         let last = (time + i128::from(range_ns) - 1 - start).div_euclid(step).min(self.steps as i128 - 1);
         (first <= last).then_some((first as usize, last as usize))
     }
+
+    /// The latest time that is surely in the same windows as `time_ns`.
+    pub(super) fn same_steps_until(&self, time_ns: i64, range_ns: i64) -> i64 {
+        let (start, step) = (i128::from(self.start_ns), i128::from(self.step_ns.max(1)));
+        // The first of the windows' ends, or of their starts, that is not before the time.
+        let next_edge = |before_end: i128| {
+            let at = (i128::from(time_ns) + before_end - start + step - 1).div_euclid(step).max(0);
+            if at < self.steps as i128 { start + at * step - before_end } else { i128::MAX }
+        };
+        i64::try_from(next_edge(0).min(next_edge(i128::from(range_ns)))).unwrap_or(i64::MAX)
+    }
 }
 
 /// What is kept of a series for each step, so that parts from several shards merge.
@@ -122,6 +133,11 @@ mod tests {
             (131, None),
         ] {
             assert_eq!(grid.steps_of(time, 20), expected, "{time}");
+        }
+        for time in 70..140 {
+            let until = grid.same_steps_until(time, 25);
+            assert!(until >= time && (time..=until.min(200)).all(|t| grid.steps_of(t, 25) == grid.steps_of(time, 25)));
+            assert!(until == i64::MAX || grid.steps_of(until + 1, 25) != grid.steps_of(time, 25), "{time}");
         }
         assert_eq!(Grid { start_ns: i64::MAX, step_ns: i64::MAX, steps: 1 }.steps_of(i64::MAX, i64::MAX), Some((0, 0)));
     }

@@ -1,21 +1,36 @@
 //! States of one series on the grid: filled beside the data, sent as parts, merged and finished by the asking node.
+mod part;
+
+pub(super) use self::part::Part;
+use self::part::{is_timed, kept_width, sent_width};
 use super::ast::{RangeExpr, RangeOp};
 use super::fragment::{SeriesPart, corrupt};
 use super::plan::{Grid, StateKind};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::promql::functions::range::Window;
 use crate::promql::functions::rate::extrapolated;
 
 const NS_PER_MS: i64 = 1_000_000;
 
-/// Doubles on the wire for one step, and whether a time goes with them.
-fn width(kind: StateKind) -> (usize, bool) {
-    match kind {
-        StateKind::Count | StateKind::Bytes | StateKind::Sum | StateKind::Min | StateKind::Max => (1, false),
-        StateKind::Avg => (2, false),
-        StateKind::Variance => (3, false),
-        StateKind::First | StateKind::Last => (1, true),
-        StateKind::Samples => (1, true),
+/// Most states that a thread or the asking node holds for one fragment: series times steps, and raw samples.
+const CELLS_MAX: usize = 1 << 24;
+
+/// Counts states and raw samples.
+#[derive(Debug, Default)]
+pub(super) struct Cells(usize);
+
+impl Cells {
+    pub(super) fn add(&mut self, more: usize) -> Result<()> {
+        self.0 += more;
+        if self.0 <= CELLS_MAX {
+            return Ok(());
+        }
+        Err(Error::Limit {
+            message: format!(
+                "the query needs more than {CELLS_MAX} intermediate values; consider reducing query cardinality by adding \
+                 more specific stream selectors, reducing the time range, or aggregating results"
+            ),
+        })
     }
 }
 
@@ -27,7 +42,7 @@ pub(super) struct SeriesState {
     kind: StateKind,
     /// For each step, whether anything is there.
     present: Vec<bool>,
-    /// `width` values for each step.
+    /// [`kept_width`] values for each step.
     values: Vec<f64>,
     times_ns: Vec<i64>,
     samples: Vec<(i64, f64)>,
@@ -41,14 +56,14 @@ const STATE_BYTES: u64 = 256;
 impl SeriesState {
     /// What a state of that many steps weighs without its labels and raw samples.
     pub(super) fn weight(kind: StateKind, steps: usize) -> u64 {
-        let (width, timed) = width(kind);
-        let step = if kind == StateKind::Samples { 0 } else { 1 + 8 * width + if timed { 8 } else { 0 } };
+        let timed = usize::from(is_timed(kind));
+        let step = if kind == StateKind::Samples { 0 } else { 1 + 8 * (kept_width(kind) + timed) };
         (step * steps) as u64 + STATE_BYTES
     }
 
     pub(super) fn new(kind: StateKind, steps: usize) -> Self {
         let samples_only = kind == StateKind::Samples;
-        let (width, timed) = width(kind);
+        let (width, timed) = (kept_width(kind), is_timed(kind));
         let dense = if samples_only { 0 } else { steps };
         Self {
             kind,
@@ -59,55 +74,42 @@ impl SeriesState {
         }
     }
 
-    /// Counts one sample in every step from `first` to `last`, both inclusive.
-    pub(super) fn add(&mut self, first: usize, last: usize, time_ns: i64, value: f64) {
+    /// Adds samples to every step from the first to the last, both inclusive.
+    pub(super) fn add(&mut self, (first, last): (usize, usize), part: &Part) {
         match self.kind {
-            StateKind::Samples => self.samples.push((time_ns, value)),
-            StateKind::Variance => (first..=last).for_each(|i| self.merge_step(i, &[1.0, value, 0.0], time_ns)),
-            StateKind::Avg => (first..=last).for_each(|i| self.merge_step(i, &[value, 1.0], time_ns)),
-            _ => (first..=last).for_each(|i| self.merge_step(i, &[value], time_ns)),
+            StateKind::Samples => self.samples.push((part.time_ns, part.values[0])),
+            _ => (first..=last).for_each(|step| self.merge_step(step, part)),
         }
     }
 
-    /// Merges the state `other` of one step into the step's state.
-    fn merge_step(&mut self, step: usize, other: &[f64], time_ns: i64) {
-        let (width, timed) = width(self.kind);
-        let at = step * width;
-        if !self.present[step] {
-            self.present[step] = true;
-            self.values[at..at + width].copy_from_slice(other);
-            if timed {
-                self.times_ns[step] = time_ns;
-            }
-            return;
-        }
-        let mine = &mut self.values[at..at + width];
-        match self.kind {
-            StateKind::Count | StateKind::Bytes | StateKind::Sum => mine[0] += other[0],
-            StateKind::Avg => {
-                mine[0] += other[0];
-                mine[1] += other[1];
-            }
-            StateKind::Min => {
-                if mine[0].is_nan() || other[0] < mine[0] {
-                    mine[0] = other[0];
-                }
-            }
-            StateKind::Max => {
-                if mine[0].is_nan() || other[0] > mine[0] {
-                    mine[0] = other[0];
-                }
-            }
-            StateKind::Variance => merge_variance(mine, other),
-            StateKind::First if time_ns < self.times_ns[step] => {
-                mine[0] = other[0];
-                self.times_ns[step] = time_ns;
-            }
-            StateKind::Last if time_ns >= self.times_ns[step] => {
-                mine[0] = other[0];
-                self.times_ns[step] = time_ns;
-            }
-            StateKind::First | StateKind::Last | StateKind::Samples => {}
+    /// Adds the state that another thread has of the series.
+    pub(super) fn absorb(&mut self, mut other: Self) {
+        self.samples.append(&mut other.samples);
+        (0..other.present.len()).for_each(|step| other.step(step).iter().for_each(|part| self.merge_step(step, part)));
+    }
+
+    pub(super) fn samples_count(&self) -> usize {
+        self.samples.len()
+    }
+
+    #[inline]
+    fn step(&self, step: usize) -> Option<Part> {
+        let width = kept_width(self.kind);
+        let time_ns = self.times_ns.get(step).copied().unwrap_or(0);
+        self.present[step].then(|| Part::of(&self.values[step * width..][..width], time_ns))
+    }
+
+    #[inline]
+    fn merge_step(&mut self, step: usize, other: &Part) {
+        let merged = self.step(step).map_or(*other, |mut mine| {
+            mine.merge(self.kind, other);
+            mine
+        });
+        let width = kept_width(self.kind);
+        self.present[step] = true;
+        self.values[step * width..][..width].iter_mut().zip(merged.values).for_each(|(kept, value)| *kept = value);
+        if let Some(time_ns) = self.times_ns.get_mut(step) {
+            *time_ns = merged.time_ns;
         }
     }
 
@@ -133,14 +135,12 @@ impl SeriesState {
                 })
                 .collect();
         }
-        let (width, timed) = width(self.kind);
         let mut part = SeriesPart { labels, ..SeriesPart::default() };
-        for step in (0..self.present.len()).filter(|s| self.present[*s]) {
+        for step in 0..self.present.len() {
+            let Some(state) = self.step(step) else { continue };
             part.steps.push(step as u32);
-            part.values.extend_from_slice(&self.values[step * width..(step + 1) * width]);
-            if timed {
-                part.times_ns.push(self.times_ns[step]);
-            }
+            part.values.extend_from_slice(&state.rounded(self.kind)[..sent_width(self.kind)]);
+            part.times_ns.extend(is_timed(self.kind).then_some(state.time_ns));
         }
         vec![part]
     }
@@ -154,7 +154,7 @@ impl SeriesState {
             self.samples.extend(part.times_ns.iter().copied().zip(part.values.iter().copied()));
             return Ok(());
         }
-        let (width, timed) = width(self.kind);
+        let (width, timed) = (sent_width(self.kind), is_timed(self.kind));
         if part.values.len() != part.steps.len() * width || (timed && part.times_ns.len() != part.steps.len()) {
             return Err(corrupt("LogQL series", "steps and values differ in number"));
         }
@@ -163,7 +163,7 @@ impl SeriesState {
             if step >= self.present.len() {
                 return Err(corrupt("LogQL series", "step beyond the grid"));
             }
-            self.merge_step(step, values, part.times_ns.get(i).copied().unwrap_or(0));
+            self.merge_step(step, &Part::of(values, part.times_ns.get(i).copied().unwrap_or(0)));
         }
         Ok(())
     }
@@ -173,7 +173,6 @@ impl SeriesState {
         if self.kind == StateKind::Samples {
             return self.windows(range, grid);
         }
-        let (width, _) = width(self.kind);
         let seconds = range.range_ns as f64 / 1e9;
         let one = |values: &[f64]| match range.op {
             RangeOp::Rate | RangeOp::BytesRate => values[0] / seconds,
@@ -182,12 +181,13 @@ impl SeriesState {
             RangeOp::Stddev => (values[2] / values[0]).sqrt(),
             _ => values[0],
         };
-        self.present.iter().zip(self.values.chunks_exact(width)).map(|(present, v)| present.then(|| one(v))).collect()
+        (0..self.present.len()).map(|step| Some(one(&self.step(step)?.rounded(self.kind)))).collect()
     }
 
     /// The values of an aggregation over raw samples.
     fn windows(&mut self, range: &RangeExpr, grid: &Grid) -> Vec<Option<f64>> {
-        self.samples.sort_by_key(|s| s.0);
+        // The order in which threads and nodes have found samples of one time must not show.
+        self.samples.sort_unstable_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
         (0..grid.steps)
             .map(|step| {
                 let end_ns = grid.time_ns(step).saturating_sub(range.offset_ns);
@@ -213,15 +213,6 @@ fn rate_counter(samples: &[(i64, f64)], end_ns: i64, range_ns: i64) -> Option<f6
     rate.or_else(|| samples.first().map(|_| 0.0))
 }
 
-/// Chan's merge of counts, means and sums of squared distances.
-fn merge_variance(mine: &mut [f64], other: &[f64]) {
-    let count = mine[0] + other[0];
-    let delta = other[1] - mine[1];
-    mine[2] += other[2] + delta * delta * mine[0] * other[0] / count;
-    mine[1] += delta * other[0] / count;
-    mine[0] = count;
-}
-
 /// The φ-quantile with linear interpolation, as Prometheus has it; `None` without values.
 fn quantile(phi: f64, mut values: Vec<f64>) -> Option<f64> {
     if values.is_empty() {
@@ -236,9 +227,9 @@ fn quantile(phi: f64, mut values: Vec<f64>) -> Option<f64> {
     if phi > 1.0 {
         return Some(f64::INFINITY);
     }
-    values.sort_by(f64::total_cmp);
     let rank = phi * (values.len() - 1) as f64;
     let (lower, weight) = (rank.floor() as usize, rank.fract());
-    let upper = (lower + 1).min(values.len() - 1);
-    Some(values[lower] * (1.0 - weight) + values[upper] * weight)
+    let (_, lower, above) = values.select_nth_unstable_by(lower, f64::total_cmp);
+    let upper = above.iter().copied().min_by(f64::total_cmp).unwrap_or(*lower);
+    Some(*lower * (1.0 - weight) + upper * weight)
 }

@@ -147,17 +147,9 @@ impl Engine for StoredEngine {
         };
         match answer {
             Ok(answer) => Ok(answer_of(answer.value)),
-            Err(error) => Err(refusal(&error)),
+            Err(error) => Err(Refusal { text: error.to_string() }),
         }
     }
-}
-
-fn refusal(error: &Error) -> Refusal {
-    let missing = match error {
-        Error::Unsupported { what } => Some(what.clone()),
-        _ => None,
-    };
-    Refusal { text: error.to_string(), missing }
 }
 
 fn answer_of(value: LogValue) -> Answer {

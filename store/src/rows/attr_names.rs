@@ -55,21 +55,6 @@ pub(crate) fn attr_columns(
     Ok(found.into_iter().collect())
 }
 
-/// Attributes of rows in pieces that overlap the half-open time range: more than [`attr_columns`] gives of rows, and nothing is
-/// read.
-pub(crate) fn attr_columns_nearby(sources: &[Source], range: (i64, i64)) -> Columns {
-    let mut found = Columns::new();
-    for piece in pieces(sources, range) {
-        match piece {
-            ClosedPiece::Granule(granule) => all_columns(granule, &mut found),
-            ClosedPiece::Tail(batch) => {
-                batch.shapes().iter().flatten().for_each(|c| add(&mut found, c.scope, &c.key, c.value_type));
-            }
-        }
-    }
-    found
-}
-
 fn all_columns(granule: &Granule, found: &mut Columns) {
     granule.meta.columns.iter().for_each(|c| add(found, c.scope, &c.key, c.value_type));
 }

@@ -97,8 +97,31 @@ pub(crate) fn add_line(keys: &mut KeySet, line: &[u8]) {
     }
 }
 
+/// Sets of literals. A wanted line contains a literal of each set.
+#[derive(Clone, Debug, Default)]
+pub struct Needles(Vec<Vec<Vec<u64>>>);
+
+impl Needles {
+    /// Adds a set.
+    pub fn require_any<'l>(&mut self, literals: impl IntoIterator<Item = &'l [u8]>) {
+        let set: Vec<Vec<u64>> = literals.into_iter().map(needle_keys).collect();
+        // A literal without keys may be anywhere.
+        if set.iter().all(|keys| !keys.is_empty()) {
+            self.0.push(set);
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn may_be_in(&self, filter: &[u8]) -> bool {
+        self.0.iter().all(|set| set.iter().any(|keys| keys.iter().all(|key| may_contain(filter, *key))))
+    }
+}
+
 /// Keys that the filter of any line containing `needle` must have.
-pub(crate) fn needle_keys(needle: &[u8]) -> Vec<u64> {
+fn needle_keys(needle: &[u8]) -> Vec<u64> {
     let mut keys = Vec::new();
     for (start, token) in tokens(needle) {
         let whole = start > 0 && start + token.len() < needle.len();

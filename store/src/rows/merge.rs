@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::error::Result;
-use super::filter::{needle_keys, value_hash};
+use super::filter::value_hash;
 use super::granule::Granule;
 use super::piece::{ClosedPiece, Piece, Source};
 use super::reading::Reading;
@@ -31,7 +31,6 @@ enum State {
 #[derive(Debug)]
 pub(crate) struct LogMerge {
     scan: RowScan,
-    needle_keys: Vec<u64>,
     sources: Vec<Source>,
     selection: Selection,
     /// Source and state of each piece, oldest first.
@@ -67,7 +66,6 @@ impl LogMerge {
         let selection = Selection::new(&scan.tenant, &scan.streams, &sources);
         let reading = Reading::new(&scan.memory, None);
         let mut merge = Self {
-            needle_keys: scan.needles.iter().flat_map(|n| needle_keys(n)).collect(),
             scan,
             selection,
             slots: Vec::new(),
@@ -176,7 +174,7 @@ impl LogMerge {
     }
 
     fn is_pruned(&self, granule: &Granule, source: &Source) -> Result<bool> {
-        Ok(!granule.may_have_tokens(&self.needle_keys)?
+        Ok(!granule.may_have_needles(&self.scan.needles, &self.reading)?
             || !granule.may_satisfy(&self.scan.conditions, &source.streams, &self.reading)?)
     }
 

@@ -72,28 +72,3 @@ pub(crate) fn present(
     }
     Ok(selection.streams.into_iter().zip(is_present).filter(|(_, is)| *is).map(|(stream, _)| stream).collect())
 }
-
-/// Selected streams with rows in pieces that overlap the half-open time range: more than [`present`] gives, and nothing is read.
-pub(crate) fn nearby(
-    tenant: &str,
-    selector: &StreamSelector,
-    (min_ns, max_ns): (i64, i64),
-    sources: &[Source],
-) -> Vec<Arc<StreamInfo>> {
-    let selection = Selection::new(tenant, selector, sources);
-    let mut is_nearby = vec![false; selection.streams.len()];
-    for (at, source) in sources.iter().enumerate() {
-        for piece in source.pieces.iter().filter(|piece| overlaps(piece.times(), min_ns, max_ns)) {
-            let mut see = |stream: u32| {
-                if let Some(is) = is_nearby.get_mut(selection.number(at, stream) as usize) {
-                    *is = true;
-                }
-            };
-            match piece {
-                ClosedPiece::Tail(batch) => (0..batch.len() as u32).for_each(|row| see(batch.stream_ref(row))),
-                ClosedPiece::Granule(granule) => granule.meta.spans.iter().for_each(|span| see(span.stream)),
-            }
-        }
-    }
-    selection.streams.into_iter().zip(is_nearby).filter(|(_, is)| *is).map(|(stream, _)| stream).collect()
-}

@@ -34,6 +34,8 @@ pub(crate) enum Form<'a> {
     Traces,
     Tree,
     Repeats,
+    /// The order of a tail batch of log lines.
+    Sorted,
     IndexPage(usize),
     Splits,
     /// Traces in common with the source that begins with this piece.
@@ -56,6 +58,7 @@ impl Form<'_> {
             Self::Splits => (9, 0),
             Self::Common(other) => (10, other),
             Self::Answer(question) => (11, xxh3_64_with_seed(question, 0)),
+            Self::Sorted => (12, 0),
         };
         detail << 4 | tag
     }

@@ -1,6 +1,7 @@
 //! What a reader asks for.
 use std::sync::Arc;
 
+use super::filter::Needles;
 use crate::index::Matcher;
 use crate::memory::Account;
 use crate::model::{Scope, intrinsic};
@@ -69,9 +70,8 @@ pub struct RowScan {
     pub min_ns: i64,
     pub max_ns: i64,
     pub order: RowOrder,
-    /// Literals that every wanted body contains. Granules that cannot contain them all are skipped; rows of other granules
-    /// are not filtered.
-    pub needles: Vec<Vec<u8>>,
+    /// Granules that cannot have these literals are skipped; rows of other granules are not filtered.
+    pub needles: Needles,
     /// Alternatives, each a conjunction: a granule is skipped when every alternative fails in it. Empty: no pruning.
     pub conditions: Vec<Vec<AttrCondition>>,
     /// Rows before this time are not there: they have expired. A [`super::RowsView`] sets it.
@@ -91,7 +91,7 @@ impl RowScan {
             min_ns,
             max_ns,
             order: RowOrder::Unordered,
-            needles: Vec::new(),
+            needles: Needles::default(),
             conditions: Vec::new(),
             expired_ns: i64::MIN,
             batch_rows_max: 1024,

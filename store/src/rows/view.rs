@@ -2,15 +2,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::attr_names::{attr_columns, attr_columns_nearby, attr_values};
+use super::attr_names::{attr_columns, attr_values};
 use super::block::Block;
 use super::error::Result;
 use super::format::Version;
 use super::head::HeadView;
+use super::logs::LogChunks;
 use super::measure::MeasureStreams;
 use super::merge::LogMerge;
 use super::piece::Source;
-use super::presence::{nearby, present};
+use super::presence::present;
 use super::reading::Reading;
 use super::row::{RowBatch, TraceRows};
 use super::scan::{RowScan, ScanStats, StreamSelector};
@@ -91,20 +92,6 @@ impl RowsView {
         Ok(self.sources(tenant, times_ns)?.iter().map(|source| u64::from(source.streams.len())).sum())
     }
 
-    /// Label names that rows in the time range may have, and some more. Reads no rows.
-    pub fn label_names_nearby(
-        &self,
-        tenant: &str,
-        matchers: &[Matcher],
-        range: (i64, i64),
-    ) -> Result<BTreeSet<String>> {
-        let range = (self.kept_from(tenant, range.0), range.1);
-        let selector = StreamSelector::Matching(matchers.to_vec());
-        let streams = nearby(tenant, &selector, range, &self.sources(tenant, range)?);
-        let names = streams.iter().flat_map(|s| s.labels()).flat_map(|l| l.iter()).map(|(name, _)| name.to_owned());
-        Ok(names.collect())
-    }
-
     /// Starts a scan. Nothing is decompressed before the first batch.
     pub fn scan(&self, scan: &RowScan) -> Result<Scan> {
         let scan = self.unexpired(scan);
@@ -135,6 +122,14 @@ impl RowsView {
         SpanChunks::new(self.unexpired(scan), self.sources(&scan.tenant, ALL_TIMES)?, self.reading(&scan.memory))
     }
 
+    /// Lists the chunks with log lines of the scan's streams and time range, to be read by column. Reads no rows.
+    pub fn log_chunks(&self, scan: &RowScan) -> Result<LogChunks> {
+        let scan = self.unexpired(scan);
+        let sources = self.sources(&scan.tenant, (scan.min_ns, scan.max_ns))?;
+        let reading = self.reading(&scan.memory);
+        LogChunks::new(scan, sources, reading)
+    }
+
     /// Attributes that rows in the time range or their span streams have, sorted, without duplicates. `memory` is charged for
     /// what is read.
     pub fn attr_columns(
@@ -145,16 +140,6 @@ impl RowsView {
     ) -> Result<Vec<(Scope, String, ValueType)>> {
         let range = (self.kept_from(tenant, min_ns), max_ns);
         attr_columns(&self.sources(tenant, range)?, tenant, range, memory)
-    }
-
-    /// Attributes that rows in the time range may have, and some more. Reads no rows and knows no streams.
-    pub fn attr_columns_nearby(
-        &self,
-        tenant: &str,
-        (min_ns, max_ns): (i64, i64),
-    ) -> Result<BTreeSet<(Scope, String, ValueType)>> {
-        let range = (self.kept_from(tenant, min_ns), max_ns);
-        Ok(attr_columns_nearby(&self.sources(tenant, range)?, range))
     }
 
     /// Distinct values of an attribute in the time range, in the order of their encoding; the first `limit` of them. `memory`

@@ -12,7 +12,7 @@ const CACHE_BYTES: usize = 16 << 20;
 pub struct ShardConfig {
     pub metrics: tsdb::HeadConfig,
     pub rows: rows::HeadConfig,
-    /// Decoded indexes of metrics and columns of spans; one for all shards of a node, so that it is one bound.
+    /// Decoded indexes of metrics and columns of logs and spans; one for all shards of a node, so that it is one bound.
     pub block_cache: Arc<tsdb::BlockCache>,
     /// Told of damage that readers find in the shard's blocks.
     pub on_damage: OnDamage,

@@ -88,7 +88,7 @@ impl ShardState {
             traces: RowsHead::new(Signal::Traces, config.rows.clone()).at(manifest.level),
             config,
             metrics_view: MetricsView { blocks: blocks.metrics, ..MetricsView::default() },
-            logs_view: RowsView { blocks: blocks.logs, ..RowsView::new(Signal::Logs) },
+            logs_view: RowsView { blocks: blocks.logs, cache: cache.clone(), ..RowsView::new(Signal::Logs) },
             traces_view: RowsView { blocks: blocks.traces, cache, ..RowsView::new(Signal::Traces) },
         };
         state.limit_views();

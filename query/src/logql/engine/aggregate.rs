@@ -3,7 +3,7 @@ use std::cmp::Ordering;
 use std::collections::HashMap;
 
 use super::series::{Series, Work, project};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::logql::ast::{AggregateOp, Grouping};
 use crate::logql::series_labels::SeriesLabels;
 
@@ -21,11 +21,11 @@ pub(super) fn aggregate(
     work.hold(input.iter().map(|s| s.labels.weight() + GROUPED_BYTES).sum())?;
     let k = k.map_or(usize::MAX, |k| usize::try_from(k).unwrap_or(usize::MAX));
     match op {
-        AggregateOp::TopK => ranked(k, true, grouping, input, work),
+        // The exact answer is the best approximation.
+        AggregateOp::TopK | AggregateOp::ApproxTopK => ranked(k, true, grouping, input, work),
         AggregateOp::BottomK => ranked(k, false, grouping, input, work),
         AggregateOp::Sort => Ok(sorted(input, false)),
         AggregateOp::SortDesc => Ok(sorted(input, true)),
-        AggregateOp::ApproxTopK => Err(Error::Unsupported { what: "approx_topk".to_owned() }),
         _ => {
             let groups = grouped(input, grouping);
             work.hold_series(groups.len())?;

@@ -12,18 +12,15 @@ use super::ask::{Account, ask};
 use super::binary::binary;
 use super::series::{Collector, Series, Work, without_empty};
 use crate::error::{Error, Result};
-use crate::logql::ast::{AggregateOp, MetricExpr, RangeExpr, RangeOp};
+use crate::logql::ast::{MetricExpr, RangeExpr, RangeOp};
 use crate::logql::fragment::{Ask, KEEPS_EMPTY, MetricAsk, Reply, SeriesPart, corrupt};
 use crate::logql::pipeline::{Filter, Pipeline, Wanted};
 use crate::logql::plan::{Grid, RangePlan, StateKind};
 use crate::logql::series_labels::SeriesLabels;
-use crate::logql::state::{SAMPLE_BYTES, SeriesState};
+use crate::logql::state::{Cells, SAMPLE_BYTES, SeriesState};
 use crate::memory::Charge;
 use crate::scatter::{QueryContext, Scatter};
 use crate::stop::{Stop, off_thread};
-
-/// Most states that the asking node holds for one fragment: series times steps, and raw samples.
-const CELLS_MAX: usize = 1 << 24;
 
 #[derive(Clone, Debug)]
 pub(super) enum Evaluated {
@@ -71,7 +68,7 @@ struct Leaf {
     plan: RangePlan,
 }
 
-/// Collects the leaves in the order in which [`evaluate_above`] meets them, and refuses what is not evaluated.
+/// Collects the leaves in the order in which [`evaluate_above`] meets them, and refuses broken stages.
 fn plan_leaves(expr: &MetricExpr, out: &mut Vec<Leaf>) -> Result<()> {
     if let Some(plan) = RangePlan::of(expr) {
         Pipeline::compile(&plan.range.log.stages, Wanted::All)?;
@@ -82,9 +79,6 @@ fn plan_leaves(expr: &MetricExpr, out: &mut Vec<Leaf>) -> Result<()> {
         return Ok(());
     }
     match expr {
-        MetricExpr::Aggregate { op: AggregateOp::ApproxTopK, .. } => {
-            Err(Error::Unsupported { what: "approx_topk".to_owned() })
-        }
         MetricExpr::Aggregate { expr, .. } | MetricExpr::LabelReplace { expr, .. } => plan_leaves(expr, out),
         MetricExpr::Binary(b) => {
             plan_leaves(&b.lhs, out)?;
@@ -101,12 +95,13 @@ async fn ask_leaf(
     grid: Grid,
 ) -> Result<(States, Account)> {
     let mut states = States { by_labels: HashMap::new(), held: ctx.memory.open() };
-    let mut cells = 0usize;
+    let mut cells = Cells::default();
     let request = MetricAsk {
         query: format!("{}{KEEPS_EMPTY}", leaf.text),
         start_ns: grid.start_ns,
         step_ns: grid.step_ns,
         steps: grid.steps as u32,
+        no_cache: ctx.no_cache,
     };
     let account = ask(scatter, ctx, Ask::Metric(request), |reply| {
         let Reply::Series(list) = reply else {
@@ -119,18 +114,10 @@ async fn ask_leaf(
 }
 
 impl States {
-    fn merge(&mut self, part: &SeriesPart, kind: StateKind, steps: usize, cells: &mut usize) -> Result<()> {
+    fn merge(&mut self, part: &SeriesPart, kind: StateKind, steps: usize, cells: &mut Cells) -> Result<()> {
         let is_new = !self.by_labels.contains_key(&part.labels);
         let samples = if kind == StateKind::Samples { part.values.len() } else { 0 };
-        *cells += samples + if is_new { steps } else { 0 };
-        if *cells > CELLS_MAX {
-            return Err(Error::Limit {
-                message: format!(
-                    "the query needs more than {CELLS_MAX} intermediate values; consider reducing query cardinality by \
-                     adding more specific stream selectors, reducing the time range, or aggregating results"
-                ),
-            });
-        }
+        cells.add(samples + if is_new { steps } else { 0 })?;
         self.held.add(samples as u64 * SAMPLE_BYTES)?;
         if is_new {
             self.held.add(SeriesState::weight(kind, steps) + part.labels.len() as u64)?;

@@ -14,12 +14,11 @@ use trine_store::shard::ShardView;
 
 use crate::error::{Error, Result};
 use crate::fragment::{Fragment, FragmentLimits};
-use crate::logql::source::LogSource;
+use crate::logql::fragment::{Ask, StatsAsk, VolumeAsk, encode_request};
 use crate::logql::{Direction, LogInstant, LogQuery, LogValue, index_stats, instant, label_values, query_range};
 use crate::memory::Account;
 use crate::run_fragment;
 use crate::scatter::{Item, QueryContext, Scatter, ShardAnswer};
-use crate::stop::Stop;
 
 const S: i64 = 1_000_000_000;
 const T0: i64 = 1_700_000_000;
@@ -106,12 +105,16 @@ fn ctx() -> QueryContext {
 
 #[test]
 fn volumes_and_totals_end_early() {
-    let (logs, memory, stop) = (logs(), Account::unbounded(), Stop::at(Instant::now() + Duration::from_secs(60)));
-    let range = (T0 * S, (T0 + 20) * S);
-    assert_eq!(logs.volumes("t", &[], range, &memory, &stop).unwrap().len(), 2);
-    stop.cancel();
-    assert!(matches!(logs.volumes("t", &[], range, &memory, &stop), Err(Error::Canceled)));
-    assert!(matches!(LogSource::stats(&logs, "t", &[], range, &memory, &stop), Err(Error::Canceled)));
+    let shards = [Arc::new(ShardView { logs: logs(), ..ShardView::default() })];
+    let (selector, start_ns, end_ns) = ("{app=\"db\"}".to_owned(), T0 * S, (T0 + 20) * S);
+    let volume = VolumeAsk { selector: selector.clone(), start_ns, end_ns, ..VolumeAsk::default() };
+    for ask in [Ask::Volume(volume), Ask::Stats(StatsAsk { selector, start_ns, end_ns })] {
+        let limits = FragmentLimits::new(1 << 20, ctx().deadline, Account::unbounded());
+        let run = || run_fragment(&encode_request(ask.clone()), "t", &shards, &limits, &mut |_| Ok(()));
+        run().unwrap();
+        limits.stop.cancel();
+        assert!(matches!(run(), Err(Error::Canceled)));
+    }
 }
 
 #[test]

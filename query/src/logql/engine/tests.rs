@@ -1,5 +1,7 @@
 //! Whole queries over shards in memory: several nodes, several shards a node.
 mod agreement;
+mod columns;
+mod memory;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,12 +9,13 @@ use std::time::{Duration, Instant};
 use futures::StreamExt;
 use futures::executor::block_on;
 use futures::stream::BoxStream;
+use trine_store::shard::ShardView;
 
+use self::memory::{MemoryRow, MemorySource};
 use crate::error::{Error, Result};
 use crate::fragment::{Fragment, FragmentLimits};
-use crate::logql::local::run_over;
-use crate::logql::source::LogSource;
-use crate::logql::source::memory::{MemoryRow, MemorySource};
+use crate::helpers::Helpers;
+use crate::logql::local::run;
 use crate::logql::{
     Direction, LogAnswer, LogInstant, LogQuery, LogValue, SeriesLimit, VolumeBy, VolumeQuery, index_stats,
     index_volume, instant, label_values, labels, query_range, query_range_within, series,
@@ -25,17 +28,20 @@ const S: i64 = 1_000_000_000;
 const T0: i64 = 1_700_000_000;
 
 /// Nodes of shards; runs every fragment on each node.
-struct Nodes(Vec<Vec<MemorySource>>);
+struct Nodes(Vec<Vec<Arc<ShardView>>>);
 
 impl Nodes {
+    fn of(nodes: Vec<Vec<MemorySource>>) -> Self {
+        Self(nodes.iter().map(|shards| shards.iter().map(MemorySource::view).collect()).collect())
+    }
+
     fn run(&self, ctx: &QueryContext, fragment: &Fragment) -> Vec<Result<Item>> {
         let mut items = Vec::new();
-        let limits = FragmentLimits::new(64 << 20, ctx.deadline, ctx.memory.clone());
+        let limits = FragmentLimits::new(64 << 20, ctx.deadline, ctx.memory.clone()).with_helpers(Helpers::new(2));
         let mut shard = 0;
         for node in &self.0 {
-            let sources: Vec<&dyn LogSource> = node.iter().map(|s| s as &dyn LogSource).collect();
             let mut frames = Vec::new();
-            let ran = run_over(&fragment.payload, &ctx.tenant, &sources, &limits, &mut |frame| {
+            let ran = run(&fragment.payload, &ctx.tenant, node, &limits, &mut |frame| {
                 assert!(frame.len() < 4 << 20);
                 frames.push(frame);
                 Ok(())
@@ -88,7 +94,7 @@ fn shop() -> Arc<dyn Scatter> {
         shards[2].push(&[("app", "db")], time, &format!("v={i}"), &[]);
     }
     let second = shards.split_off(2);
-    Arc::new(Nodes(vec![shards, second]))
+    Arc::new(Nodes::of(vec![shards, second]))
 }
 
 fn at(scatter: &Arc<dyn Scatter>, query: &str, seconds: i64) -> Result<LogAnswer> {
@@ -237,7 +243,7 @@ fn instant_queries() {
         ),
         ("sum_over_time({app=\"db\"} | unwrap app | __error__=\"\" [1m])", ""),
         ("rate_counter({app=\"db\"} | logfmt | unwrap v [1m])", r#"{app="db"} 0.1"#),
-        ("approx_topk(2, rate({app=\"db\"}[1m]))", "unsupported: approx_topk"),
+        ("approx_topk(2, count_over_time({app=\"db\"}[1m]))", r#"{app="db"} 6"#),
         (
             "{app=\"db\"}",
             "log queries are not supported as an instant query type, please change your query to a range query type",
@@ -309,7 +315,7 @@ fn backward_is_forward_turned_round_also_among_equal_times() {
     ] {
         shards[shard].push(&[("app", app)], (T0 + time) * S, line, &[]);
     }
-    let scatter: Arc<dyn Scatter> = Arc::new(Nodes(vec![shards.split_off(1), shards]));
+    let scatter: Arc<dyn Scatter> = Arc::new(Nodes::of(vec![shards.split_off(1), shards]));
     for (direction, limit, interval_s, expected) in [
         // Among streams, the hash of their labels decides, in both directions.
         (Direction::Forward, 1, 0, "b1"),
@@ -344,7 +350,7 @@ fn entries_of_one_time_with_other_labels_come_in_the_order_of_the_labels() {
     {
         shard.push(&[("app", "x")], T0 * S, line, metadata);
     }
-    let scatter: Arc<dyn Scatter> = Arc::new(Nodes(vec![vec![shard]]));
+    let scatter: Arc<dyn Scatter> = Arc::new(Nodes::of(vec![vec![shard]]));
     for (direction, expected) in [(Direction::Forward, "2 5 4 1 3"), (Direction::Backward, "5 2 4 3 1")] {
         let query = log_query("{app=\"x\"}", T0 * S, (T0 + 1) * S, 0, 5, direction);
         let LogValue::Streams(streams) = block_on(query_range(&scatter, &ctx(), &query)).unwrap().value else {
@@ -421,7 +427,7 @@ fn bounds() {
     for i in 0..501 {
         shard.push(&[("app", "x"), ("id", &i.to_string())], T0 * S, "l", &[]);
     }
-    let scatter: Arc<dyn Scatter> = Arc::new(Nodes(vec![vec![shard]]));
+    let scatter: Arc<dyn Scatter> = Arc::new(Nodes::of(vec![vec![shard]]));
     let answer = at(&scatter, "count_over_time({app=\"x\"}[1m])", T0);
     assert!(
         matches!(&answer, Err(Error::Limit { message }) if message.starts_with("maximum number of series (500) reached for a single query; "))

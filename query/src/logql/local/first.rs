@@ -40,23 +40,21 @@ impl Found {
 /// Keeps at most `limit` entries, and a few more until the next cut.
 #[derive(Debug)]
 pub(super) struct First {
-    pub(super) direction: Direction,
-    pub(super) limit: usize,
+    direction: Direction,
+    limit: usize,
     found: Vec<Found>,
-    arrivals: u64,
     held: Charge,
 }
 
 impl First {
     pub(super) fn new(direction: Direction, limit: usize, held: Charge) -> Self {
-        Self { direction, limit, found: Vec::new(), arrivals: 0, held }
+        Self { direction, limit, found: Vec::new(), held }
     }
 
-    /// Adds an entry. Entries of one stream and time come in the order of their arrival, whatever the direction is.
-    /// `stream` is its [`crate::logql::answer::stream_order`].
-    pub(super) fn add(&mut self, labels: Labels, entry: LogEntry, stream: u64) -> Result<()> {
-        let found = Found { labels, entry, stream, arrival: self.arrivals };
-        self.arrivals += 1;
+    /// Adds an entry. `stream` is its [`crate::logql::answer::stream_order`], and `arrival` its place among the entries of
+    /// its stream and time.
+    pub(super) fn add(&mut self, labels: Labels, entry: LogEntry, (stream, arrival): (u64, u64)) -> Result<()> {
+        let found = Found { labels, entry, stream, arrival };
         self.held.add(found.weight())?;
         self.found.push(found);
         if self.found.len() > self.limit.saturating_mul(2).saturating_add(SLACK) { self.cut() } else { Ok(()) }
@@ -74,10 +72,10 @@ impl First {
         Ok(self.held.set(self.found.iter().map(Found::weight).sum())?)
     }
 
-    /// Time of the last entry once there are as many as the limit allows.
-    pub(super) fn last_ns(&mut self) -> Result<Option<i64>> {
-        self.cut()?;
-        Ok(self.found.last().filter(|_| self.found.len() == self.limit).map(|last| last.entry.time_ns))
+    /// Adds the entries of another thread.
+    pub(super) fn absorb(&mut self, other: Self) {
+        self.found.extend(other.found);
+        self.held.absorb(other.held);
     }
 
     /// The entries in the query's direction, and their charge.

@@ -1,128 +1,171 @@
 //! Log queries beside the data: the first entries of the node's shards in the query's direction.
-use std::collections::HashMap;
+//!
+//! Threads take the chunks in that direction. They share the time of the last entry within the limit, and stop at the first
+//! chunk that begins beyond it.
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
-use bytes::Bytes;
-use trine_store::model::Labels;
+use trine_store::rows::{LogChunk, LogChunks, Mask};
 
 use super::Job;
-use super::first::{First, Found};
+use super::entries::send;
+use super::first::First;
+use super::metadata::push_all;
+use super::select::{Selector, cost_of};
 use crate::error::Result;
+use crate::fragment::FragmentLimits;
+use crate::lanes;
 use crate::logql::answer::{Direction, stream_order};
-use crate::logql::ast::LogExpr;
-use crate::logql::fragment::{Entries, Entry, FRAME_BYTES, LogsAsk, Reply};
+use crate::logql::fragment::{Cost, LogsAsk};
 use crate::logql::parser::parse_log;
-use crate::logql::pipeline::{EntryLabels, Pipeline, Wanted, needles, required_labels};
-use crate::logql::source::{LogScan, LogSource, MetadataNeed};
+use crate::logql::pipeline::{EntryLabels, Wanted, text_of};
+
+/// Lines between two looks at the clock.
+const LINES_PER_CHECK: usize = 256;
+/// Bits of an entry's place among equal times that count the lines of a shard.
+const ARRIVAL_BITS: u32 = 48;
 
 pub(super) fn run(job: &mut Job<'_, '_>, ask: &LogsAsk) -> Result<()> {
-    let log = parse_log(&ask.query)?;
-    let pipeline = Pipeline::compile(&log.stages, Wanted::All)?;
+    let limits = job.replies.limits();
+    let selector = Selector::compile(&parse_log(&ask.query)?, Wanted::All)?;
+    let shards = selector.list((job.tenant, job.shards), (ask.start_ns, ask.end_ns), &limits.memory)?;
     let direction = if ask.backward { Direction::Backward } else { Direction::Forward };
     let limit = if ask.limit == 0 { usize::MAX } else { usize::try_from(ask.limit).unwrap_or(usize::MAX) };
-    let mut first = First::new(direction, limit, job.replies.memory().open());
-    let (mut start_ns, mut end_ns) = (ask.start_ns, ask.end_ns);
-    for source in job.sources {
-        Search { job: &mut *job, log: &log, pipeline: &pipeline }.shard(*source, (start_ns, end_ns), &mut first)?;
-        if let Some(last_ns) = first.last_ns()? {
-            // Other shards can only add what is not beyond the last entry.
-            match direction {
-                Direction::Backward => start_ns = start_ns.max(last_ns),
-                Direction::Forward => end_ns = end_ns.min(last_ns.saturating_add(1)),
-            }
-        }
+    let mut order = Vec::new();
+    for (shard, chunks) in shards.iter().enumerate() {
+        let best = |(first_ns, last_ns)| rank(direction, if ask.backward { last_ns } else { first_ns });
+        order.extend(chunks.times().enumerate().map(|(at, times)| (best(times), shard, at)));
+    }
+    order.sort_by_key(|chunk| Reverse(chunk.0));
+    let cutoff = Cutoff { limit, least: AtomicI64::new(i64::MIN), ranks: Mutex::default() };
+    let search = Arc::new(Search { selector, shards, order, direction, cutoff, limits: limits.clone() });
+    let mut first = First::new(direction, limit, limits.memory.open());
+    for lane in lanes::run(&search, limits)? {
+        job.cost.add(lane.cost);
+        first.absorb(lane.first);
     }
     let (found, _held) = first.finish()?;
-    send(job, found)
+    send(&mut job.replies, found.into_iter().map(|found| (found.labels, found.entry)))
 }
 
-struct Search<'j, 'a, 's> {
-    job: &'j mut Job<'a, 's>,
-    log: &'j LogExpr,
-    pipeline: &'j Pipeline,
+/// A time as a number that is greater the earlier the answer has it.
+fn rank(direction: Direction, time_ns: i64) -> i64 {
+    if direction == Direction::Backward { time_ns } else { !time_ns }
 }
 
-impl Search<'_, '_, '_> {
-    /// Adds the entries of one shard that can be among the first.
-    fn shard(&mut self, source: &dyn LogSource, (start_ns, end_ns): (i64, i64), first: &mut First) -> Result<()> {
-        let memory = self.job.replies.memory();
-        let scan = LogScan {
-            tenant: self.job.tenant,
-            matchers: &self.log.matchers,
-            start_ns,
-            end_ns,
-            order: Some(first.direction),
-            needles: needles(&self.log.stages),
-            labels: required_labels(&self.log.stages),
-            lines: true,
-            metadata: MetadataNeed::All,
-            memory,
-        };
-        let mut labels = EntryLabels::new(memory);
-        let mut stream: Option<Labels> = None;
-        let mut order = None;
-        let (mut count, mut bytes) = (0, 0u64);
-        // Time of the entry with which this shard has given as many as are wanted.
-        let mut full_ns = None;
-        source.scan(&scan, &mut |row| {
-            // The order among entries of one time is known only once all of them are there.
-            if full_ns.is_some_and(|full_ns| full_ns != row.time_ns) {
-                return Ok(ControlFlow::Break(()));
-            }
-            self.job.replies.tick()?;
-            if stream.as_ref() != Some(row.labels) {
-                labels.begin_stream(row.labels);
-                stream = Some(row.labels.clone());
-                order = None;
-            }
-            labels.begin_entry();
-            for (name, value) in &row.metadata {
-                self.job.cost.structured_metadata_bytes += (name.len() + value.len()) as u64;
-                labels.push_metadata(name, value);
-            }
-            self.job.cost.bytes += row.line.len() as u64;
-            self.job.cost.lines += 1;
-            let mut line = std::borrow::Cow::Borrowed(row.line.as_ref());
-            if !self.pipeline.process(&mut line, &mut labels, row.time_ns)? {
-                return Ok(ControlFlow::Continue(()));
-            }
-            self.job.cost.post_filter_lines += 1;
-            count += 1;
-            if count <= first.limit {
-                bytes += line.len() as u64;
-                self.job.replies.check_bytes(bytes)?;
-            }
-            let entry = labels.to_entry(row.time_ns, &line);
-            let order = *order.get_or_insert_with(|| stream_order(row.labels));
-            first.add(labels.changed_stream().unwrap_or_else(|| row.labels.clone()), entry, order)?;
-            if count == first.limit {
-                full_ns = Some(row.time_ns);
-            }
-            Ok(ControlFlow::Continue(()))
-        })
+/// The rank of the last entry within the limit.
+struct Cutoff {
+    limit: usize,
+    least: AtomicI64,
+    ranks: Mutex<BinaryHeap<Reverse<i64>>>,
+}
+
+impl Cutoff {
+    fn least(&self) -> i64 {
+        self.least.load(Ordering::Relaxed)
     }
-}
 
-fn send(job: &mut Job<'_, '_>, found: Vec<Found>) -> Result<()> {
-    let mut frame = Entries::default();
-    let mut positions: HashMap<Labels, u32> = HashMap::new();
-    let mut frame_bytes = 0;
-    for Found { labels, entry, .. } in found {
-        let stream = *positions.entry(labels).or_insert_with_key(|labels| {
-            frame_bytes += labels.as_bytes().len();
-            frame.streams.push(Bytes::copy_from_slice(labels.as_bytes()));
-            (frame.streams.len() - 1) as u32
-        });
-        frame_bytes += entry.line.len() + 32;
-        let flat = |pairs: Vec<(String, String)>| pairs.into_iter().flat_map(|(n, v)| [n, v]).collect::<Vec<_>>();
-        let (structured_metadata, parsed) = (flat(entry.structured_metadata), flat(entry.parsed));
-        frame_bytes += structured_metadata.iter().chain(&parsed).map(|t| t.len() + 2).sum::<usize>();
-        frame.entries.push(Entry { stream, time_ns: entry.time_ns, line: entry.line, structured_metadata, parsed });
-        if frame_bytes >= FRAME_BYTES {
-            job.replies.send(Reply::Entries(std::mem::take(&mut frame)))?;
-            positions.clear();
-            frame_bytes = 0;
+    fn note(&self, rank: i64) {
+        let mut ranks = self.ranks.lock().unwrap_or_else(PoisonError::into_inner);
+        ranks.push(Reverse(rank));
+        if ranks.len() > self.limit {
+            ranks.pop();
+        }
+        if let Some(Reverse(least)) = ranks.peek().filter(|_| ranks.len() == self.limit) {
+            self.least.store(*least, Ordering::Relaxed);
         }
     }
-    if frame.entries.is_empty() { Ok(()) } else { job.replies.send(Reply::Entries(frame)) }
+}
+
+struct Search {
+    selector: Selector,
+    shards: Vec<LogChunks>,
+    /// Best rank of a line, shard, and position in the shard, of each chunk.
+    order: Vec<(i64, usize, usize)>,
+    direction: Direction,
+    cutoff: Cutoff,
+    limits: FragmentLimits,
+}
+
+struct Lane {
+    first: First,
+    labels: EntryLabels,
+    cost: Cost,
+}
+
+impl lanes::Job for Search {
+    type Partial = Lane;
+
+    fn chunk_count(&self) -> usize {
+        self.order.len()
+    }
+
+    fn begin(&self) -> Lane {
+        let memory = &self.limits.memory;
+        let first = First::new(self.direction, self.cutoff.limit, memory.open());
+        Lane { first, labels: EntryLabels::new(memory), cost: Cost::default() }
+    }
+
+    fn take(&self, at: usize, lane: &mut Lane) -> Result<ControlFlow<()>> {
+        let (best, shard, at) = self.order[at];
+        let least = self.cutoff.least();
+        if best < least {
+            return Ok(ControlFlow::Break(()));
+        }
+        let chunk = self.shards[shard].chunk(at)?;
+        if chunk.may_have_needles()? {
+            let mut mask = match self.direction {
+                Direction::Backward => chunk.positions_in(least, i64::MAX)?,
+                Direction::Forward => chunk.positions_in(i64::MIN, (!least).saturating_add(1))?,
+            };
+            lane.cost.add(cost_of(&chunk, &mask, true));
+            self.selector.narrow(&chunk, &mut mask)?;
+            if !mask.is_empty() {
+                chunk.drop_repeats(&mut mask)?;
+                self.evaluate(&chunk, &mask, (shard as u64) << ARRIVAL_BITS, lane)?;
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+}
+
+impl Search {
+    /// Runs the pipeline over lines in the query's direction, as long as they can get into the answer.
+    fn evaluate(&self, chunk: &LogChunk<'_>, mask: &Mask, shard_arrival: u64, lane: &mut Lane) -> Result<()> {
+        let (times, stretches) = (chunk.times()?, chunk.stretches());
+        let mut lines = Vec::with_capacity(mask.count() as usize);
+        for (stretch, number) in stretches.iter().zip(0u32..) {
+            let ranked = |position: u32| (rank(self.direction, times[position as usize]), position, number);
+            lines.extend(mask.iter_in(stretch.positions.clone()).map(ranked));
+        }
+        lines.sort_unstable_by_key(|line| Reverse(line.0));
+        let mut orders = vec![None; stretches.len()];
+        for (nth, (rank, position, number)) in lines.into_iter().enumerate() {
+            // The order among entries of one time is known only once all of them are there.
+            if rank < self.cutoff.least() {
+                break;
+            }
+            if nth % LINES_PER_CHECK == LINES_PER_CHECK - 1 {
+                self.limits.stop.check()?;
+            }
+            let Some(stream) = chunk.stream(&stretches[number as usize]).labels() else { continue };
+            let (row, labels) = (chunk.row(position)?, &mut lane.labels);
+            labels.begin_stream(stream);
+            labels.begin_entry();
+            lane.cost.structured_metadata_bytes += push_all(row, labels)?;
+            let mut line = text_of(row.body()?);
+            if self.selector.pipeline.process(&mut line, labels, row.time_ns())? {
+                lane.cost.post_filter_lines += 1;
+                let order = *orders[number as usize].get_or_insert_with(|| stream_order(stream));
+                let left = labels.changed_stream().unwrap_or_else(|| stream.clone());
+                let arrival = shard_arrival + chunk.arrival(position);
+                lane.first.add(left, labels.to_entry(row.time_ns(), &line), (order, arrival))?;
+                self.cutoff.note(rank);
+            }
+        }
+        Ok(())
+    }
 }

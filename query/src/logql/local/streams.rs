@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use trine_store::index::Matcher;
 use trine_store::model::Labels;
+use trine_store::rows::{RowsView, StreamStats};
 
 use super::Job;
 use crate::error::{Error, Result};
@@ -12,8 +13,10 @@ use crate::logql::fragment::{
     WANT_NAMES, WANT_VALUES,
 };
 use crate::logql::parser::parse_selector;
-use crate::memory::{labels_bytes, text_bytes};
+use crate::memory::{Charge, labels_bytes, text_bytes};
 
+/// Bytes of a stream while the streams of a selection are looked for: its number, its sizes, its place in the answer.
+const STREAM_BYTES: u64 = 96;
 /// What a group weighs besides its texts.
 const GROUP_BYTES: u64 = 64;
 
@@ -25,13 +28,15 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &StreamsAsk) -> Result<()> {
     let mut found: BTreeSet<Labels> = BTreeSet::new();
     let memory = job.replies.memory();
     let mut held = memory.open();
-    for source in job.sources {
+    let range = (ask.start_ns, ask.end_ns);
+    for shard in job.shards.iter().filter(|_| range.0 < range.1) {
+        let _looked_for = memory.charge(shard.logs.streams_max(job.tenant, range)? * STREAM_BYTES)?;
         for matchers in &sets {
-            job.replies.tick()?;
-            for labels in source.streams(job.tenant, matchers, (ask.start_ns, ask.end_ns), memory)? {
-                if !found.contains(&labels) {
-                    held.add(labels_bytes(&labels))?;
-                    found.insert(labels);
+            job.replies.limits().stop.check()?;
+            for labels in shard.logs.streams(job.tenant, matchers, range, memory)?.iter().filter_map(|s| s.labels()) {
+                if !found.contains(labels) {
+                    held.add(labels_bytes(labels))?;
+                    found.insert(labels.clone());
                 }
             }
         }
@@ -77,16 +82,14 @@ fn send_texts(job: &mut Job<'_, '_>, texts: BTreeSet<&str>) -> Result<()> {
 
 pub(super) fn stats(job: &mut Job<'_, '_>, ask: &StatsAsk) -> Result<()> {
     let matchers = parse_selector(&ask.selector)?;
-    for source in job.sources {
-        job.replies.tick()?;
-        let (memory, stop) = (job.replies.memory(), job.replies.stop());
-        let s = source.stats(job.tenant, &matchers, (ask.start_ns, ask.end_ns), memory, stop)?;
-        let mut totals = Stats { chunks: s.chunks, bytes: s.bytes, entries: s.entries, ..Stats::default() };
-        let _held = job.replies.memory().charge(s.hashes.len() as u64 * HASH_BYTES)?;
+    for shard in job.shards {
+        let (streams, chunks, _held) = measure(job, &shard.logs, &matchers, (ask.start_ns, ask.end_ns))?;
+        let bytes = streams.iter().map(|stream| stream.body_bytes).sum();
+        let mut totals = Stats { chunks, bytes, entries: streams.iter().map(|s| s.rows).sum(), ..Stats::default() };
         // The totals once, with the first of the hashes.
-        let mut frames = s.hashes.chunks(FRAME_BYTES / HASH_BYTES as usize);
+        let mut frames = streams.chunks(FRAME_BYTES / HASH_BYTES);
         loop {
-            let hashes = frames.next().unwrap_or_default().to_vec();
+            let hashes = frames.next().unwrap_or_default().iter().map(|measured| measured.stream.hash()).collect();
             job.replies.send(Reply::Stats(Stats { hashes, ..std::mem::take(&mut totals) }))?;
             if frames.len() == 0 {
                 break;
@@ -97,7 +100,28 @@ pub(super) fn stats(job: &mut Job<'_, '_>, ask: &StatsAsk) -> Result<()> {
 }
 
 /// What a stream's hash weighs in a frame.
-const HASH_BYTES: u64 = 8;
+const HASH_BYTES: usize = 8;
+
+/// Sizes of the streams with lines in the range, the number of chunks that may hold these lines, and the charge for the sizes.
+fn measure(
+    job: &Job<'_, '_>,
+    view: &RowsView,
+    matchers: &[Matcher],
+    range: (i64, i64),
+) -> Result<(Vec<StreamStats>, u64, Charge)> {
+    let limits = job.replies.limits();
+    limits.stop.check()?;
+    if range.0 >= range.1 {
+        return Ok((Vec::new(), 0, limits.memory.open()));
+    }
+    let held = limits.memory.charge(view.streams_max(job.tenant, range)? * STREAM_BYTES)?;
+    let mut measured = view.measure_streams(job.tenant, matchers, range, &limits.memory)?;
+    while measured.step()? {
+        limits.stop.check()?;
+    }
+    let (streams, chunks_count) = measured.finish()?;
+    Ok((streams, chunks_count, held))
+}
 
 pub(super) fn volume(job: &mut Job<'_, '_>, ask: &VolumeAsk) -> Result<()> {
     let matchers = parse_selector(&ask.selector)?;
@@ -114,18 +138,19 @@ pub(super) fn volume(job: &mut Job<'_, '_>, ask: &VolumeAsk) -> Result<()> {
         }
         Ok(())
     };
-    for source in job.sources {
-        job.replies.tick()?;
-        for stream in source.volumes(job.tenant, &matchers, (ask.start_ns, ask.end_ns), memory, job.replies.stop())? {
-            let picked = stream.labels.iter().filter(|(n, _)| ask.groups_by(n, &matchers));
+    for shard in job.shards {
+        let (streams, _, _held) = measure(job, &shard.logs, &matchers, (ask.start_ns, ask.end_ns))?;
+        for measured in streams {
+            let labels = measured.stream.labels().into_iter().flat_map(Labels::iter);
+            let picked = labels.filter(|(n, _)| ask.groups_by(n, &matchers));
             if ask.by_label {
                 for (name, _) in picked {
-                    add(vec![name.to_owned(), String::new()], stream.bytes)?;
+                    add(vec![name.to_owned(), String::new()], measured.body_bytes)?;
                 }
             } else {
                 let key: Vec<String> = picked.flat_map(|(n, v)| [n.to_owned(), v.to_owned()]).collect();
                 if !key.is_empty() {
-                    add(key, stream.bytes)?;
+                    add(key, measured.body_bytes)?;
                 }
             }
         }

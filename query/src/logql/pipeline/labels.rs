@@ -8,7 +8,7 @@ use super::{ERROR_DETAILS_LABEL, ERROR_LABEL};
 use crate::memory::{Account, Charge, Exceeded};
 
 /// Suffix of a parsed label whose name the stream or the structured metadata already has.
-pub(in super::super) const EXTRACTED: &str = "_extracted";
+pub(super) const EXTRACTED: &str = "_extracted";
 
 #[derive(Clone, Debug, Default)]
 struct Slot {
@@ -126,7 +126,10 @@ impl EntryLabels {
 
     /// Starts the entries of another stream.
     pub(in super::super) fn begin_stream(&mut self, labels: &Labels) {
-        self.stream = labels.clone();
+        // Threads share the labels' counter of references, so it is changed only when the stream changes.
+        if !std::ptr::eq(self.stream.as_bytes(), labels.as_bytes()) {
+            self.stream = labels.clone();
+        }
     }
 
     /// Starts another entry of the stream.

@@ -1,6 +1,9 @@
 //! Line filters.
+use std::borrow::Cow;
+
 use memchr::memmem;
 use regex::Regex;
+use trine_store::re2;
 
 use super::super::ast::{LineFilter, LineOp, LineTerm};
 use super::ip::IpSet;
@@ -9,8 +12,10 @@ use super::{Checked, Refused};
 
 /// A compiled line filter.
 #[derive(Debug)]
-pub(super) struct LineMatcher {
+pub(in super::super) struct LineMatcher {
     negated: bool,
+    /// Whether all terms are literals that mean the same in the stored bytes.
+    is_literal: bool,
     terms: Vec<Term>,
 }
 
@@ -25,12 +30,53 @@ enum Term {
 impl LineMatcher {
     pub(super) fn compile(filter: &LineFilter) -> Checked<Self> {
         let terms = filter.terms.iter().map(|term| compile_term(filter.op, term)).collect::<Checked<Vec<_>>>()?;
-        Ok(Self { negated: filter.op.is_negated(), terms })
+        let is_literal = terms.iter().all(|term| matches!(term, Term::Literal(finder) if is_stored(finder.needle())));
+        Ok(Self { negated: filter.op.is_negated(), is_literal, terms })
     }
 
     pub(super) fn keeps(&self, line: &str) -> bool {
         self.terms.iter().any(|term| term.matches(line)) != self.negated
     }
+
+    /// The same for a line as it is stored.
+    #[inline]
+    pub(in super::super) fn keeps_bytes(&self, line: &[u8]) -> bool {
+        if !self.is_literal {
+            return self.keeps(&text_of(line));
+        }
+        self.terms.iter().any(|term| matches!(term, Term::Literal(finder) if finder.find(line).is_some()))
+            != self.negated
+    }
+
+    pub(in super::super) fn is_literal(&self) -> bool {
+        self.is_literal
+    }
+
+    /// Sets of literals. Each stored line that passes has a literal of every set.
+    pub(in super::super) fn needles(&self) -> Vec<Vec<Vec<u8>>> {
+        let mut sets = match &self.terms[..] {
+            _ if self.negated => Vec::new(),
+            [term] => term.needles(),
+            terms => {
+                let best = |term: &Term| term.needles().into_iter().max_by_key(|set| set.iter().map(Vec::len).min());
+                terms.iter().map(best).collect::<Option<Vec<_>>>().map(|sets| sets.concat()).into_iter().collect()
+            }
+        };
+        sets.retain(|set| set.iter().all(|literal| is_stored(literal)));
+        sets
+    }
+}
+
+/// A stored line as text, with U+FFFD in the place of invalid bytes.
+#[inline]
+pub(in super::super) fn text_of(line: &[u8]) -> Cow<'_, str> {
+    // The strict check is several times as fast.
+    std::str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed)
+}
+
+/// Whether the stored bytes have a literal whenever their text has it.
+fn is_stored(literal: &[u8]) -> bool {
+    memmem::find(literal, "\u{fffd}".as_bytes()).is_none()
 }
 
 fn compile_term(op: LineOp, term: &LineTerm) -> Checked<Term> {
@@ -46,6 +92,15 @@ fn compile_term(op: LineOp, term: &LineTerm) -> Checked<Term> {
 }
 
 impl Term {
+    fn needles(&self) -> Vec<Vec<Vec<u8>>> {
+        match self {
+            Self::Literal(finder) => vec![vec![finder.needle().to_vec()]],
+            Self::Regex(regex) => re2::required_literals(regex),
+            Self::Pattern(pattern) => pattern.literals().map(|literal| vec![literal.into()]).collect(),
+            Self::Ip(_) => Vec::new(),
+        }
+    }
+
     fn matches(&self, line: &str) -> bool {
         match self {
             Self::Literal(finder) => finder.find(line.as_bytes()).is_some(),

@@ -100,6 +100,10 @@ impl Pattern {
         }
     }
 
+    pub(super) fn literals(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().filter_map(|node| if let Node::Literal(literal) = node { Some(literal.as_str()) } else { None })
+    }
+
     /// Whether the pattern covers the whole line; captures take at least one byte.
     pub(super) fn matches_whole(&self, line: &str) -> bool {
         if line.is_empty() || self.0.is_empty() {

@@ -1,4 +1,5 @@
 //! One bit for each row of a chunk.
+use std::ops::Range;
 
 /// A set of rows. Masks that are combined must belong to chunks of equal length.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +39,26 @@ impl Mask {
     #[inline]
     pub fn insert(&mut self, row: u32) {
         self.words[row as usize / 64] |= 1 << (row % 64);
+    }
+
+    pub fn remove(&mut self, row: u32) {
+        self.words[row as usize / 64] &= !(1 << (row % 64));
+    }
+
+    pub fn insert_range(&mut self, rows: Range<u32>) {
+        words_of(rows).for_each(|(at, bits)| self.words[at] |= bits);
+    }
+
+    /// Number of rows of a range in the set.
+    #[inline]
+    pub fn count_in(&self, rows: Range<u32>) -> u32 {
+        words_of(rows).map(|(at, bits)| (self.words[at] & bits).count_ones()).sum()
+    }
+
+    /// The rows of a range that are in the set, rising.
+    #[inline]
+    pub fn iter_in(&self, rows: Range<u32>) -> impl Iterator<Item = u32> + '_ {
+        words_of(rows).flat_map(|(at, inside)| bits(self.words[at] & inside).map(move |bit| at as u32 * 64 + bit))
     }
 
     pub fn clear(&mut self) {
@@ -96,6 +117,13 @@ impl Mask {
     }
 }
 
+/// The words that a range of rows touches, each with the bits of these rows.
+#[inline]
+fn words_of(rows: Range<u32>) -> impl Iterator<Item = (usize, u64)> {
+    let below = |row: u32, at: u32| 1u64.checked_shl(row.saturating_sub(at * 64)).map_or(u64::MAX, |bit| bit - 1);
+    (rows.start / 64..rows.end.div_ceil(64)).map(move |at| (at as usize, below(rows.end, at) & !below(rows.start, at)))
+}
+
 /// Positions of the set bits, rising.
 #[inline]
 fn bits(mut word: u64) -> impl Iterator<Item = u32> {
@@ -114,6 +142,16 @@ mod tests {
     fn a_full_mask_ends_with_its_rows() {
         for rows in [0, 1, 63, 64, 65, 128] {
             assert!(Mask::all(rows).iter().eq(0..rows), "{rows}");
+        }
+    }
+
+    #[test]
+    fn ranges_may_begin_and_end_anywhere() {
+        for (start, end) in [(0, 0), (5, 5), (0, 64), (3, 9), (63, 65), (64, 128), (1, 200)] {
+            let mut mask = Mask::none(200);
+            mask.insert_range(start..end);
+            assert!(mask.iter().eq(start..end) && Mask::all(200).iter_in(start..end).eq(start..end), "{start}..{end}");
+            assert_eq!(Mask::all(200).count_in(start..end), end - start);
         }
     }
 

@@ -96,13 +96,21 @@ impl OpenGranule {
         self.heads.streams[self.heads.places[row as usize] as usize]
     }
 
+    #[inline]
     pub(crate) fn body(&self, row: u32) -> Result<&[u8]> {
-        let body = init(&self.body, || {
+        match self.bodies()?.blob(row as usize) {
+            Some(body) => Ok(body),
+            None => Err(Error::Mismatch { region: "bodies" }),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn bodies(&self) -> Result<&Column> {
+        init(&self.body, || {
             self.hold(self.granule.meta.body.raw_len as usize + self.len() * size_of::<u32>())?;
             let raw = self.read(&self.granule.meta.body, "bodies")?;
             Column::decode(&raw, self.len(), ValueType::Bytes).map_err(decoding("bodies"))
-        })?;
-        body.blob(row as usize).ok_or(Error::Mismatch { region: "bodies" })
+        })
     }
 
     pub(crate) fn trace_id(&self, row: u32) -> Result<[u8; 16]> {

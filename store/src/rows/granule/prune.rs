@@ -6,7 +6,7 @@ use super::open::trace_id_column;
 use super::{ColumnMeta, ColumnStats, Granule};
 use crate::model::{Scope, Value, ValueType};
 use crate::rows::error::Result;
-use crate::rows::filter::{may_contain, value_hash};
+use crate::rows::filter::{Needles, may_contain, value_hash};
 use crate::rows::reading::{Form, Reading};
 use crate::rows::region::Region;
 use crate::rows::scan::{AttrCondition, AttrTest};
@@ -14,16 +14,11 @@ use crate::rows::stream::{StreamInfo, StreamRef};
 use crate::rows::stream_table::StreamTable;
 
 impl Granule {
-    /// Whether some body may contain every key of a needle ([`crate::rows::filter::needle_keys`]).
-    pub(crate) fn may_have_tokens(&self, keys: &[u64]) -> Result<bool> {
-        if keys.is_empty() {
-            return Ok(true);
-        }
+    /// Whether some body may have the needles.
+    pub(crate) fn may_have_needles(&self, needles: &Needles, reading: &Reading) -> Result<bool> {
         match &self.meta.tokens {
-            Some(region) => {
-                let filter = self.read(region, "token filter")?;
-                Ok(keys.iter().all(|&k| may_contain(&filter, k)))
-            }
+            _ if needles.is_empty() => Ok(true),
+            Some(region) => Ok(needles.may_be_in(&self.filter(region, "token filter", reading)?)),
             None => Ok(false),
         }
     }

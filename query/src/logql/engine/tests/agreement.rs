@@ -22,7 +22,7 @@ fn loghub() -> (Arc<dyn Scatter>, Vec<System>) {
         systems.push((system.to_owned(), lines));
     }
     let second = shards.split_off(2);
-    (Arc::new(Nodes(vec![shards, second])), systems)
+    (Arc::new(Nodes::of(vec![shards, second])), systems)
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn cluster(rows: &[(u8, i64, u8)], spread: u8) -> (Arc<dyn Scatter>, Vec<MemoryR
         all.push(&labels, T0 * S + time, &line, &[]);
     }
     let second = shards.split_off(1 + usize::from(spread % 3));
-    (Arc::new(Nodes(vec![shards, second])), all.rows)
+    (Arc::new(Nodes::of(vec![shards, second])), all.rows)
 }
 
 proptest! {
@@ -113,7 +113,7 @@ proptest! {
 
         let mut naive: Vec<&MemoryRow> = all
             .iter()
-            .filter(|r| r.time_ns >= start_ns && r.time_ns < end_ns && !r.line.ends_with("v=0"))
+            .filter(|r| r.time_ns >= start_ns && r.time_ns < end_ns && !r.line.ends_with(b"v=0"))
             .collect();
         naive.sort_by_key(|r| r.time_ns);
         if backward {
@@ -133,7 +133,7 @@ proptest! {
                 .iter()
                 .take(limit)
                 .filter(|r| r.labels == stream.labels && Some(r.time_ns) != last)
-                .map(|r| r.line.as_str())
+                .map(|r| std::str::from_utf8(&r.line).unwrap())
                 .collect();
             prop_assert_eq!(lines, expected);
         }
@@ -182,7 +182,7 @@ proptest! {
         let limits = FragmentLimits::new(1 << 20, Instant::now() + Duration::from_secs(60), Account::unbounded());
         let payload = bytes::Bytes::from(bytes);
         drop(crate::logql::fragment::decode_frame(payload.clone()));
-        drop(run_over(&payload, "t", &[&shard], &limits, &mut |_| Ok(())));
+        drop(run(&payload, "t", &[shard.view()], &limits, &mut |_| Ok(())));
     }
 
     #[test]

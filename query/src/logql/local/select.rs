@@ -1,0 +1,97 @@
+//! Lists the chunks of a log query, and removes lines by the conditions that need no pipeline.
+use std::sync::Arc;
+
+use memchr::memmem::Finder;
+use trine_store::index::Matcher;
+use trine_store::model::ValueType;
+use trine_store::rows::{LogChunk, LogChunks, Mask, RowScan, StreamSelector};
+use trine_store::shard::ShardView;
+
+use crate::error::Result;
+use crate::logql::ast::LogExpr;
+use crate::logql::fragment::Cost;
+use crate::logql::metadata_name;
+use crate::logql::pipeline::{LineMatcher, Pipeline, Required, Wanted, required_labels};
+use crate::memory::Account;
+
+/// A pipeline that is split into conditions on columns and the stages that see the remaining lines.
+pub(super) struct Selector {
+    matchers: Vec<Matcher>,
+    /// Filters of the line as it is stored, cheap ones first.
+    filters: Vec<LineMatcher>,
+    required: Vec<Required>,
+    /// The other stages.
+    pub(super) pipeline: Pipeline,
+}
+
+impl Selector {
+    pub(super) fn compile(log: &LogExpr, wanted: Wanted) -> Result<Self> {
+        let mut pipeline = Pipeline::compile(&log.stages, wanted)?;
+        let mut filters = pipeline.take_filters_of_stored_line();
+        filters.sort_by_key(|filter| !filter.is_literal());
+        Ok(Self { matchers: log.matchers.clone(), filters, required: required_labels(&log.stages), pipeline })
+    }
+
+    /// The chunks of each shard with lines in `start_ns <= t < end_ns`.
+    pub(super) fn list(
+        &self,
+        (tenant, shards): (&str, &[Arc<ShardView>]),
+        (start_ns, end_ns): (i64, i64),
+        memory: &Account,
+    ) -> Result<Vec<LogChunks>> {
+        let mut scan = RowScan::new(tenant, start_ns, end_ns);
+        scan.streams = StreamSelector::Matching(self.matchers.clone());
+        scan.memory = memory.clone();
+        for set in self.filters.iter().flat_map(LineMatcher::needles) {
+            scan.needles.require_any(set.iter().map(Vec::as_slice));
+        }
+        let shards = shards.iter().filter(|_| start_ns < end_ns);
+        shards.map(|shard| Ok(shard.logs.log_chunks(&scan)?)).collect()
+    }
+
+    pub(super) fn filters_lines(&self) -> bool {
+        !self.filters.is_empty()
+    }
+
+    /// Removes lines that cannot pass. The pipeline may drop more.
+    pub(super) fn narrow(&self, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<()> {
+        let columns = if self.required.is_empty() { Vec::new() } else { chunk.metadata_columns() };
+        let mut in_lines = Vec::new();
+        for required in &self.required {
+            let has_label = |stretch| chunk.stream(stretch).labels().is_some_and(|l| l.get(&required.name).is_some());
+            if mask.is_empty() || chunk.stretches().iter().any(has_label) {
+                continue;
+            }
+            let mut keys = columns.iter().filter(|(key, _)| metadata_name(key) == required.name);
+            match (keys.next(), keys.next(), required.may_be_parsed) {
+                (None, _, false) => mask.clear(),
+                (None, _, true) => in_lines.push(required),
+                (Some((key, ValueType::Str)), None, false) => chunk.retain_metadata(mask, key, &required.values)?,
+                // Either of two keys may have the value, or a value of another type, or the line.
+                _ => {}
+            }
+        }
+        for filter in &self.filters {
+            chunk.retain_lines(mask, |line| filter.keeps_bytes(line))?;
+        }
+        for required in in_lines.into_iter().filter(|required| required.is_verbatim()) {
+            let finders: Vec<Finder<'_>> = required.values.iter().map(Finder::new).collect();
+            // An escape may hide the value.
+            let may_have =
+                |line: &[u8]| finders.iter().any(|f| f.find(line).is_some()) || memchr::memchr(b'\\', line).is_some();
+            chunk.retain_lines(mask, may_have)?;
+        }
+        Ok(())
+    }
+}
+
+/// The cost of looking at some lines. Their bytes are the stretches' averages.
+pub(super) fn cost_of(chunk: &LogChunk<'_>, mask: &Mask, reads_lines: bool) -> Cost {
+    let mut cost = Cost::default();
+    for stretch in chunk.stretches() {
+        let count = u64::from(mask.count_in(stretch.positions.clone()));
+        cost.lines += count;
+        cost.bytes += if reads_lines { stretch.line_bytes * count / stretch.positions.len().max(1) as u64 } else { 0 };
+    }
+    cost
+}

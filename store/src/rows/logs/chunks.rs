@@ -1,0 +1,125 @@
+//! The chunks of log lines that a query reads in one shard.
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+
+use super::chunk::LogChunk;
+use super::repeats::Overlaps;
+use super::sorted::SortedTail;
+use crate::memory::Charge;
+use crate::rows::columns::Chunk;
+use crate::rows::error::Result;
+use crate::rows::granule::{StreamSpan, init};
+use crate::rows::piece::{ClosedPiece, Source};
+use crate::rows::reading::{Form, Reading};
+use crate::rows::scan::RowScan;
+use crate::rows::select::{NOT_SELECTED, Selection};
+use crate::rows::stream::StreamInfo;
+
+/// The lines of one stream in a chunk. Their times rise.
+#[derive(Clone, Debug)]
+pub struct Stretch {
+    /// Number of the stream among those that the query reads in the shard. Numbers rise with the streams' keys.
+    pub stream: u32,
+    pub positions: Range<u32>,
+    pub first_ns: i64,
+    pub last_ns: i64,
+    pub line_bytes: u64,
+}
+
+/// The chunks with lines of a scan's streams and time range, in log order. Threads may share it.
+#[derive(Debug)]
+pub struct LogChunks {
+    pub(super) scan: RowScan,
+    sources: Vec<Source>,
+    selection: Selection,
+    pub(super) listed: Vec<Listed>,
+    pub(super) overlaps: OnceLock<Overlaps>,
+    reading: Arc<Reading>,
+    _held: Charge,
+}
+
+#[derive(Debug)]
+pub(super) struct Listed {
+    source: usize,
+    pub(super) piece: ClosedPiece,
+    /// No line of the scan lies outside of these times.
+    pub(super) times: (i64, i64),
+    /// Rows of all chunks before this one.
+    pub(super) rows_before: u64,
+    /// Granules have it from the start.
+    pub(super) layout: OnceLock<Layout>,
+}
+
+#[derive(Debug)]
+pub(super) struct Layout {
+    /// Stretches of the scan, by stream.
+    pub(super) stretches: Vec<Stretch>,
+    pub(super) sorted: Option<(Arc<SortedTail>, Charge)>,
+}
+
+impl LogChunks {
+    pub(in crate::rows) fn new(scan: RowScan, sources: Vec<Source>, reading: Arc<Reading>) -> Result<Self> {
+        let mut held = scan.memory.charge(Selection::bytes(&sources))?;
+        let selection = Selection::new(&scan.tenant, &scan.streams, &sources);
+        let mut listed = Vec::new();
+        let mut rows_before = 0;
+        let pieces = sources.iter().enumerate().flat_map(|(at, source)| source.pieces.iter().map(move |p| (at, p)));
+        for (source, piece) in pieces.filter(|(_, piece)| !selection.streams.is_empty() && scan.overlaps(piece.times()))
+        {
+            let (layout, times) = match piece {
+                ClosedPiece::Tail(_) => (OnceLock::new(), piece.times()),
+                ClosedPiece::Granule(granule) => {
+                    let stretches = stretches(&granule.meta.spans, &scan, |stream| selection.number(source, stream));
+                    let extents = stretches.iter().map(|stretch| (stretch.first_ns, stretch.last_ns));
+                    let Some(times) = extents.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))) else { continue };
+                    held.add(2 * size_of_val(&stretches[..]) as u64)?;
+                    (OnceLock::from(Layout { stretches, sorted: None }), times)
+                }
+            };
+            listed.push(Listed { source, piece: piece.clone(), times, rows_before, layout });
+            rows_before += u64::from(piece.rows());
+        }
+        Ok(Self { scan, sources, selection, listed, overlaps: OnceLock::new(), reading, _held: held })
+    }
+
+    /// For each chunk, a first and a last time between which its lines of the scan lie, in ns.
+    pub fn times(&self) -> impl Iterator<Item = (i64, i64)> + '_ {
+        self.listed.iter().map(|listed| listed.times)
+    }
+
+    /// The chunk at a position of [`Self::times`]. Reads nothing from a disk.
+    pub fn chunk(&self, at: usize) -> Result<LogChunk<'_>> {
+        let listed = &self.listed[at];
+        let chunk = Chunk::new(&listed.piece, &self.sources[listed.source].streams, &self.reading);
+        let layout = init(&listed.layout, || self.sort(listed, &chunk))?;
+        Ok(LogChunk { all: self, at, chunk, layout })
+    }
+
+    pub fn stream(&self, stretch: &Stretch) -> &Arc<StreamInfo> {
+        &self.selection.streams[stretch.stream as usize]
+    }
+
+    fn sort(&self, listed: &Listed, chunk: &Chunk<'_>) -> Result<Layout> {
+        let ClosedPiece::Tail(batch) = &listed.piece else { unreachable!("a granule is listed with its layout") };
+        let sorted = self.reading.cached(batch.id, Form::Sorted, || {
+            let sorted = SortedTail::new(batch, chunk)?;
+            let bytes = sorted.memory_bytes();
+            Ok((sorted, bytes))
+        })?;
+        let mut stretches = stretches(&sorted.spans, &self.scan, |stream| self.selection.number(listed.source, stream));
+        stretches.sort_unstable_by_key(|stretch| stretch.stream);
+        let held = self.scan.memory.charge((sorted.memory_bytes() + size_of_val(&stretches[..])) as u64)?;
+        Ok(Layout { stretches, sorted: Some((sorted, held)) })
+    }
+}
+
+/// The spans that belong to the scan. `number` gives the number of a stream in the selection.
+fn stretches(spans: &[StreamSpan], scan: &RowScan, number: impl Fn(u32) -> u32) -> Vec<Stretch> {
+    let mut end = 0;
+    let all = spans.iter().map(|span| {
+        end += span.rows;
+        let StreamSpan { min_ns: first_ns, max_ns: last_ns, body_bytes: line_bytes, .. } = *span;
+        Stretch { stream: number(span.stream), positions: end - span.rows..end, first_ns, last_ns, line_bytes }
+    });
+    all.filter(|stretch| stretch.stream != NOT_SELECTED && scan.overlaps((stretch.first_ns, stretch.last_ns))).collect()
+}

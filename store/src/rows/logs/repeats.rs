@@ -1,0 +1,138 @@
+//! Finds lines that an earlier chunk has, too. No chunk repeats a line of its own.
+//!
+//! The directories show where two chunks have one stream at one time. Only lines in such an overlap compare their times,
+//! and only lines with equal times compare their texts.
+use std::ops::Range;
+
+use hashbrown::HashMap;
+
+use super::chunk::LogChunk;
+use super::chunks::{Listed, Stretch};
+use super::sorted::entry_hash;
+use crate::rows::columns::Mask;
+use crate::rows::error::Result;
+use crate::rows::merge::same_entry;
+use crate::rows::piece::ClosedPiece;
+
+/// The times at which chunks have lines.
+#[derive(Debug)]
+pub(super) struct Overlaps {
+    /// Stretches of granules, by stream and first time.
+    extents: Vec<Extent>,
+    /// Positions of the tail batches among the chunks. Their streams are not known before they are sorted.
+    tails: Vec<usize>,
+}
+
+#[derive(Debug)]
+struct Extent {
+    stream: u32,
+    chunk: u32,
+    first_ns: i64,
+    last_ns: i64,
+    /// Greatest last time of the stream's extents up to this one.
+    reach_ns: i64,
+}
+
+impl Overlaps {
+    fn new(listed: &[Listed]) -> Self {
+        let (mut extents, mut tails) = (Vec::new(), Vec::new());
+        for (chunk, listed) in listed.iter().enumerate() {
+            if let ClosedPiece::Tail(_) = listed.piece {
+                tails.push(chunk);
+                continue;
+            }
+            for &Stretch { stream, first_ns, last_ns, .. } in listed.layout.get().iter().flat_map(|l| &l.stretches) {
+                extents.push(Extent { stream, chunk: chunk as u32, first_ns, last_ns, reach_ns: last_ns });
+            }
+        }
+        extents.sort_unstable_by_key(|extent| (extent.stream, extent.first_ns));
+        for of_stream in extents.chunk_by_mut(|a, b| a.stream == b.stream) {
+            for at in 1..of_stream.len() {
+                of_stream[at].reach_ns = of_stream[at].reach_ns.max(of_stream[at - 1].reach_ns);
+            }
+        }
+        Self { extents, tails }
+    }
+
+    /// Granules with lines of the stretch's stream in its time.
+    fn granules(&self, own: &Stretch) -> impl Iterator<Item = usize> {
+        let from = self.extents.partition_point(|e| (e.stream, e.reach_ns) < (own.stream, own.first_ns));
+        let near = self.extents[from..].iter().take_while(|e| e.stream == own.stream && e.first_ns <= own.last_ns);
+        near.filter(|extent| extent.last_ns >= own.first_ns).map(|extent| extent.chunk as usize)
+    }
+}
+
+impl LogChunk<'_> {
+    /// Removes the lines that an earlier chunk has, too.
+    pub fn drop_repeats(&self, mask: &mut Mask) -> Result<()> {
+        let listed = &self.all.listed;
+        let overlaps = self.all.overlaps.get_or_init(|| Overlaps::new(listed));
+        let own: Vec<&Stretch> = self.stretches().iter().filter(|s| mask.count_in(s.positions.clone()) > 0).collect();
+        let mut pairs: Vec<(usize, &Stretch)> = Vec::new();
+        for stretch in own {
+            let is_near =
+                |at: &usize| listed[*at].times.0 <= stretch.last_ns && stretch.first_ns <= listed[*at].times.1;
+            let tails = overlaps.tails.iter().copied().take_while(|at| *at < self.at).filter(is_near);
+            pairs.extend(overlaps.granules(stretch).filter(|at| *at < self.at).chain(tails).map(|at| (at, stretch)));
+        }
+        // Each earlier chunk is opened once.
+        pairs.sort_by_key(|(at, _)| *at);
+        for with_one in pairs.chunk_by(|a, b| a.0 == b.0) {
+            let earlier = self.all.chunk(with_one[0].0)?;
+            for (_, own) in with_one {
+                if let Ok(at) = earlier.stretches().binary_search_by_key(&own.stream, |other| other.stream) {
+                    self.drop_common(own, (&earlier, &earlier.stretches()[at]), mask)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Walks through the times that two stretches of one stream have in common.
+    fn drop_common(&self, own: &Stretch, (earlier, other): (&LogChunk<'_>, &Stretch), mask: &mut Mask) -> Result<()> {
+        if other.last_ns < own.first_ns || own.last_ns < other.first_ns {
+            return Ok(());
+        }
+        let (mut ours, mut theirs) = (self.times_of(own)?, earlier.times_of(other)?);
+        while let (Some(&our_ns), Some(&their_ns)) = (ours.first(), theirs.first()) {
+            let time_ns = our_ns.max(their_ns);
+            let here = take_time(&mut ours, own, time_ns);
+            let there = take_time(&mut theirs, other, time_ns);
+            if !there.is_empty() && mask.count_in(here.clone()) > 0 {
+                self.drop_equal(here, (earlier, there), mask)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares lines of one stream and time.
+    fn drop_equal(
+        &self,
+        here: Range<u32>,
+        (earlier, there): (&LogChunk<'_>, Range<u32>),
+        mask: &mut Mask,
+    ) -> Result<()> {
+        let mut by_hash: HashMap<u64, Vec<u32>> = HashMap::new();
+        for position in there {
+            by_hash.entry(entry_hash(earlier.row(position)?)?).or_default().push(position);
+        }
+        for position in here {
+            let row = self.row(position)?;
+            for other in by_hash.get(&entry_hash(row)?).into_iter().flatten() {
+                if same_entry(row, earlier.row(*other)?)? {
+                    mask.remove(position);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Moves `left`, the end of a stretch's times, past a time. Returns the positions with this time.
+fn take_time(left: &mut &[i64], stretch: &Stretch, time_ns: i64) -> Range<u32> {
+    *left = &left[left.partition_point(|t| *t < time_ns)..];
+    let start = stretch.positions.end - left.len() as u32;
+    let count = left.iter().take_while(|t| **t == time_ns).count();
+    *left = &left[count..];
+    start..start + count as u32
+}
