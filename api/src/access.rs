@@ -10,7 +10,8 @@ use std::net::IpAddr;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
-use http::header::{ACCEPT, CONTENT_TYPE, LOCATION, USER_AGENT};
+use http::header::{ACCEPT, CONTENT_TYPE, COOKIE, HOST, LOCATION, ORIGIN, UPGRADE, USER_AGENT};
+use http::uri::Authority;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 
 pub(crate) use cookie::routes;
@@ -20,7 +21,7 @@ use crate::credentials::{AccessMode, AuditRecord, CertifiedNames, Changed, READI
 use crate::error::{ApiError, Family};
 use crate::reply;
 use crate::state::Api;
-use crate::tenant::TENANT_HEADER;
+use crate::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 #[doc(hidden)]
 pub use rules::{RULES, Rule, rule_of};
 use rules::{family_of, is_change};
@@ -30,6 +31,10 @@ const CONFIGURING: [&str; 2] = ["/admin/v1/tokens", "/admin/v1/settings"];
 
 /// Middleware around all routes.
 pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Next) -> Response {
+    if request.headers().contains_key(UPGRADE) && has_other_origin(&request) {
+        // Browsers let any page read a WebSocket, so such a page must bring a token of its own.
+        request.headers_mut().remove(COOKIE);
+    }
     let path = request.uri().path();
     let rule = match rule_of(path, request.method()) {
         Rule::AllTenants if path == "/metrics" && api.config().open_metrics => Rule::Open,
@@ -106,6 +111,22 @@ pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Ne
     refusal.respond(family)
 }
 
+/// Checks the credentials of an open request again. Its token may have expired or been revoked.
+pub(crate) fn may_still_read(
+    api: &Api,
+    headers: &HeaderMap,
+    certified: Option<&CertifiedNames>,
+) -> Result<(), ApiError> {
+    let table = api.access();
+    if table.mode != AccessMode::Required {
+        return Ok(());
+    }
+    // A request that began without a tenant reads the default one, whatever its token is for.
+    let mut headers = headers.clone();
+    headers.entry(TENANT_HEADER).or_insert(HeaderValue::from_static(TENANT_DEFAULT));
+    check::admit(&table, Rule::Read, &mut headers, certified, api.now_ms(), false).map(drop)
+}
+
 /// Answers a request, and records it if it is to be.
 async fn run(api: &Api, next: Next, request: Request, record: Option<AuditRecord>) -> Response {
     let mut answer = next.run(request).await;
@@ -147,9 +168,20 @@ fn described(request: &Request, from: Option<IpAddr>, refusal: &ApiError) -> Ref
     Refused::new(from, client, tenant, request.uri().path(), refusal.to_string())
 }
 
-/// Whether a browser sends a change because a page of another site told it to. Browsers say so since 2023.
+/// Whether a browser sends a change because a page of another site told it to.
 fn is_of_other_site(request: &Request) -> bool {
-    is_change(request.uri().path(), request.method()) && header(request.headers(), "sec-fetch-site") == "cross-site"
+    is_change(request.uri().path(), request.method()) && has_other_origin(request)
+}
+
+/// Whether a page of another origin sends the request. Browsers send `Sec-Fetch-Site` only over HTTPS and to localhost.
+fn has_other_origin(request: &Request) -> bool {
+    let headers = request.headers();
+    let host = request.uri().authority().map_or_else(|| header(headers, HOST.as_str()), Authority::as_str);
+    match (header(headers, "sec-fetch-site"), header(headers, ORIGIN.as_str())) {
+        ("same-origin" | "none", _) | ("", "") => false,
+        ("", origin) => origin.split_once("://").is_none_or(|(_, origin)| origin != host),
+        _ => true,
+    }
 }
 
 /// Whether a request is one of gRPC.

@@ -8,7 +8,7 @@ use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
-use http::{HeaderMap, Method, StatusCode, Version};
+use http::{Extensions, HeaderMap, Method, StatusCode, Version};
 use tokio::sync::Semaphore;
 use trine_query::scatter::{QueryContext, Scatter};
 use trine_query::tenants::Tenants;
@@ -49,6 +49,8 @@ pub(crate) struct Call {
     /// One tenant, or several as `a|b` where the operation takes them.
     pub(crate) tenant: Arc<str>,
     pub(crate) headers: HeaderMap,
+    /// What the connection has added to the request.
+    pub(crate) extensions: Extensions,
     pub(crate) params: Params,
     path: Vec<(String, String)>,
     /// As it came, still encoded; empty for queries (their form is in `params`).
@@ -300,7 +302,7 @@ async fn accept_query(api: &Api, path: &RawPathParams, request: Request, operati
     held.grow(Params::decoded_bytes(&form_body, &uri))?;
     let params = Params::parse(&form_body, &uri)?;
     let (headers, path) = (parts.headers, pairs(path));
-    Ok(Call { api: api.clone(), tenant, headers, params, path, body: Bytes::new(), held })
+    Ok(Call { api: api.clone(), tenant, headers, extensions: parts.extensions, params, path, body: Bytes::new(), held })
 }
 
 async fn accept_body(
@@ -317,7 +319,7 @@ async fn accept_body(
     let (body, held) = body::read(&parts.headers, inner, bytes_max, api.budget()).await?;
     api.registry().count_body(body.len());
     let (headers, path) = (parts.headers, pairs(path));
-    Ok(Call { api: api.clone(), tenant, headers, params, path, body, held })
+    Ok(Call { api: api.clone(), tenant, headers, extensions: parts.extensions, params, path, body, held })
 }
 
 fn is_form(headers: &HeaderMap) -> bool {

@@ -136,6 +136,28 @@ impl Wire {
         }
     }
 
+    /// Waits for bytes, and appends up to `bytes_max` of those that have come. Returns their number, or 0 at the end.
+    pub(crate) async fn read_up_to(&mut self, out: &mut Vec<u8>, bytes_max: usize) -> io::Result<usize> {
+        let before = out.len();
+        std::future::poll_fn(|cx| {
+            let mut bytes = [0; READ_BYTES];
+            while out.len() - before < bytes_max {
+                let mut read = ReadBuf::new(&mut bytes);
+                let polled = match self {
+                    Self::Plain(socket) => Pin::new(socket).poll_read(cx, &mut read),
+                    Self::Tls(stream) => Pin::new(stream).poll_read(cx, &mut read),
+                };
+                match polled {
+                    Poll::Ready(Ok(())) if !read.filled().is_empty() => out.extend_from_slice(read.filled()),
+                    polled if out.len() == before => return polled.map_ok(|()| 0),
+                    _ => break,
+                }
+            }
+            Poll::Ready(Ok(out.len() - before))
+        })
+        .await
+    }
+
     fn writer(&mut self) -> Pin<&mut (dyn AsyncWrite + Send + Unpin)> {
         match self {
             Self::Plain(socket) => Pin::new(socket),

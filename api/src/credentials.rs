@@ -5,7 +5,7 @@ mod table;
 
 use std::sync::Arc;
 
-pub use audit::AuditRecord;
+pub use audit::{AUDIT_SOURCE, AuditRecord};
 pub(crate) use audit::{Audit, Changed};
 pub(crate) use refused::short;
 pub use refused::{Refused, RefusedRequests};

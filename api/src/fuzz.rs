@@ -35,7 +35,7 @@ const NOW_MS: i64 = 1_700_000_000_000;
 pub type Decoder = (&'static str, fn(&[u8]));
 
 /// All of this crate.
-pub const TARGETS: [Decoder; 26] = [
+pub const TARGETS: [Decoder; 27] = [
     ("remote_write_v1", remote_write_v1),
     ("remote_write_v2", remote_write_v2),
     ("remote_read", remote_read),
@@ -58,6 +58,7 @@ pub const TARGETS: [Decoder; 26] = [
     ("zipkin_json", |bytes| traces(receivers::zipkin::from_json(bytes))),
     ("zipkin_thrift", |bytes| traces(receivers::zipkin::from_thrift(bytes))),
     ("zipkin_protobuf", |bytes| traces(receivers::zipkin::from_protobuf(bytes))),
+    ("syslog", syslog),
     ("form", form),
     ("times", times),
     ("tempo_params", tempo_params),
@@ -71,6 +72,7 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
         "jaeger_protobuf" => vec![b"\x0a\x1e\x0a\x1c\x0a\x10AAAAAAAAAAAAAAAA\x12\x08BBBBBBBB".to_vec()],
         "jaeger_compact" => vec![samples::JAEGER_COMPACT.to_vec()],
         "jaeger_binary" => vec![samples::JAEGER_BINARY.to_vec()],
+        "syslog" => vec![b"41 <13>1 2003-10-11T22:14:15Z h p 1 - [a b=\"\"]\n<34>Oct  1 22:14:15 gw su[7]: failed\n".to_vec()],
         "zipkin_json" => vec![samples::ZIPKIN_JSON.as_bytes().to_vec()],
         "zipkin_thrift" => vec![samples::ZIPKIN_THRIFT.to_vec()],
         "zipkin_protobuf" => vec![b"\x0a\x14\x0a\x08AAAAAAAA\x1a\x08BBBBBBBB".to_vec()],
@@ -189,6 +191,13 @@ fn content_encodings(bytes: &[u8]) {
     let Some((choice, body)) = bytes.split_first() else { return };
     let encoding = ENCODINGS[usize::from(*choice) % ENCODINGS.len()];
     ignore(with_held(|held| decode_content(encoding, Bytes::copy_from_slice(body), 1 << 20, held).transpose()));
+}
+
+fn syslog(mut bytes: &[u8]) {
+    while let Some((message, rest)) = crate::syslog::next_message(bytes, true) {
+        drop(crate::syslog::Message::parse(&crate::utf8::lossy(message)));
+        bytes = rest;
+    }
 }
 
 fn loki(bytes: &[u8], decode: fn(&[u8], &mut Collector<'_>) -> Result<(), ApiError>) {

@@ -13,7 +13,7 @@ const RESERVE_BYTES: usize = 1 << 20;
 pub(crate) fn routes(api: &Api) -> Router {
     // Exports are charged as they arrive.
     let queries = crate::tempo::services(Router::new(), api).layer(from_fn_with_state(api.clone(), reserve));
-    crate::otlp::services(queries, api)
+    crate::otlp::services(queries, api).merge(crate::loki::services(api))
 }
 
 async fn reserve(State(api): State<Api>, request: Request, next: Next) -> Response {

@@ -10,12 +10,14 @@ use trine_store::model::{Labels, LabelsBuilder, Scope, Signal, Spreads, Value};
 use crate::backend::ShardPart;
 use crate::budget::Held;
 use crate::config::ApiConfig;
+use crate::credentials::AUDIT_SOURCE;
 use crate::error::ApiError;
 use crate::limits::{self, Piece};
 use crate::metrics::TenantCount;
 use crate::parts::{RowsSplit, ShardOf, StreamKey};
 use crate::refusals::{INVALID, Refusals, Stored, shorten};
 use crate::state::Api;
+use crate::tenant::TENANT_OWN;
 use crate::time::rfc3339_text;
 use crate::units::{self, Unit};
 use crate::write_limits::expired_before_ms;
@@ -89,6 +91,11 @@ impl EntryLimits {
     pub(crate) fn unsettled(&self, times_ns: impl Iterator<Item = i64>) -> Option<i64> {
         let from = self.spreads.final_before_ns();
         times_ns.filter(|t| (from..=self.newest_ns).contains(t) && *t != 0).max()
+    }
+
+    /// Whether an entry of this time is neither too old nor too new.
+    pub(crate) fn accepts_time(&self, time_ns: i64) -> bool {
+        (self.oldest_ns.max(1)..=self.newest_ns).contains(&time_ns)
     }
 
     /// Whether an entry with this metadata is refused.
@@ -217,6 +224,9 @@ impl<'a> Collector<'a> {
 
     fn bad_labels(&self, labels: &Labels, given: usize) -> Option<String> {
         let l = self.limits;
+        if self.tenant == TENANT_OWN && labels.get("source") == Some(AUDIT_SOURCE) {
+            return Some(format!("stream '{labels}' belongs to the audit trail, which only Trine writes"));
+        }
         if given > l.labels {
             return Some(format!("entry for stream '{labels}' has {given} label names; limit {}", l.labels));
         }

@@ -2,16 +2,18 @@
 mod detected;
 mod metadata;
 mod params;
+mod patterns;
 mod push;
 pub(crate) mod push_decode;
 mod query;
 mod render;
 mod status;
+pub(crate) mod tail;
 
 use axum::Router;
 use trine_query::rules::group::Language;
 
-use crate::call::{ingest, query as query_route};
+use crate::call::{get, ingest, query as query_route};
 use crate::error::Family;
 use crate::later::later;
 use crate::ruler;
@@ -46,11 +48,18 @@ pub(crate) fn routes() -> Router<Api> {
             query_route(family, "loki_detected_fields", detected::values),
         )
         .route("/loki/api/v1/detected_labels", query_route(family, "loki_detected_labels", metadata::detected_labels))
-        .route("/loki/api/v1/index/shards", later(family, "index shards"))
-        .route("/loki/api/v1/tail", later(family, "tailing"))
-        .route("/api/prom/tail", later(family, "tailing"))
+        .route("/loki/api/v1/index/shards", query_route(family, "loki_index_shards", metadata::index_shards))
+        .route("/loki/api/v1/patterns", query_route(family, "loki_patterns", patterns::patterns))
+        .route("/loki/api/v1/tail", get(family, "loki_tail", tail::tail))
+        .route("/api/prom/tail", get(family, "loki_tail", tail::tail_legacy))
         .route("/loki/api/v1/delete", later(family, "deletion requests"))
         .merge(ruler::routes("/loki/api/v1/rules", Language::LogQl))
         .merge(ruler::routes("/api/prom/rules", Language::LogQl))
         .merge(status::routes())
+}
+
+/// Push over gRPC.
+pub(crate) fn services(api: &Api) -> Router {
+    let push = ingest(|_| Family::Grpc, "loki_push_grpc", |c| c.loki_push_bytes_max, push::push_grpc);
+    Router::new().route("/logproto.Pusher/Push", push).with_state(api.clone())
 }

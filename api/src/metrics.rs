@@ -79,10 +79,10 @@ const METRICS: &[Metric<Snapshot>] = &[
         Counter,
         "trine_api_dropped_packets_total",
         &[
-            ("listener", "jaeger_compact, jaeger_binary"),
+            ("listener", "jaeger_compact, jaeger_binary, syslog_udp"),
             ("reason", "not_thrift, truncated, too_deep, invalid, no_tenant, over_limit, unavailable"),
         ],
-        "UDP packets whose spans were not all stored, by port and reason.",
+        "UDP packets whose spans or lines were not all stored, by port and reason.",
         |s| s.packets.iter().map(|(labels, count)| (labels.map(str::to_owned).to_vec(), *count as f64)).collect(),
     ),
     Metric::counter(

@@ -20,13 +20,14 @@ pub use udp::{Packets, receive};
 use crate::budget::Held;
 use crate::call::{Call, Outcome, decode_off_thread, ingest};
 use crate::config::ApiConfig;
+use crate::credentials::AccessMode;
 use crate::error::{ApiError, Family};
 use crate::limits::Piece;
 use crate::otlp::{self, Export};
 use crate::refusals::Refusals;
 use crate::reply;
 use crate::state::Api;
-use crate::tenant::TENANT_HEADER;
+use crate::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 
 /// About what one decoded message or structure takes.
 const MESSAGE_BYTES: usize = 320;
@@ -75,6 +76,16 @@ pub(crate) fn with_tenant(router: Router, tenant: &str) -> Router {
             request
         }
     }))
+}
+
+/// The tenant of a port whose senders have no credentials: its own, or the default one while requests need none.
+pub(crate) fn tenant_without_credentials(api: &Api, of_port: Option<Arc<str>>) -> Result<Arc<str>, ApiError> {
+    let is_open = api.access().mode != AccessMode::Required && !api.config().require_tenant;
+    of_port.or_else(|| is_open.then(|| TENANT_DEFAULT.into())).ok_or_else(|| {
+        ApiError::Unauthorized(
+            "packets have no credentials: name their tenant in the section `receiver_tenants`".to_owned(),
+        )
+    })
 }
 
 /// Stores converted spans. An error names those that are refused, and the others are stored.

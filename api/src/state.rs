@@ -16,6 +16,7 @@ use crate::credentials::{AccessMode, AccessTable, Audit, AuditRecord, READING_TO
 use crate::deltas::Deltas;
 use crate::error::ApiError;
 use crate::growths::Growths;
+use crate::loki::tail::Places;
 use crate::metrics::{MetricFamily, MetricsSource, Registry, TenantCount};
 use crate::notifications::Notifications;
 use crate::series_cache::SeriesCache;
@@ -52,6 +53,7 @@ struct Inner {
     audit: Audit,
     growths: Growths,
     configs: LimitedConfigs,
+    tails: Places,
 }
 
 impl Api {
@@ -82,6 +84,7 @@ impl Api {
             audit: Audit::default(),
             growths: Growths::default(),
             configs: LimitedConfigs::default(),
+            tails: Places::default(),
         }))
     }
 
@@ -181,6 +184,10 @@ impl Api {
     /// Configurations of tenants with limits.
     pub(crate) fn configs(&self) -> &LimitedConfigs {
         &self.0.configs
+    }
+
+    pub(crate) fn tails(&self) -> &Places {
+        &self.0.tails
     }
 
     pub(crate) fn record(&self, record: AuditRecord) {

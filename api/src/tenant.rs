@@ -10,6 +10,8 @@ use crate::error::ApiError;
 pub const TENANT_HEADER: &str = "x-scope-orgid";
 /// Tenant of requests without the header, unless tenants are required.
 pub const TENANT_DEFAULT: &str = "default";
+/// Tenant of the nodes' own telemetry and of the audit trail.
+pub const TENANT_OWN: &str = "trine";
 
 /// The tenant of a request. Headers are the same for HTTP and gRPC.
 pub fn tenant_of(headers: &HeaderMap, require_tenant: bool) -> Result<Arc<str>, ApiError> {
@@ -28,12 +30,14 @@ pub fn tenant_of(headers: &HeaderMap, require_tenant: bool) -> Result<Arc<str>, 
 /// Most tenants that a request may name.
 const TENANTS_MAX: usize = 64;
 /// Operations that read data of several tenants at once.
-const SEVERAL: [&str; 30] = [
+const SEVERAL: [&str; 32] = [
     "loki_detected_fields",
     "loki_detected_labels",
+    "loki_index_shards",
     "loki_index_stats",
     "loki_label_values",
     "loki_labels",
+    "loki_patterns",
     "loki_query",
     "loki_query_legacy",
     "loki_query_range",

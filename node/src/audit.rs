@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tracing::warn;
-use trine_api::credentials::AuditRecord;
+use trine_api::credentials::{AUDIT_SOURCE, AuditRecord};
 use trine_api::{Api, Backend, Ingest, ShardPart};
 use trine_store::model::signal::{key_hash, slot_of_hash};
 use trine_store::model::{Labels, Scope, Signal, Value};
@@ -11,8 +11,6 @@ use trine_store::part::RowsPartBuilder;
 
 use crate::telemetry::TENANT;
 
-/// Label `source` of the trail's streams.
-pub(crate) const SOURCE: &str = "trine-audit";
 /// Records that are written at a time.
 const BATCH_RECORDS: usize = 500;
 /// Pause before a batch is written again. The router has already retried by then.
@@ -51,7 +49,7 @@ pub(crate) async fn keep(backend: Backend, api: Api, node: String, mut closing: 
 }
 
 fn part(backend: &dyn Ingest, node: &str, records: &[AuditRecord]) -> Option<ShardPart> {
-    let labels = Labels::from_pairs([("source", SOURCE), ("node", node)]).ok()?;
+    let labels = Labels::from_pairs([("source", AUDIT_SOURCE), ("node", node)]).ok()?;
     let hash = key_hash(TENANT, labels.as_bytes());
     let slot = slot_of_hash(hash);
     let mut builder = RowsPartBuilder::new(Signal::Logs, TENANT);

@@ -4,6 +4,7 @@ mod bench;
 mod check;
 #[cfg(test)]
 mod document;
+mod logs;
 mod node;
 mod rules;
 mod sign_in;
@@ -17,6 +18,7 @@ pub(crate) use self::admin::{
 };
 pub(crate) use self::bench::{BenchFlags, BenchSignal, BenchTarget, BenchTraces, Switch};
 pub(crate) use self::check::{CheckFlags, CheckWhat};
+pub(crate) use self::logs::{LogqlFlags, TailFlags};
 pub(crate) use self::node::{DevFlags, NodeFlags};
 pub(crate) use self::rules::{
     BackfillFlags, BacktestFlags, BacktestFormat, RulesCommand, RulesFlags, RulesLanguage, RulesNode,
@@ -48,6 +50,7 @@ const EXAMPLES: &str = "Examples:
   trine admin demotions                       labels that are removed from incoming samples
   trine admin spread                          log streams that are spread over several shards
   trine query promql 'rate(up[5m])' --start -1h   plot an expression over the last hour
+  trine tail '{app=\"shop\"}'                   log lines as they arrive
   trine rules test tests.yml                  run unit tests of rules
   trine inspect block FILE                    contents of a block file
   trine export --start -1d --output day.om    samples as OpenMetrics text
@@ -64,6 +67,8 @@ pub(crate) enum Command {
     Admin(AdminFlags),
     /// Query a cluster from the terminal.
     Query(Box<QueryFlags>),
+    /// Show log lines as they arrive.
+    Tail(Box<TailFlags>),
     /// Check and test recording and alerting rules.
     Rules(RulesFlags),
     /// Show the contents of a node's data file.

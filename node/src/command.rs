@@ -12,4 +12,5 @@ mod peers;
 pub(crate) mod query;
 pub(crate) mod rules;
 mod sign_in;
+pub(crate) mod tail;
 mod url;

@@ -55,10 +55,11 @@ pub(crate) struct Config {
 }
 
 /// Listeners of UDP.
-pub(crate) const UDP_LISTENERS: [&str; 3] = ["listen.gossip", "listen.jaeger_compact", "listen.jaeger_binary"];
+pub(crate) const UDP_LISTENERS: [&str; 4] =
+    ["listen.gossip", "listen.syslog_udp", "listen.jaeger_compact", "listen.jaeger_binary"];
 
 /// Keys whose value is text even where it looks like a number: a key of digits, a node named `7`.
-const TEXT_KEYS: [&str; 14] = [
+const TEXT_KEYS: [&str; 16] = [
     "cluster.key",
     "cluster.second_key",
     "cluster.certificate_name",
@@ -73,6 +74,8 @@ const TEXT_KEYS: [&str; 14] = [
     "receiver_tenants.jaeger_compact",
     "receiver_tenants.jaeger_binary",
     "receiver_tenants.zipkin",
+    "receiver_tenants.syslog_tcp",
+    "receiver_tenants.syslog_udp",
 ];
 /// Table whose values are all text.
 const TEXT_TABLE: &str = "metrics.external_labels.";
@@ -165,7 +168,7 @@ impl Config {
     }
 
     /// (key, value) of every listener.
-    pub(crate) fn listeners(&self) -> [(&'static str, &str); 13] {
+    pub(crate) fn listeners(&self) -> [(&'static str, &str); 15] {
         let l = &self.listen;
         [
             ("listen.http", &l.http),
@@ -179,6 +182,8 @@ impl Config {
             ("listen.jaeger_compact", &l.jaeger_compact),
             ("listen.jaeger_binary", &l.jaeger_binary),
             ("listen.zipkin", &l.zipkin),
+            ("listen.syslog_tcp", &l.syslog_tcp),
+            ("listen.syslog_udp", &l.syslog_udp),
             ("listen.rpc", &l.rpc),
             ("listen.gossip", &l.gossip),
         ]

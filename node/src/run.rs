@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tracing::{info, warn};
 use trine_actors::Cluster;
 use trine_api::receivers::{Packets, receive};
-use trine_api::{Api, Backend, server};
+use trine_api::{Api, Backend, server, syslog};
 
 use crate::backend::ClusterBackend;
 use crate::config::{Config, address};
@@ -36,6 +36,7 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     memory::warn_if_small(config.node.memory_bytes);
     let tls = tls::load(&config.tls)?;
     let (mut listeners, mut sockets) = (Vec::new(), Vec::new());
+    let (mut syslog_tcp, mut syslog_udp) = (None, None);
     for (key, value) in config.listeners() {
         if value.is_empty() {
             continue;
@@ -48,6 +49,8 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
             "listen.rpc" => drop(TcpListener::bind(at).await.map_err(taken)?),
             "listen.jaeger_compact" => sockets.push((Packets::Compact, UdpSocket::bind(at).await.map_err(taken)?)),
             "listen.jaeger_binary" => sockets.push((Packets::Binary, UdpSocket::bind(at).await.map_err(taken)?)),
+            "listen.syslog_tcp" => syslog_tcp = Some(listener::bind(at).map_err(taken)?),
+            "listen.syslog_udp" => syslog_udp = Some(UdpSocket::bind(at).await.map_err(taken)?),
             _ => listeners.push((key, listener::bind(at).map_err(taken)?)),
         }
     }
@@ -95,9 +98,14 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
             }
         });
     }
-    let mut receiving = JoinSet::new();
+    let (mut receiving, tenants) = (JoinSet::new(), &config.receiver_tenants);
+    if let Some(listener) = syslog_tcp {
+        receiving.spawn(syslog::receive_tcp(api.clone(), listener, (connections, tls), tenants.syslog_tcp.clone()));
+    }
+    if let Some(socket) = syslog_udp {
+        receiving.spawn(syslog::receive_udp(api.clone(), socket, tenants.syslog_udp.clone()));
+    }
     for (packets, socket) in sockets {
-        let tenants = &config.receiver_tenants;
         let tenant = match packets {
             Packets::Compact => &tenants.jaeger_compact,
             Packets::Binary => &tenants.jaeger_binary,

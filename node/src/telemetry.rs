@@ -22,7 +22,7 @@ use crate::moment::now_ns;
 use capture::LogLine;
 
 /// Tenant of the nodes' own telemetry.
-pub(crate) const TENANT: &str = "trine";
+pub(crate) const TENANT: &str = trine_api::tenant::TENANT_OWN;
 /// Lines of own log that are kept a second; more are dropped and counted.
 const LINES_A_SECOND: usize = 100;
 

@@ -15,6 +15,7 @@ mod plan;
 mod print;
 mod series_labels;
 mod state;
+mod templates;
 mod units;
 mod values;
 
@@ -23,7 +24,8 @@ pub use answer::{
     Metadata, SeriesLimit, VectorSample, Volume, VolumeBy, VolumeQuery,
 };
 pub use engine::{
-    index_stats, index_volume, instant, instant_within, label_values, labels, query_range, query_range_within, series,
+    Arrival, PatternSeries, Patterns, Tail, TailLine, index_stats, index_volume, instant, instant_within, label_values,
+    labels, patterns, query_range, query_range_within, series,
 };
 pub use metadata_name::metadata_name;
 pub use parser::{parse, parse_selector};

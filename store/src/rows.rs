@@ -44,7 +44,7 @@ pub use error::{Error, Result};
 pub use filter::Needles;
 pub use freeze::{FreezeJob, Frozen};
 pub use head::{HeadStats, HeadView, RowsHead};
-pub use logs::{LogChunk, LogChunks, Stretch};
+pub use logs::{Arrivals, LogChunk, LogChunks, Stretch};
 pub use measure::MeasureStreams;
 pub use row::{AttrRef, Row, RowBatch, TraceRows, ValueRef};
 pub use scan::{AttrCondition, AttrTest, RowOrder, RowScan, ScanStats, StreamSelector};

@@ -34,7 +34,7 @@ pub(crate) enum Standing {
 pub enum RemoveError {
     #[error("the cluster has no node named {name:?}; it has {}", existing.join(", "))]
     UnknownNode { name: String, existing: Vec<String> },
-    #[error("node {name:?} is alive; stop it first, or move its replicas away with drain")]
+    #[error("node {name:?} is alive; stop it first, or remove it with drain")]
     Alive { name: String },
     #[error("no other living node can take the replica of shard {shard} on {name:?}; {}", advice(name, *is_alive))]
     NoPlace { name: String, shard: u32, is_alive: bool },
@@ -45,7 +45,7 @@ pub enum RemoveError {
 /// Advice for an operator who cannot remove a node. A living one is not to be started again empty.
 fn advice(name: &str, is_alive: bool) -> String {
     match is_alive {
-        true => "add a node first".to_owned(),
+        true => "add a node first, in the same zone if there are zones".to_owned(),
         false => format!(
             "add a node first (one started under the name {name:?} with an empty disk takes its place by itself, without this)"
         ),
@@ -255,7 +255,10 @@ mod tests {
     fn a_living_node_is_not_to_be_started_again_empty() {
         let no_place = |is_alive| RemoveError::NoPlace { name: "n3".to_owned(), shard: 5, is_alive };
         let said = [true, false].map(|is_alive| no_place(is_alive).to_string());
-        assert_eq!(said[0], "no other living node can take the replica of shard 5 on \"n3\"; add a node first");
+        assert_eq!(
+            said[0],
+            "no other living node can take the replica of shard 5 on \"n3\"; add a node first, in the same zone if there are zones"
+        );
         assert!(said[1].contains("with an empty disk takes its place"), "{}", said[1]);
     }
 }

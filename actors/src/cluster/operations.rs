@@ -231,6 +231,7 @@ impl Cluster {
     ) -> Result<(std::sync::Arc<MetaState>, NewOperation), OperationError> {
         self.check_level().await?;
         let meta = self.context.meta();
+        let is_repeated = options.id.as_ref().is_some_and(|id| meta.balance.find(id).is_some());
         let work = match wish {
             Wish::Rebalance => Work::Rebalance,
             Wish::Repair => Work::Repair,
@@ -244,7 +245,7 @@ impl Cluster {
                 let can_take =
                     |record: &ShardRecord| record.on_node(node_id).is_some() && record.on_node(by_id).is_none();
                 let is_useless = meta.holds_data(node_id) && !meta.shards.values().any(can_take);
-                if node_id == by_id || !is_alive || meta.retiring.contains(&by_id) || is_useless {
+                if !is_repeated && (node_id == by_id || !is_alive || meta.retiring.contains(&by_id) || is_useless) {
                     return Err(OperationError::CannotReplace { name: node.clone(), by: by.clone() });
                 }
                 Work::Drain { nodes: [node_id].into(), by: Some(by_id) }
@@ -256,14 +257,13 @@ impl Cluster {
                     return Err(OperationError::UnknownShard { shard: *shard, last });
                 }
                 let (from, to_id) = (self.node_named(from)?, self.node_named(to)?);
-                if meta.shards.get(shard).is_some_and(|record| record.on_node(to_id).is_some()) {
+                if !is_repeated && meta.shards.get(shard).is_some_and(|record| record.on_node(to_id).is_some()) {
                     return Err(OperationError::HasReplica { name: to.clone(), shard: *shard });
                 }
                 Work::Move { shard: *shard, from, to: to_id }
             }
         };
         let drained: BTreeSet<u64> = work.drained().collect();
-        let is_repeated = options.id.as_ref().is_some_and(|id| meta.balance.find(id).is_some());
         if let Some(problem) = cannot_drain(&self.situation(&meta, known), &drained)
             && !drained.is_empty()
             && !is_repeated
@@ -336,7 +336,11 @@ impl Cluster {
         // Each copy has a node of its own at both ends.
         let copies = copies_max(meta.nodes.len()).min(view.planned.len().max(1)) as u64;
         view.allowed_bytes_per_s = rate.map(|rate| rate.saturating_mul(copies));
-        view.bytes_per_s = known.statuses.values().flatten().map(|status| status.fetch_bytes_per_s).sum();
+        if copying > 0 {
+            let fetching = known.statuses.values().flatten().map(|status| status.fetch_bytes_per_s).sum();
+            // The nodes' rates include earlier and other operations.
+            view.bytes_per_s = rate.map_or(fetching, |rate| rate.saturating_mul(meta.nodes.len() as u64).min(fetching));
+        }
         let led = |node: u64, at: usize| leaders.get(&node).map_or(0, |led| led[at]);
         let share =
             |(node, held): (u64, [Held; 2])| (node, [0, 1].map(|at| Share { held: held[at], leaders: led(node, at) }));

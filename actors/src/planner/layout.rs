@@ -121,9 +121,10 @@ impl<'a> Layout<'a> {
             places.iter_mut().filter(|p| p.standing == Standing::Dead).for_each(|p| p.standing = Standing::Away);
         }
         let at = |node: u64| places.binary_search_by_key(&node, |place| place.node).ok();
-        // What it has moved itself does not keep a rebalance from going on.
+        // What it has moved itself does not keep a rebalance from going on. No rest keeps an operator waiting.
         let rebalance = meta.balance.open.iter().find(|operation| operation.work == Work::Rebalance);
-        let since_ms = rebalance.map_or(u64::MAX, |operation| operation.began_ms);
+        let since_ms =
+            rebalance.map_or(u64::MAX, |operation| if operation.is_automatic { operation.began_ms } else { 0 });
         let given_up = given_up(meta, now_ms);
         let shards = meta.shards.iter().map(|(number, record)| {
             let facts = situation.shards.get(number);

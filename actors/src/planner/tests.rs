@@ -368,6 +368,19 @@ fn an_operation_waits_for_a_new_node_to_settle() {
     assert!(ends(&world));
 }
 
+#[test]
+fn an_operators_rebalance_moves_shards_that_rest() {
+    let mut world = World::new(&[""; 3], 12, GIB);
+    world.settle();
+    world.join("");
+    world.meta.balance.moved_ms = (0..12).map(|shard| (shard, vec![100 * HOUR_MS - 1000])).collect();
+    assert_eq!(world.plan().moves, []);
+    let (work, beside, at_ms) = (Work::Rebalance, BTreeSet::new(), 100 * HOUR_MS);
+    let new = NewOperation { id: None, work, is_automatic: false, bytes_per_s: 0, at_ms, generation: None, beside };
+    world.meta.apply(Command::StartOperation(new));
+    assert_eq!(world.plan().moves.len(), 9);
+}
+
 /// An operator may forget a paused rebalance.
 #[test]
 fn a_paused_rebalance_keeps_no_dead_node_from_being_repaired() {

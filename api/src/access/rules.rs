@@ -61,6 +61,7 @@ pub const RULES: &[(&str, Rule, Family)] = {
         ("/api/v1/*", R::Read, F::Prometheus),
         // Loki.
         ("/loki/api/v1/push", R::Write, F::Loki),
+        ("/logproto.Pusher/*", R::Write, F::Grpc),
         ("/api/prom/push", R::Write, F::Loki),
         ("/loki/api/v1/rules*", R::ReadOrWrite, F::Ruler),
         ("/api/prom/rules*", R::ReadOrWrite, F::Ruler),

@@ -122,6 +122,11 @@ fn other_sites_change_nothing() {
     assert!(is_refused(Method::POST, "/admin/v1/flush", "cross-site"));
     assert!(is_refused(Method::DELETE, "/loki/api/v1/rules/a", "cross-site"));
     assert!(!is_refused(Method::POST, "/admin/v1/flush", "same-origin"));
+    assert!(is_refused(Method::POST, "/admin/v1/flush", "same-site"));
+    for (origin, expected) in [("http://trine:9090", false), ("http://other:9090", true), ("null", true)] {
+        let request = Request::post("/admin/v1/flush").header("host", "trine:9090").header("origin", origin);
+        assert_eq!(is_of_other_site(&request.body(axum::body::Body::empty()).unwrap()), expected, "{origin}");
+    }
     // Exporters of browsers are on other sites, and queries change nothing.
     for path in ["/v1/traces", "/loki/api/v1/push", "/api/v1/query"] {
         assert!(!is_refused(Method::POST, path, "cross-site"), "{path}");

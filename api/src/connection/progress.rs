@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
-use http::{Request, Version};
+use http::{Request, StatusCode, Version};
 use http_body::{Frame, SizeHint};
 
 /// Meaning of the next byte that the client sends.
@@ -49,6 +49,13 @@ impl Progress {
 
     pub(crate) fn is_http2(&self) -> bool {
         self.get() == Phase::Http2
+    }
+
+    /// Notes the status of an answer. After an upgrade no more requests come, so all bytes pass as they are.
+    pub(crate) fn answer(&self, status: StatusCode) {
+        if status == StatusCode::SWITCHING_PROTOCOLS {
+            self.set(Phase::Body);
+        }
     }
 
     /// Notes that a request's head is complete. Its body tells when the next request begins.

@@ -5,6 +5,8 @@ use std::sync::OnceLock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
+/// Label `source` of the trail's streams.
+pub const AUDIT_SOURCE: &str = "trine-audit";
 /// Records that wait to be stored.
 const QUEUE_RECORDS: usize = 10_000;
 

@@ -38,7 +38,7 @@ pub(super) fn required_query(call: &Call) -> Result<&str, ApiError> {
 }
 
 /// A selector without a pipeline, and with a matcher that a missing label does not satisfy.
-fn check_selector(text: &str) -> Result<&str, ApiError> {
+pub(super) fn check_selector(text: &str) -> Result<&str, ApiError> {
     match logql::parse(text)? {
         Expr::Log(log) if log.stages.is_empty() => Ok(text),
         Expr::Log(_) | Expr::Metric(_) => Err(ApiError::BadRequest("only label matchers are supported".to_owned())),
@@ -114,15 +114,32 @@ pub(super) async fn series(call: Call) -> Outcome {
 
 /// `/loki/api/v1/index/stats`: not wrapped.
 pub(super) async fn index_stats(call: Call) -> Outcome {
-    let (start_ns, end_ns) = params::range(&call)?;
-    let query = check_selector(required_query(&call)?)?;
+    stats(&call, |stats| stats).await
+}
+
+/// `/loki/api/v1/index/shards`. One shard has all streams, because clients need not split their queries.
+pub(super) async fn index_shards(call: Call) -> Outcome {
+    let target = call.params.get("targetBytesPerShard").unwrap_or_default();
+    if logql::parse_bytes(target).is_none_or(|bytes| bytes == 0) {
+        return Err(ApiError::BadRequest("targetBytesPerShard must be a positive size, such as 600MB".to_owned()));
+    }
+    stats(&call, |stats| {
+        format!("{{\"shards\":[{{\"bounds\":{{\"min\":0,\"max\":{}}},\"stats\":{stats}}}]}}", u64::MAX)
+    })
+    .await
+}
+
+/// Answers with what `wrap` makes of the statistics' JSON.
+async fn stats(call: &Call, wrap: impl FnOnce(String) -> String) -> Outcome {
+    let (start_ns, end_ns) = params::range(call)?;
+    let query = check_selector(required_query(call)?)?;
     let answer = logql::index_stats(&call.scatter(), &call.context(None), query, start_ns, end_ns).await?;
     let s = answer.value;
     let body = format!(
         "{{\"streams\":{},\"chunks\":{},\"bytes\":{},\"entries\":{}}}",
         s.streams, s.chunks, s.bytes, s.entries
     );
-    Ok(reply::complete(reply::json_utf8(body), &answer.completeness))
+    Ok(reply::complete(reply::json_utf8(wrap(body)), &answer.completeness))
 }
 
 /// `/loki/api/v1/index/volume`.

@@ -1,4 +1,4 @@
-//! `POST /loki/api/v1/push` and its first version.
+//! `POST /loki/api/v1/push`, its first version, and the same over gRPC.
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use crate::error::ApiError;
 use crate::limits::Piece;
 use crate::log_entries::{Collector, Entries, EntryLimits, not_settled, write};
 use crate::state::Api;
-use crate::{limits, reply, snappy};
+use crate::{limits, otlp, reply, snappy};
 
 /// How often a request is decoded again because the slots of its entries were not settled: once, unless its newest entry was
 /// refused as too new at first.
@@ -22,7 +22,10 @@ const SETTLE_TRIES: u32 = 3;
 /// Form of a push body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
+    /// Protobuf, compressed with snappy.
     Protobuf,
+    /// Protobuf as gRPC delivers it.
+    Message,
     Json,
     LegacyJson,
 }
@@ -35,6 +38,13 @@ pub(super) async fn push(call: Call) -> Outcome {
 /// `/api/prom/push`.
 pub(super) async fn push_legacy(call: Call) -> Outcome {
     store(call, Form::LegacyJson).await
+}
+
+/// `logproto.Pusher/Push`. Its answer is an empty message.
+pub(super) async fn push_grpc(call: Call) -> Outcome {
+    let (api, tenant, message, held) = otlp::grpc_message(call, Signal::Logs)?;
+    Push { api, tenant, body: message, form: Form::Message, encoding: String::new() }.store(held).await?;
+    otlp::grpc_answer(&())
 }
 
 fn form_of(content_type: &str, json: Form) -> Result<Form, ApiError> {
@@ -57,30 +67,13 @@ async fn store(call: Call, json: Form) -> Outcome {
     let form = form_of(call.header("content-type"), json)?;
     limits::check_rate(&call.api, &call.tenant, (Signal::Logs, Piece::First))?;
     let encoding = call.header("content-encoding").to_owned();
-    let Call { api, tenant, body, mut held, .. } = call;
-    let mut tries = 0;
-    let (entries, held) = loop {
-        let push =
-            Push { api: api.clone(), tenant: tenant.clone(), body: body.clone(), form, encoding: encoding.clone() };
-        let (entries, kept) = decode_off_thread(body.len(), move || push.decode(held)).await?;
-        let Some(time_ns) = entries.unsettled_ns else { break (entries, kept) };
-        tries += 1;
-        if tries > SETTLE_TRIES {
-            return Err(not_settled(time_ns));
-        }
-        api.settle(time_ns).await?;
-        held = kept;
-    };
-    if entries.streams == 0 {
-        return Err(ApiError::Unprocessable("error at least one valid stream is required for ingestion".to_owned()));
-    }
-    let stored = write(&api, &tenant, Piece::First, entries).await?;
-    drop(held);
-    stored.complete("entries")?;
+    let Call { api, tenant, body, held, .. } = call;
+    Push { api, tenant, body, form, encoding }.store(held).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
-/// A request that is being decoded.
+/// A request before it is decoded.
+#[derive(Clone)]
 struct Push {
     api: Api,
     tenant: Arc<str>,
@@ -90,6 +83,29 @@ struct Push {
 }
 
 impl Push {
+    async fn store(self, mut held: Held) -> Result<(), ApiError> {
+        let mut tries = 0;
+        let (entries, held) = loop {
+            let push = self.clone();
+            let (entries, kept) = decode_off_thread(self.body.len(), move || push.decode(held)).await?;
+            let Some(time_ns) = entries.unsettled_ns else { break (entries, kept) };
+            tries += 1;
+            if tries > SETTLE_TRIES {
+                return Err(not_settled(time_ns));
+            }
+            self.api.settle(time_ns).await?;
+            held = kept;
+        };
+        if entries.streams == 0 {
+            return Err(ApiError::Unprocessable(
+                "error at least one valid stream is required for ingestion".to_owned(),
+            ));
+        }
+        let stored = write(&self.api, &self.tenant, Piece::First, entries).await?;
+        drop(held);
+        stored.complete("entries")
+    }
+
     fn decode(self, mut held: Held) -> Result<(Entries, Held), ApiError> {
         let Self { api, tenant, body, form, encoding } = self;
         let limits = EntryLimits::of_tenant(&api, &tenant);
@@ -97,7 +113,7 @@ impl Push {
         let shard_of = |slot: Slot| api.shard_of(slot);
         let mut collector = Collector::new(&tenant, &limits, &shard_of, &mut held);
         match form {
-            Form::Protobuf => decode_protobuf(&body, &mut collector)?,
+            Form::Protobuf | Form::Message => decode_protobuf(&body, &mut collector)?,
             Form::Json => decode_json(&body, &mut collector)?,
             Form::LegacyJson => decode_legacy_json(&body, &mut collector)?,
         }

@@ -14,7 +14,7 @@ use crate::reply;
 use crate::time::rfc3339_text;
 use crate::writer::Writer;
 
-fn query_text(call: &Call) -> Result<String, ApiError> {
+pub(super) fn query_text(call: &Call) -> Result<String, ApiError> {
     let text = call.params.get("query").unwrap_or_default();
     if text.is_empty() {
         return Err(ApiError::BadRequest("parse error : syntax error: unexpected $end".to_owned()));
@@ -77,7 +77,12 @@ async fn run_range(call: &Call, ctx: &QueryContext, query: String) -> Result<Log
 }
 
 /// Refuses a query whose streams have more bytes in its time range than the tenant may read.
-async fn check_bytes(call: &Call, ctx: &QueryContext, expr: &Expr, times_ns: (i64, i64)) -> Result<(), ApiError> {
+pub(super) async fn check_bytes(
+    call: &Call,
+    ctx: &QueryContext,
+    expr: &Expr,
+    times_ns: (i64, i64),
+) -> Result<(), ApiError> {
     let limit = call.api.limits_of(&call.tenant).logs_query_bytes;
     if limit == 0 {
         return Ok(());

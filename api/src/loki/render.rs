@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use trine_query::logql::{LogAnswer, LogEntry, LogStats, LogStream, LogValue, SeriesLabels, Volume};
 use trine_query::scatter::{Completeness, QueryContext};
+use trine_store::model::Labels;
 
 use crate::call::Outcome;
 use crate::error::ApiError;
@@ -93,7 +94,7 @@ fn push_point(out: &mut String, time_ms: i64, value: f64) {
     out.push_str("\"]");
 }
 
-fn push_line(out: &mut String, entry: &LogEntry) {
+pub(super) fn push_line(out: &mut String, entry: &LogEntry) {
     out.push_str("[\"");
     out.push_str(&entry.time_ns.to_string());
     out.push_str("\",");
@@ -104,26 +105,28 @@ fn push_categorized(out: &mut String, stream: &LogStream) {
     out.push_str("{\"stream\":");
     push_json_map(out, stream.labels.iter());
     out.push_str(",\"values\":");
-    push_json_list(out, &stream.entries, |out, entry| {
-        push_line(out, entry);
-        out.push_str(",{");
-        let kinds = [("structuredMetadata", &entry.structured_metadata), ("parsed", &entry.parsed)];
-        for (i, (name, pairs)) in kinds.into_iter().filter(|(_, pairs)| !pairs.is_empty()).enumerate() {
-            if i > 0 {
-                out.push(',');
-            }
-            push_json_str(out, name);
-            out.push(':');
-            push_json_map(out, pairs.iter().map(|(n, v)| (n.as_str(), v.as_str())));
-        }
-        out.push_str("}]");
-    });
+    push_json_list(out, &stream.entries, push_categorized_line);
     out.push('}');
 }
 
+pub(super) fn push_categorized_line(out: &mut String, entry: &LogEntry) {
+    push_line(out, entry);
+    out.push_str(",{");
+    let kinds = [("structuredMetadata", &entry.structured_metadata), ("parsed", &entry.parsed)];
+    for (i, (name, pairs)) in kinds.into_iter().filter(|(_, pairs)| !pairs.is_empty()).enumerate() {
+        if i > 0 {
+            out.push(',');
+        }
+        push_json_str(out, name);
+        out.push(':');
+        push_json_map(out, pairs.iter().map(|(n, v)| (n.as_str(), v.as_str())));
+    }
+    out.push_str("}]");
+}
+
 /// Labels of an entry as one set.
-fn merged<'a>(stream: &'a LogStream, entry: &'a LogEntry) -> BTreeMap<&'a str, &'a str> {
-    let mut all: BTreeMap<&str, &str> = stream.labels.iter().collect();
+pub(super) fn merged<'a>(stream: &'a Labels, entry: &'a LogEntry) -> BTreeMap<&'a str, &'a str> {
+    let mut all: BTreeMap<&str, &str> = stream.iter().collect();
     all.extend(entry.structured_metadata.iter().map(|(n, v)| (n.as_str(), v.as_str())));
     all.extend(entry.parsed.iter().map(|(n, v)| (n.as_str(), v.as_str())));
     all
@@ -138,7 +141,7 @@ fn push_merged(writer: &mut Writer, ctx: &QueryContext, streams: &[LogStream]) -
     let mut groups: BTreeMap<BTreeMap<&str, &str>, Vec<&LogEntry>> = BTreeMap::new();
     for stream in streams {
         for entry in &stream.entries {
-            groups.entry(merged(stream, entry)).or_default().push(entry);
+            groups.entry(merged(&stream.labels, entry)).or_default().push(entry);
         }
     }
     writer.list(groups, |out, (labels, entries)| {
@@ -202,9 +205,15 @@ pub(super) fn open(ctx: &QueryContext) -> Writer {
 }
 
 /// Ends what [`open`] began.
-pub(super) fn close(mut writer: Writer, completeness: &Completeness) -> Outcome {
+pub(super) fn close(writer: Writer, completeness: &Completeness) -> Outcome {
+    close_with(writer, completeness, None)
+}
+
+/// The same with another warning.
+pub(super) fn close_with(mut writer: Writer, completeness: &Completeness, warning: Option<String>) -> Outcome {
     let out = writer.text();
-    let warnings = completeness.warnings();
+    let mut warnings = completeness.warnings();
+    warnings.extend(warning);
     if !warnings.is_empty() {
         out.push_str(",\"warnings\":");
         push_json_strs(out, warnings.iter().map(String::as_str));
@@ -243,8 +252,6 @@ pub(super) fn volumes(writer: &mut Writer, volumes: &[Volume], over_time: bool) 
 
 #[cfg(test)]
 mod tests {
-    use trine_store::model::Labels;
-
     use super::*;
 
     fn context() -> QueryContext {

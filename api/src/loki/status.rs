@@ -1,9 +1,9 @@
-//! Build information, limits for Logs Drilldown, and the answers of features that are off.
+//! Build information, and limits for Logs Drilldown.
 use axum::Router;
 use axum::extract::State;
 use axum::response::Response;
-use axum::routing::{any, get};
-use http::{HeaderMap, StatusCode};
+use axum::routing::get;
+use http::HeaderMap;
 use trine_store::model::Signal;
 
 use crate::state::Api;
@@ -17,7 +17,6 @@ pub(super) fn routes() -> Router<Api> {
     Router::new()
         .route("/loki/api/v1/status/buildinfo", get(build_info))
         .route("/loki/api/v1/drilldown-limits", get(drilldown_limits))
-        .route("/loki/api/v1/patterns", any(|| async { reply::empty(StatusCode::NOT_FOUND) }))
 }
 
 async fn build_info() -> Response {
@@ -51,6 +50,6 @@ async fn drilldown_limits(State(api): State<Api>, headers: HeaderMap) -> Respons
         "volume_enabled": true,
         "volume_max_series": 1000,
     });
-    let body = serde_json::json!({ "limits": limits, "pattern_ingester_enabled": false, "version": API_VERSION });
+    let body = serde_json::json!({ "limits": limits, "pattern_ingester_enabled": true, "version": API_VERSION });
     reply::json_utf8(body.to_string())
 }

@@ -7,8 +7,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::Semaphore;
 use tracing::warn;
 
-use super::{jaeger, store, thrift};
-use crate::credentials::AccessMode;
+use super::{jaeger, store, tenant_without_credentials, thrift};
 use crate::error::{ApiError, Family};
 use crate::failures;
 use crate::state::Api;
@@ -105,15 +104,7 @@ fn tell(api: &Api, packets: Packets, started: Instant, outcome: Result<(), Dropp
 
 async fn take(api: &Api, tenant: Option<Arc<str>>, packet: Bytes, packets: Packets) -> Result<(), Dropped> {
     api.check_ready()?;
-    let is_open = api.access().mode != AccessMode::Required && !api.config().require_tenant;
-    let tenant = match tenant {
-        Some(tenant) => tenant,
-        None if is_open => TENANT_DEFAULT.into(),
-        None => {
-            let text = "packets have no credentials: name their tenant in the section `receiver_tenants`".to_owned();
-            return Err(ApiError::Unauthorized(text).into());
-        }
-    };
+    let tenant = tenant_without_credentials(api, tenant)?;
     let mut held = api.budget().take(packet.len())?;
     let mut reader = thrift::Reader::new(&packet, packets.encoding());
     reader.call().map_err(|error| Dropped { reason: "not_thrift", error })?;

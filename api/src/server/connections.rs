@@ -23,7 +23,7 @@ pub struct Connections {
 }
 
 /// Room for one connection, until dropped. `None` once the node ends.
-pub(super) type Slot = Option<OwnedSemaphorePermit>;
+pub(crate) type Slot = Option<OwnedSemaphorePermit>;
 
 impl Connections {
     /// Allows `count_max` connections.
@@ -61,7 +61,7 @@ impl Connections {
     }
 
     /// Waits until a connection may be accepted.
-    pub(super) async fn slot(&self) -> Slot {
+    pub(crate) async fn slot(&self) -> Slot {
         if let Ok(slot) = Arc::clone(&self.free).try_acquire_owned() {
             return Some(slot);
         }

@@ -9,7 +9,7 @@ use axum::extract::State;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use http::header::CONNECTION;
-use http::{HeaderValue, Request, Version};
+use http::{HeaderValue, Request, StatusCode, Version};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -125,7 +125,8 @@ async fn end_connection(
     let is_http1 = request.version() <= Version::HTTP_11;
     let end = request.extensions().get().copied();
     let mut response = next.run(request).await;
-    if is_http1 && (connections.are_ending() || end.is_some_and(|End(at)| at <= Instant::now())) {
+    let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS;
+    if is_http1 && !is_upgrade && (connections.are_ending() || end.is_some_and(|End(at)| at <= Instant::now())) {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
     response
@@ -169,15 +170,16 @@ async fn run_connection(
             request.headers_mut().entry("x-forwarded-proto").or_insert(HeaderValue::from_static("https"));
         }
         let refused = long_query::restore(&mut request);
-        let router = router.clone();
+        let (router, progress) = (router.clone(), progress.clone());
         async move {
             match refused {
                 Some(answer) => Ok(answer),
-                None => router.oneshot(request).await,
+                None => router.oneshot(request).await.inspect(|response| progress.answer(response.status())),
             }
         }
     });
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(watched), TowerToHyperService::new(service)));
+    let mut connection =
+        pin!(builder.serve_connection_with_upgrades(TokioIo::new(watched), TowerToHyperService::new(service)));
     let grows_old = async {
         tokio::time::sleep_until(end.into()).await;
         if !seen.is_http2() {

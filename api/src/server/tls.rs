@@ -43,7 +43,7 @@ impl Tls {
     }
 
     /// Finishes a client's handshake. `None` for a client that was refused.
-    pub(super) async fn accept(&self, stream: TcpStream) -> io::Result<Option<(Wire, Option<CertifiedNames>)>> {
+    pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<Option<(Wire, Option<CertifiedNames>)>> {
         // Some clients connect ahead.
         let mut first = [0];
         if tokio::time::timeout(FIRST_BYTE_TIMEOUT, stream.peek(&mut first)).await?? == 0 {

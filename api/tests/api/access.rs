@@ -65,7 +65,7 @@ async fn asked(router: &axum::Router, method: &Method, path: &str, token: Option
     if let Some(token) = token {
         request = request.header("authorization", format!("Bearer {token}"));
     }
-    if ["/opentelemetry", "/tempopb", "/jaeger."].iter().any(|service| path.starts_with(service)) {
+    if ["/opentelemetry", "/tempopb", "/jaeger.", "/logproto."].iter().any(|service| path.starts_with(service)) {
         request = request.header("content-type", "application/grpc");
     }
     let response = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();

@@ -32,6 +32,7 @@ struct Shard {
     position: u64,
     metrics: MetricsHead,
     logs: RowsHead,
+    arrivals: rows::Arrivals,
     traces: RowsHead,
     digests: HashSet<u128>,
 }
@@ -44,6 +45,7 @@ impl Shard {
             metrics: MetricsHead::new(tsdb::HeadConfig::default()),
             logs: RowsHead::new(Signal::Logs, rows::HeadConfig::default()),
             traces: RowsHead::new(Signal::Traces, rows::HeadConfig::default()),
+            arrivals: rows::Arrivals::default(),
             digests: HashSet::new(),
         }
     }
@@ -61,7 +63,11 @@ impl Shard {
         }
         let head = if part.signal == Signal::Logs { &mut self.logs } else { &mut self.traces };
         let refs: Result<Vec<_>, _> = part.defs.iter().map(|d| head.resolve(&tenant, d.hash, d.key)).collect();
-        head.append(&tenant, self.position, &refs?, part.body, part.assigned_ns)
+        let outcome = head.append(&tenant, self.position, &refs?, part.body, part.assigned_ns)?;
+        if part.signal == Signal::Logs && outcome.accepted > 0 {
+            head.announce(&mut self.arrivals);
+        }
+        Ok(outcome)
     }
 
     fn view(&mut self) -> Arc<ShardView> {
@@ -70,7 +76,7 @@ impl Shard {
             shard: self.shard,
             position: self.position,
             metrics: MetricsView { heads: vec![self.metrics.view()], ..MetricsView::default() },
-            logs: rows(Signal::Logs, &mut self.logs),
+            logs: RowsView { arrivals: Arc::new(self.arrivals.clone()), ..rows(Signal::Logs, &mut self.logs) },
             traces: rows(Signal::Traces, &mut self.traces),
         })
     }

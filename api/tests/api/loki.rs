@@ -81,9 +81,9 @@ async fn what_grafana_asks_first() {
     let a = client.get("/api/prom/rules/test/test").await;
     assert_eq!((a.status.as_u16(), a.text().as_str()), (404, "group does not exist\n"));
     assert_eq!(client.get("/loki/api/v1/rules").await.text(), "no rule groups found\n");
-    assert_eq!(client.get("/loki/api/v1/patterns").await.status, 404);
+    assert_eq!(client.get("/loki/api/v1/patterns").await.status, 400);
     assert!(client.get("/loki/api/v1/status/buildinfo").await.json()["version"].is_string());
-    assert_eq!(client.get("/loki/api/v1/drilldown-limits").await.json()["pattern_ingester_enabled"], false);
+    assert_eq!(client.get("/loki/api/v1/drilldown-limits").await.json()["pattern_ingester_enabled"], true);
     assert_eq!(client.get("/ready").await.text(), "ready\n");
 }
 
@@ -144,4 +144,34 @@ async fn refusals_of_pushes() {
     let a = client.get(&format!("/api/prom/query?query={}&end={}", enc("{a=\"b\"}"), NOW_S + 1)).await;
     assert_eq!(a.json()["streams"][0]["entries"][0]["line"], "x", "{}", a.text());
     assert_eq!(a.json()["streams"][0]["entries"][1]["ts"], "2026-11-21T21:46:39Z");
+}
+
+#[tokio::test]
+async fn a_push_over_grpc_is_stored_and_counted_by_index_shards() {
+    let client = Client::new();
+    let field = |number: u8, bytes: &[u8]| [&[number << 3 | 2, bytes.len() as u8], bytes].concat();
+    let mut time = vec![8];
+    prost::encoding::encode_varint(NOW_S as u64 - 1, &mut time);
+    let entry = [field(1, &time), field(2, b"by grpc")].concat();
+    let call = async |labels: &[u8]| {
+        let message = field(1, &[field(1, labels), field(2, &entry)].concat());
+        let body = [&[0, 0, 0, 0, message.len() as u8], &message[..]].concat();
+        client.post("/logproto.Pusher/Push", &[("content-type", "application/grpc")], body).await
+    };
+    assert_eq!(call(br#"{app="x"}"#).await.bytes, [0; 5]);
+    assert_eq!(call(b"{app=}").await.header("grpc-status"), "3");
+    let path = format!("/loki/api/v1/index/shards?query={}", enc(r#"{app="x"}"#));
+    assert_eq!(client.get(&path).await.status, 400);
+    let shards = client.get(&format!("{path}&targetBytesPerShard=600MB")).await.json();
+    assert_eq!(
+        (&shards["shards"][0]["stats"]["bytes"], &shards["shards"][0]["bounds"]["max"]),
+        (&7.into(), &u64::MAX.into())
+    );
+}
+
+#[tokio::test]
+async fn clients_cannot_write_to_the_audit_trail() {
+    let body = format!(r#"{{"streams":[{{"stream":{{"source":"trine-audit"}},"values":[["{}","x"]]}}]}}"#, now_ns());
+    let a = Client::new().post("/loki/api/v1/push", &[JSON[0], ("x-scope-orgid", "trine")], body).await;
+    assert!(a.status == 400 && a.text().contains("only Trine writes"), "{}", a.text());
 }

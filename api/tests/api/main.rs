@@ -32,6 +32,7 @@ mod sequences;
 mod served;
 mod spread;
 mod stream;
+mod tail;
 mod tempo;
 mod tenants;
 mod wire;

@@ -10,10 +10,11 @@ mod spread;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use trine_actors::Refusal;
 use trine_actors::cluster::{DeleteError, NodeView, RemoveError, ScrubView, StandDownError, UpgradeError, UpgradeNode};
 use trine_actors::ledger::{Summary, Verdict};
 use trine_actors::level::{Level, number_of};
-use trine_actors::meta::{META_SHARD, NodeOptions};
+use trine_actors::meta::{self, META_SHARD, NodeOptions};
 use trine_actors::rpc::proto::{ReplicaStatus, ScrubFinding};
 use trine_api::admin_model::{
     AdminAccess, AdminBlocks, AdminCluster, AdminHealing, AdminLedger, AdminLimits, AdminNode, AdminOperation,
@@ -55,7 +56,9 @@ fn not_allowed(error: StandDownError) -> NotAllowed {
     let is_passing = matches!(&error, StandDownError::CostsMajority(loss) if loss.may_pass());
     match error {
         StandDownError::UnknownNode { .. } => NotAllowed::Unknown(chain(&error)),
-        StandDownError::CostsMajority(_) | StandDownError::Level(_) => {
+        StandDownError::CostsMajority(_)
+        | StandDownError::Level(_)
+        | StandDownError::Meta(meta::Error::Refused(Refusal::OperationRuns { .. })) => {
             NotAllowed::Conflict { reason: chain(&error), is_passing }
         }
         StandDownError::Meta(_) => NotAllowed::Unavailable(chain(&error)),
@@ -320,7 +323,7 @@ impl Admin for ClusterBackend {
             error @ RemoveError::Meta(_) => NotRemoved::Unavailable(chain(&error)),
         });
         let id = removed?;
-        let held = self.cluster.meta().records().filter(|(_, r)| r.on_node(id).is_some()).count();
+        let held = self.cluster.meta().shards.values().filter(|r| r.on_node(id).is_some()).count();
         Ok(RemovedNode { id, name: name.to_owned(), replicas_count: held as u32 })
     }
 

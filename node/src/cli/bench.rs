@@ -24,6 +24,10 @@ impl BenchFlags {
         if let BenchSignal::Traces(traces) = &self.signal { Some(traces) } else { None }
     }
 
+    pub(crate) fn victoria_logs(&self) -> Option<&PathBuf> {
+        if let BenchSignal::Logs(logs) = &self.signal { logs.victoria_logs.as_ref() } else { None }
+    }
+
     pub(crate) fn target(&self) -> &BenchTarget {
         match &self.signal {
             BenchSignal::Metrics(m) => &m.target,
@@ -128,6 +132,12 @@ pub(crate) struct BenchLogs {
     /// Size of the log lines in each request, in bytes.
     #[arg(long, default_value_t = 1 << 20)]
     pub(crate) request_bytes: u64,
+    /// Number of times to run each query of the query benchmark after the writes. 0 runs none.
+    #[arg(long, default_value_t = 0)]
+    pub(crate) queries: u32,
+    /// Also start this VictoriaLogs binary (single node) and measure it with the same requests.
+    #[arg(long, value_name = "PROGRAM")]
+    pub(crate) victoria_logs: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]

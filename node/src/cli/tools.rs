@@ -3,7 +3,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use super::SignIn;
+use super::{LogqlFlags, SignIn};
 use crate::moment::{Moment, seconds};
 
 #[derive(Debug, Args)]
@@ -16,6 +16,8 @@ pub(crate) struct QueryFlags {
 pub(crate) enum QueryLanguage {
     /// Evaluate a PromQL expression, at one time or over a range.
     Promql(PromqlFlags),
+    /// Show log lines, or evaluate a metric query over logs.
+    Logql(LogqlFlags),
 }
 
 const PROMQL_EXAMPLES: &str = "Examples:

@@ -72,7 +72,8 @@ fn check(flags: &BenchFlags) -> Result<(), Error> {
     }
     let peers = [&target.prometheus, &target.victoria_metrics];
     let has_trace_peer = flags.traces().is_some_and(|t| t.tempo.is_some() || t.victoria_traces.is_some());
-    if !has_trace_peer && target.url.is_empty() && target.local.is_empty() && peers.iter().all(|peer| peer.is_none()) {
+    let has_own_peer = has_trace_peer || flags.victoria_logs().is_some();
+    if !has_own_peer && target.url.is_empty() && target.local.is_empty() && peers.iter().all(|peer| peer.is_none()) {
         return bad("no server to measure: use --url, --local, or a peer such as --prometheus or --tempo");
     }
     if peers.iter().any(|peer| peer.is_some()) && !matches!(flags.signal, BenchSignal::Metrics(_)) {
@@ -213,13 +214,19 @@ impl Bench<'_> {
         if let Some(program) = self.flags.traces().and_then(|t| t.victoria_traces.as_ref()) {
             runs.push(self.measure(Local::victoria_traces(&dir("victoria-traces"), program).await?).await?);
         }
+        if let Some(program) = self.flags.victoria_logs() {
+            runs.push(self.measure(Local::victoria_logs(&dir("victoria-logs"), program).await?).await?);
+        }
         Ok(runs)
     }
 
     /// Measures a started server and stops it.
     async fn measure(&self, (local, target): (Local, Target)) -> Result<Measured, Error> {
         let mut measured = local.stop_after(measure(&self.client, self.load, &target, self.asked)).await?;
-        if matches!(target.kind, target::Kind::VictoriaMetrics | target::Kind::VictoriaTraces) {
+        if matches!(
+            target.kind,
+            target::Kind::VictoriaMetrics | target::Kind::VictoriaTraces | target::Kind::VictoriaLogs
+        ) {
             // It keeps its newest parts in memory and writes them when it ends.
             measured.rest_bytes = target.bytes_at_rest()?;
         }
@@ -260,7 +267,7 @@ fn asked(flags: &BenchFlags, load: &Load) -> Option<Asked> {
     let repeat = match &flags.signal {
         BenchSignal::Metrics(m) => m.queries,
         BenchSignal::Traces(t) => t.queries,
-        BenchSignal::Logs(_) => 0,
+        BenchSignal::Logs(l) => l.queries,
     };
     Asked::over(load, repeat)
 }

@@ -1,6 +1,6 @@
 //! Standard output of the commands. Its reader may close it early, as in `trine admin ledger | head`.
 use std::fmt::Display;
-use std::io::{ErrorKind, Write, stdout};
+use std::io::{ErrorKind, Write, stderr, stdout};
 
 use crate::error::{Error, io};
 
@@ -12,6 +12,11 @@ pub(crate) fn print(text: impl Display) -> Result<(), Error> {
 /// Prints `text` and ends the line.
 pub(crate) fn line(text: impl Display) -> Result<(), Error> {
     print(format_args!("{text}\n"))
+}
+
+/// Prints a line for people to standard error.
+pub(crate) fn note(text: impl Display) -> Result<(), Error> {
+    writeln!(stderr(), "{text}").map_err(io("write to standard error"))
 }
 
 fn put(out: &mut impl Write, text: impl Display) -> Result<(), Error> {

@@ -1,5 +1,7 @@
-//! `trine query promql`: an expression, asked of a node over HTTP, in a terminal.
+//! `trine query`: an expression, asked of a node over HTTP, in a terminal.
 mod answer;
+pub(super) mod lines;
+mod logs;
 mod nothing;
 mod plot;
 mod table;
@@ -12,7 +14,7 @@ use self::answer::Answer;
 use self::plot::{Canvas, plot};
 use super::out;
 use super::url::server_url;
-use crate::cli::{PromqlFlags, QueryFlags, QueryFormat, QueryLanguage};
+use crate::cli::{PromqlFlags, QueryFlags, QueryFormat, QueryLanguage, SignIn};
 use crate::error::{Error, chain, io};
 use crate::moment::{Moment, now_ms};
 
@@ -20,25 +22,35 @@ use crate::moment::{Moment, now_ms};
 const STEPS: f64 = 120.0;
 
 pub(crate) fn run(flags: &QueryFlags) -> Result<(), Error> {
-    let QueryLanguage::Promql(flags) = &flags.language;
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
-    let reply = runtime.block_on(ask(flags))?;
-    reply.tell()?;
-    let is_empty = reply.json["data"]["result"].as_array().is_some_and(Vec::is_empty);
-    if is_empty {
-        let reason = runtime.block_on(nothing::reason(flags));
-        stderr().write_all(format!("{reason}\n").as_bytes()).map_err(io("write to standard error"))?;
+    match &flags.language {
+        QueryLanguage::Promql(flags) => runtime.block_on(promql(flags)),
+        QueryLanguage::Logql(flags) => runtime.block_on(logs::run(flags)),
     }
-    let format = flags.format.unwrap_or(match flags.start {
-        Some(_) if stdout().is_terminal() => QueryFormat::Plot,
-        _ => QueryFormat::Table,
-    });
+}
+
+async fn promql(flags: &PromqlFlags) -> Result<(), Error> {
+    let (path, form) = form(flags, now_ms())?;
+    let asker =
+        Asker { url: &flags.url, sign_in: &flags.sign_in, tenant: flags.tenant.as_deref(), strict: flags.strict };
+    let reply = asker.ask(path, &form).await?;
+    reply.tell()?;
+    if reply.is_empty() {
+        out::note(nothing::reason(flags).await)?;
+    }
+    show(&reply, flags.format, flags.start.is_some())
+}
+
+/// Prints the series of a reply.
+fn show(reply: &Reply, format: Option<QueryFormat>, is_range: bool) -> Result<(), Error> {
+    let format =
+        format.unwrap_or(if is_range && stdout().is_terminal() { QueryFormat::Plot } else { QueryFormat::Table });
     match format {
         QueryFormat::Json => out::line(format_args!("{:#}", reply.json)),
         QueryFormat::Csv => out::print(table::csv(&reply.answer()?)),
         // A table of no rows looks like a fault.
-        QueryFormat::Table | QueryFormat::Plot if is_empty => Ok(()),
+        QueryFormat::Table | QueryFormat::Plot if reply.is_empty() => Ok(()),
         QueryFormat::Table => out::print(table::table(&reply.answer()?)),
         QueryFormat::Plot => out::print(plot(&reply.answer()?, &Canvas::of_terminal())),
     }
@@ -52,6 +64,10 @@ struct Reply {
 }
 
 impl Reply {
+    fn is_empty(&self) -> bool {
+        self.json["data"]["result"].as_array().is_some_and(Vec::is_empty)
+    }
+
     fn answer(&self) -> Result<Answer, Error> {
         Answer::of(&self.json["data"]).ok_or_else(|| Error::Query("the answer has an unknown form".into()))
     }
@@ -71,33 +87,43 @@ impl Reply {
     }
 }
 
-async fn ask(flags: &PromqlFlags) -> Result<Reply, Error> {
-    let url = server_url(&flags.url).map_err(Error::Query)?.as_str().trim_end_matches('/').to_owned();
-    let (path, form) = form(flags, now_ms())?;
-    let client = flags.sign_in.client(reqwest::Client::builder().no_proxy()).map_err(Error::Query)?;
-    let mut request = client.post(format!("{url}{path}")).form(&form);
-    if let Some(tenant) = &flags.tenant {
-        request = request.header("x-scope-orgid", tenant);
+/// The node to ask, and for whom.
+struct Asker<'a> {
+    url: &'a str,
+    sign_in: &'a SignIn,
+    tenant: Option<&'a str>,
+    strict: bool,
+}
+
+impl Asker<'_> {
+    async fn ask(&self, path: &str, form: &[(&str, String)]) -> Result<Reply, Error> {
+        let url = server_url(self.url).map_err(Error::Query)?.as_str().trim_end_matches('/').to_owned();
+        let client = self.sign_in.client(reqwest::Client::builder().no_proxy()).map_err(Error::Query)?;
+        let mut request =
+            client.post(format!("{url}{path}")).form(form).header(lines::CATEGORIZE.0, lines::CATEGORIZE.1);
+        if let Some(tenant) = self.tenant {
+            request = request.header("x-scope-orgid", tenant);
+        }
+        if self.strict {
+            request = request.header("x-trine-strict", "true");
+        }
+        let unreachable = |e: reqwest::Error| {
+            Error::Query(format!("no answer from {url}: {}; use --url to give a node's address", chain(&e)))
+        };
+        let reply = request.send().await.map_err(unreachable)?;
+        let status = reply.status();
+        let completeness = reply.headers().get("x-trine-completeness").and_then(|v| v.to_str().ok()).map(str::to_owned);
+        let body = reply.text().await.map_err(unreachable)?;
+        let Ok(json) = serde_json::from_str::<Json>(&body) else {
+            return Err(Error::Query(format!("{url} answered {status}: {}", body.trim())));
+        };
+        if !status.is_success() || json["status"] != "success" {
+            let text = json["error"].as_str().unwrap_or(&body);
+            return Err(Error::Query(format!("{}: {text}", json["errorType"].as_str().unwrap_or(status.as_str()))));
+        }
+        let is_partial = |c: &String| c.split_once('/').is_some_and(|(answered, all)| answered != all);
+        Ok(Reply { json, partial: completeness.filter(is_partial) })
     }
-    if flags.strict {
-        request = request.header("x-trine-strict", "true");
-    }
-    let unreachable = |e: reqwest::Error| {
-        Error::Query(format!("no answer from {url}: {}; use --url to give a node's address", chain(&e)))
-    };
-    let reply = request.send().await.map_err(unreachable)?;
-    let status = reply.status();
-    let completeness = reply.headers().get("x-trine-completeness").and_then(|v| v.to_str().ok()).map(str::to_owned);
-    let body = reply.text().await.map_err(unreachable)?;
-    let Ok(json) = serde_json::from_str::<Json>(&body) else {
-        return Err(Error::Query(format!("{url} answered {status}: {}", body.trim())));
-    };
-    if !status.is_success() || json["status"] != "success" {
-        let text = json["error"].as_str().unwrap_or(&body);
-        return Err(Error::Query(format!("{}: {text}", json["errorType"].as_str().unwrap_or(status.as_str()))));
-    }
-    let is_partial = |c: &String| c.split_once('/').is_some_and(|(answered, all)| answered != all);
-    Ok(Reply { json, partial: completeness.filter(is_partial) })
 }
 
 type Form = Vec<(&'static str, String)>;
@@ -129,7 +155,7 @@ mod tests {
     fn flags(args: &[&str]) -> Result<PromqlFlags, clap::Error> {
         let cli = Cli::try_parse_from([&["trine", "query", "promql"], args].concat())?;
         let Command::Query(flags) = cli.command else { panic!("another command") };
-        let QueryLanguage::Promql(flags) = flags.language;
+        let QueryLanguage::Promql(flags) = flags.language else { panic!("not PromQL") };
         Ok(flags)
     }
 

@@ -1,5 +1,5 @@
 //! Credentials with which commands ask a node.
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
@@ -16,9 +16,15 @@ use crate::cli::SignIn;
 
 /// Environment variable with a token itself.
 const TOKEN: &str = "TRINE_TOKEN";
+const TOKEN_FILE: &str = "TRINE_TOKEN_FILE";
 
 fn read(path: &Path) -> Result<String, String> {
-    let text = std::fs::read_to_string(path).map_err(|error| format!("read {}: {error}", path.display()))?;
+    let text = std::fs::read_to_string(path).map_err(|error| match path.to_str() {
+        Some(name) if name.starts_with("trine_") && !name.contains('.') => {
+            format!("read the token's file: {error}; the name looks like a token, which belongs into {TOKEN}")
+        }
+        _ => format!("read {}: {error}", path.display()),
+    })?;
     // As a node reads its own files.
     match text.trim_end_matches(['\r', '\n']) {
         "" => Err(format!("{} is empty", path.display())),
@@ -100,7 +106,10 @@ impl ServerCertVerifier for Trusted {
 impl SignIn {
     /// The token to send, if there is one.
     fn token(&self) -> Result<Option<String>, String> {
-        match (&self.token_file, &self.cluster_key_file) {
+        // A flag counts more than a variable.
+        let is_variable = |file: &&PathBuf| std::env::var_os(TOKEN_FILE).is_some_and(|name| name == file.as_os_str());
+        let token_file = self.token_file.as_ref().filter(|file| self.cluster_key_file.is_none() || !is_variable(file));
+        match (token_file, &self.cluster_key_file) {
             (Some(file), _) => read(file).map(Some),
             (None, Some(file)) => read(file).map(|key| Some(admin_token_of(&key))),
             (None, None) => Ok(std::env::var(TOKEN).ok().filter(|token| !token.is_empty())),

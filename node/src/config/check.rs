@@ -47,7 +47,7 @@ impl Config {
             }
             taken.push((key, value));
         }
-        let ReceiverTenants { jaeger_grpc, jaeger_http, jaeger_compact, jaeger_binary, zipkin } =
+        let ReceiverTenants { jaeger_grpc, jaeger_http, jaeger_compact, jaeger_binary, zipkin, syslog_tcp, syslog_udp } =
             &self.receiver_tenants;
         for (key, tenant) in [
             ("receiver_tenants.jaeger_grpc", jaeger_grpc),
@@ -55,6 +55,8 @@ impl Config {
             ("receiver_tenants.jaeger_compact", jaeger_compact),
             ("receiver_tenants.jaeger_binary", jaeger_binary),
             ("receiver_tenants.zipkin", zipkin),
+            ("receiver_tenants.syslog_tcp", syslog_tcp),
+            ("receiver_tenants.syslog_udp", syslog_udp),
         ] {
             if let Err(error) = check_name(tenant) {
                 return bad(key, error.to_string());

@@ -65,7 +65,7 @@ pub(crate) struct ListenConfig {
     pub(crate) otlp_grpc: String,
     /// OTLP over HTTP.
     pub(crate) otlp_http: String,
-    /// Spans of Jaeger over gRPC, such as `0.0.0.0:14250`. This port and the next four are closed unless you name them.
+    /// Spans of Jaeger over gRPC, such as `0.0.0.0:14250`. This port and the next six are closed unless you name them.
     pub(crate) jaeger_grpc: String,
     /// Spans of Jaeger over HTTP, in Thrift. Usual port: 14268.
     pub(crate) jaeger_http: String,
@@ -75,6 +75,10 @@ pub(crate) struct ListenConfig {
     pub(crate) jaeger_binary: String,
     /// Spans of Zipkin in all its formats. Usual port: 9411.
     pub(crate) zipkin: String,
+    /// Syslog over TCP, such as `0.0.0.0:1514`. With a certificate in `tls`, over TLS.
+    pub(crate) syslog_tcp: String,
+    /// Syslog over UDP.
+    pub(crate) syslog_udp: String,
     /// Traffic between nodes (gRPC).
     pub(crate) rpc: String,
     /// Gossip between nodes (UDP).
@@ -96,14 +100,16 @@ impl Default for ListenConfig {
             jaeger_compact: String::new(),
             jaeger_binary: String::new(),
             zipkin: String::new(),
+            syslog_tcp: String::new(),
+            syslog_udp: String::new(),
             rpc: at(7070),
             gossip: at(7071),
         }
     }
 }
 
-/// Tenants of spans that come to Jaeger's and Zipkin's ports without `X-Scope-OrgID`. Empty: the tenant `default`. Packets over UDP
-/// have no credentials either, so they need a name here once requests need a token.
+/// Tenants of spans that come to Jaeger's and Zipkin's ports without `X-Scope-OrgID`, and of syslog. Empty: the tenant `default`.
+/// Syslog and packets over UDP have no credentials either, so they need a name here once requests need a token.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct ReceiverTenants {
@@ -117,6 +123,10 @@ pub(crate) struct ReceiverTenants {
     pub(crate) jaeger_binary: String,
     /// For `listen.zipkin`.
     pub(crate) zipkin: String,
+    /// For `listen.syslog_tcp`.
+    pub(crate) syslog_tcp: String,
+    /// For `listen.syslog_udp`.
+    pub(crate) syslog_udp: String,
 }
 
 /// Discovery of other nodes, and the layout of a new cluster.

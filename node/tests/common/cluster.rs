@@ -40,7 +40,7 @@ pub(crate) struct Cluster {
     pub(crate) otlp_grpc: String,
     /// Base URL of node 1's OTLP over HTTP.
     pub(crate) otlp_http: String,
-    /// Ports of node 1 for clients that send spans, by listener.
+    /// Ports of node 1 for clients that send spans or syslog, by listener.
     pub(crate) receivers: BTreeMap<&'static str, u16>,
     dir: TempDir,
     _turn: MutexGuard<'static, ()>,
@@ -56,11 +56,12 @@ impl Cluster {
     pub(crate) async fn start_with(settings: &[&str]) -> Self {
         let turn = TURN.lock().await;
         let dir = tempfile::tempdir().expect("a temporary directory can be made");
-        let tcp = free_tcp_ports(2 * NODES + 5);
-        let udp = free_udp_ports(NODES + 2);
+        let tcp = free_tcp_ports(2 * NODES + 6);
+        let udp = free_udp_ports(NODES + 3);
         let (http, rpc, otlp) = (&tcp[..NODES], &tcp[NODES..2 * NODES], &tcp[2 * NODES..]);
-        let over_tcp = ["jaeger_grpc", "jaeger_http", "zipkin"].into_iter().zip(otlp[2..].iter().copied());
-        let over_udp = ["jaeger_compact", "jaeger_binary"].into_iter().zip(udp[NODES..].iter().copied());
+        let over_tcp =
+            ["jaeger_grpc", "jaeger_http", "zipkin", "syslog_tcp"].into_iter().zip(otlp[2..].iter().copied());
+        let over_udp = ["jaeger_compact", "jaeger_binary", "syslog_udp"].into_iter().zip(udp[NODES..].iter().copied());
         let mut receivers: BTreeMap<&str, u16> = over_tcp.chain(over_udp).collect();
         let join: Vec<String> = udp[..NODES].iter().map(|port| format!("127.0.0.1:{port}")).collect();
         let (mut programs, mut commands) = (Vec::new(), Vec::new());
@@ -103,6 +104,14 @@ impl Cluster {
         })
         .await;
         self.programs[n] = Program::start(&name(n), &mut self.commands[n], self.dir.path());
+        self.wait_ready().await;
+    }
+
+    /// Ends a node without warning, and starts it again once `meanwhile` is done.
+    pub(crate) async fn crash_one(&mut self, n: usize, meanwhile: impl Future<Output = ()>) {
+        drop(self.programs.remove(n));
+        meanwhile.await;
+        self.programs.insert(n, Program::start(&name(n), &mut self.commands[n], self.dir.path()));
         self.wait_ready().await;
     }
 

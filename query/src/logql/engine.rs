@@ -4,10 +4,12 @@ mod ask;
 mod binary;
 mod logs;
 mod metric;
+mod patterns;
 mod series;
 #[cfg(test)]
 mod store_tests;
 mod streams;
+mod tail;
 #[cfg(test)]
 mod tests;
 
@@ -22,7 +24,9 @@ use crate::error::{Error, Result};
 use crate::memory::Charge;
 use crate::scatter::{QueryContext, Scatter};
 
+pub use self::patterns::{PatternSeries, Patterns, patterns};
 pub use self::streams::{index_stats, index_volume, label_values, labels, series};
+pub use self::tail::{Arrival, Tail, TailLine};
 
 /// Most steps of a range query. A range of 11,000 steps may have one more at either end once it begins and ends at multiples
 /// of its step.

@@ -2,6 +2,8 @@
 //!
 //! A request carries LogQL text that the shard side parses again: simple, and readable over versions. Replies are frames of
 //! at most about [`FRAME_BYTES`] each, in no order between shards.
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use prost::Message;
 use trine_store::index::Matcher;
@@ -24,7 +26,7 @@ pub const FRAME_BYTES: usize = 1 << 20;
 pub struct Request {
     #[prost(uint32, tag = "1")]
     pub version: u32,
-    #[prost(oneof = "Ask", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "Ask", tags = "2, 3, 4, 5, 6, 7, 8")]
     pub ask: Option<Ask>,
 }
 
@@ -40,6 +42,38 @@ pub enum Ask {
     Stats(StatsAsk),
     #[prost(message, tag = "6")]
     Volume(VolumeAsk),
+    /// The first release refuses this and the next request.
+    #[prost(message, tag = "7")]
+    Tail(TailAsk),
+    #[prost(message, tag = "8")]
+    Patterns(PatternsAsk),
+}
+
+/// Counts of the lines of `start_ns <= t < end_ns` that each pattern matches. Without patterns, samples of some lines.
+#[derive(Clone, PartialEq, Message)]
+pub struct PatternsAsk {
+    #[prost(string, tag = "1")]
+    pub selector: String,
+    #[prost(sfixed64, tag = "2")]
+    pub start_ns: i64,
+    #[prost(sfixed64, tag = "3")]
+    pub end_ns: i64,
+    #[prost(sfixed64, tag = "4")]
+    pub step_ns: i64,
+    #[prost(string, repeated, tag = "5")]
+    pub patterns: Vec<String>,
+}
+
+/// The entries from `start_ns` on that came to each shard behind a log position.
+#[derive(Clone, PartialEq, Message)]
+pub struct TailAsk {
+    #[prost(string, tag = "1")]
+    pub query: String,
+    #[prost(sfixed64, tag = "2")]
+    pub start_ns: i64,
+    /// By shard. A shard that is not named only tells its position.
+    #[prost(btree_map = "uint32, uint64", tag = "3")]
+    pub positions: BTreeMap<u32, u64>,
 }
 
 /// The first `limit` entries of `start_ns <= t < end_ns` in the direction; 0 for all.
@@ -135,7 +169,7 @@ impl VolumeAsk {
 pub struct Frame {
     #[prost(uint32, tag = "1")]
     pub version: u32,
-    #[prost(oneof = "Reply", tags = "2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "Reply", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub reply: Option<Reply>,
 }
 
@@ -155,6 +189,61 @@ pub enum Reply {
     Volumes(Volumes),
     #[prost(message, tag = "8")]
     Cost(Cost),
+    #[prost(message, tag = "9")]
+    Arrived(Arrived),
+    #[prost(message, tag = "10")]
+    Patterns(PatternCounts),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct PatternCounts {
+    #[prost(message, repeated, tag = "1")]
+    pub counts: Vec<PatternCount>,
+    /// Lines that no pattern matches.
+    #[prost(uint64, tag = "2")]
+    pub unmatched: u64,
+    /// Some of these lines.
+    #[prost(message, repeated, tag = "3")]
+    pub samples: Vec<PatternSample>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct PatternCount {
+    /// Position in [`PatternsAsk::patterns`].
+    #[prost(uint32, tag = "1")]
+    pub pattern: u32,
+    #[prost(string, tag = "2")]
+    pub level: String,
+    /// The time divided by the step.
+    #[prost(sint64, tag = "3")]
+    pub step: i64,
+    #[prost(uint64, tag = "4")]
+    pub count: u64,
+}
+
+/// The start of a line, and the number of lines like it.
+#[derive(Clone, PartialEq, Message)]
+pub struct PatternSample {
+    #[prost(string, tag = "1")]
+    pub line: String,
+    #[prost(uint64, tag = "2")]
+    pub count: u64,
+}
+
+/// The entries that came to a shard between two log positions.
+#[derive(Clone, PartialEq, Message)]
+pub struct Arrived {
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    #[prost(uint64, optional, tag = "2")]
+    pub after: Option<u64>,
+    #[prost(uint64, tag = "3")]
+    pub through: u64,
+    /// The shard no longer keeps all of them for tails.
+    #[prost(bool, tag = "4")]
+    pub has_gap: bool,
+    #[prost(message, optional, tag = "5")]
+    pub entries: Option<Entries>,
 }
 
 /// Entries in the query's direction.

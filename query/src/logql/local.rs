@@ -4,9 +4,11 @@ mod first;
 mod logs;
 mod metadata;
 mod metric;
+mod patterns;
 mod reply;
 mod select;
 mod streams;
+mod tail;
 
 use std::sync::Arc;
 
@@ -34,6 +36,8 @@ pub fn run(
         Ask::Streams(ask) => streams::run(&mut job, ask)?,
         Ask::Stats(ask) => streams::stats(&mut job, ask)?,
         Ask::Volume(ask) => streams::volume(&mut job, ask)?,
+        Ask::Patterns(ask) => patterns::run(&mut job, ask)?,
+        Ask::Tail(ask) => tail::run(&mut job, ask)?,
     }
     let cost = job.cost;
     job.replies.send(Reply::Cost(cost))

@@ -24,7 +24,7 @@ pub(super) use self::label_filter::Filter;
 use self::labels::EXTRACTED;
 pub(super) use self::labels::EntryLabels;
 pub(super) use self::line::{LineMatcher, text_of};
-use self::pattern::Pattern;
+pub(super) use self::pattern::Pattern;
 pub(super) use self::required::{Required, required_labels};
 use self::template::{Failed, Template};
 use super::ast::{LabelFilter, LabelFormat, LabelPick, Stage};
@@ -79,7 +79,7 @@ impl Wanted {
 
 /// The reason why a stage is refused.
 #[derive(Debug)]
-struct Refused(String);
+pub(crate) struct Refused(String);
 
 type Checked<T> = std::result::Result<T, Refused>;
 

@@ -3,7 +3,7 @@ use bytes::Bytes;
 use trine_store::index::Matcher;
 
 use super::{ORIGINAL_LABEL, TENANT_LABEL, Texts, split, with_tenant};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::logql::ast::{Expr, LabelFormat, LogExpr, MetricExpr, Stage};
 use crate::logql::fragment::{
     Ask, KEEPS_EMPTY, LabelSets, Reply, StreamsAsk, WANT_NAMES, WANT_VALUES, decode_frame, decode_request,
@@ -23,6 +23,8 @@ pub(super) fn narrowed(payload: &Bytes, tenant: &str) -> Result<Option<(Bytes, T
         }
         Ask::Stats(ask) => selector(&mut ask.selector, tenant)?,
         Ask::Volume(ask) => selector(&mut ask.selector, tenant)?,
+        Ask::Patterns(ask) => selector(&mut ask.selector, tenant)?,
+        Ask::Tail(_) => return Err(Error::Unsupported { what: "a tail of several tenants".to_owned() }),
     };
     Ok(is_meant.then(|| (encode_request(ask).payload, texts)))
 }

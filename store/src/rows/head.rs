@@ -180,6 +180,13 @@ impl RowsHead {
         Ok(PartOutcome { accepted, ..PartOutcome::default() })
     }
 
+    /// Adds the batch that was appended last to the arrivals.
+    pub fn announce(&self, arrivals: &mut super::Arrivals) {
+        if let Some(batch) = self.tail.last() {
+            arrivals.push(self.last_position, batch.clone());
+        }
+    }
+
     /// The current state for readers; the same `Arc` until something changes.
     pub fn view(&mut self) -> Arc<HeadView> {
         if let Some(view) = &self.view {

@@ -7,7 +7,7 @@ use super::block::Block;
 use super::error::Result;
 use super::format::Version;
 use super::head::HeadView;
-use super::logs::LogChunks;
+use super::logs::{Arrivals, LogChunks};
 use super::measure::MeasureStreams;
 use super::merge::LogMerge;
 use super::piece::Source;
@@ -35,6 +35,8 @@ pub struct RowsView {
     pub cutoffs: Arc<Cutoffs>,
     /// Keeps decoded columns from one query to the next.
     pub cache: Option<Arc<BlockCache>>,
+    /// The newest log lines, for tails. Heads or blocks have them, too.
+    pub arrivals: Arc<Arrivals>,
 }
 
 /// Of a trace all spans are wanted, whatever their time.
@@ -49,7 +51,14 @@ impl Default for RowsView {
 impl RowsView {
     /// A view without rows.
     pub fn new(signal: Signal) -> Self {
-        Self { signal, heads: Vec::new(), blocks: Vec::new(), cutoffs: Arc::default(), cache: None }
+        Self {
+            signal,
+            heads: Vec::new(),
+            blocks: Vec::new(),
+            cutoffs: Arc::default(),
+            cache: None,
+            arrivals: Arc::default(),
+        }
     }
 
     /// Tenants with rows, sorted. Those of a block in quarantine are not known.
@@ -128,6 +137,14 @@ impl RowsView {
         let sources = self.sources(&scan.tenant, (scan.min_ns, scan.max_ns))?;
         let reading = self.reading(&scan.memory);
         LogChunks::new(scan, sources, reading)
+    }
+
+    /// The same for [`Self::arrivals`]. Returns the log position of each chunk, too.
+    pub fn arrived_chunks(&self, scan: &RowScan) -> Result<(LogChunks, Vec<u64>)> {
+        let (sources, positions) = self.arrivals.sources(&scan.tenant, self.heads.last().map(|open| &**open));
+        let chunks = LogChunks::new(self.unexpired(scan), sources, self.reading(&scan.memory))?;
+        let positions = chunks.listed_pieces().map(|piece| positions[piece]).collect();
+        Ok((chunks, positions))
     }
 
     /// Attributes that rows in the time range or their span streams have, sorted, without duplicates. `memory` is charged for

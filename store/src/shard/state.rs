@@ -67,6 +67,7 @@ impl ShardState {
     pub fn new(shard: u32, config: super::ShardConfig, recovered: Option<(Manifest, super::OpenBlocks)>) -> Self {
         let (manifest, blocks) = recovered.unwrap_or_default();
         let cache = Some(config.block_cache.clone());
+        let arrivals = Arc::new(rows::Arrivals::after(manifest.position.index));
         let mut state = Self {
             shard,
             level: manifest.level,
@@ -88,7 +89,7 @@ impl ShardState {
             traces: RowsHead::new(Signal::Traces, config.rows.clone()).at(manifest.level),
             config,
             metrics_view: MetricsView { blocks: blocks.metrics, ..MetricsView::default() },
-            logs_view: RowsView { blocks: blocks.logs, cache: cache.clone(), ..RowsView::new(Signal::Logs) },
+            logs_view: RowsView { blocks: blocks.logs, cache: cache.clone(), arrivals, ..RowsView::new(Signal::Logs) },
             traces_view: RowsView { blocks: blocks.traces, cache, ..RowsView::new(Signal::Traces) },
         };
         state.limit_views();
@@ -233,7 +234,11 @@ impl ShardState {
             }
             Signal::Logs => {
                 let refs: Vec<_> = refs.map(|(_, r)| StreamRef(r)).collect();
-                self.logs.append(&tenant, index, &refs, part.body, part.assigned_ns)?
+                let outcome = self.logs.append(&tenant, index, &refs, part.body, part.assigned_ns)?;
+                if outcome.accepted > 0 {
+                    self.logs.announce(Arc::make_mut(&mut self.logs_view.arrivals));
+                }
+                outcome
             }
             Signal::Traces => {
                 let refs: Vec<_> = refs.map(|(_, r)| StreamRef(r)).collect();
@@ -340,6 +345,7 @@ impl ShardState {
                 .view();
         self.metrics_view.heads.push(metrics.clone());
         self.logs_view.heads.push(logs.clone());
+        Arc::make_mut(&mut self.logs_view.arrivals).freeze(&logs);
         self.traces_view.heads.push(traces.clone());
         self.frozen.push(self.position.index);
         self.limit_views();

@@ -1,7 +1,7 @@
 //! Rules that hold for every command, and those that hold once all is settled.
 use std::collections::BTreeMap;
 
-use trine_actors::meta::{Command, META_SHARD, MetaState, MoveRecord, Why};
+use trine_actors::meta::{Command, META_SHARD, MetaState, MoveRecord, Why, Work};
 use trine_actors::planner::{Policy, replicas_wanted};
 
 use super::world::World;
@@ -93,7 +93,8 @@ impl World {
         }
         let times = self.meta.balance.moved_ms.get(&shard).and_then(|times| times.last()).copied();
         let began_ms = self.meta.balance.open.iter().map(|operation| operation.began_ms).min().unwrap_or(at_ms);
-        let is_balance = matches!(why, Why::DiskFull | Why::Bytes { .. } | Why::Load { .. });
+        let is_asked = self.meta.balance.open.iter().any(|open| open.work == Work::Rebalance && !open.is_automatic);
+        let is_balance = !is_asked && matches!(why, Why::DiskFull | Why::Bytes { .. } | Why::Load { .. });
         match times.filter(|last| is_balance && *last < began_ms && at_ms < last + Policy::default().rest_ms) {
             None => Ok(()),
             Some(last) => Violation::found(

@@ -72,7 +72,7 @@ fn unix_ms() -> u64 {
 pub(super) async fn create(cluster: &Cluster, request: TokenRequest) -> Result<TokenSecret, NotChanged> {
     let TokenRequest { name, scopes, tenants, expires_s } = request;
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
-    if name.is_empty() || name.len() > NAME_BYTES_MAX || !name.chars().all(is_plain) {
+    if name.trim_matches('.').is_empty() || name.len() > NAME_BYTES_MAX || !name.chars().all(is_plain) {
         let reason = format!(
             "{name:?} is not a name of a token: use up to {NAME_BYTES_MAX} letters, digits, `-`, `_`, `.` and `@`"
         );

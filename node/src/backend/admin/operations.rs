@@ -31,6 +31,10 @@ pub(super) async fn operation(cluster: &Cluster, id: &str) -> Result<AdminOperat
 
 pub(super) async fn start(cluster: &Cluster, request: OperationRequest) -> Result<AdminOperation, NotChanged> {
     let is_dry_run = request.dry_run;
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    if let Some(id) = request.id.as_ref().filter(|id| id.starts_with('.') || !id.chars().all(is_plain)) {
+        return Err(NotChanged::Invalid(format!("{id:?} is not an id: use letters, digits, `-`, `_` and inner dots")));
+    }
     let options = WishOptions {
         id: request.id.clone(),
         bytes_per_s: request.bytes_per_s.unwrap_or(0),

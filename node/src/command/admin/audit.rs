@@ -1,18 +1,17 @@
 //! `trine admin audit`.
 use serde_json::Value;
-use trine_api::credentials::AuditRecord;
+use trine_api::credentials::{AUDIT_SOURCE, AuditRecord};
 use trine_api::tenant::TENANT_HEADER;
 
 use super::super::columns::listed;
 use super::super::out;
 use super::Client;
-use crate::audit::SOURCE;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms};
 use crate::telemetry::TENANT;
 
 pub(super) async fn run(client: &Client, start: Moment, limit: usize, json: bool) -> Result<(), Error> {
-    let query = format!("{{source={SOURCE:?}}}");
+    let query = format!("{{source={AUDIT_SOURCE:?}}}");
     let start = format!("{}000000", start.resolve(now_ms()));
     let form = [("query", query), ("start", start), ("limit", limit.to_string())];
     let request = client.http.post(format!("{}/loki/api/v1/query_range", client.url)).form(&form);

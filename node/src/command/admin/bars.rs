@@ -43,7 +43,7 @@ impl Bars {
             bar.set_prefix(node.to_owned());
             bar
         });
-        bar.set_length(bytes_total);
+        bar.set_length(bytes_total.max(1));
         bar.set_position(bytes_done);
         bar.set_message(message);
     }

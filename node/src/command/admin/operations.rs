@@ -82,7 +82,7 @@ async fn follow(client: &Client, id: &str) -> Result<AdminOperation, Error> {
         let copying = operation.moves.iter().filter(|m| m.state == AdminMoveState::Copying).count();
         let left = operation.eta_s.map(|seconds| format!(", {seconds} s left")).unwrap_or_default();
         let message = format!("{copying} replicas are being copied{left}");
-        bars.show(id, operation.bytes_done, operation.bytes.max(1), message);
+        bars.show(id, operation.bytes_done, operation.bytes, message);
         if operation.ended_unix_ms.is_some() {
             bars.clear();
             return Ok(operation);

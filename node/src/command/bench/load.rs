@@ -68,7 +68,7 @@ pub(super) struct Load {
     /// Headers of every request.
     pub(super) headers: &'static [(&'static str, &'static str)],
     pub(super) lanes: Vec<Vec<Request>>,
-    /// Time of the first and the last scrape, for metrics.
+    /// Time of the oldest and of the newest data.
     pub(super) times_ms: Option<(i64, i64)>,
     /// Series, for metrics.
     pub(super) series: Option<u64>,

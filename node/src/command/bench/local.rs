@@ -69,20 +69,31 @@ impl Local {
 
     /// Starts `program`, a single-node VictoriaMetrics, with its defaults under `dir`.
     pub(super) async fn victoria_metrics(dir: &Path, program: &Path) -> Result<(Self, Target), Error> {
-        let data = data_dir(dir)?;
-        let address = free_address()?;
-        let arguments = vec![format!("-storageDataPath={}", data.display()), format!("-httpListenAddr={address}")];
-        Self::program("victoria-metrics", Kind::VictoriaMetrics, program, &arguments, &address, dir, data).await
+        Self::victoria(("victoria-metrics", Kind::VictoriaMetrics), dir, program, Signal::Metrics.path()).await
     }
 
     /// Starts `program`, a single-node VictoriaTraces, with its defaults under `dir`.
     pub(super) async fn victoria_traces(dir: &Path, program: &Path) -> Result<(Self, Target), Error> {
+        Self::victoria(("victoria-traces", Kind::VictoriaTraces), dir, program, "/insert/opentelemetry/v1/traces").await
+    }
+
+    /// The same for VictoriaLogs. It parses lines of JSON as they arrive.
+    pub(super) async fn victoria_logs(dir: &Path, program: &Path) -> Result<(Self, Target), Error> {
+        Self::victoria(("victoria-logs", Kind::VictoriaLogs), dir, program, "/insert/loki/api/v1/push?_msg_field=msg")
+            .await
+    }
+
+    async fn victoria(
+        (name, kind): (&str, Kind),
+        dir: &Path,
+        program: &Path,
+        path: &str,
+    ) -> Result<(Self, Target), Error> {
         let data = data_dir(dir)?;
         let address = free_address()?;
         let arguments = [format!("-storageDataPath={}", data.display()), format!("-httpListenAddr={address}")];
-        let (local, target) =
-            Self::program("victoria-traces", Kind::VictoriaTraces, program, &arguments, &address, dir, data).await?;
-        Ok((local, Target { urls: vec![format!("http://{address}/insert/opentelemetry/v1/traces")], ..target }))
+        let (local, target) = Self::program(name, kind, program, &arguments, &address, dir, data).await?;
+        Ok((local, Target { urls: vec![format!("http://{address}{path}")], ..target }))
     }
 
     /// Starts `program`, a Tempo 3, as one process with its blocks under `dir`.

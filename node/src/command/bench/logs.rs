@@ -30,7 +30,20 @@ const APPS: [&str; 12] = [
 /// Encodes the run's requests. The same shape gives the same bytes.
 pub(super) fn generate(shape: &LogsShape) -> Result<Load, Error> {
     let connections = shape.connections.min(shape.streams as usize);
-    Load::build(Signal::Logs, connections, |lane| generate_lane(shape, lane, connections))
+    let load = Load::build(Signal::Logs, connections, |lane| generate_lane(shape, lane, connections))?;
+    Ok(Load {
+        times_ms: Some((shape.end_ns.saturating_sub(shape.span_ns) / 1_000_000, shape.end_ns / 1_000_000)),
+        ..load
+    })
+}
+
+/// A push of one line.
+pub(super) fn one_line(labels: &str, time_ns: i64) -> Result<bytes::Bytes, Error> {
+    let (mut stream, mut message) = (Vec::new(), Vec::new());
+    wire::bytes(&mut stream, 1, labels.as_bytes());
+    entry(&mut stream, time_ns, "visible");
+    wire::bytes(&mut message, 1, &stream);
+    snappy(&mut snap::raw::Encoder::new(), &message)
 }
 
 /// One stream and its lines in the request that is being filled.

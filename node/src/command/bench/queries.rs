@@ -1,4 +1,5 @@
 //! Queries that dashboards ask, timed against a target that is at rest, and how soon acknowledged data is seen.
+mod logs;
 mod traces;
 
 use std::collections::BTreeSet;
@@ -147,10 +148,16 @@ pub(super) async fn ask(client: &reqwest::Client, target: &Target, asked: Asked)
     let (questions, shift_s) = match asked.signal {
         Signal::Traces if target.kind == Kind::VictoriaTraces => (&traces::JAEGER_QUESTIONS[..], 1),
         Signal::Traces => (&traces::QUESTIONS[..], 1),
-        Signal::Metrics | Signal::Logs => (&QUESTIONS[..], 60),
+        Signal::Logs if target.kind == Kind::VictoriaLogs => (logs::LOGSQL_QUESTIONS, 1),
+        Signal::Logs => (logs::QUESTIONS, 1),
+        Signal::Metrics => (&QUESTIONS[..], 60),
     };
     let mut times = time_all(client, target, asked, questions, shift_s).await?;
-    let probes = if asked.signal == Signal::Traces { &traces::PROBES[..] } else { &PROBES[..] };
+    let probes = match asked.signal {
+        Signal::Traces => &traces::PROBES[..],
+        Signal::Logs => &logs::PROBES[..],
+        Signal::Metrics => &PROBES[..],
+    };
     for (name, probe) in probes {
         let mut took = Vec::new();
         while took.len() < VISIBLE_REPEAT && took.iter().sum::<Duration>() < VISIBLE_TOTAL {
@@ -239,6 +246,9 @@ async fn get(
     if !status.is_success() {
         let text = String::from_utf8_lossy(&body);
         return Err(Error::Bench(format!("query {url}: {status}: {}", text.chars().take(300).collect::<String>())));
+    }
+    if url.path() == logs::LOGSQL {
+        return Ok((logs::listed(&body), took));
     }
     serde_json::from_slice(&body)
         .map(|answer| (answer, took))

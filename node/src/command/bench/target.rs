@@ -17,6 +17,7 @@ pub(super) enum Kind {
     VictoriaMetrics,
     Tempo,
     VictoriaTraces,
+    VictoriaLogs,
     /// Anything else that takes the protocol: nothing but the load is measured by HTTP.
     Other,
 }
@@ -132,7 +133,7 @@ impl Target {
             match self.kind {
                 Kind::Trine => "/admin/v1/flush",
                 Kind::Prometheus => "/api/v1/admin/tsdb/snapshot",
-                Kind::VictoriaMetrics | Kind::VictoriaTraces => "/internal/force_flush",
+                Kind::VictoriaMetrics | Kind::VictoriaTraces | Kind::VictoriaLogs => "/internal/force_flush",
                 Kind::Tempo => return self.await_last_block().await,
                 Kind::Other => return Ok(()),
             },
@@ -194,7 +195,7 @@ impl Target {
                 Kind::Prometheus => prometheus_blocks_bytes(dir)?,
                 Kind::VictoriaMetrics => tree_bytes(&dir.join("data"))? + tree_bytes(&dir.join("indexdb"))?,
                 Kind::Tempo => complete_blocks_bytes(&dir.join("blocks/single-tenant"))?,
-                Kind::VictoriaTraces | Kind::Other => tree_bytes(dir)?,
+                Kind::VictoriaTraces | Kind::VictoriaLogs | Kind::Other => tree_bytes(dir)?,
             };
         }
         Ok(Some(bytes))

@@ -40,7 +40,8 @@ impl Destination {
     fn files(dir: &Path) -> Result<Self, Error> {
         let name = dir.display();
         std::fs::create_dir_all(dir).map_err(io(format!("create {name}")))?;
-        if dir.read_dir().map_err(io(format!("list {name}")))?.next().is_some() {
+        // An export that failed before its first file has left only the marker.
+        if dir.read_dir().map_err(io(format!("list {name}")))?.flatten().any(|entry| entry.file_name() != MARKER) {
             return Err(Error::Export(format!("--output {name} is not empty; name a new directory")));
         }
         File::create(dir.join(MARKER)).map_err(io(format!("write to {name}")))?;

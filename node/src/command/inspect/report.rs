@@ -146,13 +146,17 @@ fn list(
     top: usize,
     by: fn(&Weight) -> u64,
 ) -> String {
-    if all.is_empty() || top == 0 {
+    if all.iter().all(|w| by(w) == 0) || top == 0 {
         return String::new();
     }
     let mut rows = vec![[name, members, facts, "bytes"].map(str::to_uppercase).to_vec()];
     for w in sorted(all, by).into_iter().take(top) {
         let facts = if facts == "-" { String::new() } else { w.facts.to_string() };
         rows.push(vec![w.name.clone(), w.members.to_string(), facts, w.bytes.to_string()]);
+    }
+    // A block of spans does not know the bytes of each stream.
+    if all.iter().all(|w| w.bytes == 0) {
+        rows.iter_mut().for_each(|row| drop(row.pop()));
     }
     format!("\n{title} ({} of {})\n{}", rows.len() - 1, all.len(), aligned(&rows))
 }

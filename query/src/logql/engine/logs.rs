@@ -160,7 +160,7 @@ impl Merge {
     }
 }
 
-fn log_entry(entry: Entry) -> Result<LogEntry> {
+pub(super) fn log_entry(entry: Entry) -> Result<LogEntry> {
     Ok(LogEntry {
         time_ns: entry.time_ns,
         line: entry.line,

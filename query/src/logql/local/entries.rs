@@ -10,25 +10,49 @@ use crate::logql::answer::LogEntry;
 use crate::logql::fragment::{Entries, Entry, FRAME_BYTES, Reply};
 
 pub(super) fn send(replies: &mut Replies<'_, '_>, found: impl IntoIterator<Item = (Labels, LogEntry)>) -> Result<()> {
-    let mut frame = Entries::default();
-    let mut positions: HashMap<Labels, u32> = HashMap::new();
-    let mut frame_bytes = 0;
+    let mut framer = Framer::default();
     for (labels, entry) in found {
+        framer.push(labels, entry);
+        if framer.is_full() {
+            replies.send(Reply::Entries(framer.take()))?;
+        }
+    }
+    if framer.bytes() == 0 { Ok(()) } else { replies.send(Reply::Entries(framer.take())) }
+}
+
+/// A frame of entries while it grows.
+#[derive(Default)]
+pub(super) struct Framer {
+    frame: Entries,
+    positions: HashMap<Labels, u32>,
+    bytes: usize,
+}
+
+impl Framer {
+    pub(super) fn push(&mut self, labels: Labels, entry: LogEntry) {
+        let Self { frame, positions, bytes } = self;
         let stream = *positions.entry(labels).or_insert_with_key(|labels| {
-            frame_bytes += labels.as_bytes().len();
+            *bytes += labels.as_bytes().len();
             frame.streams.push(Bytes::copy_from_slice(labels.as_bytes()));
             (frame.streams.len() - 1) as u32
         });
-        frame_bytes += entry.line.len() + 32;
+        *bytes += entry.line.len() + 32;
         let flat = |pairs: Vec<(String, String)>| pairs.into_iter().flat_map(|(n, v)| [n, v]).collect::<Vec<_>>();
         let (structured_metadata, parsed) = (flat(entry.structured_metadata), flat(entry.parsed));
-        frame_bytes += structured_metadata.iter().chain(&parsed).map(|t| t.len() + 2).sum::<usize>();
+        *bytes += structured_metadata.iter().chain(&parsed).map(|t| t.len() + 2).sum::<usize>();
         frame.entries.push(Entry { stream, time_ns: entry.time_ns, line: entry.line, structured_metadata, parsed });
-        if frame_bytes >= FRAME_BYTES {
-            replies.send(Reply::Entries(std::mem::take(&mut frame)))?;
-            positions.clear();
-            frame_bytes = 0;
-        }
     }
-    if frame.entries.is_empty() { Ok(()) } else { replies.send(Reply::Entries(frame)) }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes >= FRAME_BYTES
+    }
+
+    /// Returns the frame, and begins the next one.
+    pub(super) fn take(&mut self) -> Entries {
+        std::mem::take(self).frame
+    }
 }

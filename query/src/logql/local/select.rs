@@ -39,14 +39,19 @@ impl Selector {
         (start_ns, end_ns): (i64, i64),
         memory: &Account,
     ) -> Result<Vec<LogChunks>> {
+        let scan = self.scan(tenant, (start_ns, end_ns), memory);
+        let shards = shards.iter().filter(|_| start_ns < end_ns);
+        shards.map(|shard| Ok(shard.logs.log_chunks(&scan)?)).collect()
+    }
+
+    pub(super) fn scan(&self, tenant: &str, (start_ns, end_ns): (i64, i64), memory: &Account) -> RowScan {
         let mut scan = RowScan::new(tenant, start_ns, end_ns);
         scan.streams = StreamSelector::Matching(self.matchers.clone());
         scan.memory = memory.clone();
         for set in self.filters.iter().flat_map(LineMatcher::needles) {
             scan.needles.require_any(set.iter().map(Vec::as_slice));
         }
-        let shards = shards.iter().filter(|_| start_ns < end_ns);
-        shards.map(|shard| Ok(shard.logs.log_chunks(&scan)?)).collect()
+        scan
     }
 
     pub(super) fn filters_lines(&self) -> bool {

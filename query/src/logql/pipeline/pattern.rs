@@ -9,7 +9,7 @@ enum Node {
 }
 
 #[derive(Debug)]
-pub(super) struct Pattern(Vec<Node>);
+pub(crate) struct Pattern(Vec<Node>);
 
 impl Pattern {
     /// The pattern of `| pattern`: at least one named capture.
@@ -34,7 +34,7 @@ impl Pattern {
     }
 
     /// The pattern of `|>` and `!>`: only unnamed captures.
-    pub(super) fn filter(text: &str) -> Checked<Self> {
+    pub(crate) fn filter(text: &str) -> Checked<Self> {
         let pattern = Self::parse(text)?;
         let named = pattern.0.iter().find_map(|n| if let Node::Capture(name) = n { name.as_deref() } else { None });
         match named {
@@ -100,12 +100,12 @@ impl Pattern {
         }
     }
 
-    pub(super) fn literals(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn literals(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|node| if let Node::Literal(literal) = node { Some(literal.as_str()) } else { None })
     }
 
     /// Whether the pattern covers the whole line; captures take at least one byte.
-    pub(super) fn matches_whole(&self, line: &str) -> bool {
+    pub(crate) fn matches_whole(&self, line: &str) -> bool {
         if line.is_empty() || self.0.is_empty() {
             return line.is_empty() && self.0.is_empty();
         }

@@ -6,6 +6,7 @@ use super::Block;
 use super::footer::SectionEntry;
 use crate::inspect::{TenantContents, Weight};
 use crate::model::Signal;
+use crate::model::Value;
 use crate::rows::error::Result;
 use crate::rows::granule::{ColumnMeta, GranuleMeta};
 use crate::rows::piece::ClosedPiece;
@@ -113,7 +114,14 @@ fn name_of(stream: &StreamInfo) -> String {
     match stream.labels() {
         Some(labels) => labels.to_string(),
         None => {
-            let pairs: Vec<String> = stream.attrs().iter().map(|a| format!("{}={:?}", a.key, a.value)).collect();
+            let pair = |key: &str, value: &Value| match value {
+                Value::Str(text) => format!("{key}={text:?}"),
+                Value::Bool(is) => format!("{key}={is}"),
+                Value::Int(number) => format!("{key}={number}"),
+                Value::Double(number) => format!("{key}={number}"),
+                _ => format!("{key}=…"),
+            };
+            let pairs: Vec<String> = stream.attrs().iter().map(|a| pair(&a.key, &a.value)).collect();
             format!("{{{}}}", pairs.join(", "))
         }
     }

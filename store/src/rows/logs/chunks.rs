@@ -41,6 +41,8 @@ pub struct LogChunks {
 #[derive(Debug)]
 pub(super) struct Listed {
     source: usize,
+    /// Position among the pieces of all sources.
+    number: usize,
     pub(super) piece: ClosedPiece,
     /// No line of the scan lies outside of these times.
     pub(super) times: (i64, i64),
@@ -64,8 +66,10 @@ impl LogChunks {
         let mut listed = Vec::new();
         let mut rows_before = 0;
         let pieces = sources.iter().enumerate().flat_map(|(at, source)| source.pieces.iter().map(move |p| (at, p)));
-        for (source, piece) in pieces.filter(|(_, piece)| !selection.streams.is_empty() && scan.overlaps(piece.times()))
-        {
+        for (number, (source, piece)) in pieces.enumerate() {
+            if selection.streams.is_empty() || !scan.overlaps(piece.times()) {
+                continue;
+            }
             let (layout, times) = match piece {
                 ClosedPiece::Tail(_) => (OnceLock::new(), piece.times()),
                 ClosedPiece::Granule(granule) => {
@@ -76,7 +80,7 @@ impl LogChunks {
                     (OnceLock::from(Layout { stretches, sorted: None }), times)
                 }
             };
-            listed.push(Listed { source, piece: piece.clone(), times, rows_before, layout });
+            listed.push(Listed { source, number, piece: piece.clone(), times, rows_before, layout });
             rows_before += u64::from(piece.rows());
         }
         Ok(Self { scan, sources, selection, listed, overlaps: OnceLock::new(), reading, _held: held })
@@ -85,6 +89,11 @@ impl LogChunks {
     /// For each chunk, a first and a last time between which its lines of the scan lie, in ns.
     pub fn times(&self) -> impl Iterator<Item = (i64, i64)> + '_ {
         self.listed.iter().map(|listed| listed.times)
+    }
+
+    /// For each chunk, its position among the pieces of all sources.
+    pub(in crate::rows) fn listed_pieces(&self) -> impl Iterator<Item = usize> + '_ {
+        self.listed.iter().map(|listed| listed.number)
     }
 
     /// The chunk at a position of [`Self::times`]. Reads nothing from a disk.

@@ -1,0 +1,196 @@
+//! `GET /loki/api/v1/tail`: the lines of a log query over a WebSocket, as they arrive.
+//!
+//! The node asks all shards in rounds and puts their lines into a [`Backlog`]. The client takes them at its own pace.
+mod backlog;
+mod frame;
+mod places;
+
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::stream::{SplitSink, SplitStream};
+use futures::{SinkExt, StreamExt};
+use http::HeaderMap;
+use tokio::sync::Notify;
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use trine_query::logql::{Arrival, Tail};
+
+use self::backlog::Backlog;
+pub(crate) use self::places::Places;
+use super::params;
+use crate::access;
+use crate::call::{Call, Outcome, scatter_of};
+use crate::credentials::CertifiedNames;
+use crate::error::ApiError;
+use crate::state::Api;
+use crate::stopping::Stopping;
+use crate::websocket::{self, Handshake, WebSocket};
+
+/// Time between two rounds.
+const ROUND: Duration = Duration::from_millis(25);
+/// Longest round, so that a shard without a leader does not hold up the others.
+const ROUND_MS_MAX: i64 = 1000;
+/// Time between two pings, and between two checks of the token.
+const PING: Duration = Duration::from_secs(1);
+const DURATION_MAX: Duration = Duration::from_secs(3600);
+/// Longest wait for a client to take one frame.
+const UNREAD_MAX: Duration = Duration::from_secs(60);
+const DELAY_S_MAX: i64 = 5;
+const HISTORY_NS: i64 = 3_600_000_000_000;
+
+/// `/loki/api/v1/tail`.
+pub(super) async fn tail(call: Call) -> Outcome {
+    accept(call, frame::Form::Streams).await
+}
+
+/// `/api/prom/tail`.
+pub(super) async fn tail_legacy(call: Call) -> Outcome {
+    accept(call, frame::Form::Legacy).await
+}
+
+async fn accept(mut call: Call, form: frame::Form) -> Outcome {
+    let query = super::query::query_text(&call)?;
+    let delay_ns = delay_s(&call)? * 1_000_000_000;
+    let limit = params::line_limit(&call)?;
+    params::check_lines(&call, limit)?;
+    let now_ns = call.api.now_ns();
+    let start_ns = params::time(&call, "start", now_ns - HISTORY_NS)?;
+    params::check_range(&call, start_ns, now_ns)?;
+    trine_query::logql::parse(&query)?;
+    let handshake = Handshake::of(&call.headers, &mut call.extensions)?;
+    let place = call.api.tails().take(&call.tenant)?;
+    let (tail, history) = Tail::begin(&call.scatter(), &call.context(None), &query, (start_ns, limit)).await?;
+    let mut backlog = Backlog::new(delay_ns);
+    backlog.add(history, now_ns);
+    let stopping = call.extensions.remove::<Stopping>();
+    let follower = Follower {
+        form: if form == frame::Form::Streams && params::categorize(&call) { frame::Form::Categorized } else { form },
+        certified: call.extensions.remove(),
+        headers: call.headers,
+        api: call.api,
+        tenant: call.tenant,
+        backlog: Mutex::new(backlog),
+        news: Notify::new(),
+    };
+    let (response, socket) = handshake.accept();
+    tokio::spawn(async move {
+        let _place = place;
+        if let Some(socket) = socket.await {
+            follower.run(tail, socket, stopping).await;
+        }
+    });
+    Ok(response)
+}
+
+fn delay_s(call: &Call) -> Result<i64, ApiError> {
+    let Some(text) = call.params.get("delay_for") else { return Ok(0) };
+    match text.parse() {
+        Ok(seconds @ 0..=DELAY_S_MAX) => Ok(seconds),
+        Ok(1..) => Err(ApiError::BadRequest(format!("delay_for can't be greater than {DELAY_S_MAX}"))),
+        _ => Err(ApiError::BadRequest(format!("delay_for is {text:?}; give whole seconds from 0 to {DELAY_S_MAX}"))),
+    }
+}
+
+/// One open tail.
+struct Follower {
+    api: Api,
+    tenant: Arc<str>,
+    headers: HeaderMap,
+    certified: Option<CertifiedNames>,
+    form: frame::Form,
+    backlog: Mutex<Backlog>,
+    /// Wakes the sender after each round.
+    news: Notify,
+}
+
+impl Follower {
+    async fn run(&self, mut tail: Tail, socket: WebSocket, stopping: Option<Stopping>) {
+        let (mut sink, source) = socket.split();
+        let stops = async {
+            match stopping {
+                Some(mut stopping) => stopping.begun().await,
+                None => std::future::pending().await,
+            }
+        };
+        let reason = tokio::select! {
+            Err(error) = self.follow(&mut tail) => Some(error.to_string()),
+            reason = self.send(&mut sink) => reason,
+            Err(error) = self.watch_token() => Some(error.to_string()),
+            () = sleep(DURATION_MAX) => Some("reached tail max duration limit".to_owned()),
+            () = closed(source) => None,
+            // Grafana connects again only if the connection ends without a reason.
+            () = stops => return,
+        };
+        let last = async {
+            if let Some(reason) = reason {
+                tracing::debug!(tenant = %self.tenant, reason, "tail ends");
+                sink.send(websocket::close(CloseCode::Error, &reason)).await?;
+            }
+            sink.close().await
+        };
+        // The client may be gone.
+        drop(timeout(PING, last).await);
+    }
+
+    fn backlog(&self) -> MutexGuard<'_, Backlog> {
+        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn follow(&self, tail: &mut Tail) -> Result<Infallible, trine_query::Error> {
+        let selected = Arc::new(tail.selected_labels()?);
+        let mut rounds = interval(ROUND);
+        rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            rounds.tick().await;
+            let ctx = self.api.query_context(&self.tenant, Some(ROUND_MS_MAX), false);
+            let take = |arrival| match arrival {
+                Arrival::Lines(lines) => self.backlog().add(lines, self.api.now_ns()),
+                Arrival::Gap => self.backlog().name_dropped(selected.clone(), self.api.now_ns()),
+            };
+            match tail.round(&scatter_of(&self.api, &self.tenant), &ctx, take).await {
+                Err(error) if !error.is_passing() && !matches!(error, trine_query::Error::Timeout) => {
+                    return Err(error);
+                }
+                _ => self.news.notify_one(),
+            }
+        }
+    }
+
+    /// Sends frames and pings. Returns the reason for the end, if the client can still get one.
+    async fn send(&self, sink: &mut SplitSink<WebSocket, Message>) -> Option<String> {
+        let mut pings = interval(PING);
+        pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let due = self.backlog().take_due(self.api.now_ns());
+            let message = match due {
+                Some(due) => Message::text(frame::text(&due, self.form)),
+                None => tokio::select! {
+                    () = self.news.notified() => continue,
+                    _ = pings.tick() => Message::Ping(bytes::Bytes::new()),
+                },
+            };
+            match timeout(UNREAD_MAX, sink.send(message)).await {
+                Ok(Ok(())) => {}
+                Ok(Err(_)) => return None,
+                Err(_) => return Some(format!("the client has read nothing for {} s", UNREAD_MAX.as_secs())),
+            }
+        }
+    }
+
+    async fn watch_token(&self) -> Result<Infallible, ApiError> {
+        loop {
+            sleep(PING).await;
+            access::may_still_read(&self.api, &self.headers, self.certified.as_ref())?;
+        }
+    }
+}
+
+/// Returns once the client has closed the connection. Its messages mean nothing.
+async fn closed(mut source: SplitStream<WebSocket>) {
+    while let Some(Ok(message)) = source.next().await
+        && !message.is_close()
+    {}
+}

@@ -1,0 +1,129 @@
+//! Stores syslog messages as log lines. Host and program become labels, and the rest of the header becomes metadata.
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::{Duration, Instant};
+
+use trine_query::logql::metadata_name;
+use trine_store::model::{Signal, Slot};
+
+use super::Message;
+use crate::budget::Held;
+use crate::call::decode_off_thread;
+use crate::error::{ApiError, Family};
+use crate::limits::{Piece, check_rate};
+use crate::log_entries::level::DETECTED_LEVEL;
+use crate::log_entries::{Collector, Entries, EntryLimits, not_settled, write};
+use crate::receivers::tenant_without_credentials;
+use crate::state::Api;
+use crate::{failures, utf8};
+
+/// Pause before a batch is written again.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The last time of arrival. Each message gets its own, because equal lines of one time count as one line.
+static ARRIVED_NS: AtomicI64 = AtomicI64::new(0);
+
+/// Messages that were received together.
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    bytes: Vec<u8>,
+    /// End in `bytes`, sender and time of arrival of each.
+    messages: Vec<(usize, IpAddr, i64)>,
+}
+
+impl Batch {
+    pub(super) fn push(&mut self, message: &[u8], from: IpAddr, now_ns: i64) {
+        if !message.iter().all(u8::is_ascii_whitespace) {
+            ARRIVED_NS.fetch_max(now_ns, Ordering::Relaxed);
+            self.bytes.extend_from_slice(message);
+            self.messages.push((self.bytes.len(), from.to_canonical(), ARRIVED_NS.fetch_add(1, Ordering::Relaxed)));
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.messages.len()
+    }
+
+    /// Bytes of memory.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes.len() + size_of_val(&self.messages[..])
+    }
+
+    /// Stores the messages. Waits as long as the node is busy or the tenant is over its rate.
+    pub(super) async fn store(
+        self,
+        api: &Api,
+        tenant: Option<&Arc<str>>,
+        listener: &'static str,
+    ) -> Result<(), ApiError> {
+        let batch = Arc::new(self);
+        loop {
+            let started = Instant::now();
+            let outcome = batch.try_store(api, tenant).await;
+            let status = outcome.as_ref().map_or_else(|error| error.status(Family::Loki).as_u16(), |()| 204);
+            api.registry().count_request(listener, status, started.elapsed());
+            if !matches!(status, 429 | 503) {
+                let tenant = tenant.map_or(crate::tenant::TENANT_DEFAULT, |name| name);
+                return outcome.inspect_err(|error| failures::tell_refused(tenant, listener, error));
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn try_store(self: &Arc<Self>, api: &Api, tenant: Option<&Arc<str>>) -> Result<(), ApiError> {
+        api.check_ready()?;
+        let tenant = tenant_without_credentials(api, tenant.cloned())?;
+        check_rate(api, &tenant, (Signal::Logs, Piece::First))?;
+        for _ in 0..2 {
+            let (batch, own_api, own_tenant) = (self.clone(), api.clone(), tenant.clone());
+            let mut held = api.budget().take(self.bytes())?;
+            let decode = move || Ok((batch.entries(&own_api, &own_tenant, &mut held)?, held));
+            let (entries, _held) = decode_off_thread(self.bytes(), decode).await?;
+            match entries.unsettled_ns {
+                Some(time_ns) => api.settle(time_ns).await?,
+                None => return write(api, &tenant, Piece::First, entries).await?.complete("entries"),
+            }
+        }
+        Err(not_settled(api.now_ns()))
+    }
+
+    fn entries(&self, api: &Api, tenant: &str, held: &mut Held) -> Result<Entries, ApiError> {
+        let limits = EntryLimits::of_tenant(api, tenant);
+        let shard_of = |slot: Slot| api.shard_of(slot);
+        let mut collector = Collector::new(tenant, &limits, &shard_of, held);
+        let (mut streams, mut start) = (HashMap::new(), 0);
+        for &(end, from, arrived_ns) in &self.messages {
+            let whole = utf8::lossy(&self.bytes[std::mem::replace(&mut start, end)..end]);
+            let message = Message::parse(&whole);
+            let host = if message.host.is_empty() { from.to_string() } else { message.host.to_owned() };
+            let key = (host, message.program.to_owned());
+            collector.received(1, message.text.len());
+            if !streams.contains_key(&key) {
+                let labels = [("host", &*key.0), ("program", &*key.1), ("service_name", &*key.1)];
+                let named = labels.into_iter().filter(|(_, value)| !value.is_empty());
+                let Some(stream) = collector.stream(named.map(|(n, v)| (n.to_owned(), v.to_owned())).collect(), 1)
+                else {
+                    continue;
+                };
+                streams.insert(key.clone(), stream);
+            }
+            // A sender with a wrong clock cannot be told, so its lines are kept at their arrival.
+            let time_ns = message.time_ns.filter(|time_ns| limits.accepts_time(*time_ns)).unwrap_or(arrived_ns);
+            collector.entry(&streams[&key], time_ns, message.text, &metadata(&message));
+        }
+        collector.finish()
+    }
+}
+
+fn metadata<'a>(message: &'a Message<'_>) -> Vec<(Cow<'a, str>, Cow<'a, str>)> {
+    let Message { level, facility, process_id, message_id, .. } = *message;
+    let header =
+        [(DETECTED_LEVEL, level), ("facility", facility), ("process_id", process_id), ("message_id", message_id)];
+    let data = message.data.iter().map(|(id, name, value)| {
+        (Cow::Owned(metadata_name(&format!("{id}_{name}")).into_owned()), Cow::Borrowed(&**value))
+    });
+    header.into_iter().map(|(name, value)| (name.into(), value.into())).chain(data).collect()
+}

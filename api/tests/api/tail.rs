@@ -1,0 +1,140 @@
+//! Live tail over a socket.
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures::StreamExt;
+use serde_json::{Value, json};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::{Error, Message};
+use tokio_tungstenite::{WebSocketStream, client_async};
+use trine_api::credentials::{AccessMode, AccessTable};
+use trine_api::server;
+
+use crate::access::table;
+use crate::client::{Client, enc, now_ns};
+
+type Socket = WebSocketStream<TcpStream>;
+type Headers<'a> = &'a [(&'static str, &'a str)];
+
+const PATIENCE: Duration = Duration::from_secs(60);
+const TAIL: &str = "/loki/api/v1/tail";
+
+struct Served {
+    client: Client,
+    address: SocketAddr,
+    _server: JoinSet<std::io::Result<()>>,
+}
+
+impl Served {
+    async fn new() -> Self {
+        let (client, mut server) = (Client::new(), JoinSet::new());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let connections = server::Connections::default();
+        server.spawn(server::serve(listener, client.router.clone(), connections, std::future::pending()));
+        Self { client, address, _server: server }
+    }
+
+    /// The socket, or status and text of the refusal.
+    async fn open(&self, path: &str, query: &str, headers: Headers<'_>) -> Result<Socket, (u16, String)> {
+        let mut request = format!("ws://{}{path}?query={query}", self.address).into_client_request().unwrap();
+        request.headers_mut().extend(
+            headers.iter().map(|(name, value)| (name.parse::<http::HeaderName>().unwrap(), value.parse().unwrap())),
+        );
+        match client_async(request, TcpStream::connect(self.address).await.unwrap()).await {
+            Ok((socket, _)) => Ok(socket),
+            Err(Error::Http(reply)) => {
+                Err((reply.status().as_u16(), String::from_utf8(reply.into_body().unwrap()).unwrap()))
+            }
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    /// Pushes lines of the app `x`, each so many ns old.
+    async fn push(&self, tenant: &str, lines: &[(i64, &str)]) {
+        let values: Vec<Value> = lines.iter().map(|(age, line)| json!([(now_ns() - age).to_string(), line])).collect();
+        let body = json!({"streams": [{"stream": {"app": "x"}, "values": values}]}).to_string();
+        let headers = [("content-type", "application/json"), ("x-scope-orgid", tenant)];
+        assert_eq!(self.client.post("/loki/api/v1/push", &headers, body).await.status, 204);
+    }
+}
+
+/// The next message that is no ping.
+async fn next(socket: &mut Socket) -> Message {
+    let mut others = socket.map(Result::unwrap).filter(|message| std::future::ready(!message.is_ping()));
+    tokio::time::timeout(PATIENCE, others.next()).await.unwrap().unwrap()
+}
+
+async fn frame(socket: &mut Socket) -> Value {
+    serde_json::from_str(next(socket).await.to_text().unwrap()).unwrap()
+}
+
+async fn lines(socket: &mut Socket) -> Vec<String> {
+    let line = |stream: &Value| stream["values"][0][1].as_str().unwrap().to_owned();
+    frame(socket).await["streams"].as_array().unwrap().iter().map(line).collect()
+}
+
+#[tokio::test]
+async fn history_comes_first_and_then_each_line_once() {
+    let served = Served::new().await;
+    served.push("default", &[(30, "a 1"), (20, "a 2"), (10, "a 3")]).await;
+    let mut socket = served.open(TAIL, &format!("{}&limit=2", enc(r#"{app="x"} |= "a""#)), &[]).await.unwrap();
+    assert_eq!(lines(&mut socket).await, ["a 2", "a 3"]);
+    served.push("other", &[(5, "a foreign")]).await;
+    served.push("default", &[(10, "a 3"), (4, "b"), (500, "a late"), (3, "a 4")]).await;
+    assert_eq!(lines(&mut socket).await, ["a late", "a 4"]);
+}
+
+#[tokio::test]
+async fn frames_have_the_form_that_was_asked_for() {
+    let served = Served::new().await;
+    served.push("default", &[(0, "k=v")]).await;
+    let (query, time) = (enc(r#"{app="x"} | logfmt"#), now_ns().to_string());
+    let first = async |path, headers| frame(&mut served.open(path, &query, headers).await.unwrap()).await;
+    let all = json!({"app": "x", "service_name": "x", "detected_level": "unknown", "k": "v"});
+    assert_eq!(first(TAIL, &[]).await, json!({"streams": [{"stream": all, "values": [[time, "k=v"]]}]}));
+    let kinds = json!({"structuredMetadata": {"detected_level": "unknown"}, "parsed": {"k": "v"}});
+    assert_eq!(
+        first(TAIL, &[("x-loki-response-encoding-flags", "categorize-labels")]).await,
+        json!({
+            "streams": [{"stream": {"app": "x", "service_name": "x"}, "values": [[time, "k=v", kinds]]}],
+            "encodingFlags": ["categorize-labels"],
+        })
+    );
+    let legacy = first("/api/prom/tail", &[]).await;
+    assert_eq!(legacy["streams"][0]["entries"], json!([{"ts": "2026-11-21T21:46:40Z", "line": "k=v"}]));
+}
+
+#[tokio::test]
+async fn bad_requests_and_the_eleventh_tail_are_refused() {
+    let served = Served::new().await;
+    let query = enc(r#"{app="x"}"#);
+    let plain = served.client.get(&format!("{TAIL}?query={query}")).await;
+    assert!(plain.status == 400 && plain.text().contains("not using the websocket protocol"), "{}", plain.text());
+    for bad in [enc("{"), enc(r#"rate({app="x"}[1m])"#), format!("{query}&delay_for=6"), format!("{query}&limit=0")] {
+        assert_eq!(served.open(TAIL, &bad, &[]).await.unwrap_err().0, 400, "{bad}");
+    }
+    let mut open = Vec::new();
+    for _ in 0..10 {
+        open.push(served.open(TAIL, &query, &[]).await.unwrap());
+    }
+    assert_eq!(served.open(TAIL, &query, &[]).await.unwrap_err().0, 400);
+    served.open(TAIL, &query, &[("x-scope-orgid", "other")]).await.unwrap();
+    open.pop();
+    let freed = async { while served.open(TAIL, &query, &[]).await.is_err() {} };
+    tokio::time::timeout(PATIENCE, freed).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_tail_ends_with_its_token_and_takes_no_cookie_from_other_pages() {
+    let served = Served::new().await;
+    served.client.api.set_access(table(AccessMode::Required));
+    let (query, cookie) = (enc(r#"{app="x"}"#), ("cookie", "trine_token=reader"));
+    assert_eq!(served.open(TAIL, &query, &[cookie, ("origin", "http://other")]).await.unwrap_err().0, 401);
+    let mut socket = served.open(TAIL, &query, &[cookie]).await.unwrap();
+    served.client.api.set_access(AccessTable { mode: AccessMode::Required, ..AccessTable::default() });
+    let Message::Close(Some(close)) = next(&mut socket).await else { panic!("the tail goes on") };
+    assert_eq!((u16::from(close.code), &*close.reason), (1011, "the token is not known; it may have been revoked"));
+}

@@ -1,0 +1,82 @@
+//! `trine tail`: the lines of a log query as they arrive.
+use futures::StreamExt;
+use reqwest::StatusCode;
+use serde_json::Value as Json;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::handshake::client::generate_key;
+use tokio_tungstenite::tungstenite::protocol::Role;
+use trine_query::logql::{self, ast::Expr};
+use trine_store::index::MatchOp;
+
+use super::columns::printable;
+use super::out;
+use super::query::lines::{CATEGORIZE, Line};
+use super::url::server_url;
+use crate::cli::TailFlags;
+use crate::error::{Error, chain, io};
+use crate::moment::now_ms;
+
+pub(crate) fn run(flags: &TailFlags) -> Result<(), Error> {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
+    runtime.block_on(follow(flags))
+}
+
+async fn follow(flags: &TailFlags) -> Result<(), Error> {
+    let Expr::Log(log) = logql::parse(&flags.query).map_err(|error| Error::Query(error.to_string()))? else {
+        return Err(Error::Query("a tail needs a log query; use `trine query logql` for metrics".into()));
+    };
+    let is_selected = |name: &str| log.matchers.iter().any(|matcher| matcher.op == MatchOp::Eq && matcher.name == name);
+    let mut socket = WebSocketStream::from_raw_socket(connect(flags).await?, Role::Client, None).await;
+    loop {
+        let text = match socket.next().await {
+            Some(Ok(Message::Text(text))) => text,
+            Some(Ok(Message::Close(Some(close)))) => {
+                return Err(Error::Query(format!("the node ended the tail: {}", printable(&close.reason))));
+            }
+            Some(Ok(_)) => continue,
+            None | Some(Err(_)) => return Err(Error::Query("the connection ended; the node may have stopped".into())),
+        };
+        let frame: Json = serde_json::from_str(&text).map_err(|e| Error::Query(format!("a frame is no JSON: {e}")))?;
+        if flags.json {
+            out::line(&frame)?;
+            continue;
+        }
+        let lines = Line::all_of(&frame["streams"]);
+        out::print(lines.iter().map(|line| line.show(|name, _| !is_selected(name))).collect::<String>())?;
+        if let Some(dropped) = frame["dropped_entries"].as_array() {
+            out::note(format_args!("warning: {} lines or more were dropped; narrow the query", dropped.len()))?;
+        }
+    }
+}
+
+async fn connect(flags: &TailFlags) -> Result<reqwest::Upgraded, Error> {
+    let base = server_url(&flags.node.url).map_err(Error::Query)?.as_str().trim_end_matches('/').to_owned();
+    let parameters = [
+        ("query", flags.query.clone()),
+        ("start", format!("{}000000", flags.start.resolve(now_ms()))),
+        ("limit", flags.limit.to_string()),
+        ("delay_for", flags.delay_s.to_string()),
+    ];
+    let url = reqwest::Url::parse_with_params(&format!("{base}/loki/api/v1/tail"), parameters);
+    let client = flags.node.sign_in.client(reqwest::Client::builder().no_proxy().http1_only()).map_err(Error::Query)?;
+    let mut request = client.get(url.map_err(|error| Error::Query(format!("{base}: {error}")))?);
+    let key = generate_key();
+    let upgrade = [("connection", "Upgrade"), ("upgrade", "websocket"), ("sec-websocket-version", "13")];
+    let tenant = flags.node.tenant.as_deref().map(|tenant| ("x-scope-orgid", tenant));
+    for (name, value) in upgrade.into_iter().chain([("sec-websocket-key", &*key), CATEGORIZE]).chain(tenant) {
+        request = request.header(name, value);
+    }
+    let unreachable = |e: reqwest::Error| {
+        Error::Query(format!("no answer from {base}: {}; use --url to give a node's address", chain(&e)))
+    };
+    let reply = request.send().await.map_err(unreachable)?;
+    match reply.status() {
+        StatusCode::SWITCHING_PROTOCOLS => reply.upgrade().await.map_err(unreachable),
+        status => {
+            let text = reply.text().await.map_err(unreachable)?;
+            Err(Error::Query(format!("{base} answered {status}: {}", printable(text.trim()))))
+        }
+    }
+}

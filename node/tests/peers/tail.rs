@@ -1,0 +1,64 @@
+//! `trine tail` while nodes die, return and seal: each acknowledged line comes once.
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::harness::{Cluster, Http, Program, now_ns, output_of, until};
+
+const PATIENCE: Duration = Duration::from_secs(90);
+const STREAMS: usize = 40;
+
+/// Pushes one line into each stream until that is acknowledged.
+async fn push(http: &Http, round: usize) {
+    let time = now_ns().to_string();
+    let stream = |n| json!({"stream": {"app": "shop", "pod": format!("p{n}")}, "values": [[time, format!("line {}", round * STREAMS + n)]]});
+    let body = json!({"streams": (0..STREAMS).map(stream).collect::<Vec<Value>>()}).to_string().into_bytes();
+    let headers = [("Content-Type", "application/json")];
+    until("a push", PATIENCE, || async { http.try_post("/loki/api/v1/push", &headers, body.clone()).await?.success() })
+        .await;
+}
+
+fn trine(cluster: &Cluster, args: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
+    command.args(args).env("TRINE_URL", &cluster.first().url);
+    command
+}
+
+fn numbers(output: &str) -> Vec<usize> {
+    let mut numbers: Vec<usize> = output.lines().filter_map(|line| line.split_once(" line ")?.1.parse().ok()).collect();
+    numbers.sort_unstable();
+    numbers
+}
+
+#[tokio::test]
+async fn each_line_comes_once_while_nodes_die() {
+    let mut cluster = Cluster::start().await;
+    let http = cluster.first().http.clone();
+    push(&http, 0).await;
+    let _tail =
+        Program::start("tail", &mut trine(&cluster, &["tail", r#"{app="shop"}"#, "--limit", "100"]), cluster.dir());
+    let log = cluster.dir().join("tail.log");
+    let seen = async |rounds: usize| {
+        let look = || {
+            let output = std::fs::read_to_string(&log).unwrap();
+            std::future::ready(if numbers(&output).len() >= rounds * STREAMS { Ok(output) } else { Err(output) })
+        };
+        until("the lines in the tail", PATIENCE, look).await
+    };
+    seen(1).await;
+    for victim in [1, 2] {
+        let first = 3 * victim - 2;
+        push(&http, first).await;
+        cluster.crash_one(victim, push(&http, first + 1)).await;
+        push(&http, first + 2).await;
+        cluster.flush().await;
+    }
+    let (output, all) = (seen(7).await, (0..7 * STREAMS).collect::<Vec<_>>());
+    assert_eq!((numbers(&output), output.lines().count()), (all.clone(), all.len()), "{output}");
+
+    let logql = |args: &[&str]| output_of(trine(&cluster, &["query", "logql"]).args(args));
+    assert_eq!(numbers(&logql(&[r#"{app="shop"}"#, "--limit", "1000"])), all);
+    assert!(logql(&[r#"{app="shop"}"#, "--format", "plot"]).contains("unknown"));
+    assert!(logql(&[r#"sum(count_over_time({app="shop"}[1h]))"#, "--format", "csv"]).contains(",280"));
+}

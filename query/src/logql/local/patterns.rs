@@ -1,0 +1,169 @@
+//! Patterns beside the data: counts the lines that each pattern matches, and takes samples of the other lines.
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use aho_corasick::AhoCorasick;
+use hashbrown::HashMap;
+use trine_store::model::Scope;
+use trine_store::rows::{LogChunks, Row, ValueRef};
+
+use super::Job;
+use super::select::Selector;
+use crate::error::{Error, Result};
+use crate::fragment::FragmentLimits;
+use crate::lanes;
+use crate::logql::fragment::{PatternCount, PatternCounts, PatternSample, PatternsAsk, Reply, corrupt};
+use crate::logql::parser::parse_log;
+use crate::logql::pipeline::{Pattern, Wanted, text_of};
+use crate::logql::templates::{SAMPLE_BYTES, shape, start_of};
+use crate::memory::Charge;
+
+/// Samples of one thread. They fill at most one frame.
+const SAMPLES_MAX: usize = 2000;
+/// Chunks, and lines in each stretch of them, that a first look reads.
+const FIRST_CHUNKS: usize = 64;
+const FIRST_LINES: usize = 64;
+/// Counts in one frame.
+const FRAME_COUNTS: usize = 20_000;
+/// Bytes of one count in a table.
+const COUNT_BYTES: u64 = 64;
+
+pub(super) fn run(job: &mut Job<'_, '_>, ask: &PatternsAsk) -> Result<()> {
+    let limits = job.replies.limits();
+    if ask.step_ns <= 0 {
+        return Err(corrupt("LogQL request", "a step of 0"));
+    }
+    let selector = Selector::compile(&parse_log(&ask.selector)?, Wanted::All)?;
+    let shards = selector.list((job.tenant, job.shards), (ask.start_ns, ask.end_ns), &limits.memory)?;
+    let all =
+        shards.iter().enumerate().flat_map(|(shard, chunks)| (0..chunks.times().count()).map(move |at| (shard, at)));
+    let mut order: Vec<(usize, usize)> = all.collect();
+    if ask.patterns.is_empty() {
+        order = order.iter().copied().step_by(order.len() / FIRST_CHUNKS + 1).collect();
+    }
+    let search =
+        Arc::new(Search { shards, order, set: Set::new(&ask.patterns)?, step_ns: ask.step_ns, limits: limits.clone() });
+    for lane in lanes::run(&search, limits)? {
+        let samples = lane.samples.into_values().map(|(line, count)| PatternSample { line, count }).collect();
+        job.replies.send(Reply::Patterns(PatternCounts { unmatched: lane.unmatched, samples, counts: Vec::new() }))?;
+        let levels: HashMap<u32, &String> = lane.levels.iter().map(|(level, number)| (*number, level)).collect();
+        let count =
+            |(&(pattern, level, step), &count)| PatternCount { pattern, level: levels[&level].clone(), step, count };
+        let mut counts = lane.counts.iter().map(count).peekable();
+        while counts.peek().is_some() {
+            let counts = counts.by_ref().take(FRAME_COUNTS).collect();
+            job.replies.send(Reply::Patterns(PatternCounts { counts, ..PatternCounts::default() }))?;
+        }
+    }
+    Ok(())
+}
+
+/// Patterns, and a search for the longest literal of each.
+struct Set {
+    patterns: Vec<Pattern>,
+    literals: AhoCorasick,
+}
+
+impl Set {
+    fn new(texts: &[String]) -> Result<Self> {
+        let parse = |text: &String| Pattern::filter(text).map_err(|_| corrupt("LogQL request", "a bad pattern"));
+        let patterns: Vec<Pattern> = texts.iter().map(parse).collect::<Result<_>>()?;
+        let longest =
+            patterns.iter().map(|pattern| pattern.literals().max_by_key(|text| text.len()).unwrap_or_default());
+        let literals = AhoCorasick::new(longest).map_err(|error| Error::Limit { message: error.to_string() })?;
+        Ok(Self { patterns, literals })
+    }
+
+    /// Puts the numbers of the patterns that match a line into `found`.
+    fn matching(&self, line: &str, found: &mut Vec<u32>) {
+        found.clear();
+        found.extend(self.literals.find_overlapping_iter(line).map(|hit| hit.pattern().as_u32()));
+        found.sort_unstable();
+        found.dedup();
+        found.retain(|number| self.patterns[*number as usize].matches_whole(line));
+    }
+}
+
+struct Search {
+    shards: Vec<LogChunks>,
+    /// Shard, and position in the shard, of each chunk.
+    order: Vec<(usize, usize)>,
+    set: Set,
+    step_ns: i64,
+    limits: FragmentLimits,
+}
+
+struct Lane {
+    /// By pattern, level and step.
+    counts: HashMap<(u32, u32, i64), u64>,
+    levels: HashMap<String, u32>,
+    unmatched: u64,
+    /// One line of each shape that no pattern matches, and the number of such lines.
+    samples: HashMap<String, (String, u64)>,
+    held: Charge,
+}
+
+impl Lane {
+    fn count(&mut self, row: Row<'_>, patterns: &[u32], step: i64) -> Result<()> {
+        let level = match row.attr(Scope::Record, "detected_level")? {
+            Some(ValueRef::Str(level)) => start_of(level, 32),
+            _ => "unknown",
+        };
+        let (next, before) = (self.levels.len() as u32, self.counts.len() + self.levels.len());
+        let level = *self.levels.entry_ref(level).or_insert(next);
+        for pattern in patterns {
+            *self.counts.entry((*pattern, level, step)).or_default() += 1;
+        }
+        match self.counts.len() + self.levels.len() - before {
+            0 => Ok(()),
+            added => Ok(self.held.add(added as u64 * COUNT_BYTES)?),
+        }
+    }
+
+    fn sample(&mut self, line: &str) -> Result<()> {
+        self.unmatched += 1;
+        if self.samples.len() < SAMPLES_MAX {
+            let line = start_of(line, SAMPLE_BYTES);
+            let (_, count) = self.samples.entry(shape(line)).or_insert_with(|| (line.to_owned(), 0));
+            *count += 1;
+            if *count == 1 {
+                self.held.add(2 * line.len() as u64 + COUNT_BYTES)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl lanes::Job for Search {
+    type Partial = Lane;
+
+    fn chunk_count(&self) -> usize {
+        self.order.len()
+    }
+
+    fn begin(&self) -> Lane {
+        let held = self.limits.memory.open();
+        Lane { counts: HashMap::new(), levels: HashMap::new(), unmatched: 0, samples: HashMap::new(), held }
+    }
+
+    fn take(&self, at: usize, lane: &mut Lane) -> Result<ControlFlow<()>> {
+        let (shard, at) = self.order[at];
+        let chunk = self.shards[shard].chunk(at)?;
+        let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
+        chunk.drop_repeats(&mut mask)?;
+        let mut found = Vec::new();
+        for stretch in chunk.stretches() {
+            let stride = if self.set.patterns.is_empty() { stretch.positions.len() / FIRST_LINES + 1 } else { 1 };
+            for position in mask.iter_in(stretch.positions.clone()).step_by(stride) {
+                let row = chunk.row(position)?;
+                let line = text_of(row.body()?);
+                self.set.matching(&line, &mut found);
+                match found.is_empty() {
+                    true => lane.sample(&line)?,
+                    false => lane.count(row, &found, row.time_ns().div_euclid(self.step_ns))?,
+                }
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+}
