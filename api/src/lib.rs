@@ -51,6 +51,7 @@ mod snappy;
 mod state;
 mod stopping;
 pub mod syslog;
+mod tails;
 pub mod tempo;
 pub mod tenant;
 mod tenant_config;

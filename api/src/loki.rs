@@ -8,7 +8,7 @@ pub(crate) mod push_decode;
 mod query;
 mod render;
 mod status;
-pub(crate) mod tail;
+mod tail;
 
 use axum::Router;
 use trine_query::rules::group::Language;

@@ -16,11 +16,11 @@ use crate::credentials::{AccessMode, AccessTable, Audit, AuditRecord, READING_TO
 use crate::deltas::Deltas;
 use crate::error::ApiError;
 use crate::growths::Growths;
-use crate::loki::tail::Places;
 use crate::metrics::{MetricFamily, MetricsSource, Registry, TenantCount};
 use crate::notifications::Notifications;
 use crate::series_cache::SeriesCache;
 use crate::snappy::Buffers;
+use crate::tails::Places;
 use crate::tenant_config::LimitedConfigs;
 
 /// Nanoseconds since the Unix epoch.

@@ -48,6 +48,11 @@ pub async fn receive_tcp(
 ) {
     let mut open = JoinSet::new();
     loop {
+        while open.try_join_next().is_some() {}
+        // Senders keep their connections for long, and must leave room for other clients.
+        if open.len() > connections.count_max() / 2 {
+            open.join_next().await;
+        }
         let slot = connections.slot().await;
         let (stream, from) = match listener.accept().await {
             Ok(accepted) => accepted,
@@ -57,7 +62,6 @@ pub async fn receive_tcp(
                 continue;
             }
         };
-        while open.try_join_next().is_some() {}
         let (api, tls, tenant) = (api.clone(), tls.clone(), named(&tenant));
         open.spawn(async move {
             let _slot = slot;

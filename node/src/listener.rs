@@ -13,6 +13,8 @@ pub(crate) fn bind(at: SocketAddr) -> io::Result<TcpListener> {
     let socket = if at.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     // A restarted node takes its port back at once.
     socket.set_reuseaddr(true)?;
+    // Connections inherit it. A sender of syslog may vanish without a word.
+    socket.set_keepalive(true)?;
     socket.bind(at)?;
     socket.listen(BACKLOG)
 }

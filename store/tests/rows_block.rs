@@ -121,7 +121,7 @@ fn needles_are_proved_absent_or_found(view: &RowsView, files: &[(String, Vec<u8>
         let line = bytes.split(|&b| b == b'\n').nth(77 + i).unwrap();
         let find = |needle: &[u8]| {
             let mut scan = RowScan::new(TENANT, i64::MIN, i64::MAX);
-            scan.needles.require_any([&needle[..]]);
+            scan.needles.require_any([needle]);
             let mut scan = view.scan(&scan).unwrap();
             let mut hits = 0;
             while let Some(batch) = scan.next_batch().unwrap() {

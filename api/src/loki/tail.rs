@@ -3,7 +3,6 @@
 //! The node asks all shards in rounds and puts their lines into a [`Backlog`]. The client takes them at its own pace.
 mod backlog;
 mod frame;
-mod places;
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,7 +18,6 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use trine_query::logql::{Arrival, Tail};
 
 use self::backlog::Backlog;
-pub(crate) use self::places::Places;
 use super::params;
 use crate::access;
 use crate::call::{Call, Outcome, scatter_of};
@@ -31,8 +29,9 @@ use crate::websocket::{self, Handshake, WebSocket};
 
 /// Time between two rounds.
 const ROUND: Duration = Duration::from_millis(25);
-/// Longest round, so that a shard without a leader does not hold up the others.
-const ROUND_MS_MAX: i64 = 1000;
+/// Time for a round, so that a shard without a leader does not hold up the others. It doubles for a round that needs more.
+const ROUND_MS: i64 = 1000;
+const ROUND_MS_MAX: i64 = 32 * ROUND_MS;
 /// Time between two pings, and between two checks of the token.
 const PING: Duration = Duration::from_secs(1);
 const DURATION_MAX: Duration = Duration::from_secs(3600);
@@ -141,21 +140,21 @@ impl Follower {
 
     async fn follow(&self, tail: &mut Tail) -> Result<Infallible, trine_query::Error> {
         let selected = Arc::new(tail.selected_labels()?);
-        let mut rounds = interval(ROUND);
+        let (mut rounds, mut round_ms) = (interval(ROUND), ROUND_MS);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             rounds.tick().await;
-            let ctx = self.api.query_context(&self.tenant, Some(ROUND_MS_MAX), false);
+            let ctx = self.api.query_context(&self.tenant, Some(round_ms), false);
             let take = |arrival| match arrival {
                 Arrival::Lines(lines) => self.backlog().add(lines, self.api.now_ns()),
                 Arrival::Gap => self.backlog().name_dropped(selected.clone(), self.api.now_ns()),
             };
             match tail.round(&scatter_of(&self.api, &self.tenant), &ctx, take).await {
-                Err(error) if !error.is_passing() && !matches!(error, trine_query::Error::Timeout) => {
-                    return Err(error);
-                }
-                _ => self.news.notify_one(),
+                Err(trine_query::Error::Timeout) if round_ms < ROUND_MS_MAX => round_ms *= 2,
+                Err(error) if !error.is_passing() => return Err(error),
+                _ => round_ms = ROUND_MS,
             }
+            self.news.notify_one();
         }
     }
 

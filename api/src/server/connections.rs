@@ -50,6 +50,10 @@ impl Connections {
         Instant::now() + self.age_min.mul_f64(rand::random_range(1.0..2.0))
     }
 
+    pub(crate) fn count_max(&self) -> usize {
+        self.count_max
+    }
+
     /// Whether connections end after their next answer.
     pub(super) fn are_ending(&self) -> bool {
         self.ending.as_ref().is_some_and(|ending| *ending.borrow())

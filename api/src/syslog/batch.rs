@@ -15,7 +15,7 @@ use crate::call::decode_off_thread;
 use crate::error::{ApiError, Family};
 use crate::limits::{Piece, check_rate};
 use crate::log_entries::level::DETECTED_LEVEL;
-use crate::log_entries::{Collector, Entries, EntryLimits, not_settled, write};
+use crate::log_entries::{Collector, Entries, EntryLimits, bytes_of, not_settled, write};
 use crate::receivers::tenant_without_credentials;
 use crate::state::Api;
 use crate::{failures, utf8};
@@ -25,6 +25,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The last time of arrival. Each message gets its own, because equal lines of one time count as one line.
 static ARRIVED_NS: AtomicI64 = AtomicI64::new(0);
+const AHEAD_NS_MAX: i64 = 5_000_000_000;
 
 /// Messages that were received together.
 #[derive(Debug, Default)]
@@ -37,7 +38,10 @@ pub(super) struct Batch {
 impl Batch {
     pub(super) fn push(&mut self, message: &[u8], from: IpAddr, now_ns: i64) {
         if !message.iter().all(u8::is_ascii_whitespace) {
-            ARRIVED_NS.fetch_max(now_ns, Ordering::Relaxed);
+            // The clock may have been set back.
+            if ARRIVED_NS.fetch_max(now_ns, Ordering::Relaxed) - now_ns > AHEAD_NS_MAX {
+                ARRIVED_NS.store(now_ns, Ordering::Relaxed);
+            }
             self.bytes.extend_from_slice(message);
             self.messages.push((self.bytes.len(), from.to_canonical(), ARRIVED_NS.fetch_add(1, Ordering::Relaxed)));
         }
@@ -100,7 +104,8 @@ impl Batch {
             let message = Message::parse(&whole);
             let host = if message.host.is_empty() { from.to_string() } else { message.host.to_owned() };
             let key = (host, message.program.to_owned());
-            collector.received(1, message.text.len());
+            let metadata = metadata(&message);
+            collector.received(1, message.text.len() + bytes_of(&metadata));
             if !streams.contains_key(&key) {
                 let labels = [("host", &*key.0), ("program", &*key.1), ("service_name", &*key.1)];
                 let named = labels.into_iter().filter(|(_, value)| !value.is_empty());
@@ -112,7 +117,7 @@ impl Batch {
             }
             // A sender with a wrong clock cannot be told, so its lines are kept at their arrival.
             let time_ns = message.time_ns.filter(|time_ns| limits.accepts_time(*time_ns)).unwrap_or(arrived_ns);
-            collector.entry(&streams[&key], time_ns, message.text, &metadata(&message));
+            collector.entry(&streams[&key], time_ns, message.text, &metadata);
         }
         collector.finish()
     }

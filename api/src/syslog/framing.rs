@@ -1,6 +1,6 @@
 //! Finds the messages in a stream of bytes (RFC 6587): each has its length in front, or a line feed behind.
 
-/// Longest message. A longer line is cut into several.
+/// Longest message without a length. A longer line is cut into several.
 const MESSAGE_BYTES_MAX: usize = 256 << 10;
 /// Digits of the longest length.
 const DIGITS_MAX: usize = 6;
@@ -28,7 +28,7 @@ fn counted(bytes: &[u8]) -> Option<(usize, &[u8])> {
     let digits = bytes.iter().take(DIGITS_MAX).take_while(|byte| byte.is_ascii_digit()).count();
     let length = str::from_utf8(&bytes[..digits]).ok()?.parse().ok()?;
     let behind = bytes[digits..].strip_prefix(b" ").filter(|behind| behind.starts_with(b"<"))?;
-    (1..=MESSAGE_BYTES_MAX).contains(&length).then_some((length, behind))
+    (length > 0).then_some((length, behind))
 }
 
 /// Whether a message can end here: with a line feed, or before the next length.

@@ -13,6 +13,8 @@ const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Au
 /// Longest host, and longest program (RFC 5424 §6).
 const HOST_BYTES_MAX: usize = 255;
 const PROGRAM_BYTES_MAX: usize = 48;
+/// Longest id of an element: twice what RFC 5424 allows. Each name of its parameters repeats it.
+const ID_BYTES_MAX: usize = 64;
 
 /// The parts of a message. A part that is missing is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -67,7 +69,7 @@ impl<'a> Message<'a> {
         loop {
             let inner = rest.strip_prefix('[')?;
             let id;
-            (id, rest) = inner.split_at(inner.find([' ', ']'])?);
+            (id, rest) = inner.split_at(inner.find([' ', ']']).filter(|end| *end <= ID_BYTES_MAX)?);
             while let Some(parameter) = rest.strip_prefix(' ') {
                 let (name, quoted) = parameter.split_once("=\"")?;
                 let value;
@@ -186,6 +188,8 @@ mod tests {
 
     #[test]
     fn a_broken_header_stays_in_the_text() {
+        let long_id = format!("<13>1 - h p - - [{} b=\"\"] x", "a".repeat(ID_BYTES_MAX + 1));
+        assert_eq!(Message::parse(&long_id).text, long_id);
         for text in
             ["plain", "<192>1 - - - - - - x", "<+1>x", "<13>1 noon h p - - - x", "<13>1 - h p - - [a b=\"", "<13>Oct x"]
         {

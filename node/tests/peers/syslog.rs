@@ -1,4 +1,5 @@
 //! Syslog of `logger` and `rsyslogd`, and broken messages.
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::process::Command;

@@ -49,7 +49,7 @@ pub enum Ask {
     Patterns(PatternsAsk),
 }
 
-/// Counts of the lines of `start_ns <= t < end_ns` that each pattern matches. Without patterns, samples of some lines.
+/// Counts of the lines of `start_ns <= t < end_ns` that each pattern matches.
 #[derive(Clone, PartialEq, Message)]
 pub struct PatternsAsk {
     #[prost(string, tag = "1")]
@@ -62,6 +62,9 @@ pub struct PatternsAsk {
     pub step_ns: i64,
     #[prost(string, repeated, tag = "5")]
     pub patterns: Vec<String>,
+    /// Read only some of the lines.
+    #[prost(bool, tag = "6")]
+    pub is_first_look: bool,
 }
 
 /// The entries from `start_ns` on that came to each shard behind a log position.

@@ -12,6 +12,8 @@ pub(super) const SAMPLE_BYTES: usize = READ_BYTES + 4;
 const WORD_BYTES_MAX: usize = 64;
 /// Two lines share a pattern if so many tenths of their constant words are equal.
 const EQUAL_TENTHS: usize = 7;
+/// Samples that are compared with each other. The heaviest come first.
+const SAMPLES_MAX: usize = 2000;
 const VARIABLE: &str = "<_>";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,7 +113,9 @@ impl Cluster<'_> {
 /// The patterns of lines with weights, the heaviest first. Lines without a constant word have none.
 pub(super) fn patterns<'a>(samples: impl IntoIterator<Item = (&'a str, u64)>) -> Vec<String> {
     let mut by_delimiters: BTreeMap<Vec<Token<'a>>, Vec<Cluster<'a>>> = BTreeMap::new();
-    for (line, weight) in samples {
+    let mut samples: Vec<_> = samples.into_iter().collect();
+    samples.sort_by_key(|(_, weight)| Reverse(*weight));
+    for (line, weight) in samples.into_iter().take(SAMPLES_MAX) {
         let tokens = tokens(line);
         let masked = tokens.iter().map(|token| if let Token::Word(_) = token { Token::Variable } else { *token });
         let clusters = by_delimiters.entry(masked.collect()).or_default();

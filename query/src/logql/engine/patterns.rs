@@ -56,7 +56,7 @@ pub async fn patterns(
     (start_ns, end_ns, step_ns): (i64, i64, i64),
 ) -> Result<Patterns> {
     let selector = LogExpr { matchers: parse_selector(selector)?, stages: Vec::new() }.to_string();
-    let mut request = PatternsAsk { selector, start_ns, end_ns, step_ns, patterns: Vec::new() };
+    let mut request = PatternsAsk { selector, start_ns, end_ns, step_ns, patterns: Vec::new(), is_first_look: true };
     let mut last = pass(scatter, ctx, &request).await?;
     for _ in 0..PASSES_MAX {
         let known = request.patterns.len();
@@ -65,7 +65,7 @@ pub async fn patterns(
                 request.patterns.push(pattern);
             }
         }
-        if request.patterns.len() == known {
+        if !std::mem::take(&mut request.is_first_look) && request.patterns.len() == known {
             break;
         }
         drop(last);

@@ -38,11 +38,17 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &PatternsAsk) -> Result<()> {
     let all =
         shards.iter().enumerate().flat_map(|(shard, chunks)| (0..chunks.times().count()).map(move |at| (shard, at)));
     let mut order: Vec<(usize, usize)> = all.collect();
-    if ask.patterns.is_empty() {
+    if ask.is_first_look {
         order = order.iter().copied().step_by(order.len() / FIRST_CHUNKS + 1).collect();
     }
-    let search =
-        Arc::new(Search { shards, order, set: Set::new(&ask.patterns)?, step_ns: ask.step_ns, limits: limits.clone() });
+    let search = Arc::new(Search {
+        shards,
+        order,
+        set: Set::new(&ask.patterns)?,
+        step_ns: ask.step_ns,
+        is_first_look: ask.is_first_look,
+        limits: limits.clone(),
+    });
     for lane in lanes::run(&search, limits)? {
         let samples = lane.samples.into_values().map(|(line, count)| PatternSample { line, count }).collect();
         job.replies.send(Reply::Patterns(PatternCounts { unmatched: lane.unmatched, samples, counts: Vec::new() }))?;
@@ -90,6 +96,7 @@ struct Search {
     order: Vec<(usize, usize)>,
     set: Set,
     step_ns: i64,
+    is_first_look: bool,
     limits: FragmentLimits,
 }
 
@@ -153,7 +160,7 @@ impl lanes::Job for Search {
         chunk.drop_repeats(&mut mask)?;
         let mut found = Vec::new();
         for stretch in chunk.stretches() {
-            let stride = if self.set.patterns.is_empty() { stretch.positions.len() / FIRST_LINES + 1 } else { 1 };
+            let stride = if self.is_first_look { stretch.positions.len() / FIRST_LINES + 1 } else { 1 };
             for position in mask.iter_in(stretch.positions.clone()).step_by(stride) {
                 let row = chunk.row(position)?;
                 let line = text_of(row.body()?);

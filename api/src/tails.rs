@@ -14,14 +14,14 @@ pub(crate) struct Places(Arc<Mutex<Vec<Arc<str>>>>);
 
 /// The place of one tail. Dropping it frees the place.
 #[derive(Debug)]
-pub(super) struct Place(Places, Arc<str>);
+pub(crate) struct Place(Places, Arc<str>);
 
 impl Places {
     fn open(&self) -> MutexGuard<'_, Vec<Arc<str>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn take(&self, tenant: &Arc<str>) -> Result<Place, ApiError> {
+    pub(crate) fn take(&self, tenant: &Arc<str>) -> Result<Place, ApiError> {
         let mut open = self.open();
         let own = open.iter().filter(|other| *other == tenant).count();
         for (count, max, whose) in [(own, TENANT_MAX, "tenant"), (open.len(), NODE_MAX, "node")] {
