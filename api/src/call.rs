@@ -49,7 +49,7 @@ pub(crate) struct Call {
     /// One tenant, or several as `a|b` where the operation takes them.
     pub(crate) tenant: Arc<str>,
     pub(crate) headers: HeaderMap,
-    /// What the connection has added to the request.
+    /// Values that the connection has added to the request.
     pub(crate) extensions: Extensions,
     pub(crate) params: Params,
     path: Vec<(String, String)>,

@@ -39,7 +39,7 @@ pub struct Patterns {
     _held: Charge,
 }
 
-/// What all shards say to one request.
+/// The answers of all shards to one request.
 struct Pass {
     counts: BTreeMap<(u32, String), BTreeMap<i64, u64>>,
     samples: BTreeMap<String, u64>,

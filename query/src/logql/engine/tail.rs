@@ -21,7 +21,7 @@ pub struct TailLine {
     pub entry: LogEntry,
 }
 
-/// What a round of a tail finds.
+/// A finding of one round of a tail.
 #[derive(Debug)]
 pub enum Arrival {
     /// Lines of one shard.
