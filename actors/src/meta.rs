@@ -30,8 +30,9 @@ pub use operations::{
 };
 pub use rules::{StoredGroup, StoredGroups};
 pub use settings::{
-    ChangeRecord, ChangeState, ImportError, ImportedLimits, LimitsSource, NewValues, Row, Setting, SettingError,
-    SettingValue, SettingsChange, SettingsRows, SettingsTable, hours_of, import_limits,
+    AttributeAction, AttributeRule, BlockedQuery, ChangeRecord, ChangeState, DocumentError, ImportError,
+    ImportedLimits, LimitsSource, LogSettings, NewValues, OtlpRules, Row, Setting, SettingError, SettingValue,
+    SettingsChange, SettingsRows, SettingsTable, hours_of, import_limits,
 };
 pub use spread::{SpreadRecord, StreamPlaces};
 pub use state::{GoneNode, LeavingReplica, MetaState, NodeRecord, ReplicaRecord, ShardRecord};

@@ -4,6 +4,7 @@ mod admin;
 mod health;
 mod ingest;
 mod limits;
+mod log_policy;
 mod read;
 mod rules;
 
@@ -13,6 +14,7 @@ pub use admin::{Admin, NotAllowed, NotChanged, NotFinalized, NotRemoved, Operati
 pub use health::{Health, Troubles};
 pub use ingest::{Election, Ingest, ReplicaClaim, ShardPart, WriteError};
 pub use limits::{OverRate, TenantLimits};
+pub use log_policy::{AttributeRule, BlockedQuery, LogPolicy, OtlpRules, Place};
 pub use read::Read;
 pub use rules::{BacktestEvent, NotStored, Rules};
 

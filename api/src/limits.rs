@@ -9,7 +9,7 @@ use trine_store::model::{Labels, Signal};
 use trine_store::part::{PartHead, PartRef};
 use trine_store::shard::{OverLimit, PartOutcome};
 
-use crate::backend::{OverRate, ShardPart, TenantLimits};
+use crate::backend::{LogPolicy, OverRate, ShardPart, TenantLimits};
 use crate::config::ApiConfig;
 use crate::error::{ApiError, seconds_of};
 use crate::refusals::Refusals;
@@ -28,6 +28,11 @@ impl Api {
     /// Limits of a tenant, or the strictest ones of several as `a|b`.
     pub(crate) fn limits_of(&self, tenants: &str) -> TenantLimits {
         tenants.split('|').map(|tenant| self.ingest().limits(tenant)).reduce(TenantLimits::and).unwrap_or_default()
+    }
+
+    /// Switches, lists and rules for the logs of one tenant.
+    pub(crate) fn log_policy(&self, tenant: &str) -> Arc<LogPolicy> {
+        self.ingest().log_policy(tenant).map_or_else(LogPolicy::usual, Arc::new)
     }
 
     /// The configuration, with the limits of a tenant in place of the node's own.
@@ -55,6 +60,8 @@ impl Api {
         size(&mut config.label_name_bytes_max, limits.stream_label_name_bytes);
         size(&mut config.label_value_bytes_max, limits.stream_label_value_bytes);
         size(&mut config.line_bytes_max, limits.line_bytes);
+        size(&mut config.structured_metadata_bytes_max, limits.metadata_bytes);
+        size(&mut config.structured_metadata_entries_max, limits.metadata_entries);
         size(&mut config.log_series_max, limits.logs_query_series);
         size(&mut config.log_entries_max, limits.logs_query_entries);
         time(&mut config.log_query_range_ms_max, limits.logs_range_ms);

@@ -1,13 +1,16 @@
 //! Log streams and entries of a request on their way into parts: checks, discovery of service and level, limits.
 pub(crate) mod level;
 pub(crate) mod selector;
+pub(crate) mod streams;
 
+use std::borrow::Cow;
 use std::fmt::Display;
+use std::sync::Arc;
 
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, LabelsBuilder, Scope, Signal, Spreads, Value};
 
-use crate::backend::ShardPart;
+use crate::backend::{LogPolicy, ShardPart};
 use crate::budget::Held;
 use crate::config::ApiConfig;
 use crate::credentials::AUDIT_SOURCE;
@@ -22,24 +25,10 @@ use crate::time::rfc3339_text;
 use crate::units::{self, Unit};
 use crate::write_limits::expired_before_ms;
 
-/// Label that names the service; found among [`SERVICE_LABELS`] when it is not given.
-const SERVICE_NAME: &str = "service_name";
-/// Where the service's name is looked for, best first.
-pub(crate) const SERVICE_LABELS: [&str; 13] = [
-    "service",
-    "app",
-    "application",
-    "app_name",
-    "name",
-    "app_kubernetes_io_name",
-    "container",
-    "container_name",
-    "k8s_container_name",
-    "component",
-    "workload",
-    "job",
-    "k8s_job_name",
-];
+/// Label that names the service. A stream without it gets it from [`LogPolicy::service_labels`].
+pub(crate) const SERVICE_NAME: &str = "service_name";
+/// Most bytes of a line with its metadata: with the labels and the lines before it, it must fit into a part.
+const ENTRY_BYTES_MAX: usize = 964 << 10;
 /// Reasons in the ledger; the others are spelled where they are found.
 const INVALID_STREAM: &str = "invalid_stream";
 const METADATA_TOO_LARGE: &str = "metadata_too_large";
@@ -59,15 +48,22 @@ pub(crate) struct EntryLimits {
     value_bytes: usize,
     metadata_entries: usize,
     metadata_bytes: usize,
+    pub(crate) policy: Arc<LogPolicy>,
 }
 
 impl EntryLimits {
     /// For what is received of a tenant now.
     pub(crate) fn of_tenant(api: &Api, tenant: &str) -> Self {
         let expired = expired_before_ms(api.retention_ms(tenant, Signal::Logs), api.now_ms());
-        let oldest_ms = expired.max(api.ingest().room_from_ms(Signal::Logs));
+        let own = api.limits_of(tenant);
+        let too_old = expired_before_ms(i64::try_from(own.line_age_ms).unwrap_or(i64::MAX), api.now_ms());
+        let oldest_ms = expired.max(too_old).max(api.ingest().room_from_ms(Signal::Logs));
         let limits = Self::new(&api.config_of(tenant), api.now_ns(), api.ingest().spreads());
-        Self { oldest_ns: oldest_ms.saturating_mul(1_000_000), ..limits }
+        let newest_ns = match own.line_future_ms {
+            0 => limits.newest_ns,
+            ms => limits.now_ns.saturating_add_unsigned(ms.saturating_mul(1_000_000)),
+        };
+        Self { oldest_ns: oldest_ms.saturating_mul(1_000_000), newest_ns, policy: api.log_policy(tenant), ..limits }
     }
 
     /// Those of most tenants. `spreads` says which slots entries go to.
@@ -84,6 +80,7 @@ impl EntryLimits {
             value_bytes: config.label_value_bytes_max,
             metadata_entries: config.structured_metadata_entries_max,
             metadata_bytes: config.structured_metadata_bytes_max,
+            policy: LogPolicy::usual(),
         }
     }
 
@@ -101,6 +98,16 @@ impl EntryLimits {
     /// Whether an entry with this metadata is refused.
     pub(crate) fn metadata_is_over(&self, metadata: &[(&str, &str)]) -> bool {
         metadata.len() > self.metadata_entries || bytes_of(metadata) > self.metadata_bytes
+    }
+
+    /// The line, cut to its limit if the tenant wants that. The cut splits no character.
+    fn truncated<'l>(&self, line: &'l str) -> Cow<'l, str> {
+        match &self.policy.truncation_mark {
+            Some(mark) if line.len() > self.line_bytes && mark.len() < self.line_bytes => {
+                Cow::Owned([&line[..line.floor_char_boundary(self.line_bytes - mark.len())], mark].concat())
+            }
+            _ => Cow::Borrowed(line),
+        }
     }
 }
 
@@ -195,12 +202,12 @@ impl<'a> Collector<'a> {
     }
 
     /// Checks a stream with `entries` entries; `None` when it is refused with all of them. One without labels belongs to an
-    /// unknown service.
+    /// unknown service, if the tenant's streams get a service.
     pub(crate) fn stream(&mut self, mut pairs: Vec<(String, String)>, entries: u64) -> Option<Stream> {
         let number = u32::try_from(self.out.streams).unwrap_or(u32::MAX);
         self.out.streams += 1;
         let given = pairs.iter().filter(|(n, _)| n != SERVICE_NAME).count();
-        add_service_name(&mut pairs);
+        add_service_name(&mut pairs, &self.limits.policy);
         self.builder.clear();
         for (name, value) in &pairs {
             self.builder.push(name, value);
@@ -218,7 +225,7 @@ impl<'a> Collector<'a> {
             return None;
         }
         let hash = key_hash(self.tenant, labels.as_bytes());
-        let level = level::of_pairs(labels.iter()).map(str::to_owned);
+        let level = level::of_pairs(&self.limits.policy.level_fields, labels.iter()).map(str::to_owned);
         Some(Stream { number, hash, labels, level })
     }
 
@@ -226,6 +233,17 @@ impl<'a> Collector<'a> {
         let l = self.limits;
         if self.tenant == TENANT_OWN && labels.get("source") == Some(AUDIT_SOURCE) {
             return Some(format!("stream '{labels}' belongs to the audit trail, which only Trine writes"));
+        }
+        if labels.is_empty() {
+            return Some("error at least one label pair is required per stream".to_owned());
+        }
+        let enforced = l.policy.enforced_labels.iter().map(String::as_str);
+        let missing = enforced.filter(|name| labels.get(name).is_none()).collect::<Vec<_>>().join(",");
+        if !missing.is_empty() {
+            return Some(format!(
+                "missing required labels '{missing}' for user '{}' for stream '{labels}'",
+                self.tenant
+            ));
         }
         if given > l.labels {
             return Some(format!("entry for stream '{labels}' has {given} label names; limit {}", l.labels));
@@ -247,6 +265,7 @@ impl<'a> Collector<'a> {
     /// Adds an entry of `stream`. `time_ns` 0 means now.
     pub(crate) fn entry<T: AsRef<str>>(&mut self, stream: &Stream, time_ns: i64, line: &str, metadata: &[(T, T)]) {
         self.out.entries += 1;
+        let line = &*self.limits.truncated(line);
         if let Some((reason, text)) = self.bad_entry(stream, time_ns, line, metadata) {
             self.out.refused.add(reason, 1, || text);
             return;
@@ -259,11 +278,12 @@ impl<'a> Collector<'a> {
             }
         };
         self.values.clear();
+        let policy = &*self.limits.policy;
         let mut explicit = None;
         for (name, value) in metadata.iter().map(|(name, value)| (name.as_ref(), value.as_ref())) {
             if value.is_empty() {
                 continue;
-            } else if name == level::DETECTED_LEVEL {
+            } else if name == level::DETECTED_LEVEL && policy.adds_levels() {
                 explicit = Some(level::normalize(value).to_owned());
             } else if let Some((_, earlier)) = self.values.iter_mut().find(|(found, _)| found == name) {
                 *earlier = Value::Str(value.to_owned());
@@ -271,8 +291,10 @@ impl<'a> Collector<'a> {
                 self.values.push((name.to_owned(), Value::Str(value.to_owned())));
             }
         }
-        let level = explicit.unwrap_or_else(|| detect(stream, line, metadata));
-        self.values.push((level::DETECTED_LEVEL.to_owned(), Value::Str(level)));
+        if policy.adds_levels() {
+            let level = explicit.unwrap_or_else(|| detect(&policy.level_fields, stream, line, metadata));
+            self.values.push((level::DETECTED_LEVEL.to_owned(), Value::Str(level)));
+        }
         let key = StreamKey { number: stream.number, key: stream.labels.as_bytes(), hash: stream.hash };
         let attrs = self.values.iter().map(|(n, v)| (Scope::Record, n.as_str(), v));
         self.split.row(slot, key, time_ns, line.as_bytes(), attrs);
@@ -288,6 +310,7 @@ impl<'a> Collector<'a> {
     ) -> Option<(&'static str, String)> {
         let (l, labels) = (self.limits, &stream.labels);
         let metadata_bytes = bytes_of(metadata);
+        let metadata_bytes_max = l.metadata_bytes.min(ENTRY_BYTES_MAX.saturating_sub(line.len()));
         let (reason, text) = if line.len() > l.line_bytes {
             (
                 "line_too_long",
@@ -310,12 +333,16 @@ impl<'a> Collector<'a> {
         } else if time_ns > l.newest_ns {
             let text = format!("entry for stream '{labels}' has timestamp too new: {}", rfc3339_text(time_ns));
             ("too_far_in_future", text)
-        } else if metadata_bytes > l.metadata_bytes {
+        } else if !metadata.is_empty() && !l.policy.allows_metadata {
+            let text = format!(
+                "stream '{labels}' includes structured metadata, but this feature is disallowed; the limit `logs.allow_structured_metadata` allows it"
+            );
+            (METADATA_TOO_LARGE, text)
+        } else if metadata_bytes > metadata_bytes_max {
             (
                 METADATA_TOO_LARGE,
                 format!(
-                    "stream '{labels}' has structured metadata too large: '{metadata_bytes}' bytes, limit: '{}' bytes. Please see `limits_config.max_structured_metadata_size` or contact your Loki administrator to increase it.",
-                    l.metadata_bytes
+                    "stream '{labels}' has structured metadata too large: '{metadata_bytes}' bytes, limit: '{metadata_bytes_max}' bytes. Please see `limits_config.max_structured_metadata_size` or contact your Loki administrator to increase it."
                 ),
             )
         } else if metadata.len() > l.metadata_entries {
@@ -365,29 +392,30 @@ pub(crate) fn bytes_of<T: AsRef<str>>(metadata: &[(T, T)]) -> usize {
 }
 
 /// The canonical labels of the stream that a push with these labels goes to; `Err` says what is wrong with them.
-pub(crate) fn stream_labels(text: &str) -> Result<Labels, String> {
+pub(crate) fn stream_labels(text: &str, policy: &LogPolicy) -> Result<Labels, String> {
     let mut pairs = selector::parse_labels(text)?;
     if pairs.iter().all(|(_, v)| v.is_empty()) {
         return Err("at least one label pair is required per stream".to_owned());
     }
-    add_service_name(&mut pairs);
+    add_service_name(&mut pairs, policy);
     Labels::from_pairs(pairs.iter().map(|(n, v)| (n.as_str(), v.as_str()))).map_err(|e| e.to_string())
 }
 
-fn add_service_name(pairs: &mut Vec<(String, String)>) {
-    if pairs.iter().any(|(n, v)| n == SERVICE_NAME && !v.is_empty()) {
+fn add_service_name(pairs: &mut Vec<(String, String)>, policy: &LogPolicy) {
+    if policy.service_labels.is_empty() || pairs.iter().any(|(n, v)| n == SERVICE_NAME && !v.is_empty()) {
         return;
     }
-    let found = SERVICE_LABELS.iter().find_map(|wanted| pairs.iter().find(|(n, v)| n == wanted && !v.is_empty()));
+    let found =
+        policy.service_labels.iter().find_map(|wanted| pairs.iter().find(|(n, v)| n == wanted && !v.is_empty()));
     let name = found.map_or_else(|| "unknown_service".to_owned(), |(_, v)| v.clone());
     pairs.retain(|(n, _)| n != SERVICE_NAME);
     pairs.push((SERVICE_NAME.to_owned(), name));
 }
 
-fn detect<T: AsRef<str>>(stream: &Stream, line: &str, metadata: &[(T, T)]) -> String {
+fn detect<T: AsRef<str>>(fields: &[String], stream: &Stream, line: &str, metadata: &[(T, T)]) -> String {
     let pairs = metadata.iter().map(|(name, value)| (name.as_ref(), value.as_ref()));
-    let named = stream.level.as_deref().or_else(|| level::of_pairs(pairs.clone()));
-    named.unwrap_or_else(|| level::detect(pairs, line)).to_owned()
+    let named = stream.level.as_deref().or_else(|| level::of_pairs(fields, pairs.clone()));
+    named.unwrap_or_else(|| level::detect(fields, pairs, line)).to_owned()
 }
 
 fn show(pairs: &[(String, String)]) -> String {

@@ -1,4 +1,5 @@
 //! Loki: push, the query API, rules and status.
+mod blocked;
 mod detected;
 mod metadata;
 mod params;
@@ -6,9 +7,11 @@ mod patterns;
 mod push;
 pub(crate) mod push_decode;
 mod query;
+mod query_limits;
 mod render;
 mod status;
 mod tail;
+mod tenant_limits;
 
 use axum::Router;
 use trine_query::rules::group::Language;
@@ -50,6 +53,7 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/loki/api/v1/detected_labels", query_route(family, "loki_detected_labels", metadata::detected_labels))
         .route("/loki/api/v1/index/shards", query_route(family, "loki_index_shards", metadata::index_shards))
         .route("/loki/api/v1/patterns", query_route(family, "loki_patterns", patterns::patterns))
+        .route("/config/tenant/v1/limits", get(family, "loki_tenant_limits", tenant_limits::limits))
         .route("/loki/api/v1/tail", get(family, "loki_tail", tail::tail))
         .route("/api/prom/tail", get(family, "loki_tail", tail::tail_legacy))
         .route("/loki/api/v1/delete", later(family, "deletion requests"))

@@ -1,5 +1,6 @@
 //! Syslog over TCP, TLS and UDP. Senders get no answer and have no credentials.
 mod batch;
+mod fields;
 mod framing;
 mod message;
 

@@ -1,6 +1,7 @@
 //! The cluster as the API surfaces see it.
 pub(crate) mod access;
 mod admin;
+mod limits;
 mod rules;
 
 use std::collections::BTreeMap;
@@ -8,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use trine_actors::meta::{self, Claim, META_SHARD, Setting};
+use trine_actors::meta::{self, Claim, META_SHARD};
 use trine_actors::rpc::proto::ReplicaStatus;
 use trine_actors::{Cluster, Refusal};
 use trine_api::backend::{
-    Election, Health, Ingest, OverRate, Read, ReplicaClaim, ShardPart, TenantLimits, Troubles, WriteError,
+    Election, Health, Ingest, LogPolicy, OverRate, Read, ReplicaClaim, ShardPart, TenantLimits, Troubles, WriteError,
 };
 use trine_query::memory::QueryMemory;
 use trine_query::scatter::Scatter;
@@ -86,26 +87,11 @@ impl Ingest for ClusterBackend {
     }
 
     fn limits(&self, tenant: &str) -> TenantLimits {
-        let Some(limits) = self.cluster.limits(tenant) else { return TenantLimits::default() };
-        TenantLimits {
-            series_labels: limits.get(Setting::MetricsLabels),
-            series_label_name_bytes: limits.get(Setting::MetricsLabelNameBytes),
-            series_label_value_bytes: limits.get(Setting::MetricsLabelValueBytes),
-            stream_labels: limits.get(Setting::LogsLabels),
-            stream_label_name_bytes: limits.get(Setting::LogsLabelNameBytes),
-            stream_label_value_bytes: limits.get(Setting::LogsLabelValueBytes),
-            line_bytes: limits.get(Setting::LogsLineBytes),
-            metrics_range_ms: limits.get(Setting::MetricsQueryRange),
-            metrics_query_series: limits.get(Setting::MetricsQuerySeries),
-            metrics_query_samples: limits.get(Setting::MetricsQuerySamples),
-            metrics_query_bytes: limits.get(Setting::MetricsQueryBytes),
-            logs_range_ms: limits.get(Setting::LogsQueryRange),
-            logs_query_series: limits.get(Setting::LogsQuerySeries),
-            logs_query_bytes: limits.get(Setting::LogsQueryBytes),
-            logs_query_entries: limits.get(Setting::LogsQueryEntries),
-            search_range_ms: limits.get(Setting::TracesSearchRange),
-            traces_metrics_range_ms: limits.get(Setting::TracesMetricsRange),
-        }
+        self.cluster.limits(tenant).map(|set| limits::numbers(&set)).unwrap_or_default()
+    }
+
+    fn log_policy(&self, tenant: &str) -> Option<LogPolicy> {
+        self.cluster.limits(tenant)?.logs().map(limits::log_policy)
     }
 
     fn over_rate(&self, tenant: &str, signal: Signal) -> Option<OverRate> {

@@ -1,20 +1,37 @@
 //! Limits by tenant, out of the rows of the settings.
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use trine_store::model::Signal;
 
 use super::bucket::Rate;
-use crate::meta::{Row, Setting, SettingsRows};
+use crate::meta::{LogSettings, Row, Setting, SettingsRows};
 
 /// Limits of one tenant.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TenantLimits(BTreeMap<Setting, u64>);
+#[derive(Clone, Debug, Default)]
+pub struct TenantLimits {
+    numbers: BTreeMap<Setting, u64>,
+    /// The values of [`Setting::LOGS`] that are set.
+    logs: Row,
+    /// The same, compiled at their first use. The table is made anew every second, and kept if nothing has changed.
+    compiled: OnceLock<LogSettings>,
+}
+
+impl PartialEq for TenantLimits {
+    fn eq(&self, other: &Self) -> bool {
+        self.numbers == other.numbers && self.logs == other.logs
+    }
+}
 
 impl TenantLimits {
     /// The value of a limit; 0 if it is off.
     pub fn get(&self, limit: Setting) -> u64 {
-        self.0.get(&limit).copied().unwrap_or(0)
+        self.numbers.get(&limit).copied().unwrap_or(0)
+    }
+
+    /// Switches, lists and rules for logs; `None` if none of them is set.
+    pub fn logs(&self) -> Option<&LogSettings> {
+        (!self.logs.is_empty()).then(|| self.compiled.get_or_init(|| LogSettings::from(&self.logs)))
     }
 
     /// Samples a second for metrics, bytes a second for logs and traces.
@@ -41,7 +58,7 @@ impl TenantLimits {
 }
 
 /// Limits of all tenants.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq)]
 pub(super) struct LimitsTable {
     /// Limits of the tenants without a row; `None` if they have none.
     others: Option<Arc<TenantLimits>>,
@@ -51,11 +68,12 @@ pub(super) struct LimitsTable {
 impl From<&SettingsRows> for LimitsTable {
     fn from(rows: &SettingsRows) -> Self {
         let limits = |own: Option<&Row>| {
-            let value =
-                |limit: Setting| own.and_then(|row| row.get(&limit)).or_else(|| rows.cluster.get(&limit))?.number();
-            let set = Setting::LIMITS.into_iter().filter_map(|limit| Some((limit, value(limit).filter(|v| *v > 0)?)));
-            let set: BTreeMap<Setting, u64> = set.collect();
-            (!set.is_empty()).then(|| Arc::new(TenantLimits(set)))
+            let value = |limit: Setting| own.and_then(|row| row.get(&limit)).or_else(|| rows.cluster.get(&limit));
+            let number = |limit: Setting| Some((limit, value(limit)?.number().filter(|number| *number > 0)?));
+            let numbers: BTreeMap<Setting, u64> = Setting::LIMITS.into_iter().filter_map(number).collect();
+            let logs: Row = Setting::LOGS.into_iter().filter_map(|name| Some((name, value(name)?.clone()))).collect();
+            let is_any = !numbers.is_empty() || !logs.is_empty();
+            is_any.then(|| Arc::new(TenantLimits { numbers, logs, compiled: OnceLock::new() }))
         };
         let tenants = rows.tenants.iter().map(|(tenant, row)| (tenant.clone(), limits(Some(row)))).collect();
         Self { others: limits(None), tenants }

@@ -2,10 +2,12 @@
 //!
 //! A change that shortens a retention or takes copies away deletes data, so it waits and can be undone until it is in force. The leader of the
 //! metadata enforces it by the clocks of all nodes.
+mod document;
 mod generator;
 mod import;
 mod limit;
 mod list;
+mod logs;
 mod setting;
 mod value;
 
@@ -14,7 +16,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use trine_store::model::TENANT_BYTES_MAX;
 
+pub use document::{AttributeAction, AttributeRule, BlockedQuery, DocumentError, OtlpRules};
 pub use import::{ImportError, ImportedLimits, LimitsSource, import_limits};
+pub use logs::LogSettings;
 pub use setting::{Setting, SettingError, hours_of};
 pub use value::SettingValue;
 

@@ -68,6 +68,7 @@ pub const RULES: &[(&str, Rule, Family)] = {
         ("/loki/api/v1/delete*", R::Admin, F::Loki),
         ("/loki/api/v1/*", R::Read, F::Loki),
         ("/api/prom/*", R::Read, F::Loki),
+        ("/config/tenant/v1/limits", R::Read, F::Loki),
         // Tempo.
         ("/api/traces", R::Write, F::Tempo),
         ("/api/v2/spans", R::Write, F::Tempo),

@@ -41,7 +41,8 @@ async fn decide(api: &Api, body: &[u8]) -> Result<AdminSpread, String> {
     let request: SpreadRequest = json_body::parse_object(body).map_err(|e| format!("not a spread request: {e}"))?;
     let tenant = request.tenant.as_deref().unwrap_or(TENANT_DEFAULT);
     check_name(tenant).map_err(|e| e.to_string())?;
-    let labels = stream_labels(&request.stream).map_err(|e| format!("stream {:?}: {e}", request.stream))?;
+    let labels = stream_labels(&request.stream, &api.log_policy(tenant))
+        .map_err(|e| format!("stream {:?}: {e}", request.stream))?;
     let from_ns = match request.from_unix_ms {
         None => 0,
         Some(ms) if ms > 0 => ms.checked_mul(NS_PER_MS).ok_or_else(|| format!("from_unix_ms is too large: {ms}"))?,

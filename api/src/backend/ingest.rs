@@ -6,7 +6,7 @@ use bytes::Bytes;
 use trine_store::model::{Signal, Slot, Spreads, TenantDemotions};
 use trine_store::shard::PartOutcome;
 
-use super::{OverRate, TenantLimits};
+use super::{LogPolicy, OverRate, TenantLimits};
 
 /// Stores facts in the cluster.
 #[async_trait]
@@ -31,6 +31,11 @@ pub trait Ingest: Send + Sync + 'static {
     /// Returns the limits that an operator has set for a tenant.
     fn limits(&self, _tenant: &str) -> TenantLimits {
         TenantLimits::default()
+    }
+
+    /// Returns the switches, lists and rules that an operator has set for a tenant's logs; `None` if the defaults count.
+    fn log_policy(&self, _tenant: &str) -> Option<LogPolicy> {
+        None
     }
 
     /// Returns the refusal of a request that comes now, if this node knows already that its tenant is over its rate.

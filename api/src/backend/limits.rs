@@ -13,6 +13,13 @@ pub struct TenantLimits {
     pub stream_label_name_bytes: u64,
     pub stream_label_value_bytes: u64,
     pub line_bytes: u64,
+    /// Structured metadata of a line.
+    pub metadata_bytes: u64,
+    pub metadata_entries: u64,
+    /// Age from which on a new line is refused.
+    pub line_age_ms: u64,
+    /// Time by which a line may lie in the future.
+    pub line_future_ms: u64,
     /// Time range of a PromQL query.
     pub metrics_range_ms: u64,
     pub metrics_query_series: u64,
@@ -21,6 +28,12 @@ pub struct TenantLimits {
     pub metrics_query_bytes: u64,
     /// Time range of a LogQL query.
     pub logs_range_ms: u64,
+    /// Age of the oldest lines that LogQL queries see.
+    pub logs_lookback_ms: u64,
+    /// Range of a range aggregation in LogQL.
+    pub logs_interval_ms: u64,
+    /// Running time of a LogQL query.
+    pub logs_timeout_ms: u64,
     pub logs_query_series: u64,
     /// Bytes of the streams that a LogQL query selects.
     pub logs_query_bytes: u64,
@@ -55,6 +68,13 @@ impl TenantLimits {
             metrics_query_series: stricter(self.metrics_query_series, other.metrics_query_series),
             metrics_query_samples: stricter(self.metrics_query_samples, other.metrics_query_samples),
             metrics_query_bytes: stricter(self.metrics_query_bytes, other.metrics_query_bytes),
+            metadata_bytes: stricter(self.metadata_bytes, other.metadata_bytes),
+            metadata_entries: stricter(self.metadata_entries, other.metadata_entries),
+            line_age_ms: stricter(self.line_age_ms, other.line_age_ms),
+            line_future_ms: stricter(self.line_future_ms, other.line_future_ms),
+            logs_lookback_ms: stricter(self.logs_lookback_ms, other.logs_lookback_ms),
+            logs_interval_ms: stricter(self.logs_interval_ms, other.logs_interval_ms),
+            logs_timeout_ms: stricter(self.logs_timeout_ms, other.logs_timeout_ms),
             logs_range_ms: stricter(self.logs_range_ms, other.logs_range_ms),
             logs_query_series: stricter(self.logs_query_series, other.logs_query_series),
             logs_query_bytes: stricter(self.logs_query_bytes, other.logs_query_bytes),

@@ -5,23 +5,6 @@ pub(crate) const DETECTED_LEVEL: &str = "detected_level";
 /// What is said of a line that tells nothing.
 pub(crate) const UNKNOWN: &str = "unknown";
 
-/// Names of labels, metadata and fields that hold a level, best first.
-pub(crate) const FIELD_NAMES: [&str; 14] = [
-    "level",
-    "LEVEL",
-    "Level",
-    "log.level",
-    "severity",
-    "SEVERITY",
-    "Severity",
-    "SeverityText",
-    "lvl",
-    "LVL",
-    "Lvl",
-    "severity_text",
-    "Severity_Text",
-    "SEVERITY_TEXT",
-];
 /// Structured metadata with OpenTelemetry's number of a level.
 const SEVERITY_NUMBER: &str = "severity_number";
 
@@ -56,16 +39,23 @@ pub(crate) fn normalize(text: &str) -> &str {
     level_of(&VALUES, text).unwrap_or(text)
 }
 
-/// The level that labels or structured metadata name. The order of [`FIELD_NAMES`] decides, not that of the pairs.
-pub(crate) fn of_pairs<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Option<&'a str> {
-    let value = |wanted: &&str| pairs.clone().find(|(name, value)| name == wanted && !value.is_empty());
-    FIELD_NAMES.iter().find_map(value).map(|(_, value)| normalize(value))
+/// The level that labels or structured metadata name. The order of `fields` decides, not that of the pairs.
+pub(crate) fn of_pairs<'a>(
+    fields: &[String],
+    pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone,
+) -> Option<&'a str> {
+    let value = |wanted: &String| pairs.clone().find(|(name, value)| name == wanted && !value.is_empty());
+    fields.iter().find_map(value).map(|(_, value)| normalize(value))
 }
 
 /// The level of an entry that names none: by OpenTelemetry's number in its metadata, or by its line.
-pub(crate) fn detect<'a>(mut metadata: impl Iterator<Item = (&'a str, &'a str)>, line: &str) -> &'static str {
+pub(crate) fn detect<'a>(
+    fields: &[String],
+    mut metadata: impl Iterator<Item = (&'a str, &'a str)>,
+    line: &str,
+) -> &'static str {
     let number = metadata.find(|(name, value)| *name == SEVERITY_NUMBER && !value.is_empty());
-    number.map_or_else(|| of_line(line), |(_, number)| of_severity_number(number))
+    number.map_or_else(|| of_line(fields, line), |(_, number)| of_severity_number(number))
 }
 
 /// The level that OpenTelemetry's severity number stands for. Loki takes any other text for `info`.
@@ -82,15 +72,15 @@ fn of_severity_number(number: &str) -> &'static str {
 }
 
 /// The level that a line tells, or `unknown`.
-fn of_line(line: &str) -> &'static str {
+fn of_line(fields: &[String], line: &str) -> &'static str {
     let text = line.trim_ascii();
     let is_json = text.starts_with('{') && text.ends_with('}');
-    let field = if is_json { json_field(text) } else { logfmt_field(line) };
+    let field = if is_json { json_field(fields, text) } else { logfmt_field(fields, line) };
     field.and_then(|value| level_of(&VALUES, value)).or_else(|| first_word(line)).unwrap_or(UNKNOWN)
 }
 
 /// The first string under a level name, at depth one or two.
-fn json_field(line: &str) -> Option<&str> {
+fn json_field<'a>(fields: &[String], line: &'a str) -> Option<&'a str> {
     let bytes = line.as_bytes();
     let (mut at, mut depth) = (0, 0u32);
     let mut name: Option<&str> = None;
@@ -111,7 +101,7 @@ fn json_field(line: &str) -> Option<&str> {
                 }
                 let text = line.get(from..at.min(line.len()))?;
                 if let Some(found) = name.take() {
-                    if FIELD_NAMES.contains(&found) {
+                    if fields.iter().any(|field| field == found) {
                         return Some(text);
                     }
                 } else if depth <= 2 && line.get(at + 1..)?.trim_start().starts_with(':') {
@@ -137,8 +127,8 @@ fn json_field(line: &str) -> Option<&str> {
 }
 
 /// The value of the best level name, in any case, among the pairs up to the first mistake.
-fn logfmt_field(line: &str) -> Option<&str> {
-    let rank = |key: &str| FIELD_NAMES.iter().position(|name| name.eq_ignore_ascii_case(key));
+fn logfmt_field<'a>(fields: &[String], line: &'a str) -> Option<&'a str> {
+    let rank = |key: &str| fields.iter().position(|name| name.eq_ignore_ascii_case(key));
     let mut best: Option<(usize, &str)> = None;
     let mut rest = line;
     while let Some((key, value, behind)) = logfmt_pair(rest) {
@@ -209,6 +199,11 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::backend::LogPolicy;
+
+    fn of_line(line: &str) -> &'static str {
+        super::of_line(&LogPolicy::usual().level_fields, line)
+    }
 
     #[test]
     fn fields_of_a_line_tell_its_level() {
@@ -233,12 +228,13 @@ mod tests {
 
     #[test]
     fn names_count_by_their_order() {
+        let fields = LogPolicy::default().level_fields;
         for (pairs, level) in [
             (&[("severity", "error"), ("level", "WARNING")][..], Some("warn")),
             (&[("level", ""), ("Lvl", "notice")], Some("notice")),
             (&[("log_level", "error"), ("loglevel", "error")], None),
         ] {
-            assert_eq!(of_pairs(pairs.iter().copied()), level, "{pairs:?}");
+            assert_eq!(of_pairs(&fields, pairs.iter().copied()), level, "{pairs:?}");
         }
         for (line, level) in [
             ("lvl=debug severity=error level=info", "info"),
@@ -254,9 +250,9 @@ mod tests {
             assert_eq!(of_line(line), level, "{line}");
         }
         for (number, level) in [("9", "info"), ("17", "error"), ("0", "unknown"), ("25", "unknown")] {
-            assert_eq!(detect([("severity_number", number)].into_iter(), "warn"), level, "{number}");
+            assert_eq!(detect(&fields, [("severity_number", number)].into_iter(), "warn"), level, "{number}");
         }
-        assert_eq!(detect([("a", "9")].into_iter(), "warn"), "warn");
+        assert_eq!(detect(&fields, [("a", "9")].into_iter(), "warn"), "warn");
     }
 
     #[test]

@@ -13,7 +13,7 @@ use trine_store::model::Labels;
 use self::line::Parser;
 use self::value_type::ValueType;
 use super::metadata::required_query;
-use super::params;
+use super::{params, query_limits};
 use crate::call::{Call, Outcome};
 use crate::error::ApiError;
 use crate::json::{push_json_list, push_json_str, push_json_strs};
@@ -42,19 +42,22 @@ const FIELDS_FACTOR: u64 = 4;
 async fn detect(call: &Call) -> Result<(Fields, usize, Completeness, Charge), ApiError> {
     let (start_ns, end_ns) = params::range(call)?;
     let limit = params::limit(call, &["limit", "field_limit"], LIMIT)?;
+    let lines_max = usize::try_from(query_limits::bounds(call)?.logs_query_entries).unwrap_or(usize::MAX);
     let query = LogQuery {
         query: required_query(call)?.to_owned(),
         start_ns,
         end_ns,
         step_ms: params::step_ms(call, start_ns, end_ns)?,
         interval_ns: 0,
-        limit: params::limit(call, &["line_limit"], LINES)?.min(call.api.config_of(&call.tenant).log_entries_max),
+        limit: params::limit(call, &["line_limit"], LINES)?.min(lines_max),
         direction: Direction::Backward,
     };
-    if let Expr::Metric(_) = logql::parse(&query.query)? {
+    let expr = logql::parse(&query.query)?;
+    if let Expr::Metric(_) = expr {
         return Err(ApiError::BadRequest("only log selector is supported".to_owned()));
     }
-    let ctx = call.context(None);
+    query_limits::check_query(call, &query.query, &expr)?;
+    let ctx = query_limits::context(call)?;
     let answer = logql::query_range(&call.scatter(), &ctx, &query).await?;
     // Names and values of all fields once more, and a line as JSON.
     let held = ctx.memory.charge(FIELDS_FACTOR * answer.held.bytes()).map_err(trine_query::Error::from)?;

@@ -3,7 +3,7 @@ use trine_query::logql::ast::Expr;
 use trine_query::logql::{self, Metadata, VolumeBy, VolumeQuery};
 use trine_query::scatter::QueryContext;
 
-use super::{params, render};
+use super::{params, query_limits, render};
 use crate::call::{Call, Outcome};
 use crate::error::ApiError;
 use crate::json::{push_json_list, push_json_map, push_json_str};
@@ -57,7 +57,7 @@ fn is_everything(text: &str) -> bool {
 
 async fn names(call: Call, legacy: bool) -> Outcome {
     let (start_ns, end_ns) = params::range(&call)?;
-    let ctx = call.context(None);
+    let ctx = query_limits::context(&call)?;
     let answer = logql::labels(&call.scatter(), &ctx, selector(&call)?, start_ns, end_ns).await?;
     strings(&ctx, &answer, legacy)
 }
@@ -65,7 +65,7 @@ async fn names(call: Call, legacy: bool) -> Outcome {
 async fn values(call: Call, legacy: bool) -> Outcome {
     let (start_ns, end_ns) = params::range(&call)?;
     let name = call.path("name").to_owned();
-    let ctx = call.context(None);
+    let ctx = query_limits::context(&call)?;
     let answer = logql::label_values(&call.scatter(), &ctx, &name, selector(&call)?, start_ns, end_ns).await?;
     strings(&ctx, &answer, legacy)
 }
@@ -105,7 +105,7 @@ pub(super) async fn series(call: Call) -> Outcome {
             sets.push(logql::parse_selector(check_selector(text)?)?);
         }
     }
-    let ctx = call.context(None);
+    let ctx = query_limits::context(&call)?;
     let answer = logql::series(&call.scatter(), &ctx, &sets, start_ns, end_ns).await?;
     let mut writer = render::open(&ctx);
     writer.list(&answer.value, |out, labels| push_json_map(out, labels.iter()))?;
@@ -133,7 +133,7 @@ pub(super) async fn index_shards(call: Call) -> Outcome {
 async fn stats(call: &Call, wrap: impl FnOnce(String) -> String) -> Outcome {
     let (start_ns, end_ns) = params::range(call)?;
     let query = check_selector(required_query(call)?)?;
-    let answer = logql::index_stats(&call.scatter(), &call.context(None), query, start_ns, end_ns).await?;
+    let answer = logql::index_stats(&call.scatter(), &query_limits::context(call)?, query, start_ns, end_ns).await?;
     let s = answer.value;
     let body = format!(
         "{{\"streams\":{},\"chunks\":{},\"bytes\":{},\"entries\":{}}}",
@@ -174,7 +174,7 @@ async fn volumes(call: Call, over_time: bool) -> Outcome {
         by,
         step_ms: if over_time { Some(params::step_ms(&call, start_ns, end_ns)?) } else { None },
     };
-    let ctx = call.context(None);
+    let ctx = query_limits::context(&call)?;
     let answer = logql::index_volume(&call.scatter(), &ctx, &query).await?;
     // As the contract has it: a matrix whose every series has one point is a vector.
     let matrix = over_time && answer.value.iter().any(|v| v.points.len() != 1);
@@ -186,7 +186,7 @@ async fn volumes(call: Call, over_time: bool) -> Outcome {
 /// `/loki/api/v1/detected_labels`: not wrapped; labels that only number things are hidden.
 pub(super) async fn detected_labels(call: Call) -> Outcome {
     let (start_ns, end_ns) = params::range(&call)?;
-    let (scatter, ctx, selector) = (call.scatter(), call.context(None), selector(&call)?);
+    let (scatter, ctx, selector) = (call.scatter(), query_limits::context(&call)?, selector(&call)?);
     let names = logql::labels(&scatter, &ctx, selector, start_ns, end_ns).await?;
     let mut detected: Vec<(String, usize)> = Vec::new();
     for name in names.value.into_iter().take(DETECTED_LABELS_MAX) {

@@ -1,6 +1,7 @@
 //! Parameters of Loki's query endpoints.
 use trine_query::logql::{Direction, SeriesLimit};
 
+use super::query_limits;
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::time::{loki_time_ns, prom_duration_ms, seconds_or_duration_ms};
@@ -34,8 +35,20 @@ pub(super) fn wrong_units(call: &Call) -> impl Iterator<Item = String> {
     of_ns.filter_map(|(name, text)| units::warning(name, text, Unit::Nanoseconds))
 }
 
-/// `start`, `end` or `since`, in ns.
+/// The part of the range that the request may see, in ns. If there is none, an empty range at the time 0.
 pub(super) fn range(call: &Call) -> Result<(i64, i64), ApiError> {
+    Ok(visible_range(call)?.unwrap_or_default())
+}
+
+/// The part of the range that the request may see; `None` if all of it is too old.
+pub(super) fn visible_range(call: &Call) -> Result<Option<(i64, i64)>, ApiError> {
+    let (start_ns, end_ns) = whole_range(call)?;
+    let oldest_ns = query_limits::oldest_ns(call)?;
+    Ok((end_ns >= oldest_ns).then_some((start_ns.max(oldest_ns), end_ns)))
+}
+
+/// `start`, `end` or `since`, in ns.
+fn whole_range(call: &Call) -> Result<(i64, i64), ApiError> {
     let now_ns = call.api.now_ns();
     let since_ns = match call.params.get("since") {
         None => SINCE_NS,
@@ -114,17 +127,16 @@ pub(super) fn categorize(call: &Call) -> bool {
 
 /// The configured limit of series. Logs Drilldown shows the first ones of a field with many values, so it gets them.
 pub(super) fn series_limit(call: &Call) -> SeriesLimit {
-    let mut tags = call.header("x-query-tags").split(',').filter_map(|tag| tag.split_once('='));
-    let truncates = tags.any(|(name, value)| {
-        name.trim().eq_ignore_ascii_case("source") && value.trim().eq_ignore_ascii_case("grafana-lokiexplore-app")
+    let truncates = query_limits::tags(call).any(|(name, value)| {
+        name.eq_ignore_ascii_case("source") && value.eq_ignore_ascii_case("grafana-lokiexplore-app")
     });
     SeriesLimit { max: call.api.config_of(&call.tenant).log_series_max, truncates }
 }
 
 /// Refuses more lines than the configuration allows.
 pub(super) fn check_lines(call: &Call, limit: usize) -> Result<(), ApiError> {
-    let max = call.api.config_of(&call.tenant).log_entries_max;
-    if limit <= max {
+    let max = query_limits::bounds(call)?.logs_query_entries;
+    if limit as u64 <= max {
         return Ok(());
     }
     Err(bad(format!("max entries limit per query exceeded, limit > max_entries_limit_per_query ({limit} > {max})")))
@@ -132,7 +144,7 @@ pub(super) fn check_lines(call: &Call, limit: usize) -> Result<(), ApiError> {
 
 /// Refuses ranges beyond the configured limit.
 pub(super) fn check_range(call: &Call, start_ns: i64, end_ns: i64) -> Result<(), ApiError> {
-    let max_ms = call.api.config_of(&call.tenant).log_query_range_ms_max;
+    let max_ms = i64::try_from(query_limits::bounds(call)?.logs_range_ms).unwrap_or(i64::MAX);
     let range_ms = end_ns.saturating_sub(start_ns) / 1_000_000;
     if max_ms > 0 && range_ms > max_ms {
         let units: String = wrong_units(call).map(|warning| format!("; {warning}")).collect();

@@ -2,7 +2,7 @@
 use trine_query::logql;
 
 use super::metadata::{check_selector, required_query};
-use super::{params, render};
+use super::{params, query_limits, render};
 use crate::call::{Call, Outcome};
 use crate::json::{push_json_list, push_json_str};
 
@@ -15,7 +15,7 @@ pub(super) async fn patterns(call: Call) -> Outcome {
     params::check_range(&call, start_ns, end_ns)?;
     let selector = check_selector(required_query(&call)?)?;
     let step_ns = (params::step_ms(&call, start_ns, end_ns)? / 1000).max(STEP_S_MIN).saturating_mul(NS);
-    let ctx = call.context(None);
+    let ctx = query_limits::context(&call)?;
     super::query::check_bytes(&call, &ctx, &logql::parse(selector)?, (start_ns, end_ns)).await?;
     let found = logql::patterns(&call.scatter(), &ctx, selector, (start_ns, end_ns, step_ns)).await?;
     let mut writer = render::open(&ctx);

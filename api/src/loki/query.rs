@@ -1,12 +1,13 @@
 //! `query`, `query_range`, their first version, and `format_query`.
+use std::sync::Arc;
 use std::time::Instant;
 
 use http::StatusCode;
 use trine_query::logql::ast::{Expr, LogExpr};
-use trine_query::logql::{self, LogAnswer, LogInstant, LogQuery, LogValue};
-use trine_query::scatter::QueryContext;
+use trine_query::logql::{self, LogAnswer, LogInstant, LogQuery, LogStats, LogValue};
+use trine_query::scatter::{Completeness, QueryContext};
 
-use super::{params, render};
+use super::{params, query_limits, render};
 use crate::call::{Call, Outcome};
 use crate::error::ApiError;
 use crate::json::{push_json_list, push_json_str};
@@ -35,8 +36,12 @@ pub(super) async fn instant(call: Call) -> Outcome {
         limit: params::line_limit(&call)?,
         direction: params::direction(&call)?,
     };
-    let ctx = call.context(None);
+    let ctx = query_limits::context(&call)?;
     if let Ok(expr) = logql::parse(&query.query) {
+        query_limits::check_query(&call, &query.query, &expr)?;
+        if matches!(expr, Expr::Metric(_)) && query.time_ns < query_limits::oldest_ns(&call)? {
+            return render::answer(&ctx, &empty(&ctx, LogValue::Vector(Vec::new())), false, started.elapsed());
+        }
         check_bytes(&call, &ctx, &expr, (query.time_ns, query.time_ns)).await?;
     }
     let mut answer = logql::instant_within(&call.scatter(), &ctx, &query, params::series_limit(&call)).await?;
@@ -47,14 +52,17 @@ pub(super) async fn instant(call: Call) -> Outcome {
 /// `/loki/api/v1/query_range`.
 pub(super) async fn range(call: Call) -> Outcome {
     let started = Instant::now();
-    let ctx = call.context(None);
+    let ctx = query_limits::context(&call)?;
     let mut answer = run_range(&call, &ctx, query_text(&call)?).await?;
     answer.warnings.extend(params::wrong_units(&call));
     render::answer(&ctx, &answer, params::categorize(&call), started.elapsed())
 }
 
 async fn run_range(call: &Call, ctx: &QueryContext, query: String) -> Result<LogAnswer, ApiError> {
-    let (start_ns, end_ns) = params::range(call)?;
+    let Some((start_ns, end_ns)) = params::visible_range(call)? else {
+        let is_log = matches!(logql::parse(&query)?, Expr::Log(_));
+        return Ok(empty(ctx, if is_log { LogValue::Streams(Vec::new()) } else { LogValue::Matrix(Vec::new()) }));
+    };
     params::check_range(call, start_ns, end_ns)?;
     let mut query = LogQuery {
         step_ms: params::step_ms(call, start_ns, end_ns)?,
@@ -67,6 +75,7 @@ async fn run_range(call: &Call, ctx: &QueryContext, query: String) -> Result<Log
     };
     // A text that does not parse is left to the engine.
     if let Ok(expr) = logql::parse(&query.query) {
+        query_limits::check_query(call, &query.query, &expr)?;
         match &expr {
             Expr::Log(_) => params::check_lines(call, query.limit)?,
             Expr::Metric(_) => (query.start_ns, query.end_ns) = params::to_steps((start_ns, end_ns), query.step_ms),
@@ -76,6 +85,12 @@ async fn run_range(call: &Call, ctx: &QueryContext, query: String) -> Result<Log
     Ok(logql::query_range_within(&call.scatter(), ctx, &query, params::series_limit(call)).await?)
 }
 
+/// The answer to a query for times that the request may not see.
+fn empty(ctx: &QueryContext, value: LogValue) -> LogAnswer {
+    let held = Arc::new(ctx.memory.open());
+    LogAnswer { value, stats: LogStats::default(), warnings: Vec::new(), completeness: Completeness::default(), held }
+}
+
 /// Refuses a query whose streams have more bytes in its time range than the tenant may read.
 pub(super) async fn check_bytes(
     call: &Call,
@@ -83,7 +98,7 @@ pub(super) async fn check_bytes(
     expr: &Expr,
     times_ns: (i64, i64),
 ) -> Result<(), ApiError> {
-    let limit = call.api.limits_of(&call.tenant).logs_query_bytes;
+    let limit = query_limits::bounds(call)?.logs_query_bytes;
     if limit == 0 {
         return Ok(());
     }
@@ -109,7 +124,7 @@ pub(super) async fn legacy(call: Call) -> Outcome {
     if let Some(regexp) = call.params.get("regexp") {
         query.push_str(&format!(" |~ {regexp:?}"));
     }
-    let ctx = call.context(None);
+    let ctx = query_limits::context(&call)?;
     let answer = run_range(&call, &ctx, query).await?;
     let LogValue::Streams(streams) = &answer.value else {
         return Err(ApiError::BadRequest("legacy endpoints only support streams result type".to_owned()));

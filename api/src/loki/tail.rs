@@ -18,7 +18,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use trine_query::logql::{Arrival, Tail};
 
 use self::backlog::Backlog;
-use super::params;
+use super::{params, query_limits};
 use crate::access;
 use crate::call::{Call, Outcome, scatter_of};
 use crate::credentials::CertifiedNames;
@@ -56,12 +56,13 @@ async fn accept(mut call: Call, form: frame::Form) -> Outcome {
     let limit = params::line_limit(&call)?;
     params::check_lines(&call, limit)?;
     let now_ns = call.api.now_ns();
-    let start_ns = params::time(&call, "start", now_ns - HISTORY_NS)?;
+    let start_ns = params::time(&call, "start", now_ns - HISTORY_NS)?.max(query_limits::oldest_ns(&call)?);
     params::check_range(&call, start_ns, now_ns)?;
-    trine_query::logql::parse(&query)?;
+    query_limits::check_query(&call, &query, &trine_query::logql::parse(&query)?)?;
+    let ctx = query_limits::context(&call)?;
     let handshake = Handshake::of(&call.headers, &mut call.extensions)?;
     let place = call.api.tails().take(&call.tenant)?;
-    let (tail, history) = Tail::begin(&call.scatter(), &call.context(None), &query, (start_ns, limit)).await?;
+    let (tail, history) = Tail::begin(&call.scatter(), &ctx, &query, (start_ns, limit)).await?;
     let mut backlog = Backlog::new(delay_ns);
     backlog.add(history, now_ns);
     let stopping = call.extensions.remove::<Stopping>();

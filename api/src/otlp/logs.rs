@@ -1,6 +1,7 @@
 //! Log records of an OTLP request in Loki's model: some resource attributes are labels, all else structured metadata.
+//! Rules of the tenant give attributes other places.
+use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap};
 
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
@@ -10,9 +11,11 @@ use trine_query::logql::metadata_name;
 
 use super::ids;
 use super::value::text_of;
+use crate::backend::{OtlpRules, Place};
 use crate::budget::Held;
 use crate::error::ApiError;
-use crate::log_entries::{Collector, Entries, EntryLimits, Stream, bytes_of};
+use crate::log_entries::streams::{Pairs, Streams};
+use crate::log_entries::{Collector, Entries, EntryLimits, bytes_of};
 use crate::parts::ShardOf;
 use crate::refusals::Refusals;
 
@@ -48,31 +51,43 @@ pub(crate) fn decode(
     held: &mut Held,
 ) -> Result<Entries, ApiError> {
     let mut collector = Collector::new(tenant, limits, shard_of, held).without(unread);
+    let rules = &limits.policy.otlp;
     for resource_logs in request.resource_logs {
-        let entries: u64 = resource_logs.scope_logs.iter().map(|s| s.log_records.len() as u64).sum();
-        if entries == 0 {
+        if resource_logs.scope_logs.iter().all(|scope| scope.log_records.is_empty()) {
             continue;
         }
-        let (mut labels, mut shared) = (Vec::new(), Vec::new());
-        for kv in resource_logs.resource.unwrap_or_default().attributes {
-            let indexed = INDEXED.contains(&kv.key.as_str());
-            flatten(kv, "", if indexed { &mut labels } else { &mut shared });
-        }
-        // The last value of a name counts.
-        let labels: BTreeMap<String, String> = labels.into_iter().collect();
+        let attributes = resource_logs.resource.unwrap_or_default().attributes;
+        let (labels, shared) = sort(attributes, |key| match !rules.ignores_defaults && INDEXED.contains(&key) {
+            true => Place::Label,
+            false => Place::Metadata.unless_ruled(&rules.resource, key),
+        });
         collector.received(0, bytes_of(&shared));
-        let stream = collector.stream(labels.into_iter().collect(), entries);
+        let mut of_resource = Streams::new(labels, limits);
         for scope_logs in resource_logs.scope_logs {
-            let mut common = shared.clone();
-            push_scope(scope_logs.scope.unwrap_or_default(), &mut common);
-            collector.received(0, bytes_of(&common[shared.len()..]));
-            let common = Common::new(&common, limits);
+            let (labels, metadata) = sort_scope(scope_logs.scope.unwrap_or_default(), rules);
+            collector.received(0, bytes_of(&metadata));
+            let common = Common::new(shared.iter().chain(&metadata), limits);
+            let mut of_scope = of_resource.narrowed(labels, limits);
+            let streams = of_scope.as_mut().unwrap_or(&mut of_resource);
             for record in scope_logs.log_records {
-                add_record(&mut collector, stream.as_ref(), record, &common);
+                add_record(&mut collector, streams, record, &common, rules);
             }
         }
     }
     collector.finish()
+}
+
+/// Sorts attributes into labels and metadata, by their keys as they were sent.
+fn sort(attributes: Vec<KeyValue>, place_of: impl Fn(&str) -> Place) -> (Pairs, Pairs) {
+    let (mut labels, mut metadata) = (Vec::new(), Vec::new());
+    for kv in attributes {
+        match place_of(&kv.key) {
+            Place::Label => flatten(kv, "", &mut labels),
+            Place::Metadata => flatten(kv, "", &mut metadata),
+            Place::Nowhere => {}
+        }
+    }
+    (labels, metadata)
 }
 
 fn flatten(kv: KeyValue, prefix: &str, out: &mut Vec<(String, String)>) {
@@ -89,13 +104,12 @@ fn flatten(kv: KeyValue, prefix: &str, out: &mut Vec<(String, String)>) {
     }
 }
 
-fn push_scope(scope: InstrumentationScope, out: &mut Vec<(String, String)>) {
-    for kv in scope.attributes {
-        flatten(kv, "", out);
-    }
-    push_text("scope_name", scope.name, out);
-    push_text("scope_version", scope.version, out);
-    push_count("scope_dropped_attributes_count", scope.dropped_attributes_count, out);
+fn sort_scope(scope: InstrumentationScope, rules: &OtlpRules) -> (Pairs, Pairs) {
+    let (labels, mut metadata) = sort(scope.attributes, |key| Place::Metadata.unless_ruled(&rules.scope, key));
+    push_text("scope_name", scope.name, &mut metadata);
+    push_text("scope_version", scope.version, &mut metadata);
+    push_count("scope_dropped_attributes_count", scope.dropped_attributes_count, &mut metadata);
+    (labels, metadata)
 }
 
 fn push_text(name: &str, text: String, out: &mut Vec<(String, String)>) {
@@ -118,8 +132,8 @@ struct Common<'a> {
 }
 
 impl<'a> Common<'a> {
-    fn new(metadata: &'a [(String, String)], limits: &EntryLimits) -> Self {
-        let pairs = unique(metadata.iter().map(|(n, v)| (n.as_str(), v.as_str())));
+    fn new(metadata: impl Iterator<Item = &'a (String, String)>, limits: &EntryLimits) -> Self {
+        let pairs = unique(metadata.map(|(n, v)| (n.as_str(), v.as_str())));
         let over = limits.metadata_is_over(&pairs);
         Self { pairs, over }
     }
@@ -142,12 +156,19 @@ fn unique<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<(&'a str, 
 }
 
 /// Adds a record to its stream, or only counts it if the stream was refused.
-fn add_record(collector: &mut Collector<'_>, stream: Option<&Stream>, record: LogRecord, common: &Common<'_>) {
-    let mut metadata = Vec::new();
-    for kv in record.attributes {
-        if record.event_name.is_empty() || kv.key != "event_name" {
-            flatten(kv, "", &mut metadata);
-        }
+fn add_record(
+    collector: &mut Collector<'_>,
+    streams: &mut Streams,
+    record: LogRecord,
+    common: &Common<'_>,
+    rules: &OtlpRules,
+) {
+    let (mut labels, mut metadata) = sort(record.attributes, |key| match key {
+        "event_name" if !record.event_name.is_empty() => Place::Nowhere,
+        _ => Place::Metadata.unless_ruled(&rules.record, key),
+    });
+    if rules.severity_is_label {
+        push_text("severity_text", record.severity_text.clone(), &mut labels);
     }
     let (time, observed) = (record.time_unix_nano, record.observed_time_unix_nano);
     if time != 0 && observed != 0 {
@@ -163,7 +184,7 @@ fn add_record(collector: &mut Collector<'_>, stream: Option<&Stream>, record: Lo
     push_text("event_name", record.event_name, &mut metadata);
     let line = record.body.as_ref().map(text_of).unwrap_or_default();
     collector.received(1, line.len() + bytes_of(&metadata));
-    let Some(stream) = stream else { return };
+    let Some(stream) = streams.of_entry(collector, labels) else { return };
     let own = metadata.iter().map(|(n, v)| (n.as_str(), v.as_str()));
     // The scope's value of a name comes before the resource's, and that before the record's, as in Loki.
     let merged = if common.over { Vec::new() } else { unique(own.chain(common.pairs.iter().copied())) };

@@ -1,20 +1,18 @@
-//! Stores syslog messages as log lines. Host and program become labels, and the rest of the header becomes metadata.
-use std::borrow::Cow;
-use std::collections::HashMap;
+//! Stores syslog messages as log lines.
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
-use trine_query::logql::metadata_name;
 use trine_store::model::{Signal, Slot};
 
 use super::Message;
+use super::fields::Fields;
 use crate::budget::Held;
 use crate::call::decode_off_thread;
 use crate::error::{ApiError, Family};
 use crate::limits::{Piece, check_rate};
-use crate::log_entries::level::DETECTED_LEVEL;
+use crate::log_entries::streams::Streams;
 use crate::log_entries::{Collector, Entries, EntryLimits, bytes_of, not_settled, write};
 use crate::receivers::tenant_without_credentials;
 use crate::state::Api;
@@ -98,37 +96,18 @@ impl Batch {
         let limits = EntryLimits::of_tenant(api, tenant);
         let shard_of = |slot: Slot| api.shard_of(slot);
         let mut collector = Collector::new(tenant, &limits, &shard_of, held);
-        let (mut streams, mut start) = (HashMap::new(), 0);
+        let mut streams = Streams::default();
+        let mut start = 0;
         for &(end, from, arrived_ns) in &self.messages {
             let whole = utf8::lossy(&self.bytes[std::mem::replace(&mut start, end)..end]);
             let message = Message::parse(&whole);
-            let host = if message.host.is_empty() { from.to_string() } else { message.host.to_owned() };
-            let key = (host, message.program.to_owned());
-            let metadata = metadata(&message);
+            let Fields { labels, metadata } = Fields::new(&message, from, &limits.policy);
             collector.received(1, message.text.len() + bytes_of(&metadata));
-            if !streams.contains_key(&key) {
-                let labels = [("host", &*key.0), ("program", &*key.1), ("service_name", &*key.1)];
-                let named = labels.into_iter().filter(|(_, value)| !value.is_empty());
-                let Some(stream) = collector.stream(named.map(|(n, v)| (n.to_owned(), v.to_owned())).collect(), 1)
-                else {
-                    continue;
-                };
-                streams.insert(key.clone(), stream);
-            }
+            let Some(stream) = streams.of_entry(&mut collector, labels) else { continue };
             // A sender with a wrong clock cannot be told, so its lines are kept at their arrival.
             let time_ns = message.time_ns.filter(|time_ns| limits.accepts_time(*time_ns)).unwrap_or(arrived_ns);
-            collector.entry(&streams[&key], time_ns, message.text, &metadata);
+            collector.entry(stream, time_ns, message.text, &metadata);
         }
         collector.finish()
     }
-}
-
-fn metadata<'a>(message: &'a Message<'_>) -> Vec<(Cow<'a, str>, Cow<'a, str>)> {
-    let Message { level, facility, process_id, message_id, .. } = *message;
-    let header =
-        [(DETECTED_LEVEL, level), ("facility", facility), ("process_id", process_id), ("message_id", message_id)];
-    let data = message.data.iter().map(|(id, name, value)| {
-        (Cow::Owned(metadata_name(&format!("{id}_{name}")).into_owned()), Cow::Borrowed(&**value))
-    });
-    header.into_iter().map(|(name, value)| (name.into(), value.into())).chain(data).collect()
 }

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use trine_api::backend::{
-    Election, Health, Ingest, OverRate, Read, ReplicaClaim, ShardPart, TenantLimits, Troubles, WriteError,
+    Election, Health, Ingest, LogPolicy, OverRate, Read, ReplicaClaim, ShardPart, TenantLimits, Troubles, WriteError,
 };
 use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_query::memory::QueryMemory;
@@ -121,6 +121,8 @@ pub(crate) struct Cluster {
     pub(crate) allowance: Mutex<Option<i64>>,
     /// Limits of all tenants.
     pub(crate) limits: Mutex<TenantLimits>,
+    /// Policies for logs, by tenant.
+    pub(crate) policies: Mutex<std::collections::BTreeMap<String, LogPolicy>>,
 }
 
 impl Cluster {
@@ -148,6 +150,7 @@ impl Cluster {
             rules: StoredRules::default(),
             allowance: Mutex::default(),
             limits: Mutex::default(),
+            policies: Mutex::default(),
         }
     }
 }
@@ -162,9 +165,11 @@ struct Views {
 impl Scatter for Views {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, trine_query::Result<Item>> {
         if let Some(stalled) = self.stalled.clone() {
+            let deadline = ctx.deadline;
             return stream::once(async move {
                 let _held = stalled;
-                std::future::pending().await
+                tokio::time::sleep_until(deadline.into()).await;
+                Err(trine_query::Error::Timeout)
             })
             .boxed();
         }
@@ -220,6 +225,10 @@ impl Ingest for Cluster {
 
     fn limits(&self, _tenant: &str) -> TenantLimits {
         *self.limits.lock().unwrap()
+    }
+
+    fn log_policy(&self, tenant: &str) -> Option<LogPolicy> {
+        self.policies.lock().unwrap().get(tenant).cloned()
     }
 
     async fn admit(&self, tenant: &str, signal: Signal, amount: u64) -> Result<(), OverRate> {

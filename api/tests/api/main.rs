@@ -13,6 +13,7 @@ mod json_body;
 mod later;
 mod leaks;
 mod limits;
+mod log_policy;
 mod loki;
 mod notifications;
 mod old_names;

@@ -1,11 +1,11 @@
-//! Syslog of `logger` and `rsyslogd`, and broken messages.
+//! Syslog of `logger` and `rsyslogd`, broken messages, and the settings of the tenant.
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::process::Command;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::harness::{Cluster, Program, free_tcp_ports, installed, output_of, until};
 
@@ -77,4 +77,40 @@ async fn messages_of_real_senders_and_broken_ones_become_lines() {
     drop(until("rsyslog's port", PATIENCE, listens).await);
     logger(input, &["--tcp", "-t", "relayed", "--id=7", "--msgid", "M2", "through rsyslog"]);
     assert_eq!(lines(&cluster, r#"{program="relayed"}"#, 4).await.keys().collect::<Vec<_>>(), ["through rsyslog"]);
+}
+
+#[tokio::test]
+async fn imported_settings_place_fields_cut_lines_and_block_queries() {
+    let cluster = Cluster::start().await;
+    let rules = "[{action: index_label, attributes: [level]}, {attributes: [host]}, {action: drop, regex: 'order_.*|facility'}]";
+    crate::limits::set(&cluster, "default", json!({"logs.syslog_config": rules})).await;
+    let file = cluster.dir().join("overrides.yaml");
+    let overrides = "overrides:\n  default:\n    max_line_size: 10\n    max_line_size_truncate: true\n    \
+        reject_old_samples: false\n    reject_old_samples_max_age: 1h\n    \
+        blocked_queries:\n    - {pattern: secret, regex: true}\n";
+    std::fs::write(&file, overrides).unwrap();
+    let limits = || {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
+        command.args(["admin", "limits"]).env("TRINE_URL", &cluster.nodes[2].url);
+        command
+    };
+    assert!(!output_of(limits().arg("import").arg(&file)).contains("not used"));
+    let shown = output_of(limits().args(["show", "--tenant", "default"]));
+    assert!(shown.contains(r#"[{"pattern":"secret","regex":true}]"#), "{shown}");
+    for node in &cluster.nodes {
+        let in_force = until("the settings on every node", PATIENCE, || async {
+            let text = node.http.get("/config/tenant/v1/limits", &[]).await.text();
+            if text.contains("max_line_size_truncate: true") { Ok(text) } else { Err(text) }
+        });
+        assert!(in_force.await.contains("reject_old_samples: false"));
+        let blocked = node.http.get("/loki/api/v1/query_range", &[("query", r#"{a="b"} |= "secret""#)]).await;
+        assert_eq!((blocked.status, blocked.text().trim()), (400, "query blocked by policy"));
+    }
+    let mut sender = std::net::TcpStream::connect(("127.0.0.1", cluster.receivers["syslog_tcp"])).unwrap();
+    sender.write_all(b"<11>1 - web shop 7 - [order id=\"42\"] a line that is too long\n").unwrap();
+    let found = lines(&cluster, r#"{level="error"}"#, 1).await;
+    let labels = json!({"level": "error", "program": "shop", "service_name": "shop", "detected_level": "error",
+        "host": "web", "process_id": "7"});
+    assert_eq!(found["a line tha"], labels);
+    lines(&cluster, r#"{host="web"}"#, 0).await;
 }

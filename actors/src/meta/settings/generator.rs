@@ -3,10 +3,9 @@ use trine_store::generator::{Feature, Settings};
 
 use super::limit::LimitForm;
 use super::list::{ListForm, NONE, PROCESSORS, items};
-use super::setting::Form;
+use super::setting::{Form, SWITCH};
 use super::{Setting, SettingsRows};
 
-const SWITCH: Form = Form::Word(&["false", "true"]);
 const SPAN_BUCKETS: &str = "0.002,0.004,0.008,0.016,0.032,0.064,0.128,0.256,0.512,1.024,2.048,4.096,8.192,16.384";
 const GRAPH_BUCKETS: &str = "0.1,0.2,0.4,0.8,1.6,3.2,6.4,12.8";
 const PEERS: &str = "peer.service,db.name,db.system,db.system.name";

@@ -17,6 +17,9 @@ const ALL_TENANTS: [&str; 2] = ["defaults", "*"];
 const NO_TENANTS: [&str; 3] =
     ["per_tenant_override_config", "per_tenant_override_period", "user_configurable_overrides"];
 
+/// Keys of Loki that Mimir has, too. Trine has no such limits for metrics.
+const ALSO_OF_MIMIR: [&str; 3] = ["blocked_queries", "creation_grace_period", "max_query_lookback"];
+
 /// System whose file is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LimitsSource {
@@ -96,7 +99,7 @@ impl LimitsSource {
 
     /// Keys of the file, with their settings.
     fn keys(self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let own = Setting::LIMITS.into_iter().filter_map(move |limit| {
+        let own = Setting::limits().filter_map(move |limit| {
             let (signal, key) = limit.name().split_once('.')?;
             (signal == self.signal()).then(|| (key, limit.name()))
         });
@@ -107,6 +110,11 @@ impl LimitsSource {
 
     fn setting(self, key: &str) -> Option<&'static str> {
         self.keys().find(|(known, _)| *known == key).map(|(_, setting)| setting)
+    }
+
+    /// Whether a key speaks for a file of this system.
+    fn knows(self, key: &str) -> bool {
+        self.setting(key).is_some() || (self == Self::Mimir && ALSO_OF_MIMIR.contains(&key))
     }
 }
 
@@ -169,6 +177,11 @@ fn value_of(setting: &str, text: &str) -> String {
     if is_forever { "forever".to_owned() } else { text.to_owned() }
 }
 
+/// Whether the value of a key stays in one piece.
+fn is_document(key: &str) -> bool {
+    Setting::LOGS.into_iter().any(|setting| setting.is_document() && setting.name().strip_prefix("logs.") == Some(key))
+}
+
 /// Keys of nested mappings, joined by dots, with the texts of their values.
 fn flat(place: &str, limits: &Value) -> Result<Texts, ImportError> {
     let limits = match limits {
@@ -179,6 +192,7 @@ fn flat(place: &str, limits: &Value) -> Result<Texts, ImportError> {
     let mut texts = Texts::new();
     for (key, value) in limits {
         match value {
+            _ if is_document(key) => drop(texts.insert(key.clone(), value.to_string())),
             Value::Object(_) => {
                 let inner = flat(place, value)?.into_iter().map(|(name, text)| (format!("{key}.{name}"), text));
                 texts.extend(inner);
@@ -199,7 +213,7 @@ fn flat(place: &str, limits: &Value) -> Result<Texts, ImportError> {
 /// The system that knows the most keys of a file. `named` counts unless another one knows more.
 fn source_of(rows: &[(Option<String>, Texts)], named: Option<LimitsSource>) -> Result<LimitsSource, ImportError> {
     let keys = || rows.iter().flat_map(|(_, texts)| texts.keys());
-    let known = |source: LimitsSource| keys().filter(|key| source.setting(key).is_some()).count();
+    let known = |source: LimitsSource| keys().filter(|key| source.knows(key)).count();
     let most = LimitsSource::ALL.into_iter().map(known).max().unwrap_or(0);
     let mut best = LimitsSource::ALL.into_iter().filter(|source| known(*source) == most);
     let misspelt = |source: &LimitsSource| keys().any(|key| nearest(*source, key).is_some());

@@ -11,6 +11,11 @@ const COUNT_MAX: u64 = 1_000_000_000_000;
 const TEXT_BYTES_MAX: u64 = 64 << 10;
 /// Longest log line: with its labels and metadata it must fit into a part.
 const LINE_BYTES_MAX: u64 = 900 << 10;
+/// Most structured metadata of a line: bytes and pairs.
+const METADATA_BYTES_MAX: u64 = 512 << 10;
+const METADATA_ENTRIES_MAX: u64 = 1024;
+/// Longest time by which a line may lie in the future. No stream of any tenant begins to spread before the newest line.
+const GRACE_MS_MAX: u64 = 86_400_000;
 const RANGE_MS_MAX: u64 = 100 * 365 * 86_400_000;
 const OFF: &str = "off";
 /// Similarity from which on a name is offered in place of another one.
@@ -27,6 +32,8 @@ pub(super) enum LimitForm {
     Megabytes,
     /// A duration. The value has ms.
     Range,
+    /// A duration up to this number of ms.
+    Time(u64),
 }
 
 impl LimitForm {
@@ -36,6 +43,7 @@ impl LimitForm {
             Self::Bytes(most) => format!("a number of bytes from 1 to {most}, such as 256KB, nor `{OFF}`"),
             Self::Megabytes => format!("a number of megabytes, such as 4 or 0.5, nor `{OFF}`"),
             Self::Range => format!("a duration, such as 30d, nor `{OFF}`"),
+            Self::Time(most) => format!("a duration of up to {}, nor `{OFF}`", format_duration_ms(most)),
         }
     }
 
@@ -51,6 +59,7 @@ impl LimitForm {
                 (text.parse().ok().and_then(|mb: f64| rounded(mb * MIB as f64)).or_else(|| bytes(text))?, bytes_max)
             }
             Self::Range => (parse_duration_ms(text).ok()?, RANGE_MS_MAX),
+            Self::Time(most) => (parse_duration_ms(text).ok()?, most),
         };
         (1..=most).contains(&value).then_some(value)
     }
@@ -69,7 +78,7 @@ impl LimitForm {
                 let texts = (0..=9usize).map(|digits| format!("{mb:.digits$}"));
                 texts.into_iter().find(|text| self.parse(text) == Some(value)).unwrap_or_else(|| mb.to_string())
             }
-            Self::Range => format_duration_ms(value),
+            Self::Range | Self::Time(_) => format_duration_ms(value),
         }
     }
 }
@@ -99,20 +108,18 @@ fn bytes(text: &str) -> Option<u64> {
 
 /// Offers the setting whose name is nearest to a wrong one.
 pub(super) fn nearest_hint(name: &str) -> String {
-    let all = Setting::ALL.into_iter().chain(Setting::LIMITS).chain(Setting::GENERATOR).map(Setting::name);
+    let all = Setting::ALL.into_iter().chain(Setting::limits()).chain(Setting::GENERATOR).map(Setting::name);
     let near = all.map(|known| (strsim::jaro_winkler(known, name), known)).filter(|(near, _)| *near >= NEAR);
     // The originals' names have no signal in front.
-    let same_key = Setting::LIMITS
-        .into_iter()
-        .map(Setting::name)
-        .find(|known| known.split_once('.').is_some_and(|(_, key)| key == name));
+    let same_key =
+        Setting::limits().map(Setting::name).find(|known| known.split_once('.').is_some_and(|(_, key)| key == name));
     let nearest = near.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, known)| known);
     same_key.or(nearest).map(|known| format!("; did you mean {known:?}?")).unwrap_or_default()
 }
 
 impl Setting {
     /// Limits per tenant. All are off in a new cluster, and a new cluster's table does not name them.
-    pub const LIMITS: [Self; 26] = [
+    pub const LIMITS: [Self; 33] = [
         Self::MetricsRate,
         Self::MetricsBurst,
         Self::MetricsSeries,
@@ -131,7 +138,14 @@ impl Setting {
         Self::LogsLabelNameBytes,
         Self::LogsLabelValueBytes,
         Self::LogsLineBytes,
+        Self::LogsMetadataBytes,
+        Self::LogsMetadataEntries,
+        Self::LogsAge,
+        Self::LogsGrace,
         Self::LogsQueryRange,
+        Self::LogsQueryLookback,
+        Self::LogsQueryInterval,
+        Self::LogsQueryTimeout,
         Self::LogsQuerySeries,
         Self::LogsQueryBytes,
         Self::LogsQueryEntries,
@@ -167,6 +181,15 @@ impl Setting {
             Self::LogsLabelValueBytes => ("logs.max_label_value_length", text_bytes),
             Self::LogsLineBytes => ("logs.max_line_size", LimitForm::Bytes(LINE_BYTES_MAX)),
             Self::LogsQueryRange => ("logs.max_query_length", LimitForm::Range),
+            Self::LogsMetadataBytes => ("logs.max_structured_metadata_size", LimitForm::Bytes(METADATA_BYTES_MAX)),
+            Self::LogsMetadataEntries => {
+                ("logs.max_structured_metadata_entries_count", LimitForm::Count(METADATA_ENTRIES_MAX))
+            }
+            Self::LogsAge => ("logs.reject_old_samples_max_age", LimitForm::Range),
+            Self::LogsGrace => ("logs.creation_grace_period", LimitForm::Time(GRACE_MS_MAX)),
+            Self::LogsQueryLookback => ("logs.max_query_lookback", LimitForm::Range),
+            Self::LogsQueryInterval => ("logs.max_query_range", LimitForm::Range),
+            Self::LogsQueryTimeout => ("logs.query_timeout", LimitForm::Range),
             Self::LogsQuerySeries => ("logs.max_query_series", count),
             Self::LogsQueryBytes => ("logs.max_query_bytes_read", LimitForm::Bytes(COUNT_MAX * MIB)),
             Self::LogsQueryEntries => ("logs.max_entries_limit_per_query", count),

@@ -8,6 +8,9 @@ const BYTES_MAX: usize = 768;
 /// Longest name of the exemplars' label. With a trace id it must keep to Prometheus' 128 characters.
 const LABEL_BYTES_MAX: usize = 64;
 
+/// Longest mark at the end of a line that was cut.
+const MARK_BYTES_MAX: usize = 64;
+
 /// Tempo's processors, and the metrics of each.
 pub(super) const PROCESSORS: [(&str, &[Feature]); 10] = [
     ("span-metrics", &[Feature::Calls, Feature::Latency, Feature::Size]),
@@ -32,6 +35,10 @@ pub(super) enum ListForm {
     Attribute,
     /// One name of a label.
     Label,
+    /// Names of labels.
+    Labels,
+    /// One short text. Blanks and commas belong to it.
+    Mark,
     /// Rising numbers of seconds.
     Buckets,
 }
@@ -51,23 +58,31 @@ impl ListForm {
             ),
             Self::Attribute => format!("one attribute, nor `{NONE}`"),
             Self::Label => format!("a label name of up to {LABEL_BYTES_MAX} letters, digits and underscores"),
+            Self::Labels => {
+                format!(
+                    "a list of up to {ITEMS_MAX} label names in {BYTES_MAX} bytes, such as app,namespace, nor `{NONE}`"
+                )
+            }
+            Self::Mark => format!("a text of up to {MARK_BYTES_MAX} bytes, nor `{NONE}`"),
             Self::Buckets => format!("a list of 1 to {ITEMS_MAX} rising numbers of seconds, such as 0.1,0.5,2"),
         }
     }
 
     /// Checks a list, and returns it without spaces.
     pub(super) fn parse(self, text: &str) -> Option<String> {
+        let (whole, text) = (text, text.trim());
         let items: Vec<&str> = items(text).collect();
+        let is_word = |item: &&str| item.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         // Brackets and quotes come from a list in the syntax of YAML or JSON.
         let are_names = !text.contains(|c: char| c.is_control() || "[]\"".contains(c));
         let is_sound = match self {
             Self::Processors => items.iter().all(|item| PROCESSORS.iter().any(|(name, _)| name == item)),
             Self::Attributes => are_names,
             Self::Attribute => are_names && items.len() <= 1,
-            Self::Label => {
-                let is_word = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-                items.len() == 1 && is_word && text.len() <= LABEL_BYTES_MAX
-            }
+            Self::Label => items.len() == 1 && is_word(&text) && text.len() <= LABEL_BYTES_MAX,
+            Self::Labels => items.iter().all(is_word),
+            Self::Mark if text.is_empty() => true,
+            Self::Mark => return (whole.len() <= MARK_BYTES_MAX).then(|| whole.to_owned()),
             Self::Buckets => {
                 let bound = |item: &&str| item.parse().ok().filter(|s: &f64| *s == 0.0 || (1e-9..=1e9).contains(s));
                 let bounds: Vec<f64> = items.iter().map(bound).collect::<Option<_>>()?;

@@ -3,8 +3,9 @@ use serde::{Deserialize, Serialize};
 use trine_query::logql::parse_bytes;
 use trine_query::promql::{format_duration_ms, parse_duration_ms};
 
+use super::document::{DocumentError, DocumentForm};
 use super::limit::{LimitForm, nearest_hint};
-use super::list::ListForm;
+use super::list::{ListForm, NONE};
 use super::value::SettingValue;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -114,6 +115,36 @@ pub enum Setting {
     GraphMultiplier,
     GraphThreshold,
     HostIdentifiers,
+    /// Bytes of a line's structured metadata. This and the next six are [`Setting::LIMITS`].
+    LogsMetadataBytes,
+    LogsMetadataEntries,
+    /// Age from which on new lines are refused, in ms.
+    LogsAge,
+    /// Time by which a line may lie in the future, in ms.
+    LogsGrace,
+    /// Age of the oldest lines that queries see, in ms.
+    LogsQueryLookback,
+    /// Range of a range aggregation, in ms.
+    LogsQueryInterval,
+    /// Running time of a query, in ms.
+    LogsQueryTimeout,
+    /// Whether long lines are cut. This and the next twelve are [`Setting::LOGS`].
+    LogsTruncate,
+    LogsTruncateMark,
+    LogsMetadata,
+    LogsRejectOld,
+    LogsServiceLabels,
+    LogsLevels,
+    LogsLevelFields,
+    /// Labels that each stream must have.
+    LogsEnforcedLabels,
+    /// Labels that each selector must name.
+    LogsRequiredLabels,
+    /// Fewest matchers of a selector.
+    LogsMatchers,
+    LogsBlockedQueries,
+    LogsOtlpRules,
+    LogsSyslogRules,
 }
 
 /// Values that a setting takes.
@@ -132,7 +163,10 @@ pub(super) enum Form {
     Limit(LimitForm),
     /// A list with its default.
     List(ListForm, &'static str),
+    Document(DocumentForm),
 }
+
+pub(super) const SWITCH: Form = Form::Word(&["false", "true"]);
 
 const DAY_MINUTES: u64 = 24 * 60;
 
@@ -166,6 +200,8 @@ pub enum SettingError {
     NotOfTenants { setting: Setting },
     #[error("{}: {text:?} is not {}", setting.name(), setting.expected())]
     Value { setting: Setting, text: String },
+    #[error("{}: {mistake}", setting.name())]
+    Document { setting: Setting, mistake: DocumentError },
     #[error("{}: the cluster needs a value; only a tenant's own value can be `default`", setting.name())]
     NoDefault { setting: Setting },
     #[error("the lists of one change may have {bytes_max} bytes together; change fewer tenants at a time")]
@@ -212,11 +248,21 @@ impl Setting {
             Self::BalanceSettle => ("balance.settle", Form::Time(0, DAY_MS), HOUR_MS / 12),
             Self::BalanceDead => ("balance.dead", Form::Time(1_000, 7 * DAY_MS), HOUR_MS / 2),
             Self::AccessMode => ("access.mode", Form::Word(&["off", "observe", "required"]), 0),
-            other => other.generator_row().unwrap_or_else(|| {
+            other => other.generator_row().or_else(|| other.logs_row()).unwrap_or_else(|| {
                 let (name, form) = other.limit_row();
                 (name, Form::Limit(form), 0)
             }),
         }
+    }
+
+    /// The settings that `trine admin limits` shows and imports.
+    pub fn limits() -> impl Iterator<Item = Self> {
+        Self::LIMITS.into_iter().chain(Self::LOGS)
+    }
+
+    /// Whether the value is a document of YAML or JSON.
+    pub(super) fn is_document(self) -> bool {
+        matches!(self.row().1, Form::Document(_))
     }
 
     pub fn name(self) -> &'static str {
@@ -225,7 +271,7 @@ impl Setting {
 
     pub fn from_name(name: &str) -> Result<Self, SettingError> {
         let known =
-            Self::ALL.into_iter().chain(Self::LIMITS).chain(Self::GENERATOR).find(|setting| setting.name() == name);
+            Self::ALL.into_iter().chain(Self::limits()).chain(Self::GENERATOR).find(|setting| setting.name() == name);
         known.ok_or_else(|| SettingError::Unknown { name: name.to_owned() })
     }
 
@@ -236,7 +282,8 @@ impl Setting {
 
     pub(super) fn check_tenant(self, is_of_tenant: bool) -> Result<(), SettingError> {
         let is_generator = Self::GENERATOR.contains(&self) && self != Self::GeneratorInterval;
-        let is_refused = is_of_tenant && !Self::AGES.contains(&self) && !Self::LIMITS.contains(&self) && !is_generator;
+        let is_limit = Self::limits().any(|limit| limit == self);
+        let is_refused = is_of_tenant && !Self::AGES.contains(&self) && !is_limit && !is_generator;
         if is_refused { Err(SettingError::NotOfTenants { setting: self }) } else { Ok(()) }
     }
 
@@ -255,14 +302,19 @@ impl Setting {
             Form::Rate => "`default` or bytes a second, such as 64MiB".to_owned(),
             Form::Limit(form) => form.expected(),
             Form::List(form, _) => form.expected(),
+            Form::Document(_) => format!("a document in YAML or JSON, nor `{NONE}`"),
         }
     }
 
     /// Reads a number or a list; `None` for the `default` of a tenant or of a list.
     pub(super) fn parse_value(self, text: &str, is_of_tenant: bool) -> Result<Option<SettingValue>, SettingError> {
         match self.row().1 {
-            Form::List(..) if text.trim() == "default" => Ok(None),
-            Form::List(form, _) => match form.parse(text.trim()) {
+            Form::List(..) | Form::Document(_) if text.trim() == "default" => Ok(None),
+            Form::Document(form) => match form.parse(text.trim_end()) {
+                Ok(json) => Ok(Some(SettingValue::Text(json))),
+                Err(mistake) => Err(SettingError::Document { setting: self, mistake }),
+            },
+            Form::List(form, _) => match form.parse(text) {
                 Some(list) => Ok(Some(SettingValue::Text(list))),
                 None => Err(SettingError::Value { setting: self, text: text.to_owned() }),
             },
@@ -298,7 +350,7 @@ impl Setting {
             Form::Hours => parse_hours(text),
             Form::Rate => text.parse().ok().or_else(|| parse_bytes(text)).filter(|bytes| *bytes > 0),
             Form::Limit(form) => form.parse(text),
-            Form::List(..) => None,
+            Form::List(..) | Form::Document(_) => None,
         };
         value.map(Some).ok_or_else(|| SettingError::Value { setting: self, text: text.to_owned() })
     }
@@ -315,6 +367,7 @@ impl Setting {
             ),
             Form::Limit(form) => form.text(value),
             Form::List(_, default) => default.to_owned(),
+            Form::Document(_) => NONE.to_owned(),
             Form::Rate if value == 0 => "default".to_owned(),
             Form::Rate if value.is_multiple_of(1 << 20) => format!("{}MiB", value >> 20),
             Form::Rate => format!("{value}B"),

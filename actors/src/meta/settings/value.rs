@@ -11,7 +11,7 @@ const TEXT_FOLLOWS: u64 = u64::MAX;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SettingValue {
     Number(u64),
-    /// Checked names or numbers, with commas between them.
+    /// Checked names or numbers, with commas between them, or a checked document as JSON.
     Text(String),
 }
 

@@ -31,17 +31,17 @@ pub(super) async fn settings(cluster: &Cluster) -> Result<AdminSettings, NotChan
 /// Limits of a tenant with their use. Without a tenant: those of the cluster, then the own values of tenants.
 pub(super) async fn limits(cluster: &Cluster, tenant: Option<&str>) -> Result<AdminLimits, NotChanged> {
     let rows = cluster.settings().await.map_err(refused)?.rows;
-    let limit = |tenant: Option<&String>, setting: Setting, value: u64| AdminLimit {
+    let limit = |tenant: Option<&String>, setting: Setting, value: String| AdminLimit {
         tenant: tenant.cloned(),
         name: setting.name().to_owned(),
-        value: setting.text(value),
+        value,
         used: None,
     };
     let Some(name) = tenant else {
-        let of_cluster = Setting::LIMITS.into_iter().map(|setting| limit(None, setting, rows.get(None, setting)));
+        let of_cluster = Setting::limits().map(|setting| limit(None, setting, rows.text(None, setting)));
         let own = rows.tenants.iter().flat_map(|(tenant, row)| {
-            let limits = row.iter().filter(|(setting, _)| Setting::LIMITS.contains(setting));
-            limits.filter_map(move |(setting, value)| Some(limit(Some(tenant), *setting, value.number()?)))
+            let limits = row.iter().filter(|(setting, _)| Setting::limits().any(|limit| limit == **setting));
+            limits.map(move |(setting, value)| limit(Some(tenant), *setting, setting.show(value)))
         });
         return Ok(AdminLimits { limits: of_cluster.chain(own).collect() });
     };
@@ -62,9 +62,9 @@ pub(super) async fn limits(cluster: &Cluster, tenant: Option<&str>) -> Result<Ad
             _ => None,
         }
     };
-    let limits = Setting::LIMITS.into_iter().map(|setting| {
+    let limits = Setting::limits().map(|setting| {
         let tenant = own.filter(|(_, row)| row.contains_key(&setting)).map(|(tenant, _)| tenant);
-        let value = rows.get(Some(name), setting);
+        let value = rows.text(Some(name), setting);
         AdminLimit { used: used(setting).filter(|_| is_in_force(setting)), ..limit(tenant, setting, value) }
     });
     Ok(AdminLimits { limits: limits.collect() })

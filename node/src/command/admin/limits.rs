@@ -13,6 +13,9 @@ use super::{Client, settings};
 use crate::cli::{LimitsCommand, LimitsSystem, SettingsCommand};
 use crate::error::{Error, io};
 
+/// Most characters of a value in a table. Lists and rules may be much longer.
+const VALUE_CHARS_MAX: usize = 40;
+
 pub(super) async fn run(client: &Client, command: LimitsCommand) -> Result<(), Error> {
     match command {
         LimitsCommand::Show { tenant, json } => {
@@ -87,7 +90,7 @@ fn table(limits: &AdminLimits, tenant: Option<&str>) -> String {
     let mut rows = vec![["TENANT", "LIMIT", "VALUE", "USED"].map(str::to_owned).to_vec()];
     let row = |AdminLimit { tenant: of, name, value, used }: &AdminLimit| {
         let used = used.map_or_else(String::new, |used| used.to_string());
-        vec![of.clone().unwrap_or_else(|| "(all)".to_owned()), name.clone(), value.clone(), used]
+        vec![of.clone().unwrap_or_else(|| "(all)".to_owned()), name.clone(), short(value), used]
     };
     rows.extend(limits.limits.iter().map(row));
     let text = aligned(&rows);
@@ -97,10 +100,14 @@ fn table(limits: &AdminLimits, tenant: Option<&str>) -> String {
     }
 }
 
+fn short(value: &str) -> String {
+    value.char_indices().nth(VALUE_CHARS_MAX).map_or_else(|| value.to_owned(), |(end, _)| format!("{}…", &value[..end]))
+}
+
 fn planned(found: &ImportedLimits) -> String {
     let mut rows = vec![["TENANT", "SETTING", "VALUE"].map(str::to_owned).to_vec()];
     let mut add = |tenant: &str, texts: &BTreeMap<String, String>| {
-        rows.extend(texts.iter().map(|(name, value)| vec![tenant.to_owned(), name.clone(), value.clone()]));
+        rows.extend(texts.iter().map(|(name, value)| vec![tenant.to_owned(), name.clone(), short(value)]));
     };
     add("(all)", &found.cluster);
     found.tenants.iter().for_each(|(tenant, texts)| add(tenant, texts));
