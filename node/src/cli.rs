@@ -73,7 +73,7 @@ pub(crate) enum Command {
     Rules(RulesFlags),
     /// Show the contents of a node's data file.
     Inspect(InspectFlags),
-    /// Export samples as OpenMetrics text, or traces as OTLP.
+    /// Export samples as OpenMetrics text, logs as JSON lines, or traces as OTLP.
     Export(ExportFlags),
     /// Check files of Prometheus before Trine uses them.
     Check(CheckFlags),

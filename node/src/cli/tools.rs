@@ -113,6 +113,8 @@ const EXPORT_EXAMPLES: &str = "Examples:
   trine export --start -1d --output day.om
   trine export --match '{job=\"api\"}' --match up --start 2026-11-01 --end 2026-11-08 | gzip > week.om.gz
   promtool tsdb create-blocks-from openmetrics day.om ./prometheus-data
+  trine export --signal logs --match '{app=\"shop\"} |= \"timeout\"' --start -1d --output shop.jsonl
+  trine export --signal logs --start -1h --to http://127.0.0.1:3100
   trine export --signal traces --start -1h --output ./traces
   trine export --signal traces --match '{ status = error }' --start -1d --to http://127.0.0.1:4318
 
@@ -137,19 +139,19 @@ pub(crate) struct ExportFlags {
     /// Data to export.
     #[arg(long, value_enum, default_value = "metrics")]
     pub(crate) signal: ExportSignal,
-    /// PromQL selector for the series to export, which may be repeated, or one TraceQL search [default: everything].
+    /// PromQL selector for the series to export, which may be repeated, or one LogQL query or TraceQL search [default: everything].
     #[arg(long = "match", value_name = "SELECTOR")]
     pub(crate) selectors: Vec<String>,
-    /// Time of the first sample or trace: an age such as `-1d`, an RFC 3339 time, a date, or Unix time in seconds.
+    /// Time of the first sample, line or trace: an age such as `-1d`, an RFC 3339 time, a date, or Unix time in seconds.
     #[arg(long, allow_hyphen_values = true)]
     pub(crate) start: Moment,
-    /// Time of the last sample or trace [default: now].
+    /// Time of the last sample, line or trace [default: now].
     #[arg(long, allow_hyphen_values = true)]
     pub(crate) end: Option<Moment>,
     /// File to write, or `-` for standard output. An existing file is replaced. For traces: a new or empty directory.
     #[arg(long, default_value = "-")]
     pub(crate) output: PathBuf,
-    /// Send traces to this receiver of OTLP over HTTP. A URL without a path gets `/v1/traces`.
+    /// Send logs to this Loki, or traces to this receiver of OTLP over HTTP. A URL without a path gets the usual one.
     #[arg(long, value_name = "URL", conflicts_with = "output")]
     pub(crate) to: Option<reqwest::Url>,
     /// Header for the receiver, such as `X-Scope-OrgID: team-a`. May be repeated.
@@ -160,5 +162,6 @@ pub(crate) struct ExportFlags {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ExportSignal {
     Metrics,
+    Logs,
     Traces,
 }

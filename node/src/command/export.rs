@@ -1,4 +1,4 @@
-//! `trine export`: samples of a cluster as OpenMetrics text, or its [`traces`] as OTLP.
+//! `trine export`: samples of a cluster as OpenMetrics text, its [`logs`] as JSON, or its [`traces`] as OTLP.
 //!
 //! A metric at a time, read as a stream of chunks: what is held is a frame of them. A metric that a node will not read at once
 //! is read a series at a time, and a series that is too long in windows, so the text's order never changes: families, in them
@@ -7,6 +7,8 @@ mod classic;
 mod destination;
 mod exemplar;
 mod family;
+mod logs;
+mod receiver;
 mod series;
 mod skipped;
 mod source;
@@ -46,12 +48,16 @@ pub(crate) fn run(flags: &ExportFlags) -> Result<(), Error> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
     let source = Source::new(&flags.url, flags.tenant.clone(), &flags.sign_in)?;
-    if flags.signal == ExportSignal::Traces {
-        let summary = runtime.block_on(traces::export(&source, flags, range))?;
+    let summary = match flags.signal {
+        ExportSignal::Metrics => None,
+        ExportSignal::Logs => Some(runtime.block_on(logs::export(&source, flags, range))?),
+        ExportSignal::Traces => Some(runtime.block_on(traces::export(&source, flags, range))?),
+    };
+    if let Some(summary) = summary {
         return writeln!(stderr(), "{summary}").map_err(io("write to standard error"));
     }
     if flags.to.is_some() {
-        return Err(Error::Export("--to works with --signal traces only".into()));
+        return Err(Error::Export("--to works with --signal logs or --signal traces only".into()));
     }
     let selectors = flags.selectors.iter().map(|s| selector(s)).collect::<Result<Vec<_>, _>>()?;
     let left_out = if flags.output == Path::new("-") {

@@ -3,6 +3,7 @@
 #[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
 #[path = "../common/harness.rs"]
 mod harness;
+mod logs;
 mod metrics;
 mod traces;
 

@@ -123,7 +123,22 @@ impl Source {
         if status == reqwest::StatusCode::BAD_REQUEST { Ok(Err(refusal)) } else { Err(Error::Export(refusal)) }
     }
 
-    async fn send(&self, mut request: reqwest::RequestBuilder) -> Result<reqwest::Response, Error> {
+    /// An answer in JSON without an envelope.
+    pub(super) async fn json(&self, path: &str) -> Result<Json, Error> {
+        let reply = self.send(self.http.get(format!("{}{path}", self.url))).await?;
+        let (status, text) = (reply.status(), reply.text().await.map_err(|e| self.lost(&e))?);
+        if !status.is_success() {
+            return Err(Error::Export(format!("{}{path} answered {status}: {}", self.url, text.trim())));
+        }
+        serde_json::from_str(&text).map_err(|e| self.unexpected(path, &e))
+    }
+
+    /// A request for [`Self::send`].
+    pub(super) fn post(&self, path: &str) -> reqwest::RequestBuilder {
+        self.http.post(format!("{}{path}", self.url))
+    }
+
+    pub(super) async fn send(&self, mut request: reqwest::RequestBuilder) -> Result<reqwest::Response, Error> {
         if let Some(tenant) = &self.tenant {
             request = request.header("x-scope-orgid", tenant);
         }
@@ -131,7 +146,7 @@ impl Source {
         request.header("x-trine-strict", "true").send().await.map_err(|e| self.lost(&e))
     }
 
-    async fn data(&self, path: &str, query: &[(&'static str, String)]) -> Result<Json, Error> {
+    pub(super) async fn data(&self, path: &str, query: &[(&'static str, String)]) -> Result<Json, Error> {
         self.ask(path, query).await?.map_err(Error::Export)
     }
 
@@ -147,12 +162,12 @@ impl Source {
         Ok(Err(format!("{}{path} answered {status}: {said}", self.url)))
     }
 
-    fn lost(&self, error: &reqwest::Error) -> Error {
+    pub(super) fn lost(&self, error: &reqwest::Error) -> Error {
         let url = &self.url;
         Error::Export(format!("no answer from {url}: {}; use --url to give a node's address", chain(error)))
     }
 
-    fn unexpected(&self, what: &str, error: &serde_json::Error) -> Error {
+    pub(super) fn unexpected(&self, what: &str, error: &serde_json::Error) -> Error {
         Error::Export(format!("{} returned {what} in an unexpected form: {error}", self.url))
     }
 }
