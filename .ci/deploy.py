@@ -156,7 +156,7 @@ def compose(path):
             origin = volume.split(":")[0]
             known = (path.parent / origin).exists() if origin.startswith(".") else origin in document["volumes"]
             expect(known, f"compose {name}: volume {origin} is there")
-        published += [p.split(":")[0] for p in service.get("ports", [])]
+        published += [(p.split(":")[0], p.endswith("/udp")) for p in service.get("ports", [])]
         expect(set(service.get("depends_on", [])) <= names, f"compose {name}: what it depends on is there")
         joined = service.get("environment", {}).get("TRINE__CLUSTER__JOIN", "[]")
         hosts = {address.split(":")[0] for address in yaml.safe_load(joined)}

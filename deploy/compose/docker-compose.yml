@@ -30,6 +30,9 @@ x-environment: &environment
   TRINE__LISTEN__JAEGER_COMPACT: 0.0.0.0:6831
   TRINE__LISTEN__JAEGER_BINARY: 0.0.0.0:6832
   TRINE__LISTEN__ZIPKIN: 0.0.0.0:9411
+  # Syslog goes to the tenant `default`. Once requests need a token, it is dropped unless `receiver_tenants` names a tenant.
+  TRINE__LISTEN__SYSLOG_TCP: 0.0.0.0:1514
+  TRINE__LISTEN__SYSLOG_UDP: 0.0.0.0:1514
 
 services:
   trine-1:
@@ -50,6 +53,8 @@ services:
       - "6831:6831/udp" # Jaeger, compact protocol
       - "6832:6832/udp" # Jaeger, binary protocol
       - "9411:9411" # Zipkin
+      - "1514:1514" # syslog
+      - "1514:1514/udp" # syslog
 
   trine-2:
     <<: *trine

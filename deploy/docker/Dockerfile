@@ -19,8 +19,8 @@ WORKDIR /var/lib/trine
 VOLUME /var/lib/trine
 # All APIs; the same on the ports of Loki, Tempo and Mimir; OTLP gRPC and HTTP; node to node; gossip.
 EXPOSE 9090 3100 3200 8080 4317 4318 7070 7071/udp
-# Jaeger's and Zipkin's ports, which are open once the section `listen` names them.
-EXPOSE 14250 14268 6831/udp 6832/udp 9411
+# Ports of Jaeger, Zipkin and syslog, which are open once the section `listen` names them.
+EXPOSE 14250 14268 6831/udp 6832/udp 9411 1514 1514/udp
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/usr/local/bin/trine"]
 CMD ["node", "--data-dir", "/var/lib/trine"]

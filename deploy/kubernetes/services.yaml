@@ -45,6 +45,13 @@ spec:
     - name: http-zipkin
       port: 9411
       targetPort: zipkin
+    - name: tcp-syslog
+      port: 1514
+      targetPort: syslog-tcp
+    - name: syslog-udp
+      protocol: UDP
+      port: 1515
+      targetPort: syslog-udp
 ---
 # Exporters of deltas use this Service, because it keeps each client on one pod. A node adds up the deltas that it receives.
 apiVersion: v1

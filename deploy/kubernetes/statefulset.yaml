@@ -113,6 +113,11 @@ spec:
               protocol: UDP
             - name: zipkin
               containerPort: 9411
+            - name: syslog-tcp
+              containerPort: 1514
+            - name: syslog-udp
+              containerPort: 1515
+              protocol: UDP
             - name: rpc
               containerPort: 7070
             - name: gossip

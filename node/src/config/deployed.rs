@@ -26,7 +26,8 @@ fn node_flags<'a>(arguments: impl IntoIterator<Item = &'a str>) -> NodeFlags {
 fn ports(listen: &ListenConfig) -> BTreeSet<u16> {
     let l = listen;
     let all = [&l.http, &l.loki, &l.tempo, &l.mimir, &l.otlp_grpc, &l.otlp_http, &l.rpc, &l.gossip];
-    let receivers = [&l.jaeger_grpc, &l.jaeger_http, &l.jaeger_compact, &l.jaeger_binary, &l.zipkin];
+    let receivers =
+        [&l.jaeger_grpc, &l.jaeger_http, &l.jaeger_compact, &l.jaeger_binary, &l.zipkin, &l.syslog_tcp, &l.syslog_udp];
     let open = all.into_iter().chain(receivers.into_iter().filter(|at| !at.is_empty()));
     open.map(|at| super::address("listen", at).unwrap().port()).collect()
 }
