@@ -218,6 +218,7 @@ fn the_kept_fixture_is_still_read() {
     let summary = block.summary();
     assert_eq!((summary.facts, summary.series), (150, 3));
     assert_eq!((summary.min_time, summary.max_time), (Some(1_000), Some(1_490)));
+    assert!(small_block() == kept, "level 1 writes the bytes of the first release");
     assert_eq!(summary.digest, open_summary(small_block()).digest, "the digest does not depend on the encoder");
     let view = open(kept).unwrap();
     let rows = read_all(&view, "acme").unwrap();

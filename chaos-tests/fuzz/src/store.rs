@@ -109,6 +109,8 @@ fn rows_block(bytes: &[u8]) {
         if signal == Signal::Traces {
             drop(view.trace(tenant, &[7; 16], &memory));
             drop(span_chunks(&view, &scan));
+        } else {
+            drop(log_chunks(&view, &scan));
         }
         let Ok(mut scan) = view.scan(&scan) else { continue };
         for _ in 0..BATCHES_MAX {
@@ -118,6 +120,20 @@ fn rows_block(bytes: &[u8]) {
             }
         }
     }
+}
+
+/// Reads the fields of some chunks, as a query does.
+fn log_chunks(view: &RowsView, scan: &RowScan) -> rows::Result<()> {
+    let chunks = view.log_chunks(scan)?;
+    for at in 0..chunks.times().count().min(BATCHES_MAX) {
+        let chunk = chunks.chunk(at)?;
+        let Some(fields) = chunk.fields()? else { continue };
+        for key in (0..=u8::MAX).zip(&fields.keys).filter(|(_, key)| key.has_column()).map(|(number, _)| number) {
+            let values = chunk.field_values(&fields, key)?;
+            assert!(values.ids().iter().all(|id| *id == 0 || values.get(*id).is_some()), "values of a field");
+        }
+    }
+    Ok(())
 }
 
 /// Reads the tables, trees and events of some chunks, as a query does.

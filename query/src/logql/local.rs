@@ -1,5 +1,7 @@
 //! Runs a fragment over the views of one node's shards.
 mod entries;
+mod excerpts;
+mod field_filter;
 mod first;
 mod logs;
 mod metadata;

@@ -11,6 +11,7 @@ use trine_query::logql::{self, Direction, LogInstant, LogQuery, LogValue, Series
 use trine_query::memory::Account;
 use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
 use trine_query::{Error, run_fragment};
+use trine_store::level::Level;
 use trine_store::limits::Cutoffs;
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, Scope, Signal, Value};
@@ -93,7 +94,7 @@ fn block(entries: &[&Entry]) -> Arc<Block> {
 
 fn head(entries: &[&Entry]) -> RowsHead {
     let tenant: Arc<str> = Arc::from(TENANT);
-    let mut head = RowsHead::new(Signal::Logs, HeadConfig::default());
+    let mut head = RowsHead::new(Signal::Logs, HeadConfig::default()).at(Level::NEWEST);
     let mut builder = RowsPartBuilder::new(Signal::Logs, TENANT);
     let mut streams = BTreeMap::new();
     for entry in entries {

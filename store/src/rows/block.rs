@@ -158,8 +158,9 @@ impl Block {
             .map_err(decoding("streams"))?;
         let index =
             decode_labels(&read(&entry.labels, "label index")?, entry.streams_len).map_err(decoding("label index"))?;
+        let directory = read(&entry.granules, "granule directory")?;
         let Directory { granules, pages } =
-            Directory::decode(&read(&entry.granules, "granule directory")?, entry.streams_len, self.version)
+            Directory::decode(&directory, entry.streams_len, (self.signal, self.version))
                 .map_err(decoding("granule directory"))?;
         let mut table = StreamTable::default();
         table.push(Arc::new(Segment::with_index(&Arc::from(entry.tenant.as_str()), streams, index)));
@@ -182,8 +183,10 @@ pub(crate) fn decode_tables(bytes: &[u8]) {
     drop(decode_streams(bytes, STREAMS, Signal::Logs));
     drop(decode_streams(bytes, STREAMS, Signal::Traces));
     drop(decode_labels(bytes, STREAMS));
-    drop(Directory::decode(bytes, STREAMS, Version::First));
-    drop(Directory::decode(bytes, STREAMS, Version::Second));
+    drop(Directory::decode(bytes, STREAMS, (Signal::Logs, Version::First)));
+    drop(Directory::decode(bytes, STREAMS, (Signal::Logs, Version::Second)));
+    drop(Directory::decode(bytes, STREAMS, (Signal::Traces, Version::Second)));
+    super::fields::decode_fields(bytes);
     super::spans::decode_derived(bytes);
     super::granule::decode_pieces(bytes);
 }

@@ -15,6 +15,7 @@ pub(crate) enum Version {
     /// Spans are sorted by trace id.
     #[default]
     First = 1,
-    /// Traces are sorted by start, and have tables, trees and an index. Needs feature level 2.
+    /// Traces are sorted by start, and have tables, trees and an index. Log lines have columns of their fields.
+    /// Needs feature level 2.
     Second = 2,
 }

@@ -50,7 +50,9 @@ impl RowsHead {
         let (runs, tail) = if is_full { (Vec::new(), self.tail.clone()) } else { (self.runs_to_merge()?, Vec::new()) };
         self.job_in_flight = true;
         let streams = self.view().streams.clone();
-        Some(FreezeJob { signal: self.signal, version: self.version, config: self.config.clone(), streams, runs, tail })
+        // Runs are written again and again, so only the seal derives columns from log lines.
+        let version = if self.signal == Signal::Traces { self.version } else { Version::First };
+        Some(FreezeJob { signal: self.signal, version, config: self.config.clone(), streams, runs, tail })
     }
 
     /// Takes the result of the job in flight. Views published before keep their pieces.

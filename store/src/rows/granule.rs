@@ -7,7 +7,9 @@ mod prune;
 use std::sync::Arc;
 
 pub(crate) use build::GranuleBuilder;
-pub(crate) use meta::{ColumnMeta, ColumnStats, Derived, GranuleMeta, StreamSpan};
+pub(crate) use meta::{
+    ColumnMeta, ColumnStats, Derived, GranuleMeta, LineRegions, StreamSpan, decode_optional, encode_optional,
+};
 pub(crate) use open::{OpenGranule, RowHeads, decode_pieces, init};
 
 use super::error::Result;

@@ -117,7 +117,7 @@ impl RowsHead {
 
     /// Follows the shard to a higher feature level.
     pub fn raise(&mut self, level: Level) {
-        if level >= Level::SECOND && self.signal == Signal::Traces {
+        if level >= Level::SECOND {
             self.version = Version::Second;
             self.view = None;
         }

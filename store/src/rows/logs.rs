@@ -5,6 +5,7 @@
 mod arrivals;
 mod chunk;
 mod chunks;
+mod fields;
 mod repeats;
 mod sorted;
 

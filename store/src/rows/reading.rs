@@ -41,6 +41,9 @@ pub(crate) enum Form<'a> {
     /// Traces in common with the source that begins with this piece.
     Common(u64),
     Answer(&'a [u8]),
+    /// The table of the fields of log lines, and the column of one of its keys.
+    Fields,
+    Field(u8),
 }
 
 impl Form<'_> {
@@ -59,6 +62,8 @@ impl Form<'_> {
             Self::Common(other) => (10, other),
             Self::Answer(question) => (11, xxh3_64_with_seed(question, 0)),
             Self::Sorted => (12, 0),
+            Self::Fields => (13, 0),
+            Self::Field(key) => (14, u64::from(key)),
         };
         detail << 4 | tag
     }

@@ -67,7 +67,8 @@ pub(crate) fn write_granules(
     while let Some(batch) = scan.next_batch()? {
         for row in batch.rows() {
             let trace_id = row.trace_id()?;
-            if limits.is_full(&builder, last_trace.replace(trace_id) == Some(trace_id)) {
+            let continues_trace = signal == Signal::Traces && last_trace.replace(trace_id) == Some(trace_id);
+            if limits.is_full(&builder, continues_trace) {
                 let (meta, bytes) = builder.finish();
                 sink(meta, bytes)?;
             }

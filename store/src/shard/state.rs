@@ -85,7 +85,7 @@ impl ShardState {
             generator: manifest.generator.restore(),
             touched: BTreeSet::new(),
             metrics: MetricsHead::new(config.metrics.clone()).at(manifest.level),
-            logs: RowsHead::new(Signal::Logs, config.rows.clone()),
+            logs: RowsHead::new(Signal::Logs, config.rows.clone()).at(manifest.level),
             traces: RowsHead::new(Signal::Traces, config.rows.clone()).at(manifest.level),
             config,
             metrics_view: MetricsView { blocks: blocks.metrics, ..MetricsView::default() },
@@ -172,6 +172,7 @@ impl ShardState {
             Entry::Raise { level } => {
                 self.level = self.level.max(level);
                 self.metrics.raise(self.level);
+                self.logs.raise(self.level);
                 self.traces.raise(self.level);
                 Ok(Applied::Limited)
             }
@@ -339,7 +340,9 @@ impl ShardState {
         self.refs.clear();
         let fresh = MetricsHead::new(self.config.metrics.clone()).at(self.level);
         let metrics = std::mem::replace(&mut self.metrics, fresh).view();
-        let logs = std::mem::replace(&mut self.logs, RowsHead::new(Signal::Logs, self.config.rows.clone())).view();
+        let logs =
+            std::mem::replace(&mut self.logs, RowsHead::new(Signal::Logs, self.config.rows.clone()).at(self.level))
+                .view();
         let traces =
             std::mem::replace(&mut self.traces, RowsHead::new(Signal::Traces, self.config.rows.clone()).at(self.level))
                 .view();

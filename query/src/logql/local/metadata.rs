@@ -38,6 +38,11 @@ impl<'c> Metadata<'c> {
         self.keys.is_empty()
     }
 
+    /// Whether a key that matters is shown under this name.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.keys.iter().any(|(_, shown)| shown == name)
+    }
+
     /// Begins an entry with the metadata of a line. Returns the metadata's bytes.
     pub(super) fn begin_entry(&self, chunk: &LogChunk<'_>, position: u32, labels: &mut EntryLabels) -> Result<u64> {
         labels.begin_entry();

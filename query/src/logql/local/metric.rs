@@ -1,4 +1,5 @@
 //! Range aggregations beside the data. Threads tally chunks, and add the tallies to the states of their series.
+mod fields;
 mod sample;
 mod segments;
 mod table;

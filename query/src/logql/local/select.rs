@@ -7,6 +7,7 @@ use trine_store::model::ValueType;
 use trine_store::rows::{LogChunk, LogChunks, Mask, RowScan, StreamSelector};
 use trine_store::shard::ShardView;
 
+use super::field_filter;
 use crate::error::Result;
 use crate::logql::ast::LogExpr;
 use crate::logql::fragment::Cost;
@@ -20,6 +21,8 @@ pub(super) struct Selector {
     /// Filters of the line as it is stored, cheap ones first.
     filters: Vec<LineMatcher>,
     required: Vec<Required>,
+    /// The first parser and its label filters, for the columns of fields.
+    field_filter: Option<Pipeline>,
     /// The other stages.
     pub(super) pipeline: Pipeline,
 }
@@ -29,7 +32,9 @@ impl Selector {
         let mut pipeline = Pipeline::compile(&log.stages, wanted)?;
         let mut filters = pipeline.take_filters_of_stored_line();
         filters.sort_by_key(|filter| !filter.is_literal());
-        Ok(Self { matchers: log.matchers.clone(), filters, required: required_labels(&log.stages), pipeline })
+        let required = required_labels(&log.stages);
+        let field_filter = Pipeline::field_filter(&log.stages)?;
+        Ok(Self { matchers: log.matchers.clone(), filters, required, field_filter, pipeline })
     }
 
     /// The chunks of each shard with lines in `start_ns <= t < end_ns`.
@@ -70,7 +75,7 @@ impl Selector {
             let mut keys = columns.iter().filter(|(key, _)| metadata_name(key) == required.name);
             match (keys.next(), keys.next(), required.may_be_parsed) {
                 (None, _, false) => mask.clear(),
-                (None, _, true) => in_lines.push(required),
+                (None, _, true) if required.is_verbatim() => in_lines.push(required),
                 (Some((key, ValueType::Str)), None, false) => chunk.retain_metadata(mask, key, &required.values)?,
                 // Either of two keys may have the value, or a value of another type, or the line.
                 _ => {}
@@ -79,15 +84,23 @@ impl Selector {
         for filter in &self.filters {
             chunk.retain_lines(mask, |line| filter.keeps_bytes(line))?;
         }
-        for required in in_lines.into_iter().filter(|required| required.is_verbatim()) {
-            let finders: Vec<Finder<'_>> = required.values.iter().map(Finder::new).collect();
-            // An escape may hide the value.
-            let may_have =
-                |line: &[u8]| finders.iter().any(|f| f.find(line).is_some()) || memchr::memchr(b'\\', line).is_some();
-            chunk.retain_lines(mask, may_have)?;
-        }
+        let passed =
+            self.field_filter.as_ref().map(|filter| field_filter::narrow(filter, chunk, mask)).transpose()?.flatten();
+        // Lines that have passed by their columns need not be read.
+        passed.iter().for_each(|passed| mask.subtract(passed));
+        in_lines.into_iter().try_for_each(|required| retain_with_value(chunk, mask, required))?;
+        passed.iter().for_each(|passed| mask.add(passed));
         Ok(())
     }
+}
+
+/// Keeps the lines in which a parser may find one of the values.
+fn retain_with_value(chunk: &LogChunk<'_>, mask: &mut Mask, required: &Required) -> Result<()> {
+    let finders: Vec<Finder<'_>> = required.values.iter().map(Finder::new).collect();
+    // An escape may hide the value.
+    let may_have =
+        |line: &[u8]| finders.iter().any(|f| f.find(line).is_some()) || memchr::memchr(b'\\', line).is_some();
+    Ok(chunk.retain_lines(mask, may_have)?)
 }
 
 /// The cost of looking at some lines. Their bytes are the stretches' averages.

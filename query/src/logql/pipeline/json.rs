@@ -335,6 +335,16 @@ impl JsonPath {
         }
         if segments.is_empty() { Err(broken()) } else { Ok(Self(segments)) }
     }
+
+    /// The key in the outermost object, if the path begins with one.
+    pub(super) fn first_key(&self) -> Option<&str> {
+        if let Some(Segment::Key(key)) = self.0.first() { Some(key) } else { None }
+    }
+
+    /// Whether the path has one step.
+    pub(super) fn is_flat(&self) -> bool {
+        self.0.len() == 1
+    }
 }
 
 /// `| json a="path"`: a label for every expression; empty when the path leads nowhere.

@@ -55,6 +55,7 @@ fn of_section(block: &Arc<Block>, entry: &SectionEntry) -> Result<TenantContents
         ("columns", sizes.columns),
         ("value filters", sizes.filters),
     ];
+    out.sections.extend(sizes.fields.map(|bytes| ("fields of lines", bytes)));
     if let Some(index) = &source.index {
         let pages = index.pages.iter().map(|(_, page)| u64::from(page.len)).sum();
         out.sections.extend([
@@ -79,6 +80,7 @@ struct Sizes {
     filters: u64,
     traces: u64,
     events: u64,
+    fields: Option<u64>,
 }
 
 impl Sizes {
@@ -91,6 +93,9 @@ impl Sizes {
         for column in &granule.columns {
             self.columns += u64::from(column.data.len);
             self.filters += optional(column.filter.as_ref());
+        }
+        if let Some(regions) = &granule.of_lines {
+            *self.fields.get_or_insert_default() += u64::from(regions.field_bytes);
         }
         let Some(derived) = &granule.derived else { return };
         self.traces += u64::from(derived.traces.len) + u64::from(derived.parents.len);

@@ -122,6 +122,7 @@ impl<'a, W: Write> Sealer<'a, W> {
         let section_at = self.at;
         let mut granules: Vec<(u64, GranuleMeta)> = Vec::new();
         let version = self.limits.version;
+        let has_traces = self.signal == Signal::Traces && version == Version::Second;
         let mut table = StreamTable::default();
         table.push(Arc::new(Segment::with_index(tenant, streams.clone(), LabelIndex::default())));
         let table = Arc::new(table);
@@ -135,7 +136,7 @@ impl<'a, W: Write> Sealer<'a, W> {
             &|piece, row| numbers.get(&stream_id(piece.stream(row))).copied().unwrap_or_default(),
             &mut |row| digest.add(tenant, row),
             &mut |mut meta, mut bytes| {
-                if version == Version::Second {
+                if has_traces {
                     let found = add_derived(&mut meta, &mut bytes, &table)?.traces;
                     traces.extend(found.iter().map(|trace| IndexEntry::new(&trace.id, granules.len())));
                 }
@@ -152,7 +153,7 @@ impl<'a, W: Write> Sealer<'a, W> {
         }
         let mut index = LabelIndex::default();
         streams.iter().enumerate().for_each(|(i, s)| index.insert(i as u32, s));
-        let pages = (version == Version::Second).then(|| self.trace_index(section_at, traces)).transpose()?;
+        let pages = has_traces.then(|| self.trace_index(section_at, traces)).transpose()?;
         let entry = SectionEntry {
             tenant: tenant.to_string(),
             at: section_at,

@@ -7,7 +7,7 @@ use roaring::RoaringBitmap;
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::model::Signal;
 use crate::rows::format::Version;
-use crate::rows::granule::{Derived, GranuleMeta};
+use crate::rows::granule::{Derived, GranuleMeta, LineRegions};
 use crate::rows::label_index::LabelIndex;
 use crate::rows::region::Region;
 use crate::rows::stream::StreamInfo;
@@ -85,12 +85,12 @@ pub(crate) fn decode_labels(bytes: &[u8], streams_len: u32) -> Result<LabelIndex
 pub(crate) struct Directory {
     /// Base offset in the section, and entry, of each granule.
     pub(crate) granules: Vec<(u64, GranuleMeta)>,
-    /// Version 2: first key and region of each page of the trace index.
+    /// Spans in version 2: first key and region of each page of the trace index.
     pub(crate) pages: Option<Vec<(u64, Region)>>,
 }
 
 impl Directory {
-    /// `count {base entry}`, and in version 2 `count {key region}`.
+    /// `count {base entry}`, and for spans in version 2 `count {key region}`.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         put_uvarint(&mut out, self.granules.len() as u64);
@@ -108,18 +108,20 @@ impl Directory {
         out
     }
 
-    pub(crate) fn decode(bytes: &[u8], streams_len: u32, version: Version) -> Result<Self, Error> {
+    pub(crate) fn decode(bytes: &[u8], streams_len: u32, form: (Signal, Version)) -> Result<Self, Error> {
         let mut r = Reader::new(bytes);
         let mut directory = Self::default();
         for _ in 0..r.count(48, "granules count")? {
             let base = r.uvarint("granule offset")?;
             let mut meta = GranuleMeta::decode(&mut r, streams_len)?;
-            if version == Version::Second {
-                meta.derived = Some(Derived::decode(&mut r)?);
+            match form {
+                (_, Version::First) => {}
+                (Signal::Traces, Version::Second) => meta.derived = Some(Derived::decode(&mut r)?),
+                (_, Version::Second) => meta.of_lines = Some(LineRegions::decode(&mut r)?),
             }
             directory.granules.push((base, meta));
         }
-        if version == Version::Second {
+        if form == (Signal::Traces, Version::Second) {
             let pages =
                 (0..r.count(9, "index pages count")?).map(|_| Ok((r.uvarint("first key")?, Region::decode(&mut r)?)));
             directory.pages = Some(pages.collect::<Result<_, Error>>()?);
@@ -137,6 +139,8 @@ mod tests {
     use crate::rows::block::footer::Footer;
     use crate::rows::granule::GranuleBuilder;
     use crate::rows::row::{AttrRef, ValueRef};
+
+    const FIRST: (Signal, Version) = (Signal::Logs, Version::First);
 
     fn tables() -> [Vec<u8>; 3] {
         let streams: Vec<_> = ["db", "web"]
@@ -166,7 +170,7 @@ mod tests {
         [
             decode_streams(bytes, 2, Signal::Logs).is_ok(),
             decode_labels(bytes, 2).is_ok(),
-            Directory::decode(bytes, 2, Version::First).is_ok(),
+            Directory::decode(bytes, 2, FIRST).is_ok(),
             Footer::decode(bytes).is_ok(),
         ]
     }
@@ -176,8 +180,8 @@ mod tests {
         let [streams, labels, granules] = tables();
         assert_eq!(decode_streams(&streams, 2, Signal::Logs).unwrap().len(), 2);
         assert_eq!(encode_labels(&decode_labels(&labels, 2).unwrap()).unwrap(), labels);
-        assert_eq!(Directory::decode(&granules, 2, Version::First).unwrap().encode(), granules);
-        assert!(Directory::decode(&granules, 1, Version::First).is_err(), "a stream beyond the table");
+        assert_eq!(Directory::decode(&granules, 2, FIRST).unwrap().encode(), granules);
+        assert!(Directory::decode(&granules, 1, FIRST).is_err(), "a stream beyond the table");
     }
 
     proptest! {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::mask::Mask;
 use super::values::Values;
-use crate::memory::Charge;
+use crate::memory::{Account, Charge};
 use crate::model::Scope;
 use crate::rows::error::Result;
 use crate::rows::granule::RowHeads;
@@ -163,6 +163,11 @@ impl<'a> Chunk<'a> {
     /// Keeps an answer for later queries. `question` must name everything that the answer depends on besides the rows.
     pub fn keep_answer<T: Send + Sync + 'static>(&self, question: &[u8], answer: Arc<T>, bytes: usize) {
         self.reading.insert(self.closed.id(), Form::Answer(question), answer, bytes);
+    }
+
+    /// The account of the query.
+    pub fn memory(&self) -> &'a Account {
+        &self.reading.memory
     }
 
     /// Charges the query until the chunk is dropped.

@@ -82,7 +82,15 @@ impl Values {
         Self { ids: vec![0; rows], typed: Vec::new(), count: 1 }
     }
 
-    pub(super) fn memory_bytes(&self) -> usize {
+    /// Values of a column of texts. `rows` names the row of each, among `row_count` rows.
+    pub(in crate::rows) fn from_texts(column: Column, rows: &[u32], row_count: usize) -> Self {
+        let mut values = Self::absent(row_count);
+        let ids = values.add(ValueType::Str, column);
+        rows.iter().zip(ids).for_each(|(row, id)| values.ids[*row as usize] = id);
+        values
+    }
+
+    pub(in crate::rows) fn memory_bytes(&self) -> usize {
         size_of_val(&self.ids[..]) + self.typed.iter().map(|(.., column)| column.memory_bytes()).sum::<usize>()
     }
 

@@ -3,11 +3,12 @@ use std::ops::Range;
 
 use hashbrown::{HashMap, HashTable};
 
-use super::meta::{ColumnMeta, ColumnStats, GranuleMeta, StreamSpan};
+use super::meta::{ColumnMeta, ColumnStats, GranuleMeta, LineRegions, StreamSpan};
 use crate::codec::{put_ivarint, put_uvarint};
 use crate::model::{Scope, Signal, ValueType, intrinsic};
 use crate::rows::column::{Blobs, Column, encode_blobs};
 use crate::rows::error::Result;
+use crate::rows::fields::put_fields;
 use crate::rows::filter::{KeySet, add_line, build_filter, value_hash};
 use crate::rows::format::Version;
 use crate::rows::region::{Region, RegionWriter};
@@ -183,6 +184,8 @@ impl GranuleBuilder {
             put_runs(&self.stream_ids, &mut raw);
             self.writer.put(&raw)
         });
+        let of_lines =
+            (self.signal == Signal::Logs && self.version == Version::Second).then(|| self.put_line_regions());
         let (body, tokens) = self.put_body();
         let (min_id, max_id) = self.ids.take().unwrap_or_default();
         let columns = std::mem::take(&mut self.columns).into_iter().map(|c| self.put_attr_column(c)).collect();
@@ -200,6 +203,7 @@ impl GranuleBuilder {
             tokens,
             columns,
             derived: None,
+            of_lines,
         };
         self.times.clear();
         self.span_of.clear();
@@ -226,6 +230,12 @@ impl GranuleBuilder {
         }
         put_runs(&self.shape_ids, &mut raw);
         self.writer.put(&raw)
+    }
+
+    fn put_line_regions(&mut self) -> LineRegions {
+        let start = self.writer.out.len();
+        let fields = put_fields(&self.body, &mut self.writer.out);
+        LineRegions { fields, field_bytes: (self.writer.out.len() - start) as u32 }
     }
 
     /// Writes the bodies and their token filter. Filters stay raw, so that a check decompresses nothing.

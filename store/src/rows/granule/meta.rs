@@ -59,6 +59,29 @@ pub(crate) struct GranuleMeta {
     pub(crate) columns: Vec<ColumnMeta>,
     /// Only sealed spans of version 2 have them.
     pub(crate) derived: Option<Derived>,
+    /// Only sealed log lines of version 2 have them.
+    pub(crate) of_lines: Option<LineRegions>,
+}
+
+/// Regions that follow from log lines.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct LineRegions {
+    /// The table of fields, which names their columns. There is none if all lines are odd.
+    pub(crate) fields: Option<Region>,
+    /// Stored bytes of the table and its columns.
+    pub(crate) field_bytes: u32,
+}
+
+impl LineRegions {
+    fn encode(&self, out: &mut Vec<u8>) {
+        encode_optional(self.fields.as_ref(), out);
+        put_uvarint(out, u64::from(self.field_bytes));
+    }
+
+    /// Reads the end of the entry of a granule of logs in version 2.
+    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+        Ok(Self { fields: decode_optional(r)?, field_bytes: u32_of(r, "bytes of fields")? })
+    }
 }
 
 /// Regions that follow from the columns of spans.
@@ -120,6 +143,9 @@ impl GranuleMeta {
         if let Some(derived) = &self.derived {
             derived.encode(out);
         }
+        if let Some(regions) = &self.of_lines {
+            regions.encode(out);
+        }
     }
 
     /// `streams_len` bounds the stream references.
@@ -153,6 +179,7 @@ impl GranuleMeta {
             tokens,
             columns,
             derived: None,
+            of_lines: None,
         })
     }
 }
@@ -238,13 +265,13 @@ fn u32_of(r: &mut Reader<'_>, what: &'static str) -> Result<u32, Error> {
     u32::try_from(r.uvarint(what)?).map_err(|_| Error::Invalid { what, at })
 }
 
-fn encode_optional(region: Option<&Region>, out: &mut Vec<u8>) {
+pub(crate) fn encode_optional(region: Option<&Region>, out: &mut Vec<u8>) {
     out.push(u8::from(region.is_some()));
     if let Some(region) = region {
         region.encode(out);
     }
 }
 
-fn decode_optional(r: &mut Reader<'_>) -> Result<Option<Region>, Error> {
+pub(crate) fn decode_optional(r: &mut Reader<'_>) -> Result<Option<Region>, Error> {
     Ok(if r.u8("presence of a region")? == 0 { None } else { Some(Region::decode(r)?) })
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use proptest::sample::select;
+use trine_store::level::Level;
 use trine_store::model::{Labels, Value};
 
 use super::memory::Layout;
@@ -85,9 +86,16 @@ fn rows() -> impl Strategy<Value = Vec<MemoryRow>> {
 
 fn layouts() -> impl Strategy<Value = Layout> {
     let parts = select(vec![1, 3, 1000]);
-    (1usize..20, 1usize..40, parts.clone(), parts).prop_map(|(part_rows, granule_rows, freeze_parts, seal_parts)| {
-        Layout { part_rows, granule_rows, freeze_parts, seal_parts }
-    })
+    let levels = select(vec![Level::FIRST, Level::SECOND]);
+    (1usize..20, 1usize..40, parts.clone(), parts, levels).prop_map(
+        |(part_rows, granule_rows, freeze_parts, seal_parts, level)| Layout {
+            part_rows,
+            granule_rows,
+            freeze_parts,
+            seal_parts,
+            level,
+        },
+    )
 }
 
 /// Time, line and labels of each distinct entry of `{app="x"}` that passes.
@@ -153,7 +161,7 @@ proptest! {
 
     #[test]
     fn every_layout_gives_one_answer(rows in rows(), layout in layouts(), stages in select(&PIPELINES[..]), limit in 1usize..9) {
-        let fresh = Layout { part_rows: 1000, granule_rows: 1, freeze_parts: 1000, seal_parts: 1000 };
+        let fresh = Layout { part_rows: 1000, granule_rows: 1, freeze_parts: 1000, seal_parts: 1000, level: Level::FIRST };
         let nodes = [node(&rows, fresh), node(&rows, layout)];
         let log = format!("{{app=\"x\"}} {stages}");
         let (clean, unwrapped) = (format!("{log} | drop __error__, __error_details__"), format!("{log} | logfmt | unwrap v | __error__=\"\""));

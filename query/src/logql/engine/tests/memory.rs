@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use trine_store::level::Level;
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, Scope, Signal, Value};
 use trine_store::part::{PartRef, RowsPartBuilder};
@@ -33,11 +34,13 @@ pub(super) struct Layout {
     /// Parts after which the tail is frozen, and after which the head is sealed.
     pub(super) freeze_parts: usize,
     pub(super) seal_parts: usize,
+    pub(super) level: Level,
 }
 
 impl Layout {
     /// Some lines in blocks, some in runs and some in the tail, even of a dozen.
-    pub(super) const MIXED: Self = Self { part_rows: 2, granule_rows: 3, freeze_parts: 2, seal_parts: 5 };
+    pub(super) const MIXED: Self =
+        Self { part_rows: 2, granule_rows: 3, freeze_parts: 2, seal_parts: 5, level: Level::NEWEST };
 }
 
 impl MemorySource {
@@ -58,8 +61,8 @@ impl MemorySource {
 
     pub(super) fn stored(&self, layout: Layout) -> Arc<ShardView> {
         let Layout { granule_rows: granule_rows_max, freeze_parts: tail_batches_max, .. } = layout;
-        let new_head =
-            || RowsHead::new(Signal::Logs, HeadConfig { granule_rows_max, tail_batches_max, ..HeadConfig::default() });
+        let config = HeadConfig { granule_rows_max, tail_batches_max, ..HeadConfig::default() };
+        let new_head = || RowsHead::new(Signal::Logs, config.clone()).at(layout.level);
         let (mut head, mut blocks) = (new_head(), Vec::new());
         for (rows, number) in self.rows.chunks(layout.part_rows).zip(1..) {
             append(&mut head, rows, number);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use trine_store::model::LabelsBuilder;
 
+use super::fields::only_unwraps;
 use crate::error::{Error, Result};
 use crate::logql::ast::{Conversion, Grouping, RangeOp};
 use crate::logql::local::select::Selector;
@@ -20,6 +21,8 @@ const NS: i64 = 1_000_000_000;
 pub(super) struct Sampling {
     pub(super) plan: RangePlan,
     pub(super) selector: Selector,
+    /// Whether the unwrapped label matters only as the value.
+    pub(super) only_unwraps: bool,
     /// Filters after the unwrap.
     filters: Vec<Filter>,
     /// Whether the asking node knows labels without a value.
@@ -30,7 +33,8 @@ impl Sampling {
     pub(super) fn new(plan: RangePlan, keeps_empty: bool) -> Result<Self> {
         let filters = plan.range.unwrap.iter().flat_map(|unwrap| &unwrap.filters).map(Filter::compile);
         let filters = filters.collect::<Result<_>>()?;
-        Ok(Self { selector: Selector::compile(&plan.range.log, wanted(&plan))?, plan, filters, keeps_empty })
+        let selector = Selector::compile(&plan.range.log, wanted(&plan))?;
+        Ok(Self { selector, only_unwraps: only_unwraps(&plan), plan, filters, keeps_empty })
     }
 
     /// Whether the texts of lines matter: to a stage or to the aggregation.
@@ -134,7 +138,7 @@ fn wanted(plan: &RangePlan) -> Wanted {
     Wanted::Names { names, line: plan.kind == StateKind::Bytes }
 }
 
-fn convert(text: &str, conversion: Option<Conversion>) -> std::result::Result<f64, Unreadable> {
+pub(super) fn convert(text: &str, conversion: Option<Conversion>) -> std::result::Result<f64, Unreadable> {
     match conversion {
         None => values::number(text),
         Some(Conversion::Bytes) => values::size_bytes(text).map(|bytes| bytes as f64),

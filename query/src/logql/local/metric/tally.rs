@@ -1,12 +1,14 @@
 //! The samples of one chunk, added up by series and segment.
 //!
-//! If no stage reads the lines, the pipeline runs once for each stream and set of metadata, and not for each line.
+//! If no stage reads the lines, the pipeline runs once for each stream and set of metadata, and not for each line. The
+//! same holds for each set of fields, if columns have all fields that a parser needs.
 use std::borrow::Cow;
 
 use hashbrown::HashMap;
 use hashbrown::hash_map::EntryRef;
 use trine_store::rows::{LogChunk, Mask, Stretch};
 
+use super::fields::FieldSamples;
 use super::sample::{Sampler, Sampling};
 use super::segments::Segment;
 use crate::error::Result;
@@ -46,6 +48,9 @@ pub(super) struct Tallying<'a, 'c> {
     shard: usize,
     chunk: &'a LogChunk<'c>,
     metadata: Metadata<'c>,
+    fields: Option<FieldSamples>,
+    /// Buffer for the excerpt of a line.
+    excerpt: String,
     sampler: &'a mut Sampler,
     stop: &'a Stop,
     tally: Tally,
@@ -69,6 +74,8 @@ impl<'a, 'c> Tallying<'a, 'c> {
             shard,
             chunk,
             metadata,
+            fields: None,
+            excerpt: String::new(),
             sampler,
             stop,
             tally,
@@ -84,8 +91,8 @@ impl<'a, 'c> Tallying<'a, 'c> {
         if mask.is_empty() {
             return Ok(self.tally);
         }
-        let groups =
-            if self.sampling.selector.pipeline.reads_lines() { None } else { self.metadata.groups(self.chunk)? };
+        let groups = self.groups(&mask)?;
+        let are_alike = self.fields.is_none() && groups.as_ref().is_some_and(|groups| groups.count == 1);
         // For each group: the stretch for which it was evaluated last, and the outcome.
         let mut known = vec![(usize::MAX, None); groups.as_ref().map_or(0, |groups| groups.count as usize)];
         for (segment, number) in segments.iter().zip(0..) {
@@ -93,7 +100,7 @@ impl<'a, 'c> Tallying<'a, 'c> {
             let stretch = &self.chunk.stretches()[segment.stretch];
             let Some(stream) = self.chunk.stream(stretch).labels().filter(|_| count > 0) else { continue };
             self.sampler.labels.begin_stream(stream);
-            let whole = self.whole(stretch, count).filter(|_| groups.as_ref().is_some_and(|groups| groups.count == 1));
+            let whole = self.whole(stretch, count).filter(|_| are_alike);
             for position in mask.iter_in(segment.positions.clone()) {
                 let outcome = match &groups {
                     Some(groups) => self.of_group(groups, &mut known, segment.stretch, position)?,
@@ -111,6 +118,16 @@ impl<'a, 'c> Tallying<'a, 'c> {
         }
         self.chunk.columns().hold(size_of_val(&self.tally.cells[..]))?;
         Ok(self.tally)
+    }
+
+    /// Sets of lines that the pipeline cannot tell apart. `None` if it must see each line.
+    fn groups(&mut self, mask: &Mask) -> Result<Option<Groups>> {
+        if !self.sampling.selector.pipeline.reads_lines() {
+            return self.metadata.groups(self.chunk);
+        }
+        let (fields, groups) = FieldSamples::of(self.sampling, self.chunk, &self.metadata, mask)?.unzip();
+        self.fields = fields;
+        Ok(groups)
     }
 
     /// The state of `count` lines of a stretch that are alike, if the directory tells it.
@@ -133,11 +150,15 @@ impl<'a, 'c> Tallying<'a, 'c> {
         stretch: usize,
         position: u32,
     ) -> Result<Outcome> {
+        if self.fields.as_ref().is_some_and(|fields| !fields.excerpts.covered.contains(position)) {
+            return self.evaluate(position);
+        }
         let known = &mut known[groups.ids.get(position as usize).map_or(0, |id| *id as usize)];
         if known.0 != stretch {
             *known = (stretch, self.evaluate(position)?);
         }
-        Ok(known.1)
+        let own_value = |shared: f64| self.fields.as_ref().and_then(|fields| fields.number(position)).unwrap_or(shared);
+        Ok(known.1.map(|(series, value)| (series, own_value(value))))
     }
 
     /// Runs the pipeline over one line.
@@ -148,9 +169,14 @@ impl<'a, 'c> Tallying<'a, 'c> {
         }
         let metadata_bytes = self.metadata.begin_entry(self.chunk, position, &mut self.sampler.labels)?;
         self.tally.cost.structured_metadata_bytes += metadata_bytes;
-        let (line, time_ns) = match self.sampling.selector.pipeline.reads_lines() {
-            true => self.chunk.row(position).and_then(|row| Ok((text_of(row.body()?), row.time_ns())))?,
-            false => (Cow::Borrowed(""), 0),
+        let (line, time_ns) = match &self.fields {
+            Some(FieldSamples { excerpts, .. }) if excerpts.covered.contains(position) => {
+                (Cow::Borrowed(excerpts.write(position, &mut self.excerpt)), 0)
+            }
+            _ if self.sampling.selector.pipeline.reads_lines() => {
+                self.chunk.row(position).and_then(|row| Ok((text_of(row.body()?), row.time_ns())))?
+            }
+            _ => (Cow::Borrowed(""), 0),
         };
         let Some(value) = self.sampler.sample(self.sampling, line, time_ns)? else { return Ok(None) };
         let key = self.sampler.series(self.sampling)?;

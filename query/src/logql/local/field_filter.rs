@@ -1,0 +1,44 @@
+//! Runs the label filters behind a parser on the columns of fields, before any line is read.
+use std::borrow::Cow;
+
+use trine_store::rows::{LogChunk, Mask};
+
+use super::excerpts::Excerpts;
+use super::metadata::Metadata;
+use crate::error::Result;
+use crate::logql::pipeline::{EntryLabels, Pipeline};
+
+/// Removes the lines that `filter` drops, as far as columns tell. Returns the lines that are known to pass.
+///
+/// `filter` comes from [`Pipeline::field_filter`].
+pub(super) fn narrow(filter: &Pipeline, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<Option<Mask>> {
+    let Some(parser) = filter.sole_parser().filter(|_| !mask.is_empty()) else { return Ok(None) };
+    let Some(excerpts) = Excerpts::of(chunk, parser, mask)? else { return Ok(None) };
+    let metadata = Metadata::of(chunk, filter.wanted());
+    let Some(groups) = metadata.groups(chunk)? else { return Ok(None) };
+    let groups = excerpts.split(groups, None);
+
+    let mut labels = EntryLabels::new(chunk.columns().memory());
+    let mut excerpt = String::new();
+    let mut passed = Mask::none(chunk.columns().rows());
+    // For each group: the stretch for which it was evaluated last, and the verdict.
+    let mut known = vec![(usize::MAX, false); groups.count as usize];
+    for (at, stretch) in chunk.stretches().iter().enumerate() {
+        let Some(stream) = chunk.stream(stretch).labels() else { continue };
+        labels.begin_stream(stream);
+        for position in excerpts.covered.iter_in(stretch.positions.clone()) {
+            let known = &mut known[groups.ids[position as usize] as usize];
+            if known.0 != at {
+                metadata.begin_entry(chunk, position, &mut labels)?;
+                let mut line = Cow::Borrowed(excerpts.write(position, &mut excerpt));
+                *known = (at, filter.process(&mut line, &mut labels, 0)?);
+            }
+            if known.1 {
+                passed.insert(position);
+            }
+        }
+    }
+    mask.subtract(&excerpts.covered);
+    mask.add(&passed);
+    Ok(Some(passed))
+}
