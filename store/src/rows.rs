@@ -20,6 +20,7 @@ mod label_index;
 mod logs;
 mod measure;
 mod merge;
+mod needles;
 mod piece;
 mod presence;
 mod reading;
@@ -33,6 +34,7 @@ mod stream;
 mod stream_table;
 mod tail;
 mod view;
+mod words;
 mod write;
 
 pub(crate) use block::decode_tables;
@@ -43,11 +45,11 @@ pub use config::HeadConfig;
 pub use count::CountRows;
 pub use error::{Error, Result};
 pub use fields::{FieldKey, FieldShape, Fields, Syntax};
-pub use filter::Needles;
 pub use freeze::{FreezeJob, Frozen};
 pub use head::{HeadStats, HeadView, RowsHead};
 pub use logs::{Arrivals, LogChunk, LogChunks, Stretch};
 pub use measure::MeasureStreams;
+pub use needles::Needles;
 pub use row::{AttrRef, Row, RowBatch, TraceRows, ValueRef};
 pub use scan::{AttrCondition, AttrTest, RowOrder, RowScan, ScanStats, StreamSelector};
 pub use spans::{

@@ -10,7 +10,7 @@ use trine_store::limits::Cutoffs;
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, Signal};
 use trine_store::part::{PartRef, RowsPartBuilder};
-use trine_store::rows::{self, Block, HeadConfig, RowScan, RowsHead, RowsView, compact, seal, verify};
+use trine_store::rows::{self, Block, HeadConfig, Needles, RowScan, RowsHead, RowsView, compact, seal, verify};
 
 const TENANT: &str = "acme";
 const LINES: Range<usize> = 0..12;
@@ -84,6 +84,18 @@ fn describe(file: &[u8]) -> rows::Result<Vec<String>> {
     Ok(lines)
 }
 
+/// Whether each granule may have the needles.
+fn may_have(file: &[u8], add: impl Fn(&mut Needles)) -> rows::Result<Vec<bool>> {
+    let mut scan = RowScan::new(TENANT, i64::MIN, i64::MAX);
+    add(&mut scan.needles);
+    let chunks = view(file)?.log_chunks(&scan)?;
+    (0..chunks.times().count()).map(|at| chunks.chunk(at)?.may_have_needles()).collect()
+}
+
+fn may_have_any(file: &[u8], literals: &[&str]) -> rows::Result<Vec<bool>> {
+    may_have(file, |needles| needles.require_any(literals.iter().map(|literal| literal.as_bytes())))
+}
+
 fn expected() -> Vec<String> {
     let describe = |n: usize| match n % 3 {
         0 => format!(r#"Json level="info" http/status={}"#, 200 + n),
@@ -104,6 +116,20 @@ fn the_kept_fixture_is_still_read() {
     let kept = std::fs::read(path).unwrap();
     assert_eq!(kept[4], 2);
     assert_eq!(describe(&kept).unwrap(), expected());
+    for (literals, expected) in [
+        (&["logged"][..], [true, true]),
+        (&["ook=4ms", "}} "], [true, true]),
+        (&[":203}"], [true, false]),
+        (&[":203}", ":209}"], [true, true]),
+        (&["level=err", "zebra"], [false, false]),
+    ] {
+        assert_eq!(may_have_any(&kept, literals).unwrap(), expected, "{literals:?}");
+    }
+    for (n, line) in LINES.map(|n| (n, line(n))) {
+        for part in (0..line.len()).flat_map(|cut| [&line[..cut], &line[cut..]]) {
+            assert!(may_have_any(&kept, &[part]).unwrap()[n / 6], "{part}");
+        }
+    }
     verify(&open(&kept).unwrap()).unwrap();
     assert_eq!(open(&kept).unwrap().summary().digest, open(&written).unwrap().summary().digest);
 }
@@ -122,18 +148,41 @@ fn the_digest_does_not_depend_on_granules_or_columns() {
 }
 
 #[test]
+fn a_value_is_ruled_out_only_where_no_escape_can_hide_it() {
+    let lines = [r#"a="error""#, r#"a="\u0065rror""#, r#"a="say \"hello\"""#];
+    let config = HeadConfig { granule_rows_max: 1, ..HeadConfig::default() };
+    let may_have_value = |level, text: &str| {
+        let file = seal_lines(level, config.clone(), lines.iter().enumerate());
+        may_have(&file, |needles| needles.require_any_unescaped([text.as_bytes()])).unwrap()
+    };
+    assert_eq!(may_have_value(Level::SECOND, "error"), [true, true, false]);
+    assert_eq!(may_have_value(Level::SECOND, "other\nerror"), [true, true, true]);
+    assert_eq!(may_have_value(Level::FIRST, "error"), [true, true, true]);
+}
+
+#[test]
+fn real_logs_grow_little() {
+    let files = trine_samples::logs();
+    let lines = || files.iter().flat_map(|(_, file)| file.split(|byte| *byte == b'\n')).enumerate();
+    let [first, second] =
+        [Level::FIRST, Level::SECOND].map(|level| seal_lines(level, HeadConfig::default(), lines()).len());
+    println!("version 1: {first} bytes, version 2: {second} bytes");
+    assert!(second < first + first / 10, "{first}, {second}");
+}
+
+#[test]
 fn a_changed_byte_gives_an_error_or_the_same_answer() {
     let file = sealed(Level::SECOND, LINES);
     let mut errors = String::new();
     for at in 0..file.len() {
         let mut damaged = file.clone();
         damaged[at] ^= 0x10;
-        match describe(&damaged) {
-            Ok(lines) => assert_eq!(lines, expected(), "byte {at}"),
+        match describe(&damaged).and_then(|lines| Ok((lines, may_have_any(&damaged, &[":203}"])?))) {
+            Ok(answers) => assert_eq!(answers, (expected(), vec![true, false]), "byte {at}"),
             Err(error) => errors += &error.to_string(),
         }
     }
-    for region in ["fields", "field column"] {
+    for region in ["fields", "field column", "word filter"] {
         assert!(errors.contains(&format!("checksum of {region} at")), "{region}");
     }
 }

@@ -122,11 +122,14 @@ fn rows_block(bytes: &[u8]) {
     }
 }
 
-/// Reads the fields of some chunks, as a query does.
+/// Reads the word filter and the fields of some chunks, as a query does.
 fn log_chunks(view: &RowsView, scan: &RowScan) -> rows::Result<()> {
     let chunks = view.log_chunks(scan)?;
+    let mut needles = rows::Needles::default();
+    needles.require_any([&b" logged in"[..], b"level=warn"]);
     for at in 0..chunks.times().count().min(BATCHES_MAX) {
         let chunk = chunks.chunk(at)?;
+        chunk.may_have(&needles)?;
         let Some(fields) = chunk.fields()? else { continue };
         for key in (0..=u8::MAX).zip(&fields.keys).filter(|(_, key)| key.has_column()).map(|(number, _)| number) {
             let values = chunk.field_values(&fields, key)?;

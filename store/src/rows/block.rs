@@ -159,16 +159,20 @@ impl Block {
         let index =
             decode_labels(&read(&entry.labels, "label index")?, entry.streams_len).map_err(decoding("label index"))?;
         let directory = read(&entry.granules, "granule directory")?;
-        let Directory { granules, pages } =
+        let Directory { granules, pages, words } =
             Directory::decode(&directory, entry.streams_len, (self.signal, self.version))
                 .map_err(decoding("granule directory"))?;
         let mut table = StreamTable::default();
         table.push(Arc::new(Segment::with_index(&Arc::from(entry.tenant.as_str()), streams, index)));
+        let mut words = words.into_iter().flatten().flat_map(|group| group.filters(self.file.clone(), entry.at));
         let pieces = granules
             .into_iter()
             .map(|(base, meta)| {
                 let base = entry.at.saturating_add(base);
-                ClosedPiece::Granule(Arc::new(Granule::new(meta, self.file.clone(), base)))
+                ClosedPiece::Granule(Arc::new(Granule {
+                    words: words.next(),
+                    ..Granule::new(meta, self.file.clone(), base)
+                }))
             })
             .collect();
         let index = pages.map(|pages| Arc::new(StoredIndex { file: self.file.clone(), base: entry.at, pages }));

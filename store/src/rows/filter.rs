@@ -11,11 +11,11 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 const BITS_PER_KEY: usize = 10;
 const PROBES: u64 = 6;
 /// Length of the sampled grams. On disk.
-const GRAM_BYTES: usize = 5;
+pub(crate) const GRAM_BYTES: usize = 5;
 /// One gram in this many is sampled (a power of two). On disk.
 const GRAM_SAMPLING: u64 = 4;
 /// Tokens and grams hash apart. On disk.
-const GRAM_SEED: u64 = 0x6772_616d;
+pub(crate) const GRAM_SEED: u64 = 0x6772_616d;
 
 /// A set of keys, which are hashes already.
 pub(crate) type KeySet = std::collections::HashSet<u64, BuildHasherDefault<KeyHasher>>;
@@ -73,7 +73,7 @@ fn is_token_byte(byte: u8) -> bool {
 }
 
 /// Tokens with their start.
-fn tokens(text: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
+pub(crate) fn tokens(text: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
     let mut at = 0;
     std::iter::from_fn(move || {
         let start = at + text[at..].iter().position(|&b| is_token_byte(b))?;
@@ -84,7 +84,11 @@ fn tokens(text: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
 }
 
 fn sampled_grams(token: &[u8]) -> impl Iterator<Item = u64> {
-    token.windows(GRAM_BYTES).map(|g| xxh3_64_with_seed(g, GRAM_SEED)).filter(|h| (h >> 40) % GRAM_SAMPLING == 0)
+    token.windows(GRAM_BYTES).map(|g| xxh3_64_with_seed(g, GRAM_SEED)).filter(|hash| is_sampled(*hash))
+}
+
+pub(crate) fn is_sampled(gram_hash: u64) -> bool {
+    (gram_hash >> 40).is_multiple_of(GRAM_SAMPLING)
 }
 
 /// Adds the keys of one line.
@@ -97,31 +101,8 @@ pub(crate) fn add_line(keys: &mut KeySet, line: &[u8]) {
     }
 }
 
-/// Sets of literals. A wanted line contains a literal of each set.
-#[derive(Clone, Debug, Default)]
-pub struct Needles(Vec<Vec<Vec<u64>>>);
-
-impl Needles {
-    /// Adds a set.
-    pub fn require_any<'l>(&mut self, literals: impl IntoIterator<Item = &'l [u8]>) {
-        let set: Vec<Vec<u64>> = literals.into_iter().map(needle_keys).collect();
-        // A literal without keys may be anywhere.
-        if set.iter().all(|keys| !keys.is_empty()) {
-            self.0.push(set);
-        }
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    pub(crate) fn may_be_in(&self, filter: &[u8]) -> bool {
-        self.0.iter().all(|set| set.iter().any(|keys| keys.iter().all(|key| may_contain(filter, *key))))
-    }
-}
-
 /// Keys that the filter of any line containing `needle` must have.
-fn needle_keys(needle: &[u8]) -> Vec<u64> {
+pub(crate) fn needle_keys(needle: &[u8]) -> Vec<u64> {
     let mut keys = Vec::new();
     for (start, token) in tokens(needle) {
         let whole = start > 0 && start + token.len() < needle.len();

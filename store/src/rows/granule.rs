@@ -15,6 +15,7 @@ pub(crate) use open::{OpenGranule, RowHeads, decode_pieces, init};
 use super::error::Result;
 use super::piece::ClosedPiece;
 use super::region::Region;
+use super::words::WordFilter;
 use crate::block_cache::BlockCache;
 use crate::model::{Scope, intrinsic};
 use crate::read_at::ReadAt;
@@ -31,6 +32,8 @@ pub(crate) struct Granule {
     pub(crate) end_ns: i64,
     /// The columns of the spans' events.
     pub(crate) events: Option<ClosedPiece>,
+    /// Sealed log lines of version 2 have this in the place of a token filter.
+    pub(crate) words: Option<WordFilter>,
 }
 
 impl Granule {
@@ -43,7 +46,7 @@ impl Granule {
         let events = meta.derived.as_ref().and_then(|derived| derived.events.clone()).map(|(offset, events)| {
             ClosedPiece::Granule(Arc::new(Self::new(*events, file.clone(), base.saturating_add(offset))))
         });
-        Self { meta, file, base, id: BlockCache::register(), end_ns, events }
+        Self { meta, file, base, id: BlockCache::register(), end_ns, events, words: None }
     }
 
     pub(crate) fn read(&self, region: &Region, name: &'static str) -> Result<Vec<u8>> {

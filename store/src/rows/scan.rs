@@ -1,7 +1,7 @@
 //! What a reader asks for.
 use std::sync::Arc;
 
-use super::filter::Needles;
+use super::needles::Needles;
 use crate::index::Matcher;
 use crate::memory::Account;
 use crate::model::{Scope, intrinsic};

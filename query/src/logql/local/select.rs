@@ -4,7 +4,7 @@ use std::sync::Arc;
 use memchr::memmem::Finder;
 use trine_store::index::Matcher;
 use trine_store::model::ValueType;
-use trine_store::rows::{LogChunk, LogChunks, Mask, RowScan, StreamSelector};
+use trine_store::rows::{LogChunk, LogChunks, Mask, Needles, RowScan, StreamSelector};
 use trine_store::shard::ShardView;
 
 use super::field_filter;
@@ -20,7 +20,8 @@ pub(super) struct Selector {
     matchers: Vec<Matcher>,
     /// Filters of the line as it is stored, cheap ones first.
     filters: Vec<LineMatcher>,
-    required: Vec<Required>,
+    /// Each label that must have certain values, and these values for the word filter.
+    required: Vec<(Required, Needles)>,
     /// The first parser and its label filters, for the columns of fields.
     field_filter: Option<Pipeline>,
     /// The other stages.
@@ -32,7 +33,7 @@ impl Selector {
         let mut pipeline = Pipeline::compile(&log.stages, wanted)?;
         let mut filters = pipeline.take_filters_of_stored_line();
         filters.sort_by_key(|filter| !filter.is_literal());
-        let required = required_labels(&log.stages);
+        let required = required_labels(&log.stages).into_iter().map(with_needles).collect();
         let field_filter = Pipeline::field_filter(&log.stages)?;
         Ok(Self { matchers: log.matchers.clone(), filters, required, field_filter, pipeline })
     }
@@ -67,7 +68,7 @@ impl Selector {
     pub(super) fn narrow(&self, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<()> {
         let columns = if self.required.is_empty() { Vec::new() } else { chunk.metadata_columns() };
         let mut in_lines = Vec::new();
-        for required in &self.required {
+        for (required, needles) in &self.required {
             let has_label = |stretch| chunk.stream(stretch).labels().is_some_and(|l| l.get(&required.name).is_some());
             if mask.is_empty() || chunk.stretches().iter().any(has_label) {
                 continue;
@@ -75,7 +76,10 @@ impl Selector {
             let mut keys = columns.iter().filter(|(key, _)| metadata_name(key) == required.name);
             match (keys.next(), keys.next(), required.may_be_parsed) {
                 (None, _, false) => mask.clear(),
-                (None, _, true) if required.is_verbatim() => in_lines.push(required),
+                (None, _, true) if required.is_verbatim() => match chunk.may_have(needles)? {
+                    true => in_lines.push(required),
+                    false => mask.clear(),
+                },
                 (Some((key, ValueType::Str)), None, false) => chunk.retain_metadata(mask, key, &required.values)?,
                 // Either of two keys may have the value, or a value of another type, or the line.
                 _ => {}
@@ -92,6 +96,12 @@ impl Selector {
         passed.iter().for_each(|passed| mask.add(passed));
         Ok(())
     }
+}
+
+fn with_needles(required: Required) -> (Required, Needles) {
+    let mut needles = Needles::default();
+    needles.require_any_unescaped(required.values.iter().map(String::as_bytes));
+    (required, needles)
 }
 
 /// Keeps the lines in which a parser may find one of the values.

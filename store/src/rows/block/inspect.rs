@@ -12,6 +12,7 @@ use crate::rows::granule::{ColumnMeta, GranuleMeta};
 use crate::rows::piece::ClosedPiece;
 use crate::rows::region::Region;
 use crate::rows::stream::{StreamInfo, StreamRef};
+use crate::rows::words::WordFilter;
 
 /// Contents by tenant. Reads the tables of all sections, which are checked; regions of rows are not read.
 pub fn contents(block: &Arc<Block>) -> Result<Vec<TenantContents>> {
@@ -33,6 +34,7 @@ fn of_section(block: &Arc<Block>, entry: &SectionEntry) -> Result<TenantContents
     for piece in source.pieces.iter() {
         let ClosedPiece::Granule(granule) = piece else { continue };
         sizes.add(&granule.meta);
+        sizes.tokens += granule.words.as_ref().map_or(0, WordFilter::stored_bytes);
         for span in &granule.meta.spans {
             let name = source.streams.get(StreamRef(span.stream)).map_or_else(String::new, |s| name_of(s));
             Weight::add(&mut streams, name, 0, u64::from(span.rows), span.body_bytes);

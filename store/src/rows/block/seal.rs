@@ -23,6 +23,7 @@ use crate::rows::region::{REGION_RAW_BYTES_MAX, Region, RegionWriter};
 use crate::rows::spans::{IndexEntry, add_derived, encode_pages};
 use crate::rows::stream::{StreamInfo, StreamRef};
 use crate::rows::stream_table::{Segment, StreamTable};
+use crate::rows::words::PageWriter;
 use crate::rows::write::{GranuleLimits, scan_everything, write_granules};
 
 /// zstd level of the directories of a block; they are small.
@@ -127,6 +128,7 @@ impl<'a, W: Write> Sealer<'a, W> {
         table.push(Arc::new(Segment::with_index(tenant, streams.clone(), LabelIndex::default())));
         let table = Arc::new(table);
         let mut traces = Vec::new();
+        let mut words = PageWriter::default();
         let digest = &mut self.digest;
         let (out, at) = (&mut self.out, &mut self.at);
         let dropped = write_granules(
@@ -139,6 +141,9 @@ impl<'a, W: Write> Sealer<'a, W> {
                 if has_traces {
                     let found = add_derived(&mut meta, &mut bytes, &table)?.traces;
                     traces.extend(found.iter().map(|trace| IndexEntry::new(&trace.id, granules.len())));
+                }
+                if let Some(regions) = &mut meta.of_lines {
+                    words.add(std::mem::take(&mut regions.word_slices), &mut bytes, *at - section_at);
                 }
                 let failed = |at| move |source| Error::Read { region: "block file", at, source };
                 out.write_all(&bytes).map_err(failed(*at))?;
@@ -154,6 +159,8 @@ impl<'a, W: Write> Sealer<'a, W> {
         let mut index = LabelIndex::default();
         streams.iter().enumerate().for_each(|(i, s)| index.insert(i as u32, s));
         let pages = has_traces.then(|| self.trace_index(section_at, traces)).transpose()?;
+        self.write(&words.end_group(self.at - section_at))?;
+        let words = Some(words.groups).filter(|groups| !groups.is_empty());
         let entry = SectionEntry {
             tenant: tenant.to_string(),
             at: section_at,
@@ -166,7 +173,7 @@ impl<'a, W: Write> Sealer<'a, W> {
             max_ns: granules.iter().map(|(_, g)| g.max_ns).max().unwrap_or_default(),
             streams: self.region(section_at, &encode_streams(&streams))?,
             labels: self.region(section_at, &encode_labels(&index)?)?,
-            granules: self.region(section_at, &Directory { granules, pages }.encode())?,
+            granules: self.region(section_at, &Directory { granules, pages, words }.encode())?,
         };
         let rows = entry.rows;
         self.footer.sections.push(SectionEntry { len: self.at - section_at, ..entry });

@@ -11,6 +11,7 @@ use crate::rows::granule::{Derived, GranuleMeta, LineRegions};
 use crate::rows::label_index::LabelIndex;
 use crate::rows::region::Region;
 use crate::rows::stream::StreamInfo;
+use crate::rows::words::PageGroup;
 
 /// `slot(u16) hash(u64) key` of each stream, in key order.
 pub(crate) fn encode_streams(streams: &[Arc<StreamInfo>]) -> Vec<u8> {
@@ -87,10 +88,13 @@ pub(crate) struct Directory {
     pub(crate) granules: Vec<(u64, GranuleMeta)>,
     /// Spans in version 2: first key and region of each page of the trace index.
     pub(crate) pages: Option<Vec<(u64, Region)>>,
+    /// Log lines in version 2: the groups of the word filter.
+    pub(crate) words: Option<Vec<PageGroup>>,
 }
 
 impl Directory {
-    /// `count {base entry}`, and for spans in version 2 `count {key region}`.
+    /// `count {base entry}`, and for spans in version 2 `count {key region}`. Log lines in version 2 have
+    /// the groups of the word filter there.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         put_uvarint(&mut out, self.granules.len() as u64);
@@ -104,6 +108,9 @@ impl Directory {
                 put_uvarint(&mut out, *first_key);
                 region.encode(&mut out);
             }
+        }
+        if let Some(groups) = &self.words {
+            PageGroup::encode_all(groups, &mut out);
         }
         out
     }
@@ -125,6 +132,9 @@ impl Directory {
             let pages =
                 (0..r.count(9, "index pages count")?).map(|_| Ok((r.uvarint("first key")?, Region::decode(&mut r)?)));
             directory.pages = Some(pages.collect::<Result<_, Error>>()?);
+        }
+        if form == (Signal::Logs, Version::Second) {
+            directory.words = Some(PageGroup::decode_all(&mut r, directory.granules.len())?);
         }
         Ok(directory)
     }
@@ -162,7 +172,7 @@ mod tests {
         [
             encode_streams(&streams),
             encode_labels(&index).unwrap(),
-            Directory { granules: vec![(5, builder.finish().0)], pages: None }.encode(),
+            Directory { granules: vec![(5, builder.finish().0)], ..Directory::default() }.encode(),
         ]
     }
 

@@ -13,6 +13,7 @@ use crate::rows::filter::{KeySet, add_line, build_filter, value_hash};
 use crate::rows::format::Version;
 use crate::rows::region::{Region, RegionWriter};
 use crate::rows::row::{AttrRef, Row};
+use crate::rows::words::build_slices;
 
 /// Longest string kept in statistics, in bytes.
 const STAT_BYTES_MAX: usize = 64;
@@ -48,6 +49,8 @@ pub(crate) struct GranuleBuilder {
     copied_columns: Vec<u32>,
     raw_bytes: usize,
     version: Version,
+    /// Buffer for the keys of the word filter.
+    keys: KeySet,
 }
 
 fn column_hash(scope: Scope, value_type: ValueType, key: &str) -> u64 {
@@ -75,6 +78,7 @@ impl GranuleBuilder {
             copied_columns: Vec::new(),
             raw_bytes: 0,
             version: Version::First,
+            keys: KeySet::default(),
         }
     }
 
@@ -186,7 +190,7 @@ impl GranuleBuilder {
         });
         let of_lines =
             (self.signal == Signal::Logs && self.version == Version::Second).then(|| self.put_line_regions());
-        let (body, tokens) = self.put_body();
+        let (body, tokens) = self.put_body(of_lines.is_none());
         let (min_id, max_id) = self.ids.take().unwrap_or_default();
         let columns = std::mem::take(&mut self.columns).into_iter().map(|c| self.put_attr_column(c)).collect();
         let meta = GranuleMeta {
@@ -235,15 +239,16 @@ impl GranuleBuilder {
     fn put_line_regions(&mut self) -> LineRegions {
         let start = self.writer.out.len();
         let fields = put_fields(&self.body, &mut self.writer.out);
-        LineRegions { fields, field_bytes: (self.writer.out.len() - start) as u32 }
+        let field_bytes = (self.writer.out.len() - start) as u32;
+        LineRegions { fields, field_bytes, word_slices: build_slices(&self.body, &mut self.keys) }
     }
 
     /// Writes the bodies and their token filter. Filters stay raw, so that a check decompresses nothing.
-    fn put_body(&mut self) -> (Region, Option<Region>) {
+    fn put_body(&mut self, has_filter: bool) -> (Region, Option<Region>) {
         let mut raw = Vec::new();
         let distinct = encode_blobs(&std::mem::take(&mut self.body), &mut raw);
         let data = self.writer.put(&raw);
-        let tokens = (!distinct.bytes.is_empty()).then(|| {
+        let tokens = (has_filter && !distinct.bytes.is_empty()).then(|| {
             let mut keys = KeySet::default();
             distinct.iter().for_each(|line| add_line(&mut keys, line));
             self.writer.put_raw(&build_filter(&keys))

@@ -54,7 +54,7 @@ pub(crate) struct GranuleMeta {
     /// Traces: which span of `spans` each row belongs to.
     pub(crate) stream_ids: Option<Region>,
     pub(crate) body: Region,
-    /// Filter over the tokens of the lines; none when no row has a body.
+    /// Filter over the tokens of the lines; none when no row has a body, and for log lines of version 2.
     pub(crate) tokens: Option<Region>,
     pub(crate) columns: Vec<ColumnMeta>,
     /// Only sealed spans of version 2 have them.
@@ -70,6 +70,8 @@ pub(crate) struct LineRegions {
     pub(crate) fields: Option<Region>,
     /// Stored bytes of the table and its columns.
     pub(crate) field_bytes: u32,
+    /// The slices of the word filter, until the seal moves them into pages.
+    pub(crate) word_slices: Vec<u8>,
 }
 
 impl LineRegions {
@@ -80,7 +82,7 @@ impl LineRegions {
 
     /// Reads the end of the entry of a granule of logs in version 2.
     pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
-        Ok(Self { fields: decode_optional(r)?, field_bytes: u32_of(r, "bytes of fields")? })
+        Ok(Self { fields: decode_optional(r)?, field_bytes: u32_of(r, "bytes of fields")?, word_slices: Vec::new() })
     }
 }
 

@@ -6,7 +6,8 @@ use super::open::trace_id_column;
 use super::{ColumnMeta, ColumnStats, Granule};
 use crate::model::{Scope, Value, ValueType};
 use crate::rows::error::Result;
-use crate::rows::filter::{Needles, may_contain, value_hash};
+use crate::rows::filter::{may_contain, value_hash};
+use crate::rows::needles::Needles;
 use crate::rows::reading::{Form, Reading};
 use crate::rows::region::Region;
 use crate::rows::scan::{AttrCondition, AttrTest};
@@ -16,9 +17,12 @@ use crate::rows::stream_table::StreamTable;
 impl Granule {
     /// Whether some body may have the needles.
     pub(crate) fn may_have_needles(&self, needles: &Needles, reading: &Reading) -> Result<bool> {
+        if let Some(words) = &self.words {
+            return needles.may_be_in_words(words, reading);
+        }
         match &self.meta.tokens {
-            _ if needles.is_empty() => Ok(true),
-            Some(region) => Ok(needles.may_be_in(&self.filter(region, "token filter", reading)?)),
+            _ if !needles.has_tokens() => Ok(true),
+            Some(region) => Ok(needles.may_be_in_tokens(&self.filter(region, "token filter", reading)?)),
             None => Ok(false),
         }
     }

@@ -6,6 +6,7 @@ use crate::model::{Scope, ValueType};
 use crate::rows::column::Column;
 use crate::rows::columns::{Chunk, Mask};
 use crate::rows::error::Result;
+use crate::rows::needles::Needles;
 use crate::rows::piece::{ClosedPiece, Rows};
 use crate::rows::row::Row;
 use crate::rows::scan::{AttrCondition, AttrTest, overlaps};
@@ -37,8 +38,13 @@ impl<'a> LogChunk<'a> {
 
     /// Whether a line may have the scan's needles, by the filter of its words.
     pub fn may_have_needles(&self) -> Result<bool> {
+        self.may_have(&self.all.scan.needles)
+    }
+
+    /// The same for other needles.
+    pub fn may_have(&self, needles: &Needles) -> Result<bool> {
         match self.chunk.closed {
-            ClosedPiece::Granule(granule) => granule.may_have_needles(&self.all.scan.needles, self.chunk.reading),
+            ClosedPiece::Granule(granule) => granule.may_have_needles(needles, self.chunk.reading),
             ClosedPiece::Tail(_) => Ok(true),
         }
     }

@@ -94,13 +94,16 @@ const PARSERS: [&str; 16] = [
     r#"|= "v" | json"#,
     "| json | logfmt",
 ];
-const FILTERS: [&str; 22] = [
+const FILTERS: [&str; 25] = [
     "",
     "",
     "",
     "",
     r#"| level="error""#,
     r#"| level!="error""#,
+    r#"| level="a \"b\"""#,
+    r#"|= "=err" or "rror\"""#,
+    r#"|~ "(level|user).{1,3}error""#,
     r#"| level=~"error|500" |= "v""#,
     r#"| level_extracted="error""#,
     r#"| v_extracted="1""#,

@@ -1,0 +1,129 @@
+//! The keys that lines put into the word filter, and the keys that a literal asks for. All constants are on disk.
+//!
+//! Most searches are for words, and lines have few distinct ones. So words get more keys and more bits than ids do.
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::rows::filter::{GRAM_BYTES, GRAM_SEED, KeySet, is_sampled, tokens};
+
+const TOKEN_SEED: u64 = 0;
+const PREFIX_SEED: u64 = 1 << 40;
+const SUFFIX_SEED: u64 = 2 << 40;
+/// The two lowest bits of a key tell its kind, so that no other key is taken for a token.
+const WORD_BIT: u64 = 1;
+const TOKEN_BIT: u64 = 2;
+/// Longest prefix and suffix of a token that is a key.
+const AFFIX_BYTES_MAX: usize = 3;
+/// The key of lines with an escape that may stand for any character.
+pub(crate) const ESCAPE_KEY: u64 = 0x5c5c_5c5c_5c5c_5c5d;
+
+/// Whether a key is that of a whole word.
+pub(super) fn is_word(key: u64) -> bool {
+    key & WORD_BIT != 0
+}
+
+/// Adds the keys of one line.
+pub(super) fn add_line(keys: &mut KeySet, line: &[u8]) {
+    for (_, token) in tokens(line) {
+        // The other keys of a token seen before are already in.
+        if keys.insert(token_key(token)) {
+            keys.extend(gram_keys(token));
+            keys.extend(prefix_keys(token).chain(suffix_keys(token)));
+        }
+    }
+    let is_rare_escape = |pair: &[u8]| pair[0] == b'\\' && !matches!(pair[1], b'"' | b'\\' | b'n' | b't' | b'r');
+    if line.contains(&b'\\') && line.windows(2).any(is_rare_escape) {
+        keys.insert(ESCAPE_KEY);
+    }
+}
+
+/// Keys that every line with the literal has. The literal may begin and end inside a token.
+pub(crate) fn literal_keys(literal: &[u8]) -> Vec<u64> {
+    let mut keys = Vec::new();
+    for (start, token) in tokens(literal) {
+        match (start > 0, start + token.len() < literal.len()) {
+            (true, true) => keys.push(token_key(token)),
+            (true, false) => keys.extend(prefix_keys(token).last()),
+            (false, true) => keys.extend(suffix_keys(token).last()),
+            (false, false) => {}
+        }
+        keys.extend(gram_keys(token));
+    }
+    // Words come first, because their answers are seldom wrong.
+    keys.sort_by_key(|key| !is_word(*key));
+    keys
+}
+
+/// Whether a line without [`ESCAPE_KEY`] can spell the text only as it is.
+pub(crate) fn is_never_escaped(text: &[u8]) -> bool {
+    !text.iter().any(|byte| matches!(byte, b'"' | b'\\' | b'\n' | b'\t' | b'\r'))
+}
+
+fn token_key(token: &[u8]) -> u64 {
+    let word_bit = if token.iter().all(u8::is_ascii_alphabetic) { WORD_BIT } else { 0 };
+    plain_key(xxh3_64_with_seed(token, TOKEN_SEED)) | TOKEN_BIT | word_bit
+}
+
+fn plain_key(hash: u64) -> u64 {
+    hash & !(WORD_BIT | TOKEN_BIT)
+}
+
+/// The keys of all grams that look like a part of a word, and of a sample of the others.
+fn gram_keys(token: &[u8]) -> impl Iterator<Item = u64> {
+    token.windows(GRAM_BYTES).filter_map(|gram| {
+        let hash = xxh3_64_with_seed(gram, GRAM_SEED);
+        let is_of_word = gram
+            .iter()
+            .zip(0..)
+            .fold(true, |is, (byte, at)| is & (byte.is_ascii_lowercase() | (at == 0 && byte.is_ascii_uppercase())));
+        (is_sampled(hash) | is_of_word).then_some(plain_key(hash))
+    })
+}
+
+/// The keys of the letters with which a token begins, shortest first.
+fn prefix_keys(token: &[u8]) -> impl Iterator<Item = u64> {
+    let letters = token.iter().take(AFFIX_BYTES_MAX).take_while(|byte| byte.is_ascii_alphabetic()).count();
+    (1..=letters).map(|len| plain_key(xxh3_64_with_seed(&token[..len], PREFIX_SEED)))
+}
+
+fn suffix_keys(token: &[u8]) -> impl Iterator<Item = u64> {
+    let letters = token.iter().rev().take(AFFIX_BYTES_MAX).take_while(|byte| byte.is_ascii_alphabetic()).count();
+    (1..=letters).map(|len| plain_key(xxh3_64_with_seed(&token[token.len() - len..], SUFFIX_SEED)))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn keys_of(line: &[u8]) -> KeySet {
+        let mut keys = KeySet::default();
+        add_line(&mut keys, line);
+        keys
+    }
+
+    #[test]
+    fn words_and_the_ends_of_tokens_have_keys() {
+        let keys = keys_of(b"connection to stock.id=4711 failed");
+        for absent in ["error", "Timeout", "id=4711 for", "s.id=4711"] {
+            assert!(!literal_keys(absent.as_bytes()).iter().all(|key| keys.contains(key)), "{absent}");
+        }
+    }
+
+    #[test]
+    fn only_rare_escapes_are_noted() {
+        for (line, expected) in [(r#"a \"b\" \n\\"#, false), (r"\u0041", true), (r"\\\x41", true), (r"a\/b", true)] {
+            assert_eq!(keys_of(line.as_bytes()).contains(&ESCAPE_KEY), expected, "{line}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_line_has_the_keys_of_all_its_parts(bytes: Vec<u8>, text in "[a-cA1é =]{0,60}", from in 0usize..60, len in 0usize..30) {
+            for line in [bytes.as_slice(), text.as_bytes()] {
+                let (keys, from) = (keys_of(line), from.min(line.len()));
+                prop_assert!(literal_keys(&line[from..line.len().min(from + len)]).iter().all(|key| keys.contains(key)));
+            }
+        }
+    }
+}
