@@ -186,6 +186,12 @@ impl SeriesState {
 
     /// The values of an aggregation over raw samples.
     fn windows(&mut self, range: &RangeExpr, grid: &Grid) -> Vec<Option<f64>> {
+        // A quantile needs no order of times, so an instant query saves the sorting.
+        if range.op == RangeOp::Quantile && grid.steps == 1 {
+            let end_ns = grid.start_ns.saturating_sub(range.offset_ns);
+            let inside = self.samples.iter().filter(|s| end_ns.saturating_sub(range.range_ns) < s.0 && s.0 <= end_ns);
+            return vec![quantile(range.param.unwrap_or(f64::NAN), inside.map(|s| s.1).collect())];
+        }
         // The order in which threads and nodes have found samples of one time must not show.
         self.samples.sort_unstable_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
         (0..grid.steps)
