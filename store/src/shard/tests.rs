@@ -273,3 +273,4 @@ fn a_part_that_no_head_takes_is_refused_by_the_leader() {
 
 mod deletion;
 mod registers;
+mod versions;

@@ -1,7 +1,7 @@
 //! Stand-ins for lines, made from the columns of their fields.
 //!
-//! An *excerpt* is a line without the fields that a parser does not need. The parser reads it as it would read the line, so
-//! columns cannot change an answer. Lines with equal excerpts form a group, and the pipeline runs once for each group.
+//! An *excerpt* is a line without the fields that a parser does not need. The parser reads it as it would read the
+//! line, so columns cannot change an answer. Lines with equal excerpts form a group, and the pipeline runs once for each.
 use std::sync::Arc;
 
 use hashbrown::HashMap;

@@ -43,8 +43,8 @@ impl Pipeline {
         Some(Parser { step, wanted: &self.wanted, syntax })
     }
 
-    /// The first parser with the label filters around it. An entry that they drop is dropped by all stages, too. `None` if no
-    /// filter follows the parser.
+    /// The first parser with the label filters around it. An entry that they drop is dropped by all stages, too.
+    /// `None` if no filter follows the parser.
     pub(in super::super) fn field_filter(stages: &[Stage]) -> Result<Option<Self>> {
         let mut first = Vec::new();
         let (mut has_parser, mut end) = (false, 0);

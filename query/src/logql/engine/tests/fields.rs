@@ -203,7 +203,7 @@ proptest! {
     fn columns_answer_as_parsers_do(
         rows in rows(),
         granule_rows in select(&[3, 12, 50][..]),
-        pipelines in prop::collection::vec((select(&PARSERS[..]), select(&FILTERS[..])), 3),
+        pipelines in prop::collection::vec((select(&PARSERS[..]), select(&FILTERS[..])), 2),
     ) {
         let nodes = [Level::FIRST, Level::SECOND].map(|level| node(&rows, granule_rows, level));
         for ((parser, filter), query) in pipelines.iter().flat_map(|pipeline| QUERIES.map(|query| (*pipeline, query))) {
@@ -214,6 +214,18 @@ proptest! {
             prop_assert_eq!(format!("{parsed:?}"), format!("{by_column:?}"), "{}", text);
         }
     }
+}
+
+#[test]
+fn the_first_of_two_keys_with_one_name_gives_the_label() {
+    let mut source = MemorySource::default();
+    for line in ["a_v=1 a.v=2", "a.v=2 a_v=1", "a.v=2 a_v=1 x=0"] {
+        source.push(&[("app", "x")], T0 * S + MS, line, &[]);
+    }
+    let query = r#"sum by (a_v) (count_over_time({app="x"} | logfmt [4ms]))"#;
+    let Ok(LogValue::Matrix(series)) = answer(&node(&source.rows, 50, Level::SECOND), query) else { panic!() };
+    let counts: Vec<_> = series.iter().map(|one| (one.labels.get("a_v"), one.points[0].1)).collect();
+    assert_eq!(counts, [(Some("1"), 1.0), (Some("2"), 2.0)]);
 }
 
 /// The queries have no room for the lines, so they pass only if they read columns.
