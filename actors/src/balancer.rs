@@ -34,7 +34,7 @@ const CALM: Duration = Duration::from_millis(100);
 pub(crate) async fn run(context: Arc<NodeContext>) {
     let Some(mut metadata) = context.meta.get().map(|meta| meta.state.clone()) else { return };
     let Some(mut live) = context.gossip.get().map(|gossip| gossip.live()) else { return };
-    let mut balancer = Balancer { context, known: None, drained: Drained::default(), is_busy: false };
+    let mut balancer = Balancer { context, known: None, drained: Drained::default(), is_busy: false, leaving: 0 };
     loop {
         balancer.is_busy = balancer.round().await;
         let pause = balancer.pause();
@@ -55,6 +55,8 @@ struct Balancer {
     drained: Drained,
     /// Something is on its way, as the last round has found.
     is_busy: bool,
+    /// Replicas that were on their way out in the last round.
+    leaving: usize,
 }
 
 /// Policy of a cluster. One without settings goes by what the nodes' files say.
@@ -93,7 +95,12 @@ impl Balancer {
             self.known = None;
             return false;
         }
-        self.is_busy |= meta.shards.values().any(|record| !record.leaving.is_empty());
+        let leaving = meta.shards.values().map(|record| record.leaving.len()).sum();
+        if leaving < std::mem::replace(&mut self.leaving, leaving) {
+            // The facts still show the move that has ended, and the next one would wait for it.
+            self.known = None;
+        }
+        self.is_busy |= leaving > 0;
         let known = self.ask(self.pause()).await;
         let meta = context.meta();
         let (policy, goals, now_ms) = (policy_of(&context, &meta), Goals::default(), unix_ms());

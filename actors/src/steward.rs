@@ -36,6 +36,8 @@ use relapse::Relapses;
 
 /// How often the steward looks even when nothing seems to have changed.
 const TICK: Duration = Duration::from_millis(300);
+/// The same while a shard that is led here moves a replica. Each step of a move waits for a look.
+const MOVING_TICK: Duration = Duration::from_millis(40);
 /// Membership changes at a time.
 const CHANGES_AT_ONCE: usize = 8;
 /// How long one may take before the steward looks at the group anew.
@@ -111,6 +113,7 @@ impl Steward {
             self.round().await;
             tokio::select! {
                 _ = ticks.tick() => {}
+                () = tokio::time::sleep(MOVING_TICK), if self.leads_a_move() => {}
                 Some(arrived) = self.arriving.join_next_with_id() => self.arrived(arrived).await,
                 changed = meta_changes.changed() => if changed.is_err() { break },
                 _ = stop.changed() => {}
@@ -122,6 +125,12 @@ impl Steward {
         for (_, replica) in std::mem::take(&mut self.replicas) {
             replica.close().await;
         }
+    }
+
+    fn leads_a_move(&self) -> bool {
+        let state = self.context.meta();
+        let moves = |shard: &u32| state.shards.get(shard).is_some_and(|record| !record.leaving.is_empty());
+        self.replicas.iter().any(|(shard, replica)| moves(shard) && replica.handle.group.status().is_leader)
     }
 
     async fn round(&mut self) {

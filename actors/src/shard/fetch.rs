@@ -34,6 +34,8 @@ const AT_ONCE_BYTES: u64 = 4 << 20;
 const MANIFEST_FRESH: Duration = Duration::from_secs(20);
 /// Time over which the rate of copies is an average.
 const LOAD_WINDOW: Duration = Duration::from_secs(10);
+/// Time that a copy may make up for. Without it, the time for writing and syncing would come on top of that of the rate.
+const PACE_CREDIT: Duration = Duration::from_millis(100);
 /// A source that is silent for so long has broken off.
 const CHUNK_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -157,7 +159,8 @@ impl Pace {
     fn pay(&self, bytes: u64) -> Option<Instant> {
         let nanos = bytes.saturating_mul(1_000_000_000).checked_div(self.bytes_per_second.load(Ordering::Relaxed))?;
         let mut paid_at = self.paid_at.lock().unwrap_or_else(PoisonError::into_inner);
-        *paid_at = (*paid_at).max(Instant::now()) + Duration::from_nanos(nanos);
+        let now = Instant::now();
+        *paid_at = (*paid_at).max(now.checked_sub(PACE_CREDIT).unwrap_or(now)) + Duration::from_nanos(nanos);
         Some(*paid_at)
     }
 }
@@ -442,7 +445,8 @@ impl Fetches {
                 self.pay(shard, chunk.len() as u64).await;
             }
         }
-        file.sync_all()
+        // A sync of a whole block would hold up the requests on this thread.
+        tokio::task::spawn_blocking(move || file.sync_all()).await.map_err(io::Error::other)?
     }
 }
 

@@ -248,6 +248,6 @@ async fn lost_replicas_and_damaged_blocks_do_not_wait_for_moves() {
     assert_eq!(fs::read(path).unwrap(), source.content);
 
     let started = Instant::now();
-    fetches.pay_sent(100_000).await;
+    fetches.pay_sent(110_000).await;
     assert_eq!(started.elapsed().as_secs(), 2, "the source keeps to the rate, too");
 }
