@@ -1,12 +1,16 @@
 //! Retention by signal and tenant, whether it comes from the files of nodes or from the cluster's settings.
 use std::collections::BTreeMap;
 
+use trine_store::limits::StreamRules;
 use trine_store::model::Signal;
 
 use crate::config::Retention;
 
 /// One value for each signal, in the order of [`Signal::ALL`], in ms. 0 keeps facts for ever.
 pub(crate) type SignalAges = [u64; Signal::ALL.len()];
+
+/// Rules for log streams by tenant. The empty name stands for all tenants that are not named.
+pub(crate) type RulesByTenant = BTreeMap<Box<str>, StreamRules>;
 
 /// Retention of every tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,7 +21,7 @@ pub struct Ages {
 }
 
 /// Orders retentions: 0 is the longest.
-fn rank(kept_ms: u64) -> u64 {
+pub(crate) fn rank(kept_ms: u64) -> u64 {
     if kept_ms == 0 { u64::MAX } else { kept_ms }
 }
 

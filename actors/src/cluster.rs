@@ -53,7 +53,7 @@ use crate::words::Refusal;
 pub use crate::context::{LiveNodes, NotReady, Replayed};
 pub use crate::status::resident_bytes;
 pub use access::TokenError;
-pub use deletions::{DeleteError, NotApplied};
+pub use deletions::{DeleteError, LineDeleteError, NotApplied};
 pub use flush::Flushed;
 pub use maintenance::StandDownError;
 pub use membership::RemoveError;

@@ -6,15 +6,19 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use tracing::{info, warn};
-use trine_store::limits::DeleteSeries;
+use trine_store::codec::{self, Reader};
+use trine_store::entry::{encode_delete, encode_delete_lines};
+use trine_store::limits::{DeleteSeries, DeleteStep, LinesStep};
 
 use crate::context::NodeContext;
 use crate::error::{PeerError, chain};
+use crate::level::Level;
 use crate::meta::{self, Command};
 use crate::rpc::{answer, proto};
+use crate::shard::ShardHandle;
 
 /// Time that a request waits for all shards.
-const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 /// Between two rounds over the shards that are left.
 const PAUSE: Duration = Duration::from_millis(200);
 /// Interval at which the metadata leader looks for requests that are not done.
@@ -36,7 +40,7 @@ pub enum DeleteError {
     NotYet(#[source] NotApplied),
 }
 
-/// Reason why a recorded request to delete series is not done.
+/// Reason why a recorded request to delete is not done.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum NotApplied {
     /// `reasons` are for people: what leaders and their nodes said last.
@@ -87,8 +91,22 @@ pub(crate) async fn finish(context: Arc<NodeContext>) {
 
 /// Has every shard apply a request, and forgets it. Shards know one that is repeated.
 async fn finish_one(context: &Arc<NodeContext>, id: u64, delete: &[u8], deadline: Instant) -> Result<(), NotApplied> {
-    let mut left: BTreeSet<u32> = context.meta().shards.keys().copied().collect();
-    let mut reasons = Vec::new();
+    let request = proto::DeleteRequest { delete: delete.to_vec().into(), ..Default::default() };
+    in_shards(context, context.meta().shards.keys().copied().collect(), &request, deadline).await?;
+    info!(id, "every shard has applied a request to delete series");
+    // Should this fail, it is asked for again and does nothing.
+    context.meta_submit(&Command::FinishDelete { id }).await?;
+    Ok(())
+}
+
+/// Has the leaders of some shards propose a request. Returns the shards that hide log lines for it afterwards.
+pub(crate) async fn in_shards(
+    context: &Arc<NodeContext>,
+    mut left: BTreeSet<u32>,
+    request: &proto::DeleteRequest,
+    deadline: Instant,
+) -> Result<BTreeSet<u32>, NotApplied> {
+    let (mut reasons, mut hiding) = (Vec::new(), BTreeSet::new());
     let mut attempt = 0;
     while !left.is_empty() {
         if attempt > 0 {
@@ -102,35 +120,72 @@ async fn finish_one(context: &Arc<NodeContext>, id: u64, delete: &[u8], deadline
         for shard in &left {
             by_node.entry(context.leader_of(*shard, attempt).unwrap_or(0)).or_default().push(*shard);
         }
-        let asks = by_node.into_iter().map(|(node, shards)| ask(context, node, shards, delete, deadline));
+        let asks = by_node.into_iter().map(|(node, shards)| ask(context, node, shards, request, deadline));
         reasons.clear();
         for (node, result) in join_all(asks).await {
             match result {
                 Ok(reply) => {
                     left.retain(|shard| !reply.shards_done.contains(shard));
+                    hiding.extend(reply.shards_hiding);
                     reasons.extend(reply.errors);
                 }
                 Err(error) => reasons.push(format!("{node}: {}", chain(&error))),
             }
         }
     }
-    info!(id, "every shard has applied a request to delete series");
-    // Should this fail, it is asked for again and does nothing.
-    context.meta_submit(&Command::FinishDelete { id }).await?;
-    Ok(())
+    Ok(hiding)
 }
 
 async fn ask(
     context: &NodeContext,
     node: u64,
     shards: Vec<u32>,
-    delete: &[u8],
+    request: &proto::DeleteRequest,
     deadline: Instant,
 ) -> (String, Result<proto::DeleteReply, PeerError>) {
     let asked = async {
         let mut client = context.peers.client(node)?;
-        let request = proto::DeleteRequest { to: context.peers.to(node), shards, delete: delete.to_vec().into() };
+        let request = proto::DeleteRequest { to: context.peers.to(node), shards, ..request.clone() };
         answer(deadline.saturating_duration_since(Instant::now()), client.delete(request)).await
     };
     (context.node_name(node), asked.await)
+}
+
+/// Proposes a request in those of its shards that this node leads.
+pub(crate) async fn answer_delete(
+    context: &NodeContext,
+    request: &proto::DeleteRequest,
+) -> Result<proto::DeleteReply, codec::Error> {
+    let lines = (!request.lines.is_empty()).then(|| LinesStep::decode(&mut Reader::new(&request.lines))).transpose()?;
+    let entry = match &lines {
+        Some(step) => encode_delete_lines(step),
+        None => encode_delete(&DeleteSeries::decode(&mut Reader::new(&request.delete))?),
+    };
+    let (handles, mut reply) = (context.handles(), proto::DeleteReply::default());
+    let led = request.shards.iter().filter_map(|s| handles.get(s)).filter(|h| h.group.status().is_leader);
+    // A shard reaches the cluster's level a moment after the metadata.
+    let (able, behind): (Vec<_>, Vec<_>) = led.partition(|h| lines.is_none() || h.observed().level() >= Level::SECOND);
+    reply.errors.extend(behind.iter().map(|h| format!("shard {}: its feature level is still 1", h.shard)));
+    // A removal is asked for again and again until it is done. One entry is enough.
+    let removes = |h: &&ShardHandle| {
+        let step = lines.as_ref().filter(|step| step.step == DeleteStep::Remove);
+        step.is_some_and(|step| {
+            h.view().logs.hidden.tombstones.get(step.delete.id).is_some_and(|t| t.removes_at.is_some())
+        })
+    };
+    let (busy, able): (Vec<_>, Vec<_>) = able.into_iter().partition(removes);
+    reply.shards_hiding = busy.iter().map(|h| h.shard).collect();
+    reply.shards_done = reply.shards_hiding.clone();
+    let proposed = able.iter().map(|h| async { (*h, h.propose(entry.clone(), true).await) });
+    for (handle, result) in join_all(proposed).await {
+        if let Err(error) = result {
+            reply.errors.push(format!("shard {}: {error}", handle.shard));
+            continue;
+        }
+        reply.shards_done.push(handle.shard);
+        if lines.as_ref().is_some_and(|step| handle.view().logs.hidden.tombstones.get(step.delete.id).is_some()) {
+            reply.shards_hiding.push(handle.shard);
+        }
+    }
+    Ok(reply)
 }

@@ -185,6 +185,16 @@ fn sample() -> Vec<Command> {
             ends_ms: None,
         }),
         Command::RevokeToken { name: "t".to_owned() },
+        Command::ChangeLineDeletes(meta::LineDeleteChange::Request(meta::LineDelete {
+            id: 1,
+            tenant: "t".to_owned(),
+            query: "{a=\"b\"}".to_owned(),
+            start_ns: 1,
+            end_ns: 2,
+            made_ms: 3,
+            due_ms: 4,
+            state: meta::LineDeleteState::Hiding,
+        })),
     ]
 }
 

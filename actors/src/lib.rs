@@ -39,6 +39,7 @@ pub mod identity;
 pub mod ledger;
 pub mod level;
 pub mod limits;
+mod line_deletes;
 mod majority;
 pub mod meta;
 mod owner;

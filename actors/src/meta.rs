@@ -7,6 +7,7 @@ mod election;
 mod envelope;
 mod error;
 mod export;
+mod line_deletes;
 mod machine;
 mod operations;
 mod replace;
@@ -24,6 +25,7 @@ pub use election::{Claim, Elected, Elections};
 pub use envelope::{CommandError, decode, encode};
 pub use error::Error;
 pub(crate) use export::{Export, decode_export, encode_export, mend_export, read_export, write_export};
+pub use line_deletes::{LineDelete, LineDeleteChange, LineDeleteState, LineDeletes};
 pub use machine::MetaMachine;
 pub use operations::{
     Balance, MoveRecord, MoveState, NewOperation, NodeOptions, Operation, OperationState, Steering, Why, Work,

@@ -15,7 +15,7 @@ use tracing::{info, warn};
 
 pub(crate) use estimate::frees_bytes;
 
-use crate::ages::Ages;
+use crate::ages::{Ages, RulesByTenant};
 use crate::context::NodeContext;
 use crate::declared::Declared;
 use crate::error::chain;
@@ -35,7 +35,16 @@ const JOIN_PATIENCE: Duration = Duration::from_secs(60);
 /// Keeps the settings of this node up to date.
 pub(crate) async fn keep(context: Arc<NodeContext>, expiry: Arc<Expiry>) {
     let (known, indexes) = (BTreeMap::new(), BTreeMap::new());
-    let mut keeper = Keeper { context, expiry, known, indexes, asked: None, waits_since: None, told: false };
+    let mut keeper = Keeper {
+        context,
+        expiry,
+        known,
+        indexes,
+        asked: None,
+        waits_since: None,
+        told: false,
+        streams: Default::default(),
+    };
     let mut ticks = tokio::time::interval(TICK);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -56,6 +65,8 @@ struct Keeper {
     waits_since: Option<Instant>,
     /// Whether the differences between this node's file and the table were logged.
     told: bool,
+    /// The rows of the last round, and their rules for log streams. Reading these compiles regexes.
+    streams: (SettingsRows, Arc<RulesByTenant>),
 }
 
 impl Keeper {
@@ -78,7 +89,10 @@ impl Keeper {
             Some(table) => table.rows.ages(),
             None => declared.ages.clone(),
         });
-        self.expiry.set(ages.map(Arc::<Ages>::new).zip(now_ms));
+        if let Some(table) = meta.settings.as_ref().filter(|table| table.rows != self.streams.0) {
+            self.streams = (table.rows.clone(), Arc::new(table.rows.stream_rules()));
+        }
+        self.expiry.set(ages.map(Arc::<Ages>::new).zip(now_ms), self.streams.1.clone());
         if let Some(table) = &meta.settings
             && !std::mem::replace(&mut self.told, true)
         {

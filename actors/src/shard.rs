@@ -22,6 +22,7 @@ mod repair;
 mod replica;
 mod reply;
 mod room;
+mod stream_ages;
 
 pub(crate) use actor::LedgerCut;
 pub use actor::ShardActor;

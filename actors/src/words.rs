@@ -174,6 +174,13 @@ worded! {
             "the rule groups of tenant {tenant:?} may have {bytes_max} bytes; delete some of them first",
         RulesFull { bytes_max: usize } =
             "the rule groups of all tenants may have {bytes_max} bytes; delete some of them first",
+        UnknownLineDelete = "could not find delete request with given id",
+        LineDeleteProcessed =
+            "the delete request is processed, and its lines are gone; it cannot be cancelled",
+        LineDeleteBegun =
+            "the cancel window of the delete request is over, and some lines may be gone; cancel it with force=true to keep the others",
+        LineDeletesFull { whose: String, bytes_max: usize } =
+            "the open delete requests of {whose} may have {bytes_max} bytes; wait until some are processed, or cancel them",
         /// A command of a later release, or damage.
         UnreadableCommand { reason: String } = "metadata command: {reason}",
     }

@@ -10,7 +10,9 @@ mod rules;
 
 use std::sync::Arc;
 
-pub use admin::{Admin, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange};
+pub use admin::{
+    Admin, DeleteProgress, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange,
+};
 pub use health::{Health, Troubles};
 pub use ingest::{Election, Ingest, ReplicaClaim, ShardPart, WriteError};
 pub use limits::{OverRate, TenantLimits};

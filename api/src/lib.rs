@@ -28,7 +28,6 @@ mod histogram;
 mod home;
 mod json;
 mod json_body;
-mod later;
 mod limits;
 mod log_entries;
 pub mod loki;

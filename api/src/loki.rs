@@ -1,5 +1,6 @@
 //! Loki: push, the query API, rules and status.
 mod blocked;
+mod delete;
 mod detected;
 mod metadata;
 mod params;
@@ -16,15 +17,17 @@ mod tenant_limits;
 use axum::Router;
 use trine_query::rules::group::Language;
 
-use crate::call::{get, ingest, query as query_route};
+use crate::call::{self, change, get, ingest, query as query_route};
 use crate::error::Family;
-use crate::later::later;
 use crate::ruler;
 use crate::state::Api;
 
 pub(crate) fn routes() -> Router<Api> {
     let family = Family::Loki;
     let labels = || query_route(family, "loki_labels", metadata::labels);
+    let deletes = get(family, "loki_delete_list", delete::list)
+        .merge(change(family, "loki_delete", delete::request))
+        .merge(call::delete(family, "loki_delete_cancel", delete::cancel));
     Router::new()
         .route("/loki/api/v1/push", ingest(|_| Family::Loki, "loki_push", |c| c.loki_push_bytes_max, push::push))
         .route(
@@ -56,7 +59,7 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/config/tenant/v1/limits", get(family, "loki_tenant_limits", tenant_limits::limits))
         .route("/loki/api/v1/tail", get(family, "loki_tail", tail::tail))
         .route("/api/prom/tail", get(family, "loki_tail", tail::tail_legacy))
-        .route("/loki/api/v1/delete", later(family, "deletion requests"))
+        .route("/loki/api/v1/delete", deletes)
         .merge(ruler::routes("/loki/api/v1/rules", Language::LogQl))
         .merge(ruler::routes("/api/prom/rules", Language::LogQl))
         .merge(status::routes())

@@ -22,13 +22,17 @@
 //!   key slot(u16) replaces value seen              compare-and-swap of a small value
 //! kind 8, steer the metrics generator (from level 2 on):
 //!   command                                        `docs/formats/generator.md`
+//! kind 9, a step of a request to delete log lines (from level 2 on):
+//!   step(u8) id tenant query min(i64) max(i64)
+//! kind 10, retention of log streams (from level 2 on):
+//!   now_ms tenants_count (tenant rules)*
 //! ```
 //! All counts, positions, references and lengths are uvarints.
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::facts::CompactRequest;
 use crate::generator::Command;
 use crate::level::Level;
-use crate::limits::{Cutoffs, DeleteSeries};
+use crate::limits::{AgesChange, Cutoffs, DeleteSeries, LinesStep};
 use crate::model::{Signal, TENANT_BYTES_MAX};
 use crate::part::{MetricsBody, PartRef, RowsBody};
 use crate::registers::RegisterChange;
@@ -102,6 +106,8 @@ pub enum Entry<'a> {
         seen: u64,
     },
     Generator(Command),
+    DeleteLines(LinesStep),
+    AgeStreams(AgesChange),
 }
 
 impl<'a> Entry<'a> {
@@ -128,6 +134,8 @@ impl<'a> Entry<'a> {
                 Ok(Self::Register { change: RegisterChange::decode(r)?, seen: r.uvarint("last log index")? })
             }),
             8 => whole(&mut r, |r| Command::decode(r).map(Self::Generator)),
+            9 => whole(&mut r, |r| LinesStep::decode(r).map(Self::DeleteLines)),
+            10 => whole(&mut r, |r| AgesChange::decode(r).map(Self::AgeStreams)),
             other => Err(Error::Unknown { what: "entry kind", value: u64::from(other), at: 1 }),
         }
     }
@@ -259,6 +267,20 @@ pub fn encode_register(change: &RegisterChange, seen: u64) -> Vec<u8> {
 pub fn encode_generator(command: &Command) -> Vec<u8> {
     let mut out = vec![ENTRY_VERSION, 8];
     command.encode(&mut out);
+    out
+}
+
+/// Encodes a step of a request to delete log lines. The shard must have level 2.
+pub fn encode_delete_lines(step: &LinesStep) -> Vec<u8> {
+    let mut out = vec![ENTRY_VERSION, 9];
+    step.encode(&mut out);
+    out
+}
+
+/// Encodes a change of the retention of log streams. The shard must have level 2.
+pub fn encode_age_streams(change: &AgesChange) -> Vec<u8> {
+    let mut out = vec![ENTRY_VERSION, 10];
+    change.encode(&mut out);
     out
 }
 

@@ -203,6 +203,11 @@ impl Generator {
         if self.settings.is_empty() && self.clock == Clock::default() && self.collected_ms == 0 {
             return Saved::default();
         }
+        self.save_whole()
+    }
+
+    /// The same, with bytes also for a state that never had a command. More fields can then follow it.
+    pub(crate) fn save_whole(&self) -> Saved {
         let mut out = Vec::new();
         put_uvarint(&mut out, self.settings_version);
         put_uvarint(&mut out, self.settings.len() as u64);

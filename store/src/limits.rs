@@ -1,9 +1,15 @@
-//! What readers of a shard do not see any more: facts older than a tenant's retention, and series that were deleted.
+//! What readers of a shard do not see any more: facts older than a tenant's retention, and series and lines that were deleted.
 //!
-//! Both come out of the shard's log, so they are the same on every replica at one position. They hide at once; compaction
+//! These come out of the shard's log, so they are the same on every replica at one position. They hide at once; compaction
 //! leaves out what they hide when it rewrites a block.
+mod lines;
+mod streams;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+pub use lines::{DeleteLines, DeleteStep, LineTombstone, LineTombstones, LinesStep};
+pub use streams::{AgesChange, StreamAge, StreamAges, StreamCutoffs, StreamRules};
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::index::{MatchOp, Matcher};
@@ -112,12 +118,7 @@ impl DeleteSeries {
         put_bytes(out, self.tenant.as_bytes());
         out.extend_from_slice(&self.min_ms.to_le_bytes());
         out.extend_from_slice(&self.max_ms.to_le_bytes());
-        put_uvarint(out, self.matchers.len() as u64);
-        for matcher in &self.matchers {
-            out.push(matcher.op as u8);
-            put_bytes(out, matcher.name.as_bytes());
-            put_bytes(out, matcher.value.as_bytes());
-        }
+        encode_matchers(&self.matchers, out);
     }
 
     /// Checks everything, so that a request that decodes can be carried out.
@@ -125,14 +126,26 @@ impl DeleteSeries {
         let id = r.uvarint("delete request")?;
         let tenant = tenant(r)?.into();
         let (min_ms, max_ms) = (r.u64("least time")? as i64, r.u64("greatest time")? as i64);
-        let at = r.position();
-        let n = r.count(3, "matchers count")?;
-        if n > Self::MATCHERS_MAX {
-            return Err(Error::Invalid { what: "matchers count", at });
-        }
-        let matchers = (0..n).map(|_| matcher(r)).collect::<Result<_, _>>()?;
-        Ok(Self { id, tenant, matchers, min_ms, max_ms })
+        Ok(Self { id, tenant, matchers: decode_matchers(r)?, min_ms, max_ms })
     }
+}
+
+fn encode_matchers(matchers: &[Matcher], out: &mut Vec<u8>) {
+    put_uvarint(out, matchers.len() as u64);
+    for matcher in matchers {
+        out.push(matcher.op as u8);
+        put_bytes(out, matcher.name.as_bytes());
+        put_bytes(out, matcher.value.as_bytes());
+    }
+}
+
+fn decode_matchers(r: &mut Reader<'_>) -> Result<Vec<Matcher>, Error> {
+    let at = r.position();
+    let n = r.count(3, "matchers count")?;
+    if n > DeleteSeries::MATCHERS_MAX {
+        return Err(Error::Invalid { what: "matchers count", at });
+    }
+    (0..n).map(|_| matcher(r)).collect()
 }
 
 fn matcher(r: &mut Reader<'_>) -> Result<Matcher, Error> {
@@ -164,6 +177,28 @@ impl Tombstone {
 
     pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
         Ok(Self { index: r.uvarint("tombstone index")?, delete: DeleteSeries::decode(r)? })
+    }
+}
+
+/// The log lines that readers do not see, although they are newer than their tenant's cut-off. Shards have them from level 2 on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HiddenLines {
+    pub tombstones: LineTombstones,
+    pub ages: StreamAges,
+}
+
+impl HiddenLines {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.tombstones.is_empty() && self.ages.rules.is_empty()
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        self.tombstones.encode(out);
+        self.ages.encode(out);
+    }
+
+    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+        Ok(Self { tombstones: LineTombstones::decode(r)?, ages: StreamAges::decode(r)? })
     }
 }
 
@@ -253,6 +288,7 @@ mod tests {
         #[test]
         fn garbage_never_panics(bytes: Vec<u8>) {
             let _unchecked = Tombstone::decode(&mut Reader::new(&bytes));
+            let _unchecked = HiddenLines::decode(&mut Reader::new(&bytes));
             let _unchecked = Cutoffs::decode(&mut Reader::new(&bytes));
         }
     }

@@ -25,6 +25,7 @@ mod piece;
 mod presence;
 mod reading;
 mod region;
+mod removal;
 mod row;
 mod run;
 mod scan;
@@ -38,7 +39,7 @@ mod words;
 mod write;
 
 pub(crate) use block::decode_tables;
-pub use block::{Block, BlockSummary, compact, contents, recount, seal, seal_counted, verify};
+pub use block::{Block, BlockSummary, compact, compact_without, contents, recount, seal, seal_counted, verify};
 pub(crate) use column::decode_columns;
 pub use columns::{Chunk, Mask, Values};
 pub use config::HeadConfig;
@@ -50,6 +51,7 @@ pub use head::{HeadStats, HeadView, RowsHead};
 pub use logs::{Arrivals, LogChunk, LogChunks, Stretch};
 pub use measure::MeasureStreams;
 pub use needles::Needles;
+pub use removal::{CompileLineTest, Deletion, LineTest, Removal};
 pub use row::{AttrRef, Row, RowBatch, TraceRows, ValueRef};
 pub use scan::{AttrCondition, AttrTest, RowOrder, RowScan, ScanStats, StreamSelector};
 pub use spans::{

@@ -489,6 +489,7 @@ async fn run_services(context: Arc<NodeContext>, services: Arc<Services>, log: A
         fetches: context.fetches.clone(),
         config: ShardConfig {
             block_cache: Arc::new(BlockCache::new(context.budget.shares.block_cache as usize)),
+            line_tests: trine_query::logql::local::line_test,
             ..ShardConfig::default()
         },
         merges: services.merges.clone(),
@@ -513,7 +514,9 @@ async fn run_services(context: Arc<NodeContext>, services: Arc<Services>, log: A
         tokio::spawn(services.clone().generate()),
     ];
     let scrubbing = tokio::spawn(services.scrubber.clone().schedule());
-    let deleting = tokio::spawn(crate::deletions::finish(context.clone()));
+    let deletions =
+        futures::future::join(crate::deletions::finish(context.clone()), crate::line_deletes::finish(context.clone()));
+    let deleting = tokio::spawn(async move { deletions.await.0 });
     let making_room = tokio::spawn(retention::keep(context.clone(), services.room.clone()));
     let keeping_settings = tokio::spawn(settings::keep(context.clone(), services.expiry.clone()));
     let ruling = tokio::spawn(services.ruler.clone().run());

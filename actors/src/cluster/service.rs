@@ -8,9 +8,6 @@ use futures::stream::BoxStream;
 use tonic::{Request, Response, Status};
 use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_raft::ProposeError;
-use trine_store::codec::Reader;
-use trine_store::entry::encode_delete;
-use trine_store::limits::DeleteSeries;
 
 use super::services::Services;
 use super::{blocks, flush, settings, status, upgrade};
@@ -171,19 +168,8 @@ impl Node for NodeService {
     async fn delete(&self, request: Request<DeleteRequest>) -> Result<Response<DeleteReply>, Status> {
         let request = request.into_inner();
         self.check(request.to.as_ref())?;
-        let delete = DeleteSeries::decode(&mut Reader::new(&request.delete));
-        let entry = encode_delete(&delete.map_err(|e| Status::invalid_argument(e.to_string()))?);
-        let handles = self.context.handles();
-        let led = request.shards.iter().filter_map(|s| handles.get(s)).filter(|h| h.group.status().is_leader);
-        let proposed = led.map(|h| async { (h.shard, h.propose(entry.clone(), true).await) });
-        let mut reply = DeleteReply::default();
-        for (shard, result) in join_all(proposed).await {
-            match result {
-                Ok(_) => reply.shards_done.push(shard),
-                Err(e) => reply.errors.push(format!("shard {shard}: {e}")),
-            }
-        }
-        Ok(Response::new(reply))
+        let reply = crate::deletions::answer_delete(&self.context, &request).await;
+        reply.map(Response::new).map_err(|e| Status::invalid_argument(e.to_string()))
     }
 
     async fn upgrade(&self, request: Request<UpgradeRequest>) -> Result<Response<UpgradeReply>, Status> {

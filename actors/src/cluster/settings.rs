@@ -81,7 +81,7 @@ impl Cluster {
     /// Retention of a tenant's facts in ms, 0 for ever. `None` while this node's file counts.
     pub fn retention_ms(&self, tenant: &str, signal: Signal) -> Option<u64> {
         let meta = self.context.meta();
-        Some(meta.settings.as_ref()?.rows.get(Some(tenant), Setting::AGES[signal as usize - 1]))
+        Some(meta.settings.as_ref()?.rows.longest_age_ms(Some(tenant), Setting::AGES[signal as usize - 1]))
     }
 
     /// Replicas of a shard once the cluster has as many nodes.

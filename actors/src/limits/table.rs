@@ -11,7 +11,7 @@ use crate::meta::{LogSettings, Row, Setting, SettingsRows};
 #[derive(Clone, Debug, Default)]
 pub struct TenantLimits {
     numbers: BTreeMap<Setting, u64>,
-    /// The values of [`Setting::LOGS`] that are set.
+    /// The values of [`Setting::LOGS`] that are set, and the retention beside rules for streams.
     logs: Row,
     /// The same, compiled at their first use. The table is made anew every second, and kept if nothing has changed.
     compiled: OnceLock<LogSettings>,
@@ -71,7 +71,12 @@ impl From<&SettingsRows> for LimitsTable {
             let value = |limit: Setting| own.and_then(|row| row.get(&limit)).or_else(|| rows.cluster.get(&limit));
             let number = |limit: Setting| Some((limit, value(limit)?.number().filter(|number| *number > 0)?));
             let numbers: BTreeMap<Setting, u64> = Setting::LIMITS.into_iter().filter_map(number).collect();
-            let logs: Row = Setting::LOGS.into_iter().filter_map(|name| Some((name, value(name)?.clone()))).collect();
+            let retention = value(Setting::LogsStreamRetention).map(|_| Setting::RetentionLogs);
+            let logs: Row = Setting::LOGS
+                .into_iter()
+                .chain(retention)
+                .filter_map(|name| Some((name, value(name)?.clone())))
+                .collect();
             let is_any = !numbers.is_empty() || !logs.is_empty();
             is_any.then(|| Arc::new(TenantLimits { numbers, logs, compiled: OnceLock::new() }))
         };

@@ -147,6 +147,7 @@ impl MetaState {
             Command::StoreToken(token) => replied(self.store_token(token)),
             Command::RotateToken(rotation) => replied(self.rotate_token(rotation)),
             Command::RevokeToken { name } => replied(self.revoke_token(&name)),
+            Command::ChangeLineDeletes(change) => replied(self.change_line_deletes(change)),
             Command::StoreRules(group) => replied(self.store_rules(group)),
             Command::DeleteRules { tenant, language, namespace, name } => {
                 replied(self.delete_rules(&tenant, language, &namespace, name.as_deref()))

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::demotion::DemotionRecord;
 use super::election::Claim;
+use super::line_deletes::LineDeleteChange;
 use super::operations::{MoveRecord, NewOperation, NodeOptions, Steering};
 use super::rules::StoredGroup;
 use super::settings::{SettingsChange, SettingsRows};
@@ -173,6 +174,8 @@ pub enum Command {
     RevokeToken {
         name: String,
     },
+    /// Makes, cancels or advances a request to delete log lines.
+    ChangeLineDeletes(LineDeleteChange),
 }
 
 /// Answer to a command.

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::envelope::{decode, encode};
+use super::line_deletes::LineDeletes;
 use super::operations::Balance;
 use super::rules::StoredGroups;
 use super::settings::SettingsTable;
@@ -44,6 +45,7 @@ struct Later {
     balance: Balance,
     rules: StoredGroups,
     tokens: Tokens,
+    line_deletes: LineDeletes,
 }
 
 /// Content of the file besides magic, version and checksum.
@@ -83,6 +85,7 @@ pub(crate) fn decode_export(bytes: &[u8]) -> io::Result<Export> {
             export.state.balance = later.balance;
             export.state.rules = Arc::new(later.rules);
             export.state.tokens = Arc::new(later.tokens);
+            export.state.line_deletes = Arc::new(later.line_deletes);
             Ok(export)
         }
         // Not damage: another release reads it.
@@ -105,7 +108,7 @@ pub(crate) fn encode_export(export: &Export) -> Vec<u8> {
     let mut body = encode(export);
     body[0] = VERSION;
     if export.state.level > Level::FIRST {
-        let MetaState { level, settings, maintenance, balance, rules, tokens, .. } = &export.state;
+        let MetaState { level, settings, maintenance, balance, rules, tokens, line_deletes, .. } = &export.state;
         let later = Later {
             level: level.number(),
             settings: settings.clone(),
@@ -113,6 +116,7 @@ pub(crate) fn encode_export(export: &Export) -> Vec<u8> {
             balance: balance.clone(),
             rules: StoredGroups::clone(rules),
             tokens: Tokens::clone(tokens),
+            line_deletes: LineDeletes::clone(line_deletes),
         };
         body = encode(&(export, later));
         body[0] = LEVELLED_VERSION;
@@ -179,9 +183,10 @@ mod tests {
     use super::*;
     use crate::ages::Ages;
     use crate::meta::{
-        Claim, Command, DemotionRecord, DemotionTable, Elections, GoneNode, LeavingReplica, MoveRecord, MoveState,
-        NodeOptions, NodeRecord, Operation, OperationState, ReplicaRecord, Reply, SettingsChange, SettingsRows,
-        ShardRecord, SpreadRecord, StoredGroup, StreamPlaces, TokenRecord, TokenValue, Why, Work,
+        Claim, Command, DemotionRecord, DemotionTable, Elections, GoneNode, LeavingReplica, LineDelete,
+        LineDeleteChange, LineDeleteState, MoveRecord, MoveState, NodeOptions, NodeRecord, Operation, OperationState,
+        ReplicaRecord, Reply, SettingsChange, SettingsRows, ShardRecord, SpreadRecord, StoredGroup, StreamPlaces,
+        TokenRecord, TokenValue, Why, Work,
     };
 
     fn sample() -> Export {
@@ -229,6 +234,7 @@ mod tests {
             balance: Balance::default(),
             rules: Arc::default(),
             tokens: Arc::default(),
+            line_deletes: Arc::default(),
         };
         Export { position: Some((1, 2, 3)), membership: Some(((1, 2, 3), vec![4, 5])), state }
     }
@@ -262,7 +268,8 @@ mod tests {
         assert_eq!(without_hash(&bytes), [SAMPLE, ELECTIONS, "01280129", DEMOTION].concat());
     }
 
-    /// Version 7 is version 6 with the level, the settings, the nodes in maintenance, the operations, the rule groups and the tokens behind it.
+    /// Version 7 is version 6 with the level, the settings, the nodes in maintenance, the operations, the rule groups, the tokens
+    /// and the requests to delete lines behind it.
     #[test]
     fn version_7_is_fixed() {
         let mut export = sample();
@@ -272,7 +279,7 @@ mod tests {
         let state = &before["54524e5806".len()..before.len() - 64];
         assert_eq!(
             hex(&bytes[..bytes.len() - 32]),
-            format!("54524e5807{state}020000{NO_BALANCE}{NO_RULES}{NO_TOKENS}")
+            format!("54524e5807{state}020000{NO_BALANCE}{NO_RULES}{NO_TOKENS}0000")
         );
         assert_eq!(decode_export(&bytes).unwrap(), export);
         export.state.maintenance.insert(7, 9);
@@ -291,14 +298,19 @@ mod tests {
         let token =
             TokenRecord { name: "k".into(), scopes: 4, tenants: vec!["t".into()], ends_ms: 5, values: vec![value] };
         assert_eq!(export.state.apply(Command::StoreToken(token)), Reply::Changes(1));
+        let (tenant, query, hiding) = ("t".into(), "q".into(), LineDeleteState::Hiding);
+        let request = LineDelete { id: 1, tenant, query, start_ns: 2, end_ns: 3, made_ms: 4, due_ms: 5, state: hiding };
+        export.state.apply(Command::ChangeLineDeletes(LineDeleteChange::Request(request)));
         let bytes = encode_export(&export);
         assert_eq!(
             hex(&bytes[..bytes.len() - 32]),
-            format!("54524e5807{state}0201{SETTINGS}010709{BALANCE}{RULES}{TOKENS}")
+            format!("54524e5807{state}0201{SETTINGS}010709{BALANCE}{RULES}{TOKENS}{LINE_DELETES}")
         );
         assert_eq!(decode_export(&bytes).unwrap(), export);
     }
 
+    /// One request (id, tenant, query, start, end, time of the request, end of its window, state), one change.
+    const LINE_DELETES: &str = "010101740171040604050001";
     /// No tokens, no changes.
     const NO_TOKENS: &str = "0000";
     /// One token (name twice, scopes, tenants, end, one value), one change.

@@ -9,6 +9,7 @@ mod limit;
 mod list;
 mod logs;
 mod setting;
+mod streams;
 mod value;
 
 use std::collections::BTreeMap;
@@ -81,9 +82,9 @@ impl SettingsRows {
         row?.get(&setting).cloned()
     }
 
-    /// Retention of every tenant.
+    /// Retention of every tenant. For logs, it is that of the streams that are kept longest.
     pub fn ages(&self) -> Ages {
-        let ages = |tenant| Setting::AGES.map(|setting| self.get(tenant, setting));
+        let ages = |tenant| Setting::AGES.map(|setting| self.longest_age_ms(tenant, setting));
         let tenants_ms = self.tenants.keys().map(|tenant| (tenant.clone(), ages(Some(tenant)))).collect();
         Ages { all_ms: ages(None), tenants_ms }
     }
@@ -237,7 +238,9 @@ impl SettingsTable {
         let later = self.waiting().fold(self.rows.clone(), |rows, waiting| rows.with(&waiting.change));
         [&self.rows, &later].into_iter().any(|rows| {
             let after = rows.with(change);
-            after.ages().is_shorter(&rows.ages()) || after.replication_factor() < rows.replication_factor()
+            after.ages().is_shorter(&rows.ages())
+                || after.may_shorten_streams(rows)
+                || after.replication_factor() < rows.replication_factor()
         })
     }
 

@@ -7,6 +7,7 @@ use super::election::Elections;
 use serde::{Deserialize, Serialize};
 use trine_store::model::{SLOTS, Slot};
 
+use super::line_deletes::LineDeletes;
 use super::operations::Balance;
 use super::rules::StoredGroups;
 use super::settings::SettingsTable;
@@ -179,6 +180,9 @@ pub struct MetaState {
     /// Tokens of clients. The export has them from level 2 on.
     #[serde(skip)]
     pub tokens: Arc<Tokens>,
+    /// Requests to delete log lines. The export has them from level 2 on.
+    #[serde(skip)]
+    pub line_deletes: Arc<LineDeletes>,
 }
 
 impl MetaState {

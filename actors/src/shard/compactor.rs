@@ -6,16 +6,18 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tracing::{debug, warn};
-use trine_store::entry::{encode_compact, encode_expire};
+use trine_store::entry::{encode_age_streams, encode_compact, encode_expire};
 use trine_store::limits::Cutoffs;
 use trine_store::model::Signal;
-use trine_store::shard::{BlockEntry, CompactionPolicy, ShardView, expiry, plan};
+use trine_store::shard::{self, BlockEntry, CompactionPolicy, ShardView, expiry, plan};
 
 use super::expiry::Expiry;
 use super::handle::{ShardHandle, SubmitError};
 use super::room::{Room, unit_of};
+use super::stream_ages::{Searched, next_change};
 use crate::ages::{Ages, SignalAges};
 use crate::clock::unix_ms;
+use crate::level::Level;
 
 impl Ages {
     /// The cut-offs of a signal at a time, in the signal's unit.
@@ -59,13 +61,14 @@ pub struct CompactorConfig {
 pub(super) async fn compact(handle: ShardHandle, config: Arc<CompactorConfig>, mut stop: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(config.tick);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut searched = Searched::default();
     loop {
         tokio::select! {
             _ = stop.changed() => return,
             _ = ticks.tick() => {}
         }
         if handle.group.status().is_leader && !handle.disk.is_full() {
-            match look(&handle, &config).await {
+            match look(&handle, &config, &mut searched).await {
                 Ok(()) | Err(SubmitError::NotLeader { .. }) => {}
                 Err(error) => warn!(shard = handle.shard, %error, "an expiry or compaction could not be proposed"),
             }
@@ -73,7 +76,7 @@ pub(super) async fn compact(handle: ShardHandle, config: Arc<CompactorConfig>, m
     }
 }
 
-async fn look(handle: &ShardHandle, config: &CompactorConfig) -> Result<(), SubmitError> {
+async fn look(handle: &ShardHandle, config: &CompactorConfig, searched: &mut Searched) -> Result<(), SubmitError> {
     let view = handle.view();
     let manifest = handle.observed().manifest.load_full();
     let is_empty =
@@ -94,11 +97,16 @@ async fn look(handle: &ShardHandle, config: &CompactorConfig) -> Result<(), Subm
             handle.propose(encode_expire(signal, &wanted), false).await?;
         }
     }
+    let rules = config.expiry.streams().filter(|_| agreed.is_some() && handle.observed().level() >= Level::SECOND);
+    if let Some(change) = rules.and_then(|rules| next_change(&view.logs.hidden.ages, &rules, now_ms)) {
+        handle.propose(encode_age_streams(&change), false).await?;
+    }
     // One at a time, so that each plan is made of what the last one has left.
     if !handle.observed().pending.load().is_empty() {
         return Ok(());
     }
     let view = handle.view();
+    let with_expired_stream = searched.expired_block(&view).await;
     let lost = handle.observed().lost.load_full();
     let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
     for signal in Signal::ALL {
@@ -107,7 +115,10 @@ async fn look(handle: &ShardHandle, config: &CompactorConfig) -> Result<(), Subm
         let expiry_of = |entry: &BlockEntry| {
             let times = times.get(&*entry.file).filter(|_| !lost.contains_key(&entry.file))?;
             let now = now_ms.saturating_mul(unit_of(signal));
-            Some(expiry(times.iter().map(|(tenant, min, max)| (*tenant, *min, *max)), &cutoffs, now))
+            match expiry(times.iter().map(|(tenant, min, max)| (*tenant, *min, *max)), &cutoffs, now) {
+                shard::Expiry::Kept if with_expired_stream.as_ref() == Some(&entry.file) => Some(shard::Expiry::Partly),
+                other => Some(other),
+            }
         };
         let bytes_max = config.policy.bytes_max.min(config.room.block_bytes_max(signal));
         let policy = CompactionPolicy { bytes_max, ..config.policy.clone() };

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
 
-use crate::ages::Ages;
+use crate::ages::{Ages, RulesByTenant};
 
 /// Time for which leaders go on without news.
 const FRESH: Duration = Duration::from_secs(30);
@@ -16,15 +16,21 @@ pub struct Expiry(ArcSwapOption<Agreed>);
 #[derive(Debug)]
 struct Agreed {
     ages: Arc<Ages>,
+    streams: Arc<RulesByTenant>,
     /// Unix ms.
     now_ms: u64,
     at: Instant,
 }
 
 impl Expiry {
-    /// Sets the retention and the time of now, in Unix ms.
-    pub(crate) fn set(&self, agreed: Option<(Arc<Ages>, u64)>) {
-        self.0.store(agreed.map(|(ages, now_ms)| Arc::new(Agreed { ages, now_ms, at: Instant::now() })));
+    /// Sets the retention, the rules for log streams, and the time of now in Unix ms.
+    pub(crate) fn set(&self, agreed: Option<(Arc<Ages>, u64)>, streams: Arc<RulesByTenant>) {
+        self.0.store(agreed.map(|(ages, now_ms)| Arc::new(Agreed { ages, streams, now_ms, at: Instant::now() })));
+    }
+
+    /// The rules for log streams. They count only while [`Self::agreed`] has a retention.
+    pub(crate) fn streams(&self) -> Option<Arc<RulesByTenant>> {
+        self.0.load().as_ref().map(|agreed| agreed.streams.clone())
     }
 
     /// The retention, and the time of now in Unix ms. This node's clock may have jumped, so only the time since the last news is

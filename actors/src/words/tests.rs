@@ -120,6 +120,16 @@ fn refusals() -> Vec<(Refusal, &'static str)> {
             R::TenantRulesFull { tenant: text("t"), bytes_max: 9 },
             r#"the rule groups of tenant "t" may have 9 bytes; delete some of them first"#,
         ),
+        (R::UnknownLineDelete, "could not find delete request with given id"),
+        (R::LineDeleteProcessed, "the delete request is processed, and its lines are gone; it cannot be cancelled"),
+        (
+            R::LineDeleteBegun,
+            "the cancel window of the delete request is over, and some lines may be gone; cancel it with force=true to keep the others",
+        ),
+        (
+            R::LineDeletesFull { whose: text("all tenants"), bytes_max: 9 },
+            "the open delete requests of all tenants may have 9 bytes; wait until some are processed, or cancel them",
+        ),
         (R::RulesFull { bytes_max: 9 }, "the rule groups of all tenants may have 9 bytes; delete some of them first"),
         (R::TokenExists { name: text("a") }, r#"there is a token "a" already; rotate it, or revoke it first"#),
         (

@@ -60,6 +60,8 @@ pub struct LogPolicy {
     pub otlp: OtlpRules,
     /// Rules for the fields of syslog.
     pub syslog: Vec<AttributeRule>,
+    /// The rules for the retention of streams as JSON, and the retention of other streams in ms. `None` without such rules.
+    pub stream_retention: Option<(String, u64)>,
 }
 
 impl Default for LogPolicy {
@@ -76,6 +78,7 @@ impl Default for LogPolicy {
             blocked_queries: Vec::new(),
             otlp: OtlpRules::default(),
             syslog: Vec::new(),
+            stream_retention: None,
         }
     }
 }

@@ -24,6 +24,10 @@ pub(super) fn document(api: &Api, tenant: &str) -> Value {
     let duration = |ms: i64| format_duration_ms(u64::try_from(ms).unwrap_or(0));
     let or_of_node = |ms: u64, of_node: String| if ms > 0 { format_duration_ms(ms) } else { of_node };
     let timeout_ms = limits.logs_timeout_ms.min(config.query_timeout_ms);
+    let (stream_rules, retention) = match &policy.stream_retention {
+        Some((json, kept_ms)) => (json.as_str(), format_duration_ms(*kept_ms)),
+        None => ("[]", duration(api.retention_ms(tenant, Signal::Logs))),
+    };
     json!({
         "allow_structured_metadata": policy.allows_metadata,
         "creation_grace_period": or_of_node(limits.line_future_ms, duration(config.future_ms_max)),
@@ -53,8 +57,8 @@ pub(super) fn document(api: &Api, tenant: &str) -> Value {
         "reject_old_samples": limits.line_age_ms > 0,
         "reject_old_samples_max_age": format_duration_ms(limits.line_age_ms),
         "required_labels": policy.required_labels,
-        "retention_period": duration(api.retention_ms(tenant, Signal::Logs)),
-        "retention_stream": [],
+        "retention_period": retention,
+        "retention_stream": serde_json::from_str(stream_rules).unwrap_or_else(|_| json!([])),
         "volume_enabled": true,
         "volume_max_series": 1000,
     })

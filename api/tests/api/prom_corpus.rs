@@ -45,7 +45,7 @@ async fn write_scrapes(client: &Client, file: &Path, job: &str) {
     }
 }
 
-fn files(dir: &Path, ending: &str, out: &mut Vec<PathBuf>) {
+pub(crate) fn files(dir: &Path, ending: &str, out: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(dir).unwrap_or_else(|e| panic!("read {}: {e}", dir.display())) {
         let path = entry.unwrap().path();
         if path.is_dir() {

@@ -3,6 +3,7 @@ pub(super) mod access;
 mod blocks;
 mod healing;
 mod ledger;
+mod line_deletes;
 mod operations;
 mod settings;
 mod spread;
@@ -23,7 +24,7 @@ use trine_api::admin_model::{
     OperationRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
 };
 use trine_api::backend::{
-    Admin, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, Troubles, WriteError,
+    Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, Troubles, WriteError,
 };
 use trine_store::index::Matcher;
 use trine_store::limits::DeleteSeries;
@@ -284,6 +285,19 @@ impl Admin for ClusterBackend {
         // The cluster draws the id.
         let delete = DeleteSeries { id: 0, tenant: tenant.into(), matchers, min_ms, max_ms };
         self.cluster.delete_series(delete).await.map_err(delete_error)
+    }
+
+    async fn delete_lines(&self, tenant: &str, query: &str, range_ns: (i64, i64)) -> Result<u64, NotChanged> {
+        self.cluster.delete_lines(tenant, query, range_ns).await.map_err(line_deletes::refused)
+    }
+
+    async fn line_deletes(&self, tenant: &str) -> Vec<DeleteRequest> {
+        let (requests, shards_count) = self.cluster.line_deletes(tenant);
+        requests.into_iter().filter_map(|request| line_deletes::shown(request, shards_count)).collect()
+    }
+
+    async fn cancel_line_delete(&self, tenant: &str, id: u64, is_forced: bool) -> Result<(), NotChanged> {
+        self.cluster.cancel_line_delete(tenant, id, is_forced).await.map_err(line_deletes::refused)
     }
 
     async fn clean_tombstones(&self) -> Result<(), WriteError> {

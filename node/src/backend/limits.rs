@@ -57,6 +57,7 @@ pub(super) fn log_policy(logs: &LogSettings) -> LogPolicy {
             json: logs.otlp.json.clone(),
         },
         syslog: rules(&logs.syslog),
+        stream_retention: logs.stream_retention.clone(),
     }
 }
 

@@ -8,6 +8,7 @@ mod idle;
 mod no_drop;
 mod node;
 mod secured;
+mod syslog_tls;
 mod tls;
 
 use std::io::Write;

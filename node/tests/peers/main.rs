@@ -3,12 +3,14 @@
 //!
 //! Each test starts three nodes, writes through node 1, and asks every node.
 mod access;
+mod deletion;
 mod grafana_first_contact;
 mod ha_pairs;
 #[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
 #[path = "../common/harness.rs"]
 mod harness;
 mod limits;
+mod log_clients;
 mod loghub_push;
 mod otel_sdk_traces;
 mod patterns;

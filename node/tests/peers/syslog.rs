@@ -12,7 +12,7 @@ use crate::harness::{Cluster, Program, free_tcp_ports, installed, output_of, unt
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Waits for so many lines of a query, and returns the labels of each text.
-async fn lines(cluster: &Cluster, query: &str, count: usize) -> BTreeMap<String, Value> {
+pub(crate) async fn lines(cluster: &Cluster, query: &str, count: usize) -> BTreeMap<String, Value> {
     until(query, PATIENCE, || async {
         let answer =
             cluster.nodes[2].http.json("/loki/api/v1/query_range", &[("query", query), ("limit", "1000")]).await;

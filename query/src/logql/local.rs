@@ -1,8 +1,10 @@
 //! Runs a fragment over the views of one node's shards.
+mod deletion;
 mod entries;
 mod excerpts;
 mod field_filter;
 mod first;
+mod hidden;
 mod logs;
 mod metadata;
 mod metric;
@@ -17,6 +19,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use trine_store::shard::ShardView;
 
+pub use self::deletion::{check_deletion, line_test};
 use self::reply::Replies;
 use super::fragment::{Ask, Cost, Reply, decode_request};
 use crate::error::Result;

@@ -9,7 +9,7 @@ mod verify;
 use std::sync::{Arc, OnceLock};
 
 pub use inspect::contents;
-pub use seal::{compact, seal, seal_counted};
+pub use seal::{compact, compact_without, seal, seal_counted};
 pub use verify::{recount, verify};
 
 use self::footer::{Footer, SectionEntry, decode_header, decode_trailer};
@@ -19,7 +19,9 @@ use super::format::{HEADER_BYTES, TRAILER_BYTES, Version};
 use super::granule::Granule;
 use super::piece::{ClosedPiece, Source, StoredIndex};
 use super::region::Region;
+use super::removal::has_expired_stream;
 use super::stream_table::{Segment, StreamTable};
+use crate::limits::StreamAges;
 use crate::model::Signal;
 use crate::read_at::ReadAt;
 
@@ -137,6 +139,18 @@ impl Block {
     /// Tenants with the least and greatest time of their rows, as the footer says.
     pub fn tenant_times(&self) -> impl Iterator<Item = (&str, i64, i64)> {
         self.footer.sections.iter().map(|s| (s.tenant.as_str(), s.min_ns, s.max_ns))
+    }
+
+    /// Whether the retention of some stream has passed all lines of its tenant here. May read the tables of streams.
+    pub fn has_expired_stream(&self, ages: &StreamAges) -> Result<bool> {
+        for (tenant, _, last_ns) in self.tenant_times() {
+            if let Some(cutoffs) = ages.of(tenant, last_ns)
+                && self.source(tenant)?.is_some_and(|source| has_expired_stream(&source, &cutoffs, last_ns))
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// The tenant's pieces, or `None` when it has no section.

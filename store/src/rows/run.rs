@@ -50,7 +50,7 @@ pub(crate) fn build_run(
         let limits = GranuleLimits::new(config, config.run_level, version);
         let scan = scan_everything(signal, version, tenant, i64::MIN, sources)?;
         let renumber = |piece: &Piece, row| piece.stream_ref(row);
-        let dropped = write_granules(signal, scan, limits, &renumber, &mut |_| Ok(()), &mut |meta, bytes| {
+        let dropped = write_granules(signal, scan, limits, &renumber, &mut |_| Ok(true), &mut |meta, bytes| {
             run.bytes += bytes.len() as u64;
             let file = Arc::new(Bytes::from(bytes));
             run.granules.push((tenant.clone(), Arc::new(Granule::new(meta, file, 0))));

@@ -19,7 +19,7 @@ use super::spans::{SpanChunks, TraceScan, lookup};
 use super::stream::StreamInfo;
 use crate::block_cache::BlockCache;
 use crate::index::Matcher;
-use crate::limits::Cutoffs;
+use crate::limits::{Cutoffs, HiddenLines};
 use crate::memory::Account;
 use crate::model::{Scope, Signal, Value, ValueType};
 
@@ -33,6 +33,8 @@ pub struct RowsView {
     pub blocks: Vec<Arc<Block>>,
     /// Rows before their tenant's cut-off are not seen although they are there.
     pub cutoffs: Arc<Cutoffs>,
+    /// Log lines that the reader must leave out itself, because only it knows the query language.
+    pub hidden: HiddenLines,
     /// Keeps decoded columns from one query to the next.
     pub cache: Option<Arc<BlockCache>>,
     /// The newest log lines, for tails. Heads or blocks have them, too.
@@ -56,6 +58,7 @@ impl RowsView {
             heads: Vec::new(),
             blocks: Vec::new(),
             cutoffs: Arc::default(),
+            hidden: HiddenLines::default(),
             cache: None,
             arrivals: Arc::default(),
         }

@@ -11,8 +11,8 @@ use crate::model::Signal;
 
 /// What is done with each finished granule.
 pub(crate) type GranuleSink<'a> = dyn FnMut(GranuleMeta, Vec<u8>) -> Result<()> + 'a;
-/// What is done with each row on its way.
-pub(crate) type RowTap<'a> = dyn FnMut(Row<'_>) -> Result<()> + 'a;
+/// Sees each row on its way, and says whether it is written.
+pub(crate) type RowTap<'a> = dyn FnMut(Row<'_>) -> Result<bool> + 'a;
 /// The number that a granule gives the stream of a piece's row.
 pub(crate) type Renumber<'a> = dyn Fn(&Piece, u32) -> u32 + 'a;
 
@@ -66,13 +66,15 @@ pub(crate) fn write_granules(
     let mut last_trace = None;
     while let Some(batch) = scan.next_batch()? {
         for row in batch.rows() {
+            if !tap(row)? {
+                continue;
+            }
             let trace_id = row.trace_id()?;
             let continues_trace = signal == Signal::Traces && last_trace.replace(trace_id) == Some(trace_id);
             if limits.is_full(&builder, continues_trace) {
                 let (meta, bytes) = builder.finish();
                 sink(meta, bytes)?;
             }
-            tap(row)?;
             builder.begin_row(renumber(row.piece, row.row), row.time_ns(), trace_id, row.body()?);
             builder.copy_attrs(row)?;
         }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use crate::codec::{Error, Reader, put_uvarint};
 use crate::facts::{CompactRequest, CompactedFacts};
 use crate::faults::{self, Operation};
-use crate::limits::{Cutoffs, Limits, Tombstone};
+use crate::limits::{Cutoffs, HiddenLines, Limits, LineTombstone, Tombstone};
 use crate::model::Signal;
 use crate::shard::blocks::{BlockOpener, OpenBlocks};
 use crate::shard::files::{BLOCKS_DIR, FileError, io_error, sync_dir, write_manifest};
@@ -33,6 +33,8 @@ pub struct Compaction {
     pub request: CompactRequest,
     /// As they were at its position: what is older is left out.
     pub cutoffs: Arc<Cutoffs>,
+    /// The same for log lines that are deleted, or expired by a rule for their stream.
+    pub lines: HiddenLines,
 }
 
 impl Compaction {
@@ -50,7 +52,7 @@ impl Compaction {
 
     pub(super) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
         let (index, request) = (r.uvarint("compaction index")?, CompactRequest::decode(r)?);
-        Ok(Self { index, request, cutoffs: Arc::new(Cutoffs::decode(r)?) })
+        Ok(Self { index, request, cutoffs: Arc::new(Cutoffs::decode(r)?), lines: HiddenLines::default() })
     }
 
     /// Whether it can still be carried out, now or once those `before` it have been.
@@ -141,6 +143,7 @@ pub struct CompactJob {
     limits: Limits,
     opener: BlockOpener,
     rows: rows::HeadConfig,
+    line_tests: rows::CompileLineTest,
 }
 
 /// A merge that is done: its file waits to be put in.
@@ -175,6 +178,7 @@ impl CompactJob {
             limits: Limits { cutoffs: compaction.cutoffs.clone(), tombstones, frozen: Vec::new() },
             opener: config.opener(),
             rows: config.rows.clone(),
+            line_tests: config.line_tests,
         }
     }
 
@@ -202,6 +206,21 @@ impl CompactJob {
         }
     }
 
+    /// A request counts only for the inputs that are older than it. Every replica still knows it while one of these has a line
+    /// to delete, so all of them remove the same lines.
+    fn removal(&self) -> io::Result<rows::Removal> {
+        let mut removal = rows::Removal { ages: self.compaction.lines.ages.clone(), deletions: Vec::new() };
+        for tombstone in self.compaction.lines.tombstones.iter() {
+            let concerned = self.inputs.iter().filter(|input| input.has_lines_of(tombstone));
+            let blocks: Vec<String> = concerned.map(|input| input.file.clone()).collect();
+            if !blocks.is_empty() {
+                let (delete, test) = (tombstone.delete.clone(), (self.line_tests)(&tombstone.delete.query)?);
+                removal.deletions.push(rows::Deletion { delete, test, blocks });
+            }
+        }
+        Ok(removal)
+    }
+
     fn write(
         &self,
         dir: &Path,
@@ -222,7 +241,9 @@ impl CompactJob {
             }
             Signal::Logs | Signal::Traces => {
                 let inputs = if signal == Signal::Logs { &blocks.logs } else { &blocks.traces };
-                let merged = rows::compact(signal, &self.rows, inputs, &self.limits.cutoffs, progress, &mut out);
+                let mut removal = self.removal().map_err(io_error("merge into", path))?;
+                let left_out = (&*self.limits.cutoffs, &mut removal);
+                let merged = rows::compact_without(signal, &self.rows, inputs, left_out, progress, &mut out);
                 let (s, counts) = merged.map_err(io_error("merge into", path))?;
                 let times = (s.min_time.unwrap_or(i64::MAX), s.max_time.unwrap_or(i64::MIN));
                 (s.facts, s.series, times, s.digest, counts)
@@ -286,8 +307,16 @@ impl Manifest {
 
     /// Drops tombstones that concern no block any more.
     pub(super) fn forget_tombstones(&mut self) {
+        let mut pending = self.pending.clone();
+        Compaction::settle(&mut pending, self);
         let Self { blocks, limits, .. } = self;
         limits.tombstones.retain(|t| blocks.iter().any(|b| b.is_concerned_by(t)));
+        // An earlier compaction may still make a block in the request's range, which other replicas have already.
+        let may_come = |index: u64| pending.iter().any(|c| c.request.signal == Signal::Logs && c.index < index);
+        limits
+            .lines
+            .tombstones
+            .retain(|t| t.removes_at.is_none_or(may_come) || blocks.iter().any(|b| b.has_lines_of(t)));
     }
 }
 
@@ -299,6 +328,13 @@ impl BlockEntry {
             && self.made_at <= *index
             && self.min_time <= delete.max_ms
             && self.max_time >= delete.min_ms
+    }
+
+    /// Whether it may still have lines that a compaction is to remove.
+    pub fn has_lines_of(&self, tombstone: &LineTombstone) -> bool {
+        self.signal == Signal::Logs
+            && tombstone.removes_at.is_some_and(|index| self.made_at <= index)
+            && tombstone.delete.overlaps((self.min_time, self.max_time))
     }
 }
 

@@ -16,6 +16,8 @@ pub struct ShardConfig {
     pub block_cache: Arc<tsdb::BlockCache>,
     /// Told of damage that readers find in the shard's blocks.
     pub on_damage: OnDamage,
+    /// Reads the queries of requests to delete log lines.
+    pub line_tests: rows::CompileLineTest,
 }
 
 impl ShardConfig {
@@ -32,6 +34,7 @@ impl Default for ShardConfig {
             rows: rows::HeadConfig::default(),
             block_cache: Arc::new(tsdb::BlockCache::new(CACHE_BYTES)),
             on_damage: OnDamage::default(),
+            line_tests: |_| Err(std::io::Error::other("the shard was opened without a query language")),
         }
     }
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::facts::is_file_name;
-use crate::generator::Saved;
+use crate::generator::{Generator, Saved};
 use crate::level::Level;
-use crate::limits::{Cutoffs, Tombstone};
+use crate::limits::{Cutoffs, HiddenLines, Tombstone};
 use crate::model::Signal;
 use crate::registers::Registers;
 use crate::shard::dedup::DedupWindow;
@@ -88,6 +88,8 @@ pub struct ManifestLimits {
     pub tombstones: Vec<Arc<Tombstone>>,
     /// Ids of the last deletions that were applied, oldest first, so that one that is repeated is known.
     pub deletes: VecDeque<u64>,
+    /// Stands at the end of the manifest, and only if there are any.
+    pub lines: HiddenLines,
 }
 
 impl ManifestLimits {
@@ -97,6 +99,18 @@ impl ManifestLimits {
     /// Cut-offs of a signal.
     pub fn cutoffs(&self, signal: Signal) -> &Arc<Cutoffs> {
         &self.cutoffs[signal as usize - 1]
+    }
+
+    /// Notes the id of a deletion. Returns whether it is new.
+    pub(super) fn remember(&mut self, id: u64) -> bool {
+        if self.deletes.contains(&id) {
+            return false;
+        }
+        self.deletes.push_back(id);
+        if self.deletes.len() > Self::DELETES_MAX {
+            self.deletes.pop_front();
+        }
+        true
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
@@ -177,6 +191,13 @@ impl Manifest {
         if self.level >= Level::SECOND {
             self.registers.encode(&mut out);
             out.extend_from_slice(self.generator.as_bytes());
+            let lines = || std::iter::once(&self.limits.lines).chain(self.pending.iter().map(|noted| &noted.lines));
+            if !lines().all(HiddenLines::is_empty) {
+                if self.generator.as_bytes().is_empty() {
+                    out.extend_from_slice(Generator::default().save_whole().as_bytes());
+                }
+                lines().for_each(|lines| lines.encode(&mut out));
+            }
         }
         let crc = crc32fast::hash(&out);
         out.extend_from_slice(&crc.to_le_bytes());
@@ -210,9 +231,9 @@ impl Manifest {
         let n = r.count(42, "blocks count")?;
         let blocks = (0..n).map(|_| block(&mut r)).collect::<Result<_, _>>()?;
         let dedup = DedupWindow::decode(level, &mut r)?;
-        let limits = ManifestLimits::decode(&mut r)?;
+        let mut limits = ManifestLimits::decode(&mut r)?;
         let n = r.count(14, "compactions count")?;
-        let pending = (0..n).map(|_| Compaction::decode(&mut r)).collect::<Result<_, _>>()?;
+        let mut pending: Vec<_> = (0..n).map(|_| Compaction::decode(&mut r)).collect::<Result<_, _>>()?;
         let at = r.position();
         let tag = r.u8("ledger tag")?;
         if tag != LEDGER_TAG {
@@ -221,6 +242,11 @@ impl Manifest {
         let ledger = Ledger::decode(&mut r)?;
         let registers = if level >= Level::SECOND { Registers::decode(&mut r)? } else { Registers::default() };
         let generator = if level >= Level::SECOND { Saved::decode(&mut r)? } else { Saved::default() };
+        if level >= Level::SECOND && !r.is_empty() {
+            for lines in std::iter::once(&mut limits.lines).chain(pending.iter_mut().map(|noted| &mut noted.lines)) {
+                *lines = HiddenLines::decode(&mut r)?;
+            }
+        }
         Ok(Self {
             shard,
             level,
@@ -267,7 +293,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::limits::DeleteSeries;
+    use crate::limits::{AgesChange, DeleteLines, DeleteSeries, LineTombstone, StreamAge};
     use crate::registers::RegisterChange;
     use crate::shard::CompactRequest;
 
@@ -328,6 +354,7 @@ mod tests {
             index: 6,
             request: CompactRequest { signal: Signal::Logs, window_ms: 3, inputs: vec!["a".into(), "b".into()] },
             cutoffs: Arc::new(Cutoffs::new(7, [])),
+            lines: HiddenLines::default(),
         }];
         m
     }
@@ -358,6 +385,23 @@ mod tests {
         assert_eq!(hex[..hex.len() - 8], format!("54524e460402{before}80bab703{window}{after}{REGISTERS}"));
         let back = Manifest::decode(&bytes).unwrap();
         assert_eq!((back.level, &back.registers, back.encode()), (Level::SECOND, &m.registers, bytes));
+    }
+
+    /// The hidden lines of the shard, and those of each noted compaction, follow all else.
+    #[test]
+    fn hidden_lines_are_fixed() {
+        let mut m = Manifest { level: Level::SECOND, ..full() };
+        let before = m.encode().len() - 4 + Generator::default().save_whole().as_bytes().len();
+        let delete = DeleteLines { id: 2, tenant: "t".into(), query: "q".into(), min_ns: 3, max_ns: 4 };
+        m.limits.lines.tombstones.put(LineTombstone { delete, removes_at: Some(5) });
+        let rule = StreamAge { matchers: vec![crate::index::Matcher::equal("a", "b")], kept_ms: 6 };
+        m.pending[0].lines.ages.apply(AgesChange { now_ms: 7, rules: vec![("".into(), Some([rule].into()))] });
+        let bytes = m.encode();
+        let (of_shard, of_compaction) =
+            ("01050201740171030000000000000004000000000000000000", "00070100010106010001610162");
+        assert_eq!(bytes[before..bytes.len() - 4], bytes_of(&format!("{of_shard}{of_compaction}")));
+        let back = Manifest::decode(&bytes).unwrap();
+        assert_eq!((back.limits, back.pending), (m.limits, m.pending));
     }
 
     /// A register that is there, and one that was deleted.

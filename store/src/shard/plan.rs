@@ -1,8 +1,9 @@
 //! Which blocks of a shard to compact next: pure, over the manifest.
 //!
 //! A block belongs to the time window in which its newest fact lies. Once a window is over, its blocks become one; then the
-//! windows of the next length follow. Blocks that have expired go at once, those of which most has expired, or something was
-//! deleted, are rewritten when nothing else is to be done. Every step leaves fewer blocks, or less to leave out: it ends.
+//! windows of the next length follow. Blocks that have expired go at once, and those with deleted log lines come next. Those
+//! with deleted samples, or of which most has expired, are rewritten when nothing else is to be done.
+//! Every step leaves fewer blocks, or less to leave out: it ends.
 use std::collections::BTreeMap;
 
 use crate::limits::Cutoffs;
@@ -104,15 +105,18 @@ pub fn plan(
     let blocks: Vec<Planned<'_>> = of_signal
         .map(|entry| Planned { entry, min_ms: ms(signal, entry.min_time), max_ms: ms(signal, entry.max_time) })
         .collect();
+    // Before merges, because these would fold a line that was sent again into its deleted copy.
+    let has_lines = |entry: &&BlockEntry| manifest.limits.lines.tombstones.iter().any(|t| entry.has_lines_of(t));
+    if let Some(entry) = blocks.iter().map(|b| b.entry).filter(has_lines).find(|entry| expiry_of(entry).is_some()) {
+        return Some(request(signal, entry.window_ms, [entry].into_iter()));
+    }
     let merged = policy.windows_ms.iter().find_map(|window_ms| merge(policy, &blocks, *window_ms, now_ms));
     let merged = merged.or_else(|| early(policy, &blocks, now_ms));
     if let Some((window_ms, run)) = merged {
         return Some(request(signal, window_ms, run.into_iter().map(|at| blocks[at].entry)));
     }
-    let is_dirty = |entry: &&BlockEntry| {
-        expiry_of(entry)
-            .is_some_and(|e| e == Expiry::Partly || (signal == Signal::Metrics && has_deleted(manifest, entry)))
-    };
+    let is_dirty =
+        |entry: &&BlockEntry| expiry_of(entry).is_some_and(|e| e == Expiry::Partly || has_deleted(manifest, entry));
     let dirty = blocks.iter().map(|b| b.entry).find(is_dirty)?;
     Some(request(signal, dirty.window_ms, [dirty].into_iter()))
 }

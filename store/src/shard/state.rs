@@ -6,7 +6,7 @@ use crate::codec;
 use crate::entry::{Entry, EntryPart, NewDef, SealReason};
 use crate::generator::Generator;
 use crate::level::Level;
-use crate::limits::{DeleteSeries, Limits, Tombstone};
+use crate::limits::{DeleteSeries, DeleteStep, HiddenLines, Limits, LineTombstone, LinesStep, Tombstone};
 use crate::model::Signal;
 use crate::registers::{RegisterRefusal, Registers};
 use crate::rows::{self, RowsHead, RowsView, StreamRef};
@@ -160,7 +160,10 @@ impl ShardState {
             Entry::Seal { reason } => Ok(Applied::Sealed(Box::new(self.freeze(reason)))),
             Entry::Compact(request) => {
                 let cutoffs = self.limits.cutoffs(request.signal).clone();
-                self.pending.push(Compaction { index: position.index, request, cutoffs });
+                let mut lines =
+                    if request.signal == Signal::Logs { self.limits.lines.clone() } else { HiddenLines::default() };
+                lines.tombstones.retain(|tombstone| tombstone.removes_at.is_some());
+                self.pending.push(Compaction { index: position.index, request, cutoffs, lines });
                 Ok(Applied::Compacting)
             }
             Entry::Expire { signal, cutoffs } => {
@@ -180,6 +183,13 @@ impl ShardState {
             Entry::Register { .. } if self.level < Level::SECOND => Ok(Applied::Register(Err(RegisterRefusal::Level))),
             Entry::Register { change, seen } => {
                 Ok(Applied::Register(self.registers.change(position.index, change, seen)))
+            }
+            Entry::DeleteLines(_) | Entry::AgeStreams(_) if self.level < Level::SECOND => Ok(Applied::Limited),
+            Entry::DeleteLines(step) => Ok(self.delete_lines(position.index, step)),
+            Entry::AgeStreams(change) => {
+                self.limits.lines.ages.apply(change);
+                self.limit_views();
+                Ok(Applied::Limited)
             }
             Entry::Generator(command) => {
                 if self.level >= Level::SECOND {
@@ -257,13 +267,8 @@ impl ShardState {
 
     /// Hides what was written before from readers. The head is closed at this position, so that what comes after is elsewhere.
     fn delete(&mut self, index: u64, delete: DeleteSeries) -> Applied {
-        let deletes = &mut self.limits.deletes;
-        if deletes.contains(&delete.id) {
+        if !self.limits.remember(delete.id) {
             return Applied::Limited;
-        }
-        deletes.push_back(delete.id);
-        if deletes.len() > ManifestLimits::DELETES_MAX {
-            deletes.pop_front();
         }
         self.limits.tombstones.push(Arc::new(Tombstone { index, delete }));
         let job = self.freeze(SealReason::Requested);
@@ -271,10 +276,34 @@ impl ShardState {
         Applied::Sealed(Box::new(job))
     }
 
+    /// Steps may come late or twice. So the shard remembers a request from its removal or cancellation on, and takes no
+    /// earlier step of it any more.
+    fn delete_lines(&mut self, index: u64, LinesStep { step, delete }: LinesStep) -> Applied {
+        let (limits, id) = (&mut self.limits, delete.id);
+        let is_past =
+            limits.deletes.contains(&id) || limits.lines.tombstones.get(id).is_some_and(|t| t.removes_at.is_some());
+        match step {
+            DeleteStep::Hide | DeleteStep::Remove if is_past => {}
+            DeleteStep::Hide => limits.lines.tombstones.put(LineTombstone { delete, removes_at: None }),
+            DeleteStep::Remove => {
+                limits.remember(id);
+                limits.lines.tombstones.put(LineTombstone { delete, removes_at: Some(index) });
+                return Applied::Sealed(Box::new(self.freeze(SealReason::Requested)));
+            }
+            DeleteStep::Cancel => {
+                limits.remember(id);
+                limits.lines.tombstones.retain(|tombstone| tombstone.delete.id != id);
+            }
+        }
+        self.limit_views();
+        Applied::Limited
+    }
+
     /// Gives the views what their readers must not see.
     fn limit_views(&mut self) {
         let cutoffs = |signal| self.limits.cutoffs(signal).clone();
         self.logs_view.cutoffs = cutoffs(Signal::Logs);
+        self.logs_view.hidden = self.limits.lines.clone();
         self.traces_view.cutoffs = cutoffs(Signal::Traces);
         self.metrics_view.limits = Arc::new(Limits {
             cutoffs: cutoffs(Signal::Metrics),
@@ -330,6 +359,9 @@ impl ShardState {
         // Those that it does not know yet concern heads.
         let known = &manifest.limits.tombstones;
         self.limits.tombstones.retain(|t| t.index > manifest.position.index || known.contains(t));
+        let is_known = |id: u64| manifest.limits.lines.tombstones.get(id).is_some();
+        let is_newer = |t: &LineTombstone| t.removes_at.is_none_or(|index| index > manifest.position.index);
+        self.limits.lines.tombstones.retain(|t| is_newer(t) || is_known(t.delete.id));
         self.limit_views();
     }
 

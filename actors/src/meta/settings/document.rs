@@ -1,4 +1,4 @@
-//! Settings whose values are documents in Loki's form: blocked queries, and rules for attributes.
+//! Settings whose values are documents in Loki's form: blocked queries, and rules for attributes and retention.
 //!
 //! Operators write YAML or JSON. The table keeps JSON on one line.
 use std::collections::BTreeMap;
@@ -23,6 +23,7 @@ pub(super) enum DocumentForm {
     BlockedQueries,
     Otlp,
     Syslog,
+    StreamRetention,
 }
 
 /// Mistake in a document.
@@ -68,17 +69,18 @@ impl DocumentForm {
         match self {
             Self::BlockedQueries => drop(BlockedQuery::read_all(&json)?),
             Self::Otlp => drop(OtlpRules::read(&json)?),
+            Self::StreamRetention => drop(super::streams::read_all(&json)?),
             Self::Syslog => drop(AttributeRule::read_all(&json)?),
         }
         Ok(json)
     }
 }
 
-fn from_value<T: DeserializeOwned>(value: Value) -> Result<T, DocumentError> {
+pub(super) fn from_value<T: DeserializeOwned>(value: Value) -> Result<T, DocumentError> {
     serde_json::from_value(value).map_err(|error| DocumentError::Shape { reason: error.to_string() })
 }
 
-fn from_json<T: DeserializeOwned + Default>(json: &str) -> Result<T, DocumentError> {
+pub(super) fn from_json<T: DeserializeOwned + Default>(json: &str) -> Result<T, DocumentError> {
     if json == NONE {
         return Ok(T::default());
     }
@@ -86,7 +88,7 @@ fn from_json<T: DeserializeOwned + Default>(json: &str) -> Result<T, DocumentErr
 }
 
 /// Reads each rule of a list. An error has the number of its rule.
-fn each<T>(rules: Vec<Value>, read: fn(Value) -> Result<T, DocumentError>) -> Result<Vec<T>, DocumentError> {
+pub(super) fn each<T>(rules: Vec<Value>, read: fn(Value) -> Result<T, DocumentError>) -> Result<Vec<T>, DocumentError> {
     let one = |(number, rule)| read(rule).map_err(|error| DocumentError::InRule { number, mistake: Box::new(error) });
     (1..).zip(rules).map(one).collect()
 }

@@ -252,11 +252,11 @@ mod tests {
         let change = SettingsChange::parse_all(None, [], &found.tenants).unwrap();
         assert_eq!(change.others["team-a"][&Setting::MetricsRate], Some(SettingValue::Number(1_000_000)));
 
-        let loki = "limits_config:\n  ingestion_rate_mb: 4\n  retention_period: 0s\noverrides:\n  b:\n    max_line_size: 256KB\n    retention_stream:\n    - selector: '{a=\"b\"}'\n      priority: 1\n";
+        let loki = "limits_config:\n  ingestion_rate_mb: 4\n  retention_period: 0s\noverrides:\n  b:\n    max_line_size: 256KB\n    shard_streams:\n      enabled: true\n";
         let found = import_limits(loki, None).unwrap();
         assert_eq!(found.cluster, texts(&[("logs.ingestion_rate_mb", "4"), ("retention.logs", "forever")]));
         assert_eq!(found.tenants["b"], texts(&[("logs.max_line_size", "256KB")]));
-        assert_eq!(found.unused, ["tenant \"b\": retention_stream"]);
+        assert_eq!(found.unused, ["tenant \"b\": shard_streams.enabled"]);
 
         let tempo = "overrides:\n  \"*\":\n    ingestion:\n      rate_limit_bytes: 15000000\n  c:\n    read:\n      max_search_duration: 24h\n";
         let found = import_limits(tempo, None).unwrap();

@@ -3,7 +3,7 @@
 use super::document::{AttributeRule, BlockedQuery, DocumentForm, OtlpRules};
 use super::limit::LimitForm;
 use super::list::{ListForm, NONE, items};
-use super::setting::{Form, SWITCH};
+use super::setting::{DAY_MS, Form, SWITCH};
 use super::{Row, Setting, SettingValue};
 
 const SERVICE_LABELS: &str = "service,app,application,app_name,name,app_kubernetes_io_name,container,container_name,\
@@ -13,7 +13,7 @@ const LEVEL_FIELDS: &str = "level,LEVEL,Level,log.level,severity,SEVERITY,Severi
 
 impl Setting {
     /// Switches, lists and rules for logs. A new cluster's table does not name them.
-    pub const LOGS: [Self; 13] = [
+    pub const LOGS: [Self; 15] = [
         Self::LogsTruncate,
         Self::LogsTruncateMark,
         Self::LogsMetadata,
@@ -27,6 +27,8 @@ impl Setting {
         Self::LogsBlockedQueries,
         Self::LogsOtlpRules,
         Self::LogsSyslogRules,
+        Self::LogsStreamRetention,
+        Self::LogsCancelPeriod,
     ];
 
     /// Name, form and default of one of them.
@@ -46,6 +48,8 @@ impl Setting {
             Self::LogsBlockedQueries => ("logs.blocked_queries", Form::Document(DocumentForm::BlockedQueries), 0),
             Self::LogsOtlpRules => ("logs.otlp_config", Form::Document(DocumentForm::Otlp), 0),
             Self::LogsSyslogRules => ("logs.syslog_config", Form::Document(DocumentForm::Syslog), 0),
+            Self::LogsStreamRetention => ("logs.retention_stream", Form::Document(DocumentForm::StreamRetention), 0),
+            Self::LogsCancelPeriod => ("logs.delete_request_cancel_period", Form::Time(0, 30 * DAY_MS), DAY_MS),
             _ => return None,
         })
     }
@@ -68,6 +72,8 @@ pub struct LogSettings {
     pub blocked_queries: Vec<BlockedQuery>,
     pub otlp: OtlpRules,
     pub syslog: Vec<AttributeRule>,
+    /// The rules for the retention of streams as JSON, and the retention of other streams in ms. `None` without such rules.
+    pub stream_retention: Option<(String, u64)>,
 }
 
 impl From<&Row> for LogSettings {
@@ -93,6 +99,9 @@ impl From<&Row> for LogSettings {
             matchers_min: number(Setting::LogsMatchers),
             blocked_queries: BlockedQuery::read_all(&text(Setting::LogsBlockedQueries)).unwrap_or_default(),
             otlp: OtlpRules::read(&text(Setting::LogsOtlpRules)).unwrap_or_default(),
+            stream_retention: Some(text(Setting::LogsStreamRetention))
+                .filter(|json| json != NONE)
+                .map(|json| (json, number(Setting::RetentionLogs))),
             syslog: AttributeRule::read_all(&text(Setting::LogsSyslogRules)).unwrap_or_default(),
         }
     }

@@ -9,7 +9,7 @@ use super::list::{ListForm, NONE};
 use super::value::SettingValue;
 
 const HOUR_MS: u64 = 3_600_000;
-const DAY_MS: u64 = 24 * HOUR_MS;
+pub(super) const DAY_MS: u64 = 24 * HOUR_MS;
 /// Longest retention: 100 years. In ns it fits 63 bits.
 const AGE_MS_MAX: u64 = 100 * 365 * DAY_MS;
 const AGE_MS_MIN: u64 = 1000;
@@ -128,7 +128,7 @@ pub enum Setting {
     LogsQueryInterval,
     /// Running time of a query, in ms.
     LogsQueryTimeout,
-    /// Whether long lines are cut. This and the next twelve are [`Setting::LOGS`].
+    /// Whether long lines are cut. This and the next fourteen are [`Setting::LOGS`].
     LogsTruncate,
     LogsTruncateMark,
     LogsMetadata,
@@ -145,6 +145,9 @@ pub enum Setting {
     LogsBlockedQueries,
     LogsOtlpRules,
     LogsSyslogRules,
+    LogsStreamRetention,
+    /// Time in which a request to delete lines can be cancelled, in ms.
+    LogsCancelPeriod,
 }
 
 /// Values that a setting takes.

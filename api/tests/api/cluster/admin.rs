@@ -8,7 +8,9 @@ use trine_api::admin_model::{
     AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads, AdminToken, AdminUpgrade, AdminVerification,
     FlushReport, OperationRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
 };
-use trine_api::backend::{Admin, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, WriteError};
+use trine_api::backend::{
+    Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, WriteError,
+};
 use trine_store::index::Matcher;
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Demotion, LabelOfMetric, Labels, Spread, Spreads};
@@ -64,6 +66,18 @@ impl Admin for Cluster {
     ) -> Result<(), WriteError> {
         self.deleted.lock().unwrap().push(Deletion { tenant: tenant.to_owned(), matchers, range_ms });
         Ok(())
+    }
+
+    async fn delete_lines(&self, _: &str, _: &str, _: (i64, i64)) -> Result<u64, NotChanged> {
+        Err(NotChanged::Conflict("this cluster has no metadata".to_owned()))
+    }
+
+    async fn line_deletes(&self, _: &str) -> Vec<DeleteRequest> {
+        Vec::new()
+    }
+
+    async fn cancel_line_delete(&self, _: &str, _: u64, _: bool) -> Result<(), NotChanged> {
+        Err(NotChanged::Unknown("could not find delete request with given id".to_owned()))
     }
 
     async fn clean_tombstones(&self) -> Result<(), WriteError> {

@@ -13,6 +13,7 @@ use trine_store::rows::{LogChunk, LogChunks, Mask};
 use super::Job;
 use super::entries::send;
 use super::first::First;
+use super::hidden::Hidden;
 use super::metadata::push_all;
 use super::select::{Selector, cost_of};
 use crate::error::Result;
@@ -32,6 +33,7 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &LogsAsk) -> Result<()> {
     let limits = job.replies.limits();
     let selector = Selector::compile(&parse_log(&ask.query)?, Wanted::All)?;
     let shards = selector.list((job.tenant, job.shards), (ask.start_ns, ask.end_ns), &limits.memory)?;
+    let hidden = Hidden::of(job.tenant, job.shards, (ask.start_ns, ask.end_ns), limits)?;
     let direction = if ask.backward { Direction::Backward } else { Direction::Forward };
     let limit = if ask.limit == 0 { usize::MAX } else { usize::try_from(ask.limit).unwrap_or(usize::MAX) };
     let mut order = Vec::new();
@@ -41,7 +43,7 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &LogsAsk) -> Result<()> {
     }
     order.sort_by_key(|chunk| Reverse(chunk.0));
     let cutoff = Cutoff { limit, least: AtomicI64::new(i64::MIN), ranks: Mutex::default() };
-    let search = Arc::new(Search { selector, shards, order, direction, cutoff, limits: limits.clone() });
+    let search = Arc::new(Search { selector, shards, hidden, order, direction, cutoff, limits: limits.clone() });
     let mut first = First::new(direction, limit, limits.memory.open());
     for lane in lanes::run(&search, limits)? {
         job.cost.add(lane.cost);
@@ -83,6 +85,7 @@ impl Cutoff {
 struct Search {
     selector: Selector,
     shards: Vec<LogChunks>,
+    hidden: Hidden,
     /// Best rank of a line, shard, and position in the shard, of each chunk.
     order: Vec<(i64, usize, usize)>,
     direction: Direction,
@@ -125,6 +128,7 @@ impl lanes::Job for Search {
             self.selector.narrow(&chunk, &mut mask)?;
             if !mask.is_empty() {
                 chunk.drop_repeats(&mut mask)?;
+                self.hidden.drop(shard, &chunk, &mut mask)?;
                 self.evaluate(&chunk, &mask, (shard as u64) << ARRIVAL_BITS, lane)?;
             }
         }

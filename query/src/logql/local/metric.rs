@@ -15,6 +15,7 @@ use self::segments::{Segment, segments};
 use self::table::Table;
 use self::tally::{Tally, Tallying};
 use super::Job;
+use super::hidden::Hidden;
 use super::metadata::Metadata;
 use crate::error::{Error, Result};
 use crate::fragment::FragmentLimits;
@@ -41,13 +42,14 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &MetricAsk) -> Result<()> {
     let sampling = Sampling::new(plan, ask.query.ends_with(KEEPS_EMPTY))?;
     let range = (start_ns.saturating_add(1), end_ns.saturating_add(1));
     let shards = sampling.selector.list((job.tenant, job.shards), range, &limits.memory)?;
+    let hidden = Hidden::of(job.tenant, job.shards, range, limits)?;
     let order = shards.iter().enumerate().flat_map(|(shard, all)| (0..all.times().count()).map(move |at| (shard, at)));
     // First and last values depend on the order of all chunks, and a template may read the clock.
     let is_kept = !matches!(sampling.plan.kind, StateKind::First | StateKind::Last | StateKind::Samples)
         && !sampling.selector.pipeline.has_templates();
     let kept_as = (is_kept && !ask.no_cache).then(|| ask.query.clone());
     let counting =
-        Arc::new(Counting { order: order.collect(), shards, sampling, grid, kept_as, limits: limits.clone() });
+        Arc::new(Counting { order: order.collect(), shards, hidden, sampling, grid, kept_as, limits: limits.clone() });
     let mut table = counting.table();
     for lane in lanes::run(&counting, limits)? {
         job.cost.add(lane.cost);
@@ -59,6 +61,7 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &MetricAsk) -> Result<()> {
 struct Counting {
     sampling: Sampling,
     shards: Vec<LogChunks>,
+    hidden: Hidden,
     /// Shard, and position in the shard, of each chunk.
     order: Vec<(usize, usize)>,
     grid: Grid,
@@ -90,6 +93,7 @@ impl lanes::Job for Counting {
         if chunk.may_have_needles()? {
             let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
             chunk.drop_repeats(&mut mask)?;
+            self.hidden.drop(shard, &chunk, &mut mask)?;
             let segments = segments(&chunk, self.grid, &self.sampling.plan.range)?;
             if !segments.is_empty() {
                 let tally = self.tally((shard, &chunk), mask, &segments, &mut lane.sampler)?;

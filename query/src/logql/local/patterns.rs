@@ -8,6 +8,7 @@ use trine_store::model::Scope;
 use trine_store::rows::{LogChunks, Row, ValueRef};
 
 use super::Job;
+use super::hidden::Hidden;
 use super::select::Selector;
 use crate::error::{Error, Result};
 use crate::fragment::FragmentLimits;
@@ -43,6 +44,7 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &PatternsAsk) -> Result<()> {
     }
     let search = Arc::new(Search {
         shards,
+        hidden: Hidden::of(job.tenant, job.shards, (ask.start_ns, ask.end_ns), limits)?,
         order,
         set: Set::new(&ask.patterns)?,
         step_ns: ask.step_ns,
@@ -92,6 +94,7 @@ impl Set {
 
 struct Search {
     shards: Vec<LogChunks>,
+    hidden: Hidden,
     /// Shard, and position in the shard, of each chunk.
     order: Vec<(usize, usize)>,
     set: Set,
@@ -158,6 +161,7 @@ impl lanes::Job for Search {
         let chunk = self.shards[shard].chunk(at)?;
         let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
         chunk.drop_repeats(&mut mask)?;
+        self.hidden.drop(shard, &chunk, &mut mask)?;
         let mut found = Vec::new();
         for stretch in chunk.stretches() {
             let stride = if self.is_first_look { stretch.positions.len() / FIRST_LINES + 1 } else { 1 };

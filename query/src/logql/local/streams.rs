@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use trine_store::index::Matcher;
 use trine_store::model::Labels;
-use trine_store::rows::{RowsView, StreamStats};
+use trine_store::rows::StreamStats;
 
 use super::Job;
+use super::hidden::Hidden;
 use crate::error::{Error, Result};
 use crate::logql::fragment::{
     FRAME_BYTES, LabelSets, Reply, Stats, StatsAsk, StreamsAsk, Texts, VolumeAsk, VolumePart, Volumes, WANT_LABEL_SETS,
@@ -29,11 +30,21 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &StreamsAsk) -> Result<()> {
     let memory = job.replies.memory();
     let mut held = memory.open();
     let range = (ask.start_ns, ask.end_ns);
-    for shard in job.shards.iter().filter(|_| range.0 < range.1) {
+    let hidden = Hidden::of(job.tenant, job.shards, range, job.replies.limits())?;
+    for (number, shard) in job.shards.iter().enumerate().filter(|_| range.0 < range.1) {
         let _looked_for = memory.charge(shard.logs.streams_max(job.tenant, range)? * STREAM_BYTES)?;
         for matchers in &sets {
             job.replies.limits().stop.check()?;
-            for labels in shard.logs.streams(job.tenant, matchers, range, memory)?.iter().filter_map(|s| s.labels()) {
+            let streams = match hidden.is_empty() {
+                true => shard.logs.streams(job.tenant, matchers, range, memory)?,
+                false => hidden
+                    .measure(job.tenant, (number, shard), matchers, range)?
+                    .0
+                    .into_iter()
+                    .map(|s| s.stream)
+                    .collect(),
+            };
+            for labels in streams.iter().filter_map(|s| s.labels()) {
                 if !found.contains(labels) {
                     held.add(labels_bytes(labels))?;
                     found.insert(labels.clone());
@@ -82,8 +93,9 @@ fn send_texts(job: &mut Job<'_, '_>, texts: BTreeSet<&str>) -> Result<()> {
 
 pub(super) fn stats(job: &mut Job<'_, '_>, ask: &StatsAsk) -> Result<()> {
     let matchers = parse_selector(&ask.selector)?;
-    for shard in job.shards {
-        let (streams, chunks, _held) = measure(job, &shard.logs, &matchers, (ask.start_ns, ask.end_ns))?;
+    let hidden = Hidden::of(job.tenant, job.shards, (ask.start_ns, ask.end_ns), job.replies.limits())?;
+    for number in 0..job.shards.len() {
+        let (streams, chunks, _held) = measure(job, (&hidden, number), &matchers, (ask.start_ns, ask.end_ns))?;
         let bytes = streams.iter().map(|stream| stream.body_bytes).sum();
         let mut totals = Stats { chunks, bytes, entries: streams.iter().map(|s| s.rows).sum(), ..Stats::default() };
         // The totals once, with the first of the hashes.
@@ -105,7 +117,7 @@ const HASH_BYTES: usize = 8;
 /// Sizes of the streams with lines in the range, the number of chunks that may hold these lines, and the charge for the sizes.
 fn measure(
     job: &Job<'_, '_>,
-    view: &RowsView,
+    (hidden, number): (&Hidden, usize),
     matchers: &[Matcher],
     range: (i64, i64),
 ) -> Result<(Vec<StreamStats>, u64, Charge)> {
@@ -114,8 +126,13 @@ fn measure(
     if range.0 >= range.1 {
         return Ok((Vec::new(), 0, limits.memory.open()));
     }
-    let held = limits.memory.charge(view.streams_max(job.tenant, range)? * STREAM_BYTES)?;
-    let mut measured = view.measure_streams(job.tenant, matchers, range, &limits.memory)?;
+    let shard = &job.shards[number];
+    let held = limits.memory.charge(shard.logs.streams_max(job.tenant, range)? * STREAM_BYTES)?;
+    if !hidden.is_empty() {
+        let (streams, chunks_count) = hidden.measure(job.tenant, (number, shard), matchers, range)?;
+        return Ok((streams, chunks_count, held));
+    }
+    let mut measured = shard.logs.measure_streams(job.tenant, matchers, range, &limits.memory)?;
     while measured.step()? {
         limits.stop.check()?;
     }
@@ -138,8 +155,9 @@ pub(super) fn volume(job: &mut Job<'_, '_>, ask: &VolumeAsk) -> Result<()> {
         }
         Ok(())
     };
-    for shard in job.shards {
-        let (streams, _, _held) = measure(job, &shard.logs, &matchers, (ask.start_ns, ask.end_ns))?;
+    let hidden = Hidden::of(job.tenant, job.shards, (ask.start_ns, ask.end_ns), job.replies.limits())?;
+    for number in 0..job.shards.len() {
+        let (streams, _, _held) = measure(job, (&hidden, number), &matchers, (ask.start_ns, ask.end_ns))?;
         for measured in streams {
             let labels = measured.stream.labels().into_iter().flat_map(Labels::iter);
             let picked = labels.filter(|(n, _)| ask.groups_by(n, &matchers));
@@ -149,7 +167,7 @@ pub(super) fn volume(job: &mut Job<'_, '_>, ask: &VolumeAsk) -> Result<()> {
                 }
             } else {
                 let key: Vec<String> = picked.flat_map(|(n, v)| [n.to_owned(), v.to_owned()]).collect();
-                if !key.is_empty() {
+                if !key.is_empty() || !ask.target_labels.is_empty() {
                     add(key, measured.body_bytes)?;
                 }
             }

@@ -1,9 +1,12 @@
 //! A tail beside the data: the lines that came to each shard behind the client's log position.
+use std::sync::Arc;
+
 use trine_store::rows::LogChunk;
 use trine_store::shard::ShardView;
 
 use super::Job;
 use super::entries::Framer;
+use super::hidden::Hidden;
 use super::metadata::push_all;
 use super::select::Selector;
 use crate::error::Result;
@@ -38,17 +41,18 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &TailAsk) -> Result<()> {
 fn follow(
     job: &mut Job<'_, '_>,
     (selector, start_ns): (&Selector, i64),
-    view: &ShardView,
+    view: &Arc<ShardView>,
     mut frame: Arrived,
 ) -> Result<Arrived> {
     let limits = job.replies.limits();
     let scan = selector.scan(job.tenant, (start_ns, i64::MAX), &limits.memory);
     let (chunks, positions) = view.logs.arrived_chunks(&scan)?;
+    let hidden = Hidden::of(job.tenant, std::slice::from_ref(view), (start_ns, i64::MAX), limits)?;
     let (mut framer, mut labels, mut held) =
         (Framer::default(), EntryLabels::new(&limits.memory), limits.memory.open());
     for at in positions.partition_point(|position| Some(*position) <= frame.after)..positions.len() {
         limits.stop.check()?;
-        evaluate(selector, &chunks.chunk(at)?, &mut labels, (&mut framer, &mut held))?;
+        evaluate((selector, &hidden), &chunks.chunk(at)?, &mut labels, (&mut framer, &mut held))?;
         if framer.is_full() && positions.get(at + 1).is_some_and(|next| *next > positions[at]) {
             let full = Arrived { through: positions[at], entries: Some(framer.take()), ..frame.clone() };
             (frame.after, frame.has_gap) = (Some(full.through), false);
@@ -59,7 +63,7 @@ fn follow(
 }
 
 fn evaluate(
-    selector: &Selector,
+    (selector, hidden): (&Selector, &Hidden),
     chunk: &LogChunk<'_>,
     labels: &mut EntryLabels,
     (framer, held): (&mut Framer, &mut Charge),
@@ -67,6 +71,7 @@ fn evaluate(
     let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
     selector.narrow(chunk, &mut mask)?;
     chunk.drop_repeats(&mut mask)?;
+    hidden.drop(0, chunk, &mut mask)?;
     for stretch in chunk.stretches() {
         let Some(stream) = chunk.stream(stretch).labels() else { continue };
         for position in mask.iter_in(stretch.positions.clone()) {

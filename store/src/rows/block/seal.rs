@@ -20,6 +20,7 @@ use crate::rows::head::HeadView;
 use crate::rows::label_index::LabelIndex;
 use crate::rows::piece::{ClosedPiece, Source};
 use crate::rows::region::{REGION_RAW_BYTES_MAX, Region, RegionWriter};
+use crate::rows::removal::{Judge, Removal, address};
 use crate::rows::spans::{IndexEntry, add_derived, encode_pages};
 use crate::rows::stream::{StreamInfo, StreamRef};
 use crate::rows::stream_table::{Segment, StreamTable};
@@ -39,7 +40,8 @@ pub fn seal_counted(view: &HeadView, out: &mut impl Write) -> io::Result<(BlockS
     let mut writer = Sealer::begin(view.signal, view.version, &view.config, out)?;
     let mut counts = Vec::new();
     for tenant in view.tenants() {
-        let (facts, dropped) = writer.section(&tenant, i64::MIN, view.sources(&tenant), &mut |_| Ok(()))?;
+        let (facts, dropped) =
+            writer.section(&tenant, i64::MIN, view.sources(&tenant), &mut Judge::idle(), &mut |_| Ok(()))?;
         let folded = view.dropped(&tenant) + dropped;
         counts.push(SealedFacts { tenant, facts, folded });
     }
@@ -59,6 +61,18 @@ pub fn compact(
     progress: &mut dyn FnMut(u64) -> io::Result<()>,
     out: &mut impl Write,
 ) -> io::Result<(BlockSummary, Vec<CompactedFacts>)> {
+    compact_without(signal, config, blocks, (cutoffs, &mut Removal::default()), progress, out)
+}
+
+/// As [`compact`], and without the log lines of a removal.
+pub fn compact_without(
+    signal: Signal,
+    config: &HeadConfig,
+    blocks: &[Arc<Block>],
+    (cutoffs, removal): (&Cutoffs, &mut Removal),
+    progress: &mut dyn FnMut(u64) -> io::Result<()>,
+    out: &mut impl Write,
+) -> io::Result<(BlockSummary, Vec<CompactedFacts>)> {
     // The inputs decide, and not the shard's level: replicas carry a compaction out at different levels, and their
     // digests must agree.
     let version = blocks.iter().map(|block| block.version).max().unwrap_or_default();
@@ -75,13 +89,15 @@ pub fn compact(
                 facts.expired += entry.rows;
             } else {
                 rows += entry.rows;
-                sources.extend(block.source(tenant)?);
+                sources.extend(block.source(tenant)?.map(|source| (block.name(), source)));
             }
         }
         if rows > 0 {
-            let (kept, repeated) = writer.section(&facts.tenant, cutoff_ns, sources, progress)?;
-            (facts.facts, facts.folded) = (kept, repeated);
-            facts.expired += rows.saturating_sub(kept + repeated);
+            let mut judge = Judge::new(removal, tenant, &sources);
+            let sources = sources.into_iter().map(|(_, source)| source).collect();
+            let (kept, repeated) = writer.section(&facts.tenant, cutoff_ns, sources, &mut judge, progress)?;
+            (facts.facts, facts.folded, facts.deleted) = (kept, repeated, judge.deleted);
+            facts.expired += rows.saturating_sub(kept + repeated + judge.deleted);
         }
         counts.push(facts);
     }
@@ -117,9 +133,12 @@ impl<'a, W: Write> Sealer<'a, W> {
         tenant: &Arc<str>,
         cutoff_ns: i64,
         sources: Vec<Source>,
+        judge: &mut Judge<'_>,
         progress: &mut dyn FnMut(u64) -> io::Result<()>,
     ) -> io::Result<(u64, u64)> {
-        let (streams, numbers) = number_streams(&sources);
+        let survivors = judge.survivors((tenant, cutoff_ns), self.limits.version, &sources, progress)?;
+        let (streams, numbers) =
+            number_streams(&sources, |key| survivors.as_ref().is_none_or(|keys| keys.contains(key)));
         let section_at = self.at;
         let mut granules: Vec<(u64, GranuleMeta)> = Vec::new();
         let version = self.limits.version;
@@ -135,8 +154,8 @@ impl<'a, W: Write> Sealer<'a, W> {
             self.signal,
             scan_everything(self.signal, version, tenant, cutoff_ns, sources)?,
             self.limits,
-            &|piece, row| numbers.get(&stream_id(piece.stream(row))).copied().unwrap_or_default(),
-            &mut |row| digest.add(tenant, row),
+            &|piece, row| numbers.get(&address(piece.stream(row))).copied().unwrap_or_default(),
+            &mut |row| if judge.keeps(row)? { digest.add(tenant, row).map(|()| true) } else { Ok(false) },
             &mut |mut meta, mut bytes| {
                 if has_traces {
                     let found = add_derived(&mut meta, &mut bytes, &table)?.traces;
@@ -212,13 +231,8 @@ impl<'a, W: Write> Sealer<'a, W> {
     }
 }
 
-/// A stream of a source by its place in memory, while the source is held.
-fn stream_id(stream: &Arc<StreamInfo>) -> usize {
-    Arc::as_ptr(stream) as usize
-}
-
-/// Streams that have rows, repeated ones included, by key, and the number of each source's streams among them.
-fn number_streams(sources: &[Source]) -> (Vec<Arc<StreamInfo>>, HashMap<usize, u32>) {
+/// Streams that have rows, repeated ones included, and that stay, by key, and the number of each source's streams among them.
+fn number_streams(sources: &[Source], stays: impl Fn(&[u8]) -> bool) -> (Vec<Arc<StreamInfo>>, HashMap<usize, u32>) {
     let mut found: Vec<Arc<StreamInfo>> = Vec::new();
     for source in sources {
         let mut used = vec![false; source.streams.len() as usize];
@@ -233,13 +247,14 @@ fn number_streams(sources: &[Source]) -> (Vec<Arc<StreamInfo>>, HashMap<usize, u
         let refs = (0..source.streams.len()).filter(|&r| used[r as usize]);
         found.extend(refs.filter_map(|r| source.streams.get(StreamRef(r)).cloned()));
     }
+    found.retain(|stream| stays(stream.key()));
     found.sort_by(|a, b| a.key().cmp(b.key()));
     let (mut streams, mut numbers): (Vec<Arc<StreamInfo>>, HashMap<usize, u32>) = (Vec::new(), HashMap::new());
     for stream in found {
         if streams.last().is_none_or(|last| last.key() != stream.key()) {
             streams.push(stream.clone());
         }
-        numbers.insert(stream_id(&stream), streams.len() as u32 - 1);
+        numbers.insert(address(&stream), streams.len() as u32 - 1);
     }
     (streams, numbers)
 }

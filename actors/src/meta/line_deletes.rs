@@ -1,0 +1,279 @@
+//! Requests to delete log lines, and how far each one is.
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use trine_store::limits::DeleteLines;
+use trine_store::model::TENANT_BYTES_MAX;
+
+use super::command::Reply;
+use super::state::MetaState;
+use crate::level::Level;
+use crate::words::Refusal;
+
+/// Longest query of a request.
+const QUERY_BYTES_MAX: usize = 64 << 10;
+/// Bytes of a request besides its query.
+const RECORD_BYTES: usize = 256;
+/// Bytes of the open requests of one tenant, and of all. Every shard has a copy of them.
+const TENANT_OPEN_BYTES_MAX: usize = 512 << 10;
+const OPEN_BYTES_MAX: usize = 4 << 20;
+/// Bytes of the processed requests that stay in the list, for one tenant and for all.
+const TENANT_PAST_BYTES_MAX: usize = 512 << 10;
+const PAST_BYTES_MAX: usize = 4 << 20;
+
+/// Progress of a request. It only goes forward.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LineDeleteState {
+    /// Some shard may still show the lines.
+    Hiding,
+    /// No shard shows them, and the request waits for the end of its cancel window.
+    Hidden,
+    /// These shards may still have lines on disk.
+    Removing {
+        left: BTreeSet<u32>,
+    },
+    Processed,
+    /// Some shard may still hide the lines. The request goes once none does.
+    Cancelled,
+}
+
+/// A request to delete the lines that a query finds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LineDelete {
+    /// Drawn by the node that took the request.
+    pub id: u64,
+    pub tenant: String,
+    pub query: String,
+    /// Unix ns, both inclusive.
+    pub start_ns: i64,
+    pub end_ns: i64,
+    /// Unix ms.
+    pub made_ms: u64,
+    /// End of the cancel window, Unix ms.
+    pub due_ms: u64,
+    pub state: LineDeleteState,
+}
+
+impl LineDelete {
+    /// The request as shards know it.
+    pub(crate) fn lines(&self) -> DeleteLines {
+        let (min_ns, max_ns) = (self.start_ns, self.end_ns);
+        DeleteLines {
+            id: self.id,
+            tenant: self.tenant.as_str().into(),
+            query: self.query.as_str().into(),
+            min_ns,
+            max_ns,
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        self.query.len() + RECORD_BYTES
+    }
+
+    fn is_open(&self) -> bool {
+        self.state != LineDeleteState::Processed
+    }
+}
+
+/// A change of the requests. Variants are added at the end only: their number is on disk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LineDeleteChange {
+    Request(LineDelete),
+    /// A client takes a request back, at a time in Unix ms.
+    Cancel {
+        tenant: String,
+        id: u64,
+        is_forced: bool,
+        at_ms: u64,
+    },
+    /// The shards have come further. It does nothing if the request is further already.
+    Advance {
+        id: u64,
+        to: LineDeleteState,
+    },
+    /// No shard hides the lines of a cancelled request any more.
+    Forget {
+        id: u64,
+    },
+}
+
+/// The requests of all tenants.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LineDeletes {
+    /// Oldest first.
+    requests: Vec<LineDelete>,
+    changes: u64,
+}
+
+impl LineDeletes {
+    /// Oldest first.
+    pub fn requests(&self) -> &[LineDelete] {
+        &self.requests
+    }
+
+    pub fn get(&self, id: u64) -> Option<&LineDelete> {
+        self.requests.iter().find(|request| request.id == id)
+    }
+
+    /// Number of changes ever made.
+    pub(crate) fn changes(&self) -> u64 {
+        self.changes
+    }
+
+    fn request(&mut self, new: LineDelete) -> Result<(), Refusal> {
+        if self.get(new.id).is_some() {
+            return Ok(());
+        }
+        for (what, text, bytes_max) in
+            [("a tenant", &new.tenant, TENANT_BYTES_MAX), ("a query", &new.query, QUERY_BYTES_MAX)]
+        {
+            if !(1..=bytes_max).contains(&text.len()) {
+                return Err(Refusal::NameBytes { what: what.to_owned(), bytes: text.len(), bytes_max });
+            }
+        }
+        let open = || self.requests.iter().filter(|request| request.is_open()).chain([&new]);
+        if open().filter(|request| request.tenant == new.tenant).map(LineDelete::bytes).sum::<usize>()
+            > TENANT_OPEN_BYTES_MAX
+        {
+            return Err(Refusal::LineDeletesFull { whose: "the tenant".to_owned(), bytes_max: TENANT_OPEN_BYTES_MAX });
+        }
+        if open().map(LineDelete::bytes).sum::<usize>() > OPEN_BYTES_MAX {
+            return Err(Refusal::LineDeletesFull { whose: "all tenants".to_owned(), bytes_max: OPEN_BYTES_MAX });
+        }
+        self.requests.push(LineDelete { state: LineDeleteState::Hiding, ..new });
+        Ok(())
+    }
+
+    fn cancel(&mut self, tenant: &str, id: u64, is_forced: bool, at_ms: u64) -> Result<(), Refusal> {
+        let request = self.requests.iter_mut().find(|request| request.id == id && request.tenant == tenant);
+        let request = request.ok_or(Refusal::UnknownLineDelete)?;
+        let is_late = matches!(request.state, LineDeleteState::Removing { .. }) || at_ms > request.due_ms;
+        match request.state {
+            LineDeleteState::Processed => return Err(Refusal::LineDeleteProcessed),
+            LineDeleteState::Cancelled => {}
+            _ if is_late && !is_forced => return Err(Refusal::LineDeleteBegun),
+            _ => request.state = LineDeleteState::Cancelled,
+        }
+        Ok(())
+    }
+
+    fn advance(&mut self, id: u64, to: LineDeleteState) {
+        use LineDeleteState::{Hidden, Hiding, Processed, Removing};
+        let Some(request) = self.requests.iter_mut().find(|request| request.id == id) else { return };
+        match (&mut request.state, to) {
+            (Removing { left }, Removing { left: now }) => left.retain(|shard| now.contains(shard)),
+            (state @ Hiding, to @ Hidden) | (state @ Hidden, to @ Removing { .. }) => *state = to,
+            (state @ Removing { .. }, Processed) => {
+                *state = Processed;
+                self.forget_oldest();
+            }
+            _ => {}
+        }
+    }
+
+    /// Keeps the newest processed requests.
+    fn forget_oldest(&mut self) {
+        let (mut all, mut of_tenant) = (0, BTreeMap::<&str, usize>::new());
+        let mut gone = BTreeSet::new();
+        for request in self.requests.iter().rev().filter(|request| !request.is_open()) {
+            let own = of_tenant.entry(&request.tenant).or_default();
+            if *own + request.bytes() > TENANT_PAST_BYTES_MAX || all + request.bytes() > PAST_BYTES_MAX {
+                gone.insert(request.id);
+            } else {
+                *own += request.bytes();
+                all += request.bytes();
+            }
+        }
+        self.requests.retain(|request| !gone.contains(&request.id));
+    }
+}
+
+impl MetaState {
+    /// Answers the number of changes, which tells a node whether it has applied this one.
+    pub(super) fn change_line_deletes(&mut self, change: LineDeleteChange) -> Result<Reply, Refusal> {
+        if self.level < Level::SECOND {
+            return Err(Refusal::NeedsLevel { level: Level::SECOND.number() });
+        }
+        let table = Arc::make_mut(&mut self.line_deletes);
+        match change {
+            LineDeleteChange::Request(new) => table.request(new)?,
+            LineDeleteChange::Cancel { tenant, id, is_forced, at_ms } => table.cancel(&tenant, id, is_forced, at_ms)?,
+            LineDeleteChange::Advance { id, to } => table.advance(id, to),
+            LineDeleteChange::Forget { id } => {
+                table.requests.retain(|request| request.id != id || request.state != LineDeleteState::Cancelled);
+            }
+        }
+        table.changes += 1;
+        Ok(Reply::Changes(table.changes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use LineDeleteState::{Cancelled, Hidden, Hiding, Processed, Removing};
+
+    use super::*;
+
+    fn request(id: u64, tenant: &str, query_bytes: usize) -> LineDelete {
+        let (tenant, query) = (tenant.to_owned(), "q".repeat(query_bytes));
+        LineDelete { id, tenant, query, start_ns: 1, end_ns: 2, made_ms: 10, due_ms: 20, state: Hiding }
+    }
+
+    fn removing<const N: usize>(left: [u32; N]) -> LineDeleteState {
+        Removing { left: left.into() }
+    }
+
+    #[test]
+    fn a_request_only_goes_forward() {
+        let mut table = LineDeletes::default();
+        table.request(request(1, "t", 5)).unwrap();
+        for (to, expected) in [
+            (Processed, Hiding),
+            (Hidden, Hidden),
+            (removing([1, 2]), removing([1, 2])),
+            (Hidden, removing([1, 2])),
+            (removing([2, 3]), removing([2])),
+            (Cancelled, removing([2])),
+            (Processed, Processed),
+            (removing([1]), Processed),
+        ] {
+            table.advance(1, to);
+            table.request(request(1, "t", 5)).unwrap();
+            assert_eq!(table.requests().iter().map(|r| &r.state).collect::<Vec<_>>(), [&expected]);
+        }
+    }
+
+    #[test]
+    fn only_force_cancels_behind_the_window() {
+        for (state, tenant, is_forced, at_ms, expected) in [
+            (Hidden, "t", false, 20, Ok(())),
+            (Hidden, "other", true, 20, Err(Refusal::UnknownLineDelete)),
+            (Hidden, "t", false, 21, Err(Refusal::LineDeleteBegun)),
+            (removing([1]), "t", false, 20, Err(Refusal::LineDeleteBegun)),
+            (removing([1]), "t", true, 21, Ok(())),
+            (Processed, "t", true, 21, Err(Refusal::LineDeleteProcessed)),
+        ] {
+            let mut table = LineDeletes { requests: vec![LineDelete { state, ..request(1, "t", 5) }], changes: 0 };
+            assert_eq!(table.cancel(tenant, 1, is_forced, at_ms), expected);
+            table.advance(1, Processed);
+            assert_eq!(table.requests[0].state == Cancelled, expected.is_ok());
+        }
+    }
+
+    #[test]
+    fn open_and_processed_requests_have_bounds() {
+        let mut table = LineDeletes::default();
+        let (long, fitting) = (QUERY_BYTES_MAX - RECORD_BYTES, (TENANT_OPEN_BYTES_MAX / QUERY_BYTES_MAX) as u64);
+        assert!(matches!(table.request(request(0, "t", QUERY_BYTES_MAX + 1)), Err(Refusal::NameBytes { .. })));
+        (0..fitting).for_each(|id| table.request(request(id, "t", long)).unwrap());
+        assert!(matches!(table.request(request(99, "t", 1)), Err(Refusal::LineDeletesFull { .. })));
+        table.request(request(99, "other", 1)).unwrap();
+        for id in 0..=fitting {
+            table.request(request(id, "t", long)).unwrap();
+            [Hidden, removing([]), Processed].into_iter().for_each(|to| table.advance(id, to));
+        }
+        assert_eq!((table.get(0), table.requests.len() as u64), (None, fitting + 1));
+    }
+}

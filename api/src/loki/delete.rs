@@ -1,0 +1,91 @@
+//! `/loki/api/v1/delete`: requests to delete log lines, their list, and their cancellation.
+use http::{HeaderValue, StatusCode};
+use serde_json::{Value, json};
+use trine_query::logql::local::check_deletion;
+
+use crate::backend::{DeleteProgress, DeleteRequest};
+use crate::call::{Call, Outcome};
+use crate::error::ApiError;
+use crate::reply;
+use crate::time::{go_duration_ns, rfc3339_time_ns};
+
+const ID_HEADER: &str = "x-delete-request-id";
+
+fn bad(text: &str) -> ApiError {
+    ApiError::BadRequest(text.to_owned())
+}
+
+/// A time in Unix ns, or `None` if the parameter is absent. Only ten digits count as seconds, so that a time in ms or ns
+/// cannot name a range by mistake.
+fn time_ns(call: &Call, name: &str) -> Result<Option<i64>, ApiError> {
+    let Some(text) = call.params.get(name).filter(|text| !text.is_empty()) else { return Ok(None) };
+    let seconds = text.parse::<i64>().ok().filter(|_| text.len() == 10);
+    let ns = seconds.and_then(|s| s.checked_mul(1_000_000_000)).or_else(|| rfc3339_time_ns(text));
+    ns.map(Some).ok_or_else(|| bad(&format!("invalid {name} time: require unix seconds or RFC3339 format")))
+}
+
+/// Answers once no query sees the lines any more.
+pub(super) async fn request(call: Call) -> Outcome {
+    let query = call.params.get("query").filter(|query| !query.is_empty()).ok_or_else(|| bad("query not set"))?;
+    let has_filter = check_deletion(query).map_err(|error| bad(&format!("invalid query expression: {error}")))?;
+    let start_ns = time_ns(&call, "start")?.ok_or_else(|| bad("start time not set"))?;
+    let now_ns = call.api.now_ns();
+    let end_ns = time_ns(&call, "end")?.unwrap_or(now_ns);
+    if end_ns > now_ns {
+        return Err(bad("deletes in the future are not allowed"));
+    }
+    if start_ns >= end_ns {
+        return Err(bad("start time can't be greater than or equal to end time"));
+    }
+    // Loki cuts its work by this interval. Trine works block by block, and only checks the value.
+    let interval = call.params.get("max_interval").filter(|text| has_filter && !text.is_empty());
+    if interval.is_some_and(|text| go_duration_ns(text).is_none_or(|ns| ns < 1_000_000_000)) {
+        return Err(bad("invalid max_interval: valid time units are 's', 'm', 'h'"));
+    }
+    let id = call.api.admin().delete_lines(&call.tenant, query, (start_ns, end_ns)).await?;
+    let mut response = reply::empty(StatusCode::NO_CONTENT);
+    let id = HeaderValue::try_from(id_text(id)).map_err(|error| ApiError::Internal(error.to_string()))?;
+    response.headers_mut().insert(ID_HEADER, id);
+    Ok(response)
+}
+
+/// The tenant's requests, oldest first. With `start` and `end`, only those that overlap this range.
+pub(super) async fn list(call: Call) -> Outcome {
+    let range = time_ns(&call, "start")?.zip(time_ns(&call, "end")?);
+    let overlaps =
+        |r: &&DeleteRequest| range.is_none_or(|(start_ns, end_ns)| r.start_ns <= end_ns && r.end_ns >= start_ns);
+    let requests = call.api.admin().line_deletes(&call.tenant).await;
+    Ok(reply::json(requests.iter().filter(overlaps).map(row).collect::<Value>().to_string()))
+}
+
+/// Answers once queries see the lines again.
+pub(super) async fn cancel(call: Call) -> Outcome {
+    let text = call.params.get("request_id").unwrap_or_default();
+    let id = u64::from_str_radix(text, 16).ok().filter(|id| id_text(*id) == text);
+    let id = id.ok_or_else(|| ApiError::NotFound("could not find delete request with given id".to_owned()))?;
+    call.api.admin().cancel_line_delete(&call.tenant, id, call.params.get("force") == Some("true")).await?;
+    Ok(reply::empty(StatusCode::NO_CONTENT))
+}
+
+fn id_text(id: u64) -> String {
+    format!("{id:016x}")
+}
+
+fn row(request: &DeleteRequest) -> Value {
+    // Whole seconds have no decimal point, because `logcli` reads them as integers.
+    let seconds = |ms: i64| if ms % 1000 == 0 { json!(ms / 1000) } else { json!(ms as f64 / 1000.0) };
+    let status = match request.progress {
+        DeleteProgress::Received => "received".to_owned(),
+        DeleteProgress::Removing { percent } => format!("{percent}% Complete"),
+        DeleteProgress::Processed => "processed".to_owned(),
+    };
+    json!({
+        "request_id": id_text(request.id),
+        "start_time": seconds(request.start_ns.div_euclid(1_000_000)),
+        "end_time": seconds(request.end_ns.div_euclid(1_000_000)),
+        "query": request.query,
+        "status": status,
+        "created_at": seconds(request.made_ms),
+        "user_id": "",
+    })
+}

@@ -1,0 +1,136 @@
+//! Lines that are still stored and must not be seen: deleted ones, and those that a rule for their stream has expired.
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+use trine_store::index::Matcher;
+use trine_store::limits::StreamCutoffs;
+use trine_store::rows::{LogChunk, Mask, RowScan, StreamSelector, StreamStats, Stretch};
+use trine_store::shard::ShardView;
+
+use super::deletion::Deletion;
+use crate::error::Result;
+use crate::fragment::FragmentLimits;
+use crate::logql::pipeline::EntryLabels;
+
+/// The hidden lines of one tenant and time range, for each shard of a fragment.
+pub(super) struct Hidden {
+    shards: Vec<InShard>,
+    limits: FragmentLimits,
+}
+
+struct InShard {
+    /// Requests with their first and last time.
+    deletions: Vec<(i64, i64, Arc<Deletion>)>,
+    cutoffs: Option<StreamCutoffs>,
+}
+
+impl Hidden {
+    pub(super) fn of(
+        tenant: &str,
+        shards: &[Arc<ShardView>],
+        range: (i64, i64),
+        limits: &FragmentLimits,
+    ) -> Result<Self> {
+        let mut compiled: HashMap<u64, Arc<Deletion>> = HashMap::new();
+        let mut of_shard = |view: &Arc<ShardView>| {
+            let mut deletions = Vec::new();
+            let all = view.logs.hidden.tombstones.iter().map(|tombstone| &tombstone.delete);
+            for delete in all.filter(|delete| *delete.tenant == *tenant && delete.overlaps(range)) {
+                if !compiled.contains_key(&delete.id) {
+                    limits.stop.check()?;
+                    compiled.insert(delete.id, Arc::new(Deletion::compile(&delete.query)?));
+                }
+                deletions.push((delete.min_ns, delete.max_ns, compiled[&delete.id].clone()));
+            }
+            Ok(InShard { deletions, cutoffs: view.logs.hidden.ages.of(tenant, range.0) })
+        };
+        Ok(Self { shards: shards.iter().map(&mut of_shard).collect::<Result<_>>()?, limits: limits.clone() })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.shards.iter().all(|shard| shard.deletions.is_empty() && shard.cutoffs.is_none())
+    }
+
+    /// Removes the hidden lines of a chunk of the shard at this position.
+    pub(super) fn drop(&self, shard: usize, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<()> {
+        let InShard { deletions, cutoffs } = &self.shards[shard];
+        if deletions.is_empty() && cutoffs.is_none() {
+            return Ok(());
+        }
+        let mut room = EntryLabels::new(&self.limits.memory);
+        for stretch in chunk.stretches() {
+            let Some(labels) = chunk.stream(stretch).labels() else { continue };
+            if let Some(cutoffs) = cutoffs.as_ref().filter(|all| stretch.first_ns < all.greatest_ns()) {
+                let last_ns = cutoffs.of(labels).saturating_sub(1);
+                between(chunk, stretch, (i64::MIN, last_ns))?.for_each(|position| mask.remove(position));
+            }
+            for (min_ns, max_ns, deletion) in deletions {
+                if *max_ns < stretch.first_ns || stretch.last_ns < *min_ns || !deletion.has_stream(labels) {
+                    continue;
+                }
+                self.limits.stop.check()?;
+                for position in between(chunk, stretch, (*min_ns, *max_ns))? {
+                    if mask.contains(position)
+                        && (!deletion.reads_lines() || deletion.has_line(chunk.row(position)?, &mut room)?)
+                    {
+                        mask.remove(position);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Sizes of the streams that keep lines in the range, and the number of chunks with such lines.
+    pub(super) fn measure(
+        &self,
+        tenant: &str,
+        (number, shard): (usize, &ShardView),
+        matchers: &[Matcher],
+        (start_ns, end_ns): (i64, i64),
+    ) -> Result<(Vec<StreamStats>, u64)> {
+        let mut scan = RowScan::new(tenant, start_ns, end_ns);
+        (scan.streams, scan.memory) = (StreamSelector::Matching(matchers.to_vec()), self.limits.memory.clone());
+        let chunks = shard.logs.log_chunks(&scan)?;
+        let (mut streams, mut chunks_count) = (BTreeMap::new(), 0);
+        for at in 0..chunks.times().count() {
+            self.limits.stop.check()?;
+            let chunk = chunks.chunk(at)?;
+            let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
+            chunk.drop_repeats(&mut mask)?;
+            self.drop(number, &chunk, &mut mask)?;
+            chunks_count += u64::from(!mask.is_empty());
+            for stretch in chunk.stretches() {
+                let rows = mask.count_in(stretch.positions.clone());
+                if rows > 0 {
+                    let new = || StreamStats { stream: chunk.stream(stretch).clone(), rows: 0, body_bytes: 0 };
+                    let stats = streams.entry(stretch.stream).or_insert_with(new);
+                    stats.rows += u64::from(rows);
+                    stats.body_bytes += line_bytes(&chunk, stretch, &mask, rows)?;
+                }
+            }
+        }
+        Ok((streams.into_values().collect(), chunks_count))
+    }
+}
+
+/// Positions of a stretch between two times, both inclusive. Reads times only if they cut the stretch.
+fn between(chunk: &LogChunk<'_>, stretch: &Stretch, (min_ns, max_ns): (i64, i64)) -> Result<std::ops::Range<u32>> {
+    if max_ns < stretch.first_ns {
+        return Ok(0..0);
+    }
+    if min_ns <= stretch.first_ns && stretch.last_ns <= max_ns {
+        return Ok(stretch.positions.clone());
+    }
+    let (times, start) = (chunk.times_of(stretch)?, stretch.positions.start);
+    Ok(start + times.partition_point(|t| *t < min_ns) as u32..start + times.partition_point(|t| *t <= max_ns) as u32)
+}
+
+/// Bytes of the lines of a stretch that the mask has; these are `rows` lines.
+fn line_bytes(chunk: &LogChunk<'_>, stretch: &Stretch, mask: &Mask, rows: u32) -> Result<u64> {
+    if rows as usize == stretch.positions.len() {
+        return Ok(stretch.line_bytes);
+    }
+    mask.iter_in(stretch.positions.clone()).map(|position| Ok(chunk.row(position)?.body()?.len() as u64)).sum()
+}

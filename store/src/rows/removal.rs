@@ -1,0 +1,145 @@
+//! Log lines that a compaction leaves out besides those before their tenant's cut-off: deleted lines, and lines of streams
+//! with a shorter retention.
+use std::io;
+use std::sync::Arc;
+
+use hashbrown::{HashMap, HashSet};
+
+use super::error::{Error, Result};
+use super::format::Version;
+use super::piece::Source;
+use super::row::Row;
+use super::stream::{StreamInfo, StreamRef};
+use super::write::scan_everything;
+use crate::limits::{DeleteLines, StreamAges, StreamCutoffs};
+use crate::model::{Labels, Signal};
+
+/// The query of a request to delete lines. It must give one answer on every replica.
+pub trait LineTest {
+    fn has_stream(&self, labels: &Labels) -> bool;
+
+    /// Whether the query finds a line of such a stream.
+    fn has_line(&mut self, row: Row<'_>) -> io::Result<bool>;
+}
+
+/// Makes the test of a query.
+pub type CompileLineTest = fn(&str) -> io::Result<Box<dyn LineTest>>;
+
+/// The lines to leave out.
+#[derive(Default)]
+pub struct Removal {
+    pub deletions: Vec<Deletion>,
+    pub ages: StreamAges,
+}
+
+/// A request to delete lines, as one compaction carries it out.
+pub struct Deletion {
+    pub delete: DeleteLines,
+    pub test: Box<dyn LineTest>,
+    /// Names of the inputs that are older than the request. Lines of the other inputs stay.
+    pub blocks: Vec<String>,
+}
+
+/// Judges the lines of one tenant.
+pub(super) struct Judge<'r> {
+    deletions: &'r mut [Deletion],
+    /// The streams of each source that may lose lines, by their place in memory.
+    streams: HashMap<usize, Threat>,
+    /// Lines that were judged to be deleted.
+    pub(super) deleted: u64,
+}
+
+struct Threat {
+    cutoff_ns: i64,
+    /// Positions of the deletions that select the stream.
+    deletions: Vec<usize>,
+}
+
+impl<'r> Judge<'r> {
+    /// A judge that keeps every line.
+    pub(super) fn idle() -> Self {
+        Self { deletions: &mut [], streams: HashMap::new(), deleted: 0 }
+    }
+
+    /// `sources` come with the names of their blocks. They must outlive the judge, because it knows streams by address.
+    pub(super) fn new(removal: &'r mut Removal, tenant: &str, sources: &[(&str, Source)]) -> Self {
+        let cutoffs = removal.ages.of(tenant, i64::MIN);
+        let mut streams = HashMap::new();
+        for (block, source) in sources {
+            let concerns = |d: &Deletion| *d.delete.tenant == *tenant && d.blocks.iter().any(|name| name == block);
+            let concerned: Vec<_> = removal.deletions.iter().enumerate().filter(|(_, d)| concerns(d)).collect();
+            if concerned.is_empty() && cutoffs.is_none() {
+                continue;
+            }
+            for stream in (0..source.streams.len()).filter_map(|at| source.streams.get(StreamRef(at))) {
+                let Some(labels) = stream.labels() else { continue };
+                let deletions =
+                    concerned.iter().filter(|(_, d)| d.test.has_stream(labels)).map(|(at, _)| *at).collect();
+                let threat = Threat { cutoff_ns: cutoffs.as_ref().map_or(i64::MIN, |all| all.of(labels)), deletions };
+                if threat.cutoff_ns > i64::MIN || !threat.deletions.is_empty() {
+                    streams.insert(address(stream), threat);
+                }
+            }
+        }
+        Self { deletions: &mut removal.deletions, streams, deleted: 0 }
+    }
+
+    /// Whether a line stays.
+    #[inline]
+    pub(super) fn keeps(&mut self, row: Row<'_>) -> Result<bool> {
+        if self.streams.is_empty() {
+            return Ok(true);
+        }
+        let Some(threat) = self.streams.get(&address(row.stream())) else { return Ok(true) };
+        let time_ns = row.time_ns();
+        if time_ns < threat.cutoff_ns {
+            return Ok(false);
+        }
+        for at in &threat.deletions {
+            let Deletion { delete, test, .. } = &mut self.deletions[*at];
+            let failed = |source| Error::Read { region: "line to delete", at: 0, source };
+            if delete.overlaps((time_ns, time_ns)) && test.has_line(row).map_err(failed)? {
+                self.deleted += 1;
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Keys of the streams that keep a line from `cutoff_ns` on. `None` if the judge removes nothing. The labels of the other
+    /// streams must not be written again, because they may be the secret that was deleted.
+    pub(super) fn survivors(
+        &mut self,
+        (tenant, cutoff_ns): (&str, i64),
+        version: Version,
+        sources: &[Source],
+        progress: &mut dyn FnMut(u64) -> io::Result<()>,
+    ) -> io::Result<Option<HashSet<Vec<u8>>>> {
+        if self.streams.is_empty() {
+            return Ok(None);
+        }
+        let mut scan = scan_everything(Signal::Logs, version, tenant, cutoff_ns, sources.to_vec())?;
+        let mut keys = HashSet::new();
+        while let Some(batch) = scan.next_batch()? {
+            progress(0)?;
+            for row in batch.rows() {
+                if !keys.contains(row.stream().key()) && self.keeps(row)? {
+                    keys.insert(row.stream().key().to_vec());
+                }
+            }
+        }
+        self.deleted = 0;
+        Ok(Some(keys))
+    }
+}
+
+/// Names a stream of a source while the source is held.
+pub(super) fn address(stream: &Arc<StreamInfo>) -> usize {
+    Arc::as_ptr(stream) as usize
+}
+
+/// Whether a source has a stream whose lines up to `last_ns` have all expired.
+pub(super) fn has_expired_stream(source: &Source, cutoffs: &StreamCutoffs, last_ns: i64) -> bool {
+    let streams = (0..source.streams.len()).filter_map(|at| source.streams.get(StreamRef(at)));
+    streams.filter_map(|stream| stream.labels()).any(|labels| last_ns < cutoffs.of(labels))
+}
