@@ -24,8 +24,8 @@ impl BenchFlags {
         if let BenchSignal::Traces(traces) = &self.signal { Some(traces) } else { None }
     }
 
-    pub(crate) fn victoria_logs(&self) -> Option<&PathBuf> {
-        if let BenchSignal::Logs(logs) = &self.signal { logs.victoria_logs.as_ref() } else { None }
+    pub(crate) fn logs(&self) -> Option<&BenchLogs> {
+        if let BenchSignal::Logs(logs) = &self.signal { Some(logs) } else { None }
     }
 
     pub(crate) fn target(&self) -> &BenchTarget {
@@ -135,6 +135,9 @@ pub(crate) struct BenchLogs {
     /// Number of times to run each query of the query benchmark after the writes. 0 runs none.
     #[arg(long, default_value_t = 0)]
     pub(crate) queries: u32,
+    /// Also start this Loki binary and measure it with the same requests.
+    #[arg(long, value_name = "PROGRAM")]
+    pub(crate) loki: Option<PathBuf>,
     /// Also start this VictoriaLogs binary (single node) and measure it with the same requests.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) victoria_logs: Option<PathBuf>,

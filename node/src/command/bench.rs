@@ -72,7 +72,7 @@ fn check(flags: &BenchFlags) -> Result<(), Error> {
     }
     let peers = [&target.prometheus, &target.victoria_metrics];
     let has_trace_peer = flags.traces().is_some_and(|t| t.tempo.is_some() || t.victoria_traces.is_some());
-    let has_own_peer = has_trace_peer || flags.victoria_logs().is_some();
+    let has_own_peer = has_trace_peer || flags.logs().is_some_and(|l| l.loki.is_some() || l.victoria_logs.is_some());
     if !has_own_peer && target.url.is_empty() && target.local.is_empty() && peers.iter().all(|peer| peer.is_none()) {
         return bad("no server to measure: use --url, --local, or a peer such as --prometheus or --tempo");
     }
@@ -214,7 +214,10 @@ impl Bench<'_> {
         if let Some(program) = self.flags.traces().and_then(|t| t.victoria_traces.as_ref()) {
             runs.push(self.measure(Local::victoria_traces(&dir("victoria-traces"), program).await?).await?);
         }
-        if let Some(program) = self.flags.victoria_logs() {
+        if let Some(program) = self.flags.logs().and_then(|l| l.loki.as_ref()) {
+            runs.push(self.measure(Local::loki(&dir("loki"), program).await?).await?);
+        }
+        if let Some(program) = self.flags.logs().and_then(|l| l.victoria_logs.as_ref()) {
             runs.push(self.measure(Local::victoria_logs(&dir("victoria-logs"), program).await?).await?);
         }
         Ok(runs)

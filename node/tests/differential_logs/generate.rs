@@ -28,7 +28,7 @@ pub(crate) struct Generator<'a> {
     turn: usize,
 }
 
-const SELECTORS: [&str; 12] = [
+pub(crate) const SELECTORS: [&str; 12] = [
     "{app=\"api\"}",
     "{app=\"api\", env=\"prod\"}",
     "{app=\"web\"}",
@@ -134,7 +134,25 @@ const LABEL_FILTERS: [&str; 44] = [
     "| missing != 5",
 ];
 
-const FORMATS: [&str; 26] = [
+const FORMATS: [&str; 44] = [
+    r#"| line_format `{{ printf "%-6s|%5.1f|%q" .user (float64 .status) .app }}`"#,
+    r#"| line_format `{{ alignLeft 7 .user }}{{ alignRight 3 .app }}{{ substr 1 4 .env }}{{ repeat 2 "ab" }}`"#,
+    r#"| line_format `{{ regexReplaceAll "([0-9])[0-9]" __line__ "${1}x" }} {{ count "a" __line__ }}`"#,
+    r#"| line_format `{{ .path | urlencode }} {{ b64enc .user | b64dec | title }} {{ trimAll "a" .app }}`"#,
+    r#"| line_format `{{ duration .took }} {{ bytes .size }}`"#,
+    r#"| line_format `{{ div (int .status) 100 }} {{ mod (int .status) 7 }} {{ round (divf .status 3) 2 }} {{ maxf .took_ms 50 }}`"#,
+    r#"| line_format `{{ div 1 (int .missing) }}`"#,
+    r#"| line_format `{{ __timestamp__ | unixEpochMillis }} {{ toDateInZone "2006-01-02" "UTC" "2024-02-29" | unixEpoch }}`"#,
+    r#"| line_format `{{ range $i, $tag := (fromJson __line__).tags }}{{ $i }}={{ $tag }};{{ else }}none{{ end }}`"#,
+    r#"| line_format `{{ with .user }}{{ . | upper }}{{ else }}-{{ end }}{{- " " -}} {{ or .level .app }} {{ and .user .env }}`"#,
+    r#"| line_format `{{ if and (eq .env "prod") (ne .user "") }}a{{ else if contains "o" .user }}b{{ else }}c{{ end }}`"#,
+    r#"| line_format `{{ $n := len __line__ }}{{ if gt $n 40 }}{{ trunc -2 .app }}{{ else }}{{ indent 2 .app }}{{ end }}`"#,
+    r#"| line_format `{{ Replace .app "a" "b" -1 }}{{ TrimSuffix .env "od" }}{{ TrimLeft .user "ab" }}{{ ToLower .level }}`"#,
+    r#"| line_format `{{ unixToTime .status }}`"#,
+    r#"| label_format class=`{{ if ge (int .status) 500 }}bad{{ else }}good{{ end }}`"#,
+    r#"| label_format seconds=`{{ duration_seconds .took }}`"#,
+    r#"| label_format n=`{{ ceil .took_ms }}/{{ floor .took_ms }}/{{ mul 2 (sub (int .status) 1) }}`"#,
+    r#"| label_format short=`{{ .user | trimPrefix "a" | trimSuffix "b" | default "x" | nindent 1 }}`"#,
     "| line_format \"{{.status}} {{.user}}\"",
     "| line_format \"{{__line__ | ToUpper}}\"",
     "| line_format `{{ if .user }}{{.user}}{{ else }}nobody{{ end }} {{ .missing }}`",

@@ -1,12 +1,14 @@
 //! The same logs in Trine and in a real Loki, and the same random questions to both: the answers agree.
 //!
 //! `TRINE_LOKI=/path/to/loki cargo test --test differential_logs` starts three nodes of Trine and that Loki. Nodes take the
-//! pushes and the questions in turn, and the second half of the questions comes after everything was sealed into blocks. The
+//! pushes and the questions in turn, and the second half of the questions comes after everything was sealed into blocks. Some
+//! lines are deleted first, and questions about fields and volumes come last. The
 //! seed is new in each run and printed first. `TRINE_DIFFERENTIAL_SEED` repeats a run, `TRINE_DIFFERENTIAL_QUESTIONS` sets the
 //! number of questions, and `TRINE_RECORD=1` writes the sample anew. Without a Loki, the test replays that sample.
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 mod answer;
 mod data;
+mod deletes;
 mod generate;
 #[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
 #[path = "../common/harness.rs"]
@@ -17,6 +19,7 @@ mod query;
 mod request;
 mod rules;
 mod sample;
+mod summaries;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -132,6 +135,10 @@ async fn compare_with(program: &str) {
     let mut rng = StdRng::seed_from_u64(seed);
     let batches = data::generate(start_ns, &mut rng);
     push_all(&batches, &cluster, Some(&loki), &mut rng).await;
+    // Loki's queriers read the requests once, at the first query.
+    let deletes = deletes::generate(start_ns, &mut rng);
+    deletes::send(&deletes, &cluster.first().http).await;
+    deletes::send(&deletes, &loki).await;
     let questions = Generator::new(start_ns, &mut rng).questions(count);
     let (mut tally, mut different, mut recorded) = (Tally::default(), Vec::new(), Vec::new());
     for (n, question) in questions.iter().enumerate() {
@@ -151,7 +158,14 @@ async fn compare_with(program: &str) {
         writeln!(shown, "question {n}: {}", how.chars().take(300).collect::<String>()).unwrap();
         shown.push_str(&explain(&questions[*n], node(&cluster, *n), &loki).await);
     }
-    assert!(different.is_empty(), "{} of {count} differ (seed {seed}):\n{shown}", different.len());
+    for (n, request) in summaries::requests(start_ns).into_iter().enumerate() {
+        let (ours, theirs) = (request.ask(node(&cluster, n)).await.unwrap(), request.ask(&loki).await.unwrap());
+        if let Some(how) = tally.count(judge(&request, &ours, &theirs), &theirs) {
+            writeln!(shown, "{}\n    {how}", request.describe()).unwrap();
+        }
+        recorded.push((request, theirs));
+    }
+    assert!(shown.is_empty(), "{} of {count} differ (seed {seed}):\n{shown}", different.len());
     tally.check();
     if std::env::var_os(sample::RECORD).is_some() {
         let mut empty = 0;
@@ -160,7 +174,7 @@ async fn compare_with(program: &str) {
             // Long answers are left out, so most empty ones are, too.
             serde_json::to_vec(answer).unwrap().len() < RECORDED_BYTES && (!answer.is_empty() || empty % 4 == 0)
         });
-        Sample { batches, questions: recorded }.write();
+        Sample { batches, deletes, questions: recorded }.write();
     }
 }
 
@@ -168,6 +182,7 @@ async fn replay() {
     let sample = Sample::read();
     let cluster = Cluster::start_with(&SETTINGS).await;
     push_all(&sample.batches, &cluster, None, &mut StdRng::seed_from_u64(1)).await;
+    deletes::send(&sample.deletes, &cluster.first().http).await;
     let (mut tally, mut shown) = (Tally::default(), String::new());
     for (n, (request, theirs)) in sample.questions.iter().enumerate() {
         if n == sample.questions.len() / 2 {

@@ -1,4 +1,4 @@
-//! A real Loki with default settings, which the test starts and ends.
+//! A real Loki with default settings and deletion, which the test starts and ends.
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use crate::harness::{Http, Program, free_tcp_ports, until};
 /// Names the program. Without it, the recorded sample is replayed.
 pub(crate) const PROGRAM: &str = "TRINE_LOKI";
 /// Loki counts itself ready some 15 s after its ingester is.
-const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Starts the Loki at `program` on loopback, with its files in `dir`, and waits until it is ready.
 ///
@@ -32,6 +32,7 @@ common:
   replication_factor: 1
   ring: {{kvstore: {{store: inmemory}}}}
   storage: {{filesystem: {{chunks_directory: {files}/chunks, rules_directory: {files}/rules}}}}
+compactor: {{retention_enabled: true, delete_request_store: filesystem}}
 schema_config:
   configs:
     - {{from: 2020-10-24, store: tsdb, object_store: filesystem, schema: v13, index: {{prefix: index_, period: 24h}}}}
@@ -43,7 +44,8 @@ schema_config:
     let config = files.join("loki.yaml");
     std::fs::write(&config, settings).expect("a file can be written");
     let mut command = Command::new(program);
-    command.arg(format!("-config.file={}", config.display()));
+    // Its store of delete requests makes a directory where it runs.
+    command.current_dir(&files).arg(format!("-config.file={}", config.display()));
     let process = Program::start("loki", &mut command, dir);
     let http = Http::new(&format!("http://127.0.0.1:{}", ports[0]));
     until("Loki", PATIENCE, || async { http.try_get("/ready", &[]).await?.success().map(drop) }).await;

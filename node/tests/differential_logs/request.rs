@@ -5,9 +5,10 @@ use crate::answer::Answer;
 use crate::generate::Question;
 use crate::harness::Http;
 use crate::query::{Metric, Query};
+use crate::summaries;
 
 /// One request, with the facts that the comparison of its answers needs.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Request {
     path: String,
     parameters: Vec<(String, String)>,
@@ -16,8 +17,10 @@ pub(crate) struct Request {
     pub(crate) forward: bool,
     /// Whether the query picks series by value, so that equal values may be exchanged.
     pub(crate) picks: bool,
-    /// Whether the query renames or drops labels.
+    /// Whether the query renames or drops labels. Loki rewrites an average into such a query.
     pub(crate) changes_labels: bool,
+    /// Whether a filter on errors stands behind a `drop` of them, or before a template.
+    pub(crate) moves_errors: bool,
     /// Whether series are aggregated.
     pub(crate) aggregates: bool,
 }
@@ -41,6 +44,7 @@ impl Request {
         }
         parameters.push(parameter("limit", question.limit.to_string()));
         parameters.push(parameter("direction", if question.forward { "forward" } else { "backward" }.to_owned()));
+        let follows = |first: &str, later: &str| query.split_once(first).is_some_and(|(_, rest)| rest.contains(later));
         Self {
             path: path.to_owned(),
             parameters,
@@ -48,9 +52,18 @@ impl Request {
             limit: question.limit,
             forward: question.forward,
             picks: query.contains("topk") || query.contains("bottomk"),
-            changes_labels: ["label_format", "without", "| drop", "| keep"].iter().any(|part| query.contains(part)),
+            changes_labels: ["label_format", "without", "avg by", "| drop", "| keep"]
+                .iter()
+                .any(|part| query.contains(part)),
+            moves_errors: follows("| drop __error__", "| __error__") || follows("| __error__", "| line_format"),
             aggregates: matches!(question.query, Query::Metric(Metric::Aggregate { .. } | Metric::Binary { .. })),
         }
+    }
+
+    /// A request that is no query.
+    pub(crate) fn plain(path: &str, parameters: &[(&str, &str)]) -> Self {
+        let parameters = parameters.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        Self { path: path.to_owned(), parameters, ..Self::default() }
     }
 
     /// The answer of a server; the error says why there is none.
@@ -59,7 +72,9 @@ impl Request {
         let flags = [("X-Loki-Response-Encoding-Flags", "categorize-labels")];
         let headers: &[(&str, &str)] = if self.categorized { &flags } else { &[] };
         let reply = server.get_with(&self.path, &parameters, headers).await;
-        Answer::read(reply.status, &reply.body)
+        let json = serde_json::from_slice(&reply.body).ok().filter(|_| reply.status == 200);
+        json.and_then(|json| summaries::read(&self.path, &json))
+            .map_or_else(|| Answer::read(reply.status, &reply.body), Ok)
     }
 
     /// The request as text for people.

@@ -24,7 +24,8 @@ pub(crate) fn judge(request: &Request, ours: &Answer, theirs: &Answer) -> Verdic
     }
     let (ours, theirs) = (&sorted_within_a_time(ours), &sorted_within_a_time(theirs));
     let Err(difference) = ours.same_as(theirs) else { return Verdict::Same };
-    let rules: [(&str, Rule); 8] = [
+    // Loki tests a filter on errors earlier or later than it is written, depending on the filters beside it.
+    let rules: [(&str, Rule); 9] = [
         ("lines of one time at the limit", same_before_limit),
         ("equal values of topk", same_picked_values),
         ("details of one of several errors", same_without_details),
@@ -32,6 +33,7 @@ pub(crate) fn judge(request: &Request, ours: &Answer, theirs: &Answer) -> Verdic
         ("labels without a value", same_with_values),
         ("equal lines of one time", same_once),
         ("origin of labels that another line has from elsewhere", same_without_origins),
+        ("place of a filter on errors", |request, _, _| request.moves_errors),
         ("many series below an aggregation", is_made_of_many),
     ];
     match rules.into_iter().find(|(_, holds)| holds(request, ours, theirs)) {

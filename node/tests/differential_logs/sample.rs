@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::answer::Answer;
 use crate::data::Batch;
+use crate::deletes::Delete;
 use crate::request::Request;
 
 /// Says that a run with a real Loki writes the sample anew.
@@ -15,6 +16,7 @@ const LEVEL: i32 = 19;
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Sample {
     pub(crate) batches: Vec<Batch>,
+    pub(crate) deletes: Vec<Delete>,
     pub(crate) questions: Vec<(Request, Answer)>,
 }
 

@@ -18,6 +18,8 @@ pub(super) enum Local {
     Program(Child),
 }
 
+/// Variables for ports in the files of Tempo and Loki.
+const PORTS: [&str; 4] = ["$HTTP", "$OTLP", "$GRPC", "$GOSSIP"];
 const START_PATIENCE: Duration = Duration::from_secs(90);
 const STOP_PATIENCE: Duration = Duration::from_secs(60);
 
@@ -98,22 +100,40 @@ impl Local {
 
     /// Starts `program`, a Tempo 3, as one process with its blocks under `dir`.
     pub(super) async fn tempo(dir: &Path, program: &Path) -> Result<(Self, Target), Error> {
+        let (local, target, ports) =
+            Self::configured(("tempo", Kind::Tempo), include_str!("tempo.yaml"), dir, program).await?;
+        Ok((local, Target { urls: vec![format!("http://127.0.0.1:{}{}", ports[1], Signal::Traces.path())], ..target }))
+    }
+
+    /// Starts `program`, a Loki 3, as one process with its chunks under `dir`.
+    pub(super) async fn loki(dir: &Path, program: &Path) -> Result<(Self, Target), Error> {
+        let (local, target, ports) =
+            Self::configured(("loki", Kind::Loki), include_str!("loki.yaml"), dir, program).await?;
+        Ok((local, Target { urls: vec![format!("http://127.0.0.1:{}{}", ports[0], Signal::Logs.path())], ..target }))
+    }
+
+    /// Starts a server whose file names its directory and ports by variables. Returns the ports of [`PORTS`], too.
+    async fn configured(
+        (name, kind): (&str, Kind),
+        template: &str,
+        dir: &Path,
+        program: &Path,
+    ) -> Result<(Self, Target, Vec<u16>), Error> {
         let data = data_dir(dir)?;
         let mut held = Vec::new();
-        let mut port = || free_port(&mut held);
-        let (http, otlp) = (port()?, port()?);
-        let mut text = include_str!("tempo.yaml").to_owned();
-        for (name, port) in [("$HTTP", http), ("$OTLP", otlp), ("$GRPC", port()?), ("$GOSSIP", port()?)] {
-            text = text.replace(name, &port.to_string());
-        }
+        let ports = PORTS.iter().map(|_| free_port(&mut held)).collect::<Result<Vec<u16>, _>>()?;
         drop(held);
-        let config = dir.join("tempo.yaml");
+        let text = PORTS
+            .iter()
+            .zip(&ports)
+            .fold(template.to_owned(), |text, (name, port)| text.replace(name, &port.to_string()));
+        let config = dir.join(format!("{name}.yaml"));
         let text = text.replace("$DATA", &data.to_string_lossy());
         std::fs::write(&config, text).map_err(io(format!("write {}", config.display())))?;
         let arguments = [format!("-config.file={}", config.display())];
-        let address = format!("127.0.0.1:{http}");
-        let (local, target) = Self::program("tempo", Kind::Tempo, program, &arguments, &address, dir, data).await?;
-        Ok((local, Target { urls: vec![format!("http://127.0.0.1:{otlp}{}", Signal::Traces.path())], ..target }))
+        let address = format!("127.0.0.1:{}", ports[0]);
+        let (local, target) = Self::program(name, kind, program, &arguments, &address, dir, data).await?;
+        Ok((local, target, ports))
     }
 
     /// Starts a server that listens on `address` and waits until it is ready; its log goes to `dir`.
@@ -139,7 +159,8 @@ impl Local {
         let child = command.spawn().map_err(io(format!("start {}", program.display())))?;
         let pid = child.id().ok_or_else(|| Error::Bench(format!("{} ended immediately", program.display())))?;
         let base = format!("http://{address}");
-        wait_ready(&base, if kind == Kind::Tempo { "/ready" } else { "/-/ready" }, &log_path).await?;
+        wait_ready(&base, if matches!(kind, Kind::Tempo | Kind::Loki) { "/ready" } else { "/-/ready" }, &log_path)
+            .await?;
         let target = Target {
             name: name.to_owned(),
             kind,

@@ -17,6 +17,7 @@ pub(super) enum Kind {
     VictoriaMetrics,
     Tempo,
     VictoriaTraces,
+    Loki,
     VictoriaLogs,
     /// Anything else that takes the protocol: nothing but the load is measured by HTTP.
     Other,
@@ -134,6 +135,7 @@ impl Target {
                 Kind::Trine => "/admin/v1/flush",
                 Kind::Prometheus => "/api/v1/admin/tsdb/snapshot",
                 Kind::VictoriaMetrics | Kind::VictoriaTraces | Kind::VictoriaLogs => "/internal/force_flush",
+                Kind::Loki => "/flush",
                 Kind::Tempo => return self.await_last_block().await,
                 Kind::Other => return Ok(()),
             },
@@ -194,6 +196,7 @@ impl Target {
                 Kind::Trine => trine_blocks_bytes(dir)?,
                 Kind::Prometheus => prometheus_blocks_bytes(dir)?,
                 Kind::VictoriaMetrics => tree_bytes(&dir.join("data"))? + tree_bytes(&dir.join("indexdb"))?,
+                Kind::Loki => tree_bytes(&dir.join("chunks"))?,
                 Kind::Tempo => complete_blocks_bytes(&dir.join("blocks/single-tenant"))?,
                 Kind::VictoriaTraces | Kind::VictoriaLogs | Kind::Other => tree_bytes(dir)?,
             };

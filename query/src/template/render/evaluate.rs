@@ -219,6 +219,10 @@ impl<'t, S: Scope> Renderer<'t, '_, S> {
             }
             _ => (self.head(operand)?, fields),
         };
+        // Go finds no error in the fields of a result that is nil, only in those of a field that is.
+        if matches!((&value, &operand.head), (Value::Nil, head) if !matches!(head, Head::Dot)) {
+            return Ok(Value::Nil);
+        }
         while let [name, next @ ..] = rest {
             value = match next {
                 [] => self.field(value, name, arguments, piped.clone())?,

@@ -6,7 +6,7 @@ use trine_store::model::LabelsBuilder;
 
 use super::fields::only_unwraps;
 use crate::error::{Error, Result};
-use crate::logql::ast::{Conversion, Grouping, RangeOp};
+use crate::logql::ast::{Conversion, Grouping, RangeOp, Stage};
 use crate::logql::local::select::Selector;
 use crate::logql::pipeline::{EntryLabels, Filter, Wanted, filter_names};
 use crate::logql::plan::{RangePlan, StateKind};
@@ -30,7 +30,10 @@ pub(super) struct Sampling {
 }
 
 impl Sampling {
-    pub(super) fn new(plan: RangePlan, keeps_empty: bool) -> Result<Self> {
+    pub(super) fn new(mut plan: RangePlan, keeps_empty: bool) -> Result<Self> {
+        if plan.kind != StateKind::Bytes {
+            drop_unread_formats(&mut plan.range.log.stages);
+        }
         let filters = plan.range.unwrap.iter().flat_map(|unwrap| &unwrap.filters).map(Filter::compile);
         let filters = filters.collect::<Result<_>>()?;
         let selector = Selector::compile(&plan.range.log, wanted(&plan))?;
@@ -121,6 +124,18 @@ impl Sampler {
         self.builder.encode_into(&mut self.key).map_err(|e| Error::Execution { message: e.to_string() })?;
         Ok(&self.key)
     }
+}
+
+/// Removes each `line_format` whose line no later stage reads. So it cannot fail, as in Loki.
+fn drop_unread_formats(stages: &mut Vec<Stage>) {
+    let ignores_line = |stage: &Stage| {
+        matches!(
+            stage,
+            Stage::LineFormat(_) | Stage::Decolorize | Stage::LabelFilter(_) | Stage::Drop(_) | Stage::Keep(_)
+        )
+    };
+    let unread = stages.split_off(stages.iter().rposition(|stage| !ignores_line(stage)).map_or(0, |at| at + 1));
+    stages.extend(unread.into_iter().filter(|stage| !matches!(stage, Stage::LineFormat(_))));
 }
 
 /// The labels that the series and the filters after the unwrap need.

@@ -116,7 +116,7 @@ impl LineFunction {
             Self::FromJson => Ok(from_json(text_of(arguments, 0)?)),
             Self::Default => Ok(arguments.last().filter(|v| v.is_true()).unwrap_or(&arguments[0]).clone()),
             Self::Bytes => values::size_bytes(text_of(arguments, 0)?)
-                .map(|bytes| Value::Int(i64::try_from(bytes).unwrap_or(i64::MAX)))
+                .map(|bytes| Value::Float(bytes as f64))
                 .map_err(|e| e.to_string()),
             Self::Duration => values::duration_ns(text_of(arguments, 0)?)
                 .map(|ns| Value::Float(ns as f64 / 1e9))

@@ -33,6 +33,7 @@ fn values_and_pipes() {
     check(&[
         ("{{.app}}-{{ .none }}-{{.app | lower}}", "Web--web"),
         ("{{ __line__ | upper | trunc 3 }}", "THE"),
+        ("{{ with (fromJson .app).a.b }}x{{ else }}no JSON{{ end }}", "no JSON"),
         ("{{ __timestamp__ }}", "2023-11-14 22:13:20.5 +0000 UTC"),
         ("{{ unixEpochMillis __timestamp__ }}", "1700000000500"),
         ("{{ printf \"%s has %q\" .app (.n | int | printf \"%03d\") }}", "Web has \"007\""),
@@ -114,6 +115,10 @@ fn errors() {
         (
             "{{ div 1 0 }}",
             "!1:3: executing \"line\" at <div 1 0>: error calling div: runtime error: integer divide by zero",
+        ),
+        (
+            "{{ substr 4 9 .app }}",
+            "!1:3: executing \"line\" at <substr 4 9 .app>: error calling substr: runtime error: slice bounds out of range [4:3]",
         ),
         ("{{ trunc 1 2 }}", "!1:11: executing \"line\" at <2>: expected string; found 2"),
         (

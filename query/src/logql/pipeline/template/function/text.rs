@@ -28,7 +28,7 @@ pub(super) fn apply(function: LineFunction, arguments: &[Value]) -> Called<Value
         LineFunction::Replace => replace(text(2)?, text(0)?, text(1)?, -1)?,
         LineFunction::OldReplace => replace(text(0)?, text(1)?, text(2)?, int(3))?,
         LineFunction::Truncate => truncate(int(0), text(1)?),
-        LineFunction::Substring => substring(int(0), int(1), text(2)?),
+        LineFunction::Substring => substring(int(0), int(1), text(2)?)?,
         LineFunction::Repeat => repeat(text(1)?, int(0))?,
         LineFunction::Indent => indent(int(0), text(1)?)?,
         LineFunction::IndentOnNewLine => format!("\n{}", indent(int(0), text(1)?)?),
@@ -86,11 +86,14 @@ fn truncate(count: i64, text: &str) -> String {
 }
 
 /// Bytes `start..end`, cut at characters. A negative start means 0, a negative or too large end means the text's end.
-fn substring(start: i64, end: i64, text: &str) -> String {
-    let from = usize::try_from(start).unwrap_or(0).min(text.len());
+fn substring(start: i64, end: i64, text: &str) -> Called<String> {
+    let from = usize::try_from(start).unwrap_or(0);
     let to = usize::try_from(end).ok().filter(|end| *end <= text.len()).unwrap_or(text.len());
+    if from > to {
+        return Err(format!("runtime error: slice bounds out of range [{from}:{to}]"));
+    }
     let (from, to) = (text.ceil_char_boundary(from), text.floor_char_boundary(to));
-    text.get(from..to).unwrap_or("").to_owned()
+    Ok(text.get(from..to).unwrap_or("").to_owned())
 }
 
 fn indent(blanks: i64, text: &str) -> Called<String> {
