@@ -1,4 +1,4 @@
-//! What readers of a shard do not see any more: facts older than a tenant's retention, and series and lines that were deleted.
+//! Data that readers of a shard do not see: facts older than their retention, and deleted series and lines.
 //!
 //! These come out of the shard's log, so they are the same on every replica at one position. They hide at once; compaction
 //! leaves out what they hide when it rewrites a block.

@@ -64,7 +64,7 @@ pub fn compact(
     compact_without(signal, config, blocks, (cutoffs, &mut Removal::default()), progress, out)
 }
 
-/// As [`compact`], and without the log lines of a removal.
+/// Merges blocks like [`compact`], and leaves out the log lines of a removal.
 pub fn compact_without(
     signal: Signal,
     config: &HeadConfig,
