@@ -71,15 +71,29 @@ pub(crate) async fn delete_series(context: &Arc<NodeContext>, mut delete: Delete
     finish_one(context, delete.id, &bytes, deadline).await.map_err(DeleteError::NotYet)
 }
 
+/// Ticks at which this node leads the metadata.
+pub(crate) struct LeaderTurns(tokio::time::Interval);
+
+impl LeaderTurns {
+    pub(crate) fn every(period: Duration) -> Self {
+        let mut ticks = tokio::time::interval(period);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        Self(ticks)
+    }
+
+    pub(crate) async fn next(&mut self, context: &NodeContext) {
+        self.0.tick().await;
+        while !context.meta.get().is_some_and(|meta| meta.group.status().is_leader) {
+            self.0.tick().await;
+        }
+    }
+}
+
 /// Brings recorded requests to their end while this node leads the metadata. Runs until it is aborted.
 pub(crate) async fn finish(context: Arc<NodeContext>) {
-    let mut ticks = tokio::time::interval(FINISH_TICK);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut turns = LeaderTurns::every(FINISH_TICK);
     loop {
-        ticks.tick().await;
-        if !context.meta.get().is_some_and(|meta| meta.group.status().is_leader) {
-            continue;
-        }
+        turns.next(&context).await;
         let requests = context.meta().deletes.clone();
         for (id, delete) in requests {
             if let Err(error) = finish_one(&context, id, &delete, Instant::now() + PATIENCE).await {

@@ -12,7 +12,7 @@ use tracing::{info, warn};
 use trine_store::limits::{DeleteStep, LinesStep};
 
 use crate::context::NodeContext;
-use crate::deletions::{NotApplied, PATIENCE, in_shards};
+use crate::deletions::{LeaderTurns, NotApplied, PATIENCE, in_shards};
 use crate::error::chain;
 use crate::meta::{Command, LineDelete, LineDeleteChange, LineDeleteState};
 use crate::rpc::proto;
@@ -24,13 +24,9 @@ const REMOVING_MAX: usize = 64;
 
 /// Works while this node leads the metadata. Runs until it is aborted.
 pub(crate) async fn finish(context: Arc<NodeContext>) {
-    let mut ticks = tokio::time::interval(TICK);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut turns = LeaderTurns::every(TICK);
     loop {
-        ticks.tick().await;
-        if !context.meta.get().is_some_and(|meta| meta.group.status().is_leader) {
-            continue;
-        }
+        turns.next(&context).await;
         let table = context.meta().line_deletes.clone();
         let open: Vec<u64> =
             table.requests().iter().filter(|r| r.state != LineDeleteState::Processed).map(|r| r.id).collect();

@@ -225,6 +225,7 @@ pub fn cannot_drain(situation: &Situation<'_>, nodes: &BTreeSet<u64>) -> Option<
     let problems = |meta: &MetaState| {
         let drained = Situation { meta, goals: Goals::default(), ..*situation }.when_settled();
         let mut layout = Layout::new(&drained);
+        layout.end_moves();
         layout.fill_up();
         layout.drain();
         let worse = layout.worse_zones();

@@ -162,6 +162,16 @@ impl<'a> Layout<'a> {
         Self { situation, places, shards, is_under_way: false, zones_count: takers.len(), ring, plan: Plan::default() }
     }
 
+    /// Takes the moves between living nodes as ended, so that the nodes that they leave can take replicas again.
+    pub(super) fn end_moves(&mut self) {
+        for shard in 0..self.shards.len() {
+            let held = &self.shards[shard];
+            if held.arriving.iter().all(|place| self.is_alive(*place) && !self.places[*place].is_full) {
+                self.shards[shard].left.clear();
+            }
+        }
+    }
+
     pub(super) fn into_plan(self) -> Plan {
         self.plan
     }

@@ -186,6 +186,21 @@ fn several_nodes_are_drained_at_once_and_too_many_are_refused() {
 }
 
 #[test]
+fn a_drain_may_count_on_the_node_that_a_replica_is_leaving() {
+    let mut world = World::new(&[""; 3], 1, GIB);
+    world.settle();
+    world.join("");
+    let replica = world.meta.shards[&0].on_node(1).expect("a replica").replica;
+    world.meta.apply(Command::ReplaceReplica { shard: 0, replica, node: 4, lost: false });
+    assert_eq!(cannot_drain(&world.situation(), &[2].into()), None);
+    world.drain(&[2], None);
+    assert_eq!(world.plan().moves, [], "the earlier move comes first");
+    world.meta.apply(Command::DropReplica { shard: 0, replica });
+    world.settle();
+    assert_eq!(world.counts(), [1, 0, 1, 1]);
+}
+
+#[test]
 fn a_node_can_be_replaced_by_another_one() {
     let mut world = World::new(&[""; 3], 8, GIB);
     world.settle();
