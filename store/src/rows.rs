@@ -34,6 +34,7 @@ mod spans;
 mod stream;
 mod stream_table;
 mod tail;
+mod templates;
 mod view;
 mod words;
 mod write;
@@ -59,4 +60,5 @@ pub use spans::{
     Tree, link_parents,
 };
 pub use stream::{StreamInfo, StreamRef, StreamStats};
+pub use templates::{Template, Templates};
 pub use view::{RowsView, Scan};

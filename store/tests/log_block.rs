@@ -134,6 +134,50 @@ fn the_kept_fixture_is_still_read() {
     assert_eq!(open(&kept).unwrap().summary().digest, open(&written).unwrap().summary().digest);
 }
 
+/// A line with variables of every coding.
+fn line_with_variables(n: usize) -> String {
+    let hash = key_hash("", &n.to_le_bytes());
+    format!(
+        "10:00:{:02}.{n:03} {} id={hash:016x} status={} took={}ms",
+        n / 9,
+        ["paid", "left"][n % 2],
+        200 + n % 3,
+        n * n
+    )
+}
+
+/// The lines of a block, and the templates of its granules.
+fn lines_and_templates(file: &[u8]) -> rows::Result<(Vec<String>, Vec<String>)> {
+    let chunks = view(file)?.log_chunks(&RowScan::new(TENANT, i64::MIN, i64::MAX))?;
+    let (mut lines, mut texts) = (Vec::new(), Vec::new());
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    for at in 0..chunks.times().count() {
+        let chunk = chunks.chunk(at)?;
+        let templates = chunk.templates()?.unwrap();
+        texts.extend((0..templates.count()).map(|number| text(templates.get(number).text)));
+        for position in 0..templates.lines().len() as u32 {
+            lines.push(text(chunk.row(position)?.body()?));
+        }
+    }
+    Ok((lines, texts))
+}
+
+/// This file was written by version 2 of the format and must stay readable.
+#[test]
+fn the_kept_fixture_with_templates_is_still_read() {
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/rows-block-v2-templates.trnr");
+    let lines: Vec<String> = (0..40).map(line_with_variables).collect();
+    let written = seal_lines(Level::SECOND, HeadConfig::default(), lines.iter().enumerate());
+    if std::env::var_os("TRINE_WRITE_FIXTURES").is_some() {
+        std::fs::write(&path, &written).unwrap();
+    }
+    let kept = std::fs::read(path).unwrap();
+    let templates = ["paid", "left"].map(|word| format!("0:0:0 {word} id=0 status=0 took=0")).to_vec();
+    assert_eq!(lines_and_templates(&kept).unwrap(), (lines, templates));
+    verify(&open(&kept).unwrap()).unwrap();
+    assert_eq!(open(&kept).unwrap().summary().digest, open(&written).unwrap().summary().digest);
+}
+
 #[test]
 fn a_compaction_gives_lines_of_version_1_their_columns() {
     let file = merged([sealed(Level::FIRST, 0..8), sealed(Level::SECOND, 5..12)]);
@@ -161,13 +205,13 @@ fn a_value_is_ruled_out_only_where_no_escape_can_hide_it() {
 }
 
 #[test]
-fn real_logs_grow_little() {
+fn real_logs_shrink() {
     let files = trine_samples::logs();
     let lines = || files.iter().flat_map(|(_, file)| file.split(|byte| *byte == b'\n')).enumerate();
     let [first, second] =
         [Level::FIRST, Level::SECOND].map(|level| seal_lines(level, HeadConfig::default(), lines()).len());
     println!("version 1: {first} bytes, version 2: {second} bytes");
-    assert!(second < first + first / 10, "{first}, {second}");
+    assert!(second < first, "{first}, {second}");
 }
 
 #[test]

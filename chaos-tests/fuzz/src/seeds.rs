@@ -34,6 +34,7 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
             include_bytes!("../../../store/tests/fixtures/rows-block-v1.trnr").to_vec(),
             include_bytes!("../../../store/tests/fixtures/rows-block-v2.trnr").to_vec(),
             include_bytes!("../../../store/tests/fixtures/rows-block-v2-logs.trnr").to_vec(),
+            include_bytes!("../../../store/tests/fixtures/rows-block-v2-templates.trnr").to_vec(),
         ],
         "wal_segment" => wal_segment().into_iter().collect(),
         "promql" | "promql_eval" => texts(&PROMQL),

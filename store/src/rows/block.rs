@@ -21,6 +21,7 @@ use super::piece::{ClosedPiece, Source, StoredIndex};
 use super::region::Region;
 use super::removal::has_expired_stream;
 use super::stream_table::{Segment, StreamTable};
+use crate::block_cache::BlockCache;
 use crate::limits::StreamAges;
 use crate::model::Signal;
 use crate::read_at::ReadAt;
@@ -179,12 +180,14 @@ impl Block {
         let mut table = StreamTable::default();
         table.push(Arc::new(Segment::with_index(&Arc::from(entry.tenant.as_str()), streams, index)));
         let mut words = words.into_iter().flatten().flat_map(|group| group.filters(self.file.clone(), entry.at));
+        let origin = BlockCache::register();
         let pieces = granules
             .into_iter()
             .map(|(base, meta)| {
                 let base = entry.at.saturating_add(base);
                 ClosedPiece::Granule(Arc::new(Granule {
                     words: words.next(),
+                    origin,
                     ..Granule::new(meta, self.file.clone(), base)
                 }))
             })
@@ -205,6 +208,7 @@ pub(crate) fn decode_tables(bytes: &[u8]) {
     drop(Directory::decode(bytes, STREAMS, (Signal::Logs, Version::Second)));
     drop(Directory::decode(bytes, STREAMS, (Signal::Traces, Version::Second)));
     super::fields::decode_fields(bytes);
+    super::templates::decode_templates(bytes);
     super::spans::decode_derived(bytes);
     super::granule::decode_pieces(bytes);
 }

@@ -49,9 +49,7 @@ impl RowsHead {
             self.tail_raw_bytes >= self.config.tail_bytes_max || self.tail.len() >= self.config.tail_batches_max;
         let (runs, tail) = if is_full { (Vec::new(), self.tail.clone()) } else { (self.runs_to_merge()?, Vec::new()) };
         self.job_in_flight = true;
-        let streams = self.view().streams.clone();
-        // Runs are written again and again, so only the seal derives columns from log lines.
-        let version = if self.signal == Signal::Traces { self.version } else { Version::First };
+        let (version, streams) = (self.version, self.view().streams.clone());
         Some(FreezeJob { signal: self.signal, version, config: self.config.clone(), streams, runs, tail })
     }
 

@@ -5,6 +5,7 @@ mod open;
 mod prune;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 pub(crate) use build::GranuleBuilder;
 pub(crate) use meta::{
@@ -12,9 +13,11 @@ pub(crate) use meta::{
 };
 pub(crate) use open::{OpenGranule, RowHeads, decode_pieces, init};
 
-use super::error::Result;
+use super::error::{Result, decoding};
 use super::piece::ClosedPiece;
+use super::reading::{Form, Reading};
 use super::region::Region;
+use super::templates::Templates;
 use super::words::WordFilter;
 use crate::block_cache::BlockCache;
 use crate::model::{Scope, intrinsic};
@@ -28,11 +31,13 @@ pub(crate) struct Granule {
     pub(crate) base: u64,
     /// Names the granule in the cache.
     pub(crate) id: u64,
+    /// Granules of one run or block have the same number. None of them repeats a log line of another.
+    pub(crate) origin: u64,
     /// No span ends later. For log rows, this is the greatest time.
     pub(crate) end_ns: i64,
     /// The columns of the spans' events.
     pub(crate) events: Option<ClosedPiece>,
-    /// Sealed log lines of version 2 have this in the place of a token filter.
+    /// Log lines of version 2 have this in the place of a token filter.
     pub(crate) words: Option<WordFilter>,
 }
 
@@ -46,7 +51,30 @@ impl Granule {
         let events = meta.derived.as_ref().and_then(|derived| derived.events.clone()).map(|(offset, events)| {
             ClosedPiece::Granule(Arc::new(Self::new(*events, file.clone(), base.saturating_add(offset))))
         });
-        Self { meta, file, base, id: BlockCache::register(), end_ns, events, words: None }
+        let id = BlockCache::register();
+        Self { meta, file, base, id, origin: id, end_ns, events, words: None }
+    }
+
+    /// The templates of the log lines, if they are stored so. The caller charges them.
+    pub(crate) fn templates(&self, reading: &Reading) -> Result<Option<Arc<Templates>>> {
+        let Some(region) = self.meta.of_lines.as_ref().and_then(|regions| regions.templates) else { return Ok(None) };
+        let load = || {
+            let _held = reading.memory.charge(2 * u64::from(region.raw_len) + 4 * u64::from(self.meta.rows))?;
+            let raw = self.read_counted(&region, "templates", reading)?;
+            let line_bytes = self.meta.spans.iter().map(|span| span.body_bytes as usize).sum();
+            let table = Templates::decode(&raw, self.meta.rows as usize, line_bytes).map_err(decoding("templates"))?;
+            let bytes = table.memory_bytes();
+            Ok((table, bytes))
+        };
+        reading.cached(self.id, Form::Templates, load).map(Some)
+    }
+
+    /// Reads a region, and adds it to the statistics of a scan.
+    pub(crate) fn read_counted(&self, region: &Region, name: &'static str, reading: &Reading) -> Result<Vec<u8>> {
+        let raw = self.read(region, name)?;
+        reading.read.fetch_add(u64::from(region.len), Ordering::Relaxed);
+        reading.decompressed.fetch_add(raw.len() as u64, Ordering::Relaxed);
+        Ok(raw)
     }
 
     pub(crate) fn read(&self, region: &Region, name: &'static str) -> Result<Vec<u8>> {

@@ -10,7 +10,7 @@ type Set = Vec<Vec<u64>>;
 /// Sets of literals. A wanted line contains a literal of each set.
 #[derive(Clone, Debug, Default)]
 pub struct Needles {
-    /// Keys for the token filters of version 1 and of runs.
+    /// Keys for the token filters of version 1.
     tokens: Vec<Set>,
     /// Keys for the word filter of version 2.
     words: Vec<Set>,

@@ -44,6 +44,9 @@ pub(crate) enum Form<'a> {
     /// The table of the fields of log lines, and the column of one of its keys.
     Fields,
     Field(u8),
+    Templates,
+    /// Hashes of the log lines of one stream and time, which begin at this position.
+    Hashes(u32),
 }
 
 impl Form<'_> {
@@ -64,8 +67,10 @@ impl Form<'_> {
             Self::Sorted => (12, 0),
             Self::Fields => (13, 0),
             Self::Field(key) => (14, u64::from(key)),
+            Self::Templates => (15, 0),
+            Self::Hashes(position) => (16, u64::from(position)),
         };
-        detail << 4 | tag
+        detail << 5 | tag
     }
 }
 

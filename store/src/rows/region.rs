@@ -111,6 +111,16 @@ impl RegionWriter {
         }
     }
 
+    /// Appends the parts as one region. Each is a frame of its own, with codes that fit its bytes.
+    pub(crate) fn put_parts(&mut self, parts: &[Vec<u8>]) -> Region {
+        let raw_len = parts.iter().map(Vec::len).sum();
+        let frames = parts.iter().filter(|part| !part.is_empty()).map(|part| self.zstd.as_mut()?.compress(part).ok());
+        match frames.collect::<Option<Vec<_>>>().map(|frames| frames.concat()) {
+            Some(packed) if packed.len() < raw_len => self.append(&packed, raw_len, Codec::Zstd),
+            _ => self.put_raw(&parts.concat()),
+        }
+    }
+
     /// Appends `raw` as it is.
     pub(crate) fn put_raw(&mut self, raw: &[u8]) -> Region {
         self.append(raw, raw.len(), Codec::Raw)

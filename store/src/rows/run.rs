@@ -7,11 +7,13 @@ use bytes::Bytes;
 use super::config::HeadConfig;
 use super::error::Result;
 use super::format::Version;
-use super::granule::Granule;
+use super::granule::{Granule, GranuleMeta};
 use super::piece::{ClosedPiece, Piece, Source};
 use super::stream_table::StreamTable;
 use super::tail::TailBatch;
+use super::words::PageWriter;
 use super::write::{GranuleLimits, scan_everything, write_granules};
+use crate::block_cache::BlockCache;
 use crate::model::Signal;
 
 /// Immutable; covers a contiguous stretch of log positions.
@@ -45,15 +47,16 @@ pub(crate) fn build_run(
     for (tenant, count) in runs.iter().flat_map(|r| &r.dropped) {
         *run.dropped.entry(tenant.clone()).or_default() += count;
     }
+    let origin = BlockCache::register();
     for tenant in tenants {
         let sources = sources_of(signal, tenant, streams, runs, tail);
-        let limits = GranuleLimits::new(config, config.run_level, version);
+        let limits = GranuleLimits::of_run(config, version);
         let scan = scan_everything(signal, version, tenant, i64::MIN, sources)?;
         let renumber = |piece: &Piece, row| piece.stream_ref(row);
         let dropped = write_granules(signal, scan, limits, &renumber, &mut |_| Ok(true), &mut |meta, bytes| {
-            run.bytes += bytes.len() as u64;
-            let file = Arc::new(Bytes::from(bytes));
-            run.granules.push((tenant.clone(), Arc::new(Granule::new(meta, file, 0))));
+            let (granule, len) = in_memory(meta, bytes);
+            run.bytes += len;
+            run.granules.push((tenant.clone(), Arc::new(Granule { origin, ..granule })));
             Ok(())
         })?;
         if dropped > 0 {
@@ -61,6 +64,20 @@ pub(crate) fn build_run(
         }
     }
     Ok(run)
+}
+
+/// A granule with the pages of its word filter, if it has one, and its bytes.
+fn in_memory(mut meta: GranuleMeta, mut bytes: Vec<u8>) -> (Granule, u64) {
+    let mut words = PageWriter::default();
+    if let Some(regions) = &mut meta.of_lines {
+        words.add(std::mem::take(&mut regions.word_slices), &mut bytes, 0);
+        let pages = words.end_group(bytes.len() as u64);
+        bytes.extend(pages);
+    }
+    bytes.shrink_to_fit();
+    let (len, file) = (bytes.len() as u64, Arc::new(Bytes::from(bytes)));
+    let words = words.groups.pop().and_then(|group| group.filters(file.clone(), 0).next());
+    (Granule { words, ..Granule::new(meta, file, 0) }, len)
 }
 
 /// The tenant's pieces of some runs and the tail after them. Log rows are one source, because their streams

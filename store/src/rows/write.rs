@@ -23,11 +23,18 @@ pub(crate) struct GranuleLimits {
     pub(crate) bytes_max: usize,
     pub(crate) level: i32,
     pub(crate) version: Version,
+    /// Runs are written again and again, so only blocks get columns for the fields of log lines.
+    has_fields: bool,
 }
 
 impl GranuleLimits {
-    pub(crate) fn new(config: &HeadConfig, level: i32, version: Version) -> Self {
-        Self { rows_max: config.granule_rows_max.max(1), bytes_max: config.granule_bytes_max, level, version }
+    pub(crate) fn of_run(config: &HeadConfig, version: Version) -> Self {
+        let (rows_max, bytes_max) = (config.granule_rows_max.max(1), config.granule_bytes_max);
+        Self { rows_max, bytes_max, level: config.run_level, version, has_fields: false }
+    }
+
+    pub(crate) fn of_block(config: &HeadConfig, version: Version) -> Self {
+        Self { level: config.seal_level, has_fields: true, ..Self::of_run(config, version) }
     }
 
     /// Whether a granule ends before the next row. Version 2 keeps a trace in one granule, up to twice the usual size.
@@ -62,7 +69,8 @@ pub(crate) fn write_granules(
     tap: &mut RowTap<'_>,
     sink: &mut GranuleSink<'_>,
 ) -> Result<u64> {
-    let mut builder = GranuleBuilder::new(signal, limits.level).with_version(limits.version);
+    let mut builder =
+        GranuleBuilder::new(signal, limits.level).with_version(limits.version).with_fields(limits.has_fields);
     let mut last_trace = None;
     while let Some(batch) = scan.next_batch()? {
         for row in batch.rows() {

@@ -1,11 +1,13 @@
 //! Patterns beside the data: counts the lines that each pattern matches, and takes samples of the other lines.
+//!
+//! Lines that are stored with templates are not read: a template is their sample, and it is matched once for all of them.
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use aho_corasick::AhoCorasick;
 use hashbrown::HashMap;
 use trine_store::model::Scope;
-use trine_store::rows::{LogChunks, Row, ValueRef};
+use trine_store::rows::{LogChunk, LogChunks, Mask, Row, Template, ValueRef};
 
 use super::Job;
 use super::hidden::Hidden;
@@ -28,6 +30,8 @@ const FIRST_LINES: usize = 64;
 const FRAME_COUNTS: usize = 20_000;
 /// Bytes of one count in a table.
 const COUNT_BYTES: u64 = 64;
+/// Bytes of the templates whose patterns one thread remembers.
+const KNOWN_BYTES_MAX: u64 = 4 << 20;
 
 pub(super) fn run(job: &mut Job<'_, '_>, ask: &PatternsAsk) -> Result<()> {
     let limits = job.replies.limits();
@@ -90,6 +94,13 @@ impl Set {
         found.dedup();
         found.retain(|number| self.patterns[*number as usize].matches_whole(line));
     }
+
+    /// The numbers of the patterns that match the lines of a template. `None` if it depends on their variables.
+    fn matching_all(&self, template: Template<'_>) -> Option<Arc<[u32]>> {
+        let answers =
+            self.patterns.iter().zip(0..).map(|(pattern, n)| Some(pattern.matches_all(template)?.then_some(n)));
+        answers.filter(|answer| *answer != Some(None)).map(Option::flatten).collect()
+    }
 }
 
 struct Search {
@@ -111,6 +122,9 @@ struct Lane {
     /// One line of each shape that no pattern matches, and the number of such lines.
     samples: HashMap<String, (String, u64)>,
     held: Charge,
+    /// The patterns of templates, by text and alphabet. Most chunks of a stream have the same templates.
+    known: HashMap<(Vec<u8>, u64), Option<Arc<[u32]>>>,
+    known_held: Charge,
 }
 
 impl Lane {
@@ -130,16 +144,58 @@ impl Lane {
         }
     }
 
-    fn sample(&mut self, line: &str) -> Result<()> {
-        self.unmatched += 1;
+    fn patterns_of(&mut self, template: Template<'_>, set: &Set) -> Result<Option<Arc<[u32]>>> {
+        let key = (template.text.to_vec(), template.alphabet);
+        if let Some(known) = self.known.get(&key) {
+            return Ok(known.clone());
+        }
+        if self.known_held.bytes() > KNOWN_BYTES_MAX {
+            self.known.clear();
+            self.known_held.set(0)?;
+        }
+        let found = set.matching_all(template);
+        self.known_held.add((key.0.len() + found.as_deref().map_or(0, size_of_val)) as u64 + COUNT_BYTES)?;
+        self.known.insert(key, found.clone());
+        Ok(found)
+    }
+
+    /// Takes a sample that stands for so many lines.
+    fn sample(&mut self, line: &str, lines: u64) -> Result<()> {
+        self.unmatched += lines;
         if self.samples.len() < SAMPLES_MAX {
             let line = start_of(line, SAMPLE_BYTES);
             let (_, count) = self.samples.entry(shape(line)).or_insert_with(|| (line.to_owned(), 0));
-            *count += 1;
-            if *count == 1 {
+            *count += lines;
+            if *count == lines {
                 self.held.add(2 * line.len() as u64 + COUNT_BYTES)?;
             }
         }
+        Ok(())
+    }
+}
+
+impl Search {
+    /// Counts the lines whose template decides, and removes them from the mask.
+    fn take_templates(&self, chunk: &LogChunk<'_>, mask: &mut Mask, lane: &mut Lane) -> Result<()> {
+        let Some(templates) = chunk.templates()? else { return Ok(()) };
+        let number_at = |position: u32| templates.lines()[position as usize] as usize;
+        let mut lines = vec![0; templates.count() as usize];
+        mask.iter().for_each(|position| lines[number_at(position)] += 1);
+        let mut found = vec![None; lines.len()];
+        for (number, lines) in lines.into_iter().enumerate().filter(|(_, lines)| *lines > 0) {
+            let template = templates.get(number as u32);
+            found[number] = lane.patterns_of(template, &self.set)?;
+            if found[number].as_deref() == Some(&[]) {
+                lane.sample(&text_of(template.text), lines)?;
+            }
+        }
+        for position in mask.iter() {
+            if let Some(patterns) = found[number_at(position)].as_deref().filter(|patterns| !patterns.is_empty()) {
+                let row = chunk.row(position)?;
+                lane.count(row, patterns, row.time_ns().div_euclid(self.step_ns))?;
+            }
+        }
+        mask.retain(|position| found[number_at(position)].is_none());
         Ok(())
     }
 }
@@ -152,8 +208,9 @@ impl lanes::Job for Search {
     }
 
     fn begin(&self) -> Lane {
-        let held = self.limits.memory.open();
-        Lane { counts: HashMap::new(), levels: HashMap::new(), unmatched: 0, samples: HashMap::new(), held }
+        let (held, known_held) = (self.limits.memory.open(), self.limits.memory.open());
+        let (counts, levels, samples, known) = Default::default();
+        Lane { counts, levels, unmatched: 0, samples, held, known, known_held }
     }
 
     fn take(&self, at: usize, lane: &mut Lane) -> Result<ControlFlow<()>> {
@@ -162,6 +219,7 @@ impl lanes::Job for Search {
         let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
         chunk.drop_repeats(&mut mask)?;
         self.hidden.drop(shard, &chunk, &mut mask)?;
+        self.take_templates(&chunk, &mut mask, lane)?;
         let mut found = Vec::new();
         for stretch in chunk.stretches() {
             let stride = if self.is_first_look { stretch.positions.len() / FIRST_LINES + 1 } else { 1 };
@@ -170,7 +228,7 @@ impl lanes::Job for Search {
                 let line = text_of(row.body()?);
                 self.set.matching(&line, &mut found);
                 match found.is_empty() {
-                    true => lane.sample(&line)?,
+                    true => lane.sample(&line, stride as u64)?,
                     false => lane.count(row, &found, row.time_ns().div_euclid(self.step_ns))?,
                 }
             }

@@ -85,9 +85,7 @@ impl Selector {
                 _ => {}
             }
         }
-        for filter in &self.filters {
-            chunk.retain_lines(mask, |line| filter.keeps_bytes(line))?;
-        }
+        self.filters.iter().try_for_each(|filter| retain_passing(filter, chunk, mask))?;
         let passed =
             self.field_filter.as_ref().map(|filter| field_filter::narrow(filter, chunk, mask)).transpose()?.flatten();
         // Lines that have passed by their columns need not be read.
@@ -96,6 +94,27 @@ impl Selector {
         passed.iter().for_each(|passed| mask.add(passed));
         Ok(())
     }
+}
+
+/// Keeps the lines that pass a filter. Lines are read only if their template does not decide.
+fn retain_passing(filter: &LineMatcher, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<()> {
+    let mut open = mask.clone();
+    if !mask.is_empty()
+        && let Some(templates) = chunk.templates()?
+    {
+        let mut answers = vec![None; templates.count() as usize];
+        for number in mask.ids(templates.lines(), templates.count()).iter() {
+            answers[number as usize] = filter.keeps_all(templates.get(number));
+        }
+        let answer = |position: u32| answers[templates.lines()[position as usize] as usize];
+        open.retain(|position| answer(position).is_none());
+        mask.retain(|position| answer(position) == Some(true));
+    } else {
+        mask.clear();
+    }
+    chunk.retain_lines(&mut open, |line| filter.keeps_bytes(line))?;
+    mask.add(&open);
+    Ok(())
 }
 
 fn with_needles(required: Required) -> (Required, Needles) {

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use memchr::memmem;
 use regex::Regex;
 use trine_store::re2;
+use trine_store::rows::Template;
 
 use super::super::ast::{LineFilter, LineOp, LineTerm};
 use super::ip::IpSet;
@@ -22,7 +23,8 @@ pub(in super::super) struct LineMatcher {
 #[derive(Debug)]
 enum Term {
     Literal(Box<memmem::Finder<'static>>),
-    Regex(Regex),
+    /// With sets of literals: a line that matches has one of each set.
+    Regex(Regex, Vec<Vec<Vec<u8>>>),
     Pattern(Pattern),
     Ip(IpSet),
 }
@@ -46,6 +48,22 @@ impl LineMatcher {
         }
         self.terms.iter().any(|term| matches!(term, Term::Literal(finder) if finder.find(line).is_some()))
             != self.negated
+    }
+
+    /// The same for all lines of a template. `None` if it depends on their variables.
+    pub(in super::super) fn keeps_all(&self, template: Template<'_>) -> Option<bool> {
+        if template.is_whole() {
+            return Some(self.keeps_bytes(template.text));
+        }
+        let mut matches = Some(false);
+        for term in &self.terms {
+            match term.matches_all(template) {
+                Some(true) => return Some(!self.negated),
+                Some(false) => {}
+                None => matches = None,
+            }
+        }
+        matches.map(|_| self.negated)
     }
 
     pub(in super::super) fn is_literal(&self) -> bool {
@@ -75,7 +93,7 @@ pub(in super::super) fn text_of(line: &[u8]) -> Cow<'_, str> {
 }
 
 /// Whether the stored bytes have a literal whenever their text has it.
-fn is_stored(literal: &[u8]) -> bool {
+pub(super) fn is_stored(literal: &[u8]) -> bool {
     memmem::find(literal, "\u{fffd}".as_bytes()).is_none()
 }
 
@@ -86,7 +104,11 @@ fn compile_term(op: LineOp, term: &LineTerm) -> Checked<Term> {
         (LineOp::Contains | LineOp::NotContains, LineTerm::Text(text)) => {
             Term::Literal(Box::new(memmem::Finder::new(text.as_bytes()).into_owned()))
         }
-        (LineOp::Regex | LineOp::NotRegex, LineTerm::Text(text)) => Term::Regex(super::regex(text)?),
+        (LineOp::Regex | LineOp::NotRegex, LineTerm::Text(text)) => {
+            let regex = super::regex(text)?;
+            let needles = re2::required_literals(&regex);
+            Term::Regex(regex, needles)
+        }
         (LineOp::Pattern | LineOp::NotPattern, LineTerm::Text(text)) => Term::Pattern(Pattern::filter(text)?),
     })
 }
@@ -95,16 +117,28 @@ impl Term {
     fn needles(&self) -> Vec<Vec<Vec<u8>>> {
         match self {
             Self::Literal(finder) => vec![vec![finder.needle().to_vec()]],
-            Self::Regex(regex) => re2::required_literals(regex),
+            Self::Regex(_, needles) => needles.clone(),
             Self::Pattern(pattern) => pattern.literals().map(|literal| vec![literal.into()]).collect(),
             Self::Ip(_) => Vec::new(),
+        }
+    }
+
+    fn matches_all(&self, template: Template<'_>) -> Option<bool> {
+        let contains = |literal: &[u8]| template.contains(literal).filter(|_| is_stored(literal));
+        match self {
+            Self::Literal(finder) => contains(finder.needle()),
+            Self::Regex(_, needles) => {
+                needles.iter().any(|set| set.iter().all(|literal| contains(literal) == Some(false))).then_some(false)
+            }
+            Self::Pattern(pattern) => pattern.matches_all(template),
+            Self::Ip(_) => None,
         }
     }
 
     fn matches(&self, line: &str) -> bool {
         match self {
             Self::Literal(finder) => finder.find(line.as_bytes()).is_some(),
-            Self::Regex(regex) => regex.is_match(line),
+            Self::Regex(regex, _) => regex.is_match(line),
             Self::Pattern(pattern) => pattern.matches_whole(line),
             Self::Ip(set) => set.occurs_in(line),
         }

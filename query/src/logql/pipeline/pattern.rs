@@ -1,4 +1,7 @@
 //! Patterns of literals and captures: `<method> <_> (<status>)`.
+use trine_store::rows::Template;
+
+use super::line::{is_stored, text_of};
 use super::{Checked, EntryLabels, Refused, Wanted};
 
 #[derive(Debug)]
@@ -119,6 +122,15 @@ impl Pattern {
             at += found + literal.len();
         }
         matches!(self.0.last(), Some(Node::Capture(_))) == (at < line.len())
+    }
+
+    /// The same for all lines of a template. `None` if it depends on their variables.
+    pub(crate) fn matches_all(&self, template: Template<'_>) -> Option<bool> {
+        let literals = || self.literals().map(str::as_bytes);
+        if literals().all(|literal| template.shows(literal)) {
+            return Some(self.matches_whole(&text_of(template.text)));
+        }
+        literals().any(|literal| template.contains(literal) == Some(false) && is_stored(literal)).then_some(false)
     }
 }
 

@@ -57,6 +57,7 @@ fn of_section(block: &Arc<Block>, entry: &SectionEntry) -> Result<TenantContents
         ("columns", sizes.columns),
         ("value filters", sizes.filters),
     ];
+    out.sections.extend((sizes.templates > 0).then_some(("templates of lines", sizes.templates)));
     out.sections.extend(sizes.fields.map(|bytes| ("fields of lines", bytes)));
     if let Some(index) = &source.index {
         let pages = index.pages.iter().map(|(_, page)| u64::from(page.len)).sum();
@@ -77,6 +78,7 @@ struct Sizes {
     shapes: u64,
     stream_ids: u64,
     bodies: u64,
+    templates: u64,
     tokens: u64,
     columns: u64,
     filters: u64,
@@ -98,6 +100,7 @@ impl Sizes {
         }
         if let Some(regions) = &granule.of_lines {
             *self.fields.get_or_insert_default() += u64::from(regions.field_bytes);
+            self.templates += optional(regions.templates.as_ref());
         }
         let Some(derived) = &granule.derived else { return };
         self.traces += u64::from(derived.traces.len) + u64::from(derived.parents.len);

@@ -115,7 +115,7 @@ struct Sealer<'a, W: Write> {
 
 impl<'a, W: Write> Sealer<'a, W> {
     fn begin(signal: Signal, version: Version, config: &HeadConfig, out: &'a mut W) -> io::Result<Self> {
-        let limits = GranuleLimits::new(config, config.seal_level, version);
+        let limits = GranuleLimits::of_block(config, version);
         let mut writer = Self { out, signal, limits, at: 0, digest: Digest::new(version), footer: Footer::default() };
         writer.write(&encode_header(signal, version))?;
         Ok(writer)

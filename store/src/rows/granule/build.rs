@@ -13,7 +13,8 @@ use crate::rows::filter::{KeySet, add_line, build_filter, value_hash};
 use crate::rows::format::Version;
 use crate::rows::region::{Region, RegionWriter};
 use crate::rows::row::{AttrRef, Row};
-use crate::rows::words::build_slices;
+use crate::rows::templates::SplitLines;
+use crate::rows::words::WordKeys;
 
 /// Longest string kept in statistics, in bytes.
 const STAT_BYTES_MAX: usize = 64;
@@ -49,8 +50,10 @@ pub(crate) struct GranuleBuilder {
     copied_columns: Vec<u32>,
     raw_bytes: usize,
     version: Version,
-    /// Buffer for the keys of the word filter.
-    keys: KeySet,
+    level: i32,
+    /// Whether the fields of log lines get columns.
+    has_fields: bool,
+    words: WordKeys,
 }
 
 fn column_hash(scope: Scope, value_type: ValueType, key: &str) -> u64 {
@@ -78,13 +81,20 @@ impl GranuleBuilder {
             copied_columns: Vec::new(),
             raw_bytes: 0,
             version: Version::First,
-            keys: KeySet::default(),
+            level,
+            has_fields: false,
+            words: WordKeys::default(),
         }
     }
 
     /// The same for another version than the first.
     pub(crate) fn with_version(self, version: Version) -> Self {
         Self { version, ..self }
+    }
+
+    /// The same with or without columns for the fields of log lines. Only version 2 can have them.
+    pub(crate) fn with_fields(self, has_fields: bool) -> Self {
+        Self { has_fields, ..self }
     }
 
     pub(crate) fn column_count(&self) -> usize {
@@ -188,9 +198,15 @@ impl GranuleBuilder {
             put_runs(&self.stream_ids, &mut raw);
             self.writer.put(&raw)
         });
-        let of_lines =
-            (self.signal == Signal::Logs && self.version == Version::Second).then(|| self.put_line_regions());
-        let (body, tokens) = self.put_body(of_lines.is_none());
+        let (body, tokens, of_lines) = if self.signal == Signal::Logs && self.version == Version::Second {
+            let (body, regions) = self.put_lines();
+            (body, None, Some(regions))
+        } else {
+            let (body, distinct) = self.put_body();
+            (body, self.put_tokens(&distinct), None)
+        };
+        self.body.bytes.clear();
+        self.body.ends.clear();
         let (min_id, max_id) = self.ids.take().unwrap_or_default();
         let columns = std::mem::take(&mut self.columns).into_iter().map(|c| self.put_attr_column(c)).collect();
         let meta = GranuleMeta {
@@ -236,24 +252,40 @@ impl GranuleBuilder {
         self.writer.put(&raw)
     }
 
-    fn put_line_regions(&mut self) -> LineRegions {
+    /// Writes log lines in version 2, as templates and variables if that pays.
+    fn put_lines(&mut self) -> (Region, LineRegions) {
         let start = self.writer.out.len();
-        let fields = put_fields(&self.body, &mut self.writer.out);
+        let fields = self.has_fields.then(|| put_fields(&self.body, &mut self.writer.out)).flatten();
         let field_bytes = (self.writer.out.len() - start) as u32;
-        LineRegions { fields, field_bytes, word_slices: build_slices(&self.body, &mut self.keys) }
+        let (templates, body) = match SplitLines::new(&self.body) {
+            Some(split) => {
+                let (templates, body) = split.put(self.level, &mut self.writer.out, |text| self.words.add_text(text));
+                (Some(templates), body)
+            }
+            None => {
+                let (body, distinct) = self.put_body();
+                distinct.iter().for_each(|line| self.words.add_text(line));
+                (None, body)
+            }
+        };
+        self.words.add_escapes(&self.body);
+        (body, LineRegions { fields, field_bytes, templates, word_slices: self.words.take_slices() })
     }
 
-    /// Writes the bodies and their token filter. Filters stay raw, so that a check decompresses nothing.
-    fn put_body(&mut self, has_filter: bool) -> (Region, Option<Region>) {
+    /// Writes the bodies as one column, and returns the distinct ones.
+    fn put_body(&mut self) -> (Region, Blobs) {
         let mut raw = Vec::new();
-        let distinct = encode_blobs(&std::mem::take(&mut self.body), &mut raw);
-        let data = self.writer.put(&raw);
-        let tokens = (has_filter && !distinct.bytes.is_empty()).then(|| {
+        let distinct = encode_blobs(&self.body, &mut raw);
+        (self.writer.put(&raw), distinct)
+    }
+
+    /// Writes the token filter. Filters stay raw, so that a check decompresses nothing.
+    fn put_tokens(&mut self, bodies: &Blobs) -> Option<Region> {
+        (!bodies.bytes.is_empty()).then(|| {
             let mut keys = KeySet::default();
-            distinct.iter().for_each(|line| add_line(&mut keys, line));
+            bodies.iter().for_each(|line| add_line(&mut keys, line));
             self.writer.put_raw(&build_filter(&keys))
-        });
-        (data, tokens)
+        })
     }
 
     fn put_attr_column(&mut self, column: ColumnBuild) -> ColumnMeta {

@@ -59,7 +59,7 @@ pub(crate) struct GranuleMeta {
     pub(crate) columns: Vec<ColumnMeta>,
     /// Only sealed spans of version 2 have them.
     pub(crate) derived: Option<Derived>,
-    /// Only sealed log lines of version 2 have them.
+    /// Only log lines of version 2 have them.
     pub(crate) of_lines: Option<LineRegions>,
 }
 
@@ -70,19 +70,28 @@ pub(crate) struct LineRegions {
     pub(crate) fields: Option<Region>,
     /// Stored bytes of the table and its columns.
     pub(crate) field_bytes: u32,
-    /// The slices of the word filter, until the seal moves them into pages.
+    /// The table of templates. With it, the granule's body has the variables of the lines.
+    pub(crate) templates: Option<Region>,
+    /// The slices of the word filter, until the writer moves them into pages.
     pub(crate) word_slices: Vec<u8>,
 }
 
 impl LineRegions {
     fn encode(&self, out: &mut Vec<u8>) {
-        encode_optional(self.fields.as_ref(), out);
+        out.push(u8::from(self.fields.is_some()) | u8::from(self.templates.is_some()) << 1);
+        self.fields.iter().chain(&self.templates).for_each(|region| region.encode(out));
         put_uvarint(out, u64::from(self.field_bytes));
     }
 
     /// Reads the end of the entry of a granule of logs in version 2.
     pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
-        Ok(Self { fields: decode_optional(r)?, field_bytes: u32_of(r, "bytes of fields")?, word_slices: Vec::new() })
+        let (at, present) = (r.position(), r.u8("regions of lines")?);
+        if present > 3 {
+            return Err(Error::Unknown { what: "regions of lines", value: u64::from(present), at });
+        }
+        let fields = (present & 1 != 0).then(|| Region::decode(r)).transpose()?;
+        let templates = (present & 2 != 0).then(|| Region::decode(r)).transpose()?;
+        Ok(Self { fields, templates, field_bytes: u32_of(r, "bytes of fields")?, word_slices: Vec::new() })
     }
 }
 

@@ -1,5 +1,4 @@
 //! A granule being read: times and streams decoded, columns on demand.
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use super::{ColumnMeta, Granule};
@@ -106,11 +105,21 @@ impl OpenGranule {
 
     #[inline]
     pub(crate) fn bodies(&self) -> Result<&Column> {
-        init(&self.body, || {
-            self.hold(self.granule.meta.body.raw_len as usize + self.len() * size_of::<u32>())?;
-            let raw = self.read(&self.granule.meta.body, "bodies")?;
-            Column::decode(&raw, self.len(), ValueType::Bytes).map_err(decoding("bodies"))
-        })
+        init(&self.body, || self.load_bodies())
+    }
+
+    #[cold]
+    fn load_bodies(&self) -> Result<Column> {
+        let region = &self.granule.meta.body;
+        let Some(templates) = self.granule.templates(&self.reading)? else {
+            self.hold(region.raw_len as usize + self.len() * size_of::<u32>())?;
+            let raw = self.read(region, "bodies")?;
+            return Column::decode(&raw, self.len(), ValueType::Bytes).map_err(decoding("bodies"));
+        };
+        let (kept, passing) = templates.rebuild_bytes();
+        self.hold(kept)?;
+        let _held = self.reading.memory.charge(passing as u64 + 3 * u64::from(region.raw_len))?;
+        templates.rebuild(&self.read(region, "variables")?).map(Column::Blobs).map_err(decoding("variables"))
     }
 
     pub(crate) fn trace_id(&self, row: u32) -> Result<[u8; 16]> {
@@ -268,10 +277,7 @@ impl OpenGranule {
     }
 
     fn read(&self, region: &Region, name: &'static str) -> Result<Vec<u8>> {
-        let raw = self.granule.read(region, name)?;
-        self.reading.read.fetch_add(u64::from(region.len), Ordering::Relaxed);
-        self.reading.decompressed.fetch_add(raw.len() as u64, Ordering::Relaxed);
-        Ok(raw)
+        self.granule.read_counted(region, name, &self.reading)
     }
 }
 

@@ -11,6 +11,7 @@ use crate::rows::piece::{ClosedPiece, Rows};
 use crate::rows::row::Row;
 use crate::rows::scan::{AttrCondition, AttrTest, overlaps};
 use crate::rows::stream::StreamInfo;
+use crate::rows::templates::Templates;
 
 /// Lines by stream and time. Masks have a bit for each position. Times, lines and metadata are read at their first use.
 #[derive(Debug)]
@@ -82,6 +83,14 @@ impl<'a> LogChunk<'a> {
     #[inline]
     pub fn row(&self, position: u32) -> Result<Row<'_>> {
         self.chunk.row(self.row_number(position))
+    }
+
+    /// The templates of the lines, by position. Only granules of version 2 have them, and only if it pays.
+    pub fn templates(&self) -> Result<Option<Arc<Templates>>> {
+        let ClosedPiece::Granule(granule) = self.chunk.closed else { return Ok(None) };
+        let templates = granule.templates(self.chunk.reading)?;
+        self.chunk.hold(templates.as_ref().map_or(0, |templates| templates.memory_bytes()))?;
+        Ok(templates)
     }
 
     /// Keeps the lines that pass a test. Equal lines may be tested only once.

@@ -1,6 +1,5 @@
 //! Reads the fields of a chunk's lines from their columns.
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use super::chunk::LogChunk;
 use crate::model::ValueType;
@@ -46,9 +45,6 @@ impl LogChunk<'_> {
 
     fn read(&self, region: &Region, name: &'static str) -> Result<Vec<u8>> {
         let ClosedPiece::Granule(granule) = self.chunk.closed else { return Err(Error::Mismatch { region: name }) };
-        let raw = granule.read(region, name)?;
-        self.chunk.reading.read.fetch_add(u64::from(region.len), Ordering::Relaxed);
-        self.chunk.reading.decompressed.fetch_add(raw.len() as u64, Ordering::Relaxed);
-        Ok(raw)
+        granule.read_counted(region, name, self.chunk.reading)
     }
 }

@@ -3,8 +3,7 @@
 //! The directories show where two chunks have one stream at one time. Only lines in such an overlap compare their times,
 //! and only lines with equal times compare their texts.
 use std::ops::Range;
-
-use hashbrown::HashMap;
+use std::sync::Arc;
 
 use super::chunk::LogChunk;
 use super::chunks::{Listed, Stretch};
@@ -13,6 +12,10 @@ use crate::rows::columns::Mask;
 use crate::rows::error::Result;
 use crate::rows::merge::same_entry;
 use crate::rows::piece::ClosedPiece;
+use crate::rows::reading::Form;
+
+/// The cache keeps the hashes of at least so many lines of one stream and time.
+const KEPT_LINES_MIN: usize = 256;
 
 /// The times at which chunks have lines.
 #[derive(Debug)]
@@ -68,12 +71,15 @@ impl LogChunk<'_> {
         let listed = &self.all.listed;
         let overlaps = self.all.overlaps.get_or_init(|| Overlaps::new(listed));
         let own: Vec<&Stretch> = self.stretches().iter().filter(|s| mask.count_in(s.positions.clone()) > 0).collect();
+        let origin =
+            |at: usize| if let ClosedPiece::Granule(granule) = &listed[at].piece { Some(granule.origin) } else { None };
+        let may_have_them = |at: &usize| *at < self.at && origin(*at) != origin(self.at);
         let mut pairs: Vec<(usize, &Stretch)> = Vec::new();
         for stretch in own {
             let is_near =
                 |at: &usize| listed[*at].times.0 <= stretch.last_ns && stretch.first_ns <= listed[*at].times.1;
             let tails = overlaps.tails.iter().copied().take_while(|at| *at < self.at).filter(is_near);
-            pairs.extend(overlaps.granules(stretch).filter(|at| *at < self.at).chain(tails).map(|at| (at, stretch)));
+            pairs.extend(overlaps.granules(stretch).filter(may_have_them).chain(tails).map(|at| (at, stretch)));
         }
         // Each earlier chunk is opened once.
         pairs.sort_by_key(|(at, _)| *at);
@@ -112,19 +118,32 @@ impl LogChunk<'_> {
         (earlier, there): (&LogChunk<'_>, Range<u32>),
         mask: &mut Mask,
     ) -> Result<()> {
-        let mut by_hash: HashMap<u64, Vec<u32>> = HashMap::new();
-        for position in there {
-            by_hash.entry(entry_hash(earlier.row(position)?)?).or_default().push(position);
-        }
-        for position in here {
-            let row = self.row(position)?;
-            for other in by_hash.get(&entry_hash(row)?).into_iter().flatten() {
-                if same_entry(row, earlier.row(*other)?)? {
-                    mask.remove(position);
+        let (ours, theirs) = (self.hashes(here)?, earlier.hashes(there)?);
+        let mut theirs = &theirs[..];
+        for (hash, position) in ours.iter() {
+            theirs = &theirs[theirs.iter().take_while(|(other, _)| other < hash).count()..];
+            for (_, other) in theirs.iter().take_while(|(other, _)| other == hash) {
+                if mask.contains(*position) && same_entry(self.row(*position)?, earlier.row(*other)?)? {
+                    mask.remove(*position);
                 }
             }
         }
         Ok(())
+    }
+
+    /// Hash and position of some lines, sorted. Many lines of one time fill many chunks, which all meet each other.
+    fn hashes(&self, positions: Range<u32>) -> Result<Arc<Vec<(u64, u32)>>> {
+        let load = || {
+            let hashed = |position| Ok((entry_hash(self.row(position)?)?, position));
+            let mut hashes = positions.clone().map(hashed).collect::<Result<Vec<_>>>()?;
+            hashes.sort_unstable();
+            let bytes = size_of_val(&hashes[..]);
+            Ok((hashes, bytes))
+        };
+        if positions.len() < KEPT_LINES_MIN {
+            return load().map(|(hashes, _)| Arc::new(hashes));
+        }
+        self.chunk.reading.cached(self.chunk.closed.id(), Form::Hashes(positions.start), load)
     }
 }
 

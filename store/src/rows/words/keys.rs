@@ -21,19 +21,21 @@ pub(super) fn is_word(key: u64) -> bool {
     key & WORD_BIT != 0
 }
 
-/// Adds the keys of one line.
-pub(super) fn add_line(keys: &mut KeySet, line: &[u8]) {
-    for (_, token) in tokens(line) {
+/// Adds the keys of the tokens of a text.
+pub(super) fn add_text(keys: &mut KeySet, text: &[u8]) {
+    for (_, token) in tokens(text) {
         // The other keys of a token seen before are already in.
         if keys.insert(token_key(token)) {
             keys.extend(gram_keys(token));
             keys.extend(prefix_keys(token).chain(suffix_keys(token)));
         }
     }
-    let is_rare_escape = |pair: &[u8]| pair[0] == b'\\' && !matches!(pair[1], b'"' | b'\\' | b'n' | b't' | b'r');
-    if line.contains(&b'\\') && line.windows(2).any(is_rare_escape) {
-        keys.insert(ESCAPE_KEY);
-    }
+}
+
+/// Whether a line needs [`ESCAPE_KEY`].
+pub(super) fn has_rare_escape(line: &[u8]) -> bool {
+    let is_rare = |next: &u8| !matches!(next, b'"' | b'\\' | b'n' | b't' | b'r');
+    memchr::memchr_iter(b'\\', line).any(|at| line.get(at + 1).is_some_and(is_rare))
 }
 
 /// Keys that every line with the literal has. The literal may begin and end inside a token.
@@ -98,7 +100,7 @@ mod tests {
 
     fn keys_of(line: &[u8]) -> KeySet {
         let mut keys = KeySet::default();
-        add_line(&mut keys, line);
+        add_text(&mut keys, line);
         keys
     }
 
@@ -113,7 +115,7 @@ mod tests {
     #[test]
     fn only_rare_escapes_are_noted() {
         for (line, expected) in [(r#"a \"b\" \n\\"#, false), (r"\u0041", true), (r"\\\x41", true), (r"a\/b", true)] {
-            assert_eq!(keys_of(line.as_bytes()).contains(&ESCAPE_KEY), expected, "{line}");
+            assert_eq!(has_rare_escape(line.as_bytes()), expected, "{line}");
         }
     }
 

@@ -1,5 +1,5 @@
 //! The bits of one granule's word filter. All constants but the bits for each probe are on disk.
-use super::keys::{add_line, is_word};
+use super::keys::{ESCAPE_KEY, add_text, has_rare_escape, is_word};
 use crate::rows::column::Blobs;
 use crate::rows::filter::KeySet;
 
@@ -11,18 +11,31 @@ const WORD_PROBES: usize = 12;
 /// Bits of a filter for three probes. Less than half of the bits are then set.
 const BITS_PER_THREE_PROBES: usize = 5;
 
-/// The slices of the lines' filter, one after the other. `keys` is a buffer.
-pub(crate) fn build_slices(lines: &Blobs, keys: &mut KeySet) -> Vec<u8> {
-    keys.clear();
-    lines.iter().for_each(|line| add_line(keys, line));
-    let bits = keys.iter().map(|key| probe_count(*key)).sum::<usize>() * BITS_PER_THREE_PROBES / 3;
-    let width = bits.div_ceil(8 * SLICES).max(1);
-    let mut slices = vec![0; width * SLICES];
-    for &key in keys.iter() {
-        let slice = &mut slices[slice_of(key) * width..][..width];
-        probes(key, width).for_each(|bit| slice[bit / 8] |= 1 << (bit % 8));
+/// Collects the keys of a granule's lines.
+#[derive(Debug, Default)]
+pub(crate) struct WordKeys(KeySet);
+
+impl WordKeys {
+    /// Adds a line, or a part of it that cuts no token.
+    pub(crate) fn add_text(&mut self, text: &[u8]) {
+        add_text(&mut self.0, text);
     }
-    slices
+
+    pub(crate) fn add_escapes(&mut self, lines: &Blobs) {
+        self.0.extend((lines.bytes.contains(&b'\\') && lines.iter().any(has_rare_escape)).then_some(ESCAPE_KEY));
+    }
+
+    /// The slices of the filter, one after the other. No key is left afterwards.
+    pub(crate) fn take_slices(&mut self) -> Vec<u8> {
+        let bits = self.0.iter().map(|key| probe_count(*key)).sum::<usize>() * BITS_PER_THREE_PROBES / 3;
+        let width = bits.div_ceil(8 * SLICES).max(1);
+        let mut slices = vec![0; width * SLICES];
+        for key in self.0.drain() {
+            let slice = &mut slices[slice_of(key) * width..][..width];
+            probes(key, width).for_each(|bit| slice[bit / 8] |= 1 << (bit % 8));
+        }
+        slices
+    }
 }
 
 /// The number of the slice with the bits of a key.
@@ -54,9 +67,9 @@ mod tests {
 
     #[test]
     fn absent_words_pass_far_less_often_than_absent_numbers() {
-        let mut lines = Blobs::default();
-        (0..5000).for_each(|n| lines.push(format!("order {n} placed").as_bytes()));
-        let slices = build_slices(&lines, &mut KeySet::default());
+        let mut keys = WordKeys::default();
+        (0..5000).for_each(|n| keys.add_text(format!("order {n} placed").as_bytes()));
+        let slices = keys.take_slices();
         let width = slices.len() / SLICES;
         let passes = |token: &String| {
             let keys = literal_keys(format!(" {token} ").as_bytes());

@@ -7,7 +7,7 @@ use trine_store::model::{Labels, Value};
 use super::memory::Layout;
 use super::*;
 
-const MS: i64 = 1_000_000;
+pub(super) const MS: i64 = 1_000_000;
 const KEYS: [&str; 16] = [
     "level",
     "level",
@@ -177,7 +177,7 @@ fn node(rows: &[MemoryRow], granule_rows: usize, level: Level) -> Arc<dyn Scatte
 }
 
 /// One shard on one thread, so that both versions meet the same error first.
-struct Alone(Arc<ShardView>);
+pub(super) struct Alone(pub(super) Arc<ShardView>);
 
 impl Scatter for Alone {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
@@ -193,7 +193,7 @@ impl Scatter for Alone {
     }
 }
 
-fn answer(node: &Arc<dyn Scatter>, text: &str) -> Result<LogValue> {
+pub(super) fn answer(node: &Arc<dyn Scatter>, text: &str) -> Result<LogValue> {
     let query = log_query(text, T0 * S, T0 * S + 12 * MS, 4, 30, Direction::Backward);
     block_on(query_range(node, &ctx(), &query)).map(|answer| answer.value)
 }

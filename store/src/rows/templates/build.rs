@@ -1,0 +1,136 @@
+//! Splits the lines of a granule, and sorts their variables into columns.
+use hashbrown::hash_table::Entry;
+use hashbrown::{HashMap, HashTable};
+
+use super::split::{PLACEHOLDER, split};
+use super::table::{TEMPLATES_MAX, Templates};
+use super::variables::{Span, VariableWriter};
+use crate::rows::column::Blobs;
+use crate::rows::filter::value_hash;
+use crate::rows::region::{Region, RegionWriter};
+
+/// Columns have few long repeats, so a higher level gains little.
+const ZSTD_LEVEL_MAX: i32 = 3;
+
+/// The lines of one granule as templates and variables.
+pub(crate) struct SplitLines<'a> {
+    bytes: &'a [u8],
+    templates: Templates,
+    /// The variables of all lines, in their order.
+    variables: Vec<Span>,
+}
+
+impl<'a> SplitLines<'a> {
+    /// `None` if it does not pay: the templates would have more than half of the lines' number or bytes.
+    pub(crate) fn new(lines: &'a Blobs) -> Option<Self> {
+        let mut own = Self { bytes: &lines.bytes, templates: Templates::default(), variables: Vec::new() };
+        let (mut numbers, mut columns) = (HashTable::new(), HashMap::new());
+        let (mut text, mut start) = (Vec::new(), 0);
+        for line in lines.iter() {
+            text.clear();
+            let span = |at: std::ops::Range<usize>| Span::new(start + at.start, at.len());
+            let alphabet = split(line, &mut text, |at| own.variables.push(span(at)));
+            start += line.len();
+            let Templates { texts, .. } = &own.templates;
+            let text_of = |number: &u32| texts.get(*number as usize).unwrap_or_default();
+            let number = match numbers.entry(value_hash(&text), |n| text_of(n) == text, |n| value_hash(text_of(n))) {
+                Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(new) => *new.insert(add_template(&mut own.templates, &text, &mut columns)).get(),
+            };
+            let Templates { texts, alphabets, lines: of_lines, .. } = &mut own.templates;
+            if texts.len() > TEMPLATES_MAX.min(lines.len() / 2) || texts.bytes.len() > lines.bytes.len() / 2 {
+                return None;
+            }
+            alphabets[number as usize] |= alphabet;
+            of_lines.push(number);
+        }
+        Some(own)
+    }
+
+    /// Writes the templates and the variables, and returns their regions. `each` gets texts that have all words of the
+    /// lines, and no others.
+    pub(crate) fn put(&self, level: i32, out: &mut Vec<u8>, mut each: impl FnMut(&[u8])) -> (Region, Region) {
+        self.templates.texts.iter().flat_map(|text| text.split(|byte| *byte == PLACEHOLDER)).for_each(&mut each);
+        let starts = self.templates.column_starts();
+        let (mut next, mut sorted) = (starts.clone(), vec![Span::default(); self.variables.len()]);
+        let columns = self.templates.lines.iter().flat_map(|number| self.templates.columns_of(*number));
+        for (column, variable) in columns.zip(&self.variables) {
+            sorted[next[*column as usize]] = *variable;
+            next[*column as usize] += 1;
+        }
+        let mut variables = VariableWriter::new(self.bytes);
+        starts.windows(2).for_each(|ends| variables.add_column(&sorted[ends[0]..ends[1]], &mut each));
+        let mut writer = RegionWriter::new(level.min(ZSTD_LEVEL_MAX));
+        writer.out = std::mem::take(out);
+        let regions = (writer.put_parts(&self.templates.encode()), writer.put_parts(&variables.finish()));
+        *out = writer.out;
+        regions
+    }
+}
+
+/// Returns the number of a new template. Templates share columns as far as they begin alike, as with a time and a level.
+fn add_template(templates: &mut Templates, text: &[u8], known: &mut HashMap<(u32, u64), u32>) -> u32 {
+    let (mut column, mut from) = (u32::MAX, 0);
+    for at in memchr::memchr_iter(PLACEHOLDER, text) {
+        let next = known.len() as u32;
+        column = *known.entry((column, value_hash(&text[from..at]))).or_insert(next);
+        templates.columns.push(column);
+        from = at + 1;
+    }
+    templates.column_count = known.len();
+    templates.column_ends.push(templates.columns.len() as u32);
+    templates.alphabets.push(0);
+    templates.texts.push(text);
+    templates.texts.len() as u32 - 1
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use std::collections::BTreeSet;
+
+    use bytes::Bytes;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::rows::filter::tokens;
+
+    pub(in super::super) fn blobs_of(lines: &[String]) -> Blobs {
+        let mut blobs = Blobs::default();
+        lines.iter().for_each(|line| blobs.push(line.as_bytes()));
+        blobs
+    }
+
+    /// The raw regions of templates and variables, and the words of the lines.
+    pub(in super::super) fn stored(lines: &Blobs) -> Option<(Vec<u8>, Vec<u8>, BTreeSet<Vec<u8>>)> {
+        let (mut out, mut words) = (Vec::new(), BTreeSet::new());
+        let each = |text: &[u8]| words.extend(tokens(text).map(|(_, token)| token.to_vec()));
+        let (templates, variables) = SplitLines::new(lines)?.put(3, &mut out, each);
+        let file = Bytes::from(out);
+        Some((templates.read(&file, 0, "templates").unwrap(), variables.read(&file, 0, "variables").unwrap(), words))
+    }
+
+    #[test]
+    fn lines_with_little_in_common_stay_whole() {
+        let name = |n: u32| n.to_string().bytes().map(|digit| char::from(digit - b'0' + b'a')).collect::<String>();
+        assert!(stored(&blobs_of(&(0..100).map(|n| format!("user {}", name(n))).collect::<Vec<_>>())).is_none());
+        assert!(stored(&blobs_of(&(0..100).map(|n| format!("user {n}")).collect::<Vec<_>>())).is_some());
+    }
+
+    proptest! {
+        #[test]
+        fn lines_come_back(
+            forms in prop::collection::vec("[aé =\n#$%]{0,40}", 1..300),
+            lines in prop::collection::vec((any::<prop::sample::Index>(), any::<u32>()), 900),
+        ) {
+            let line = |(form, n): &(prop::sample::Index, u32)| {
+                let text = form.get(&forms).replace('#', &format!(" {n:08x} ")).replace('$', &format!(" x{:03} ", n % 400));
+                text.replace('%', &format!(" {} ", n % 1000 * (n % 3)))
+            };
+            let lines = blobs_of(&lines.iter().map(line).collect::<Vec<_>>());
+            let Some((templates, variables, words)) = stored(&lines) else { return Ok(()) };
+            let back = Templates::decode(&templates, lines.len(), lines.bytes.len()).unwrap().rebuild(&variables).unwrap();
+            prop_assert_eq!((&back.bytes, &back.ends), (&lines.bytes, &lines.ends));
+            prop_assert_eq!(words, lines.iter().flat_map(tokens).map(|(_, token)| token.to_vec()).collect());
+        }
+    }
+}
