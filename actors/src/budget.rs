@@ -29,6 +29,8 @@ pub struct Shares {
     pub query: u64,
     /// Counters, span ids and open edges of metrics from traces, in all shards.
     pub generator: u64,
+    /// Targets with their series, and their pages and samples until they are stored.
+    pub scrape: u64,
 }
 
 impl Shares {
@@ -46,6 +48,7 @@ impl Shares {
             replay: budget_bytes / 64,
             query: budget_bytes / 5,
             generator: budget_bytes / 16,
+            scrape: budget_bytes / 10,
         }
     }
 }

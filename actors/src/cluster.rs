@@ -15,6 +15,7 @@ mod operations;
 mod preflight;
 mod rules;
 mod ruling;
+mod scraping;
 mod service;
 mod services;
 mod settings;

@@ -1,11 +1,14 @@
-//! Collecting metrics as Prometheus does: its configuration, discovery of targets, relabelling.
+//! Collecting metrics as Prometheus does: its configuration, discovery of targets, relabelling and scraping.
 #[macro_use]
 mod section;
 
 pub mod config;
 pub mod discovery;
+pub mod exposition;
 pub mod http;
+mod kubernetes;
 pub mod live;
 pub mod names;
 pub mod relabel;
+pub mod scrape;
 mod secret;

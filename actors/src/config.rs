@@ -114,11 +114,15 @@ pub struct Retention {
 pub struct RulerConfig {
     /// Path of Prometheus' configuration file.
     pub config_file: Option<PathBuf>,
-    /// Tenant of the rules in files, and of their results.
+    /// Tenant of the rules in files, of their results, and of the targets that name no other.
     pub tenant: String,
     /// URL under which people reach Prometheus' pages; links in alerts lead there.
     pub external_url: String,
     pub clock: RulerClock,
+    /// Most bytes of the labels of a scraped series.
+    pub series_bytes_max: usize,
+    /// Whether the start timestamps on pages are stored.
+    pub keeps_start_timestamps: bool,
 }
 
 /// Clock of the ruler.

@@ -54,6 +54,7 @@ pub mod rpc;
 pub mod ruler;
 mod sample_parts;
 pub mod scatter;
+mod scraper;
 mod scrub;
 mod settings;
 pub mod shard;

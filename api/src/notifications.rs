@@ -115,10 +115,11 @@ fn texts(is_ready: bool, troubles: &Troubles) -> Vec<String> {
     if !troubles.other_files.is_empty() {
         let nodes = troubles.other_files.join(", ");
         texts.push(format!(
-            "Prometheus' configuration or its rule files on {nodes} differ from those of this node. Give all nodes the same files, because each evaluates a part of the groups."
+            "Prometheus' configuration or its rule files on {nodes} differ from those of this node. Give all nodes the same files, because each has a part of the groups and targets."
         ));
     }
     texts.extend(idle_jobs(troubles));
+    texts.extend(troubles.scraping.iter().map(|trouble| format!("Scraping: {trouble}.")));
     if let Some(shard) = troubles.restless {
         texts.push(format!(
             "Shard {shard} has moved three times within a day, so nothing is balanced by itself until the day is over."
@@ -132,18 +133,8 @@ fn texts(is_ready: bool, troubles: &Troubles) -> Vec<String> {
 
 /// Returns texts that name the jobs of Prometheus' configuration that do not run.
 pub(crate) fn idle_jobs(troubles: &Troubles) -> Vec<String> {
-    const NAMES_MAX: usize = 10;
-    let mut texts = Vec::new();
-    let (named, others) = troubles.scrape_jobs.split_at(troubles.scrape_jobs.len().min(NAMES_MAX));
-    if !named.is_empty() {
-        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-        let jobs = named.join(", ");
-        texts.push(format!("Trine does not run scrape jobs yet. Leave Prometheus running for these: {jobs}{more}."));
-    }
-    for (job, reason) in &troubles.unsupported {
-        texts.push(format!("{job} of Prometheus' configuration does not run: {reason}"));
-    }
-    texts
+    let text = |(job, reason): &(String, String)| format!("{job} of Prometheus' configuration does not run: {reason}");
+    troubles.unsupported.iter().map(text).collect()
 }
 
 fn listed(shards: &[u32]) -> String {
@@ -214,7 +205,7 @@ mod tests {
                 &["the old one stays in force: a.yml: line 3"],
             ),
             (true, Troubles { expiring: vec!["ops".to_owned()], ..Troubles::default() }, &["token ops expires"]),
-            (true, Troubles { scrape_jobs: vec!["a".to_owned(); 12], ..Troubles::default() }, &["a, a and 2 more."]),
+            (true, Troubles { scraping: vec!["no room".to_owned()], ..Troubles::default() }, &["Scraping: no room."]),
             (true, Troubles { is_open: true, ..Troubles::default() }, &["the same cluster.key"]),
             (
                 false,

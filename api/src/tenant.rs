@@ -2,7 +2,6 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
-use trine_store::model::TENANT_BYTES_MAX;
 
 use crate::error::ApiError;
 
@@ -91,21 +90,9 @@ pub(crate) fn tenants_of(headers: &HeaderMap, require_tenant: bool, operation: &
     Ok(Arc::from(value))
 }
 
-/// Mimir's rules: at most 150 of `[A-Za-z0-9!_.*'()-]`, and neither `.` nor `..`.
+/// Refuses a text that is not the name of one tenant.
 pub fn check_name(name: &str) -> Result<(), ApiError> {
-    if name.contains('|') {
-        return Err(ApiError::BadTenant("multiple org IDs present: this request takes one tenant".to_owned()));
-    }
-    if name.len() > TENANT_BYTES_MAX {
-        return Err(ApiError::BadTenant("tenant ID is too long: max 150 characters".to_owned()));
-    }
-    if let Some((at, c)) = name.char_indices().find(|(_, c)| !c.is_ascii_alphanumeric() && !"!-_.*'()".contains(*c)) {
-        return Err(ApiError::BadTenant(format!("tenant ID '{name}' contains unsupported character {c:?} at {at}")));
-    }
-    if name == "." || name == ".." {
-        return Err(ApiError::BadTenant("tenant ID is '.' or '..'".to_owned()));
-    }
-    Ok(())
+    trine_store::model::tenant::check_name(name).map_err(|error| ApiError::BadTenant(error.to_string()))
 }
 
 #[cfg(test)]

@@ -178,7 +178,7 @@ impl Health for ClusterBackend {
             restless: self.cluster.restless_shard(),
             other_files: self.cluster.other_files(),
             unsupported: self.cluster.prometheus().unsupported(),
-            scrape_jobs: self.cluster.prometheus().scrape_jobs(),
+            scraping: self.cluster.scrape_troubles(),
             configuration: self.cluster.prometheus().error(),
         }
     }

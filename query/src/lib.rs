@@ -18,6 +18,7 @@ mod run;
 pub mod scatter;
 mod segments;
 pub mod stop;
+pub mod targets;
 pub mod template;
 pub mod tenants;
 pub mod traceql;

@@ -7,6 +7,7 @@ pub mod labels;
 pub mod sampling;
 pub mod signal;
 pub mod spread;
+pub mod tenant;
 pub mod value;
 
 pub use attrs::{Attr, Attrs, AttrsBuilder, Scope};

@@ -512,6 +512,7 @@ async fn run_services(context: Arc<NodeContext>, services: Arc<Services>, log: A
         tokio::spawn(watches::measure_disk(context.clone())),
         tokio::spawn(balancer::run(context.clone())),
         tokio::spawn(services.clone().generate()),
+        tokio::spawn(services.scraper.clone().run(services.ruler.configuration.subscribe())),
     ];
     let scrubbing = tokio::spawn(services.scrubber.clone().schedule());
     let deletions =

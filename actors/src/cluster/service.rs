@@ -22,9 +22,10 @@ use crate::rpc::proto::{
     FragmentReply, FragmentRequest, HealingReply, HealingRequest, JoinReply, JoinRequest, LedgerReply, LedgerRequest,
     LimitsReply, LimitsRequest, ListBlocksReply, ListBlocksRequest, ProposeReply, ProposeRequest, ReadBlockRequest,
     RulesReply, RulesRequest, ScrubReply, ScrubRequest, SettingsReply, SettingsRequest, StandingReply, StandingRequest,
-    StatusReply, StatusRequest, SubmitReply, SubmitRequest, UpgradeReply, UpgradeRequest,
+    StatusReply, StatusRequest, SubmitReply, SubmitRequest, TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
 };
 use crate::scatter::{self, Reply};
+use crate::scraper;
 use crate::words::Refusal;
 
 /// Bytes of a block in one message.
@@ -191,6 +192,16 @@ impl Node for NodeService {
         let groups = serde_json::to_vec(&self.services.ruler.own_states(&request.tenant));
         let groups = groups.map_err(|error| Status::internal(error.to_string()))?.into();
         Ok(Response::new(RulesReply { groups }))
+    }
+
+    async fn targets(&self, request: Request<TargetsRequest>) -> Result<Response<TargetsReply>, Status> {
+        let request = request.into_inner();
+        self.check(request.to.as_ref())?;
+        let ask = serde_json::from_slice(&request.ask).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let targets = serde_json::to_vec(&scraper::own_targets(&self.services.scraper, &ask));
+        Ok(Response::new(TargetsReply {
+            targets: targets.map_err(|error| Status::internal(error.to_string()))?.into(),
+        }))
     }
 
     async fn scrub(&self, request: Request<ScrubRequest>) -> Result<Response<ScrubReply>, Status> {

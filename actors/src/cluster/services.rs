@@ -2,6 +2,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::collect::scrape::Scraper;
 use crate::context::NodeContext;
 use crate::generator::Generators;
 use crate::ledger::NodeLedger;
@@ -10,6 +11,7 @@ use crate::registers::ClusterRegisters;
 use crate::router::Router;
 use crate::ruler::Ruler;
 use crate::scatter::ClusterScatter;
+use crate::scraper::ClusterGround;
 use crate::scrub::Scrubber;
 use crate::shard::{Expiry, HotStreams, Merges, Room};
 use crate::spread::Spreader;
@@ -30,6 +32,7 @@ pub(crate) struct Services {
     /// Bounds how much is compacted at a time.
     pub(super) merges: Arc<Merges>,
     pub(super) ruler: Arc<Ruler>,
+    pub(super) scraper: Arc<Scraper<ClusterGround>>,
     pub(super) limits: Arc<Limits>,
     pub(super) generators: Arc<Generators>,
 }
@@ -55,7 +58,17 @@ impl Services {
         let scatter = ClusterScatter::new(context.clone());
         let ledger = Arc::new(NodeLedger::new(context.clone()));
         let spreader = Arc::new(Spreader::new(context.clone(), hot));
+        let room = Arc::<Room>::default();
+        let ground = ClusterGround {
+            context: context.clone(),
+            router: router.clone(),
+            scatter: Arc::new(scatter.clone()),
+            ledger: ledger.clone(),
+            limits: limits.clone(),
+            room: room.clone(),
+        };
         Self {
+            scraper: Arc::new(Scraper::new(ground, &config.ruler.tenant, context.budget.shares.scrape)),
             ruler: Arc::new(Ruler::new(
                 context.clone(),
                 router.clone(),
@@ -73,7 +86,7 @@ impl Services {
             ledger,
             steward: Arc::default(),
             expiry: Arc::default(),
-            room: Arc::default(),
+            room,
             merges: Arc::new(Merges::new(config.compaction_bytes_per_second)),
         }
     }

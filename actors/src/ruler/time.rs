@@ -17,7 +17,7 @@ impl RulerClock {
     }
 
     /// Returns once the clock shows `time_ms`.
-    pub(super) async fn reach(&self, time_ms: i64) {
+    pub(crate) async fn reach(&self, time_ms: i64) {
         match self {
             Self::System => {
                 while let Some(left_ms) = u64::try_from(time_ms - self.now_ms()).ok().filter(|left_ms| *left_ms > 0) {

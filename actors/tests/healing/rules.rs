@@ -53,6 +53,7 @@ impl Ruling {
             tenant: TENANT.to_owned(),
             external_url: "http://prometheus.example".to_owned(),
             clock: RulerClock::Set(clock),
+            ..RulerConfig::default()
         };
         let policy = CompactionPolicy { windows_ms: Vec::new(), ..CompactionPolicy::default() };
         let nodes = Nodes::start_ruling(count, policy, Default::default(), version, ruler).await;

@@ -34,8 +34,8 @@ pub struct Troubles {
     pub other_files: Vec<String>,
     /// Parts of Prometheus' configuration that cannot run here, with the reasons.
     pub unsupported: Vec<(String, String)>,
-    /// Names of the scrape jobs in Prometheus' configuration, which do not run yet.
-    pub scrape_jobs: Vec<String>,
+    /// Reasons why scrape jobs may lack targets.
+    pub scraping: Vec<String>,
     /// Shard that has moved too often lately, because of which nothing is balanced by itself.
     pub restless: Option<u32>,
     /// Error of Prometheus' configuration, because of which an older one is in force.

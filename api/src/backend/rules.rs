@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use trine_query::rules::group::{Group, Language};
 use trine_query::rules::past::report::Report;
 use trine_query::rules::status::{Alertmanagers, RuleStates};
+use trine_query::targets::{RelabelStep, TargetLabels, Targets, TargetsAsk};
 
 /// Shows and changes rules.
 #[async_trait]
@@ -42,9 +43,19 @@ pub trait Rules: Send + Sync + 'static {
     /// Returns Prometheus' configuration that is in force, as YAML without secrets.
     fn configuration(&self) -> String;
 
-    /// Returns the scrape jobs of Prometheus' configuration by name, as YAML without secrets. They do not run yet.
+    /// Returns the scrape jobs of Prometheus' configuration by name, as YAML without secrets.
     fn scrape_jobs(&self) -> BTreeMap<String, String> {
         BTreeMap::new()
+    }
+
+    /// Returns the scrape targets of the whole cluster.
+    async fn targets(&self, _ask: TargetsAsk) -> Targets {
+        Targets::default()
+    }
+
+    /// Returns the effect of each rule of a job on the labels of a target. `None` if the job does not run.
+    fn relabel_steps(&self, _pool: &str, _labels: &TargetLabels) -> Option<Vec<RelabelStep>> {
+        None
     }
 
     /// Reads Prometheus' configuration and the rule files again. `Err` says why the old ones stay in force.

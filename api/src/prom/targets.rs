@@ -1,15 +1,19 @@
-//! Scrape jobs, which have no targets because they do not run yet, and Alertmanagers.
+//! Scrape jobs with their targets, and Alertmanagers.
 use axum::Router;
-use serde_json::json;
+use axum::response::Response;
+use serde_json::{Value, json};
+use trine_query::promql::format_duration_ms;
 use trine_query::rules::status::Alertmanagers;
+use trine_query::targets::{ActiveTarget, DroppedTarget, MetricFamily, RelabelStep, TargetLabels, TargetsAsk};
 
 use super::render::plain;
+use super::series::type_name;
 use crate::call::{Call, Outcome, get};
 use crate::error::{ApiError, Family};
 use crate::notifications::idle_jobs;
 use crate::reply;
 use crate::state::Api;
-use crate::time::bad_parameter;
+use crate::time::{bad_parameter, rfc3339_text};
 
 pub(super) fn routes() -> Router<Api> {
     let family = Family::Prometheus;
@@ -22,27 +26,82 @@ pub(super) fn routes() -> Router<Api> {
         .route("/api/v1/alertmanagers", get(family, "prom_alertmanagers", alertmanagers))
 }
 
-/// Of another state than these, nothing is shown; what is left out is an empty list, and dropped ones are not counted.
+/// An unknown state shows no target. `owner`, `tenant`, `lastScrapeSamples` and `reason` are Trine's own fields.
 async fn targets(call: Call) -> Outcome {
     let state = call.params.get("state").unwrap_or_default().to_lowercase();
-    let shows_dropped = matches!(state.as_str(), "" | "any" | "dropped");
-    let counts = if shows_dropped { "{}" } else { "null" };
-    let data = format!("{{\"activeTargets\":[],\"droppedTargets\":[],\"droppedTargetCounts\":{counts}}}");
-    Ok(match &idle_jobs(&call.api.health().troubles())[..] {
-        [] => plain(&data),
+    let shows = |kind: &str| state.is_empty() || state == "any" || state == kind;
+    let pool = call.params.get("scrapePool").filter(|pool| !pool.is_empty()).map(str::to_owned);
+    let ask = TargetsAsk { pool, with_active: shows("active"), with_dropped: shows("dropped"), with_families: false };
+    let found = call.api.rules().targets(ask).await;
+    let dropped = |target: DroppedTarget| json!({ "discoveredLabels": target.discovered, "scrapePool": target.pool, "reason": target.reason });
+    let data = json!({
+        "activeTargets": found.active.into_iter().map(active).collect::<Vec<_>>(),
+        "droppedTargets": found.dropped.into_iter().map(dropped).collect::<Vec<_>>(),
+        "droppedTargetCounts": shows("dropped").then_some(found.dropped_counts),
+    });
+    Ok(with_warnings(&data, &[idle_jobs(&call.api.health().troubles()), found.warnings].concat()))
+}
+
+fn with_warnings(data: &Value, warnings: &[String]) -> Response {
+    match warnings {
+        [] => plain(&data.to_string()),
         warnings => reply::json(format!("{{\"status\":\"success\",\"data\":{data},\"warnings\":{}}}", json!(warnings))),
+    }
+}
+
+fn active(target: ActiveTarget) -> Value {
+    let last = target.last.as_ref();
+    let error = last.and_then(|last| last.error.as_deref());
+    let time = last.map(|last| rfc3339_text(last.time_ms.saturating_mul(1_000_000)));
+    json!({
+        "discoveredLabels": target.discovered,
+        "labels": target.labels,
+        "scrapePool": target.pool,
+        "scrapeUrl": target.url,
+        "globalUrl": target.url,
+        "lastError": error.unwrap_or_default(),
+        "lastScrape": time.as_deref().unwrap_or("0001-01-01T00:00:00Z"),
+        "lastScrapeDuration": last.map_or(0.0, |last| last.seconds),
+        "health": last.map_or("unknown", |_| if error.is_some() { "down" } else { "up" }),
+        "scrapeInterval": format_duration_ms(target.interval_ms),
+        "scrapeTimeout": format_duration_ms(target.timeout_ms),
+        "lastScrapeSamples": last.map_or(0, |last| last.samples),
+        "owner": target.owner,
+        "tenant": target.tenant,
     })
 }
 
 async fn metadata(call: Call) -> Outcome {
     let p = &call.params;
-    if p.get("limit").is_some_and(|text| text.parse::<i64>().is_err()) {
-        return Err(ApiError::BadRequest("limit must be a number".to_owned()));
+    let limit = p.get("limit").map_or(Ok(-1), str::parse::<i64>);
+    let limit = limit.map_err(|_| ApiError::BadRequest("limit must be a number".to_owned()))?;
+    let matchers = p.get("match_target").filter(|text| !text.is_empty()).map(trine_query::promql::parse_selector);
+    let matchers = matchers.transpose().map_err(|e| bad_parameter("match_target", e))?.unwrap_or_default();
+    let metric = p.get("metric").filter(|name| !name.is_empty());
+    let found =
+        call.api.rules().targets(TargetsAsk { with_active: true, with_families: true, ..TargetsAsk::default() }).await;
+    let is_matched = |target: &&ActiveTarget| {
+        matchers.iter().all(|matcher| matcher.matches(target.labels.get(&matcher.name).map_or("", String::as_str)))
+    };
+    // The limit counts entries, and a target is never cut.
+    let (mut entries, limit) = (Vec::new(), usize::try_from(limit).unwrap_or(usize::MAX));
+    for target in found.active.iter().filter(is_matched) {
+        if entries.len() >= limit {
+            break;
+        }
+        let families = target.families.iter().filter(|family| metric.is_none_or(|name| name == family.name));
+        entries.extend(families.map(|family| metadata_entry(&target.labels, family, metric.is_none())));
     }
-    if let Some(text) = p.get("match_target") {
-        trine_query::promql::parse_selector(text).map_err(|e| bad_parameter("match_target", e))?;
+    Ok(with_warnings(&Value::from(entries), &found.warnings))
+}
+
+fn metadata_entry(target: &TargetLabels, family: &MetricFamily, with_name: bool) -> Value {
+    let mut entry =
+        json!({ "target": target, "type": type_name(family.metric_type), "help": family.help, "unit": family.unit });
+    if with_name {
+        entry["metric"] = Value::from(family.name.as_str());
     }
-    Ok(plain("[]"))
+    entry
 }
 
 /// The job that a request names, as YAML.
@@ -55,15 +114,18 @@ fn pool(call: &Call) -> Result<String, ApiError> {
 }
 
 async fn relabel_steps(call: Call) -> Outcome {
-    if call.params.get("scrapePool").is_some() {
-        let Some(labels) = call.params.get("labels") else {
+    let mut labels = TargetLabels::new();
+    let name = call.params.get("scrapePool");
+    if name.is_some() {
+        let Some(text) = call.params.get("labels") else {
             return Err(ApiError::BadRequest("no labels parameter provided".to_owned()));
         };
-        serde_json::from_str::<std::collections::BTreeMap<String, String>>(labels)
-            .map_err(|e| ApiError::BadRequest(format!("error parsing labels: {e}")))?;
+        labels = serde_json::from_str(text).map_err(|e| ApiError::BadRequest(format!("error parsing labels: {e}")))?;
     }
     pool(&call)?;
-    Ok(plain("{\"steps\":[]}"))
+    let steps = call.api.rules().relabel_steps(name.unwrap_or_default(), &labels).unwrap_or_default();
+    let step = |step: RelabelStep| json!({ "rule": step.rule, "output": step.output, "keep": step.keeps });
+    Ok(plain(&json!({ "steps": steps.into_iter().map(step).collect::<Vec<_>>() }).to_string()))
 }
 
 async fn pools(call: Call) -> Outcome {

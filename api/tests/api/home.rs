@@ -69,14 +69,13 @@ async fn links_in_alerts_lead_to_the_expression() {
 }
 
 #[tokio::test]
-async fn scrape_jobs_are_shown_as_not_running() {
+async fn a_job_that_cannot_run_is_shown_with_its_reason() {
     let client = Client::new();
-    let scrape_jobs = vec!["node".to_owned(), "cloud".to_owned()];
     let unsupported = vec![("cloud".to_owned(), "discovery of kind ec2".to_owned())];
-    *client.cluster.troubles.lock().unwrap() = Troubles { scrape_jobs, unsupported, ..Troubles::default() };
+    *client.cluster.troubles.lock().unwrap() = Troubles { unsupported, ..Troubles::default() };
     for path in ["/", "/api/v1/notifications", "/api/v1/targets"] {
         let text = client.get_with(path, &[("accept", "text/html")]).await.text();
-        assert!(text.contains("running for these: node, cloud.") && text.contains("of kind ec2"), "{path}: {text}");
+        assert!(text.contains("cloud of Prometheus") && text.contains("of kind ec2"), "{path}: {text}");
     }
-    assert_eq!(client.get("/api/v1/targets").await.json()["warnings"].as_array().unwrap().len(), 2);
+    assert_eq!(client.get("/api/v1/targets").await.json()["warnings"].as_array().unwrap().len(), 1);
 }

@@ -11,6 +11,7 @@ use trine_actors::ruler::{Backtest, LOGQL, PROMQL, PastRules};
 use trine_api::backend::{BacktestEvent, NotStored, Rules};
 use trine_query::rules::group::{Group, Language, read_group};
 use trine_query::rules::status::{Alertmanagers, RuleStates};
+use trine_query::targets::{RelabelStep, TargetLabels, Targets, TargetsAsk};
 use trine_query::yaml;
 
 use super::ClusterBackend;
@@ -114,6 +115,14 @@ impl Rules for ClusterBackend {
         let loaded = self.cluster.prometheus().subscribe().borrow().clone();
         let yaml = |job: &ScrapeConfig| yaml::write(job).unwrap_or_else(|error| format!("# {error}\n"));
         loaded.config.scrape_configs.iter().map(|job| (job.job_name.clone(), yaml(job))).collect()
+    }
+
+    async fn targets(&self, ask: TargetsAsk) -> Targets {
+        self.cluster.targets(ask).await
+    }
+
+    fn relabel_steps(&self, pool: &str, labels: &TargetLabels) -> Option<Vec<RelabelStep>> {
+        self.cluster.relabel_steps(pool, labels)
     }
 
     async fn reload(&self) -> Result<(), String> {

@@ -79,6 +79,8 @@ impl Config {
                 tenant: self.prometheus.tenant.clone(),
                 external_url: self.prometheus.external_url.clone(),
                 clock: RulerClock::System,
+                series_bytes_max: ApiConfig::default().series_bytes_max,
+                keeps_start_timestamps: self.metrics.start_timestamps,
             },
             version: trine_actors::level::announced(env!("CARGO_PKG_VERSION")),
         })

@@ -4,6 +4,7 @@
 mod document;
 mod generator;
 mod rules;
+mod scraping;
 
 use std::collections::BTreeMap;
 
@@ -404,7 +405,11 @@ impl NodeMetrics {
 impl MetricsSource for NodeMetrics {
     fn families(&self) -> Vec<MetricFamily> {
         let snapshot = Snapshot::new(&self.cluster);
-        let others = rules::METRICS.iter().chain(generator::METRICS).map(|metric| metric.family(&self.cluster));
+        let others = rules::METRICS
+            .iter()
+            .chain(scraping::METRICS)
+            .chain(generator::METRICS)
+            .map(|metric| metric.family(&self.cluster));
         METRICS.iter().map(|metric| metric.family(&snapshot)).chain(others).collect()
     }
 }

@@ -1,0 +1,28 @@
+//! Scrape targets of the cluster, for the surfaces.
+use trine_query::targets::{RelabelStep, TargetLabels, Targets, TargetsAsk};
+
+use super::Cluster;
+use crate::collect::scrape::CountRow;
+use crate::scraper;
+
+impl Cluster {
+    /// The targets of all nodes, with the states that their owners give.
+    pub async fn targets(&self, ask: TargetsAsk) -> Targets {
+        scraper::targets(&self.services.scraper, ask).await
+    }
+
+    /// The effect of each rule of a job on the labels of a target. `None` if the job does not run.
+    pub fn relabel_steps(&self, pool: &str, labels: &TargetLabels) -> Option<Vec<RelabelStep>> {
+        self.services.scraper.relabel_steps(pool, labels)
+    }
+
+    /// Reasons why jobs may lack targets on this node.
+    pub fn scrape_troubles(&self) -> Vec<String> {
+        self.services.scraper.troubles()
+    }
+
+    /// Metrics of the scrapes of this node.
+    pub fn scrape_counts(&self) -> Vec<CountRow> {
+        self.services.scraper.counts()
+    }
+}

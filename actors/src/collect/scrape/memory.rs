@@ -1,0 +1,91 @@
+//! The share of the node's memory for targets, pages and samples.
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// An account of bytes. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Memory {
+    bytes_max: u64,
+    held: Arc<AtomicU64>,
+}
+
+/// Bytes of the account, until this is dropped.
+#[derive(Debug)]
+pub struct Held {
+    memory: Memory,
+    bytes: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the scrape does not fit into the {} MiB that this node has for scraping; raise `node.memory_bytes` or drop series",
+    .bytes_max >> 20
+)]
+pub struct NoMemory {
+    bytes_max: u64,
+}
+
+impl Memory {
+    pub fn new(bytes_max: u64) -> Self {
+        Self { bytes_max, held: Arc::default() }
+    }
+
+    pub fn hold(&self, bytes: u64) -> Result<Held, NoMemory> {
+        let mut held = self.nothing();
+        held.set(bytes).map(|()| held)
+    }
+
+    pub fn nothing(&self) -> Held {
+        Held { memory: self.clone(), bytes: 0 }
+    }
+
+    pub fn held_bytes(&self) -> u64 {
+        self.held.load(Ordering::Relaxed)
+    }
+}
+
+impl Held {
+    /// Changes the number of bytes. A holder leaves at least as much free as it has, so that a huge page never takes the
+    /// room of small ones.
+    pub fn set(&mut self, bytes: u64) -> Result<(), NoMemory> {
+        let Memory { bytes_max, held } = &self.memory;
+        let fits = |all: &u64| bytes <= self.bytes || all.saturating_add(bytes) <= *bytes_max;
+        let change = |all: u64| Some((all - self.bytes).saturating_add(bytes)).filter(fits);
+        held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, change)
+            .map_err(|_| NoMemory { bytes_max: *bytes_max })?;
+        self.bytes = bytes;
+        Ok(())
+    }
+
+    /// Holds more bytes of the same account, for a shorter time.
+    pub fn beside(&self, bytes: u64) -> Result<Self, NoMemory> {
+        self.memory.hold(bytes)
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.memory.held.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_holder_leaves_room_for_small_ones() {
+        let memory = Memory::new(100);
+        let mut large = memory.hold(50).unwrap();
+        assert!(large.set(51).is_err());
+        let small = memory.hold(25).unwrap();
+        large.set(40).unwrap();
+        assert_eq!(memory.held_bytes(), 65);
+        drop((large, small));
+        assert_eq!(memory.held_bytes(), 0);
+    }
+}
