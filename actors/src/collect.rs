@@ -9,6 +9,7 @@ pub mod http;
 mod kubernetes;
 pub mod live;
 pub mod names;
+mod operator;
 pub mod relabel;
 pub mod scrape;
 mod secret;

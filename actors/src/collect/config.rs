@@ -11,6 +11,7 @@ mod files;
 mod global;
 pub mod http;
 mod load;
+mod merge;
 mod scrape;
 mod size;
 #[cfg(test)]

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use http::header::{LOCATION, USER_AGENT};
 use http::uri::Scheme;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
+use hyper::body::Incoming;
 
 use super::config::HttpClientConfig;
 use credentials::Credentials;
@@ -92,15 +93,22 @@ impl HttpClient {
     /// Redirects are followed within the host of the URL, unless they lead from `https` to `http`, or would turn a
     /// request with a body into one without. The answer to any other request is the redirect itself.
     pub async fn send(&self, request: Request<Bytes>, limits: HttpLimits) -> Result<Response<Bytes>, HttpError> {
-        let exchange = self.follow(request, limits.answer_bytes_max);
+        let exchange = async { transport::collect(self.follow(request).await?, limits.answer_bytes_max).await };
         tokio::time::timeout(limits.timeout, exchange).await.map_err(|_| HttpError::Timeout(limits.timeout))?
     }
 
-    async fn follow(&self, mut request: Request<Bytes>, bytes_max: usize) -> Result<Response<Bytes>, HttpError> {
+    /// Sends a request like [`Self::send`], but returns as soon as the head of the answer is there.
+    ///
+    /// `timeout` ends with the head. The caller limits the length of the body and the time for it.
+    pub async fn open(&self, request: Request<Bytes>, timeout: Duration) -> Result<Response<Incoming>, HttpError> {
+        tokio::time::timeout(timeout, self.follow(request)).await.map_err(|_| HttpError::Timeout(timeout))?
+    }
+
+    async fn follow(&self, mut request: Request<Bytes>) -> Result<Response<Incoming>, HttpError> {
         request.headers_mut().entry(USER_AGENT).or_insert(AGENT);
         self.credentials.add_to(request.headers_mut()).await?;
         for _ in 0..=REDIRECTS_MAX {
-            let answer = self.transport.exchange(request.clone(), bytes_max).await?;
+            let answer = self.transport.open(request.clone()).await?;
             if answer.status() == StatusCode::UNAUTHORIZED {
                 self.credentials.forget_token().await;
             }

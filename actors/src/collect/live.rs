@@ -1,4 +1,5 @@
 //! Prometheus' configuration in force on this node. A changed file comes into force by itself; a bad one does not.
+//! The same holds for the objects of the Prometheus operator, whose configuration is added to that of the file.
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -7,6 +8,8 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::config::{Loaded, load, load_right_files};
+pub use super::operator::OperatorSource;
+use super::operator::{self, Update};
 
 /// Interval at which the files are looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -18,6 +21,7 @@ type Stamp = (PathBuf, u64, Option<SystemTime>);
 #[derive(Debug)]
 pub struct Configuration {
     path: Option<PathBuf>,
+    kubernetes: Option<OperatorSource>,
     current: watch::Sender<Arc<Loaded>>,
     outcome: Mutex<Outcome>,
 }
@@ -27,19 +31,27 @@ pub struct Configuration {
 #[error("{0}")]
 pub struct NotLoaded(pub String);
 
-/// Outcome of the last load.
+/// Outcome of the last load of each source.
 #[derive(Debug, Default)]
 struct Outcome {
     stamps: Vec<Stamp>,
     error: Option<String>,
-    /// Whether a configuration is in force.
-    has_loaded: bool,
+    /// Last good configuration of the file.
+    file: Option<Arc<Loaded>>,
+    /// Last good configuration of the Kubernetes objects.
+    objects: Option<Arc<Loaded>>,
+    objects_error: Option<String>,
 }
 
 impl Configuration {
     /// Nothing is in force before the first load.
     pub fn new(path: Option<PathBuf>) -> Self {
-        Self { path, current: watch::Sender::default(), outcome: Mutex::default() }
+        Self { path, kubernetes: None, current: watch::Sender::default(), outcome: Mutex::default() }
+    }
+
+    /// Adds the objects that a `Prometheus` object selects. [`Self::follow`] watches them.
+    pub fn with_kubernetes(self, source: OperatorSource) -> Self {
+        Self { kubernetes: Some(source), ..self }
     }
 
     /// Returns the configuration in force, and later ones as they come into force.
@@ -49,7 +61,12 @@ impl Configuration {
 
     /// Error of the last load, because of which an older configuration is in force.
     pub fn error(&self) -> Option<String> {
-        self.outcome().error.clone()
+        let outcome = self.outcome();
+        [&outcome.error, &outcome.objects_error]
+            .into_iter()
+            .flatten()
+            .cloned()
+            .reduce(|file, objects| file + "\n" + &objects)
     }
 
     /// Parts of the configuration that cannot run here, with the reasons.
@@ -62,11 +79,12 @@ impl Configuration {
         self.current.borrow().config.scrape_configs.iter().map(|job| job.job_name.clone()).collect()
     }
 
-    /// Loads the configuration. On an error the old one stays in force.
+    /// Loads the file. On an error the old one stays in force.
     pub async fn reload(&self) -> Result<(), NotLoaded> {
         let Some(path) = self.path.clone() else { return Ok(()) };
-        let before = self.current.borrow().clone();
-        let mut has_loaded = self.outcome().has_loaded;
+        let before = self.outcome().file.clone();
+        let has_loaded = before.is_some();
+        let before = before.unwrap_or_default();
         let loading = tokio::task::spawn_blocking(move || {
             // Taken before the load, so that the next look finds a change meanwhile.
             let known = stamps(&path, &before);
@@ -83,44 +101,74 @@ impl Configuration {
         });
         let (loaded, right, stamps) =
             loading.await.map_err(|error| NotLoaded(format!("load the configuration: {error}")))?;
-        let error = match loaded {
-            Ok(loaded) => {
-                let (files, jobs) = (loaded.rule_files.len(), loaded.config.scrape_configs.len());
-                info!(files, jobs, "Prometheus' configuration is in force");
-                if jobs > 0 {
-                    info!(
-                        jobs,
-                        "the scrape jobs of Prometheus' configuration do not run yet, so leave Prometheus running for them"
-                    );
-                }
-                for notice in &loaded.notices {
-                    info!(notice, "a part of Prometheus' configuration has no effect");
-                }
-                for (job, reason) in &loaded.unsupported {
-                    warn!(job, reason, "a part of Prometheus' configuration cannot run here");
-                }
-                self.current.send_replace(Arc::new(loaded));
-                has_loaded = true;
-                None
-            }
-            Err(error) => {
-                let error = error.to_string();
-                if let Some(right) = right {
-                    warn!(error, "a part of Prometheus' configuration cannot be used, the other files are in force");
-                    self.current.send_replace(Arc::new(right));
-                    has_loaded = true;
-                } else if self.error().as_ref() != Some(&error) {
-                    warn!(error, "Prometheus' configuration cannot be used, the old one stays in force");
-                }
-                Some(error)
-            }
-        };
-        *self.outcome() = Outcome { stamps, error: error.clone(), has_loaded };
+        let mut outcome = self.outcome();
+        let is_first = outcome.file.is_none() && outcome.error.is_none();
+        let error = loaded.as_ref().err().map(ToString::to_string);
+        if right.is_some() {
+            warn!(error, "a part of Prometheus' configuration cannot be used, the other files are in force");
+        } else if error.is_some() && error != outcome.error {
+            warn!(error, "Prometheus' configuration cannot be used, the old one stays in force");
+        }
+        outcome.stamps = stamps;
+        outcome.error.clone_from(&error);
+        let usable = loaded.ok().or(right);
+        // The objects have waited for the first try, also if it fails.
+        if usable.is_some() || is_first {
+            outcome.file = usable.map(Arc::new).or(outcome.file.take());
+            self.publish(&outcome);
+        }
         error.map_or(Ok(()), |error| Err(NotLoaded(error)))
     }
 
-    /// Loads the configuration, and again whenever one of its files changes.
+    /// Loads the configuration, and again whenever one of its files or objects changes.
     pub async fn follow(&self) {
+        let objects = async {
+            if let Some(source) = &self.kubernetes {
+                operator::follow(source, |update| self.update_objects(update)).await;
+            }
+        };
+        tokio::join!(self.follow_file(), objects);
+    }
+
+    fn update_objects(&self, Update { loaded, error }: Update) {
+        let mut outcome = self.outcome();
+        if error.is_some() && error != outcome.objects_error {
+            warn!(error, "the Kubernetes objects cannot be used, the last good ones stay in force");
+        }
+        let is_first = outcome.objects.is_none() && outcome.objects_error.is_none();
+        outcome.objects_error = error;
+        let changed = loaded.filter(|loaded| outcome.objects.as_deref() != Some(loaded));
+        if changed.is_some() || is_first {
+            outcome.objects = changed.map(Arc::new);
+            self.publish(&outcome);
+        }
+    }
+
+    /// Puts the last good configurations of the sources in force.
+    ///
+    /// Nothing comes into force before each source has answered or failed. Alerts would otherwise begin with only a
+    /// part of their external labels.
+    fn publish(&self, outcome: &Outcome) {
+        let awaits_file = self.path.is_some() && outcome.file.is_none() && outcome.error.is_none();
+        let awaits_objects = self.kubernetes.is_some() && outcome.objects.is_none() && outcome.objects_error.is_none();
+        let loaded = match (&outcome.file, &outcome.objects) {
+            _ if awaits_file || awaits_objects => return,
+            (None, None) => return,
+            (Some(only), None) | (None, Some(only)) => only.clone(),
+            (Some(file), Some(objects)) => Arc::new(Loaded::clone(file).merge(Loaded::clone(objects))),
+        };
+        let (files, jobs) = (loaded.rule_files.len(), loaded.config.scrape_configs.len());
+        info!(files, jobs, "Prometheus' configuration is in force");
+        let before = self.current.send_replace(loaded.clone());
+        for notice in loaded.notices.iter().filter(|notice| !before.notices.contains(notice)) {
+            info!(notice, "a part of Prometheus' configuration has no effect");
+        }
+        for (job, reason) in loaded.unsupported.iter().filter(|part| !before.unsupported.contains(part)) {
+            warn!(job, reason, "a part of Prometheus' configuration cannot run here");
+        }
+    }
+
+    async fn follow_file(&self) {
         let Some(path) = self.path.clone() else { return };
         // The error is logged, and kept for clients.
         drop(self.reload().await);
@@ -128,7 +176,7 @@ impl Configuration {
         looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             looks.tick().await;
-            let (path, loaded) = (path.clone(), self.current.borrow().clone());
+            let (path, loaded) = (path.clone(), self.outcome().file.clone().unwrap_or_default());
             let now = tokio::task::spawn_blocking(move || stamps(&path, &loaded)).await;
             if now.is_ok_and(|now| now != self.outcome().stamps) {
                 drop(self.reload().await);

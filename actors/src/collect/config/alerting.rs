@@ -58,8 +58,6 @@ impl AlertmanagerConfig {
     /// Says why Trine cannot send to these Alertmanagers.
     pub fn reason(&self) -> Option<String> {
         let signature = self.sigv4.0.then(|| "sigv4 is not supported".to_owned());
-        let kubernetes = (!self.discovery.kubernetes_sd_configs.is_empty())
-            .then(|| "kubernetes_sd_configs does not find Alertmanagers yet, use dns_sd_configs".to_owned());
-        signature.or(kubernetes).or_else(|| self.discovery.reason()).or_else(|| self.http.reason())
+        signature.or_else(|| self.discovery.reason()).or_else(|| self.http.reason())
     }
 }

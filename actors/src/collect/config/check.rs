@@ -1,6 +1,7 @@
 //! Checks of Prometheus, in its words, and the settings that follow from others.
 mod discovery;
 mod http;
+mod section;
 
 use std::collections::BTreeMap;
 

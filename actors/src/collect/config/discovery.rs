@@ -216,6 +216,9 @@ section! {
         #[serde(skip_serializing_if = "empty")]
         pub attach_metadata: Option<KubernetesAttach>,
         inline pub http: HttpClientConfig,
+        hidden
+        /// Whether the nodes stand in for the endpoints of the Service `kube-system/kubelet` while it does not exist.
+        pub adds_kubelets: bool,
     }
 }
 

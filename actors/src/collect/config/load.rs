@@ -20,7 +20,7 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 const FILES_MAX: usize = 10_000;
 
 /// A configuration that can come into force.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Loaded {
     /// Every setting has its value, and the jobs of `scrape_config_files` are among the others.
     pub config: PrometheusConfig,

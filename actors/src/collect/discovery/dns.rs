@@ -1,13 +1,14 @@
 //! Targets from DNS records.
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::future::join_all;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::net::NetError;
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
-use tracing::warn;
 
+use super::counters::{DNS_FAILURES, refresh_failures};
 use super::{ADDRESS, Labels, Publisher, TargetGroup, interval};
 use crate::collect::config::discovery::{DnsRecordType, DnsSdConfig};
 use crate::error::chain;
@@ -17,30 +18,34 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(super) async fn run(config: DnsSdConfig, publisher: Publisher) {
     let (mut groups, mut doubted) = (BTreeMap::new(), BTreeSet::new());
+    let failures = refresh_failures("dns", &publisher.job);
     loop {
         // Made anew each time: name servers may have changed, and an answer from a cache may be of the past.
         let resolver = TokioResolver::builder_tokio().and_then(|mut builder| {
             builder.options_mut().cache_size = 0;
             builder.build()
         });
-        match resolver {
+        let error = match resolver {
             Ok(resolver) => look(&resolver, &config, &mut groups, &mut doubted).await,
-            Err(error) => warn!(error = chain(&error), "the name servers of this machine cannot be found"),
-        }
+            Err(error) => Some(format!("find the name servers of this machine: {}", chain(&error))),
+        };
+        failures.fetch_add(error.is_some().into(), Relaxed);
+        publisher.report(error);
         if !groups.is_empty() {
-            publisher.publish(groups.values().cloned().collect());
+            publisher.publish(groups.values().cloned().collect::<Vec<TargetGroup>>());
         }
         tokio::time::sleep(interval(config.refresh_interval)).await;
     }
 }
 
-/// Asks for all names. A name without an answer keeps its last one.
+/// Asks for all names. A name without an answer keeps its last one. Returns the error of the first such name.
 async fn look(
     resolver: &TokioResolver,
     config: &DnsSdConfig,
     groups: &mut BTreeMap<String, TargetGroup>,
     doubted: &mut BTreeSet<String>,
-) {
+) -> Option<String> {
+    let mut first_error = None;
     let ask = async |name: &String| {
         let asked = tokio::time::timeout(PATIENCE, ask(resolver, name, config)).await;
         (name.clone(), asked.unwrap_or(Err(NetError::Timeout)))
@@ -57,9 +62,13 @@ async fn look(
                 doubted.remove(&name);
                 groups.insert(name, group);
             }
-            Err(error) => warn!(name, error = chain(&error), "a DNS name has no answer, its last one counts"),
+            Err(error) => {
+                DNS_FAILURES.fetch_add(1, Relaxed);
+                first_error.get_or_insert_with(|| format!("look up {name}: {}", chain(&error)));
+            }
         }
     }
+    first_error
 }
 
 async fn ask(resolver: &TokioResolver, name: &str, config: &DnsSdConfig) -> Result<TargetGroup, NetError> {

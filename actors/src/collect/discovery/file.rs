@@ -3,10 +3,11 @@ use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use tracing::warn;
-
+use super::counters::FILE_ERRORS;
 use super::list::{self, ListError};
 use super::{Publisher, TargetGroup, interval};
 use crate::collect::config::discovery::FileSdConfig;
@@ -37,7 +38,9 @@ type Stamp = (u64, u64, (i64, i64), (i64, i64));
 #[derive(Default)]
 struct Known {
     stamp: Option<Stamp>,
-    groups: Vec<TargetGroup>,
+    groups: Vec<Arc<TargetGroup>>,
+    /// Reason why the present content is not used.
+    error: Option<String>,
 }
 
 type Files = BTreeMap<PathBuf, Known>;
@@ -57,9 +60,11 @@ pub(super) async fn run(config: FileSdConfig, publisher: Publisher) {
         let Ok((result, known)) = looked.await else { return };
         files = known;
         match result {
-            Ok(()) => publisher.publish(files.values().flat_map(|file| file.groups.iter().cloned()).collect()),
-            Err(error) if is_due => warn!(error = chain(&error), "the files with targets cannot be listed"),
-            Err(_) => {}
+            Ok(()) => {
+                publisher.publish(files.values().flat_map(|file| file.groups.iter().cloned()).collect());
+                publisher.report(files.values().find_map(|file| file.error.clone()));
+            }
+            Err(error) => publisher.report(Some(chain(&error))),
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
@@ -81,14 +86,14 @@ fn look(patterns: &[String], files: &mut Files, reads_all: bool) -> Result<(), F
         if !reads_all && stamp.is_some() && stamp == known.stamp {
             continue;
         }
-        let is_news = known.stamp != stamp;
         known.stamp = stamp;
+        known.error = None;
         match read(&path) {
-            Ok(groups) => known.groups = groups,
-            Err(error) if is_news => {
-                warn!(path = %path.display(), error = chain(&error), "a file with targets keeps its last good content");
+            Ok(groups) => known.groups = groups.into_iter().map(Arc::new).collect(),
+            Err(error) => {
+                FILE_ERRORS.fetch_add(1, Relaxed);
+                known.error = Some(format!("{}: {}", path.display(), chain(&error)));
             }
-            Err(_) => {}
         }
     }
     Ok(())
@@ -117,7 +122,7 @@ mod tests {
 
     fn addresses(files: &Files) -> Vec<String> {
         let groups = files.values().flat_map(|file| &file.groups);
-        groups.flat_map(TargetGroup::targets).map(|labels| labels[super::super::ADDRESS].clone()).collect()
+        groups.flat_map(|group| group.targets()).map(|labels| labels[super::super::ADDRESS].clone()).collect()
     }
 
     #[test]

@@ -1,11 +1,12 @@
 //! Targets from HTTP servers that list them in JSON.
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderValue, Request, StatusCode, Uri};
-use tracing::warn;
 
+use super::counters::{HTTP_FAILURES, refresh_failures};
 use super::list::{self, ListError};
 use super::{Publisher, TargetGroup, interval};
 use crate::collect::config::discovery::HttpSdConfig;
@@ -26,21 +27,28 @@ enum UrlError {
     Type(Option<HeaderValue>),
     #[error(transparent)]
     List(#[from] ListError),
+    #[error("the process is stopping")]
+    Stopping(#[from] tokio::task::JoinError),
 }
 
 pub(super) async fn run(config: HttpSdConfig, publisher: Publisher) {
     let every = interval(config.refresh_interval);
     let (client, uri) = match (HttpClient::new(&config.http), config.url.parse::<Uri>()) {
         (Ok(client), Ok(uri)) => (client, uri),
-        (Err(error), _) => return warn!(error = chain(&error), "http_sd_configs: the settings cannot be used"),
-        (_, Err(error)) => return warn!(error = chain(&error), "http_sd_configs: the URL cannot be used"),
+        (Err(error), _) => return publisher.report(Some(chain(&error))),
+        (_, Err(error)) => return publisher.report(Some(format!("the URL cannot be used: {error}"))),
     };
+    let failures = refresh_failures("http", &publisher.job);
     loop {
         match ask(&client, &uri, &config.url, every).await {
-            Ok(groups) => publisher.publish(groups),
+            Ok(groups) => {
+                publisher.publish(groups);
+                publisher.report(None);
+            }
             Err(error) => {
-                let host = uri.host();
-                warn!(host, error = chain(&error), "a server with targets does not answer, its last answer counts");
+                failures.fetch_add(1, Relaxed);
+                HTTP_FAILURES.fetch_add(1, Relaxed);
+                publisher.report(Some(format!("ask {}: {}", uri.host().unwrap_or_default(), chain(&error))));
             }
         }
         tokio::time::sleep(every).await;
@@ -61,5 +69,6 @@ async fn ask(client: &HttpClient, uri: &Uri, url: &str, every: Duration) -> Resu
     if !media.trim().eq_ignore_ascii_case("application/json") {
         return Err(UrlError::Type(kind.cloned()));
     }
-    Ok(list::json(answer.body(), url, (LABEL, url))?)
+    let url = url.to_owned();
+    Ok(tokio::task::spawn_blocking(move || list::json(answer.body(), &url, (LABEL, &url))).await??)
 }

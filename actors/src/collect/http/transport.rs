@@ -6,6 +6,7 @@ use bytes::Bytes;
 use http::header::PROXY_AUTHORIZATION;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -55,15 +56,17 @@ impl Transport {
         request: Request<Bytes>,
         bytes_max: usize,
     ) -> Result<Response<Bytes>, HttpError> {
+        collect(self.open(request).await?, bytes_max).await
+    }
+
+    /// Sends a request and waits for the head of the answer.
+    pub(super) async fn open(&self, request: Request<Bytes>) -> Result<Response<Incoming>, HttpError> {
         let connections = self.connections().await?;
         let mut request = request.map(Full::new);
         if let Some(authorization) = self.proxies.authorization(request.uri()) {
             request.headers_mut().insert(PROXY_AUTHORIZATION, authorization);
         }
-        let (head, body) = connections.request(request).await?.into_parts();
-        let body = Limited::new(body, bytes_max).collect().await;
-        let body = body.map_err(|source| HttpError::Answer { bytes_max, source })?;
-        Ok(Response::from_parts(head, body.to_bytes()))
+        Ok(connections.request(request).await?)
     }
 
     /// Connections with the certificates that the files have now.
@@ -96,4 +99,12 @@ impl Transport {
         client.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE).pool_max_idle_per_host(IDLE_MAX);
         Ok(client.build(connector.enable_http1().wrap_connector(route)))
     }
+}
+
+/// Reads the body of an answer, which has at most `bytes_max` bytes.
+pub(super) async fn collect(answer: Response<Incoming>, bytes_max: usize) -> Result<Response<Bytes>, HttpError> {
+    let (head, body) = answer.into_parts();
+    let body = Limited::new(body, bytes_max).collect().await;
+    let body = body.map_err(|source| HttpError::Answer { bytes_max, source })?;
+    Ok(Response::from_parts(head, body.to_bytes()))
 }
