@@ -8,6 +8,8 @@ use trine_raft::OwnCertificate;
 use trine_store::model::Signal;
 use trine_store::shard::CompactionPolicy;
 
+use crate::collect::live::OperatorSource;
+
 /// Everything that [`crate::Cluster::start`] needs.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
@@ -114,6 +116,8 @@ pub struct Retention {
 pub struct RulerConfig {
     /// Path of Prometheus' configuration file.
     pub config_file: Option<PathBuf>,
+    /// The `Prometheus` object in Kubernetes whose monitors and rules run, too.
+    pub operator: Option<OperatorSource>,
     /// Tenant of the rules in files, of their results, and of the targets that name no other.
     pub tenant: String,
     /// URL under which people reach Prometheus' pages; links in alerts lead there.

@@ -142,7 +142,11 @@ impl Ruler {
             spreader,
             places: Places::new(context.config.pool_threads.max(2)),
             past_places: Arc::new(Semaphore::new(past::AT_ONCE)),
-            configuration: Configuration::new(config.config_file.clone()),
+            configuration: config
+                .operator
+                .iter()
+                .cloned()
+                .fold(Configuration::new(config.config_file.clone()), Configuration::with_kubernetes),
             notifier: Notifier::new(QueueLimits::default()),
             wanted: ArcSwap::default(),
             shown: Mutex::default(),

@@ -91,7 +91,8 @@ impl Rules for ClusterBackend {
 
     /// `trine export` reads the external labels from this text.
     fn configuration(&self) -> String {
-        if self.cluster.ruler_config().config_file.is_some() {
+        let sources = self.cluster.ruler_config();
+        if sources.config_file.is_some() || sources.operator.is_some() {
             let loaded = self.cluster.prometheus().subscribe().borrow().clone();
             let mut config = loaded.config.clone();
             // Remote read and federation add these.

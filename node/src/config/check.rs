@@ -57,10 +57,14 @@ impl Config {
             ("receiver_tenants.zipkin", zipkin),
             ("receiver_tenants.syslog_tcp", syslog_tcp),
             ("receiver_tenants.syslog_udp", syslog_udp),
+            ("prometheus.tenant", &self.prometheus.tenant),
         ] {
             if let Err(error) = check_name(tenant) {
                 return bad(key, error.to_string());
             }
+        }
+        if self.operator().is_some_and(|source| source.namespace_and_name().is_none()) {
+            return bad("prometheus.object", format!("{:?} must be NAMESPACE/NAME", self.prometheus.object));
         }
         if self.node.name.is_empty() || self.node.name.len() > 200 || self.node.name.contains(char::is_whitespace) {
             return bad("node.name", format!("{:?} must have 1 to 200 characters and no spaces", self.node.name));

@@ -426,10 +426,15 @@ pub(crate) struct MetricsConfig {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct PrometheusSection {
-    /// Path of a `prometheus.yml`. The cluster evaluates its rules and sends alerts to its Alertmanagers. A changed file comes
-    /// into force by itself. All nodes need the same file.
+    /// Path of a `prometheus.yml`. The cluster scrapes its jobs, evaluates its rules and sends alerts to its Alertmanagers. A
+    /// changed file comes into force by itself. All nodes need the same file.
     pub(crate) config_file: String,
-    /// Tenant of the rules in files, and of their results.
+    /// Namespace and name of a `Prometheus` object in Kubernetes, such as `monitoring/k8s`. The monitors and rules that it
+    /// selects run, too.
+    pub(crate) object: String,
+    /// Path of a kubeconfig for `object` [default: the service account of this pod].
+    pub(crate) kubeconfig_file: String,
+    /// Tenant of scraped samples, of the rules in files and objects, and of their results.
     pub(crate) tenant: String,
     /// URL of Prometheus' pages, to which the links of alerts lead [default: this node's address].
     pub(crate) external_url: String,
@@ -437,7 +442,8 @@ pub(crate) struct PrometheusSection {
 
 impl Default for PrometheusSection {
     fn default() -> Self {
-        Self { config_file: String::new(), tenant: "default".into(), external_url: String::new() }
+        let (config_file, object, kubeconfig_file, external_url) = Default::default();
+        Self { config_file, object, kubeconfig_file, tenant: "default".into(), external_url }
     }
 }
 

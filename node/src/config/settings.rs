@@ -1,9 +1,10 @@
 //! What the configuration is to the layers below: each takes the settings that it defines.
+use trine_actors::collect::live::OperatorSource;
 use trine_actors::{ClusterConfig, Retention, RulerClock, RulerConfig};
 use trine_api::{ApiConfig, HaConfig, OtlpConfig};
 use trine_store::shard::CompactionPolicy;
 
-use super::sections::RetentionConfig;
+use super::sections::{PrometheusSection, RetentionConfig};
 use super::{CompactionConfig, Config, address};
 use crate::error::{Error, io};
 
@@ -21,6 +22,13 @@ impl CompactionConfig {
 }
 
 impl Config {
+    /// The `Prometheus` object in Kubernetes, if one is named.
+    pub(super) fn operator(&self) -> Option<OperatorSource> {
+        let PrometheusSection { object, kubeconfig_file, .. } = &self.prometheus;
+        let kubeconfig_file = (!kubeconfig_file.is_empty()).then(|| kubeconfig_file.into());
+        (!object.is_empty()).then(|| OperatorSource { prometheus: object.clone(), kubeconfig_file })
+    }
+
     fn retention(&self) -> Retention {
         let RetentionConfig { tenants_s, bytes, metrics_bytes, logs_bytes, traces_bytes } = &self.retention;
         Retention {
@@ -76,6 +84,7 @@ impl Config {
                     // Clients tell rule files by their absolute paths.
                     path => Some(std::path::absolute(path).map_err(io(format!("find {path}")))?),
                 },
+                operator: self.operator(),
                 tenant: self.prometheus.tenant.clone(),
                 external_url: self.prometheus.external_url.clone(),
                 clock: RulerClock::System,
