@@ -2,6 +2,7 @@
 //!
 //! The page loads nothing else, asks no other node, and changes nothing.
 mod graph;
+mod targets;
 
 use std::fmt::Write;
 
@@ -35,6 +36,7 @@ const RECEIVERS: &[Line] = &[
 const PAGES: &[Line] = &[
     ("Readiness of this node", "/ready"),
     ("Metrics of this node", "/metrics"),
+    ("Scrape targets", "/targets"),
     ("Cluster", "/admin/v1/cluster"),
     ("Nodes", "/admin/v1/nodes"),
     ("Shards", "/admin/v1/shards"),
@@ -59,7 +61,7 @@ code{font:.9rem ui-monospace,monospace;overflow-wrap:anywhere}a{color:var(--link
 .state{border-left:.35rem solid var(--good)}.state.bad{border-color:var(--bad)}";
 
 pub(crate) fn routes() -> Router<Api> {
-    Router::new().route("/", get(home)).route("/graph", get(graph::graph))
+    Router::new().route("/", get(home)).route("/graph", get(graph::graph)).route("/targets", get(targets::targets))
 }
 
 async fn home(State(api): State<Api>, request: Request) -> Response {

@@ -26,6 +26,7 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, watch};
 use tokio::task::AbortHandle;
+use tokio::time::Instant;
 use tracing::warn;
 
 pub use self::counts::CountRow;
@@ -38,6 +39,7 @@ use self::listing::{Lister, Listing};
 pub use self::memory::{Held, Memory};
 pub use self::samples::{Item, Samples};
 pub use self::target::Target;
+use self::times::Unscheduled;
 use self::writer::Writer;
 use super::config::Loaded;
 use crate::error::chain;
@@ -46,8 +48,8 @@ use crate::error::chain;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Memory of a target besides its series: task, labels and connection.
 const TARGET_BYTES: u64 = 16 << 10;
-/// Scrapes outside of their scheduled times that run at once. A new owner has many of them.
-const UNSCHEDULED_AT_ONCE: usize = 32;
+/// Interval at which targets without room in memory are tried again.
+const REFUSED_PAUSE: Duration = Duration::from_secs(5);
 /// Queries for the series of single targets that run at once.
 const QUERIES_AT_ONCE: usize = 2;
 
@@ -59,7 +61,7 @@ pub struct Scraper<G> {
     memory: Memory,
     counts: Counts,
     writer: Writer,
-    unscheduled: Semaphore,
+    unscheduled: Unscheduled,
     queries: Semaphore,
     pools: Mutex<BTreeMap<String, Pool>>,
 }
@@ -70,6 +72,7 @@ struct Pool {
     lister: Lister,
     /// The listing and the leaderships that `running` follows.
     settled: (Arc<Listing>, Terms),
+    settled_at: Instant,
     running: HashMap<u64, Running>,
     /// Targets of this node that have no room in its memory.
     refused: usize,
@@ -103,7 +106,7 @@ impl<G: Ground> Scraper<G> {
             memory: Memory::new(memory_bytes),
             counts: Counts::default(),
             writer: Writer::default(),
-            unscheduled: Semaphore::new(UNSCHEDULED_AT_ONCE),
+            unscheduled: Unscheduled::default(),
             queries: Semaphore::new(QUERIES_AT_ONCE),
             pools: Mutex::default(),
         }
@@ -165,7 +168,8 @@ impl<G: Ground> Scraper<G> {
     /// Starts and ends the scraping of targets, so that this node scrapes those of a pool that it owns.
     fn settle(self: &Arc<Self>, pool: &mut Pool, terms: &Terms, pasts: &Arc<Pasts>) {
         let Some(listing) = pool.lister.listing() else { return };
-        if Arc::ptr_eq(&listing, &pool.settled.0) && *terms == pool.settled.1 {
+        let tries_again = pool.refused > 0 && pool.settled_at.elapsed() >= REFUSED_PAUSE;
+        if Arc::ptr_eq(&listing, &pool.settled.0) && *terms == pool.settled.1 && !tries_again {
             return;
         }
         let mut before = std::mem::take(&mut pool.running);
@@ -179,11 +183,11 @@ impl<G: Ground> Scraper<G> {
             let running = match known.filter(goes_on) {
                 Some(known) => known,
                 None => {
-                    let Ok(target) = Target::new(&pool.job, &discovered()) else { continue };
-                    let Ok(held) = self.memory.hold(TARGET_BYTES) else {
+                    let Some(held) = self.memory.hold_spare(TARGET_BYTES) else {
                         pool.refused += 1;
                         continue;
                     };
+                    let Ok(target) = Target::new(&pool.job, &discovered()) else { continue };
                     let owned = Arc::new(Owned::new(pool.job.clone(), target, (shard, term)));
                     pasts.expect(&owned.target);
                     let drive = Drive::new(self.clone(), owned.clone(), held);
@@ -196,8 +200,16 @@ impl<G: Ground> Scraper<G> {
             let (job, targets) = (&pool.job.config.job_name, pool.refused);
             warn!(job, targets, "targets are not scraped for want of memory; raise `node.memory_bytes` or add nodes");
         }
+        // A source that has not answered yet may still have the targets of the job's earlier version.
+        let may_return = |Running { owned, .. }: &Running| {
+            !listing.found.is_complete()
+                && !Arc::ptr_eq(&owned.job, &pool.job)
+                && terms.get(&owned.lead.0) == Some(&owned.lead.1)
+        };
+        let kept: Vec<_> = before.extract_if(|_, running| may_return(running)).collect();
+        pool.running.extend(kept);
         before.into_values().for_each(Running::end_as_gone);
-        pool.settled = (listing, terms.clone());
+        (pool.settled, pool.settled_at) = ((listing, terms.clone()), Instant::now());
     }
 
     fn pools(&self) -> MutexGuard<'_, BTreeMap<String, Pool>> {
@@ -209,7 +221,14 @@ impl Pool {
     /// The targets of the job's earlier version go on until the new one has found its own.
     fn new(job: Arc<Job>, before: Option<Self>) -> Self {
         let (lister, running) = before.map(|pool| (Some(pool.lister), pool.running)).unwrap_or_default();
-        Self { lister: Lister::start(job.clone(), lister), job, settled: Default::default(), running, refused: 0 }
+        Self {
+            lister: Lister::start(job.clone(), lister),
+            job,
+            settled: Default::default(),
+            settled_at: Instant::now(),
+            running,
+            refused: 0,
+        }
     }
 }
 

@@ -40,6 +40,7 @@ pub const RULES: &[(&str, Rule, Family)] = {
         ("/loki/api/v1/status/buildinfo", R::Open, F::Loki),
         ("/", R::AllTenants, F::Admin),
         ("/graph", R::AllTenants, F::Admin),
+        ("/targets", R::AllTenants, F::Admin),
         ("/metrics", R::AllTenants, F::RemoteWrite),
         ("/admin/v1/*", R::Admin, F::Admin),
         ("/-/*", R::Admin, F::RemoteWrite),

@@ -73,7 +73,7 @@ async fn a_job_that_cannot_run_is_shown_with_its_reason() {
     let client = Client::new();
     let unsupported = vec![("cloud".to_owned(), "discovery of kind ec2".to_owned())];
     *client.cluster.troubles.lock().unwrap() = Troubles { unsupported, ..Troubles::default() };
-    for path in ["/", "/api/v1/notifications", "/api/v1/targets"] {
+    for path in ["/", "/api/v1/notifications", "/api/v1/targets", "/targets"] {
         let text = client.get_with(path, &[("accept", "text/html")]).await.text();
         assert!(text.contains("cloud of Prometheus") && text.contains("of kind ec2"), "{path}: {text}");
     }

@@ -50,7 +50,7 @@ impl Classic {
         if last.is_none_or(|(le, _)| le.is_finite()) {
             self.buckets.push((f64::INFINITY, count));
         }
-        self.check(count).map_err(ParseError)?;
+        self.check(count)?;
 
         let custom_values = self.buckets.iter().map(|(le, _)| *le).filter(|le| le.is_finite()).collect();
         let mut native = HistogramMessage { schema: CUSTOM, sum: self.sum, custom_values, ..Default::default() };
@@ -71,26 +71,30 @@ impl Classic {
     }
 
     /// Checks that the sorted buckets rise to `count`.
-    fn check(&self, count: f64) -> Result<(), String> {
+    fn check(&self, count: f64) -> Result<(), ParseError> {
         if count < 0.0 {
-            return Err(format!("count must be non-negative: count={}", general(count)));
+            return Err(ParseError(format!("count must be non-negative: count={}", general(count))));
         }
         let mut below = 0.0;
         for &(le, cumulative) in &self.buckets {
             if cumulative < 0.0 {
-                return Err(format!(
+                return Err(ParseError(format!(
                     "bucket count must be non-negative: le={}, count={}",
                     general(le),
                     general(cumulative)
-                ));
+                )));
             }
             if cumulative < below {
-                return Err(format!("count is not cumulative: {} < {}", general(cumulative), general(below)));
+                return Err(ParseError(format!(
+                    "count is not cumulative: {} < {}",
+                    general(cumulative),
+                    general(below)
+                )));
             }
             below = cumulative;
         }
         if below != count {
-            return Err(format!("count mismatch: count={count} != le=+Inf count={}", general(below)));
+            return Err(ParseError(format!("count mismatch: count={count} != le=+Inf count={}", general(below))));
         }
         Ok(())
     }

@@ -40,7 +40,7 @@ pub(super) fn bucket_limit_error() -> ParseError {
 /// Checks an exponential histogram of the family `name`, drops its empty buckets, and lowers too fine a schema.
 pub(super) fn normalise(histogram: &mut HistogramMessage, name: &str) -> Result<(), ParseError> {
     check_lengths(histogram).map_err(|why| ParseError(format!("histogram {}: {why}", quote(name.as_bytes()))))?;
-    check(histogram).map_err(ParseError)?;
+    check(histogram)?;
     coarsen(histogram, (histogram.schema - SCHEMA_MAX).max(0).cast_unsigned());
     Ok(())
 }
@@ -82,34 +82,37 @@ fn buckets_count(histogram: &HistogramMessage) -> usize {
     sides(histogram).iter().map(|side| side.deltas.len() + side.counts.len()).sum()
 }
 
-fn check_lengths(histogram: &HistogramMessage) -> Result<(), String> {
+fn check_lengths(histogram: &HistogramMessage) -> Result<(), ParseError> {
     for Side { name, spans, deltas, counts } in sides(histogram) {
         let needed: u64 = spans.iter().map(|span| u64::from(span.length)).sum();
         let found = deltas.len() + counts.len();
         if needed != found as u64 {
-            return Err(format!("{name} side: spans require {needed} buckets, have {found}"));
+            return Err(ParseError(format!("{name} side: spans require {needed} buckets, have {found}")));
         }
     }
     Ok(())
 }
 
-fn check(histogram: &HistogramMessage) -> Result<(), String> {
+fn check(histogram: &HistogramMessage) -> Result<(), ParseError> {
     if !(SCHEMA_MIN..=SCHEMA_RESERVED_MAX).contains(&histogram.schema) {
-        return Err(format!(
+        return Err(ParseError(format!(
             "histogram has an invalid schema, which must be between {SCHEMA_MIN} and {SCHEMA_MAX} for exponential \
              buckets, or {CUSTOM} for custom buckets, got schema {}",
             histogram.schema
-        ));
+        )));
     }
     let mut found = i128::from(histogram.zero_count_int.unwrap_or(0));
     for side in sides(histogram) {
-        found += check_side(&side).map_err(|why| format!("{} side: {why}", side.name))?;
+        found += check_side(&side).map_err(|why| ParseError(format!("{} side: {why}", side.name)))?;
     }
     if let Some(zero) = histogram.zero_count_float.filter(|zero| *zero < 0.0) {
-        return Err(format!("zero bucket has observation count of {}: {NEGATIVE_BUCKET}", general(zero)));
+        return Err(ParseError(format!("zero bucket has observation count of {}: {NEGATIVE_BUCKET}", general(zero))));
     }
     if let Some(count) = histogram.count_float.filter(|count| *count < 0.0) {
-        return Err(format!("observation count is  {}: histogram's observation count is negative", general(count)));
+        return Err(ParseError(format!(
+            "observation count is  {}: histogram's observation count is negative",
+            general(count)
+        )));
     }
     let Some(count) = histogram.count_int.map(i128::from) else { return Ok(()) };
     // An observation of NaN is counted, but lies in no bucket.
@@ -118,25 +121,25 @@ fn check(histogram: &HistogramMessage) -> Result<(), String> {
         false if found != count => "equal the number of observations found in the buckets (in absence of NaN)",
         _ => return Ok(()),
     };
-    Err(format!(
+    Err(ParseError(format!(
         "{found} observations found in buckets, but the Count field is {count}: \
          histogram's observation count should {rule}"
-    ))
+    )))
 }
 
 /// Returns the observations in integer buckets.
-fn check_side(side: &Side<'_>) -> Result<i128, String> {
+fn check_side(side: &Side<'_>) -> Result<i128, ParseError> {
     if let Some((number, span)) = (1..).zip(side.spans).skip(1).find(|(_, span)| span.offset < 0) {
         let offset = span.offset;
-        return Err(format!(
+        return Err(ParseError(format!(
             "span number {number} with offset {offset}: histogram has a span whose offset is negative"
-        ));
+        )));
     }
     if let Some(index) = indexes(side.spans).find(|index| index.abs() > INDEX_MAX) {
-        return Err(format!("bucket index {index} is out of range"));
+        return Err(ParseError(format!("bucket index {index} is out of range")));
     }
     let negative = |number: usize, count: String| {
-        format!("bucket number {number} has observation count of {count}: {NEGATIVE_BUCKET}")
+        ParseError(format!("bucket number {number} has observation count of {count}: {NEGATIVE_BUCKET}"))
     };
     if let Some((number, count)) = (1..).zip(side.counts).find(|(_, count)| **count < 0.0) {
         return Err(negative(number, general(*count)));
@@ -149,7 +152,8 @@ fn check_side(side: &Side<'_>) -> Result<i128, String> {
             return Err(negative(number, count.to_string()));
         }
         // All buckets may become one at a lower resolution.
-        total = total.checked_add(count).ok_or("the sum of the buckets is out of range")?;
+        total =
+            total.checked_add(count).ok_or_else(|| ParseError("the sum of the buckets is out of range".to_owned()))?;
     }
     Ok(total.into())
 }

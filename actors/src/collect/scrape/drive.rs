@@ -34,6 +34,9 @@ const UNCONFIRMED_PAUSE: Duration = Duration::from_millis(200);
 /// Longest wait for the series of the last owner.
 const INHERIT_PATIENCE: Duration = Duration::from_secs(2);
 
+/// Queries for the newer samples of a target that is gone. Without an answer its series end with the lookback period.
+const END_ATTEMPTS: usize = 3;
+
 /// A target of this node.
 pub(super) struct Owned {
     pub(super) job: Arc<Job>,
@@ -67,15 +70,15 @@ pub(super) struct Pasts {
     tenants: Mutex<HashMap<Arc<str>, Arc<OnceCell<Past>>>>,
 }
 
-/// Unix ms of the last scrape, by the labels of the target.
-type Past = HashMap<Labels, i64>;
+/// Unix ms of the last scrape, by the labels of the target. `None` if the store has not answered.
+type Past = Option<HashMap<Labels, i64>>;
 
 impl Pasts {
     pub(super) fn expect(&self, target: &Target) {
         self.interval_ms.fetch_max(target.times.interval_ms, Ordering::Relaxed);
     }
 
-    /// The time of the target's last scrape.
+    /// The time of the target's last scrape. Without an answer it is taken to be its last scheduled time.
     async fn of(&self, ground: &impl Ground, target: &Target) -> Option<i64> {
         let cell = {
             let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);
@@ -87,7 +90,10 @@ impl Pasts {
             let from_ms = asked_ms - AHEAD_MS - 2 * self.interval_ms.load(Ordering::Relaxed);
             ground.last_scrapes(&target.tenant, (from_ms, asked_ms + AHEAD_MS)).await
         };
-        cell.get_or_init(ask).await.get(&target.labels).copied()
+        match cell.get_or_init(ask).await {
+            Some(past) => past.get(&target.labels).copied(),
+            None => Some(target.times.last(ground.now_ms())),
+        }
     }
 }
 
@@ -123,13 +129,12 @@ impl<G: Ground> Drive<G> {
         loop {
             let now_ms = ground.now_ms();
             let due_ms = times.due(self.last_ms.filter(|last_ms| *last_ms < now_ms + AHEAD_MS), now_ms);
-            let place = if due_ms < now_ms { scraper.unscheduled.acquire().await.ok() } else { None };
+            let due_ms = if due_ms < now_ms { scraper.unscheduled.take(now_ms, times.next(now_ms)) } else { due_ms };
             ground.reach(due_ms - CHECK_BEFORE_MS).await;
             let leads = || scraper.writer.leads(ground, owned.lead);
             // The second check is for a node that has slept meanwhile.
             if !leads().await || !ground.reach(due_ms).then(|()| leads()).await || !self.scrape().await {
                 // No other node owns the target in this term, so the history stays true.
-                drop(place);
                 tokio::time::sleep(UNCONFIRMED_PAUSE).await;
             }
         }
@@ -172,6 +177,7 @@ impl<G: Ground> Drive<G> {
         let is_large = body.as_ref().is_ok_and(|body| body.bytes.len() > INLINE_BYTES_MAX);
         let (policy, reader) = (ground.policy(&target.tenant), owned.clone());
         let mut known = self.known.take().unwrap_or_else(|| Known::new(job, target, memory));
+        let stored = known.stored();
         let read = move || (known.read((&reader.job, &reader.target, &policy), body, time_ms), known);
         let read = if is_large { tokio::task::spawn_blocking(read).await } else { Ok(read()) };
         let Ok((mut scrape, known)) = read else { return false };
@@ -184,6 +190,7 @@ impl<G: Ground> Drive<G> {
         let before_ms = self.last_ms.replace(time_ms);
         if !open.store(owned.lead, target.tenant.clone(), samples, target.times.next(time_ms)).await {
             self.last_ms = before_ms;
+            self.known.iter_mut().for_each(|known| known.go_back(&stored));
             return false;
         }
         let error = failure.map(|failure| failure.to_string());
@@ -193,27 +200,40 @@ impl<G: Ground> Drive<G> {
     }
 
     /// Marks the series of a target that is gone as stale, unless another target goes on with them.
-    async fn end(self) {
-        let (Scraper { ground, queries, writer, .. }, Owned { target, lead, .. }) = (&*self.scraper, &*self.owned);
-        let (Some(known), Some(last_ms)) = (self.known, self.last_ms) else { return };
+    async fn end(mut self) {
+        let (Some(known), Some(last_ms)) = (self.known.take(), self.last_ms) else { return };
+        let (Scraper { ground, writer, .. }, Owned { target, lead, .. }) = (&*self.scraper, &*self.owned);
         let mut markers = known.markers(target, target.times.next(last_ms));
         drop(known);
         ground.reach(ground.now_ms() + 2 * target.times.interval_ms).await;
-        let mut common: Vec<(&str, &str)> = target.labels.iter().collect();
-        markers.for_each(|_, key, _, _| {
-            common.retain(|pair| LabelsIter::over(key).any(|other| other == *pair));
+        // Series may lack labels of their target, as with `honor_labels`. They are looked for by those that they all have.
+        let (mut common, mut have_all): (Vec<(&str, &str)>, _) = (target.labels.iter().collect(), HashSet::new());
+        markers.for_each(|hash, key, _, _| {
+            let has = |pair: &(&str, &str)| LabelsIter::over(key).any(|other| other == *pair);
+            have_all.extend(target.labels.iter().all(|pair| has(&pair)).then_some(hash));
+            common.retain(has);
         });
-        let Some(common) = Labels::from_pairs(common).ok().filter(|labels| !labels.is_empty()) else { return };
-        let place = queries.acquire().await;
-        let Some(newer) = ground.series(&target.tenant, &common, (last_ms, ground.now_ms() + AHEAD_MS)).await else {
-            return;
-        };
-        drop(place);
-        let newer: HashSet<u64> = newer.iter().map(|labels| key_hash(&target.tenant, labels.as_bytes())).collect();
-        markers.others.retain(|(line, ..)| !newer.contains(&line.hash));
+        let asked = Labels::from_pairs(common).ok().filter(|labels| !labels.is_empty());
+        let Some(newer) = self.series_after(asked.as_ref().unwrap_or(&target.labels), last_ms).await else { return };
+        let is_checked = |hash: &u64| asked.is_some() || have_all.contains(hash);
+        markers.others.retain(|(line, ..)| is_checked(&line.hash) && !newer.contains(&line.hash));
         if !markers.others.is_empty() {
             writer.open().store(*lead, target.tenant.clone(), markers, target.times.next(ground.now_ms())).await;
         }
+    }
+
+    /// Hashes of the series with some labels that have a sample after a time.
+    async fn series_after(&self, labels: &Labels, last_ms: i64) -> Option<HashSet<u64>> {
+        let (Scraper { ground, queries, .. }, tenant) = (&*self.scraper, &self.owned.target.tenant);
+        for _ in 0..END_ATTEMPTS {
+            let place = queries.acquire().await;
+            if let Some(found) = ground.series(tenant, labels, (last_ms, ground.now_ms() + AHEAD_MS)).await {
+                return Some(found.iter().map(|labels| key_hash(tenant, labels.as_bytes())).collect());
+            }
+            drop(place);
+            tokio::time::sleep(INHERIT_PATIENCE).await;
+        }
+        None
     }
 }
 

@@ -99,7 +99,7 @@ pub async fn fetch(job: &Job, target: &Target, memory: &Memory) -> Result<Body, 
 async fn copy<W: Write>(mut answer: Incoming, to: &mut W, len: impl Fn(&W) -> usize) -> io::Result<()> {
     let mut turn_bytes = INLINE_BYTES_MAX;
     while let Some(frame) = answer.frame().await {
-        let Ok(data) = frame.map_err(io::Error::other)?.into_data() else { continue };
+        let Ok(data) = frame.map_err(broken_answer)?.into_data() else { continue };
         for step in data.chunks(STEP_BYTES) {
             to.write_all(step)?;
             if len(to) > turn_bytes {
@@ -109,6 +109,13 @@ async fn copy<W: Write>(mut answer: Incoming, to: &mut W, len: impl Fn(&W) -> us
         }
     }
     Ok(())
+}
+
+/// Gives an answer that ends before its announced length the words of Prometheus.
+fn broken_answer(error: hyper::Error) -> io::Error {
+    let cause = std::error::Error::source(&error).and_then(|cause| cause.downcast_ref::<io::Error>());
+    let is_cut = cause.is_some_and(|cause| cause.kind() == io::ErrorKind::UnexpectedEof);
+    if is_cut { io::Error::other("unexpected EOF") } else { io::Error::other(error) }
 }
 
 /// A page that grows within its limits.

@@ -48,15 +48,21 @@ pub trait Ground: Send + Sync + 'static {
 
     /// Stores scrapes of one tenant, and tries again until `until_ms`. Returns the number of samples whose series had
     /// another value at their time.
-    fn store(&self, tenant: &Arc<str>, scrapes: Vec<Samples>, until_ms: i64) -> impl Future<Output = u64> + Send;
+    fn store(
+        &self,
+        tenant: &Arc<str>,
+        scrapes: Vec<Samples>,
+        until_ms: i64,
+        memory: &Memory,
+    ) -> impl Future<Output = u64> + Send;
 
     /// Unix ms of the last sample of each series `up` in `from_ms < t <= to_ms`, by its labels without the name.
-    /// Series that have ended or cannot be read are missing.
+    /// Series that have ended are missing. `None` without a complete answer.
     fn last_scrapes(
         &self,
         tenant: &Arc<str>,
         range_ms: (i64, i64),
-    ) -> impl Future<Output = HashMap<Labels, i64>> + Send;
+    ) -> impl Future<Output = Option<HashMap<Labels, i64>>> + Send;
 
     /// The series that have all these labels and a sample in `from_ms < t <= to_ms`. `None` without a complete answer.
     fn series(

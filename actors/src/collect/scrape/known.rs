@@ -74,6 +74,17 @@ impl Known {
         }
     }
 
+    /// The series that are open in the store, before the next scrape changes them.
+    pub(super) fn stored(&self) -> (Arc<[Line]>, bool) {
+        (self.lines.clone(), self.are_ended)
+    }
+
+    /// Forgets a scrape that was not stored, so that the next one has its stale markers and exemplars.
+    pub(super) fn go_back(&mut self, stored: &(Arc<[Line]>, bool)) {
+        (self.lines, self.are_ended) = stored.clone();
+        self.exemplars.clear();
+    }
+
     /// Reads a page. After a failure the scrape has only stale markers.
     pub(super) fn read(
         &mut self,

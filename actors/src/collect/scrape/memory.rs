@@ -35,6 +35,11 @@ impl Memory {
         held.set(bytes).map(|()| held)
     }
 
+    /// The same for bytes that can wait. They leave half of the account to the scrapes that run.
+    pub fn hold_spare(&self, bytes: u64) -> Option<Held> {
+        self.hold(bytes).ok().filter(|_| self.held_bytes() <= self.bytes_max / 2)
+    }
+
     pub fn nothing(&self) -> Held {
         Held { memory: self.clone(), bytes: 0 }
     }
@@ -85,6 +90,7 @@ mod tests {
         let small = memory.hold(25).unwrap();
         large.set(40).unwrap();
         assert_eq!(memory.held_bytes(), 65);
+        assert!(memory.hold_spare(1).is_none());
         drop((large, small));
         assert_eq!(memory.held_bytes(), 0);
     }

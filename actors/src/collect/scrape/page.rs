@@ -18,8 +18,10 @@ use super::target::Target;
 use crate::collect::exposition::{Exemplar, ParseError, Sample, Series, Sink, Value, limit_buckets};
 use crate::collect::relabel::LabelPairs;
 
-/// Memory of a sample until it is stored, with its part and, while the page changes, its line.
-const SAMPLE_BYTES: u64 = 256;
+/// Memory of a line while its page changes.
+const LINE_BYTES: u64 = 64;
+/// Memory of a sample until it is stored, with its part.
+const SAMPLE_BYTES: u64 = 192;
 /// Memory is taken from the account in steps of this size.
 const STEP_BYTES: u64 = 16 << 10;
 /// Most characters of an exemplar's labels, names and values together.
@@ -213,13 +215,14 @@ impl Sink for Page<'_> {
     #[inline]
     fn sample(&mut self, series: &Series<'_>, sample: Sample<'_>) -> Result<(), Failure> {
         self.scraped += 1;
-        self.grow(SAMPLE_BYTES)?;
+        self.grow(LINE_BYTES)?;
         let config = &self.job.config;
         let own_ms = sample.time_ms.filter(|_| config.honor_timestamps);
         let Some(line) = self.line(series, own_ms.is_none() || config.track_timestamps_staleness)? else {
             return Ok(());
         };
         self.kept += 1;
+        self.grow(SAMPLE_BYTES)?;
         let time_ms = own_ms.unwrap_or(self.time_ms);
         let (oldest_ms, newest_ms) = self.policy.times_ms;
         if time_ms < oldest_ms || time_ms > newest_ms {

@@ -29,6 +29,9 @@ fn configuration(path: usize, targets: usize) -> Arc<Loaded> {
     })
 }
 
+/// A promise, and the target for which it does not hold.
+type Broken = (&'static str, Labels);
+
 struct Cluster {
     world: World,
     configured: watch::Sender<Arc<Loaded>>,
@@ -82,7 +85,7 @@ impl Cluster {
 }
 
 /// Returns the first promise that is broken.
-fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
+fn run(seed: u64, bug: Option<Bug>) -> Result<(), Broken> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
         let world = World::new(StdRng::seed_from_u64(seed), bug);
@@ -101,8 +104,8 @@ fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     })
 }
 
-fn check(state: &State) -> Result<(), String> {
-    let require = |holds: bool, what: &str, of: &Labels| if holds { Ok(()) } else { Err(format!("{what}: {of}")) };
+fn check(state: &State) -> Result<(), Broken> {
+    let require = |holds: bool, what, of: &Labels| if holds { Ok(()) } else { Err((what, of.clone())) };
     assert_eq!(state.requests.len(), TARGETS);
     for (target, requests) in &state.requests {
         let of = |name| &state.series[&Labels::from_pairs(target.iter().chain([("__name__", name)])).unwrap()];
@@ -117,7 +120,7 @@ fn check(state: &State) -> Result<(), String> {
         let stored = counts.iter().map(|(_, bits)| &requests[f64::from_bits(**bits) as usize - 1]);
         require(stored.collect::<BTreeSet<_>>().len() == counts.len(), "a time is scraped twice", target)?;
     }
-    if state.conflicts > 0 { Err("a time is scraped twice: two values".to_owned()) } else { Ok(()) }
+    require(state.conflicts == 0, "a time is scraped twice", &Labels::empty())
 }
 
 /// `TRINE_SCRAPE_SEEDS` gives the long form.
@@ -133,6 +136,9 @@ fn a_change_of_owner_shows_in_no_series() {
 #[test]
 fn known_bugs_are_caught() {
     for (bug, broken) in [(Bug::LateMarker, "a hole"), (Bug::SleepingOwner, "twice"), (Bug::LaggingClock, "twice")] {
-        assert!(seeds().any(|seed| run(seed, Some(bug)).is_err_and(|error| error.contains(broken))), "{bug:?}");
+        assert!(
+            seeds().any(|seed| run(seed, Some(bug)).is_err_and(|(promise, _)| promise.contains(broken))),
+            "{bug:?}"
+        );
     }
 }

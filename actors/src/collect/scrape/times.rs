@@ -1,10 +1,13 @@
 //! The scheduled times of a target. They follow from its hash alone, so every owner has the same.
+use std::sync::atomic::{AtomicI64, Ordering};
 
 /// A scrape that begins so shortly after its scheduled time is stamped with that time.
 const TOLERANCE_MS: i64 = 10;
 /// Targets are scraped in bursts with at most this distance, and each burst is stored in one write.
 const BURST_DISTANCE_MS_MAX: i64 = 250;
 const BURSTS_MIN: i64 = 8;
+/// Distance between two scrapes outside of their scheduled times. A new owner has many of them.
+const UNSCHEDULED_DISTANCE_MS: i64 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Times {
@@ -44,11 +47,35 @@ impl Times {
     }
 }
 
+/// Spreads the scrapes that are to begin at once.
+#[derive(Debug, Default)]
+pub(super) struct Unscheduled {
+    latest_ms: AtomicI64,
+}
+
+impl Unscheduled {
+    /// The time for one more. It is `scheduled_ms` if there is none before that.
+    pub(super) fn take(&self, now_ms: i64, scheduled_ms: i64) -> i64 {
+        let after = |latest_ms: i64| now_ms.max(latest_ms + UNSCHEDULED_DISTANCE_MS);
+        let free = |latest_ms| Some(after(latest_ms)).filter(|time_ms| *time_ms < scheduled_ms);
+        self.latest_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, free).map_or(scheduled_ms, after)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[test]
+    fn no_scrape_waits_beyond_its_scheduled_time() {
+        let unscheduled = Unscheduled::default();
+        assert_eq!(
+            [105, 105, 105, 105, 200].map(|scheduled_ms| unscheduled.take(100, scheduled_ms)),
+            [100, 102, 104, 105, 106]
+        );
+    }
 
     #[test]
     fn targets_share_a_few_times_in_each_second() {

@@ -137,9 +137,9 @@ async fn write<G: Ground>(scraper: Arc<Scraper<G>>, scrapes: Vec<Waiting>) {
             *latest_ms = until_ms.max(*latest_ms);
         }
     }
-    let ground = &scraper.ground;
+    let Scraper { ground, memory, .. } = &*scraper;
     let stores = by_tenant
         .into_iter()
-        .map(|(tenant, (all, until_ms))| async move { ground.store(&tenant, all, until_ms).await });
+        .map(|(tenant, (all, until_ms))| async move { ground.store(&tenant, all, until_ms, memory).await });
     scraper.counts.duplicates(futures::future::join_all(stores).await.into_iter().sum());
 }

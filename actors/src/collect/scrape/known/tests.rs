@@ -152,3 +152,19 @@ fn a_new_owner_ends_the_series_that_the_last_one_saw() {
     let texts = texts(&scrape.samples);
     assert_eq!([&texts[0], &texts[1], &texts[5]], ["{a, T} stale@10", "{up, T} 1@10", "{scrape_series_added, T} 1@10"]);
 }
+
+#[test]
+fn a_scrape_that_was_not_stored_leaves_its_markers_to_the_next() {
+    let mut target = Scraped::new("");
+    target.scrape("a 1\nb 1\n");
+    let stored = target.known.stored();
+    target.scrape("b 2\n");
+    target.known.go_back(&stored);
+    assert_eq!(target.read("b 3\n"), ["{a, T} stale@30", "{b, T} 3@30"]);
+}
+
+#[test]
+fn dropped_series_need_little_memory() {
+    let mut target = Scraped::new("metric_relabel_configs: [{source_labels: [__name__], regex: a1, action: keep}]");
+    assert_eq!(target.read(&(0..5000).map(|n| format!("a{n} 1\n")).collect::<String>()), ["{a1, T} 1@10"]);
+}

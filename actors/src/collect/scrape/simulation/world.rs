@@ -147,7 +147,7 @@ impl Ground for Node {
         Policy { times_ms: (0, i64::MAX), series_bytes_max: 1000, labels_max: [0; 3], keeps_start_timestamps: false }
     }
 
-    async fn store(&self, _: &Arc<str>, scrapes: Vec<Samples>, _: i64) -> u64 {
+    async fn store(&self, _: &Arc<str>, scrapes: Vec<Samples>, _: i64, _: &Memory) -> u64 {
         self.0.pass(1..300).await;
         let State { series, conflicts, .. } = &mut *self.0.state();
         for scrape in scrapes {
@@ -160,7 +160,7 @@ impl Ground for Node {
         0
     }
 
-    async fn last_scrapes(&self, _: &Arc<str>, (from_ms, to_ms): (i64, i64)) -> HashMap<Labels, i64> {
+    async fn last_scrapes(&self, _: &Arc<str>, (from_ms, to_ms): (i64, i64)) -> Option<HashMap<Labels, i64>> {
         self.work(1..200).await;
         let to_ms = if self.0.bug == Some(Bug::LaggingClock) { self.now_ms() } else { to_ms };
         let last = |(labels, samples): (&Labels, &BTreeMap<i64, u64>)| {
@@ -168,7 +168,7 @@ impl Ground for Node {
             let target = Labels::from_pairs(labels.iter().skip(1)).ok()?;
             (labels.get("__name__") == Some("up") && *bits != STALE_NAN_BITS).then_some((target, *time_ms))
         };
-        self.0.state().series.iter().filter_map(last).collect()
+        Some(self.0.state().series.iter().filter_map(last).collect())
     }
 
     async fn series(&self, _: &Arc<str>, wanted: &Labels, (from_ms, to_ms): (i64, i64)) -> Option<Vec<Labels>> {

@@ -1,0 +1,134 @@
+//! Writes the scrapes of one burst and tenant into the shards.
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use tracing::warn;
+use trine_store::model::signal::key_hash;
+use trine_store::model::{STALE_NAN_BITS, Signal, TenantDemotions};
+use trine_store::part::MetricsPartBuilder;
+use trine_store::shard::PartOutcome;
+
+use super::ClusterGround;
+use crate::collect::scrape::{Ground, Item, Memory, Samples};
+use crate::context::NodeContext;
+use crate::error::WriteError;
+use crate::sample_parts::Parts;
+
+/// Time for the write of all parts together. After it, only the parts of slow shards keep their memory.
+const TOGETHER_PATIENCE: Duration = Duration::from_secs(2);
+/// The first pause before a part is sent again. Each one is twice as long.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// More samples are put into parts on the pool.
+const INLINE_SAMPLES_MAX: u64 = 30_000;
+
+/// Returns the number of samples whose series had another value at their time.
+pub(super) async fn store(
+    ground: &ClusterGround,
+    tenant: &Arc<str>,
+    scrapes: Vec<Samples>,
+    until_ms: i64,
+    memory: &Memory,
+) -> u64 {
+    let intake = &ground.ledger.intake;
+    let reject = |reason, count| intake.reject(tenant, Signal::Metrics, reason, count);
+    scrapes.iter().flat_map(|scrape| &scrape.refused).for_each(|(reason, count)| reject(reason, *count));
+    let count = scrapes.iter().map(Samples::count).sum();
+    while let Err(over) = ground.limits.admit(tenant, Signal::Metrics, count).await {
+        let is_late = ground.now_ms().saturating_add(over.retry_after.as_millis() as i64) >= until_ms;
+        if is_late || memory.hold_spare(0).is_none() {
+            reject("rate_limited", count);
+            return 0;
+        }
+        tokio::time::sleep(over.retry_after.max(RETRY_PAUSE)).await;
+    }
+    let (context, owner) = (ground.context.clone(), tenant.clone());
+    // The scrapes hold the memory of the parts.
+    let split = move || (parts(&context, &owner, &scrapes), scrapes);
+    let split = if count > INLINE_SAMPLES_MAX { ground.context.pool.run(split).await } else { Ok(split()) };
+    let Ok((parts, scrapes)) = split else { return 0 };
+    let on_their_way: Vec<_> = parts.iter().map(|(_, part)| intake.begin(std::iter::once(part))).collect();
+    let together = tokio::time::timeout(TOGETHER_PATIENCE, ground.router.write(parts.clone())).await;
+    drop(scrapes);
+    let outcomes: Vec<Result<PartOutcome, WriteError>> = match together {
+        Ok(Ok(outcomes)) => outcomes.into_iter().map(Ok).collect(),
+        _ => join_all(parts.into_iter().map(|part| write_alone(ground, part, until_ms, memory))).await,
+    };
+    if let Some(Err(error)) = outcomes.iter().find(|outcome| outcome.is_err()) {
+        warn!(%tenant, %error, "scraped samples may be lost, because a shard does not take them");
+    }
+    let mut conflicts = 0;
+    for (part, outcome) in on_their_way.into_iter().zip(outcomes) {
+        let Ok(outcome) = outcome else { continue };
+        conflicts += u64::from(outcome.conflicts_count);
+        part.acknowledge(&[outcome]);
+    }
+    conflicts
+}
+
+/// Tries until `until_ms`, but only once if the scrapes need the memory.
+async fn write_alone(
+    ground: &ClusterGround,
+    part: (u32, Bytes),
+    until_ms: i64,
+    memory: &Memory,
+) -> Result<PartOutcome, WriteError> {
+    let (held, mut pause) = (memory.hold_spare(part.1.len() as u64), RETRY_PAUSE);
+    loop {
+        let is_last = held.is_none() || ground.now_ms() + pause.as_millis() as i64 >= until_ms;
+        match ground.router.write(vec![part.clone()]).await {
+            Ok(mut outcomes) => return Ok(outcomes.pop().unwrap_or_default()),
+            Err(error) if is_last || matches!(error, WriteError::Invalid { .. }) => return Err(error),
+            Err(_) => tokio::time::sleep(pause).await,
+        }
+        pause *= 2;
+    }
+}
+
+/// Splits the scrapes of a tenant by shard.
+fn parts(context: &NodeContext, tenant: &str, scrapes: &[Samples]) -> Vec<(u32, Bytes)> {
+    let demotions = context.meta.get().and_then(|meta| meta.demotions.borrow().of(tenant));
+    let mut parts = Parts::new(tenant, 0, |slot| context.shard_of(slot));
+    for scrape in scrapes {
+        let write = |hash, key: &[u8], time_ms, item: Item<'_>| {
+            parts.write_hashed(hash, key, |part: &mut MetricsPartBuilder, series| match item {
+                Item::Float(bits) => part.floats(series, std::iter::once((time_ms, bits))),
+                Item::Blob(kind, payload) => part.blob(series, kind, time_ms, payload),
+            });
+        };
+        match &demotions {
+            Some(demotions) => for_each_demoted(scrape, tenant, demotions, write),
+            None => scrape.for_each(write),
+        }
+        scrape.families().iter().for_each(|family| parts.metadata(family));
+    }
+    parts.finish()
+}
+
+/// Gives the samples of a scrape without their demoted labels. Several lines may then have one series, so the end of one
+/// line gives it no stale marker.
+fn for_each_demoted(
+    scrape: &Samples,
+    tenant: &str,
+    demotions: &TenantDemotions,
+    mut each: impl FnMut(u64, &[u8], i64, Item<'_>),
+) {
+    let (mut without, mut demoted) = (Vec::new(), HashSet::new());
+    let rules = |key: &[u8], time_ms| demotions.of_series(key).filter(|rules| rules.at(time_ms).any());
+    scrape.for_each(|hash, key, time_ms, item| match rules(key, time_ms) {
+        _ if item == Item::Float(STALE_NAN_BITS) => {}
+        Some(rules) => {
+            rules.rewrite(key, rules.at(time_ms), &mut without);
+            demoted.insert(key_hash(tenant, &without));
+            each(key_hash(tenant, &without), &without, time_ms, item);
+        }
+        None => each(hash, key, time_ms, item),
+    });
+    scrape.for_each(|hash, key, time_ms, item| {
+        if item == Item::Float(STALE_NAN_BITS) && !demoted.contains(&hash) && rules(key, time_ms).is_none() {
+            each(hash, key, time_ms, item);
+        }
+    });
+}
