@@ -8,6 +8,7 @@ mod logs;
 mod node;
 mod rules;
 mod sign_in;
+mod targets;
 mod tools;
 
 use clap::{Parser, Subcommand};
@@ -24,6 +25,7 @@ pub(crate) use self::rules::{
     BackfillFlags, BacktestFlags, BacktestFormat, RulesCommand, RulesFlags, RulesLanguage, RulesNode,
 };
 pub(crate) use self::sign_in::SignIn;
+pub(crate) use self::targets::{TargetHealth, TargetsFlags};
 pub(crate) use self::tools::{
     ExportFlags, ExportSignal, InspectFlags, InspectFormat, InspectWhat, PromqlFlags, QueryFlags, QueryFormat,
     QueryLanguage,
@@ -51,6 +53,7 @@ const EXAMPLES: &str = "Examples:
   trine admin spread                          log streams that are spread over several shards
   trine query promql 'rate(up[5m])' --start -1h   plot an expression over the last hour
   trine tail '{app=\"shop\"}'                   log lines as they arrive
+  trine targets --health down                 scrape targets that fail, with their errors
   trine rules test tests.yml                  run unit tests of rules
   trine inspect block FILE                    contents of a block file
   trine export --start -1d --output day.om    samples as OpenMetrics text
@@ -69,6 +72,8 @@ pub(crate) enum Command {
     Query(Box<QueryFlags>),
     /// Show log lines as they arrive.
     Tail(Box<TailFlags>),
+    /// List the targets that a cluster scrapes, and those that it has dropped.
+    Targets(TargetsFlags),
     /// Check and test recording and alerting rules.
     Rules(RulesFlags),
     /// Show the contents of a node's data file.

@@ -13,4 +13,5 @@ pub(crate) mod query;
 pub(crate) mod rules;
 mod sign_in;
 pub(crate) mod tail;
+pub(crate) mod targets;
 mod url;

@@ -47,6 +47,7 @@ fn main() -> std::process::ExitCode {
         Command::Admin(flags) => command::admin::run(flags),
         Command::Query(flags) => command::query::run(&flags),
         Command::Tail(flags) => command::tail::run(&flags),
+        Command::Targets(flags) => command::targets::run(&flags),
         Command::Rules(flags) => command::rules::run(&flags),
         Command::Inspect(flags) => command::inspect::run(&flags),
         Command::Export(flags) => command::export::run(&flags),

@@ -39,7 +39,7 @@ fn summary(file: &Path, loaded: &Loaded) -> String {
         |groups: &[trine_query::rules::group::Group]| groups.iter().map(|group| group.rules.len()).sum::<usize>();
     let rules_count: usize = rule_files.iter().map(|file| rules(&file.groups)).sum();
     for (noun, count) in [
-        ("scrape jobs, which do not run yet", config.scrape_configs.len()),
+        ("scrape jobs", config.scrape_configs.len()),
         ("groups of Alertmanagers", config.alerting.alertmanagers.len()),
         ("rule files", rule_files.len()),
         ("rules", rules_count),

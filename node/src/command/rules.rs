@@ -3,7 +3,7 @@ mod backfill;
 mod backtest;
 mod check;
 mod list;
-mod node;
+pub(super) mod node;
 mod test;
 
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Requests about rules to a node.
+//! Requests about rules and targets to a node.
 use reqwest::{RequestBuilder, Response};
 
 use crate::cli::RulesNode;
@@ -6,20 +6,20 @@ use crate::command::url::server_url;
 use crate::error::{Error, chain};
 
 /// A node that is asked for a tenant.
-pub(super) struct Node {
+pub(crate) struct Node {
     http: reqwest::Client,
     url: String,
     tenant: Option<String>,
 }
 
 impl Node {
-    pub(super) fn new(flags: &RulesNode) -> Result<Self, Error> {
+    pub(crate) fn new(flags: &RulesNode) -> Result<Self, Error> {
         let url = server_url(&flags.url).map_err(Error::Rules)?.as_str().trim_end_matches('/').to_owned();
         let http = flags.sign_in.client(reqwest::Client::builder().no_proxy()).map_err(Error::Rules)?;
         Ok(Self { http, url, tenant: flags.tenant.clone() })
     }
 
-    pub(super) fn get(&self, path: &str) -> RequestBuilder {
+    pub(crate) fn get(&self, path: &str) -> RequestBuilder {
         let request = self.http.get(format!("{}{path}", self.url));
         match &self.tenant {
             Some(tenant) => request.header("x-scope-orgid", tenant),
@@ -47,7 +47,7 @@ impl Node {
     }
 
     /// Sends a request and reads the answer.
-    pub(super) async fn ask<T: serde::de::DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, Error> {
+    pub(crate) async fn ask<T: serde::de::DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, Error> {
         let reply = self.send(request).await?;
         reply.json().await.map_err(|error| Error::Rules(format!("{} gave an unexpected answer: {error}", self.url)))
     }
