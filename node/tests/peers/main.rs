@@ -12,12 +12,15 @@ mod harness;
 mod limits;
 mod log_clients;
 mod loghub_push;
+#[path = "../../../actors/src/collect/kubernetes/mock.rs"]
+mod mock;
 mod otel_sdk_traces;
 mod patterns;
 mod prometheus_reads;
 mod prometheus_remote_write;
 mod promtool;
 mod receivers;
+mod scraping;
 mod service_graph;
 mod shop_jsonl;
 mod syslog;
