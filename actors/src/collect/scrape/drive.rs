@@ -78,8 +78,9 @@ impl Pasts {
         self.interval_ms.fetch_max(target.times.interval_ms, Ordering::Relaxed);
     }
 
-    /// The time of the target's last scrape. Without an answer it is taken to be its last scheduled time.
+    /// The time of the target's last scrape. Without an answer it is the last scheduled time before the takeover.
     async fn of(&self, ground: &impl Ground, target: &Target) -> Option<i64> {
+        let taken_ms = ground.now_ms();
         let cell = {
             let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);
             tenants.entry(target.tenant.clone()).or_default().clone()
@@ -92,7 +93,7 @@ impl Pasts {
         };
         match cell.get_or_init(ask).await {
             Some(past) => past.get(&target.labels).copied(),
-            None => Some(target.times.last(ground.now_ms())),
+            None => Some(target.times.last(taken_ms)),
         }
     }
 }
