@@ -1,4 +1,6 @@
 //! The decoders of what nodes tell each other and keep, as functions of bytes, for the fuzzer in `chaos-tests/fuzz`.
+mod scraping;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
@@ -20,7 +22,7 @@ use crate::{balancer, collect, gossip, router, rpc, scatter};
 pub type Decoder = (&'static str, fn(&[u8]));
 
 /// All of this crate.
-pub const TARGETS: [Decoder; 10] = [
+pub const TARGETS: [Decoder; 12] = [
     ("metadata", metadata),
     ("metadata_commands", commands),
     ("metadata_export", export),
@@ -31,6 +33,8 @@ pub const TARGETS: [Decoder; 10] = [
     ("healing_file", |bytes| with_checksum(bytes, crc_of, |text| drop(healing::decode(text.as_bytes())))),
     ("prometheus_configuration", configuration),
     ("relabelling", relabelling),
+    ("exposition", collect::exposition::fuzz),
+    ("discovery", collect::discovery::fuzz),
 ];
 
 /// Good inputs of a target; none for one of another crate.
@@ -72,6 +76,8 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
             ]
         }
         "healing_file" => vec![healing_seed()],
+        "exposition" => scraping::pages(),
+        "discovery" => scraping::answers(),
         "prometheus_configuration" => vec![CONFIGURATION.as_bytes().to_vec()],
         "relabelling" => RULES.iter().map(|rule| [rule, "\0__name__\0up\0job\0a-b"].concat().into_bytes()).collect(),
         _ => Vec::new(),
