@@ -20,6 +20,7 @@ mod resize;
 mod restart_finds_data;
 mod retry_crosses;
 mod rolling_restart;
+mod scraping;
 mod stand_down;
 mod stop_behind;
 mod upgrade;
@@ -55,6 +56,7 @@ pub use resize::resize;
 pub use restart_finds_data::{behind_a_purge, restart_finds_data};
 pub use retry_crosses::retry_crosses;
 pub use rolling_restart::rolling_restart;
+pub use scraping::scraping;
 pub use stand_down::stand_down;
 pub use stop_behind::stop_behind;
 pub use upgrade::upgrade;
@@ -108,6 +110,7 @@ pub const ALL: &[Scenario] = scenarios![
     hot_stream,
     counting,
     alerts,
+    scraping,
     wrong_clock,
     upgrade
 ];

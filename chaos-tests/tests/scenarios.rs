@@ -55,6 +55,7 @@ tests![
     hot_stream,
     counting,
     alerts,
+    scraping,
     wrong_clock,
     upgrade
 ];
