@@ -1,6 +1,7 @@
 //! The command line.
 mod admin;
 mod bench;
+mod bench_scraping;
 mod check;
 #[cfg(test)]
 mod document;
@@ -17,7 +18,8 @@ pub(crate) use self::admin::{
     AdminCommand, AdminFlags, DemotionCommand, DrainFlags, LimitsCommand, LimitsSystem, NewOperationFlags,
     RebalanceFlags, RecoverMetadataFlags, SettingsCommand, SpreadCommand, TokenCommand, UpgradeCommand,
 };
-pub(crate) use self::bench::{BenchFlags, BenchSignal, BenchTarget, BenchTraces, Switch};
+pub(crate) use self::bench::{BenchCommand, BenchFlags, BenchKind, BenchSignal, BenchTarget, BenchTraces, Switch};
+pub(crate) use self::bench_scraping::BenchScraping;
 pub(crate) use self::check::{CheckFlags, CheckWhat};
 pub(crate) use self::logs::{LogqlFlags, TailFlags};
 pub(crate) use self::node::{DevFlags, NodeFlags};
@@ -83,7 +85,7 @@ pub(crate) enum Command {
     /// Check files of Prometheus before Trine uses them.
     Check(CheckFlags),
     /// Measure a server's throughput, its use of CPU and memory, and the size of its data on disk.
-    Bench(Box<BenchFlags>),
+    Bench(BenchCommand),
 }
 
 #[cfg(test)]

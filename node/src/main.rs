@@ -52,7 +52,7 @@ fn main() -> std::process::ExitCode {
         Command::Inspect(flags) => command::inspect::run(&flags),
         Command::Export(flags) => command::export::run(&flags),
         Command::Check(flags) => command::check::run(&flags),
-        Command::Bench(flags) => command::bench::run(&flags),
+        Command::Bench(flags) => command::bench::run(flags),
     };
     match result {
         Ok(()) => std::process::ExitCode::SUCCESS,

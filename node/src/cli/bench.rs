@@ -3,12 +3,26 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use super::SignIn;
+use super::{BenchScraping, SignIn};
 
 #[derive(Debug, Args)]
 #[command(after_help = BENCH_EXAMPLES)]
-pub(crate) struct BenchFlags {
+pub(crate) struct BenchCommand {
     #[command(subcommand)]
+    pub(crate) kind: BenchKind,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BenchKind {
+    #[command(flatten)]
+    Writes(Box<BenchSignal>),
+    /// Scrape node exporters, which this command serves on loopback.
+    Scraping(Box<BenchScraping>),
+}
+
+/// Flags of a benchmark that writes to servers.
+#[derive(Debug)]
+pub(crate) struct BenchFlags {
     pub(crate) signal: BenchSignal,
 }
 
@@ -16,6 +30,7 @@ const BENCH_EXAMPLES: &str = "Examples:
   trine bench metrics --local 1 --local 3                         start one node, then three, in a temporary directory
   trine bench metrics --local 1 --prometheus /usr/bin/prometheus  compare with Prometheus, same requests and queries
   trine bench traces --local 1 --tempo ./tempo --queries 15       compare with Tempo, same requests and queries
+  trine bench scraping --prometheus /usr/bin/prometheus           compare scraping with Prometheus, same targets
   trine bench logs --url http://n1:9090 --url http://n2:9090      a running cluster (add --pid to measure its CPU)
   trine bench metrics --url http://p:9090/api/v1/write            any remote-write endpoint";
 

@@ -13,6 +13,7 @@ mod metrics;
 mod process;
 mod queries;
 mod report;
+mod scraping;
 mod send;
 mod series;
 mod target;
@@ -33,12 +34,19 @@ use self::queries::Asked;
 use self::report::{LoadSize, Machine, Report};
 use self::target::{Target, endpoint, recognise};
 use super::out;
-use crate::cli::{BenchFlags, BenchSignal, BenchTarget, BenchTraces, Switch};
+use crate::cli::{BenchCommand, BenchFlags, BenchKind, BenchSignal, BenchTarget, BenchTraces, Switch};
 use crate::error::{Error, io};
 use crate::moment::now_ns;
 use crate::stop::Stop;
 
-pub(crate) fn run(flags: &BenchFlags) -> Result<(), Error> {
+pub(crate) fn run(command: BenchCommand) -> Result<(), Error> {
+    match command.kind {
+        BenchKind::Writes(signal) => run_writes(&BenchFlags { signal: *signal }),
+        BenchKind::Scraping(flags) => scraping::run(&flags),
+    }
+}
+
+fn run_writes(flags: &BenchFlags) -> Result<(), Error> {
     check(flags)?;
     let (load, recent) = generate(flags)?;
     // One thread: what the generator takes is what the servers on this machine cannot have.

@@ -5,6 +5,7 @@
 mod harness;
 mod logs;
 mod metrics;
+mod scraping;
 mod traces;
 
 use std::collections::{BTreeMap, BTreeSet};
