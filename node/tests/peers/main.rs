@@ -14,6 +14,7 @@ mod log_clients;
 mod loghub_push;
 #[path = "../../../actors/src/collect/kubernetes/mock.rs"]
 mod mock;
+mod monitors;
 mod otel_sdk_traces;
 mod patterns;
 mod prometheus_reads;
