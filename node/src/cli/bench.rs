@@ -132,7 +132,8 @@ pub(crate) struct BenchLogs {
     /// Size of the log lines in each request, in bytes.
     #[arg(long, default_value_t = 1 << 20)]
     pub(crate) request_bytes: u64,
-    /// Number of times to run each query of the query benchmark after the writes. 0 runs none.
+    /// Number of times to run each query of the query benchmark after the writes. 0 runs none. The queries run over the
+    /// sealed lines, and then over a twentieth more that are not sealed. The delay of a tail is measured, too.
     #[arg(long, default_value_t = 0)]
     pub(crate) queries: u32,
     /// Also start this Loki binary and measure it with the same requests.

@@ -3,6 +3,7 @@
 //! Requests are generated from a seed and encoded before the clock starts ([`load`]); each connection sends its own in order
 //! ([`send`]); only acknowledged facts count. CPU time is read until the servers have sealed everything and are idle again,
 //! so that no work is hidden behind the acknowledgement ([`mod@measure`]).
+mod fresh;
 mod history;
 mod lines;
 mod load;
@@ -85,7 +86,7 @@ fn check(flags: &BenchFlags) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the load, and the recent spans of `--history`.
+/// Returns the load, and the recent spans of `--history` or the fresh lines of `--queries`.
 fn generate(flags: &BenchFlags) -> Result<(Load, Option<Load>), Error> {
     let t = flags.target();
     let spinner = ProgressBar::new_spinner().with_message("encoding requests");
@@ -106,15 +107,23 @@ fn generate(flags: &BenchFlags) -> Result<(Load, Option<Load>), Error> {
             // The last scrape of the slowest host is not in the future.
             end_ms: end_ns / 1_000_000 - 2 * i64::from(m.interval_s.max(1)) * 1000,
         }),
-        BenchSignal::Logs(l) => logs::generate(&logs::LogsShape {
-            seed,
-            connections,
-            lines: l.lines,
-            streams: l.streams.max(1),
-            request_bytes: l.request_bytes.max(1),
-            span_ns,
-            end_ns,
-        }),
+        BenchSignal::Logs(l) => {
+            let mut shape = logs::LogsShape {
+                seed,
+                connections,
+                lines: l.lines,
+                streams: l.streams.max(1),
+                request_bytes: l.request_bytes.max(1),
+                span_ns,
+                end_ns,
+            };
+            if l.queries > 0 {
+                let (older, newer) = fresh::shapes(&shape, l.queries);
+                recent = Some(logs::generate(&newer)?);
+                shape = older;
+            }
+            logs::generate(&shape)
+        }
         BenchSignal::Traces(s) => {
             let mut shape = traces::TracesShape {
                 seed,
@@ -143,7 +152,7 @@ struct Bench<'a> {
     flags: &'a BenchFlags,
     client: reqwest::Client,
     load: &'a Load,
-    /// The spans of `--history`.
+    /// The spans of `--history`, or the fresh lines.
     recent: Option<&'a Load>,
     asked: Option<Asked>,
     dir: &'a Path,
@@ -225,13 +234,20 @@ impl Bench<'_> {
 
     /// Measures a started server and stops it.
     async fn measure(&self, (local, target): (Local, Target)) -> Result<Measured, Error> {
-        let mut measured = local.stop_after(measure(&self.client, self.load, &target, self.asked)).await?;
-        if matches!(
-            target.kind,
-            target::Kind::VictoriaMetrics | target::Kind::VictoriaTraces | target::Kind::VictoriaLogs
-        ) {
+        let mut measured = local.stop_after(self.measure_running(&target)).await?;
+        if matches!(target.kind, target::Kind::VictoriaMetrics | target::Kind::VictoriaTraces) {
             // It keeps its newest parts in memory and writes them when it ends.
             measured.rest_bytes = target.bytes_at_rest()?;
+            measured.directory_bytes = target.directory_bytes()?;
+        }
+        Ok(measured)
+    }
+
+    async fn measure_running(&self, target: &Target) -> Result<Measured, Error> {
+        let mut measured = measure(&self.client, self.load, target, self.asked).await?;
+        // Fresh lines come last, so that they count for neither CPU time, memory nor size.
+        if let Some((lines, flags)) = self.recent.zip(self.flags.logs()) {
+            measured.fresh = Some(fresh::measure(&self.client, lines, target, flags.queries).await?);
         }
         Ok(measured)
     }
@@ -241,12 +257,12 @@ async fn bench(flags: &BenchFlags, load: &Load, recent: Option<&Load>, dir: &Pat
     let t = flags.target();
     let client = t.sign_in.client(reqwest::Client::builder().no_proxy()).map_err(Error::Bench)?;
     let asked = asked(flags, load);
+    let bench = Bench { flags, client, load, recent, asked, dir };
     let mut runs = Vec::new();
     if !t.url.is_empty() {
-        let target = given(&client, load.signal, t).await?;
-        runs.push(measure(&client, load, &target, asked).await?);
+        let target = given(&bench.client, load.signal, t).await?;
+        runs.push(bench.measure_running(&target).await?);
     }
-    let bench = Bench { flags, client, load, recent, asked, dir };
     let mut history = None;
     for run in 0..t.repeat.max(1) {
         // A server at a time: each has the machine for itself.

@@ -1,6 +1,6 @@
 //! `trine tail`: the lines of a log query as they arrive.
 use futures::StreamExt;
-use reqwest::StatusCode;
+use reqwest::{RequestBuilder, StatusCode};
 use serde_json::Value as Json;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -51,6 +51,15 @@ async fn follow(flags: &TailFlags) -> Result<(), Error> {
     }
 }
 
+/// Adds the headers that ask for a WebSocket.
+pub(super) fn with_upgrade(request: RequestBuilder) -> RequestBuilder {
+    request
+        .header("connection", "Upgrade")
+        .header("upgrade", "websocket")
+        .header("sec-websocket-version", "13")
+        .header("sec-websocket-key", generate_key())
+}
+
 async fn connect(flags: &TailFlags) -> Result<reqwest::Upgraded, Error> {
     let base = server_url(&flags.node.url).map_err(Error::Query)?.as_str().trim_end_matches('/').to_owned();
     let parameters = [
@@ -62,16 +71,14 @@ async fn connect(flags: &TailFlags) -> Result<reqwest::Upgraded, Error> {
     let url = reqwest::Url::parse_with_params(&format!("{base}/loki/api/v1/tail"), parameters);
     let client = flags.node.sign_in.client(reqwest::Client::builder().no_proxy().http1_only()).map_err(Error::Query)?;
     let mut request = client.get(url.map_err(|error| Error::Query(format!("{base}: {error}")))?);
-    let key = generate_key();
-    let upgrade = [("connection", "Upgrade"), ("upgrade", "websocket"), ("sec-websocket-version", "13")];
     let tenant = flags.node.tenant.as_deref().map(|tenant| ("x-scope-orgid", tenant));
-    for (name, value) in upgrade.into_iter().chain([("sec-websocket-key", &*key), CATEGORIZE]).chain(tenant) {
+    for (name, value) in std::iter::once(CATEGORIZE).chain(tenant) {
         request = request.header(name, value);
     }
     let unreachable = |e: reqwest::Error| {
         Error::Query(format!("no answer from {base}: {}; use --url to give a node's address", chain(&e)))
     };
-    let reply = request.send().await.map_err(unreachable)?;
+    let reply = with_upgrade(request).send().await.map_err(unreachable)?;
     match reply.status() {
         StatusCode::SWITCHING_PROTOCOLS => reply.upgrade().await.map_err(unreachable),
         status => {

@@ -1,4 +1,5 @@
-//! Lines leave by `trine export` as they came, each one once, however many share their time.
+//! Lines leave by `trine export` as they came, each one once, however many share their time. `trine bench` asks
+//! for its own.
 use std::process::{Command, Output};
 use std::time::Duration;
 
@@ -119,5 +120,23 @@ async fn an_export_has_each_line_once() {
     ] {
         let done = export(&cluster, more);
         assert!(done.status.code() == Some(1) && text(&done.stderr).contains(part), "{part}: {}", text(&done.stderr));
+    }
+}
+
+#[tokio::test]
+async fn the_benchmark_times_sealed_lines_fresh_lines_and_a_tail() {
+    let cluster = Cluster::start().await;
+    let flags = "bench logs --lines 40000 --streams 12 --connections 1 --queries 1 --json --url";
+    // The status is not read, because an election on a busy machine spoils a measurement.
+    let done =
+        Command::new(env!("CARGO_BIN_EXE_trine")).args(flags.split(' ')).arg(&cluster.first().url).output().unwrap();
+    let report: Value = serde_json::from_slice(&done.stdout).unwrap_or_else(|_| panic!("{}", text(&done.stderr)));
+    let (sealed, fresh) = (&report["runs"][0], &report["runs"][0]["fresh"]);
+    assert_eq!([&sealed["sent"]["facts"], &fresh["sent"]["facts"]], [40_000, 2_000]);
+    for (run, count) in [(sealed, 12), (fresh, 10)] {
+        let queries = run["queries"].as_array().unwrap();
+        let empty = queries.iter().filter(|query| query["results"] == 0 && query["name"] != "rare text");
+        assert_eq!(empty.map(|query| &query["name"]).collect::<Vec<_>>(), ["text that does not exist"]);
+        assert_eq!(queries.len(), count);
     }
 }

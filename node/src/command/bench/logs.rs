@@ -38,10 +38,10 @@ pub(super) fn generate(shape: &LogsShape) -> Result<Load, Error> {
 }
 
 /// A push of one line.
-pub(super) fn one_line(labels: &str, time_ns: i64) -> Result<bytes::Bytes, Error> {
+pub(super) fn one_line(labels: &str, time_ns: i64, line: &str) -> Result<bytes::Bytes, Error> {
     let (mut stream, mut message) = (Vec::new(), Vec::new());
     wire::bytes(&mut stream, 1, labels.as_bytes());
-    entry(&mut stream, time_ns, "visible");
+    entry(&mut stream, time_ns, line);
     wire::bytes(&mut message, 1, &stream);
     snappy(&mut snap::raw::Encoder::new(), &message)
 }

@@ -14,6 +14,9 @@ common:
   replication_factor: 1
   ring: {kvstore: {store: inmemory}}
   storage: {filesystem: {chunks_directory: "$DATA/chunks", rules_directory: "$DATA/rules"}}
+# The other client of object stores ignores `chunks_directory` and writes to the working directory.
+storage_config:
+  use_thanos_objstore: false
 schema_config:
   configs:
     - {from: 2020-10-24, store: tsdb, object_store: filesystem, schema: v13, index: {prefix: index_, period: 24h}}

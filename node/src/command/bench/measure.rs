@@ -2,6 +2,7 @@
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
+use super::fresh::Fresh;
 use super::load::{Load, Signal};
 use super::process::{cpu_seconds, peak_memory_bytes, rest_shares, wait_idle};
 use super::queries::{Asked, QueryTime, ask};
@@ -23,12 +24,17 @@ pub(super) struct Measured {
     pub(super) peak_memory_bytes: Vec<u64>,
     /// What sealing the load added to the data directories, all replicas together.
     pub(super) rest_bytes: Option<u64>,
+    /// Size of the data directories after sealing, with indexes and write-ahead logs, all nodes together.
+    pub(super) directory_bytes: Option<u64>,
     /// False when a process was still busy at the end of the patience.
     pub(super) came_to_rest: bool,
     /// Series that were sent, for metrics.
     pub(super) series: Option<u64>,
     /// Answer times of queries, asked when everything was at rest.
     pub(super) queries: Vec<QueryTime>,
+    /// Answer times over lines that are not sealed, for logs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) fresh: Option<Fresh>,
 }
 
 /// CPU seconds of all server processes since the first request.
@@ -97,7 +103,7 @@ impl Measured {
         if let Some(empty) = self.queries.iter().find(|query| query.results == 0 && !query.may_be_empty) {
             return Some(format!("{}: the query \"{}\" returned no data", self.target, empty.name));
         }
-        None
+        self.fresh.as_ref()?.flaw().map(|flaw| format!("{}: {flaw}", self.target))
     }
 }
 
@@ -126,6 +132,7 @@ pub(super) async fn measure(
     let came_to_rest = if watched { wait_idle(pids, &rest).await? } else { true };
     let cpu = if watched { Some(Cpu { acknowledged_s, sealed_s: cpu_seconds(pids)? - cpu_before }) } else { None };
     let rest_after = target.bytes_at_rest()?;
+    let directory_bytes = target.directory_bytes()?;
     let peak_memory_bytes = peak_memory_bytes(pids)?;
     let queries = match asked {
         // A collector takes spans and answers no queries.
@@ -141,13 +148,15 @@ pub(super) async fn measure(
         cpu,
         peak_memory_bytes,
         rest_bytes: rest_before.zip(rest_after).map(|(before, after)| after.saturating_sub(before)),
+        directory_bytes,
         came_to_rest,
         series: load.series,
         queries,
+        fresh: None,
     })
 }
 
-fn progress(load: &Load, name: &str) -> ProgressBar {
+pub(super) fn progress(load: &Load, name: &str) -> ProgressBar {
     let bar = ProgressBar::new(load.facts()).with_message(format!("{} to {name}", load.signal.facts()));
     let template = "{msg} {wide_bar} {human_pos} of {human_len}  {per_sec}  {eta}";
     if let Ok(style) = ProgressStyle::with_template(template) {

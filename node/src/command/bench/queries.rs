@@ -1,5 +1,6 @@
 //! Queries that dashboards ask, timed against a target that is at rest, and how soon acknowledged data is seen.
 mod logs;
+mod tail;
 mod traces;
 
 use std::collections::BTreeSet;
@@ -148,8 +149,7 @@ pub(super) async fn ask(client: &reqwest::Client, target: &Target, asked: Asked)
     let (questions, shift_s) = match asked.signal {
         Signal::Traces if target.kind == Kind::VictoriaTraces => (&traces::JAEGER_QUESTIONS[..], 1),
         Signal::Traces => (&traces::QUESTIONS[..], 1),
-        Signal::Logs if target.kind == Kind::VictoriaLogs => (logs::LOGSQL_QUESTIONS, 1),
-        Signal::Logs => (logs::QUESTIONS, 1),
+        Signal::Logs => (logs::questions(target.kind), 1),
         Signal::Metrics => (&QUESTIONS[..], 60),
     };
     let mut times = time_all(client, target, asked, questions, shift_s).await?;
@@ -165,6 +165,16 @@ pub(super) async fn ask(client: &reqwest::Client, target: &Target, asked: Asked)
         }
         times.push(QueryTime::of(name, took, 1));
     }
+    if asked.signal == Signal::Logs {
+        times.push(tail::delay(client, target).await?);
+    }
+    Ok(times)
+}
+
+/// Times the queries for logs over a small load, without the delays of new data.
+pub(super) async fn ask_logs(client: &reqwest::Client, target: &Target, asked: Asked) -> Result<Vec<QueryTime>, Error> {
+    let mut times = time_all(client, target, asked, logs::questions(target.kind), 1).await?;
+    times.iter_mut().for_each(|time| time.may_be_empty |= time.name == logs::RARE);
     Ok(times)
 }
 
@@ -276,14 +286,8 @@ async fn until_visible(
     signal: Signal,
     probe: Probe,
 ) -> Result<Duration, Error> {
-    let ends = target.urls.first().zip(target.bases.first());
-    let (url, base) = ends.ok_or_else(|| Error::Bench("no URL is given".into()))?;
-    let mut post = client.post(url).body(probe.body);
-    for (name, value) in signal.headers() {
-        post = post.header(*name, *value);
-    }
-    let failed = |e: reqwest::Error| Error::Bench(format!("write to {url}: {}", crate::error::chain(&e)));
-    post.send().await.map_err(failed)?.error_for_status().map_err(failed)?;
+    let base = target.bases.first().ok_or_else(|| Error::Bench("no URL is given".into()))?;
+    write(client, target, signal, probe.body).await?;
     let acknowledged = Instant::now();
     loop {
         let (answer, _) = get(client, &format!("{base}{}", probe.path), &probe.parameters).await?;
@@ -292,6 +296,17 @@ async fn until_visible(
         }
         tokio::time::sleep(VISIBLE_POLL.max(acknowledged.elapsed() / 100)).await;
     }
+}
+
+/// Sends one request to the first node and waits for its acknowledgement.
+async fn write(client: &reqwest::Client, target: &Target, signal: Signal, body: bytes::Bytes) -> Result<(), Error> {
+    let url = target.urls.first().ok_or_else(|| Error::Bench("no URL is given".into()))?;
+    let mut post = client.post(url).body(body);
+    for (name, value) in signal.headers() {
+        post = post.header(*name, *value);
+    }
+    let failed = |e: reqwest::Error| Error::Bench(format!("write to {url}: {}", crate::error::chain(&e)));
+    post.send().await.map_err(failed)?.error_for_status().map(drop).map_err(failed)
 }
 
 fn new_series(_: Kind, now_ns: i64) -> Result<Probe, Error> {

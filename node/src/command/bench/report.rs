@@ -3,6 +3,7 @@ use std::fmt::Write;
 
 use serde::Serialize;
 
+use super::fresh::Fresh;
 use super::history::History;
 use super::load::{Load, Signal};
 use super::measure::Measured;
@@ -67,7 +68,8 @@ impl Report {
     /// A table with a column for each target, in Markdown that a terminal shows well too.
     pub(super) fn table(&self) -> String {
         let history = self.history.as_ref().map(|history| format!("\n{}", markdown(&history_rows(history))));
-        [self.heading(), markdown(&self.rows()), history.unwrap_or_default()].concat()
+        let fresh = fresh_rows(&self.runs).map(|rows| format!("\n{}", markdown(&rows)));
+        [self.heading(), markdown(&self.rows()), fresh.unwrap_or_default(), history.unwrap_or_default()].concat()
     }
 
     fn heading(&self) -> String {
@@ -123,6 +125,11 @@ impl Report {
         rows.push(row(format!("bytes on disk per {}, one replica", facts.trim_end_matches('s')), &|m| {
             per(m.rest_bytes_per_fact(), 2)
         }));
+        if signal == Signal::Logs {
+            rows.push(row("MB at rest with index and write-ahead log, one node".into(), &|m| {
+                per(m.directory_bytes.map(|bytes| bytes as f64 / m.nodes as f64 / 1e6), 1)
+            }));
+        }
         if self.runs.iter().any(|m| m.series.is_some()) {
             rows.push(row("peak memory in bytes per series".into(), &|m| per(m.memory_bytes_per_series(), 0)));
         }
@@ -139,6 +146,26 @@ impl Report {
         }
         rows
     }
+}
+
+/// Returns the table of queries over fresh lines, if they were timed.
+fn fresh_rows(runs: &[Measured]) -> Option<Vec<Vec<String>>> {
+    let first = runs.iter().find_map(|m| m.fresh.as_ref())?;
+    let row = |name: String, cell: &dyn Fn(&Fresh) -> Option<f64>| -> Vec<String> {
+        let values = runs.iter().map(|m| m.fresh.as_ref().and_then(cell));
+        std::iter::once(name).chain(values.map(|v| v.map_or("-".into(), |v| format!("{v:.2}")))).collect()
+    };
+    let title = format!("{} fresh lines, {:.1} MB", number(first.sent.facts as f64), first.sent.raw_bytes as f64 / 1e6);
+    let mut rows = vec![
+        std::iter::once(title).chain(runs.iter().map(|m| m.target.clone())).collect(),
+        row("MB sealed without a flush".into(), &|fresh| fresh.sealed_bytes.map(|bytes| bytes as f64 / 1e6)),
+    ];
+    rows.extend(first.queries.iter().map(|query| {
+        row(format!("ms: {}", query.name), &|fresh| {
+            fresh.queries.iter().find(|q| q.name == query.name).map(|q| q.p50_ms)
+        })
+    }));
+    Some(rows)
 }
 
 fn history_rows(history: &History) -> Vec<Vec<String>> {
@@ -207,9 +234,11 @@ mod tests {
             cpu: Some(Cpu { acknowledged_s: 3.0, sealed_s: 6.0 }),
             peak_memory_bytes: vec![100 << 20; 3],
             rest_bytes: Some(24_000_000),
+            directory_bytes: Some(30_000_000),
             came_to_rest: true,
             series: None,
             queries: Vec::new(),
+            fresh: None,
         }
     }
 

@@ -47,6 +47,8 @@ const SETTLE_PATIENCE: Duration = Duration::from_secs(60);
 const SETTLE_WINDOW: Duration = Duration::from_secs(4);
 /// Tempo has written its last block after so long without a new one: it cuts a block every 30 s.
 const BLOCK_WINDOW: Duration = Duration::from_secs(45);
+/// Interval between flushes of a server that still has lines in memory.
+const FLUSH_POLL: Duration = Duration::from_millis(500);
 
 /// Base and endpoint of a URL: its own path, or `path` when it has none.
 pub(super) fn endpoint(url: &str, path: &str) -> Result<(String, String), Error> {
@@ -129,6 +131,35 @@ impl Target {
     /// Makes what is in memory into blocks. Trine seals its heads; Prometheus writes a snapshot, which has its head as a
     /// block beside links to the others, and needs `--web.enable-admin-api`. VictoriaMetrics writes its buffers.
     pub(super) async fn seal(&self, client: &reqwest::Client) -> Result<(), Error> {
+        // Loki and VictoriaLogs answer a flush before they write. Loki frees written chunks at the next flush.
+        let in_memory = match self.kind {
+            Kind::Loki => "loki_ingester_memory_chunks",
+            Kind::VictoriaLogs => r#"vl_storage_parts{type="storage/inmemory"}"#,
+            _ => return self.flush(client).await,
+        };
+        let deadline = Instant::now() + FLUSH_TIMEOUT;
+        while Instant::now() < deadline {
+            self.flush(client).await?;
+            if self.gauge(client, in_memory).await? == 0.0 {
+                return Ok(());
+            }
+            tokio::time::sleep(FLUSH_POLL).await;
+        }
+        Err(Error::Bench(format!("{} still has lines in memory after {FLUSH_TIMEOUT:?}", self.name)))
+    }
+
+    /// Reads the value of one series from the server's `/metrics`.
+    async fn gauge(&self, client: &reqwest::Client, series: &str) -> Result<f64, Error> {
+        let base = self.bases.first().ok_or_else(|| Error::Bench("no URL is given".into()))?;
+        let url = format!("{base}/metrics");
+        let failed = |e: reqwest::Error| Error::Bench(format!("read {url}: {}", crate::error::chain(&e)));
+        let reply = client.get(&url).timeout(FLUSH_TIMEOUT).send().await.map_err(failed)?;
+        let text = reply.error_for_status().map_err(failed)?.text().await.map_err(failed)?;
+        let value = text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok());
+        value.ok_or_else(|| Error::Bench(format!("{url} has no {series}")))
+    }
+
+    async fn flush(&self, client: &reqwest::Client) -> Result<(), Error> {
         let (Some(base), path) = (
             self.bases.first(),
             match self.kind {
@@ -202,6 +233,12 @@ impl Target {
             };
         }
         Ok(Some(bytes))
+    }
+
+    /// Bytes of all files in the data directories, with indexes and write-ahead logs. `None` without a data directory.
+    pub(super) fn directory_bytes(&self) -> Result<Option<u64>, Error> {
+        let bytes = self.data_dirs.iter().map(|dir| tree_bytes(dir)).sum::<Result<u64, _>>()?;
+        Ok((!self.data_dirs.is_empty()).then_some(bytes))
     }
 }
 
@@ -284,6 +321,7 @@ mod tests {
         write("shards/00002-1/blocks/b", 20);
         write("wal/1", 1_000);
         assert_eq!(trine_blocks_bytes(dir.path()).unwrap(), 120);
+        assert_eq!(tree_bytes(dir.path()).unwrap(), 1_127);
         write("01ABC/meta.json", 10);
         write("01ABC/index", 5);
         assert_eq!(prometheus_blocks_bytes(dir.path()).unwrap(), 15);

@@ -9,16 +9,18 @@ use crate::error::Error;
 const RANGE: &str = "/loki/api/v1/query_range";
 const INSTANT: &str = "/loki/api/v1/query";
 pub(super) const LOGSQL: &str = "/select/logsql/query";
+/// Name of the question that a small load may have no line for.
+pub(super) const RARE: &str = "rare text";
 const QUARTER_S: i64 = 900;
 
 /// Makes the questions of both languages from rows of name, LogQL's path, longest range, limit, LogQL and LogsQL.
 macro_rules! questions {
-    ($(($name:literal, $path:ident, $range_s:expr, $limit:literal, $logql:literal, $logsql:literal),)*) => {
-        pub(super) const QUESTIONS: &[Question] = &[$(Question {
+    ($(($name:expr, $path:ident, $range_s:expr, $limit:literal, $logql:literal, $logsql:literal),)*) => {
+        const QUESTIONS: &[Question] = &[$(Question {
             may_be_empty: $limit == 1,
             ..Question::new($name, $path, |end_s, span_s| logql($logql, end_s, span_s.min($range_s), $limit))
         },)*];
-        pub(super) const LOGSQL_QUESTIONS: &[Question] = &[$(Question {
+        const LOGSQL_QUESTIONS: &[Question] = &[$(Question {
             may_be_empty: $limit == 1,
             ..Question::new($name, LOGSQL, |end_s, span_s| logsql($logsql, end_s, span_s.min($range_s), $limit))
         },)*];
@@ -27,7 +29,7 @@ macro_rules! questions {
 
 // A limit of 1 marks the question without an answer.
 questions![
-    ("rare text", RANGE, i64::MAX, 1000, r#"{namespace="shop"} |= "s.id=4711 for""#, r#""s.id=4711 for""#),
+    (RARE, RANGE, i64::MAX, 1000, r#"{namespace="shop"} |= "s.id=4711 for""#, r#""s.id=4711 for""#),
     ("text that does not exist", RANGE, i64::MAX, 1, r#"{namespace="shop"} |= "a zebra ran""#, r#""a zebra ran""#),
     (
         "all lines counted by label",
@@ -83,6 +85,11 @@ questions![
 
 pub(super) const PROBES: [(&str, NewProbe); 1] = [("acknowledged to visible", probe)];
 
+/// Returns the questions in the language of a server.
+pub(super) fn questions(kind: Kind) -> &'static [Question] {
+    if kind == Kind::VictoriaLogs { LOGSQL_QUESTIONS } else { QUESTIONS }
+}
+
 fn limited(mut parameters: Parameters, end_s: i64, range_s: i64, limit: u32) -> Parameters {
     parameters.extend([("start", (end_s - range_s).to_string()), ("end", end_s.to_string())]);
     parameters.extend((limit > 0).then(|| ("limit", limit.to_string())));
@@ -104,7 +111,7 @@ fn probe(kind: Kind, now_ns: i64) -> Result<Probe, Error> {
         Kind::VictoriaLogs => (LOGSQL, logsql(&selector, end_s, QUARTER_S, 1)),
         _ => (RANGE, logql(&selector, end_s, QUARTER_S, 1)),
     };
-    Ok(Probe { body: one_line(&selector, now_ns)?, path: path.to_owned(), parameters })
+    Ok(Probe { body: one_line(&selector, now_ns, "visible")?, path: path.to_owned(), parameters })
 }
 
 /// An answer of VictoriaLogs, which has one result in each line, as a list.
