@@ -10,6 +10,7 @@ mod ha_pairs;
 #[path = "../common/harness.rs"]
 mod harness;
 mod limits;
+mod log_agents;
 mod log_clients;
 mod loghub_push;
 mod otel_sdk_traces;
