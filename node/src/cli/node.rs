@@ -57,7 +57,7 @@ pub(crate) struct DevFlags {
     #[arg(long, default_value = "data")]
     pub(crate) data_dir: PathBuf,
     /// HTTP port of the first node. The others use the ports that follow. With the default port, the first node also listens
-    /// on those usual ports of Loki, Tempo, Mimir and OTLP that are free.
+    /// on those usual ports of Loki, Tempo, Mimir, OTLP, Jaeger, Zipkin and syslog that are free.
     #[arg(long, default_value_t = 9090)]
     pub(crate) port: u16,
     /// Number of nodes, up to 9. A cluster may grow from one start to the next.

@@ -21,7 +21,7 @@ const BELOW_HTTP: u16 = 2020;
 /// leaves them to the one that is here.
 const HTTP_PORT: u16 = 9090;
 /// Listeners at the ports where each protocol's clients look, in the order of [`OwnPorts`].
-const OWN_PORTS: [(&str, u16); 10] = [
+const OWN_PORTS: [(&str, u16); 12] = [
     ("loki", 3100),
     ("tempo", 3200),
     ("mimir", 8080),
@@ -32,6 +32,8 @@ const OWN_PORTS: [(&str, u16); 10] = [
     ("jaeger_compact", 6831),
     ("jaeger_binary", 6832),
     ("zipkin", 9411),
+    ("syslog_tcp", 1514),
+    ("syslog_udp", 1514),
 ];
 
 /// Which of [`OWN_PORTS`] the first node opens.
@@ -173,7 +175,7 @@ fn free(all: &[Peer]) -> Result<(), Error> {
 /// Addresses of everything, printed once all nodes are ready.
 fn banner(flags: &DevFlags, all: &[Peer], own: OwnPorts) -> String {
     let urls: Vec<String> = all.iter().map(Peer::url).collect();
-    let [loki, tempo, mimir, grpc, http, receivers @ ..] = own;
+    let [loki, tempo, mimir, grpc, http, receivers @ .., syslog_tcp, syslog_udp] = own;
     let otlp = match (grpc, http) {
         (true, true) => "127.0.0.1:4317 (gRPC), http://127.0.0.1:4318".to_owned(),
         (true, false) => format!("127.0.0.1:4317 (gRPC), {}", urls[0]),
@@ -199,12 +201,16 @@ fn banner(flags: &DevFlags, all: &[Peer], own: OwnPorts) -> String {
     if !ports.is_empty() {
         lines.push(format!("  Spans of Jaeger and Zipkin                   {}", ports.join(", ")));
     }
-    let closed = || OWN_PORTS.iter().zip(own).filter(|(_, open)| !open).map(|((_, port), _)| port.to_string());
-    if flags.port == HTTP_PORT && closed().next().is_some() {
-        lines.push(format!(
-            "  Ports in use by other programs               {}",
-            closed().collect::<Vec<_>>().join(", ")
-        ));
+    let syslog = [("1514 (TCP)", syslog_tcp), ("1514 (UDP)", syslog_udp)];
+    let syslog: Vec<&str> = syslog.into_iter().filter(|(_, open)| *open).map(|(port, _)| port).collect();
+    if !syslog.is_empty() {
+        lines.push(format!("  Syslog                                       {}", syslog.join(", ")));
+    }
+    let closed = OWN_PORTS.iter().zip(own).filter(|(_, open)| !open).map(|((_, port), _)| port.to_string());
+    let mut closed: Vec<String> = closed.collect();
+    closed.dedup();
+    if flags.port == HTTP_PORT && !closed.is_empty() {
+        lines.push(format!("  Ports in use by other programs               {}", closed.join(", ")));
     }
     lines.extend([
         "  Telemetry of the nodes themselves            tenant trine (header X-Scope-OrgID)".to_owned(),
@@ -289,19 +295,21 @@ mod tests {
             let flags = flags(port, 1, dir.path());
             banner(&flags, &[peer(&flags, 0, own)], own)
         };
-        let all = said(9090, [true; 10]);
+        let all = said(9090, [true; OWN_PORTS.len()]);
         assert!(
             all.contains("127.0.0.1:4317 (gRPC), http://127.0.0.1:4318\n") && all.contains(":8080 (Mimir)"),
             "{all}"
         );
         assert!(!all.contains("in use by") && all.contains("14250, 14268, 6831, 6832, 9411\n"), "{all}");
+        assert!(all.contains(" 1514 (TCP), 1514 (UDP)\n"), "{all}");
         let moved = said(9190, own_ports(9190));
         assert!(moved.contains("127.0.0.1:9190 (gRPC), http://127.0.0.1:9190\n"), "{moved}");
         assert!(!moved.contains("4317") && !moved.contains("3100") && !moved.contains("in use by"), "{moved}");
-        let some = said(9090, [false, true, true, true, false, true, true, true, true, true]);
+        let some = said(9090, [false, true, true, true, false, true, true, true, true, true, false, true]);
+        assert!(some.contains("  1514 (UDP)\n") && !some.contains("(TCP)") && !moved.contains("Syslog"), "{some}");
         assert!(some.contains("127.0.0.1:4317 (gRPC), http://127.0.0.1:9090\n"), "{some}");
         assert!(
-            some.contains("by other programs               3100, 4318\n") && !some.contains(":3100 (Loki)"),
+            some.contains("by other programs               3100, 4318, 1514\n") && !some.contains(":3100 (Loki)"),
             "{some}"
         );
     }
