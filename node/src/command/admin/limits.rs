@@ -15,6 +15,7 @@ use crate::error::{Error, io};
 
 /// Most characters of a value in a table. Lists and rules may be much longer.
 const VALUE_CHARS_MAX: usize = 40;
+const OFF_NOTE: &str = "Labels, lines and queries have the node's own bounds while their limits are off.";
 
 pub(super) async fn run(client: &Client, command: LimitsCommand) -> Result<(), Error> {
     match command {
@@ -95,7 +96,7 @@ fn table(limits: &AdminLimits, tenant: Option<&str>) -> String {
     rows.extend(limits.limits.iter().map(row));
     let text = aligned(&rows);
     match tenant {
-        Some(tenant) => format!("{text}\nChange one: trine admin limits set NAME=VALUE --tenant {tenant}\n"),
+        Some(tenant) => format!("{text}\n{OFF_NOTE}\nChange one: trine admin limits set NAME=VALUE --tenant {tenant}\n"),
         None => text,
     }
 }
