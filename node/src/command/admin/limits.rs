@@ -96,7 +96,9 @@ fn table(limits: &AdminLimits, tenant: Option<&str>) -> String {
     rows.extend(limits.limits.iter().map(row));
     let text = aligned(&rows);
     match tenant {
-        Some(tenant) => format!("{text}\n{OFF_NOTE}\nChange one: trine admin limits set NAME=VALUE --tenant {tenant}\n"),
+        Some(tenant) => {
+            format!("{text}\n{OFF_NOTE}\nChange one: trine admin limits set NAME=VALUE --tenant {tenant}\n")
+        }
         None => text,
     }
 }

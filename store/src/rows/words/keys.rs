@@ -1,4 +1,4 @@
-//! The keys that lines put into the word filter, and the keys that a literal asks for. All constants are on disk.
+//! The keys that lines put into the word filter, and the keys that a literal asks for. The keys are on disk.
 //!
 //! Most searches are for words, and lines have few distinct ones. So words get more keys and more bits than ids do.
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -13,6 +13,8 @@ const WORD_BIT: u64 = 1;
 const TOKEN_BIT: u64 = 2;
 /// Longest prefix and suffix of a token that is a key.
 const AFFIX_BYTES_MAX: usize = 3;
+/// A larger set would not fit into the processor's cache. Only random text has so many keys, and few of them repeat.
+const DISTINCT_MAX: usize = 100_000;
 /// The key of lines with an escape that may stand for any character.
 pub(crate) const ESCAPE_KEY: u64 = 0x5c5c_5c5c_5c5c_5c5d;
 
@@ -21,15 +23,48 @@ pub(super) fn is_word(key: u64) -> bool {
     key & WORD_BIT != 0
 }
 
-/// Adds the keys of the tokens of a text.
-pub(super) fn add_text(keys: &mut KeySet, text: &[u8]) {
-    for (_, token) in tokens(text) {
-        // The other keys of a token seen before are already in.
-        if keys.insert(token_key(token)) {
-            keys.extend(gram_keys(token));
-            keys.extend(prefix_keys(token).chain(suffix_keys(token)));
+/// The keys of some texts.
+#[derive(Debug, Default)]
+pub(super) struct Keys {
+    distinct: KeySet,
+    /// Keys of the tokens that came after the set was full. They may repeat.
+    others: Vec<u64>,
+}
+
+impl Keys {
+    /// Adds the keys of the tokens of a text.
+    pub(super) fn add_text(&mut self, text: &[u8]) {
+        for (_, token) in tokens(text) {
+            let key = token_key(token);
+            // The other keys of a token seen before are already in.
+            if self.distinct.len() < DISTINCT_MAX {
+                if self.distinct.insert(key) {
+                    add_parts(&mut self.distinct, token);
+                }
+            } else if !self.distinct.contains(&key) {
+                self.others.push(key);
+                add_parts(&mut self.others, token);
+            }
         }
     }
+
+    pub(super) fn add(&mut self, key: u64) {
+        self.distinct.insert(key);
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = u64> {
+        self.distinct.iter().chain(&self.others).copied()
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.distinct.clear();
+        self.others.clear();
+    }
+}
+
+fn add_parts(keys: &mut impl Extend<u64>, token: &[u8]) {
+    keys.extend(gram_keys(token));
+    keys.extend(prefix_keys(token).chain(suffix_keys(token)));
 }
 
 /// Whether a line needs [`ESCAPE_KEY`].
@@ -99,9 +134,16 @@ mod tests {
     use super::*;
 
     fn keys_of(line: &[u8]) -> KeySet {
-        let mut keys = KeySet::default();
-        add_text(&mut keys, line);
-        keys
+        let mut keys = Keys::default();
+        keys.add_text(line);
+        keys.iter().collect()
+    }
+
+    #[test]
+    fn no_key_is_lost_beyond_a_full_set() {
+        let numbers: String = (0..DISTINCT_MAX).map(|n| format!("{n} ")).collect();
+        let keys = keys_of(format!("{numbers}connection refused").as_bytes());
+        assert!(literal_keys(b"9 connection ref").iter().all(|key| keys.contains(key)));
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! The bits of one granule's word filter. All constants but the bits for each probe are on disk.
-use super::keys::{ESCAPE_KEY, add_text, has_rare_escape, is_word};
+use super::keys::{ESCAPE_KEY, Keys, has_rare_escape, is_word};
 use crate::rows::column::Blobs;
-use crate::rows::filter::KeySet;
 
 /// Slices of a filter. They have equal lengths.
 pub(super) const SLICES: usize = 64;
@@ -13,27 +12,30 @@ const BITS_PER_THREE_PROBES: usize = 5;
 
 /// Collects the keys of a granule's lines.
 #[derive(Debug, Default)]
-pub(crate) struct WordKeys(KeySet);
+pub(crate) struct WordKeys(Keys);
 
 impl WordKeys {
     /// Adds a line, or a part of it that cuts no token.
     pub(crate) fn add_text(&mut self, text: &[u8]) {
-        add_text(&mut self.0, text);
+        self.0.add_text(text);
     }
 
     pub(crate) fn add_escapes(&mut self, lines: &Blobs) {
-        self.0.extend((lines.bytes.contains(&b'\\') && lines.iter().any(has_rare_escape)).then_some(ESCAPE_KEY));
+        if lines.bytes.contains(&b'\\') && lines.iter().any(has_rare_escape) {
+            self.0.add(ESCAPE_KEY);
+        }
     }
 
     /// The slices of the filter, one after the other. No key is left afterwards.
     pub(crate) fn take_slices(&mut self) -> Vec<u8> {
-        let bits = self.0.iter().map(|key| probe_count(*key)).sum::<usize>() * BITS_PER_THREE_PROBES / 3;
+        let bits = self.0.iter().map(probe_count).sum::<usize>() * BITS_PER_THREE_PROBES / 3;
         let width = bits.div_ceil(8 * SLICES).max(1);
         let mut slices = vec![0; width * SLICES];
-        for key in self.0.drain() {
+        for key in self.0.iter() {
             let slice = &mut slices[slice_of(key) * width..][..width];
             probes(key, width).for_each(|bit| slice[bit / 8] |= 1 << (bit % 8));
         }
+        self.0.clear();
         slices
     }
 }
