@@ -157,7 +157,7 @@ fn logfmt_field<'a>(fields: &[String], line: &'a str) -> Option<&'a str> {
 
 /// The next pair and the text behind it. A key may stand alone. `None` at the end and at a mistake.
 fn logfmt_pair(text: &str) -> Option<(&str, &str, &str)> {
-    let word_len = |text: &str| text.bytes().take_while(|byte| !matches!(byte, ..=b' ' | b'=' | b'"')).count();
+    let word_len = |text: &str| text.bytes().take_while(|byte| !matches!(byte, 0..=b' ' | b'=' | b'"')).count();
     let text = &text[text.bytes().take_while(|byte| *byte <= b' ').count()..];
     let (key, behind) = text.split_at(word_len(text));
     if key.is_empty() || behind.starts_with('"') {
