@@ -29,6 +29,20 @@ const WORDS: [(&str, &[&str]); 7] = [
     ("fatal", &["fatal"]),
 ];
 
+/// For the first three letters of a word, one bit for each level of [`WORDS`] that has this letter there. The words of a
+/// level begin alike.
+const BEGINNINGS: [[u8; 256]; 3] = {
+    let (mut table, mut nth) = ([[0; 256]; 3], 0);
+    while nth < 3 * WORDS.len() {
+        let (level, at) = (nth / 3, nth % 3);
+        let letter = WORDS[level].0.as_bytes()[at];
+        table[at][letter as usize] |= 1 << level;
+        table[at][letter.to_ascii_uppercase() as usize] |= 1 << level;
+        nth += 1;
+    }
+    table
+};
+
 /// The level that `text` means by a table, in any case.
 fn level_of(table: &[(&'static str, &[&str])], text: &str) -> Option<&'static str> {
     table.iter().find(|(_, words)| words.iter().any(|word| word.eq_ignore_ascii_case(text))).map(|(level, _)| *level)
@@ -130,7 +144,8 @@ fn json_field<'a>(fields: &[String], line: &'a str) -> Option<&'a str> {
 fn logfmt_field<'a>(fields: &[String], line: &'a str) -> Option<&'a str> {
     let rank = |key: &str| fields.iter().position(|name| name.eq_ignore_ascii_case(key));
     let mut best: Option<(usize, &str)> = None;
-    let mut rest = line;
+    // Without `=`, no key has a value.
+    let mut rest = line.contains('=').then_some(line)?;
     while let Some((key, value, behind)) = logfmt_pair(rest) {
         rest = behind;
         if let Some(rank) = rank(key).filter(|rank| best.is_none_or(|(best, _)| *rank < best)) {
@@ -142,9 +157,9 @@ fn logfmt_field<'a>(fields: &[String], line: &'a str) -> Option<&'a str> {
 
 /// The next pair and the text behind it. A key may stand alone. `None` at the end and at a mistake.
 fn logfmt_pair(text: &str) -> Option<(&str, &str, &str)> {
-    let is_blank = |c: char| c <= ' ';
-    let text = text.trim_start_matches(is_blank);
-    let (key, behind) = text.split_at(text.find(|c: char| is_blank(c) || matches!(c, '=' | '"')).unwrap_or(text.len()));
+    let word_len = |text: &str| text.bytes().take_while(|byte| !matches!(byte, 0..=b' ' | b'=' | b'"')).count();
+    let text = &text[text.bytes().take_while(|byte| *byte <= b' ').count()..];
+    let (key, behind) = text.split_at(word_len(text));
     if key.is_empty() || behind.starts_with('"') {
         return None;
     }
@@ -153,8 +168,7 @@ fn logfmt_pair(text: &str) -> Option<(&str, &str, &str)> {
         let end = end_of_quoted(quoted)?;
         return Some((key, &quoted[..end], &quoted[end + 1..]));
     }
-    let end = behind.find(|c: char| is_blank(c) || matches!(c, '=' | '"')).unwrap_or(behind.len());
-    let (value, behind) = behind.split_at(end);
+    let (value, behind) = behind.split_at(word_len(behind));
     (!behind.starts_with(['=', '"'])).then_some((key, value, behind))
 }
 
@@ -173,17 +187,14 @@ fn end_of_quoted(text: &str) -> Option<usize> {
 /// A word inside a path or a name, as in `/var/log/error.log`, is none. So only certain signs may stand beside it.
 fn first_word(line: &str) -> Option<&'static str> {
     let bytes = line.as_bytes();
-    let mut from = 0;
-    while let Some(start) = bytes[from..].iter().position(u8::is_ascii_alphabetic).map(|letter| from + letter) {
-        let end = bytes[start..].iter().position(|b| !b.is_ascii_alphabetic()).map_or(bytes.len(), |len| start + len);
-        from = end;
-        let is_word = start.checked_sub(1).is_none_or(|at| is_before_word(bytes[at]))
-            && bytes.get(end).is_none_or(|sign| is_behind_word(*sign));
-        if let Some(level) = line.get(start..end).filter(|_| is_word).and_then(|word| level_of(&WORDS, word)) {
-            return Some(level);
-        }
-    }
-    None
+    let levels_at = |at: usize, letters: &[u8]| BEGINNINGS[at][usize::from(letters[at])];
+    let may_begin = |letters: &[u8]| levels_at(0, letters) & levels_at(1, letters) & levels_at(2, letters) != 0;
+    let starts = bytes.windows(3).enumerate().filter(|(_, letters)| may_begin(letters)).map(|(start, _)| start);
+    starts.filter(|start| start.checked_sub(1).is_none_or(|at| is_before_word(bytes[at]))).find_map(|start| {
+        let end = start + bytes[start..].iter().take_while(|byte| byte.is_ascii_alphabetic()).count();
+        let is_word = bytes.get(end).is_none_or(|sign| is_behind_word(*sign));
+        line.get(start..end).filter(|_| is_word).and_then(|word| level_of(&WORDS, word))
+    })
 }
 
 fn is_before_word(sign: u8) -> bool {
