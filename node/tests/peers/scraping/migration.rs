@@ -90,10 +90,13 @@ async fn no_series_has_a_gap(node: &Http, end_ms: i64) {
     .await;
     // Each target has five series of the scrape, its orders and four troubles. The rules add a sum and four alerts.
     assert!(all.len() >= 10 * TARGETS + 5, "{} series", all.len());
-    for series in &all {
-        let gap_ms = times_ms(series).windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0);
-        assert!(gap_ms <= 2 * INTERVAL_MS, "a gap of {gap_ms} ms: {series}");
-    }
+    let gaps = |series: &Value| -> Vec<String> {
+        let times_ms = times_ms(series);
+        let long = times_ms.windows(2).filter(|pair| pair[1] - pair[0] > 2 * INTERVAL_MS);
+        long.map(|pair| format!("{} ms after {}: {}\n", pair[1] - pair[0], pair[0], series["metric"])).collect()
+    };
+    let gaps: String = all.iter().flat_map(gaps).collect();
+    assert!(gaps.is_empty(), "{gaps}failed scrapes: {:?}", query(node, "min_over_time(up[10m]) == 0").await);
 }
 
 /// A list that a server and the test share.
