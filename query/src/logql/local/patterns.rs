@@ -70,6 +70,9 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &PatternsAsk) -> Result<()> {
     Ok(())
 }
 
+/// Numbers of the patterns that match the lines of a template. `None` if it depends on their variables.
+type Matching = Option<Arc<[u32]>>;
+
 /// Patterns, and a search for the longest literal of each.
 struct Set {
     patterns: Vec<Pattern>,
@@ -95,8 +98,7 @@ impl Set {
         found.retain(|number| self.patterns[*number as usize].matches_whole(line));
     }
 
-    /// The numbers of the patterns that match the lines of a template. `None` if it depends on their variables.
-    fn matching_all(&self, template: Template<'_>) -> Option<Arc<[u32]>> {
+    fn matching_all(&self, template: Template<'_>) -> Matching {
         let answers =
             self.patterns.iter().zip(0..).map(|(pattern, n)| Some(pattern.matches_all(template)?.then_some(n)));
         answers.filter(|answer| *answer != Some(None)).map(Option::flatten).collect()
@@ -123,7 +125,7 @@ struct Lane {
     samples: HashMap<String, (String, u64)>,
     held: Charge,
     /// The patterns of templates, by text and alphabet. Most chunks of a stream have the same templates.
-    known: HashMap<(Vec<u8>, u64), Option<Arc<[u32]>>>,
+    known: HashMap<(Vec<u8>, u64), Matching>,
     known_held: Charge,
 }
 
@@ -144,7 +146,7 @@ impl Lane {
         }
     }
 
-    fn patterns_of(&mut self, template: Template<'_>, set: &Set) -> Result<Option<Arc<[u32]>>> {
+    fn patterns_of(&mut self, template: Template<'_>, set: &Set) -> Result<Matching> {
         let key = (template.text.to_vec(), template.alphabet);
         if let Some(known) = self.known.get(&key) {
             return Ok(known.clone());

@@ -100,8 +100,10 @@ pub(super) mod tests {
         blobs
     }
 
+    type Words = BTreeSet<Vec<u8>>;
+
     /// The raw regions of templates and variables, and the words of the lines.
-    pub(in super::super) fn stored(lines: &Blobs) -> Option<(Vec<u8>, Vec<u8>, BTreeSet<Vec<u8>>)> {
+    pub(in super::super) fn stored(lines: &Blobs) -> Option<(Vec<u8>, Vec<u8>, Words)> {
         let (mut out, mut words) = (Vec::new(), BTreeSet::new());
         let each = |text: &[u8]| words.extend(tokens(text).map(|(_, token)| token.to_vec()));
         let (templates, variables) = SplitLines::new(lines)?.put(3, &mut out, each);
