@@ -187,6 +187,8 @@ impl Nodes {
             };
             // The listeners and the lock of the log go with the last task of the stopped node.
             assert!(since.elapsed() < PATIENCE, "the node does not start again: {reason}");
+            // The tasks of the failed start may hold a port, too.
+            std::mem::replace(&mut self.runtimes[node], runtime()).shutdown_background();
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
