@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tracing::{debug, warn};
+use trine_raft::GroupStatus;
 use trine_store::entry::SealReason;
 
 use super::handle::{ShardHandle, SubmitError};
@@ -51,6 +52,8 @@ impl SealPolicy {
 const TICK: Duration = Duration::from_millis(250);
 /// How long a seal may take before the keeper complains and looks again.
 const SEAL_TIMEOUT: Duration = Duration::from_secs(120);
+/// Time for which the log of the newest seal stays, so that a slow follower needs no snapshot.
+const FOLLOWERS_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Runs until `stop` changes.
 pub(super) async fn keep(
@@ -66,19 +69,24 @@ pub(super) async fn keep(
     let mut first_fact: Option<Instant> = None;
     // The seal in progress: the loop goes on meanwhile, since what it makes durable must be forgotten.
     let mut sealing: Option<JoinHandle<()>> = None;
+    let mut newest_seal = (*sealed.borrow(), Instant::now());
     loop {
         tokio::select! {
             _ = stop.changed() => return,
             changed = sealed.changed() => {
                 if changed.is_err() { return }
-                let index = *sealed.borrow_and_update();
-                forget(&handle, index).await;
+                let (before, _) = std::mem::replace(&mut newest_seal, (*sealed.borrow_and_update(), Instant::now()));
+                forget(&handle, before).await;
                 continue;
             }
             _ = ticks.tick() => {}
         }
+        let status = handle.group.status();
+        if is_purge_due(&status, newest_seal.0, newest_seal.1.elapsed()) {
+            forget(&handle, newest_seal.0).await;
+        }
         sealing = sealing.filter(|task| !task.is_finished());
-        if !handle.group.status().is_leader || sealing.is_some() {
+        if !status.is_leader || sealing.is_some() {
             first_fact = None;
             continue;
         }
@@ -103,7 +111,16 @@ pub(super) async fn keep(
     }
 }
 
-/// The log up to `index` is in durable blocks: raft may offer the manifest as its snapshot and purge.
+/// Whether the log up to the seal at `index` is still there, and no follower is waited for any more.
+fn is_purge_due(status: &GroupStatus, index: u64, age: Duration) -> bool {
+    let is_alone = status.voters.len() + status.learners.len() == 1;
+    let is_purged = status.purged.map_or(0, |purged| purged.index) >= index;
+    !is_purged && (is_alone || age >= FOLLOWERS_PATIENCE)
+}
+
+/// Lets raft offer the manifest as its snapshot, and purge the log up to `index`.
+///
+/// Raft builds the snapshot in the background, and purges only as far as a finished one reaches. So it may take a second call.
 async fn forget(handle: &ShardHandle, index: u64) {
     if let Err(error) = handle.group.snapshot_taken().await {
         warn!(shard = handle.shard, %error, "raft did not take the snapshot");
@@ -129,6 +146,16 @@ mod tests {
         assert_eq!(p.decide(pressed, 1, s(0), true), Some(SealReason::HeadBytes));
         assert_eq!(p.decide(pressed - 1, 1, s(0), true), None);
         assert_eq!(p.decide(pressed - 1, 1, s(10), false), Some(SealReason::HeadAge));
+    }
+
+    #[test]
+    fn the_log_of_a_seal_waits_only_for_followers() {
+        let members = |count: u64| (1..=count).map(|n| (trine_raft::ReplicaId(n), trine_raft::NodeId(n))).collect();
+        let [alone, three] = [1, 3].map(|count| GroupStatus { voters: members(count), ..GroupStatus::default() });
+        assert!(is_purge_due(&alone, 7, Duration::ZERO));
+        assert!(!is_purge_due(&alone, 0, FOLLOWERS_PATIENCE));
+        assert!(!is_purge_due(&three, 7, Duration::ZERO));
+        assert!(is_purge_due(&three, 7, FOLLOWERS_PATIENCE));
     }
 
     #[test]

@@ -13,6 +13,8 @@ pub struct WalConfig {
     pub segment_bytes: u64,
     /// Emptied segments kept for reuse; more are deleted.
     pub spare_segments_max: usize,
+    /// Time without a new segment after which only one spare is kept.
+    pub spare_idle: Duration,
     /// Most bytes written by one positioned write. What is queued beyond it goes into the next batch.
     pub batch_bytes_max: usize,
     /// Largest record or mark value in bytes; a larger one is refused with `InvalidInput`.
@@ -32,8 +34,9 @@ pub struct WalConfig {
 impl Default for WalConfig {
     fn default() -> Self {
         Self {
-            segment_bytes: 64 << 20,
-            spare_segments_max: 4,
+            segment_bytes: 16 << 20,
+            spare_segments_max: 16,
+            spare_idle: Duration::from_secs(5),
             batch_bytes_max: 8 << 20,
             record_bytes_max: 16 << 20,
             cache_bytes: 32 << 20,

@@ -62,7 +62,7 @@ impl Segment {
 pub(super) struct Spares {
     names: Vec<String>,
     next_id: u64,
-    /// Creates one more while the current segment fills, so that a rotation need not wait for 64 MiB of zeros.
+    /// Creates one more while the current segment fills, so that a rotation need not wait for its zeros.
     preparing: Option<JoinHandle<io::Result<String>>>,
 }
 
@@ -108,6 +108,11 @@ impl Spares {
             disk.remove(&name)?;
         }
         disk.sync_dir()
+    }
+
+    /// Deletes all spares but one. Nothing is synced, because a spare that comes back does no harm.
+    pub(super) fn trim(&mut self, disk: &dyn Disk) -> io::Result<()> {
+        self.names.drain(self.names.len().min(1)..).try_for_each(|name| disk.remove(&name))
     }
 
     /// A file of at least `len` bytes under a spare's name. The only step of a rotation that needs room on the disk.

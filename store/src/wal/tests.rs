@@ -18,7 +18,14 @@ mod model;
 
 /// Segments so small that a few entries fill one, and a cache that holds almost nothing.
 fn small() -> WalConfig {
-    WalConfig { segment_bytes: 64 << 10, spare_segments_max: 2, cache_bytes: 8 << 10, ..WalConfig::default() }
+    let spare_idle = Duration::from_secs(3600);
+    WalConfig {
+        segment_bytes: 64 << 10,
+        spare_segments_max: 2,
+        spare_idle,
+        cache_bytes: 8 << 10,
+        ..WalConfig::default()
+    }
 }
 
 fn open(disk: &MemDisk) -> (Wal, RecoveryReport) {
@@ -117,6 +124,20 @@ fn refused_operations_change_nothing() {
     wait(|done| wal.append(1, 6, vec![payload(1 << 20, 9)], done)).unwrap();
     drop(wal);
     assert_eq!(open(&disk).0.read(1, 6..7, 0).unwrap(), vec![payload(1 << 20, 9)]);
+}
+
+#[test]
+fn a_quiet_log_keeps_one_spare() {
+    let disk = MemDisk::default();
+    drop(filled(&disk));
+    let (wal, _) = Wal::open_on(Arc::new(disk.clone()), WalConfig { spare_idle: Duration::ZERO, ..small() }).unwrap();
+    for stream in [1, 2] {
+        wait(|done| wal.purge_through(stream, 40, payload(5, 7), done)).unwrap();
+    }
+    // The writer tidies up after the callbacks, so go once more through it.
+    wait(|done| wal.append(1, 41, vec![payload(10, 1)], done)).unwrap();
+    assert_eq!((wal.stats().segments, wal.stats().spares), (1, 1));
+    assert_eq!(disk.list().unwrap().iter().filter(|name| name.starts_with("spare-")).count(), 1);
 }
 
 #[test]

@@ -107,6 +107,14 @@ fn take_when_there_is_room(
     }
 }
 
+#[expect(
+    clippy::disallowed_methods,
+    reason = "only the writer's thread deletes spares by it, and no simulation has one"
+)]
+fn now() -> Instant {
+    Instant::now()
+}
+
 /// What is encoded and not yet written.
 #[derive(Default)]
 struct Batch {
@@ -127,6 +135,8 @@ pub(super) struct Writer {
     batch: Batch,
     /// Something was dropped, so that old segments may be free.
     emptied: bool,
+    /// Beginning of the segment in use.
+    rotated: Instant,
 }
 
 impl std::fmt::Debug for Writer {
@@ -137,7 +147,8 @@ impl std::fmt::Debug for Writer {
 
 impl Writer {
     pub(super) fn new(shared: Arc<Shared>, disk: Arc<dyn Disk>, tail: Tail) -> Self {
-        Self { shared, disk, tail, incoming: VecDeque::new(), batch: Batch::default(), emptied: true }
+        let (incoming, batch) = Default::default();
+        Self { shared, disk, tail, incoming, batch, emptied: true, rotated: now() }
     }
 
     /// Writes what is queued, on the caller's thread. `false` once the log has failed.
@@ -183,7 +194,16 @@ impl Writer {
                 return Ok(());
             }
             self.write(&mut ops)?;
+            if self.until_trim() == Some(Duration::ZERO) {
+                self.tail.spares.trim(self.disk.as_ref())?;
+                self.shared.stats.spares.store(self.tail.spares.len() as u64, Relaxed);
+            }
         }
+    }
+
+    /// Time until the spares of a busier time are deleted. `None` if there are none.
+    fn until_trim(&self) -> Option<Duration> {
+        (self.tail.spares.len() > 1).then(|| self.shared.config.spare_idle.saturating_sub(now() - self.rotated))
     }
 
     /// Brings operations to the disk, and tidies up behind them.
@@ -204,12 +224,12 @@ impl Writer {
     fn wait(&self, ops: &mut Vec<Op>) -> bool {
         let mut state = self.shared.state();
         while !state.urgent && !state.stopping {
-            if state.queue.is_empty() {
+            let due = if state.queue.is_empty() { self.until_trim() } else { Some(self.shared.config.idle_flush) };
+            let Some(due) = due else {
                 state = self.shared.wake.wait(state).unwrap_or_else(std::sync::PoisonError::into_inner);
                 continue;
-            }
-            let idle_flush = self.shared.config.idle_flush;
-            let waited = self.shared.wake.wait_timeout(state, idle_flush);
+            };
+            let waited = self.shared.wake.wait_timeout(state, due);
             let (woken, timeout) = waited.unwrap_or_else(std::sync::PoisonError::into_inner);
             state = woken;
             if timeout.timed_out() {
@@ -369,7 +389,7 @@ impl Writer {
         self.tail.segment = Arc::new(begun.segment);
         self.tail.end = begun.end;
         self.tail.next_batch += 1;
-        self.emptied = true;
+        (self.emptied, self.rotated) = (true, now());
         stats::add(&stats.rotations, 1);
         let mut state = self.shared.state();
         state.segments.insert(self.tail.segment.generation, self.tail.segment.clone());
