@@ -109,7 +109,7 @@ impl<G: Ground> Drive<G> {
                 Ok(round) => round,
                 Err(lost) => return lost,
             };
-            self.pace.note(started.elapsed(), &self.times);
+            self.pace.note(started.elapsed(), round.is_newest, &self.times);
             let next = round.evaluation.state;
             // Only the newest state of an alert matters while the group catches up.
             if round.is_newest {
