@@ -118,10 +118,10 @@ async fn explain(question: &Question, ours: &Http, loki: &Http) -> String {
     }
     let request = Request::new(&smallest);
     let how = match verdict(&smallest, ours, loki).await {
-        Ok((verdict, _)) => format!("{verdict:?}"),
+        Ok((verdict, theirs)) => format!("{verdict:?}\n    Loki: {theirs:?}\n    Trine: {:?}", request.ask(ours).await),
         Err(error) => error,
     };
-    format!("  {}\n    {}\n", request.describe(), how.chars().take(2500).collect::<String>())
+    format!("  {}\n    {}\n", request.describe(), how.chars().take(5000).collect::<String>())
 }
 
 async fn compare_with(program: &str) {

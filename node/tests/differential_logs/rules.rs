@@ -25,7 +25,7 @@ pub(crate) fn judge(request: &Request, ours: &Answer, theirs: &Answer) -> Verdic
     let (ours, theirs) = (&sorted_within_a_time(ours), &sorted_within_a_time(theirs));
     let Err(difference) = ours.same_as(theirs) else { return Verdict::Same };
     // Loki tests a filter on errors earlier or later than it is written, depending on the filters beside it.
-    let rules: [(&str, Rule); 9] = [
+    let rules: [(&str, Rule); 10] = [
         ("lines of one time at the limit", same_before_limit),
         ("equal values of topk", same_picked_values),
         ("details of one of several errors", same_without_details),
@@ -34,6 +34,7 @@ pub(crate) fn judge(request: &Request, ours: &Answer, theirs: &Answer) -> Verdic
         ("equal lines of one time", same_once),
         ("origin of labels that another line has from elsewhere", same_without_origins),
         ("place of a filter on errors", |request, _, _| request.moves_errors),
+        ("error of a label that is not parsed", fails_behind_filter_on_errors),
         ("many series below an aggregation", is_made_of_many),
     ];
     match rules.into_iter().find(|(_, holds)| holds(request, ours, theirs)) {
@@ -172,6 +173,15 @@ fn same_without_origins(request: &Request, ours: &Answer, theirs: &Answer) -> bo
     };
     let (Some(ours), Some(theirs)) = (without(ours), without(theirs)) else { return false };
     ours.same_as(&theirs).is_ok() || same_before_limit(request, &ours, &theirs)
+}
+
+/// In `| logfmt | __error__="" | status > 1`, Loki tests a parsed `status` while it parses, so the filter on errors sees the
+/// failure. A `status` from metadata or from the stream fails behind that filter. Trine treats both like the parsed one.
+fn fails_behind_filter_on_errors(request: &Request, ours: &Answer, theirs: &Answer) -> bool {
+    let has_failed = |answer: &Answer| format!("{answer:?}").contains("LabelFilterErr");
+    let goes_on = |filter: &str| request.describe().contains(&format!("| {filter} | "));
+    (goes_on(r#"__error__="""#) && has_failed(theirs) && !has_failed(ours))
+        || (goes_on(r#"__error__!="""#) && has_failed(ours))
 }
 
 /// Loki counts the series below some aggregations against the limit of an answer. Trine counts those of the answer.

@@ -11,7 +11,7 @@ const VOLUME: &str = "/loki/api/v1/index/volume";
 /// Fields whose values are asked for.
 const NAMES: [&str; 6] = ["status", "size", "took", "user", "trace_id", "http_method"];
 /// Fields to which the data gives values of several types.
-const MIXED: [&str; 4] = ["status", "size", "took", "level"];
+const MIXED: [&str; 5] = ["status", "size", "took", "level", "pod"];
 const GROUPINGS: [(&str, &str); 4] =
     [("aggregateBy", "series"), ("aggregateBy", "labels"), ("targetLabels", "env"), ("targetLabels", "app,env")];
 

@@ -1,8 +1,6 @@
 //! Queries over lines that are not sealed: a small load that follows the sealed one and gets no flush.
 //!
 //! The main load cannot serve for this, because a server seals most of it while it arrives.
-use std::time::Duration;
-
 use serde::Serialize;
 
 use super::load::Load;
@@ -10,14 +8,12 @@ use super::logs::LogsShape;
 use super::measure::progress;
 use super::queries::{Asked, QueryTime, ask_logs};
 use super::send::{Sent, send};
-use super::target::Target;
+use super::target::{Kind, Target};
 use crate::error::Error;
 
 /// Lines of the main load for each fresh line. A twentieth of a gigabyte fits into the head of one shard.
 const LINES_PER_FRESH: u32 = 20;
 const SECOND_NS: i64 = 1_000_000_000;
-/// Time between the last acknowledgement and the first query. VictoriaLogs shows new lines only after a second.
-const PAUSE: Duration = Duration::from_secs(2);
 
 /// Answer times over the fresh lines.
 #[derive(Clone, Debug, Serialize)]
@@ -59,7 +55,10 @@ pub(super) async fn measure(
     let bar = progress(lines, &target.name);
     let sent = send(lines, (&target.urls, &target.sign_in), &bar).await?;
     bar.finish_and_clear();
-    tokio::time::sleep(PAUSE).await;
+    // VictoriaLogs shows new lines only after a second. Its flush makes them visible, and leaves them in memory.
+    if target.kind == Kind::VictoriaLogs {
+        target.flush(client).await?;
+    }
     let queries = match Asked::over(lines, repeat) {
         Some(asked) => ask_logs(client, target, asked).await?,
         None => Vec::new(),

@@ -159,7 +159,7 @@ impl Target {
         value.ok_or_else(|| Error::Bench(format!("{url} has no {series}")))
     }
 
-    async fn flush(&self, client: &reqwest::Client) -> Result<(), Error> {
+    pub(super) async fn flush(&self, client: &reqwest::Client) -> Result<(), Error> {
         let (Some(base), path) = (
             self.bases.first(),
             match self.kind {

@@ -16,6 +16,9 @@ use crate::moment::now_ns;
 
 const NAME: &str = "acknowledged to tail";
 const LINES: u32 = 9;
+/// Line that shows that the tail works, and the time after which it is sent again.
+const FIRST_LINE: &str = "first tailed line";
+const FIRST_PATIENCE: Duration = Duration::from_secs(3);
 /// Growth of the pause before each line. Peers look for new lines by a timer, and equal pauses would meet one phase of it.
 const PAUSE_STEP: Duration = Duration::from_millis(110);
 
@@ -32,8 +35,17 @@ pub(super) async fn delay(client: &reqwest::Client, target: &Target) -> Result<Q
     let probe = format!("t{}", now_ns());
     let labels = format!("{{probe=\"{probe}\"}}");
     let mut tail = Tail::open(target, &probe).await?;
+    // A server may still be starting the tail, and Loki then misses a line.
+    let deadline = Instant::now() + VISIBLE_PATIENCE;
+    while Instant::now() < deadline {
+        write(client, target, Signal::Logs, one_line(&labels, now_ns(), FIRST_LINE)?).await?;
+        if let Ok(arrived) = tokio::time::timeout(FIRST_PATIENCE, tail.wait_for(FIRST_LINE)).await {
+            arrived?;
+            break;
+        }
+    }
     let mut took = Vec::new();
-    for nth in 0..=LINES {
+    for nth in 1..=LINES {
         tokio::time::sleep(PAUSE_STEP * nth).await;
         let line = format!("tailed line {nth} of {LINES}");
         write(client, target, Signal::Logs, one_line(&labels, now_ns(), &line)?).await?;
@@ -42,8 +54,7 @@ pub(super) async fn delay(client: &reqwest::Client, target: &Target) -> Result<Q
             Ok(arrived) => arrived?,
             Err(_) => return Ok(QueryTime::of(NAME, vec![VISIBLE_PATIENCE], 0)),
         }
-        // The first line does not count, because the server may still be starting the tail.
-        took.extend((nth > 0).then(|| acknowledged.elapsed()));
+        took.push(acknowledged.elapsed());
     }
     Ok(QueryTime::of(NAME, took, 1))
 }
