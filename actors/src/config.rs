@@ -118,6 +118,8 @@ pub struct RulerConfig {
     pub config_file: Option<PathBuf>,
     /// The `Prometheus` object in Kubernetes whose monitors and rules run, too.
     pub operator: Option<OperatorSource>,
+    /// Kubeconfig for the discovery of the file, where it names no cluster.
+    pub kubeconfig_file: Option<PathBuf>,
     /// Tenant of the rules in files, of their results, and of the targets that name no other.
     pub tenant: String,
     /// URL under which people reach Prometheus' pages; links in alerts lead there.

@@ -146,7 +146,8 @@ impl Ruler {
                 .operator
                 .iter()
                 .cloned()
-                .fold(Configuration::new(config.config_file.clone()), Configuration::with_kubernetes),
+                .fold(Configuration::new(config.config_file.clone()), Configuration::with_kubernetes)
+                .with_kubeconfig(config.kubeconfig_file.clone()),
             notifier: Notifier::new(QueueLimits::default()),
             wanted: ArcSwap::default(),
             shown: Mutex::default(),

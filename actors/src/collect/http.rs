@@ -51,7 +51,7 @@ pub enum HttpError {
     Answer { bytes_max: usize, source: Box<dyn std::error::Error + Send + Sync> },
     #[error("no complete answer within {0:?}")]
     Timeout(Duration),
-    #[error("the server sent more than {REDIRECTS_MAX} redirects")]
+    #[error("stopped after {REDIRECTS_MAX} redirects")]
     Redirects,
     #[error("the token server answered {0}")]
     TokenRefused(StatusCode),

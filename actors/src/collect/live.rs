@@ -22,6 +22,7 @@ type Stamp = (PathBuf, u64, Option<SystemTime>);
 pub struct Configuration {
     path: Option<PathBuf>,
     kubernetes: Option<OperatorSource>,
+    kubeconfig_file: Option<PathBuf>,
     current: watch::Sender<Arc<Loaded>>,
     outcome: Mutex<Outcome>,
 }
@@ -46,7 +47,13 @@ struct Outcome {
 impl Configuration {
     /// Nothing is in force before the first load.
     pub fn new(path: Option<PathBuf>) -> Self {
-        Self { path, kubernetes: None, current: watch::Sender::default(), outcome: Mutex::default() }
+        let (kubernetes, kubeconfig_file, current, outcome) = Default::default();
+        Self { path, kubernetes, kubeconfig_file, current, outcome }
+    }
+
+    /// Sets the kubeconfig for those sources of the file that name no cluster.
+    pub fn with_kubeconfig(self, kubeconfig_file: Option<PathBuf>) -> Self {
+        Self { kubeconfig_file, ..self }
     }
 
     /// Adds the objects that a `Prometheus` object selects. [`Self::follow`] watches them.
@@ -111,7 +118,12 @@ impl Configuration {
         }
         outcome.stamps = stamps;
         outcome.error.clone_from(&error);
-        let usable = loaded.ok().or(right);
+        let mut usable = loaded.ok().or(right);
+        if let Some(Loaded { config, .. }) = &mut usable {
+            let of_jobs = config.scrape_configs.iter_mut().map(|job| &mut job.discovery);
+            let all = of_jobs.chain(config.alerting.alertmanagers.iter_mut().map(|section| &mut section.discovery));
+            all.for_each(|discovery| discovery.name_cluster(self.kubeconfig_file.as_deref()));
+        }
         // The objects have waited for the first try, also if it fails.
         if usable.is_some() || is_first {
             outcome.file = usable.map(Arc::new).or(outcome.file.take());

@@ -37,7 +37,9 @@ pub(super) async fn listen(shared: Arc<Shared>, listener: TcpListener, to: usize
 
 /// One connection, until either end closes it.
 async fn connection(shared: Arc<Shared>, near: TcpStream, from: SocketAddr, to: usize) {
-    let Some(from) = shared.sender(from) else { return };
+    // The search reads the kernel's table of sockets. Many of them at once would hold up every other connection.
+    let searcher = shared.clone();
+    let Ok(Some(from)) = tokio::task::spawn_blocking(move || searcher.sender(from)).await else { return };
     let (mut there, back) = (shared.table.watch(from, to), shared.table.watch(to, from));
     if there.wait_for(|q| !shared.holds(q)).await.is_err() {
         return;

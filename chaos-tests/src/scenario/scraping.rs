@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::client::Client;
 use crate::cluster::{Cluster, Options};
-use crate::error::{Error, Result, io};
+use crate::error::{Result, io};
 use crate::fact::now_ms;
 use crate::net::{Quality, Realm};
 use crate::report::Report;
@@ -23,33 +23,18 @@ use targets::Targets;
 const NODES: usize = 3;
 const INTERVAL: Duration = Duration::from_secs(5);
 const INTERVAL_MS: i64 = INTERVAL.as_millis() as i64;
-/// A busy node begins a scrape so long after its scheduled time.
+/// A busy node begins a scrape so long after its scheduled time, and the samples then have that later time.
 const LATE_MS: i64 = 500;
 /// Time limit of each wait. It is generous, because the stored samples are judged and not the waits.
 const PATIENCE: Duration = Duration::from_secs(90);
 /// Pause before each query for all targets. Queries without a pause would starve the nodes of a small machine.
 const LOOK_PAUSE: Duration = Duration::from_millis(150);
-/// Longest time for which the targets hold back their answers.
-const HOLD_MAX: Duration = Duration::from_secs(1);
 
 /// Freezes, cuts off and kills the node that leads most shards, and then restarts all nodes one by one.
 ///
 /// The long form has 300 targets, and each fault lasts a minute. A fault of the short form lasts until the other nodes
-/// have scraped every target. The short form runs a second time if it misses a promise that depends on the speed of the
-/// machine, because CI shares its cores and its disk.
+/// have scraped every target.
 pub async fn scraping(settings: Settings) -> Result<Report> {
-    match run(settings).await {
-        Err(error @ Error::Promise { promise, .. }) if check::TIMED.contains(&promise) && !settings.is_long() => {
-            println!("scraping: the first run has failed: {error}");
-            let mut report = run(settings).await?;
-            report.note("failed first run", error);
-            Ok(report)
-        }
-        outcome => outcome,
-    }
-}
-
-async fn run(settings: Settings) -> Result<Report> {
     let mut report = Report::new("scraping", settings);
     let dir = tempfile::Builder::new().prefix("trine-scraping-").tempdir().map_err(io("create a directory"))?;
     let targets = Targets::start(settings.pick(30, 300)).await?;
@@ -133,10 +118,8 @@ impl Stage {
     ) -> Result<(usize, T)> {
         let node = self.cluster.by_leaders().await?[0];
         let other = self.cluster.others(node)[0];
-        self.hold_between_writes(other).await?;
         let effect = fault(&mut self.cluster, node)?;
         let began = Instant::now();
-        self.targets.hold(false);
         self.wait_scraped(other).await?;
         report.note_ms(format!("{} {name}, all scraped after", self.cluster.name(node)), began.elapsed());
         // The length of the absence is part of the fault.
@@ -150,36 +133,12 @@ impl Stage {
         self.cluster.wait_caught_up(node).await
     }
 
-    /// Lets the targets hold back their answers, and returns once all earlier answers are stored.
-    ///
-    /// A fault then hits scrapes in any state but that of their write. A write is not atomic across shards, so the
-    /// next owner may repeat a scrape of which a part is stored.
-    async fn hold_between_writes(&self, through: usize) -> Result<()> {
-        wait::until("a moment without a write", PATIENCE, || async {
-            self.wait_stored(through, &self.targets.counts()).await.map_err(|error| error.to_string())?;
-            self.targets.hold(true);
-            let all_stored = wait::until("all answers stored", HOLD_MAX, || async {
-                let behind = self.recent(through).await?.behind(&self.targets.counts());
-                if behind.is_empty() { Ok(()) } else { Err(format!("targets {behind:?}")) }
-            });
-            let outcome = tokio::time::timeout(HOLD_MAX, all_stored).await;
-            let outcome = outcome.map_err(|late| late.to_string()).and_then(|r| r.map_err(|error| error.to_string()));
-            outcome.inspect_err(|_| self.targets.hold(false))
-        })
-        .await
-    }
-
-    /// Waits until each target has been scraped once more, and its stored counter has reached its own count.
+    /// Waits until each target has been scraped once more, and all series of its last answer have been seen stored.
     async fn wait_scraped(&self, through: usize) -> Result<()> {
         let wanted: Vec<u64> = self.targets.counts().iter().map(|count| count + 1).collect();
-        self.wait_stored(through, &wanted).await
-    }
-
-    /// Waits until each target has answered `wanted` scrapes, and all series of its last answer have been seen stored.
-    async fn wait_stored(&self, through: usize, wanted: &[u64]) -> Result<()> {
         // This first wait keeps queries away from the nodes while they take the targets over.
         wait::until("a scrape of every target", PATIENCE, || async {
-            let missing = self.targets.counts().iter().zip(wanted).filter(|(count, wanted)| count < wanted).count();
+            let missing = self.targets.counts().iter().zip(&wanted).filter(|(count, wanted)| count < wanted).count();
             if missing == 0 { Ok(()) } else { Err(format!("{missing} targets without one")) }
         })
         .await?;

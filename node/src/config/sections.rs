@@ -226,7 +226,7 @@ pub(crate) struct StorageConfig {
     #[serde(deserialize_with = "size::deserialize")]
     pub(crate) wal_bytes: u64,
     /// Free disk space, in bytes, below which this node refuses writes. Queries still work. Leave room for some log
-    /// segments of 64 MiB each and for one block of each signal. 0: a twentieth of the disk, but at least 256 MiB, and
+    /// segments of 16 MiB each and for one block of each signal. 0: a twentieth of the disk, but at least 256 MiB, and
     /// at most 2 GiB or a quarter of the disk.
     #[serde(deserialize_with = "size::deserialize")]
     pub(crate) disk_reserve_bytes: u64,
@@ -432,7 +432,8 @@ pub(crate) struct PrometheusSection {
     /// Namespace and name of a `Prometheus` object in Kubernetes, such as `monitoring/k8s`. The monitors and rules that it
     /// selects run, too.
     pub(crate) object: String,
-    /// Path of a kubeconfig for `object` [default: the service account of this pod].
+    /// Path of a kubeconfig for `object`, and for `kubernetes_sd_configs` that name no cluster [default: the service
+    /// account of this pod].
     pub(crate) kubeconfig_file: String,
     /// Tenant of scraped samples, of the rules in files and objects, and of their results.
     pub(crate) tenant: String,

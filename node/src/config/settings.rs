@@ -24,9 +24,14 @@ impl CompactionConfig {
 impl Config {
     /// The `Prometheus` object in Kubernetes, if one is named.
     pub(super) fn operator(&self) -> Option<OperatorSource> {
-        let PrometheusSection { object, kubeconfig_file, .. } = &self.prometheus;
-        let kubeconfig_file = (!kubeconfig_file.is_empty()).then(|| kubeconfig_file.into());
+        let PrometheusSection { object, .. } = &self.prometheus;
+        let kubeconfig_file = self.kubeconfig_file();
         (!object.is_empty()).then(|| OperatorSource { prometheus: object.clone(), kubeconfig_file })
+    }
+
+    fn kubeconfig_file(&self) -> Option<std::path::PathBuf> {
+        let path = &self.prometheus.kubeconfig_file;
+        (!path.is_empty()).then(|| path.into())
     }
 
     fn retention(&self) -> Retention {
@@ -85,6 +90,7 @@ impl Config {
                     path => Some(std::path::absolute(path).map_err(io(format!("find {path}")))?),
                 },
                 operator: self.operator(),
+                kubeconfig_file: self.kubeconfig_file(),
                 tenant: self.prometheus.tenant.clone(),
                 external_url: self.prometheus.external_url.clone(),
                 clock: RulerClock::System,

@@ -78,6 +78,16 @@ impl Discovery {
         let known = "static, file, http, dns and kubernetes";
         (!kinds.is_empty()).then(|| format!("service discovery of kind {kinds} is not supported, only {known}"))
     }
+
+    /// Gives a kubeconfig to the Kubernetes sources that name no cluster.
+    pub(crate) fn name_cluster(&mut self, kubeconfig_file: Option<&std::path::Path>) {
+        let Some(path) = kubeconfig_file else { return };
+        for source in &mut self.supported.kubernetes_sd_configs {
+            if source.api_server.is_empty() && source.kubeconfig_file.is_empty() {
+                source.kubeconfig_file = path.to_string_lossy().into_owned();
+            }
+        }
+    }
 }
 
 impl std::ops::Deref for Discovery {

@@ -15,7 +15,7 @@ use super::job::Job;
 use super::references::References;
 use super::spec::{document, is_set, list, read};
 use super::{alerting, pod_monitor, probe, scrape_config, service_monitor};
-use crate::collect::config::{AlertmanagerConfig, Discovery, Invalid, Loaded, RuleFile, ScrapeConfig};
+use crate::collect::config::{AlertmanagerConfig, Invalid, Loaded, RuleFile, ScrapeConfig};
 use crate::collect::kubernetes::Kind;
 use crate::collect::kubernetes::object::Object;
 use crate::collect::relabel::Rule;
@@ -135,7 +135,7 @@ impl Translation<'_> {
 
     fn add_alertmanagers(&mut self, mut section: AlertmanagerConfig) -> Result<(), Invalid> {
         section.settle(&self.loaded.config.global)?;
-        self.name_cluster(&mut section.discovery);
+        section.discovery.name_cluster(self.kubeconfig_file);
         self.loaded.config.alerting.alertmanagers.push(section);
         Ok(())
     }
@@ -143,18 +143,8 @@ impl Translation<'_> {
     fn settle_job(&self, mut job: ScrapeConfig) -> Result<ScrapeConfig, Invalid> {
         job.settle(&self.loaded.config.global)?;
         self.enforced.apply(&mut job);
-        self.name_cluster(&mut job.discovery);
+        job.discovery.name_cluster(self.kubeconfig_file);
         Ok(job)
-    }
-
-    /// Leads the sources that name no cluster to the cluster of the objects.
-    fn name_cluster(&self, discovery: &mut Discovery) {
-        let Some(path) = self.kubeconfig_file else { return };
-        for source in &mut discovery.supported.kubernetes_sd_configs {
-            if source.api_server.is_empty() && source.kubeconfig_file.is_empty() {
-                source.kubeconfig_file = path.to_string_lossy().into_owned();
-            }
-        }
     }
 
     fn add_to_digest(&mut self, context: Context<'_>, spec: &Value) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use tokio::sync::{Notify, OnceCell};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{debug, warn};
 use trine_query::targets::LastScrape;
 use trine_store::model::Labels;
@@ -143,22 +143,36 @@ impl<G: Ground> Drive<G> {
 
     /// Learns the last scrape and its series from the store.
     async fn take_over(&mut self, pasts: Arc<Pasts>) {
-        let Scraper { ground, queries, memory, .. } = &*self.scraper;
+        let Scraper { ground, memory, .. } = &*self.scraper;
         let Owned { job, target, .. } = &*self.owned;
-        let last_ms = pasts.of(ground, target).await;
+        let mut last_ms = pasts.of(ground, target).await;
         drop(pasts);
         let mut known = Known::new(job, target, memory);
-        if let Some(last_ms) = last_ms {
-            let ask = async {
-                let _place = queries.acquire().await;
-                ground.series(&target.tenant, &target.labels, (last_ms - 1, last_ms)).await
-            };
-            let until_due = Duration::from_millis((target.times.next(last_ms) - ground.now_ms()).max(0) as u64);
-            let patience =
-                until_due.max(INHERIT_PATIENCE.min(Duration::from_millis(target.times.interval_ms as u64 / 4)));
-            known.inherit(job, target, &timeout(patience, ask).await.ok().flatten().unwrap_or_default());
+        if let Some(up_ms) = last_ms {
+            let until_due = Duration::from_millis((target.times.next(up_ms) - ground.now_ms()).max(0) as u64);
+            let least = INHERIT_PATIENCE.min(Duration::from_millis(target.times.interval_ms as u64 / 4));
+            let deadline = Instant::now() + until_due.max(least);
+            let series = self.series_within((up_ms - 1, up_ms), deadline).await;
+            known.inherit(job, target, &series);
+            // A write is not atomic across shards. An owner that died in it may have stored a scrape without its `up`.
+            let (now_ms, scheduled_ms) = (ground.now_ms(), target.times.last(ground.now_ms()));
+            if scheduled_ms > up_ms {
+                let newer = self.series_within((scheduled_ms - 1, now_ms), deadline).await;
+                let newer: HashSet<Labels> = newer.into_iter().collect();
+                last_ms = series.iter().any(|labels| newer.contains(labels)).then_some(scheduled_ms).or(last_ms);
+            }
         }
         (self.known, self.last_ms) = (Some(known), last_ms);
+    }
+
+    /// The series with the target's labels and a sample in a range. Empty without an answer before the deadline.
+    async fn series_within(&self, range_ms: (i64, i64), deadline: Instant) -> Vec<Labels> {
+        let (Scraper { ground, queries, .. }, target) = (&*self.scraper, &self.owned.target);
+        let ask = async {
+            let _place = queries.acquire().await;
+            ground.series(&target.tenant, &target.labels, range_ms).await
+        };
+        timeout_at(deadline, ask).await.ok().flatten().unwrap_or_default()
     }
 
     /// Scrapes once. Returns whether the node still owns the target, and the scrape counts.

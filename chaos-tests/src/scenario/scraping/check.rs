@@ -12,8 +12,6 @@ const PLANNED: &str = "a planned stop misses no scrape time";
 const UP: &str = "`up` is never 0";
 const RISING: &str = "the stored counters never reset";
 const PRESENT: &str = "no series vanishes";
-/// Promises that hold only while elections, queries and writes take no more than about a second each.
-pub(super) const TIMED: [&str; 3] = [GAP, ONCE, PLANNED];
 
 /// The times of a run, in Unix ms.
 pub(super) struct Limits {

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
 use crate::error::{Result, io};
@@ -16,32 +15,21 @@ pub(super) const COUNTER: &str = "target_scrapes_total";
 /// Running targets. They end when this is dropped.
 pub(super) struct Targets {
     pub(super) at: SocketAddr,
-    shared: Arc<Shared>,
+    counts: Arc<[AtomicU64]>,
     task: JoinHandle<()>,
-}
-
-struct Shared {
-    counts: Vec<AtomicU64>,
-    holds: watch::Sender<bool>,
 }
 
 impl Targets {
     pub(super) async fn start(count: usize) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await.map_err(io("listen as targets"))?;
         let at = listener.local_addr().map_err(io("listen as targets"))?;
-        let counts = (0..count).map(|_| AtomicU64::new(0)).collect();
-        let shared = Arc::new(Shared { counts, holds: watch::Sender::new(false) });
-        Ok(Self { at, task: tokio::spawn(accept(listener, shared.clone())), shared })
+        let counts: Arc<[AtomicU64]> = (0..count).map(|_| AtomicU64::new(0)).collect();
+        Ok(Self { at, task: tokio::spawn(accept(listener, counts.clone())), counts })
     }
 
     /// Number of answers of each target so far.
     pub(super) fn counts(&self) -> Vec<u64> {
-        self.shared.counts.iter().map(|count| count.load(Ordering::SeqCst)).collect()
-    }
-
-    /// Makes requests wait for their answers, or lets them go on. A request that waits is not counted yet.
-    pub(super) fn hold(&self, holds: bool) {
-        self.shared.holds.send_replace(holds);
+        self.counts.iter().map(|count| count.load(Ordering::SeqCst)).collect()
     }
 }
 
@@ -51,17 +39,17 @@ impl Drop for Targets {
     }
 }
 
-async fn accept(listener: TcpListener, shared: Arc<Shared>) {
+async fn accept(listener: TcpListener, counts: Arc<[AtomicU64]>) {
     let mut connections = JoinSet::new();
     while let Ok((client, _)) = listener.accept().await {
-        connections.spawn(serve(client, shared.clone()));
+        connections.spawn(serve(client, counts.clone()));
         // Connections end with errors, because their nodes are killed.
         while connections.try_join_next().is_some() {}
     }
 }
 
 /// Answers the requests of one connection of HTTP/1.1.
-async fn serve(client: TcpStream, shared: Arc<Shared>) -> std::io::Result<()> {
+async fn serve(client: TcpStream, counts: Arc<[AtomicU64]>) -> std::io::Result<()> {
     let mut client = BufReader::new(client);
     loop {
         let mut head = String::new();
@@ -71,13 +59,8 @@ async fn serve(client: TcpStream, shared: Arc<Shared>) -> std::io::Result<()> {
             }
         }
         let number = head.split(' ').nth(1).and_then(|path| path.strip_prefix('/')?.parse::<usize>().ok());
-        let count = number.and_then(|n| shared.counts.get(n)).ok_or(std::io::ErrorKind::NotFound)?;
-        let count = {
-            // The value stays borrowed while the request is counted, so no count rises after `hold` has returned.
-            let mut holds = shared.holds.subscribe();
-            let _open = holds.wait_for(|holds| !holds).await.map_err(std::io::Error::other)?;
-            count.fetch_add(1, Ordering::SeqCst) + 1
-        };
+        let count = number.and_then(|n| counts.get(n)).ok_or(std::io::ErrorKind::NotFound)?;
+        let count = count.fetch_add(1, Ordering::SeqCst) + 1;
         let page = format!("# TYPE {COUNTER} counter\n{COUNTER} {count}\n");
         let head =
             format!("HTTP/1.1 200 OK\r\ncontent-type: text/plain; version=0.0.4\r\ncontent-length: {}", page.len());

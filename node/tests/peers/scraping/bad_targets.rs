@@ -17,7 +17,7 @@ const BAD: [(&str, &str); 10] = [
     ("html", "received unsupported Content-Type \"text/html\""),
     ("endless-gzip", "raise `node.memory_bytes`"),
     ("10-gb", "raise `node.memory_bytes`"),
-    ("redirect", "10 redirects"),
+    ("redirect", "stopped after 10 redirects"),
     ("cut-answer", "unexpected EOF"),
     ("half-page", "while parsing"),
     ("no-eof", "data does not end with # EOF"),

@@ -13,7 +13,7 @@ use super::{GLOBAL, PATIENCE, cluster_with, data, ensure, items, start_prometheu
 use crate::harness::{Http, free_tcp_ports, until};
 use crate::mock::{ApiServer, Fault};
 
-/// The discovery of the job. Outside of a pod, the test must add the way to the API server.
+/// The discovery of the job. Prometheus gets files in its place.
 const DISCOVERY: &str = "  kubernetes_sd_configs:\n    - role: pod\n";
 
 /// A running pod with one container. `annotations` lack their prefix `prometheus.io/`.
@@ -31,7 +31,7 @@ fn pod(name: &str, address: SocketAddr, ports: &[u16], annotations: &[(&str, &st
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_job_kubernetes_pods_has_the_targets_of_prometheus_while_pods_change() {
     let Some(seed) = trine_samples::outside("data/seeds/prometheus.yml", "left out") else { return };
-    let job = std::fs::read_to_string(seed).unwrap();
+    let job = std::fs::read_to_string(&seed).unwrap();
     assert!(job.contains(DISCOVERY), "{job}");
     let site = |last| Site::start([127, 0, 0, last], |_| Answer::page("orders_total 3\n"));
     let sites = [site(2).await, site(3).await, site(4).await];
@@ -41,14 +41,14 @@ async fn the_job_kubernetes_pods_has_the_targets_of_prometheus_while_pods_change
     let api = ApiServer::start().await;
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("trine.yml");
-    let discovery = format!("{DISCOVERY}      kubeconfig_file: {:?}\n", api.write_kubeconfig(dir.path()));
-    write(&file, &format!("{GLOBAL}{}", job.replace(DISCOVERY, &discovery)));
+    write(&file, &format!("{GLOBAL}scrape_config_files: [{:?}]\n", std::path::absolute(seed).unwrap()));
+    let kubeconfig = format!("prometheus.kubeconfig_file={:?}", api.write_kubeconfig(dir.path()));
 
     api.apply(pod("plain", a, &[a.port()], &[scrape]));
     api.apply(pod("two-ports", b, &[b.port(), b.port() - 1], &[scrape, ("port", &b_port), ("path", "/stats")]));
     api.apply(pod("no-port", c, &[], &[scrape, ("port", &c_port)]));
     api.apply(pod("unwatched", c, &[c.port()], &[]));
-    let cluster = cluster_with(&file, &[]).await;
+    let cluster = cluster_with(&file, &[&kubeconfig]).await;
     let node = &cluster.first().http;
     let mut stages = vec![until_urls(node, &[(a, "/metrics"), (b, "/stats"), (c, "/metrics")], 1).await];
     until_series(node, "orders_total{job='kubernetes-pods'}", 3).await;

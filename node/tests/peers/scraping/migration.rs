@@ -10,13 +10,14 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::site::{Answer, Site};
-use super::{GLOBAL, PATIENCE, data, ensure, items, query, start_prometheus, text, until_series, until_up, write};
+use super::{PATIENCE, data, ensure, items, query, start_prometheus, text, until_series, until_up, write};
 use crate::harness::{Cluster, Http, Program, free_tcp_ports, installed, now_ms, output_of, until};
 
 const PAGE: &str = include_str!("../../../../docs/operations/from-prometheus.md");
 /// The addresses on the page: that of the node on which a command runs, and that of any node.
 const URLS: [&str; 2] = ["http://localhost:9090", "http://trine-0:9090"];
-const INTERVAL_MS: i64 = 1000;
+/// A restart of a node takes about a second, so shorter intervals would judge the machine.
+const INTERVAL_MS: i64 = 3000;
 const TARGETS: usize = 6;
 const RULES: &str = "groups:
 - name: shop
@@ -166,7 +167,8 @@ impl Team {
         let [prometheus_at, alertmanager_at] = [0, 1].map(|n| format!("127.0.0.1:{}", ports[n]));
         let group = |n| format!("  - {{targets: ['{}'], labels: {{__param_n: '{n}', n: '{n}'}}}}\n", shop.address);
         let config = format!(
-            "{GLOBAL}rule_files: [rules.yml]
+            "global: {{scrape_interval: {INTERVAL_MS}ms, evaluation_interval: {INTERVAL_MS}ms}}
+rule_files: [rules.yml]
 alerting: {{alertmanagers: [{{static_configs: [{{targets: ['{alertmanager_at}']}}]}}]}}
 scrape_configs:
 - job_name: shop

@@ -149,11 +149,16 @@ impl Ground for Node {
 
     async fn store(&self, _: &Arc<str>, scrapes: Vec<Samples>, _: i64, _: &Memory) -> u64 {
         self.0.pass(1..300).await;
+        // A node that is lost amid its write has reached only some shards.
+        let is_cut = self.own().is_cut;
         let State { series, conflicts, .. } = &mut *self.0.state();
         for scrape in scrapes {
             scrape.for_each(|_, key, time_ms, item| {
-                let Item::Float(bits) = item else { return };
-                let samples = series.entry(Labels::decode(key).unwrap()).or_default();
+                let (Item::Float(bits), labels) = (item, Labels::decode(key).unwrap()) else { return };
+                if is_cut && labels.get("__name__") == Some("up") {
+                    return;
+                }
+                let samples = series.entry(labels).or_default();
                 *conflicts += u64::from(*samples.entry(time_ms).or_insert(bits) != bits);
             });
         }
