@@ -1,6 +1,7 @@
 //! Which node opened a connection, on loopback, where every node's connections come from 127.0.0.1.
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
 
 /// Looks at the kernel's table before a connection counts as nobody's.
 const LOOKS: usize = 5;
@@ -8,6 +9,19 @@ const LOOKS: usize = 5;
 /// Process ids by node; `None` while a node does not run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pids(Arc<Mutex<Vec<Option<u32>>>>);
+
+/// The kernel's table of sockets, and the time at which its reading began. Reading is slow, so all who wait share one.
+static TABLE: Mutex<Option<(Instant, Arc<str>)>> = Mutex::new(None);
+
+/// The table as of now or later.
+fn table() -> Option<Arc<str>> {
+    let asked = Instant::now();
+    let mut newest = TABLE.lock().unwrap_or_else(PoisonError::into_inner);
+    if newest.as_ref().is_none_or(|(began, _)| *began < asked) {
+        *newest = Some((Instant::now(), std::fs::read_to_string("/proc/net/tcp").ok()?.into()));
+    }
+    newest.as_ref().map(|(_, table)| table.clone())
+}
 
 impl Pids {
     /// Notes a node's process.
@@ -26,7 +40,7 @@ impl Pids {
     }
 
     fn look(&self, local: SocketAddr) -> Option<usize> {
-        let table = std::fs::read_to_string("/proc/net/tcp").ok()?;
+        let table = table()?;
         let socket = format!("socket:[{}]", inode(&table, local)?);
         let pids = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
         pids.iter().position(|pid| pid.is_some_and(|pid| has(pid, &socket)))
@@ -43,8 +57,9 @@ fn has(pid: u32, target: &str) -> bool {
 fn inode(table: &str, local: SocketAddr) -> Option<&str> {
     let SocketAddr::V4(local) = local else { return None };
     let wanted = format!("{:08X}:{:04X}", u32::from_le_bytes(local.ip().octets()), local.port());
-    let line = table.lines().skip(1).find(|l| l.split_whitespace().nth(1) == Some(&wanted))?;
-    line.split_whitespace().nth(9)
+    // The local address follows the number of the line. A closed socket may have the same one, and has no inode.
+    let lines = table.match_indices(&format!(": {wanted} ")).map(|(at, _)| &table[at..]).collect::<Vec<_>>();
+    lines.into_iter().filter_map(|line| line.split_whitespace().nth(9)).find(|inode| *inode != "0")
 }
 
 #[cfg(test)]
