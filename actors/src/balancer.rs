@@ -20,6 +20,7 @@ pub(crate) use known::Known;
 use crate::clock::unix_ms;
 use crate::context::NodeContext;
 use crate::error::chain;
+use crate::gossip::Peer;
 use crate::meta::{self, Command, LeavingReplica, META_SHARD, MetaState, Setting, SettingsRows, ShardRecord};
 use crate::planner::{Goals, Policy, Situation};
 use drained::Drained;
@@ -74,7 +75,10 @@ pub(crate) fn able_nodes(context: &NodeContext, meta: &MetaState, now_ms: u64) -
         let is_ready = live.get(node).is_some_and(|peer| peer.ready) && with_room.contains(node);
         is_ready && !meta.retiring.contains(node) && !meta.in_maintenance(*node, now_ms)
     };
-    meta.nodes.keys().copied().filter(may_lead).collect()
+    // A leader without Prometheus' configuration would neither scrape the targets of its shards nor evaluate their rules.
+    let is_configured = |node: &u64| live.get(node).is_some_and(|peer| peer.labels != Peer::UNCONFIGURED);
+    let (configured, others): (BTreeSet<u64>, _) = meta.nodes.keys().copied().filter(may_lead).partition(is_configured);
+    if configured.is_empty() { others } else { configured }
 }
 
 impl Balancer {

@@ -39,6 +39,11 @@ pub struct Peer {
 }
 
 impl Peer {
+    /// Value of [`Self::labels`] while the node has not loaded Prometheus' configuration. It reads as a digest of 0.
+    pub(crate) const UNCONFIGURED: &str = r#"{"":0}"#;
+}
+
+impl Peer {
     /// Address for calls to this peer: first the numeric address from which it gossips, then its name, which may still lead to
     /// where it ran before a restart. `own` is the address from which this node gossips.
     pub fn address(&self, own: Option<SocketAddr>) -> Address {

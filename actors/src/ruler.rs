@@ -39,6 +39,7 @@ use crate::collect::live::Configuration;
 use crate::config::{RulerClock, RulerConfig};
 use crate::context::NodeContext;
 use crate::error::WriteError;
+use crate::gossip::Peer;
 use crate::ledger::NodeLedger;
 use crate::meta::StoredGroups;
 use crate::registers::{ClusterRegisters, RegisterError};
@@ -167,6 +168,7 @@ impl Ruler {
         let mut stored = None;
         let mut differing = Differing::default();
         let mut same_since = Instant::now();
+        let mut is_missing = false;
         let mut running: BTreeMap<GroupKey, Running> = BTreeMap::new();
         let mut looks = tokio::time::interval(LOOK_EVERY);
         looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -174,11 +176,13 @@ impl Ruler {
             looks.tick().await;
             let groups = self.context.meta().rules.clone();
             let is_new = configured.has_changed().unwrap_or(false) | differing.look(&self.context.live());
-            if is_new || stored != Some(groups.changes()) {
+            let was_missing = std::mem::replace(&mut is_missing, self.configuration.is_missing());
+            if is_new || was_missing != is_missing || stored != Some(groups.changes()) {
                 stored = Some(groups.changes());
                 let loaded = configured.borrow_and_update().clone();
                 if let Some(gossip) = self.context.gossip.get() {
-                    gossip.announce_labels(&labels::announced(&loaded));
+                    let announced = if is_missing { Peer::UNCONFIGURED.to_owned() } else { labels::announced(&loaded) };
+                    gossip.announce_labels(&announced);
                 }
                 self.want(&loaded, differing.without(&loaded.config.global.external_labels), &groups);
             }

@@ -126,14 +126,17 @@ fn texts(is_ready: bool, troubles: &Troubles) -> Vec<String> {
         ));
     }
     if let Some(error) = &troubles.configuration {
-        texts.push(format!("Prometheus' configuration cannot be used, so the old one stays in force: {error}"));
+        texts.push(format!(
+            "Prometheus' configuration cannot be used, so the old one stays in force if there is one: {error}"
+        ));
     }
     texts
 }
 
 /// Returns texts that name the jobs of Prometheus' configuration that do not run.
 pub(crate) fn idle_jobs(troubles: &Troubles) -> Vec<String> {
-    let text = |(job, reason): &(String, String)| format!("{job} of Prometheus' configuration does not run: {reason}");
+    let text =
+        |(job, reason): &(String, String)| format!("{job:?} in Prometheus' configuration does not run: {reason}");
     troubles.unsupported.iter().map(text).collect()
 }
 
@@ -202,7 +205,7 @@ mod tests {
             (
                 true,
                 Troubles { configuration: Some("a.yml: line 3".to_owned()), ..Troubles::default() },
-                &["the old one stays in force: a.yml: line 3"],
+                &["stays in force if there is one: a.yml: line 3"],
             ),
             (true, Troubles { expiring: vec!["ops".to_owned()], ..Troubles::default() }, &["token ops expires"]),
             (true, Troubles { scraping: vec!["no room".to_owned()], ..Troubles::default() }, &["Scraping: no room."]),

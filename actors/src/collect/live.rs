@@ -76,6 +76,12 @@ impl Configuration {
             .reduce(|file, objects| file + "\n" + &objects)
     }
 
+    /// Whether the file has had an error ever since the start, so that nothing of it is in force.
+    pub fn is_missing(&self) -> bool {
+        let outcome = self.outcome();
+        outcome.file.is_none() && outcome.error.is_some()
+    }
+
     /// Parts of the configuration that cannot run here, with the reasons.
     pub fn unsupported(&self) -> Vec<(String, String)> {
         self.current.borrow().unsupported.clone()
@@ -113,6 +119,8 @@ impl Configuration {
         let error = loaded.as_ref().err().map(ToString::to_string);
         if right.is_some() {
             warn!(error, "a part of Prometheus' configuration cannot be used, the other files are in force");
+        } else if error.is_some() && error != outcome.error && !has_loaded {
+            warn!(error, "Prometheus' configuration cannot be used, so other nodes scrape and evaluate rules");
         } else if error.is_some() && error != outcome.error {
             warn!(error, "Prometheus' configuration cannot be used, the old one stays in force");
         }

@@ -34,15 +34,24 @@ async fn targets(call: Call) -> Outcome {
     let ask = TargetsAsk { pool, with_active: shows("active"), with_dropped: shows("dropped"), with_families: false };
     let found = call.api.rules().targets(ask).await;
     let dropped = |target: DroppedTarget| json!({ "discoveredLabels": target.discovered, "scrapePool": target.pool, "reason": target.reason });
-    let data = json!({
-        "activeTargets": found.active.into_iter().map(active).collect::<Vec<_>>(),
-        "droppedTargets": found.dropped.into_iter().map(dropped).collect::<Vec<_>>(),
-        "droppedTargetCounts": shows("dropped").then_some(found.dropped_counts),
-    });
+    let data = format!(
+        r#"{{"activeTargets":[{}],"droppedTargets":[{}],"droppedTargetCounts":{}}}"#,
+        joined(found.active.into_iter().map(active)),
+        joined(found.dropped.into_iter().map(dropped)),
+        json!(shows("dropped").then_some(found.dropped_counts)),
+    );
     Ok(with_warnings(&data, &[idle_jobs(&call.api.health().troubles()), found.warnings].concat()))
 }
 
-fn with_warnings(data: &Value, warnings: &[String]) -> Response {
+/// Writes values one by one, with commas. A tree of them all would take several times the memory of their text.
+fn joined(values: impl Iterator<Item = Value>) -> String {
+    values.fold(
+        String::new(),
+        |text, value| if text.is_empty() { value.to_string() } else { text + "," + &value.to_string() },
+    )
+}
+
+fn with_warnings(data: &impl std::fmt::Display, warnings: &[String]) -> Response {
     match warnings {
         [] => plain(&data.to_string()),
         warnings => reply::json(format!("{{\"status\":\"success\",\"data\":{data},\"warnings\":{}}}", json!(warnings))),

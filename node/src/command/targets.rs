@@ -113,10 +113,11 @@ fn dropped(data: &Value, lists_each: bool) -> String {
 
 /// The address that discovery has found, with the Kubernetes object that has it.
 fn name(labels: &Value) -> String {
-    let address = text(&labels["__address__"]);
+    let path = Some(text(&labels["__metrics_path__"])).filter(|path| *path != "/metrics");
+    let address = [text(&labels["__address__"]), path.unwrap_or_default()].concat();
     let meta = |name: &str| labels[format!("__meta_kubernetes_{name}")].as_str();
     let Some((kind, name)) = NAMES.iter().find_map(|kind| Some((kind, meta(&format!("{kind}_name"))?))) else {
-        return address.to_owned();
+        return address;
     };
     let namespace = meta("namespace").map(|namespace| format!("{namespace}/")).unwrap_or_default();
     format!("{address} ({kind} {namespace}{name})")
@@ -127,7 +128,8 @@ fn warnings(answer: &Value, notifications: &Value) -> String {
     let warnings: Vec<&str> = items(&answer["warnings"]).iter().map(text).collect();
     let notifications = items(&notifications["data"]).iter().map(|notification| text(&notification["text"]));
     let others = notifications.filter(|notification| !warnings.iter().any(|warning| notification.contains(warning)));
-    warnings.iter().copied().chain(others).map(|warning| format!("WARNING: {}\n", printable(warning))).collect()
+    let lines = |warning: &str| warning.lines().map(printable).collect::<Vec<_>>().join("\n    ");
+    warnings.iter().copied().chain(others).map(|warning| format!("WARNING: {}\n", lines(warning))).collect()
 }
 
 fn items(array: &Value) -> &[Value] {

@@ -178,11 +178,27 @@ impl<'de> Deserialize<'de> for Duration {
                 if text == "0" {
                     return Ok(Duration(0));
                 }
-                parse_duration_ms(text).map(Duration).map_err(E::custom)
+                parse_duration_ms(text).map(Duration).map_err(|error| match likely_duration(text) {
+                    Some(likely) => E::custom(format!("{error}, did you mean {likely:?}?")),
+                    None => E::custom(error),
+                })
             }
         }
         deserializer.deserialize_str(Text)
     }
+}
+
+/// The duration that a number without a unit, or with a unit in words, probably stands for.
+fn likely_duration(text: &str) -> Option<String> {
+    let (number, word) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
+    let unit = match word.trim().to_lowercase().trim_end_matches('s') {
+        "" | "sec" | "second" => 's',
+        "min" | "minute" => 'm',
+        "hr" | "hour" => 'h',
+        "day" => 'd',
+        _ => return None,
+    };
+    Some(format!("{number}{unit}")).filter(|likely| parse_duration_ms(likely).is_ok())
 }
 
 impl Serialize for Duration {

@@ -184,3 +184,11 @@ fn a_missing_file_is_named() {
     let why = load(&PathBuf::from("/nowhere/prometheus.yml")).unwrap_err().to_string();
     assert!(why.starts_with("/nowhere/prometheus.yml: No such file"), "{why}");
 }
+
+#[test]
+fn a_duration_without_its_unit_gets_a_correction() {
+    for (written, likely) in [("3", "3s"), ("3sec", "3s"), ("5 minutes", "5m")] {
+        let errors = loaded(format!("global: {{scrape_interval: {written}}}")).unwrap_err().errors;
+        assert!(errors[0].error.to_string().ends_with(&format!("did you mean \"{likely}\"?")), "{}", errors[0].error);
+    }
+}

@@ -30,6 +30,10 @@ impl Memory {
         Self { bytes_max, held: Arc::default() }
     }
 
+    pub fn bytes_max(&self) -> u64 {
+        self.bytes_max
+    }
+
     pub fn hold(&self, bytes: u64) -> Result<Held, NoMemory> {
         let mut held = self.nothing();
         held.set(bytes).map(|()| held)

@@ -11,7 +11,7 @@ use super::listing::Listing;
 use super::target::{Target, before_relabelling};
 use crate::collect::relabel::LabelPairs;
 
-/// Bytes of the labels of the active targets in one answer, and the same for dropped ones.
+/// Bytes of the labels of the active targets in one answer, and the same for dropped ones. A small node takes less.
 const LABEL_BYTES_MAX: usize = 64 << 20;
 /// Bytes of a label in an answer besides its text.
 const LABEL_BYTES: usize = 80;
@@ -40,7 +40,8 @@ impl<G: Ground> Scraper<G> {
         // While a target moves, two nodes may show it.
         owned.sort_by_key(|state| state.last.as_ref().map(|last| last.time_ms));
         let mut states: HashMap<u64, ActiveTarget> = owned.into_iter().map(|state| (state.id, state)).collect();
-        let (mut out, mut rooms) = (Targets::default(), [LABEL_BYTES_MAX; 2]);
+        let room = LABEL_BYTES_MAX.min(self.memory.bytes_max() as usize / 3);
+        let (mut out, mut rooms) = (Targets::default(), [room; 2]);
         for (job, listing, refused) in self.listings(ask.pool.as_deref()) {
             if ask.with_active {
                 let all = active(&job, &listing, &mut states);
@@ -58,11 +59,13 @@ impl<G: Ground> Scraper<G> {
         out.active.sort_by(|a, b| (&a.pool, &a.url, a.id, &b.owner).cmp(&(&b.pool, &b.url, b.id, &a.owner)));
         out.active.dedup_by_key(|target| target.id);
         if rooms.contains(&0) {
-            out.warnings.push("the list of targets is cut; ask for one job with `scrapePool`".to_owned());
+            out.warnings.push("the list of targets is cut, because it is too long; one job may fit".to_owned());
         }
         match out.active.iter().filter(|target| target.owner.is_empty()).count() {
             0 => {}
-            count => out.warnings.push(format!("no node scrapes {count} of the targets right now")),
+            count => out.warnings.push(format!(
+                "no node scrapes {count} of the targets right now; their shard has no leader, or one with another configuration"
+            )),
         }
         out
     }

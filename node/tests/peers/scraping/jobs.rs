@@ -5,7 +5,7 @@ use prost::Message;
 use serde_json::json;
 
 use super::site::{Answer, Request, Site, TEXT};
-use super::{GLOBAL, PATIENCE, cluster_with, data, ensure, items, query, trine_targets, until_series, write};
+use super::{GLOBAL, PATIENCE, cluster_with, data, ensure, items, query, trine_targets, until_series, until_up, write};
 use crate::harness::{Http, now_ms, until};
 
 const PROTOBUF: &str = "application/vnd.google.protobuf";
@@ -178,4 +178,20 @@ struct Label {
 struct Timestamp {
     #[prost(int64, tag = "1")]
     seconds: i64,
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_node_that_has_started_with_a_bad_file_leaves_its_targets_to_the_others() {
+    const TARGETS: usize = 24;
+    let site = Site::start([127, 0, 0, 1], |_| Answer::page("orders_total 3\n")).await;
+    let dir = tempfile::tempdir().unwrap();
+    let [bad, good] = ["bad.yml", "good.yml"].map(|name| dir.path().join(name));
+    let group = |n| json!({"targets": [site.address], "labels": {"__param_n": format!("{n}"), "n": format!("{n}")}});
+    let groups: serde_json::Value = (0..TARGETS).map(group).collect();
+    write(&bad, "scrape_confgs: []");
+    write(&good, &format!("{GLOBAL}scrape_configs: [{{job_name: shop, static_configs: {groups}}}]"));
+    let mut cluster = cluster_with(&bad, &["node.stop_delay_s=0"]).await;
+    cluster.set(&[&format!("prometheus.config_file={good:?}")]);
+    cluster.restart(1).await;
+    until_up(&cluster.nodes[1].http, TARGETS).await;
 }
