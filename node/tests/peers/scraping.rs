@@ -26,10 +26,21 @@ fn write(path: &Path, text: &str) {
     written.unwrap_or_else(|e| panic!("write {}: {e}", path.display()));
 }
 
-/// Starts three nodes with a configuration of Prometheus, and with further settings.
+/// Starts three nodes with a configuration of Prometheus, and with further settings. Waits until they share the leaders,
+/// because a target that goes during a change of its owner gets no stale markers.
 async fn cluster_with(file: &Path, settings: &[&str]) -> Cluster {
     let config_file = format!("prometheus.config_file={file:?}");
-    Cluster::start_with(&[&[config_file.as_str()], settings].concat()).await
+    let cluster = Cluster::start_with(&[&[config_file.as_str()], settings].concat()).await;
+    until("an even share of the leaders", PATIENCE, || async {
+        let shards = cluster.first().http.try_get("/admin/v1/shards", &[]).await?.success()?.json();
+        let shards = items(&shards);
+        let led_by = |n: usize| shards.iter().filter(|shard| shard["leader"] == format!("node-{n}")).count();
+        let counts = [1, 2, 3].map(led_by);
+        let is_even = counts.iter().sum::<usize>() == shards.len() && counts.iter().all(|n| *n >= shards.len() / 3);
+        ensure(is_even, shards)
+    })
+    .await;
+    cluster
 }
 
 /// Starts Debian's Prometheus at `address`, with its data and log in `dir`.
