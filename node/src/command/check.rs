@@ -76,7 +76,7 @@ mod tests {
         let why = check("scrape_config: []\nglobal: {scrape_interval: 5}\n", false).unwrap_err();
         let expected = "2 problems in prometheus.yml
   prometheus.yml: line 1, column 1: unknown field \"scrape_config\", did you mean \"scrape_configs\"?
-  prometheus.yml: line 2, column 27: not a valid duration string: \"5\"";
+  prometheus.yml: line 2, column 27: not a valid duration string: \"5\", did you mean \"5s\"?";
         assert_eq!(why, expected);
         let why = check("scrape_configs: [{job_name: a, ec2_sd_configs: [{}]}]", false).unwrap_err();
         assert!(

@@ -155,12 +155,11 @@ impl<G: Ground> Drive<G> {
             let series = self.series_within((up_ms - 1, up_ms), deadline).await;
             known.inherit(job, target, &series);
             // A write is not atomic across shards. An owner that died in it may have stored a scrape without its `up`.
-            let (now_ms, scheduled_ms) = (ground.now_ms(), target.times.last(ground.now_ms()));
-            if scheduled_ms > up_ms {
-                let newer = self.series_within((scheduled_ms - 1, now_ms), deadline).await;
-                let newer: HashSet<Labels> = newer.into_iter().collect();
-                last_ms = series.iter().any(|labels| newer.contains(labels)).then_some(scheduled_ms).or(last_ms);
-            }
+            // That time may lie ahead of this node's clock.
+            let scheduled_ms = target.times.last(ground.now_ms()).max(target.times.next(up_ms));
+            let newer = self.series_within((scheduled_ms - 1, target.times.next(scheduled_ms) - 1), deadline).await;
+            let newer: HashSet<Labels> = newer.into_iter().collect();
+            last_ms = series.iter().any(|labels| newer.contains(labels)).then_some(scheduled_ms).or(last_ms);
         }
         (self.known, self.last_ms) = (Some(known), last_ms);
     }
