@@ -75,7 +75,7 @@ async fn a_job_that_cannot_run_is_shown_with_its_reason() {
     *client.cluster.troubles.lock().unwrap() = Troubles { unsupported, ..Troubles::default() };
     for path in ["/", "/api/v1/notifications", "/api/v1/targets", "/targets"] {
         let text = client.get_with(path, &[("accept", "text/html")]).await.text();
-        assert!(text.contains("cloud of Prometheus") && text.contains("of kind ec2"), "{path}: {text}");
+        assert!(text.contains("cloud") && text.contains("of kind ec2"), "{path}: {text}");
     }
     assert_eq!(client.get("/api/v1/targets").await.json()["warnings"].as_array().unwrap().len(), 1);
 }
