@@ -151,7 +151,7 @@ mod tests {
     fn target(times_ms: &[i64]) -> Stored {
         let at = |value: fn(i64) -> f64| times_ms.iter().map(|ms| (*ms, value(*ms))).collect::<Samples>();
         let mut series: Series = ["up", "a", "b", "c", "d"].map(|name| (name.to_owned(), at(|_| 1.0))).into();
-        series.insert(COUNTER.to_owned(), at(|ms| (ms / 100) as f64));
+        series.insert(COUNTER.to_owned(), at(|ms| ((ms + 70) / 100) as f64));
         Stored([(0, series)].into())
     }
 
