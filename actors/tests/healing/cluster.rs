@@ -151,15 +151,15 @@ impl Nodes {
             runtimes.push(runtime);
         }
         let nodes = Self { nodes, runtimes, configs, _dir: dir, _turn: turn };
-        for node in &nodes.nodes {
-            until("each node has all its replicas", || {
-                let (status, ready) = (node.own_status(), node.ready().is_ok());
-                async move {
-                    let voters = |r: &trine_actors::rpc::proto::ReplicaStatus| r.voters.len() == count;
-                    ready && status.replicas.iter().filter(|r| voters(r)).count() == SHARDS as usize + 1
-                }
-            })
-            .await;
+        let is_whole = |node: &Cluster| {
+            let whole_count = node.own_status().replicas.iter().filter(|r| r.voters.len() == count).count();
+            node.ready().is_ok() && whole_count == SHARDS as usize + 1
+        };
+        let since = Instant::now();
+        while !nodes.nodes.iter().all(is_whole) {
+            let states = || nodes.nodes.iter().map(|node| (node.ready(), node.own_status())).collect::<Vec<_>>();
+            assert!(since.elapsed() < PATIENCE, "a node lacks replicas: {:#?}", states());
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
         nodes
     }
