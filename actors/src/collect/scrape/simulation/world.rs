@@ -178,8 +178,10 @@ impl Ground for Node {
 
     async fn series(&self, _: &Arc<str>, wanted: &Labels, (from_ms, to_ms): (i64, i64)) -> Option<Vec<Labels>> {
         self.work(1..50).await;
+        let seen_ms = if self.0.bug == Some(Bug::LaggingClock) { self.now_ms() } else { to_ms };
         let is_found = |(labels, samples): &(&Labels, &BTreeMap<i64, u64>)| {
-            let has_sample = samples.range(from_ms + 1..=to_ms).any(|(_, bits)| *bits != STALE_NAN_BITS);
+            let has_sample =
+                samples.range(from_ms + 1..=to_ms).any(|(ms, bits)| *ms <= seen_ms && *bits != STALE_NAN_BITS);
             has_sample && wanted.iter().all(|(name, value)| labels.get(name) == Some(value))
         };
         let found = self.0.state().series.iter().filter(is_found).map(|(labels, _)| labels.clone()).collect();
