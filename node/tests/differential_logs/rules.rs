@@ -25,7 +25,7 @@ pub(crate) fn judge(request: &Request, ours: &Answer, theirs: &Answer) -> Verdic
     let (ours, theirs) = (&sorted_within_a_time(ours), &sorted_within_a_time(theirs));
     let Err(difference) = ours.same_as(theirs) else { return Verdict::Same };
     // Loki tests a filter on errors earlier or later than it is written, depending on the filters beside it.
-    let rules: [(&str, Rule); 10] = [
+    let rules: [(&str, Rule); 12] = [
         ("lines of one time at the limit", same_before_limit),
         ("equal values of topk", same_picked_values),
         ("details of one of several errors", same_without_details),
@@ -35,6 +35,8 @@ pub(crate) fn judge(request: &Request, ours: &Answer, theirs: &Answer) -> Verdic
         ("origin of labels that another line has from elsewhere", same_without_origins),
         ("place of a filter on errors", |request, _, _| request.moves_errors),
         ("error of a label that is not parsed", fails_behind_filter_on_errors),
+        ("filter behind an unwrap", fails_before_filter_of_unwrap),
+        ("stream of a line whose labels another line has from its stream", same_without_streams),
         ("many series below an aggregation", is_made_of_many),
     ];
     match rules.into_iter().find(|(_, holds)| holds(request, ours, theirs)) {
@@ -182,6 +184,35 @@ fn fails_behind_filter_on_errors(request: &Request, ours: &Answer, theirs: &Answ
     let goes_on = |filter: &str| request.describe().contains(&format!("| {filter} | "));
     (goes_on(r#"__error__="""#) && has_failed(theirs) && !has_failed(ours))
         || (goes_on(r#"__error__!="""#) && has_failed(ours))
+}
+
+/// In `| json | __error__="" | unwrap status | status > 1`, Loki tests the last filter while it parses, and so drops a line
+/// whose `status` is no number. Trine runs the stages in their order, and refuses the query for that line.
+fn fails_before_filter_of_unwrap(request: &Request, ours: &Answer, theirs: &Answer) -> bool {
+    let (Answer::Refused { text, .. }, Answer::Series(_)) = (ours, theirs) else { return false };
+    let described = request.describe();
+    let unwrapped = described.split_once(r#"| __error__="""#).and_then(|(_, rest)| rest.split_once("| unwrap "));
+    let is_filtered = |(name, rest): (&str, &str)| rest.contains(&format!("| {name} "));
+    text.contains("SampleExtractionErr")
+        && unwrapped.and_then(|(_, rest)| rest.split_once(' ')).is_some_and(is_filtered)
+}
+
+/// The same cause as in [`same_without_origins`] can make metadata a label of the stream, and so move the line there.
+fn same_without_streams(request: &Request, ours: &Answer, theirs: &Answer) -> bool {
+    let lines = |answer: &Answer| {
+        let Answer::Streams(streams) = answer else { return None };
+        let mut all = Vec::new();
+        for (stream, lines) in streams {
+            for mut line in lines.iter().cloned() {
+                line.labels = format!("stream={stream} {}", line.labels);
+                line.join_origins();
+                all.push(line);
+            }
+        }
+        all.sort();
+        Some(all)
+    };
+    request.changes_labels && lines(ours).is_some() && lines(ours) == lines(theirs)
 }
 
 /// Loki counts the series below some aggregations against the limit of an answer. Trine counts those of the answer.
