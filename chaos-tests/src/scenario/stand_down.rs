@@ -15,17 +15,18 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Time for which a node without a majority is watched: longer than an election takes.
 const WATCHED: Duration = Duration::from_secs(4);
 
-/// Four nodes under constant writes: one is in maintenance, and one is drained and restarted. Then most of them are frozen or
-/// killed.
+/// Three nodes under constant writes: one is in maintenance, and is then drained onto a fourth and restarted. Then most of them
+/// are frozen or killed.
 pub async fn stand_down(settings: Settings) -> Result<Report> {
     let mut report = Report::new("stand_down", settings);
     let options = ["--set", "node.stop_delay_s=0", "--set", "cluster.shards=4"];
     let mut cluster = Cluster::start(Options::nodes(3).with(&options)).await?;
-    let fourth = cluster.join()?;
-    cluster.wait_ready(fourth).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("stand-down")));
     let writing = Writers::start(&ledger, &client, &cluster.https(&[0]), &[]);
     maintenance(&cluster).await?;
+    // Only now, because a new node takes replicas from the others at a time of the cluster's choice.
+    let fourth = cluster.join()?;
+    cluster.wait_ready(fourth).await?;
     drained(&mut cluster, 1).await?;
     no_misses("no write fails during maintenance and a drain", &writing.finish().await?)?;
     without_majority(&mut cluster).await?;
