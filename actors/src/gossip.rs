@@ -5,9 +5,9 @@
 mod hostile;
 mod transport;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use chitchat::{ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ProtocolVersion, spawn_chitchat};
 use tokio::sync::watch;
@@ -19,7 +19,7 @@ pub(crate) use hostile::{receive, sample_datagrams};
 use crate::error::Error;
 use crate::level::speaks_tls;
 use crate::meta::NodeRecord;
-use transport::KeyedTransport;
+use transport::{KeyedTransport, Senders};
 
 /// State of a live peer, as it announces it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,6 +80,7 @@ pub struct Gossip {
     labels: watch::Sender<String>,
     /// Addresses to talk to soon.
     greeted: watch::Sender<Vec<SocketAddr>>,
+    senders: Senders,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -101,17 +102,24 @@ impl Gossip {
         let (own_tx, own_rx) = watch::channel((own.peer.cluster.clone(), own.peer.ready));
         let space = Space { disk_full: own.peer.disk_full, room_from_ms: own.peer.room_from_ms };
         let (space, space_rx) = watch::channel(space);
-        let handle = spawn(&own).await?;
+        let transport = KeyedTransport::new(&own.keys);
+        let senders = transport.senders();
+        let handle = spawn(&own, &transport).await?;
         let greeted = watch::Sender::new(Vec::new());
         let (labels, labels_rx) = watch::channel(own.peer.labels.clone());
         let announced = Announced { own: own_rx, space: space_rx, labels: labels_rx, greeted: greeted.clone() };
-        let task = tokio::spawn(supervise(own, handle, live_tx, announced));
-        Ok(Self { live, own: own_tx, space, labels, greeted, task })
+        let task = tokio::spawn(supervise(own, transport, handle, live_tx, announced));
+        Ok(Self { live, own: own_tx, space, labels, greeted, senders, task })
     }
 
     /// Live peers and their changes.
     pub fn live(&self) -> watch::Receiver<Peers> {
         self.live.clone()
+    }
+
+    /// Addresses that gossip with the cluster's key has come from for some seconds.
+    pub fn senders(&self) -> BTreeSet<SocketAddr> {
+        self.senders.steady(Instant::now())
     }
 
     /// Says which cluster this node belongs to and whether it is ready.
@@ -154,7 +162,7 @@ impl Gossip {
     }
 }
 
-async fn spawn(own: &Own) -> Result<ChitchatHandle, Error> {
+async fn spawn(own: &Own, transport: &KeyedTransport) -> Result<ChitchatHandle, Error> {
     let node = &own.peer.node;
     let config = ChitchatConfig {
         chitchat_id: ChitchatId::new(format!("{:016x}", node.id), own.generation, own.advertise),
@@ -181,7 +189,7 @@ async fn spawn(own: &Own) -> Result<ChitchatHandle, Error> {
         ("cluster", &own.peer.cluster),
     ];
     let values = values.into_iter().map(|(k, v)| (k.to_owned(), v.clone())).collect();
-    spawn_chitchat(config, values, &KeyedTransport::new(&own.keys)).await.map_err(|e| Error::Gossip(e.into()))
+    spawn_chitchat(config, values, transport).await.map_err(|e| Error::Gossip(e.into()))
 }
 
 /// State that the node lets its gossip member announce.
@@ -193,7 +201,13 @@ struct Announced {
 }
 
 /// Keeps a member running and its findings published.
-async fn supervise(mut own: Own, mut handle: ChitchatHandle, live: watch::Sender<Peers>, mut announced: Announced) {
+async fn supervise(
+    mut own: Own,
+    transport: KeyedTransport,
+    mut handle: ChitchatHandle,
+    live: watch::Sender<Peers>,
+    mut announced: Announced,
+) {
     loop {
         run(&handle, &live, &mut announced).await;
         warn!("gossip ended unexpectedly, starting it again");
@@ -203,7 +217,7 @@ async fn supervise(mut own: Own, mut handle: ChitchatHandle, live: watch::Sender
         own.generation += 1;
         announced.own.mark_changed();
         loop {
-            match spawn(&own).await {
+            match spawn(&own, &transport).await {
                 Ok(new) => {
                     handle = new;
                     break;

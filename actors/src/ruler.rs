@@ -71,18 +71,28 @@ pub(crate) struct Around {
 }
 
 impl Around {
-    /// A link to the graph of an expression.
-    fn link(&self, expr: &str) -> String {
-        let mut query = String::new();
-        for byte in expr.bytes() {
-            match byte {
-                b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => query.push(char::from(byte)),
-                b' ' => query.push('+'),
-                _ => query += &format!("%{byte:02X}"),
-            }
+    /// A link to the view of an expression. For PromQL and the default tenant, it is the one that Prometheus makes.
+    fn link(&self, tenant: &str, language: Language, expr: &str) -> String {
+        let (base, expr) = (self.external_url.trim_end_matches('/'), url_encode(expr));
+        let tenant = if tenant == "default" { String::new() } else { format!("&tenant={}", url_encode(tenant)) };
+        match language {
+            Language::PromQl => format!("{base}/graph?g0.expr={expr}&g0.tab=1{tenant}"),
+            Language::LogQl => format!("{base}/ui/logs?q={expr}{tenant}"),
         }
-        format!("{}/graph?g0.expr={query}&g0.tab=1", self.external_url.trim_end_matches('/'))
     }
+}
+
+/// A text as the value of a parameter.
+fn url_encode(text: &str) -> String {
+    let mut encoded = String::new();
+    for byte in text.bytes() {
+        match byte {
+            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => encoded.push(char::from(byte)),
+            b' ' => encoded.push('+'),
+            _ => encoded += &format!("%{byte:02X}"),
+        }
+    }
+    encoded
 }
 
 /// Groups that the cluster has to evaluate.
@@ -381,8 +391,12 @@ mod tests {
     fn links_lead_to_the_graph_of_the_expression() {
         let around = Around { external_url: Arc::from("http://prometheus.example/p/"), ..Around::default() };
         assert_eq!(
-            around.link("rate(a{b=\"é\"}[5m]) > 1"),
+            around.link("default", Language::PromQl, "rate(a{b=\"é\"}[5m]) > 1"),
             "http://prometheus.example/p/graph?g0.expr=rate%28a%7Bb%3D%22%C3%A9%22%7D%5B5m%5D%29+%3E+1&g0.tab=1"
+        );
+        assert_eq!(
+            around.link("a(1)", Language::LogQl, "x"),
+            "http://prometheus.example/p/ui/logs?q=x&tenant=a%281%29"
         );
     }
 }

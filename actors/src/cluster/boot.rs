@@ -266,6 +266,8 @@ async fn find_cluster(context: &Arc<NodeContext>, rejoin: &str, mut found: Seeds
             expect: context.config.bootstrap_expect,
             own: peers.get(&context.node_id()).and_then(|p| p.gossip).unwrap_or(context.config.gossip_listen),
             seeds: &seeds,
+            senders: &gossip.senders(),
+            names_nobody_else: preflight::names_nobody_else(&context.config),
         };
         let trouble = match next_move(&sight) {
             Move::Join(member) => match join(context, member).await {

@@ -4,6 +4,9 @@
 //! so it founds only when whoever could know of a cluster has said that there is none: every node that `join` names.
 //! Fewer are not enough, even if they are more than half: two nodes that do not see each other could both see those,
 //! and both found.
+//!
+//! A cluster also talks to the addresses of its dead nodes, where a stranger may run by now. So a node joins only the
+//! cluster that `join` leads to.
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
@@ -23,6 +26,35 @@ pub struct Sight<'a> {
     pub own: SocketAddr,
     /// Entries of `join`.
     pub seeds: &'a [Seed],
+    /// Addresses that gossip comes from. A node may be reached at another address than the one it announces.
+    pub senders: &'a BTreeSet<SocketAddr>,
+    /// Whether `join` names no other node. Such a node is the seed of the others, unless it expects to be alone.
+    pub names_nobody_else: bool,
+}
+
+impl Sight<'_> {
+    /// Whether this node may join a cluster.
+    fn may_join(&self, cluster: &str) -> bool {
+        if !self.rejoin.is_empty() && self.rejoin != ANY_CLUSTER {
+            return cluster == self.rejoin;
+        }
+        if self.names_nobody_else {
+            return !self.stands_alone();
+        }
+        let leads_there = |address: &SocketAddr| {
+            let mut there = self.peers.values().filter(|peer| peer.gossip == Some(*address)).peekable();
+            match there.peek() {
+                Some(_) => there.any(|peer| peer.cluster == cluster),
+                None => self.senders.contains(address),
+            }
+        };
+        self.seeds.iter().flat_map(|seed| &seed.addresses).filter(|address| **address != self.own).any(leads_there)
+    }
+
+    /// Whether this node is a cluster of its own, as with the default settings.
+    fn stands_alone(&self) -> bool {
+        self.seeds.is_empty() && self.names_nobody_else && self.expect == 1 && self.rejoin.is_empty()
+    }
 }
 
 /// Next step of a node without a cluster.
@@ -35,22 +67,26 @@ pub enum Move<'a> {
 }
 
 pub fn next_move<'a>(sight: &Sight<'a>) -> Move<'a> {
-    let Sight { me, peers, rejoin, expect, own, seeds } = sight;
+    let Sight { me, peers, rejoin, expect, own, seeds, .. } = sight;
     let (me, expect) = (*me, *expect);
-    let wanted =
-        |p: &&Peer| !p.cluster.is_empty() && (rejoin.is_empty() || *rejoin == ANY_CLUSTER || p.cluster == *rejoin);
-    if let Some(member) = peers.values().find(wanted) {
+    let members = || peers.values().filter(|peer| !peer.cluster.is_empty());
+    if let Some(member) = members().find(|member| sight.may_join(&member.cluster)) {
         return Move::Join(member);
     }
     if !rejoin.is_empty() {
         let reason = format!("this node lost its part of cluster {rejoin} and only joins it; no member is reachable");
         return Move::Wait(Some(reason));
     }
-    if expect == 0
-        || peers.len() < expect
-        || peers.values().any(|p| !p.cluster.is_empty())
-        || !has_lowest_name(peers, me)
-    {
+    if let Some(Peer { node, cluster, .. }) = members().next() {
+        // Other nodes found nothing here, because this may be their own cluster, whose seeds are away.
+        let reason = format!(
+            "{} of cluster {cluster} talks to this node, but cluster.join leads to no node of that cluster; to join it, add \
+             one; to stay apart, use another cluster.key or listen.gossip",
+            node.name
+        );
+        return if sight.stands_alone() { Move::Found } else { Move::Wait(Some(reason)) };
+    }
+    if expect == 0 || peers.len() < expect || !has_lowest_name(peers, me) {
         return Move::Wait(None);
     }
     let heard: BTreeSet<SocketAddr> = peers.values().filter_map(|p| p.gossip).chain([*own]).collect();
@@ -74,6 +110,9 @@ fn has_lowest_name(peers: &Peers, me: u64) -> bool {
 mod tests {
     use super::*;
     use crate::meta::NodeRecord;
+
+    /// Address from which gossip comes, but which no node announces.
+    const ALIAS: u8 = 99;
 
     fn at(n: u8) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, n], 7))
@@ -102,8 +141,19 @@ mod tests {
 
     fn moves(me: u8, peers: &[(u8, &str)], seeds: &[u8], expect: usize, rejoin: &str) -> String {
         let peers: Peers = peers.iter().map(|(n, c)| peer(*n, c)).collect();
+        let names_nobody_else = seeds.iter().all(|n| *n == me);
         let seeds: Vec<Seed> = seeds.iter().map(|n| seed(&[at(*n)])).collect();
-        let sight = Sight { me: me.into(), peers: &peers, rejoin, expect, own: at(me), seeds: &seeds };
+        let senders = &[at(ALIAS)].into();
+        let sight = Sight {
+            me: me.into(),
+            peers: &peers,
+            rejoin,
+            expect,
+            own: at(me),
+            seeds: &seeds,
+            senders,
+            names_nobody_else,
+        };
         match next_move(&sight) {
             Move::Join(p) => format!("join {}", p.node.name),
             Move::Found => "found".into(),
@@ -131,6 +181,19 @@ mod tests {
     }
 
     #[test]
+    fn a_node_at_an_old_address_joins_only_the_cluster_that_join_leads_to() {
+        let beside_old = [(1, ""), (2, "old")];
+        assert_eq!(moves(1, &beside_old, &[], 1, ""), "found", "the default settings");
+        assert_eq!(moves(1, &beside_old, &[1, 3], 2, ""), "wait");
+        assert_eq!(moves(1, &[(1, ""), (2, "old"), (3, "")], &[1, 3], 2, ""), "wait");
+        assert_eq!(moves(1, &[(1, ""), (2, "old"), (3, "new")], &[3], 0, ""), "join n3");
+        assert_eq!(moves(1, &beside_old, &[ALIAS], 0, ""), "join n2", "join has another address of a member");
+        for seeds in [&[][..], &[1]] {
+            assert_eq!(moves(1, &beside_old, seeds, 3, ""), "join n2", "the others name this node");
+        }
+    }
+
+    #[test]
     fn who_lost_a_cluster_joins_that_one_and_founds_none() {
         let none = [(1, ""), (2, ""), (3, "")];
         assert_eq!(moves(1, &none, &[1, 2, 3], 3, "c"), "wait");
@@ -146,7 +209,17 @@ mod tests {
         let peers: Peers = [peer(1, ""), peer(2, "")].into();
         let of = |addresses: &[SocketAddr]| {
             let seeds = [seed(&[at(1)]), seed(addresses)];
-            let sight = Sight { me: 1, peers: &peers, rejoin: "", expect: 1, own: at(1), seeds: &seeds };
+            let senders = &BTreeSet::new();
+            let sight = Sight {
+                me: 1,
+                peers: &peers,
+                rejoin: "",
+                expect: 1,
+                own: at(1),
+                seeds: &seeds,
+                senders,
+                names_nobody_else: false,
+            };
             match next_move(&sight) {
                 Move::Wait(Some(reason)) => assert!(reason.contains("n.example:7"), "{reason}"),
                 other => return other == Move::Found,

@@ -10,8 +10,9 @@
 //! chitchat keeps the encoding of its envelopes to itself: only its own UDP socket can make and read the bytes. So two of
 //! those sit on loopback as encoder and decoder, each talking to a socket of ours and to nobody else, and what crosses the
 //! network is framed by us. See `docs/adr/0003-gossip-behind-a-keyed-transport.md`.
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -31,6 +32,38 @@ const DATAGRAM_BYTES_MAX: usize = 65_507;
 /// Opens authenticated sockets.
 pub(super) struct KeyedTransport {
     keys: Keys,
+    senders: Senders,
+}
+
+/// Addresses that authentic datagrams come from, with the times of the first and the last one.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Senders(Arc<Mutex<HashMap<SocketAddr, (Instant, Instant)>>>);
+
+impl Senders {
+    const MAX: usize = 4096;
+    /// A node that has talked for this long is among the live peers. One that was silent for this long starts again.
+    const STEADY: Duration = Duration::from_secs(3);
+
+    fn note(&self, from: SocketAddr, now: Instant) {
+        let mut senders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if senders.len() >= Self::MAX {
+            senders.clear();
+        }
+        let (first, last) = senders.entry(SocketAddr::new(from.ip().to_canonical(), from.port())).or_insert((now, now));
+        if now.duration_since(*last) > Self::STEADY {
+            *first = now;
+        }
+        *last = now;
+    }
+
+    /// Senders that have talked for some seconds, and still do.
+    pub(super) fn steady(&self, now: Instant) -> BTreeSet<SocketAddr> {
+        let senders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_steady = |(first, last): (Instant, Instant)| {
+            last.duration_since(first) >= Self::STEADY && now.duration_since(last) < Self::STEADY
+        };
+        senders.iter().filter(|(_, times)| is_steady(**times)).map(|(address, _)| *address).collect()
+    }
 }
 
 /// Keys of datagrams. The first one seals, and any of them opens.
@@ -58,7 +91,12 @@ impl Keys {
 impl KeyedTransport {
     /// Takes at least one secret.
     pub(super) fn new(secrets: &[String]) -> Self {
-        Self { keys: Keys::new(secrets) }
+        Self { keys: Keys::new(secrets), senders: Senders::default() }
+    }
+
+    /// The senders to all sockets of this transport.
+    pub(super) fn senders(&self) -> Senders {
+        self.senders.clone()
     }
 }
 
@@ -75,7 +113,7 @@ const QUEUE_DATAGRAMS: usize = 64;
 impl Transport for KeyedTransport {
     async fn open(&self, listen: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
         let socket = UdpSocket::bind(listen).await.with_context(|| format!("listen on {listen}/udp"))?;
-        let socket = std::sync::Arc::new(socket);
+        let socket = Arc::new(socket);
         let (tx, received) = mpsc::channel(QUEUE_DATAGRAMS);
         let receiver = Receiver {
             keys: self.keys.clone(),
@@ -83,6 +121,7 @@ impl Transport for KeyedTransport {
             codec: Codec::open().await?,
             tx,
             refused: HashMap::new(),
+            senders: self.senders(),
         };
         let (codec, buf) = (Codec::open().await?, vec![0; DATAGRAM_BYTES_MAX]);
         let task = tokio::spawn(receiver.run());
@@ -132,11 +171,12 @@ impl Codec {
 /// Reads the network in a task of its own, so that taking a datagram can be cancelled at any point.
 struct Receiver {
     keys: Keys,
-    socket: std::sync::Arc<UdpSocket>,
+    socket: Arc<UdpSocket>,
     codec: Codec,
     tx: mpsc::Sender<RecvOutcome>,
     /// Times of the last warnings about another key.
     refused: HashMap<SocketAddr, Instant>,
+    senders: Senders,
 }
 
 impl Receiver {
@@ -183,6 +223,7 @@ impl Receiver {
                     continue;
                 }
             };
+            self.senders.note(from_addr, Instant::now());
             if self.tx.send(RecvOutcome { from_addr, envelope, num_bytes_received }).await.is_err() {
                 return;
             }
@@ -192,7 +233,7 @@ impl Receiver {
 
 struct KeyedSocket {
     keys: Keys,
-    socket: std::sync::Arc<UdpSocket>,
+    socket: Arc<UdpSocket>,
     codec: Codec,
     buf: Vec<u8>,
     received: mpsc::Receiver<RecvOutcome>,
@@ -249,6 +290,16 @@ impl Socket for KeyedSocket {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_sender_counts_while_it_talks_steadily() {
+        let (senders, start) = (Senders::default(), Instant::now());
+        let time = |seconds| start + Duration::from_secs(seconds);
+        for (second, is_steady) in [(0, false), (2, false), (4, true), (10, false)] {
+            senders.note("[::ffff:10.0.0.1]:7".parse().unwrap(), time(second));
+            assert_eq!(senders.steady(time(second)).contains(&"10.0.0.1:7".parse().unwrap()), is_steady, "{second}");
+        }
+    }
 
     #[test]
     fn only_the_key_opens_a_frame() {

@@ -278,6 +278,8 @@ impl World {
             expect: self.expect,
             own: address(name),
             seeds: &seeds,
+            senders: &BTreeSet::new(),
+            names_nobody_else: self.seeds == [name],
         };
         match (self.rules.next_move)(&sight) {
             Move::Wait(_) => {}

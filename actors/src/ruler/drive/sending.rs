@@ -54,7 +54,7 @@ impl<G: Ground> Drive<G> {
                     annotations: alert.annotations.clone(),
                     starts_at_ms: alert.fired_ms.unwrap_or(alert.active_ms),
                     ends_at_ms: alert.resolved_ms.unwrap_or(ends_ms),
-                    generator_url: self.around.link(&rule.expr),
+                    generator_url: self.around.link(&self.key.tenant, self.group.language, &rule.expr),
                     time_ms: evaluated_ms,
                 });
             }
