@@ -10,18 +10,18 @@ use std::net::IpAddr;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
-use http::header::{ACCEPT, CONTENT_TYPE, COOKIE, HOST, LOCATION, ORIGIN, UPGRADE, USER_AGENT};
+use http::header::{CONTENT_TYPE, COOKIE, HOST, ORIGIN, UPGRADE, USER_AGENT};
 use http::uri::Authority;
-use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use http::{HeaderMap, HeaderValue, Method};
 
 pub(crate) use cookie::routes;
 
 use crate::connection::Connection;
 use crate::credentials::{AccessMode, AuditRecord, CertifiedNames, Changed, READING_TOKENS, Refused, short};
 use crate::error::{ApiError, Family};
-use crate::reply;
 use crate::state::Api;
 use crate::tenant::{TENANT_DEFAULT, TENANT_HEADER};
+use crate::ui;
 #[doc(hidden)]
 pub use rules::{RULES, Rule, rule_of};
 use rules::{family_of, is_change};
@@ -34,6 +34,9 @@ pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Ne
     if request.headers().contains_key(UPGRADE) && has_other_origin(&request) {
         // Browsers let any page read a WebSocket, so such a page must bring a token of its own.
         request.headers_mut().remove(COOKIE);
+    }
+    if request.headers().contains_key(UPGRADE) {
+        take_tenant_from_address(&mut request);
     }
     let path = request.uri().path();
     let rule = match rule_of(path, request.method()) {
@@ -75,8 +78,8 @@ pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Ne
     let admitted =
         check::admit(&table, rule, request.headers_mut(), certified.as_ref(), now_ms, require_tenant).map(|holder| {
             holder.uses.note(now_ms, from);
-            if rule == Rule::Admin && table.mode == AccessMode::Required {
-                // An admin route that shows a tenant's data checks the token once more.
+            if matches!(rule, Rule::Admin | Rule::AnyToken) && table.mode == AccessMode::Required {
+                // Such a route checks the token once more if it shows a tenant's data.
                 request.extensions_mut().insert(holder.clone());
             }
             holder.name.clone()
@@ -103,10 +106,8 @@ pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Ne
         let user = known.map(|holder| holder.name.to_string()).unwrap_or_default();
         api.record(AuditRecord { user, status, reason, ..recorded(&request, from, api.now_ns()) });
     }
-    if is_page(&request) {
-        let mut response = reply::empty(StatusCode::SEE_OTHER);
-        response.headers_mut().insert(LOCATION, HeaderValue::from_static("/login"));
-        return response;
+    if request.method() == Method::GET && ui::wants_html(request.headers()) {
+        return ui::to_login(request.uri().path());
     }
     refusal.respond(family)
 }
@@ -156,9 +157,14 @@ fn header<'h>(headers: &'h HeaderMap, name: &str) -> &'h str {
     headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
-/// Whether a person asks for a page.
-fn is_page(request: &Request) -> bool {
-    request.method() == Method::GET && header(request.headers(), ACCEPT.as_str()).contains("text/html")
+/// Lets the parameter `tenant` of a WebSocket stand for the tenant's header, which a browser cannot send there.
+fn take_tenant_from_address(request: &mut Request) {
+    let mut parameters = form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes());
+    let tenant = parameters.find(|(name, _)| name == "tenant").map(|(_, tenant)| tenant.into_owned());
+    // A page of another site must not choose the tenant, because browsers let it read a WebSocket.
+    if let Some(Ok(tenant)) = tenant.filter(|_| !has_other_origin(request)).map(HeaderValue::try_from) {
+        request.headers_mut().entry(TENANT_HEADER).or_insert(tenant);
+    }
 }
 
 /// A request that was refused, or would be.

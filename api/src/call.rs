@@ -18,7 +18,6 @@ use crate::budget::Held;
 use crate::config::ApiConfig;
 use crate::connection::Connection;
 use crate::error::{ApiError, Family};
-use crate::failures;
 use crate::params::Params;
 use crate::reply;
 use crate::state::Api;
@@ -256,7 +255,7 @@ where
                     let error = advice.map_or(error.clone(), |advice| error.with_advice(advice));
                     if matches!(error, ApiError::BadRequest(_) | ApiError::UnsupportedMedia(_) | ApiError::TooLarge(_))
                     {
-                        failures::tell_refused(&tenant, operation, &error);
+                        api.tell_refused(&tenant, operation, &error);
                     }
                     error
                 })

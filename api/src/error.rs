@@ -73,7 +73,7 @@ pub enum ApiError {
     #[error("{reason}")]
     Unavailable { reason: String, retry_after_s: u64 },
     /// This node does not serve yet.
-    #[error("Service Unavailable")]
+    #[error("not ready: {reason}")]
     NotReady { reason: String },
     #[error("query timed out")]
     Timeout,
@@ -314,8 +314,9 @@ impl ApiError {
             Self::NotReady { reason } if family == Family::Admin => {
                 format!("the node is not ready: {reason}. Repeat the request in some seconds, or ask another node")
             }
-            Self::NotReady { reason } if family != Family::Prometheus && family != Family::RemoteWrite => {
-                format!("not ready: {reason}")
+            // The first line is Prometheus' whole answer.
+            Self::NotReady { reason } if matches!(family, Family::Prometheus | Family::RemoteWrite) => {
+                format!("Service Unavailable\n{reason}")
             }
             _ => self.to_string(),
         }

@@ -1,16 +1,13 @@
-//! `GET /`: what Trine is, whether this node is healthy, and where to go. HTML for browsers, plain text for others.
+//! `GET /` in a terminal: what Trine is, whether this node is healthy, and where to go. Browsers get the web UI instead.
 //!
-//! The page loads nothing else, asks no other node, and changes nothing.
-mod graph;
-mod targets;
-
+//! The page asks no other node, and changes nothing.
 use std::fmt::Write;
 
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::get;
-use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_SECURITY_POLICY, HOST, VARY};
+use http::header::{CACHE_CONTROL, HOST};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderValue, StatusCode};
 
@@ -34,6 +31,7 @@ const RECEIVERS: &[Line] = &[
 ];
 /// Pages to open.
 const PAGES: &[Line] = &[
+    ("Web UI, in a browser", "/"),
     ("Readiness of this node", "/ready"),
     ("Metrics of this node", "/metrics"),
     ("Scrape targets", "/targets"),
@@ -43,43 +41,17 @@ const PAGES: &[Line] = &[
     ("Admin API as OpenAPI", "/admin/v1/openapi.json"),
 ];
 
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; form-action 'none'; base-uri 'none'";
-const STYLE: &str = "\
-:root{color-scheme:light dark;--text:#1d2733;--dim:#5b6875;--page:#f6f8fa;--card:#fff;--line:#dde3ea;--link:#0b62c4;\
---good:#1a7f4b;--bad:#b3470b}\
-@media(prefers-color-scheme:dark){:root{--text:#e3e9ef;--dim:#9ba8b5;--page:#11161c;--card:#1a2129;--line:#2d3742;\
---link:#76b4ff;--good:#52c98a;--bad:#ff9f5e}}\
-body{margin:0 auto;max-width:44rem;padding:1.5rem 1rem 3rem;background:var(--page);color:var(--text);\
-font:1rem/1.5 system-ui,sans-serif}\
-h1{margin:0;font-size:1.75rem}h2{margin:0 0 .25rem;font-size:1.1rem}p{margin:.25rem 0}\
-footer{margin-top:1rem}.dim{color:var(--dim)}\
-section{margin-top:1rem;padding:1rem;background:var(--card);border:1px solid var(--line);border-radius:.5rem}\
-ul{margin:.5rem 0 0;padding:0;list-style:none}\
-li{display:flex;flex-wrap:wrap;align-items:baseline;gap:0 1rem;padding:.35rem 0;border-top:1px solid var(--line)}\
-li>span{flex:0 0 14rem}\
-code{font:.9rem ui-monospace,monospace;overflow-wrap:anywhere}a{color:var(--link)}\
-.state{border-left:.35rem solid var(--good)}.state.bad{border-color:var(--bad)}";
-
 pub(crate) fn routes() -> Router<Api> {
-    Router::new().route("/", get(home)).route("/graph", get(graph::graph)).route("/targets", get(targets::targets))
+    Router::new().route("/", get(home))
 }
 
 async fn home(State(api): State<Api>, request: Request) -> Response {
-    let page = Page::new(&api, &request);
-    let wants_html =
-        request.headers().get_all(ACCEPT).iter().any(|v| v.to_str().is_ok_and(|v| v.contains("text/html")));
-    let mut response = if wants_html {
-        reply::with_type(StatusCode::OK, "text/html; charset=utf-8", page.html())
-    } else {
-        reply::text(StatusCode::OK, page.text())
-    };
-    for (name, value) in [(VARY, "Accept"), (CACHE_CONTROL, "no-store"), (CONTENT_SECURITY_POLICY, POLICY)] {
-        response.headers_mut().insert(name, HeaderValue::from_static(value));
-    }
+    let mut response = reply::text(StatusCode::OK, Page::new(&api, &request).text());
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 
-/// Content of the page, for both forms.
+/// Content of the page.
 struct Page {
     is_ready: bool,
     /// Reasons why the node is not ready, and other trouble.
@@ -138,39 +110,6 @@ impl Page {
         line(format_args!("\n{DOCUMENTS}"));
         out
     }
-
-    fn html(&self) -> String {
-        let mut out = format!(
-            "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-             <meta name=\"viewport\" content=\"width=device-width,initial-scale=1\">\n<title>Trine</title>\n\
-             <style>{STYLE}</style>\n</head>\n<body>\n<h1>Trine</h1>\n<p>{ABOUT} <span class=\"dim\">Version {}</span></p>\n",
-            env!("CARGO_PKG_VERSION"),
-        );
-        let class = if self.is_ready && self.troubles.is_empty() { "state" } else { "state bad" };
-        out.push_str(&format!("<section class=\"{class}\">\n<h2>{}</h2>\n", self.state()));
-        for trouble in &self.troubles {
-            out.push_str(&format!("<p>{}</p>\n", escaped(trouble)));
-        }
-        out.push_str("</section>\n");
-        for (title, about, lines) in self.addresses() {
-            out.push_str(&format!("<section>\n<h2>{title}</h2>\n<p class=\"dim\">{}</p>\n<ul>\n", escaped(about)));
-            for (name, path) in lines {
-                out.push_str(&format!("<li><span>{name}</span><code>{}{path}</code></li>\n", escaped(&self.base)));
-            }
-            out.push_str("</ul>\n</section>\n");
-        }
-        out.push_str("<section>\n<h2>Pages</h2>\n<ul>\n");
-        for (name, path) in PAGES {
-            // Relative, because a proxy may serve this page below a path.
-            let relative = path.trim_start_matches('/');
-            out.push_str(&format!("<li><span>{name}</span><a href=\"{relative}\"><code>{path}</code></a></li>\n"));
-        }
-        out.push_str(&format!(
-            "</ul>\n</section>\n<footer class=\"dim\">{}</footer>\n</body>\n</html>\n",
-            escaped(DOCUMENTS)
-        ));
-        out
-    }
 }
 
 /// Address of this node as the client wrote it.
@@ -181,9 +120,4 @@ fn base_url(request: &Request) -> String {
     let is_https = header(request.headers(), "x-forwarded-proto").is_some_and(|p| p.eq_ignore_ascii_case("https"));
     let scheme = if is_https { "https" } else { "http" };
     format!("{scheme}://{}", host.as_ref().map_or("localhost:9090", Authority::as_str))
-}
-
-/// Text as HTML, in elements and in quoted attributes.
-pub(crate) fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;").replace('\'', "&#39;")
 }

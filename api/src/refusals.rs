@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use trine_store::model::Signal;
 
 use crate::error::ApiError;
-use crate::failures;
 use crate::state::Api;
 
 /// Refusals that an answer spells out. The others are only counted.
@@ -97,7 +96,7 @@ impl Refusals {
             api.reject(tenant, signal, reason, *facts);
         }
         if let Some(text) = self.texts.first() {
-            failures::tell_refused(tenant, signal.as_str(), text);
+            api.tell_refused(tenant, signal.as_str(), text);
         }
     }
 }

@@ -4,6 +4,7 @@ mod connections;
 mod cors;
 mod drain;
 mod listen;
+mod not_found;
 mod tls;
 
 use axum::Router;
@@ -21,7 +22,7 @@ pub use tls::Tls;
 
 use crate::receivers::with_tenant;
 use crate::state::Api;
-use crate::{access, admin, grpc, home, loki, otlp, prom, receivers, reply, shown_rules, tempo};
+use crate::{access, admin, grpc, home, links, loki, otlp, prom, receivers, reply, shown_rules, tempo, ui};
 
 /// Every API path of every protocol: the main port, and again where Loki, Tempo and Mimir clients expect it.
 pub fn main_router(api: &Api) -> Router {
@@ -33,8 +34,11 @@ pub fn main_router(api: &Api) -> Router {
         .merge(admin::routes())
         .merge(admin::health_routes())
         .merge(home::routes())
+        .merge(ui::routes())
+        .merge(links::routes())
         .merge(access::routes());
-    guarded(finish(rest, api).merge(grpc::routes(api)), api)
+    guarded(finish(rest, api, not_found::MAIN).merge(grpc::routes(api)), api)
+        .layer(axum::middleware::from_fn(ui::layer))
 }
 
 /// [`main_router`] for Loki's port, which shows no rules but those of logs.
@@ -56,7 +60,7 @@ fn with_rules(api: &Api, language: Language) -> Router {
 
 /// OTLP over HTTP on its own port: `/v1/*`.
 pub fn otlp_http_router(api: &Api) -> Router {
-    guarded(finish(otlp::http_routes(), api), api)
+    guarded(finish(otlp::http_routes(), api, not_found::OTLP), api)
 }
 
 /// OTLP over gRPC on its own port.
@@ -73,13 +77,13 @@ pub fn jaeger_grpc_router(api: &Api, tenant: &str) -> Router {
 
 /// Jaeger's collector over HTTP.
 pub fn jaeger_http_router(api: &Api, tenant: &str) -> Router {
-    with_tenant(guarded(finish(receivers::jaeger_http_routes(), api), api), tenant)
+    with_tenant(guarded(finish(receivers::jaeger_http_routes(), api, not_found::JAEGER), api), tenant)
 }
 
 /// Zipkin's collector.
 pub fn zipkin_router(api: &Api, tenant: &str) -> Router {
     // Outside of the routes, so that the path is another one before they are chosen.
-    let routes = guarded(finish(receivers::zipkin_routes(), api), api);
+    let routes = guarded(finish(receivers::zipkin_routes(), api, not_found::ZIPKIN), api);
     let any_path = Router::new().fallback_service(map_request(receivers::to_zipkins_path).layer(routes));
     with_tenant(any_path, tenant)
 }
@@ -89,11 +93,12 @@ fn guarded(routes: Router, api: &Api) -> Router {
     routes.layer(from_fn_with_state(api.clone(), access::layer))
 }
 
-fn finish(routes: Router<Api>, api: &Api) -> Router {
+/// Adds what all REST routes share. `known` are the paths that the answer to an unknown one may name.
+fn finish(routes: Router<Api>, api: &Api, known: &'static [&'static str]) -> Router {
     let compress = CompressionLayer::new().compress_when(DefaultPredicate::new().and(SizeAbove::new(256)));
     routes
         .method_not_allowed_fallback(|| async { reply::text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n") })
-        .fallback(|| async { reply::text(StatusCode::NOT_FOUND, "404 page not found\n") })
+        .fallback(move |request: Request| async move { not_found::respond(&request, known) })
         .layer(from_fn_with_state(api.clone(), cors::layer))
         .layer(axum::middleware::from_fn(clean_path::layer))
         .layer(axum::middleware::from_fn(drain::layer))

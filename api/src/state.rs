@@ -15,7 +15,9 @@ use crate::conflicts::Conflicts;
 use crate::credentials::{AccessMode, AccessTable, Audit, AuditRecord, READING_TOKENS, RefusedRequests};
 use crate::deltas::Deltas;
 use crate::error::ApiError;
+use crate::failures;
 use crate::growths::Growths;
+use crate::last_refusals::LastRefusals;
 use crate::metrics::{MetricFamily, MetricsSource, Registry, TenantCount};
 use crate::notifications::Notifications;
 use crate::series_cache::SeriesCache;
@@ -54,6 +56,7 @@ struct Inner {
     growths: Growths,
     configs: LimitedConfigs,
     tails: Places,
+    last_refusals: LastRefusals,
 }
 
 impl Api {
@@ -85,6 +88,7 @@ impl Api {
             growths: Growths::default(),
             configs: LimitedConfigs::default(),
             tails: Places::default(),
+            last_refusals: LastRefusals::default(),
         }))
     }
 
@@ -188,6 +192,16 @@ impl Api {
 
     pub(crate) fn tails(&self) -> &Places {
         &self.0.tails
+    }
+
+    pub(crate) fn last_refusals(&self) -> &LastRefusals {
+        &self.0.last_refusals
+    }
+
+    /// Tells the log and the web UI why data of a tenant were refused. `what` is a signal or an operation.
+    pub(crate) fn tell_refused(&self, tenant: &str, what: &'static str, reason: &dyn std::fmt::Display) {
+        self.0.last_refusals.note(tenant, self.now_ms(), &reason.to_string());
+        failures::tell_refused(tenant, what, reason);
     }
 
     pub(crate) fn record(&self, record: AuditRecord) {

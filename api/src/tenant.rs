@@ -29,7 +29,8 @@ pub fn tenant_of(headers: &HeaderMap, require_tenant: bool) -> Result<Arc<str>, 
 /// Most tenants that a request may name.
 const TENANTS_MAX: usize = 64;
 /// Operations that read data of several tenants at once.
-const SEVERAL: [&str; 32] = [
+const SEVERAL: [&str; 33] = [
+    "links",
     "loki_detected_fields",
     "loki_detected_labels",
     "loki_index_shards",

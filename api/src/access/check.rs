@@ -48,7 +48,7 @@ pub(super) fn admit<'t>(
     }
     let lacks = |scope| ApiError::Forbidden(format!("the token {name:?} does not have the scope {scope}"));
     let scope = match rule {
-        Rule::Open => return Ok(holder),
+        Rule::Open | Rule::AnyToken => return Ok(holder),
         Rule::Admin if holder.has("admin") => return Ok(holder),
         Rule::Admin => return Err(lacks("admin")),
         Rule::AllTenants if holder.has("admin") || (holder.has("read") && holder.covers_all()) => return Ok(holder),

@@ -2,12 +2,11 @@
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::Response;
-use axum::routing::get;
+use axum::routing::{get, post};
 use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, LOCATION, SET_COOKIE};
 use http::{HeaderValue, StatusCode};
 
-use crate::home::escaped;
 use crate::reply;
 use crate::state::Api;
 
@@ -36,11 +35,13 @@ input,button{box-sizing:border-box;width:100%;margin-top:.5rem;padding:.5rem;fon
 ";
 
 pub(crate) fn routes() -> Router<Api> {
-    Router::new().route("/login", get(|| async { page(StatusCode::OK, "") }).post(sign_in))
+    Router::new()
+        .route("/login", get(|| async { page(StatusCode::OK, "") }).post(sign_in))
+        .route("/logout", post(sign_out))
 }
 
-fn page(status: StatusCode, message: &str) -> Response {
-    let mut response = reply::with_type(status, "text/html; charset=utf-8", PAGE.replace("MESSAGE", &escaped(message)));
+fn page(status: StatusCode, message: &'static str) -> Response {
+    let mut response = reply::with_type(status, "text/html; charset=utf-8", PAGE.replace("MESSAGE", message));
     let headers = response.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
@@ -59,20 +60,22 @@ async fn sign_in(State(api): State<Api>, request: Request) -> Response {
         format!("{COOKIE}={token}; Path=/; HttpOnly; SameSite=Strict{}", if is_https { "; Secure" } else { "" });
     match HeaderValue::try_from(cookie) {
         Ok(cookie) if holder.is_some() => {
-            let sees_start =
-                holder.is_some_and(|holder| holder.has("admin") || (holder.has("read") && holder.covers_all()));
-            let mut response = match sees_start {
-                true => reply::empty(StatusCode::SEE_OTHER),
-                false => page(StatusCode::OK, "You are signed in. Pages about the whole node need another token."),
-            };
+            let mut response = reply::empty(StatusCode::SEE_OTHER);
             response.headers_mut().insert(SET_COOKIE, cookie);
-            if sees_start {
-                response.headers_mut().insert(LOCATION, HeaderValue::from_static("./"));
-            }
+            response.headers_mut().insert(LOCATION, HeaderValue::from_static("./"));
             response
         }
         _ => page(StatusCode::FORBIDDEN, "This token is not known. It may have expired or been revoked."),
     }
+}
+
+/// Lets the browser forget its token.
+async fn sign_out() -> Response {
+    let mut response = reply::empty(StatusCode::NO_CONTENT);
+    if let Ok(cookie) = HeaderValue::try_from(format!("{COOKIE}=; Path=/; HttpOnly; SameSite=Strict; Max-Age=0")) {
+        response.headers_mut().insert(SET_COOKIE, cookie);
+    }
+    response
 }
 
 fn token_in(form: &Bytes) -> String {

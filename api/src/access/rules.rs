@@ -8,8 +8,10 @@ use crate::error::Family;
 /// Right that a route needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// None: health, what this is, and the page to sign in.
+    /// None: health, the files of the web UI, and the page to sign in.
     Open,
+    /// Any token. The route shows only what the token may see.
+    AnyToken,
     /// `read` for the request's tenants.
     Read,
     /// `write` for the request's tenant.
@@ -33,14 +35,21 @@ pub const RULES: &[(&str, Rule, Family)] = {
         ("/-/ready", R::Open, F::Prometheus),
         ("/-/healthy", R::Open, F::Prometheus),
         ("/login", R::Open, F::Admin),
+        ("/logout", R::Open, F::Admin),
+        ("/graph", R::Open, F::Admin),
+        ("/query", R::Open, F::Admin),
+        ("/alerts", R::Open, F::Admin),
+        ("/targets", R::Open, F::Admin),
+        ("/ui", R::Open, F::Admin),
+        ("/ui/*", R::Open, F::Admin),
         ("/api/echo", R::Open, F::Tempo),
         ("/api/status/buildinfo", R::Open, F::Tempo),
         ("/api/v1/status/buildinfo", R::Open, F::Prometheus),
         ("/alertmanager/api/v1/status/buildinfo", R::Open, F::Prometheus),
         ("/loki/api/v1/status/buildinfo", R::Open, F::Loki),
         ("/", R::AllTenants, F::Admin),
-        ("/graph", R::AllTenants, F::Admin),
-        ("/targets", R::AllTenants, F::Admin),
+        ("/trine/v1/overview", R::AnyToken, F::Admin),
+        ("/trine/v1/links", R::Read, F::Admin),
         ("/metrics", R::AllTenants, F::RemoteWrite),
         ("/admin/v1/*", R::Admin, F::Admin),
         ("/-/*", R::Admin, F::RemoteWrite),

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use trine_query::logql::metadata_name;
 
+use crate::dotted;
 use crate::error::ApiError;
 use crate::json_body;
 use crate::json_body::raw::{Raw, document};
@@ -33,7 +34,7 @@ fn labels_of(text: &str) -> Result<Result<Vec<(String, String)>, String>, ApiErr
             text.len()
         )));
     }
-    Ok(parse_labels(text).map_err(|e| e.to_string()))
+    Ok(parse_labels(text).map_err(|error| dotted::advised(error, text)))
 }
 
 /// `logproto.PushRequest`.
@@ -269,7 +270,7 @@ fn labels_of_object(labels: Option<Raw<'_>>) -> Result<Vec<(String, String)>, St
     let labels = labels.members().ok_or_else(|| format!("expected an object, got {}", labels.text()))?;
     let pair = |(name, value): (Cow<'_, str>, Raw<'_>)| match is_label_name(&name) {
         true => Ok((name.into_owned(), value.text().into_owned())),
-        false => Err(format!("{name:?} is not a label name")),
+        false => Err(dotted::advised(format!("{name:?} is not a label name"), &name)),
     };
     Ok(labels.map(pair).collect::<Result<BTreeMap<_, _>, _>>()?.into_iter().collect())
 }

@@ -9,6 +9,7 @@ use trine_query::scatter::{Completeness, QueryContext};
 
 use super::{params, query_limits, render};
 use crate::call::{Call, Outcome};
+use crate::dotted;
 use crate::error::ApiError;
 use crate::json::{push_json_list, push_json_str};
 use crate::reply;
@@ -44,7 +45,8 @@ pub(super) async fn instant(call: Call) -> Outcome {
         }
         check_bytes(&call, &ctx, &expr, (query.time_ns, query.time_ns)).await?;
     }
-    let mut answer = logql::instant_within(&call.scatter(), &ctx, &query, params::series_limit(&call)).await?;
+    let found = logql::instant_within(&call.scatter(), &ctx, &query, params::series_limit(&call)).await;
+    let mut answer = found.map_err(|error| dotted::of_query(error, &query.query))?;
     answer.warnings.extend(params::wrong_units(&call));
     render::answer(&ctx, &answer, params::categorize(&call), started.elapsed())
 }
@@ -82,7 +84,8 @@ async fn run_range(call: &Call, ctx: &QueryContext, query: String) -> Result<Log
         }
         check_bytes(call, ctx, &expr, (query.start_ns, query.end_ns)).await?;
     }
-    Ok(logql::query_range_within(&call.scatter(), ctx, &query, params::series_limit(call)).await?)
+    let found = logql::query_range_within(&call.scatter(), ctx, &query, params::series_limit(call)).await;
+    Ok(found.map_err(|error| dotted::of_query(error, &query.query))?)
 }
 
 /// The answer to a query for times that the request may not see.

@@ -8,6 +8,7 @@ use trine_query::scatter::QueryContext;
 
 use super::render;
 use crate::call::{Call, Outcome, STATS};
+use crate::dotted;
 use crate::error::ApiError;
 use crate::limits;
 use crate::params::Params;
@@ -90,7 +91,7 @@ pub(super) async fn instant(call: Call) -> Outcome {
     let config = call.api.config_of(&call.tenant);
     let mut watched = Watched::instant(&ctx.tenant, &query, started, config.slow_query_ms);
     let found = promql::instant_within(&call.scatter(), &ctx, &query, config.query_samples_max).await;
-    let answer = found.map_err(query_error)?;
+    let answer = found.map_err(|error| query_error(dotted::of_query(error, &query.query)))?;
     limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
     watched.answered(&answer.stats);
     respond(&call, &ctx, answer, (started, Grid { start_ms: query.time_ms, step_ms: 0 }))
@@ -105,7 +106,7 @@ pub(super) async fn range(call: Call) -> Outcome {
     let config = call.api.config_of(&call.tenant);
     let mut watched = Watched::range(&ctx.tenant, &query, started, config.slow_query_ms);
     let found = promql::range_within(&call.scatter(), &ctx, &query, config.query_samples_max).await;
-    let answer = found.map_err(query_error)?;
+    let answer = found.map_err(|error| query_error(dotted::of_query(error, &query.query)))?;
     limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
     watched.answered(&answer.stats);
     respond(&call, &ctx, answer, (started, Grid { start_ms: query.start_ms, step_ms: query.step_ms }))

@@ -19,7 +19,7 @@ use crate::limits::Piece;
 use crate::refusals::Refusals;
 use crate::state::Api;
 use crate::write_limits::WriteLimits;
-use crate::{failures, limits, reply, snappy};
+use crate::{limits, reply, snappy};
 
 const FAMILY: Family = Family::RemoteWrite;
 
@@ -272,7 +272,7 @@ async fn store_v1(call: Call, flavor: Flavor) -> Outcome {
     limited.append(limits::over_series(&api, &tenant, Signal::Metrics, &decoded.parts, &outcomes).await);
     let kept = decoded.kept.saturating_sub(limited.facts);
     api.count_samples(&tenant, kept, Conflicts::of(&decoded.parts, &outcomes));
-    answer(flavor, &decoded, &outcomes, limited).inspect_err(|error| failures::tell_refused(&tenant, "metrics", error))
+    answer(flavor, &decoded, &outcomes, limited).inspect_err(|error| api.tell_refused(&tenant, "metrics", error))
 }
 
 fn count(api: &Api, tenant: &str, decoded: &Decoded) {

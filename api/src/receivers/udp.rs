@@ -9,7 +9,6 @@ use tracing::warn;
 
 use super::{jaeger, store, tenant_without_credentials, thrift};
 use crate::error::{ApiError, Family};
-use crate::failures;
 use crate::state::Api;
 use crate::tenant::TENANT_DEFAULT;
 
@@ -97,7 +96,7 @@ fn tell(api: &Api, packets: Packets, started: Instant, outcome: Result<(), Dropp
     let status = outcome.as_ref().map_or_else(|dropped| dropped.error.status(Family::Tempo).as_u16(), |()| 202);
     if let Err(Dropped { reason, error }) = outcome {
         api.registry().count_dropped_packet(packets.operation(), reason);
-        failures::tell_refused(TENANT_DEFAULT, packets.operation(), &error);
+        api.tell_refused(TENANT_DEFAULT, packets.operation(), &error);
     }
     api.registry().count_request(packets.operation(), status, started.elapsed());
 }

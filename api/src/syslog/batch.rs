@@ -16,7 +16,7 @@ use crate::log_entries::streams::Streams;
 use crate::log_entries::{Collector, Entries, EntryLimits, bytes_of, not_settled, write};
 use crate::receivers::tenant_without_credentials;
 use crate::state::Api;
-use crate::{failures, utf8};
+use crate::utf8;
 
 /// Pause before a batch is written again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -69,7 +69,7 @@ impl Batch {
             api.registry().count_request(listener, status, started.elapsed());
             if !matches!(status, 429 | 503) {
                 let tenant = tenant.map_or(crate::tenant::TENANT_DEFAULT, |name| name);
-                return outcome.inspect_err(|error| failures::tell_refused(tenant, listener, error));
+                return outcome.inspect_err(|error| api.tell_refused(tenant, listener, error));
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }

@@ -112,6 +112,7 @@ async fn each_route_asks_for_the_right_that_it_declares() {
                 let what = format!("{method} {path} with {token:?}: {status}");
                 match (rule, is_right) {
                     // Whether there is such a method is no secret.
+                    (Rule::AnyToken, _) => assert_eq!(status == 401, !is_known, "{what}"),
                     (Rule::Open, _) | (_, true) => assert!(!matches!(status, 401), "{what}"),
                     _ => assert_eq!(status, if is_known { 403 } else { 401 }, "{what}"),
                 }
@@ -182,7 +183,7 @@ async fn a_browser_signs_in_with_a_token() {
     let client = Client::with(ApiConfig { open_metrics: true, ..ApiConfig::default() });
     client.api.set_access(table(AccessMode::Required));
     let html = [("accept", "text/html")];
-    assert_eq!(client.get_with("/", &html).await.header("location"), "/login");
+    assert_eq!(client.get_with("/admin/v1/nodes", &html).await.header("location"), "../../login");
     assert!(client.get("/login").await.text().contains("type=\"password\""));
     let refused = client.form("/login", "token=%3Cscript%3E").await;
     assert!(refused.status == 403 && !refused.text().contains("<script>"));
@@ -191,7 +192,8 @@ async fn a_browser_signs_in_with_a_token() {
     let cookie = signed_in.header("set-cookie");
     assert!(cookie.contains("HttpOnly") && cookie.contains("SameSite=Strict"), "{cookie}");
     let cookie = cookie.split(';').next().unwrap();
-    assert_eq!(client.get_with("/", &[html[0], ("cookie", cookie)]).await.status, 200);
+    assert_eq!(client.get_with("/admin/v1/nodes", &[html[0], ("cookie", cookie)]).await.status, 200);
+    assert!(client.form("/logout", "").await.header("set-cookie").starts_with("trine_token=; "));
     assert_eq!(client.get("/metrics").await.status, 200, "a setting opens it");
 }
 

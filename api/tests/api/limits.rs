@@ -30,7 +30,7 @@ async fn not_ready_is_503_everywhere_but_on_status_pages() {
     let a = client.get("/api/v1/query?query=1").await;
     assert_eq!(
         (a.status.as_u16(), a.text().as_str(), a.header("x-prometheus-stopping")),
-        (503, "Service Unavailable", "false")
+        (503, "Service Unavailable\njoining", "false")
     );
     let a = client.get("/ready").await;
     assert_eq!((a.status.as_u16(), a.text().as_str()), (503, "joining\n"));

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 mod access;
 mod admin;
+mod advice;
 mod clean_path;
 mod client;
 mod cluster;
@@ -13,6 +14,7 @@ mod home;
 mod json_body;
 mod leaks;
 mod limits;
+mod links;
 mod log_policy;
 mod loki;
 mod loki_corpus;
@@ -37,4 +39,5 @@ mod stream;
 mod tail;
 mod tempo;
 mod tenants;
+mod ui;
 mod wire;

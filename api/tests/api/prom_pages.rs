@@ -264,7 +264,7 @@ async fn a_node_that_is_not_ready_says_so_but_for_what_tells_how_far_it_is() {
         assert_eq!(a.status, status, "{path}");
         if status == 503 {
             assert_eq!(
-                (a.text().trim_end(), a.header("x-prometheus-stopping")),
+                (a.text().lines().next().unwrap(), a.header("x-prometheus-stopping")),
                 ("Service Unavailable", "false"),
                 "{path}"
             );

@@ -88,6 +88,20 @@ async fn history_comes_first_and_then_each_line_once() {
 }
 
 #[tokio::test]
+async fn a_page_of_the_node_names_its_tenant_in_the_address() {
+    let served = Served::new().await;
+    served.push("a", &[(1, "of a")]).await;
+    served.push("default", &[(1, "of default")]).await;
+    let query = enc("{app=\"x\"}") + "&tenant=a";
+    for (origin, expected) in
+        [(format!("http://{}", served.address), "of a"), ("http://other".to_owned(), "of default")]
+    {
+        let mut socket = served.open(TAIL, &query, &[("origin", &origin)]).await.unwrap();
+        assert_eq!(lines(&mut socket).await, [expected]);
+    }
+}
+
+#[tokio::test]
 async fn frames_have_the_form_that_was_asked_for() {
     let served = Served::new().await;
     served.push("default", &[(0, "k=v")]).await;

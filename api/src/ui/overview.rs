@@ -1,0 +1,79 @@
+//! `GET /trine/v1/overview`. A caller with a token learns nothing about other tenants.
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use http::header::CACHE_CONTROL;
+use trine_store::model::Signal;
+
+use crate::admin_model::AdminLedgerRow;
+use crate::credentials::{AccessMode, Holder};
+use crate::overview_model::{Access, Overview, Refused, Tenant};
+use crate::state::Api;
+use crate::tenant::{TENANT_DEFAULT, TENANT_OWN};
+
+pub(super) async fn overview(State(api): State<Api>, holder: Option<Extension<Holder>>) -> Response {
+    let holder = holder.as_deref();
+    let mode = api.access().mode;
+    // A node that has not read the tokens yet cannot tell who may see what.
+    let is_open = matches!(mode, AccessMode::Off | AccessMode::Observe);
+    let has = |scope| is_open || holder.is_some_and(|holder| holder.has(scope));
+    let access = Access {
+        required: mode == AccessMode::Required,
+        token: holder.map(|holder| holder.name.to_string()),
+        admin: has("admin"),
+        all_tenants: has("admin") || (has("read") && holder.is_some_and(Holder::covers_all)),
+        read: has("read"),
+    };
+    let ready = api.ready();
+    let mut troubles: Vec<String> = ready.clone().err().into_iter().collect();
+    if access.all_tenants {
+        let lasting = api.notifications().look(api.health(), api.now_ns());
+        troubles.extend(lasting.all().iter().map(|trouble| trouble.text.clone()));
+    }
+    let mut tenants = if access.read { tenants(&api, holder).await } else { Vec::new() };
+    tenants.retain(|tenant| is_open || holder.is_some_and(|holder| holder.covers(&tenant.name)));
+    let overview = Overview {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        now_ms: api.now_ms(),
+        ready: ready.is_ok(),
+        troubles,
+        require_tenant: api.config().require_tenant,
+        own_tenant: TENANT_OWN.to_owned(),
+        default_tenant: TENANT_DEFAULT.to_owned(),
+        access,
+        tenants,
+    };
+    ([(CACHE_CONTROL, "no-store")], Json(overview)).into_response()
+}
+
+/// All tenants of the ledger, those with a refusal, and those that the token names.
+async fn tenants(api: &Api, holder: Option<&Holder>) -> Vec<Tenant> {
+    let rows = if api.check_ready().is_ok() { api.admin().ledger().await.facts } else { Vec::new() };
+    let mut tenants: BTreeMap<String, Tenant> = BTreeMap::new();
+    // The row without a name sums the tenants that the ledger has no room for.
+    for row in rows.into_iter().filter(|row| !row.tenant.is_empty()) {
+        add(tenants.entry(row.tenant.clone()).or_default(), row);
+    }
+    for (name, refusal) in api.last_refusals().all() {
+        tenants.entry(name).or_default().last_refusal = Some(refusal);
+    }
+    for name in holder.iter().flat_map(|holder| holder.tenants.iter()).filter(|name| !name.contains('*')) {
+        tenants.entry(name.clone()).or_default();
+    }
+    tenants.into_iter().map(|(name, tenant)| Tenant { name, ..tenant }).collect()
+}
+
+fn add(tenant: &mut Tenant, row: AdminLedgerRow) {
+    let stored = row.applied.saturating_sub(row.folded + row.expired + row.deleted);
+    match Signal::ALL.into_iter().find(|signal| signal.as_str() == row.signal) {
+        Some(Signal::Metrics) => tenant.samples = stored,
+        Some(Signal::Logs) => tenant.lines = stored,
+        Some(Signal::Traces) => tenant.spans = stored,
+        None => {}
+    }
+    for rejected in row.rejected_by_reason {
+        tenant.refused.push(Refused { signal: row.signal.clone(), reason: rejected.reason, facts: rejected.facts });
+    }
+}
