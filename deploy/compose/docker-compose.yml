@@ -1,21 +1,27 @@
-# Three Trine nodes and a Grafana with data sources for them, on one machine:
-#   docker compose -f deploy/compose/docker-compose.yml up --build
-# Grafana: http://localhost:3000, without a login. APIs: http://localhost:9090, 9091 and 9092, one port per node.
+# Three Trine nodes, a simulated shop that sends data, and a Grafana with data sources and dashboards, on one machine:
+#   docker load --input trine-0.2.0-image-amd64.tar
+#   docker compose -f deploy/compose/docker-compose.yml up
+# Grafana: http://localhost:3000, without a login. Web interface and APIs: http://localhost:9090, 9091 and 9092, one port per node.
 name: trine
 
-x-trine: &trine
-  image: trine:local
-  build:
-    context: ../..
-    dockerfile: deploy/docker/Dockerfile
+x-image: &image
+  image: ${TRINE_IMAGE:-trine:0.2.0}
   restart: unless-stopped
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+x-trine: &trine
+  <<: *image
   # A node needs less time than this to hand over its leaders and close its log.
   stop_grace_period: 60s
   # A node takes half of its limit as its budget. Without one, each of the three would take half of the machine.
   mem_limit: ${TRINE_MEMORY:-1g}
-  read_only: true
-  cap_drop: [ALL]
-  security_opt: ["no-new-privileges:true"]
+  # The query succeeds once all shards answer. The image has no shell and no curl.
+  healthcheck:
+    test: [CMD, trine, query, promql, --strict, up]
+    interval: 5s
+    start_period: 60s
 
 x-environment: &environment
   # Authenticates the nodes to each other and encrypts what they send. Set TRINE_CLUSTER_KEY to a secret of your own unless you only try Trine out.
@@ -74,6 +80,16 @@ services:
     volumes: [trine-3:/var/lib/trine]
     ports: ["9092:9090"]
 
+  # Writes metrics, logs and traces of a shop into the tenant `demo`.
+  demo:
+    <<: *image
+    command:
+      - demo
+      - --url
+      - http://trine-1:9090
+    depends_on:
+      trine-1: {condition: service_healthy}
+
   grafana:
     image: grafana/grafana:12.1.0
     depends_on: [trine-1]
@@ -82,7 +98,6 @@ services:
       GF_AUTH_ANONYMOUS_ORG_ROLE: Admin
       GF_AUTH_DISABLE_LOGIN_FORM: "true"
       TRINE_URL: http://trine-1:9090
-      TRINE_TENANT: trine
     volumes:
       - ../grafana/provisioning:/etc/grafana/provisioning:ro
       - grafana:/var/lib/grafana

@@ -1,18 +1,20 @@
 # syntax=docker/dockerfile:1
-# From the root of the repository: docker build -f deploy/docker/Dockerfile -t trine .
+# Builds the image from source. From the root of the repository: docker build -f deploy/docker/Dockerfile -t trine:0.2.0 .
+# deploy/release makes the same image without Docker, and reads the last stage of this file for that.
 FROM rust:1-slim-bookworm AS build
 WORKDIR /src
 # The image has a C compiler, which zstd needs.
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    cargo build --locked --release -p trine && cp target/release/trine /trine
+    cargo rustc --locked --release -p trine --bin trine -- -C target-feature=+crt-static \
+    && install -D target/release/trine /image/usr/local/bin/trine \
+    && install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
+    && install -d -o 10001 -g 10001 /image/var/lib/trine
 
-FROM debian:bookworm-slim
-RUN groupadd --gid 10001 trine \
-    && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /var/lib/trine --shell /usr/sbin/nologin trine \
-    && install -d -o 10001 -g 10001 /var/lib/trine
-COPY --from=build /trine /usr/local/bin/trine
+FROM scratch
+COPY --from=build /image /
+ENV PATH=/usr/local/bin
 USER 10001:10001
 # Relative paths in the configuration start here. The default data directory is ./data.
 WORKDIR /var/lib/trine

@@ -75,6 +75,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            # The preStop hook reads the name here, because Kubernetes expands no variables in hooks and the image has no shell.
+            - name: TRINE__NODE__NAME
+              value: $(POD_NAME)
             # Kubernetes 1.35 and later gives pods the zone of their machine. Before, it stays empty, and the pod asks for it.
             - name: TRINE__NODE__ZONE
               valueFrom:
@@ -127,7 +130,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [/bin/sh, -c, 'exec trine admin may-stop "$POD_NAME" --wait 8m']
+                command: [/usr/local/bin/trine, admin, may-stop, --wait, 8m]
           # A node may take up to ten minutes to answer its first request. This does not wait until it is ready.
           startupProbe:
             httpGet:

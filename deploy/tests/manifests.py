@@ -1,25 +1,41 @@
-#!/usr/bin/env python3
-"""Checks what refers to what in deploy/: no schema sees a Service that selects nothing or a data source that is not there.
+"""Checks the references within deploy/, because no schema sees a Service that selects nothing or a missing data source.
 
-usage: deploy.py <rendered Kubernetes manifests>. Prints every finding, then fails.
+Run as a program, it prints every finding and then fails.
 """
+
 import pathlib
+import re
 import sys
 
 import yaml
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-FINDINGS = []
+from common import ROOT, VERSION, Object, documents
+
+FINDINGS: list[str] = []
+Labels = dict[str, str]
 
 
-def expect(holds, what):
+def expect(holds: object, what: str) -> None:
     if not holds:
         FINDINGS.append(what)
 
 
-def kubernetes(path):
-    objects = [o for o in yaml.safe_load_all(path.read_text()) if o]
-    of = lambda kind: {o["metadata"]["name"]: o for o in objects if o["kind"] == kind}
+def kustomized(name: str) -> list[Object]:
+    """Returns the objects that `.ci/deploy` has rendered: `kubernetes`, or the overlay `monitors`."""
+    return documents((ROOT / f"target/deploy/{name}.yaml").read_text())
+
+
+def is_selected(selector: Labels, labels: Labels | None) -> bool:
+    return labels is not None and selector.items() <= labels.items()
+
+
+def kubernetes(objects: list[Object]) -> None:
+    def of(kind: str) -> dict[str, Object]:
+        return {o["metadata"]["name"]: o for o in objects if o["kind"] == kind}
+
+    def selects(selector: Labels) -> bool:
+        return bool(selector) and is_selected(selector, labels)
+
     for o in objects:
         expect("namespace" not in o["metadata"], f"{o['kind']} {o['metadata']['name']}: names a namespace")
     sets, services = of("StatefulSet"), of("Service")
@@ -29,7 +45,6 @@ def kubernetes(path):
     labels = spec["template"]["metadata"]["labels"]
     [container] = pod["containers"]
     ports = {p["name"]: (p["containerPort"], p.get("protocol", "TCP")) for p in container["ports"]}
-    selects = lambda selector: selector and selector.items() <= labels.items()
 
     expect(spec["replicas"] >= 3, "three replicas or more")
     expect(spec["podManagementPolicy"] == "Parallel", "pods start in parallel: one alone never becomes ready")
@@ -83,7 +98,7 @@ def kubernetes(path):
     expect(advertise and f".{spec['serviceName']}." in advertise[0], "pods advertise their stable name")
 
 
-def restricted(pod):
+def restricted(pod: Object) -> None:
     """Kubernetes' profile `restricted` (Pod Security Standards), as far as it concerns these pods."""
     volumes = {"configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "persistentVolumeClaim", "projected", "secret"}
     expect(not any(pod.get(key) for key in ["hostNetwork", "hostPID", "hostIPC"]), "restricted: no namespace of the host")
@@ -96,12 +111,15 @@ def restricted(pod):
         expect(context.get("seccompProfile", {}).get("type") in ["RuntimeDefault", "Localhost"], "restricted: seccomp")
         expect(context.get("capabilities", {}).get("drop") == ["ALL"], "restricted: no capabilities")
         expect(not context["capabilities"].get("add"), "restricted: no capability is added")
-        expect(not any("hostPort" in port for port in container["ports"]), "restricted: no port of the host")
+        expect(not any("hostPort" in port for port in container.get("ports", [])), "restricted: no port of the host")
 
 
-def reaches(policies, labels, peer, protocol, port):
+def reaches(policies: list[Object], labels: Labels, peer: Labels | None, protocol: str, port: int) -> bool:
     """Whether a pod with the labels `peer`, or a stranger (None), may connect to a port of a pod with `labels`."""
-    selects = lambda selector, pod: pod is not None and selector.get("matchLabels", {}).items() <= pod.items()
+
+    def selects(selector: Object, pod: Labels | None) -> bool:
+        return is_selected(selector.get("matchLabels", {}), pod)
+
     isolating = [p for p in policies if "Ingress" in p["spec"]["policyTypes"] and selects(p["spec"]["podSelector"], labels)]
     for rule in [rule for policy in isolating for rule in policy["spec"].get("ingress", [])]:
         is_peer = "from" not in rule or any(selects(source["podSelector"], peer) for source in rule["from"])
@@ -114,7 +132,7 @@ def reaches(policies, labels, peer, protocol, port):
     return not isolating
 
 
-def network(policies, labels, ports):
+def network(policies: list[Object], labels: Labels, ports: dict[str, tuple[int, str]]) -> None:
     """Only the ports between nodes are closed, and only to others than the nodes."""
     of_nodes = {ports["rpc"], ports["gossip"]}
     others = {(port, protocol) for port in [1, 514, 6831, 7069, 7072, 65535] for protocol in ["TCP", "UDP"]}
@@ -124,34 +142,29 @@ def network(policies, labels, ports):
         expect(reaches(policies, labels, labels, protocol, port), f"NetworkPolicy: nodes and {protocol} port {port}")
 
 
-def grafana(folder):
-    for path in sorted(folder.glob("datasources/*.yaml")):
-        document = yaml.safe_load(path.read_text())
-        sources = document["datasources"]
-        uids = {s["uid"]: s["type"] for s in sources}
-        expect(sorted(uids.values()) == ["loki", "prometheus", "tempo"], f"{path.name}: one source of each kind")
-        links = {
-            "prometheus": [("exemplarTraceIdDestinations", "tempo")],
-            "loki": [("derivedFields", "tempo")],
-            "tempo": [("tracesToLogsV2", "loki"), ("tracesToMetrics", "prometheus"), ("serviceMap", "prometheus")],
-        }
-        for source in sources:
-            for key, kind in links[source["type"]]:
-                found = source["jsonData"].get(key)
-                found = found if isinstance(found, list) else [found]
-                expect(found and all(f and uids.get(f["datasourceUid"]) == kind for f in found), f"{path.name}: {key}")
-            expect(source["jsonData"]["httpHeaderName1"] == "X-Scope-OrgID", f"{path.name}: {source['uid']} names a tenant")
+def grafana(path: pathlib.Path) -> None:
+    """Each tenant has three data sources, and each link leads to one of the same tenant."""
+    sources = yaml.safe_load(path.read_text())["datasources"]
+    known = {s["uid"]: (s.get("secureJsonData", {}).get("httpHeaderValue1"), s["type"]) for s in sources}
+    expected = [(tenant, kind) for tenant in ["default", "demo", "trine"] for kind in ["loki", "prometheus", "tempo"]]
+    expect(sorted(known.values(), key=str) == expected, f"{path.name}: one source of each kind for each tenant")
+    links = {"exemplarTraceIdDestinations": "tempo", "derivedFields": "tempo", "tracesToLogsV2": "loki"}
+    links |= {"tracesToMetrics": "prometheus", "serviceMap": "prometheus"}
+    for source in sources:
+        tenant = known[source["uid"]][0]
+        expect(source["jsonData"]["httpHeaderName1"] == "X-Scope-OrgID", f"{path.name}: {source['uid']} names a tenant")
+        for key, kind in links.items():
+            found = source["jsonData"].get(key, [])
+            for link in found if isinstance(found, list) else [found]:
+                expect(known.get(link["datasourceUid"]) == (tenant, kind), f"{path.name}: {key} of {source['uid']}")
 
 
-def compose(path):
+def compose(path: pathlib.Path) -> None:
     document = yaml.safe_load(path.read_text())
     published, names = [], set(document["services"])
     for name, service in document["services"].items():
-        build = service.get("build")
-        if build:
-            context = (path.parent / build["context"]).resolve()
-            expect(context == ROOT, f"compose {name}: builds from the root of the repository")
-            expect((context / build["dockerfile"]).is_file(), f"compose {name}: its Dockerfile is there")
+        is_released = service["image"] == f"${{TRINE_IMAGE:-trine:{VERSION}}}"
+        expect(is_released or name == "grafana", f"compose {name}: runs the image of this release")
         for volume in service.get("volumes", []):
             origin = volume.split(":")[0]
             known = (path.parent / origin).exists() if origin.startswith(".") else origin in document["volumes"]
@@ -162,20 +175,23 @@ def compose(path):
         hosts = {address.split(":")[0] for address in yaml.safe_load(joined)}
         expect(hosts <= names, f"compose {name}: joins {hosts}")
     expect(len(published) == len(set(published)), f"compose: a port is published twice: {sorted(published)}")
+    provisioning = (ROOT / "deploy/grafana/provisioning/datasources/trine.yaml").read_text()
+    for variable in set(re.findall(r"(?<!\$)\$\{?(TRINE_\w+)", provisioning)) - {"TRINE_TOKEN"}:
+        expect(variable in document["services"]["grafana"]["environment"], f"compose grafana: sets {variable}")
     expect(len([n for n in names if n.startswith("trine")]) == 3, "compose: three nodes")
 
 
-def dockerfile(path):
+def dockerfile(path: pathlib.Path) -> None:
     lines = path.read_text().splitlines()
-    stages = [l.split()[1] for l in lines if l.startswith("FROM ")]
-    expect(len(stages) == 2, "Dockerfile: built in one stage, run in another")
-    users = [l.split()[1] for l in lines if l.startswith("USER ")]
+    stages = [line.split()[1] for line in lines if line.startswith("FROM ")]
+    expect(stages[1:] == ["scratch"], "Dockerfile: built in one stage, run in an empty one")
+    users = [line.split()[1] for line in lines if line.startswith("USER ")]
     expect(users and users[-1] == "10001:10001", "Dockerfile: ends as the user that the pods run as")
 
 
 if __name__ == "__main__":
-    kubernetes(pathlib.Path(sys.argv[1]))
-    grafana(ROOT / "deploy/grafana/provisioning")
+    kubernetes(kustomized("kubernetes"))
+    grafana(ROOT / "deploy/grafana/provisioning/datasources/trine.yaml")
     compose(ROOT / "deploy/compose/docker-compose.yml")
     dockerfile(ROOT / "deploy/docker/Dockerfile")
     for finding in FINDINGS:

@@ -1,0 +1,36 @@
+{{- /* The files in grafana/ are copies from deploy/grafana, because a chart cannot read outside its folder. */}}
+{{- $grafana := .Values.grafana }}
+{{- $namespace := dict "namespace" ($grafana.namespace | default .Release.Namespace) }}
+{{- if $grafana.datasources.enabled }}
+{{- $document := .Files.Get "grafana/datasources.yaml" | fromYaml }}
+{{- range $document.datasources }}
+  {{- $_ := set . "url" (include "trine.url" $) }}
+  {{- /* Grafana refuses all provisioning if two data sources are the default, and it usually has one already. */}}
+  {{- $_ := unset . "isDefault" }}
+{{- end }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- merge (deepCopy $namespace) (include "trine.metadata" (list . "-datasources" $grafana.datasources.labels) | fromYaml) | toYaml | nindent 2 }}
+data:
+  {{ include "trine.name" . }}.yaml: |
+    {{- toYaml $document | nindent 4 }}
+{{- end }}
+{{- if $grafana.dashboards.enabled }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- merge (deepCopy $namespace) (include "trine.metadata" (list . "-dashboards" $grafana.dashboards.labels) | fromYaml) | toYaml | nindent 2 }}
+  {{- with $grafana.dashboards.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+data:
+  {{- range $path, $_ := .Files.Glob "grafana/dashboards/*.json" }}
+  {{- /* The sidecar writes the dashboards of all charts into one folder. */}}
+  {{ include "trine.name" $ }}-{{ base $path }}: |
+    {{- $.Files.Get $path | trim | nindent 4 }}
+  {{- end }}
+{{- end }}

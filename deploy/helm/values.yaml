@@ -1,0 +1,175 @@
+# Values of the chart. docs/operations/helm.md has examples. values.schema.json refuses a value that is not here.
+
+# Name of all objects. Empty: the name of the release, with "-trine" behind it unless it contains "trine".
+fullnameOverride: ""
+# Number of nodes: 1, or 3 and more.
+replicaCount: 3
+# DNS domain of the Kubernetes cluster.
+clusterDomain: cluster.local
+
+image:
+  # Trine has no public registry. Load the image of the release into your machines, or push it to a registry of your own.
+  repository: trine
+  # Empty: the version of the chart.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# A node takes half of its memory limit as its budget. docs/operations/sizing.md helps to choose.
+resources:
+  requests:
+    cpu: "1"
+    memory: 4Gi
+  limits:
+    memory: 4Gi
+
+# Volume of each node. Kubernetes does not let an upgrade change these values.
+persistence:
+  size: 100Gi
+  # Empty: the default class. "-": no class, for volumes that you make yourself.
+  storageClassName: ""
+
+# Age from which on data is deleted, such as 14d or forever. A Job sets it after each install and upgrade.
+# Empty: the cluster keeps its value, which is 30 days at first.
+retention:
+  metrics: ""
+  logs: ""
+  traces: ""
+
+# More settings for the same Job, with the names of `trine admin settings`, such as `metrics.ingestion_rate: 50000`.
+settings: {}
+
+# Any key of trine.toml, by section, such as `limits: {query_timeout_s: 60}`. A change restarts the pods one by one.
+# Services, probes and the network policy follow the section `listen`.
+config: {}
+
+# Secret by which the nodes know each other and encrypt their traffic. The chart never makes one.
+clusterKey:
+  existingSecret: ""
+  # Entry of the Secret that has the key.
+  key: key
+  # Entry that has a second key, while you introduce or change the key.
+  secondKey: ""
+
+# Certificate of the nodes from an authority of your own, for the traffic between them.
+nodeCertificate:
+  # Secret with tls.crt, tls.key and ca.crt.
+  existingSecret: ""
+  # DNS name in that certificate.
+  name: ""
+
+# TLS for clients, on all ports but those of UDP.
+tls:
+  # Secret with tls.crt and tls.key.
+  existingSecret: ""
+  # Entry of the Secret that has the authority. Empty: a public authority has signed the certificate.
+  caKey: ca.crt
+  # Name in the certificate that leads to the Service. Empty: NAME.NAMESPACE.svc.
+  serverName: ""
+  # Accept connections without TLS, too.
+  allowPlain: false
+
+access:
+  # "required": clients need a token. "observe": list those without one. "off": ask for none. Empty: the cluster keeps its mode.
+  mode: ""
+  # Secret with a token of 16 characters or more that has all rights, to make the first tokens with.
+  existingSecret: ""
+  # Entry of the Secret that has the token.
+  key: token
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+# Leads to the web interface and all HTTP APIs.
+ingress:
+  enabled: false
+  ingressClassName: ""
+  annotations: {}
+  labels: {}
+  # Host names, such as [trine.example.com]. Empty: all hosts.
+  hosts: []
+  path: /
+  pathType: Prefix
+  tls: []
+
+# Lets the Prometheus operator scrape the nodes.
+serviceMonitor:
+  enabled: false
+  labels: {}
+  interval: ""
+  scrapeTimeout: ""
+  relabelings: []
+  metricRelabelings: []
+  # Secret whose entry `token` has the scope read for all tenants, once clients need a token.
+  existingSecret: ""
+
+# Closes the ports between nodes to all other pods.
+networkPolicy:
+  enabled: true
+  # Peers that may reach the other ports, in the form of a NetworkPolicy's `from`. Empty: all.
+  ingressFrom: []
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+serviceAccount:
+  create: true
+  # Empty: the name of the other objects, or `default` if the chart creates no account.
+  name: ""
+  annotations: {}
+
+rbac:
+  # Lets the pods list the EndpointSlices of their namespace, which tell their zones before Kubernetes 1.35.
+  create: true
+  # Lets the pods find scrape targets and monitors in all namespaces: see docs/operations/kubernetes-monitors.md.
+  monitors: false
+
+# ConfigMaps for the sidecar of Grafana's chart.
+grafana:
+  # Empty: the namespace of the release.
+  namespace: ""
+  datasources:
+    enabled: true
+    labels:
+      grafana_datasource: "1"
+  dashboards:
+    enabled: true
+    labels:
+      grafana_dashboard: "1"
+    annotations: {}
+
+# "hard": two nodes never share a machine. "soft": they may, as on a test cluster with one machine.
+podAntiAffinity: hard
+# An entry `podAntiAffinity` here replaces the value above.
+affinity: {}
+nodeSelector: {}
+tolerations: []
+# Empty: spread over zones where possible.
+topologySpreadConstraints: []
+priorityClassName: ""
+
+podAnnotations: {}
+podLabels: {}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+extraArgs: []
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+# More objects of the release. An entry that is text is a template. An entry that is a map stays as it is.
+extraObjects: []

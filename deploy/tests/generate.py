@@ -1,0 +1,129 @@
+"""Writes the generated files of the chart: its schema, and its copies from deploy/grafana. `.ci/fix` runs it."""
+
+import json
+import pathlib
+import re
+import shutil
+from typing import Any
+
+from common import CHART, DEPLOY, ROOT, Object, load
+
+TEXTS = {"type": "object", "additionalProperties": {"type": "string"}}
+SCALAR = {"type": ["string", "number", "boolean"]}
+LABEL = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
+DURATION = "([0-9]+(ms|[smhdwy]))+"
+
+
+def text(pattern: str) -> Object:
+    return {"type": "string", "pattern": f"^({pattern})$"}
+
+
+def one_of(*words: str) -> Object:
+    return {"type": "string", "enum": list(words)}
+
+
+def closed(properties: Object) -> Object:
+    return {"type": "object", "additionalProperties": False, "properties": properties}
+
+
+def items(schema: Object) -> Object:
+    return {"type": "array", "items": schema}
+
+
+QUANTITIES = {"type": "object", "additionalProperties": {"type": ["string", "number"]}}
+# Values whose default does not tell their form.
+FORMS: dict[str, Object] = {
+    "fullnameOverride": text("|[a-z]([-a-z0-9]{0,48}[a-z0-9])?"),
+    "replicaCount": {"type": "integer", "minimum": 1},
+    "clusterDomain": text(rf"{LABEL}(\.{LABEL})*"),
+    "image.pullPolicy": one_of("Always", "IfNotPresent", "Never"),
+    "resources": closed({"requests": QUANTITIES, "limits": QUANTITIES, "claims": {"type": "array"}}),
+    "persistence.size": text(r"[0-9]+(\.[0-9]+)?[MGTP]i?"),
+    **{f"retention.{signal}": text(f"|forever|{DURATION}") for signal in ["metrics", "logs", "traces"]},
+    "settings": {"type": "object", "additionalProperties": SCALAR},
+    "access.mode": one_of("", "off", "observe", "required"),
+    "service.type": one_of("ClusterIP", "NodePort", "LoadBalancer"),
+    "ingress.hosts": items({"type": "string"}),
+    "ingress.pathType": one_of("Prefix", "Exact", "ImplementationSpecific"),
+    "serviceMonitor.interval": text(f"|{DURATION}"),
+    "serviceMonitor.scrapeTimeout": text(f"|{DURATION}"),
+    "podDisruptionBudget.maxUnavailable": {"type": ["integer", "string"], "minimum": 0, "pattern": "^[0-9]+%$"},
+    "podAntiAffinity": one_of("hard", "soft"),
+    "affinity": closed({key: {"type": "object"} for key in ["nodeAffinity", "podAffinity", "podAntiAffinity"]}),
+    "nodeSelector": TEXTS,
+    "podSecurityContext": {"type": "object"},
+    "securityContext": {"type": "object"},
+    "extraArgs": items({"type": "string"}),
+    "extraEnv": items(
+        closed({"name": {"type": "string"}, "value": {"type": "string"}, "valueFrom": {"type": "object"}})
+        | {"required": ["name"]}
+    ),
+    "extraObjects": items({"type": ["object", "string"]}),
+}
+
+
+def plain(default: Any) -> Object:
+    return {"type": {bool: "boolean", int: "integer", str: "string"}[type(default)]}
+
+
+def config_schema() -> Object:
+    """All keys of trine.toml, from the generated reference."""
+    sections: dict[str, Object] = {}
+    for name, page in re.findall(r"^## `\[(\w+)\]`\n(.*?)(?=^## |\Z)", (ROOT / "docs/config.md").read_text(), re.M | re.S):
+        keys: Object = {}
+        for key, written in re.findall(r"^\| `(\w+)` \| `(.*?)` \|", page, re.M):
+            default = json.loads(written)
+            if name == "listen":
+                keys[key] = text("|.+:[0-9]{1,5}")
+            elif "bytes" in key:
+                keys[key] = {"type": ["integer", "string"]}
+            elif isinstance(default, list):
+                keys[key] = items(SCALAR)
+            elif isinstance(default, dict):
+                keys[key] = {"type": "object", "additionalProperties": SCALAR}
+            else:
+                keys[key] = plain(default)
+        sections[name] = closed(keys)
+    return closed(sections)
+
+
+def schema_of(path: str, default: Any) -> Object:
+    if path == "config":
+        return config_schema()
+    if path in FORMS:
+        return FORMS[path]
+    if path.lower().endswith(("labels", "annotations")):
+        return TEXTS
+    if isinstance(default, list):
+        return items({"type": "object"})
+    if not isinstance(default, dict):
+        return plain(default)
+    properties = {key: schema_of(f"{path}.{key}".lstrip("."), value) for key, value in default.items()}
+    # `null` removes a value. The templates can do without lists and free maps only.
+    required = [
+        key
+        for key, schema in properties.items()
+        if key == "config" or "required" in schema or schema["type"] not in ("object", "array")
+    ]
+    return closed(properties) | {"required": required}
+
+
+def files() -> dict[pathlib.Path, str]:
+    """Returns the content that each generated file must have."""
+    schema = {"$schema": "http://json-schema.org/draft-07/schema#"} | schema_of("", load(CHART / "values.yaml"))
+    # Helm passes these two to a chart that is a part of another one.
+    schema["properties"] |= {"global": {"type": "object"}, "enabled": {"type": "boolean"}}
+    provisioning = DEPLOY / "grafana/provisioning"
+    copies = {"datasources.yaml": provisioning / "datasources/trine.yaml"}
+    copies |= {f"dashboards/{path.name}": path for path in provisioning.glob("dashboards/trine/*.json")}
+    return {CHART / "values.schema.json": json.dumps(schema, indent=2) + "\n"} | {
+        CHART / "grafana" / name: source.read_text() for name, source in copies.items()
+    }
+
+
+if __name__ == "__main__":
+    contents = files()
+    shutil.rmtree(CHART / "grafana", ignore_errors=True)
+    for file, content in contents.items():
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(content)

@@ -1,0 +1,45 @@
+"""The files of the release under test, and a log line to store in its nodes. `.ci/release` sets the environment."""
+
+import json
+import os
+import pathlib
+import ssl
+import time
+import urllib.parse
+import urllib.request
+
+from common import VERSION, Failed
+
+if not os.environ.get("TRINE_TEST_ISOLATED"):
+    raise SystemExit("these tests mount file systems and open ports, so run them with .ci/release")
+
+FOLDER = pathlib.Path(os.environ["TRINE_RELEASE"])
+[BINARY] = FOLDER.glob("trine-*-linux-*")
+[IMAGE] = FOLDER.glob("trine-*-image-*.tar")
+[PACKAGE] = FOLDER.glob("trine_*.deb")
+PACKED_CHART = FOLDER / f"trine-{VERSION}.tgz"
+EXAMPLES = FOLDER / f"trine-{VERSION}-deploy.tar.gz"
+
+
+def request(url: str, body: object = None, headers: dict[str, str] | None = None) -> str:
+    """Sends a request without a proxy. Like a kubelet's probe, it does not check the certificate."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
+    data = None if body is None else json.dumps(body).encode()
+    headers = {"Content-Type": "application/json"} | (headers or {})
+    with opener.open(urllib.request.Request(url, data, headers), timeout=60) as answer:
+        return str(answer.read().decode())
+
+
+def push(url: str, line: str, headers: dict[str, str] | None = None) -> None:
+    stream = {"stream": {"app": "release"}, "values": [[str(time.time_ns()), line]]}
+    request(f"{url}/loki/api/v1/push", {"streams": [stream]}, headers)
+
+
+def find(url: str, line: str, headers: dict[str, str] | None = None, selector: str = '{app="release"}') -> None:
+    """Fails unless the answer has the text."""
+    answer = request(f"{url}/loki/api/v1/query_range?{urllib.parse.urlencode({'query': selector})}", headers=headers)
+    if line not in answer:
+        raise Failed(f"{line} is not in {answer[:500]}")

@@ -1,0 +1,231 @@
+"""The chart as Helm renders it, without a cluster."""
+
+import copy
+import functools
+import json
+import re
+import tomllib
+import unittest
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import hcl2
+from kubernetes_validate import utils as kubernetes
+
+import generate
+import manifests
+from common import CHART, DEPLOY, ROOT, VERSION, Failed, Object, documents, load, named
+from helm import NAMESPACE, VERSIONS, helm, matrix, render, template
+
+# The library reads megabytes of definitions again for each object.
+kubernetes.schema_contents = functools.cache(kubernetes.schema_contents)
+WITH_KEY = {"clusterKey": {"existingSecret": "trine-cluster-key"}}
+
+
+@functools.cache
+def rendered(name: str) -> list[Object]:
+    return render(matrix()[name])
+
+
+def leaves(schema: Object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
+    """Yields the path of each value of values.yaml."""
+    for key, below in schema["properties"].items():
+        yield from leaves(below, (*path, key)) if "required" in below else [(*path, key)]
+
+
+def without(values: Object, path: tuple[str, ...]) -> Object | None:
+    """Returns the values with one left at its default, or None if they do not set it."""
+    values = copy.deepcopy(values)
+    parent: Object = functools.reduce(lambda above, key: above.get(key, {}), path[:-1], values)
+    return None if parent.pop(path[-1], None) is None else values
+
+
+def normal(value: Any, key: str = "") -> Any:
+    """Removes what Kubernetes takes for the same: defaults, and the order of lists that it merges by name."""
+    defaults = [("protocol", "TCP"), ("scheme", "HTTP"), ("type", "ClusterIP"), ("imagePullPolicy", "IfNotPresent")]
+    if isinstance(value, dict):
+        return {k: normal(v, k) for k, v in value.items() if (k, v) not in defaults}
+    if isinstance(value, list):
+        items = [normal(item) for item in value]
+        return sorted(items, key=lambda item: json.dumps(item, sort_keys=True)) if key in ("ports", "volumes") else items
+    # Kustomize puts a hash behind the name of the ConfigMap. The chart has it in an annotation.
+    return re.sub(r"^trine-config-\w+$", "trine-config", value) if isinstance(value, str) else value
+
+
+class Chart(unittest.TestCase):
+    maxDiff = None
+
+    def test_generated_files_are_current(self) -> None:
+        files = generate.files()
+        stale = [path for path, text in files.items() if not path.exists() or path.read_text() != text]
+        stale += [path for path in (CHART / "grafana").rglob("*.*") if path not in files]
+        self.assertEqual(stale, [], "run .ci/fix")
+
+    def test_versions_equal_that_of_the_binary(self) -> None:
+        chart = load(CHART / "Chart.yaml")
+        [image] = load(DEPLOY / "kubernetes/kustomization.yaml")["images"]
+        self.assertEqual({chart["version"], chart["appVersion"], image["newTag"]}, {VERSION})
+
+    def test_both_versions_lint_and_render_the_same_each_time(self) -> None:
+        def check(name: str, version: int) -> None:
+            helm(version, "lint", "--strict", "--kube-version", "1.30.0", CHART, values=matrix()[name])
+            first = template(matrix()[name], version)
+            self.assertEqual(first, template(matrix()[name], version), name)
+            self.assertEqual(documents(first), rendered(name), name)
+
+        with ThreadPoolExecutor(2) as pool:
+            list(pool.map(lambda case: check(*case), [(name, version) for name in matrix() for version in VERSIONS]))
+
+    def test_objects_are_valid_from_kubernetes_1_30_on(self) -> None:
+        versions = sorted({kubernetes.major_minor(v) for v in kubernetes.all_versions() if int(v.split(".")[1]) >= 30})
+        self.assertEqual(versions[0], "1.30")
+        objects = [o for name in matrix() for o in rendered(name)] + manifests.kustomized("monitors")
+        # Kubernetes has no schema of the operator's kind. The test of the monitor reads its fields.
+        for text in {json.dumps(o) for o in objects if o["kind"] != "ServiceMonitor"}:
+            for version in versions:
+                kubernetes.validate(json.loads(text), version, strict=True)
+
+    def test_each_value_changes_something(self) -> None:
+        def has_effect(path: tuple[str, ...]) -> bool:
+            name, values = next((n, v) for n in ["all", "minimal"] if (v := without(matrix()[n], path)) is not None)
+            try:
+                return render(values) != rendered(name)
+            except Failed as refusal:
+                # Another value needs this one, and the chart says so.
+                return "execution error" in str(refusal) and ".".join(path) in str(refusal)
+
+        paths = list(leaves(generate.schema_of("", load(CHART / "values.yaml"))))
+        unset = [path for path in paths if all(without(matrix()[name], path) is None for name in ["all", "minimal"])]
+        self.assertEqual(unset, [], "add them to values/all.yaml")
+        with ThreadPoolExecutor(2) as pool:
+            self.assertEqual([path for path, has in zip(paths, pool.map(has_effect, paths), strict=True) if not has], [])
+
+    def test_objects_equal_those_of_the_manifests(self) -> None:
+        values = WITH_KEY | {"rbac": {"monitors": True}}
+        ours = {(o["kind"], o["metadata"]["name"]): normal(o) for o in render(values)}
+        theirs = {(o["kind"], o["metadata"]["name"]): o for o in normal(manifests.kustomized("monitors"))}
+        self.assertEqual(set(ours) - set(theirs), {("ConfigMap", "trine-datasources"), ("ConfigMap", "trine-dashboards")})
+        del ours["StatefulSet", "trine"]["spec"]["template"]["metadata"]["annotations"]
+        for key, o in theirs.items():
+            self.assertEqual(ours[key]["metadata"].get("namespace"), o["metadata"].get("namespace"), key)
+            for field in set(o) - {"metadata", "data"}:
+                self.assertEqual(ours[key][field], o[field], key)
+        chart, file = (tomllib.loads(side["ConfigMap", "trine-config"]["data"]["trine.toml"]) for side in (ours, theirs))
+        # The chart names the default listeners, too, and leaves the retention to its Job.
+        del file["storage"]
+        self.assertEqual(chart, file | {"listen": chart["listen"] | file["listen"]})
+
+    def test_pods_are_restricted_and_only_nodes_reach_the_ports_between_nodes(self) -> None:
+        for name in ["default", "protected"]:
+            objects = rendered(name)
+            pod = named(objects, "StatefulSet")["spec"]["template"]
+            [container] = pod["spec"]["containers"]
+            ports = {p["name"]: (p["containerPort"], p["protocol"]) for p in container["ports"]}
+            manifests.restricted(pod["spec"])
+            manifests.network([named(objects, "NetworkPolicy")], pod["metadata"]["labels"], ports)
+        manifests.restricted(named(rendered("protected"), "Job", "trine-settings")["spec"]["template"]["spec"])
+        self.assertEqual(manifests.FINDINGS, [])
+
+    def test_the_job_reaches_the_nodes_and_is_none_of_them(self) -> None:
+        objects = rendered("all")
+        job = named(objects, "Job", "store-settings")["spec"]["template"]["metadata"]["labels"]
+        node = named(objects, "StatefulSet", "store")["spec"]["template"]["metadata"]["labels"]
+        policies = [named(objects, "NetworkPolicy", "store")]
+        peers = [job, node, {"app": "agent"}, {"app": "stranger"}]
+        self.assertEqual([manifests.reaches(policies, node, peer, "TCP", 9090) for peer in peers], [True, True, True, False])
+        self.assertEqual([manifests.reaches(policies, node, peer, "TCP", 7070) for peer in peers], [False, True, False, False])
+        self.assertFalse(named(objects, "Service", "store")["spec"]["selector"].items() <= job.items())
+
+    def test_the_monitor_scrapes_each_node_once(self) -> None:
+        objects = rendered("all")
+        monitor = named(objects, "ServiceMonitor", "store")["spec"]
+        wanted = monitor["selector"]["matchLabels"].items()
+        [service] = [o for o in objects if o["kind"] == "Service" and wanted <= o["metadata"]["labels"].items()]
+        [endpoint] = monitor["endpoints"]
+        self.assertIn(endpoint["port"], [port["name"] for port in service["spec"]["ports"]])
+        self.assertEqual((endpoint["scheme"], endpoint["tlsConfig"]["serverName"]), ("https", "trine.example"))
+        self.assertEqual(endpoint["authorization"], {"credentials": {"name": "reader", "key": "token"}})
+
+    def test_text_stays_text(self) -> None:
+        written = tomllib.loads(named(rendered("protected"), "ConfigMap", "trine-config")["data"]["trine.toml"])
+        for section, keys in matrix()["protected"]["config"].items():
+            for key, value in keys.items():
+                self.assertEqual(repr(written[section][key]), repr(value))
+        self.assertEqual(named(rendered("all"), "ConfigMap", "rules"), matrix()["all"]["extraObjects"][0])
+        job = named(render({"settings": {"a": '$(TRINE_URL) "b": #'}}), "Job", "trine-settings")
+        self.assertEqual(job["spec"]["template"]["spec"]["containers"][0]["args"][-1], 'a=$$(TRINE_URL) "b": #')
+
+    def test_two_releases_share_no_name_and_no_pod(self) -> None:
+        names = [
+            {(o["kind"], o["metadata"]["name"]) for o in objects} for objects in (rendered("default"), render({}, release="b"))
+        ]
+        self.assertEqual(names[0] & names[1], set())
+        self.assertEqual(
+            named(render({}, release="b"), "Service", "b-trine")["spec"]["selector"], {"app.kubernetes.io/name": "b-trine"}
+        )
+
+    def test_grafana_gets_the_files_of_deploy_grafana(self) -> None:
+        provisioning = DEPLOY / "grafana/provisioning"
+        sources, dashboards = (named(rendered("default"), "ConfigMap", f"trine-{n}") for n in ["datasources", "dashboards"])
+        self.assertEqual(sources["metadata"]["labels"]["grafana_datasource"], "1")
+        self.assertEqual(dashboards["metadata"]["labels"]["grafana_dashboard"], "1")
+        expected = load(provisioning / "datasources/trine.yaml")
+        for source in expected["datasources"]:
+            source["url"] = f"http://trine.{NAMESPACE}.svc:9090"
+            source.pop("isDefault", None)
+        self.assertEqual(documents(sources["data"]["trine.yaml"]), [expected])
+        files = {f"trine-{path.name}": json.loads(path.read_text()) for path in provisioning.glob("dashboards/trine/*.json")}
+        self.assertTrue(files)
+        self.assertEqual({name: json.loads(text) for name, text in dashboards["data"].items()}, files)
+
+    def test_bad_values_are_refused_with_their_name_and_the_way_out(self) -> None:
+        cases: list[tuple[Object, list[str]]] = [
+            ({"replicaCount": "three"}, ["replicaCount", "integer"]),
+            ({"replicaCount": 2}, ["replicaCount", "Use 3 or more, or 1"]),
+            ({"replicas": 3}, ["replicas", "not allowed"]),
+            ({"persistence": {"storageClass": "fast"}}, ["persistence", "storageClass", "not allowed"]),
+            ({"persistence": {"size": 100}}, ["size", "string"]),
+            ({"persistence": {"size": "100GB"}}, ["size", "[MGTP]i?"]),
+            ({"persistence": None}, ["persistence"]),
+            ({"retention": {"logs": "2 weeks"}}, ["logs", "forever"]),
+            ({"ingress": {"enabled": "yes"}}, ["enabled", "boolean"]),
+            ({"config": {"limits": {"query_timeout": 1}}}, ["limits", "query_timeout", "not allowed"]),
+            ({"config": {"listen": {"rpc": ""}}}, ["config.listen.rpc", "0.0.0.0:7070"]),
+            ({"config": {"node": {"name": "a"}}}, ["config.node.name", "Remove the value"]),
+            ({"access": {"mode": "required"}}, ["access.mode", "access.existingSecret"]),
+            (WITH_KEY | {"access": {"mode": "required"}, "serviceMonitor": {"enabled": True}}, ["serviceMonitor.existingSecret"]),
+        ]
+        for values, parts in cases:
+            for version in VERSIONS:
+                with self.subTest(values=values, helm=version):
+                    with self.assertRaises(Failed) as refusal:
+                        render(values, version)
+                    message = str(refusal.exception).partition("\n")[2]
+                    self.assertEqual([part for part in parts if part not in message], [], message)
+                    self.assertNotIn("nil pointer", message)
+
+    def test_the_values_of_the_terraform_example_render(self) -> None:
+        example = hcl2.loads("\n".join(path.read_text() for path in sorted((DEPLOY / "terraform").glob("*.tf"))))
+        resources = {kind: body for block in example["resource"] for kind, body in block.items()}
+        known = {f"var.{name}": body["default"] for block in example["variable"] for name, body in block.items()}
+        secret = resources["kubernetes_secret_v1"]["cluster_key"]
+        known["kubernetes_secret_v1.cluster_key.metadata[0].name"] = secret["metadata"][0]["name"]
+
+        def resolved(value: Any) -> Any:
+            if isinstance(value, dict):
+                return {key: resolved(item) for key, item in value.items()}
+            return known[value[2:-1]] if str(value).startswith("${") else value
+
+        release = resources["helm_release"]["trine"]
+        self.assertEqual((release["chart"], release["values"]), ("${path.module}/../helm", ["${yamlencode(local.values)}"]))
+        pod = named(render(resolved(example["locals"][0]["values"])), "StatefulSet")["spec"]["template"]["spec"]
+        [key] = [e["valueFrom"]["secretKeyRef"] for e in pod["containers"][0]["env"] if e["name"] == "TRINE__CLUSTER__KEY"]
+        self.assertEqual(key, {"name": secret["metadata"][0]["name"], "key": next(iter(secret["data"]))})
+
+    def test_the_values_in_the_manual_render(self) -> None:
+        pages = "".join((ROOT / "docs" / page).read_text() for page in ["start/kubernetes.md", "operations/helm.md"])
+        examples = re.findall(r"^```yaml\n(.*?)^```", pages, re.M | re.S)
+        self.assertTrue(examples)
+        for example in examples:
+            self.assertNotEqual(render(documents(example)[0]), rendered("default"))

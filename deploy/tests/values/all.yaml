@@ -1,0 +1,62 @@
+# Each value differs from its default and has an effect, except those that turn other values off. minimal.yaml has these.
+fullnameOverride: store
+replicaCount: 5
+clusterDomain: k8s.example
+image: {repository: registry.example/trine, tag: "7", pullPolicy: Always}
+imagePullSecrets: [{name: registry}]
+resources: {requests: {cpu: 2, memory: 8Gi}, limits: {memory: 8Gi}}
+persistence: {size: 1.5Ti, storageClassName: fast}
+retention: {metrics: forever, logs: 14d, traces: 36h}
+settings: {metrics.ingestion_rate: 5000000}
+config: {limits: {query_timeout_s: 60}}
+clusterKey: {existingSecret: keys, key: new, secondKey: old}
+nodeCertificate: {existingSecret: nodes, name: nodes.example}
+tls: {existingSecret: clients, caKey: authority.pem, serverName: trine.example}
+access: {mode: required, existingSecret: first-token, key: admin}
+service: {type: LoadBalancer, annotations: {a: "1"}}
+ingress:
+  enabled: true
+  ingressClassName: nginx
+  annotations: {b: "true"}
+  labels: {c: d}
+  hosts: [trine.example, "*.trine.example"]
+  path: /trine
+  pathType: ImplementationSpecific
+  tls: [{secretName: ingress, hosts: [trine.example]}]
+serviceMonitor:
+  enabled: true
+  labels: {release: prometheus}
+  interval: 15s
+  scrapeTimeout: 5s
+  relabelings: [{targetLabel: cluster, replacement: one}]
+  metricRelabelings: [{action: labeldrop, regex: shard}]
+  existingSecret: reader
+networkPolicy: {ingressFrom: [{podSelector: {matchLabels: {app: agent}}}]}
+podDisruptionBudget: {maxUnavailable: 20%}
+serviceAccount: {name: reader, annotations: {e: f}}
+rbac: {monitors: true}
+grafana:
+  namespace: grafana
+  datasources: {labels: {grafana_datasource: "yes"}}
+  dashboards: {labels: {grafana_dashboard: "yes"}, annotations: {grafana_folder: Trine}}
+podAntiAffinity: soft
+affinity:
+  nodeAffinity:
+    preferredDuringSchedulingIgnoredDuringExecution:
+      - {weight: 1, preference: {matchExpressions: [{key: ssd, operator: Exists}]}}
+nodeSelector: {pool: storage}
+tolerations: [{key: storage, operator: Exists}]
+topologySpreadConstraints: [{topologyKey: rack, maxSkew: 2, whenUnsatisfiable: DoNotSchedule}]
+priorityClassName: high
+podAnnotations: {note: "a: b # {{ c }}"}
+podLabels: {team: "1"}
+podSecurityContext: {runAsUser: 2000}
+securityContext: {runAsGroup: 2000}
+extraArgs: ["--set=scrub.interval_s=0"]
+extraEnv: [{name: RUST_BACKTRACE, value: "1"}]
+extraEnvFrom: [{configMapRef: {name: more}}]
+extraVolumes: [{name: rules, configMap: {name: rules}}]
+extraVolumeMounts: [{name: rules, mountPath: /etc/rules}]
+extraObjects:
+  - {apiVersion: v1, kind: ConfigMap, metadata: {name: rules}, data: {summary: "{{ $labels.instance }} is down"}}
+  - '{apiVersion: v1, kind: ConfigMap, metadata: {name: {{ .Release.Name }}-more}}'

@@ -1,0 +1,9 @@
+# One node, with each optional object turned off.
+replicaCount: 1
+persistence: {storageClassName: "-"}
+tls: {existingSecret: clients, allowPlain: true}
+networkPolicy: {enabled: false}
+podDisruptionBudget: {enabled: false}
+serviceAccount: {create: false}
+rbac: {create: false}
+grafana: {datasources: {enabled: false}, dashboards: {enabled: false}}
