@@ -3,15 +3,21 @@ mod admin;
 mod bench;
 mod bench_scraping;
 mod check;
+mod demo;
 #[cfg(test)]
 mod document;
 mod logs;
 mod node;
 mod rules;
+mod shell;
 mod sign_in;
 mod targets;
 mod tools;
+mod traces;
 
+use std::ffi::OsString;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Parser, Subcommand};
 
 pub(crate) use self::admin::{
@@ -21,17 +27,20 @@ pub(crate) use self::admin::{
 pub(crate) use self::bench::{BenchCommand, BenchFlags, BenchKind, BenchSignal, BenchTarget, BenchTraces, Switch};
 pub(crate) use self::bench_scraping::BenchScraping;
 pub(crate) use self::check::{CheckFlags, CheckWhat};
+pub(crate) use self::demo::DemoFlags;
 pub(crate) use self::logs::{LogqlFlags, TailFlags};
 pub(crate) use self::node::{DevFlags, NodeFlags};
 pub(crate) use self::rules::{
     BackfillFlags, BacktestFlags, BacktestFormat, RulesCommand, RulesFlags, RulesLanguage, RulesNode,
 };
+pub(crate) use self::shell::{CandidatesFlags, CompletionsFlags, ManFlags, Shell};
 pub(crate) use self::sign_in::SignIn;
 pub(crate) use self::targets::{TargetHealth, TargetsFlags};
 pub(crate) use self::tools::{
     ExportFlags, ExportSignal, InspectFlags, InspectFormat, InspectWhat, PromqlFlags, QueryFlags, QueryFormat,
     QueryLanguage,
 };
+pub(crate) use self::traces::TraceqlFlags;
 
 /// Metrics, logs and traces in one replicated binary.
 #[derive(Debug, Parser)]
@@ -41,8 +50,25 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
+impl Cli {
+    /// Parses a command line. The error for an unknown command names the commands that start Trine.
+    pub(crate) fn read(arguments: &[OsString]) -> Result<Self, clap::Error> {
+        Self::try_parse_from(arguments).map_err(|mut error| {
+            let unknown = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
+            let is_first = unknown.is_some_and(|word| arguments.get(1).is_some_and(|first| *first == *word));
+            if error.kind() == ErrorKind::InvalidSubcommand && is_first {
+                let tips =
+                    ["`trine dev` starts a cluster on this machine", "`trine node` starts one node of a cluster"];
+                error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips.map(Into::into).to_vec()));
+            }
+            error
+        })
+    }
+}
+
 const EXAMPLES: &str = "Examples:
   trine dev                                   three nodes on this machine, with their data under ./data
+  trine dev --demo                            the same with the data of a simulated shop
   trine node --config /etc/trine/trine.toml   one node of a cluster
   trine node --node-name n1 --bootstrap-expect 1 --data-dir /var/lib/trine
   trine admin status --watch                  nodes, shards, leaders, lag and disk
@@ -54,6 +80,7 @@ const EXAMPLES: &str = "Examples:
   trine admin demotions                       labels that are removed from incoming samples
   trine admin spread                          log streams that are spread over several shards
   trine query promql 'rate(up[5m])' --start -1h   plot an expression over the last hour
+  trine query traceql '{ status = error }'    traces with a failed span
   trine tail '{app=\"shop\"}'                   log lines as they arrive
   trine targets --health down                 scrape targets that fail, with their errors
   trine rules test tests.yml                  run unit tests of rules
@@ -68,6 +95,8 @@ pub(crate) enum Command {
     Node(Box<NodeFlags>),
     /// Run three nodes on this machine, to try Trine out.
     Dev(DevFlags),
+    /// Send the metrics, logs and traces of a simulated shop to a cluster.
+    Demo(DemoFlags),
     /// Show and manage the state of a cluster.
     Admin(AdminFlags),
     /// Query a cluster from the terminal.
@@ -86,6 +115,13 @@ pub(crate) enum Command {
     Check(CheckFlags),
     /// Measure a server's throughput, its use of CPU and memory, and the size of its data on disk.
     Bench(BenchCommand),
+    /// Print a script that completes commands, flags, and the names of tenants, metrics and nodes in a shell.
+    Completions(CompletionsFlags),
+    /// Print the candidates for the last word of a command line. The scripts of `trine completions` call this.
+    #[command(hide = true)]
+    ShellCandidates(CandidatesFlags),
+    /// Write the manual pages of all commands.
+    Man(ManFlags),
 }
 
 #[cfg(test)]
@@ -93,6 +129,15 @@ mod tests {
     use clap::CommandFactory;
 
     use super::*;
+
+    #[test]
+    fn an_unknown_command_names_those_that_start_trine() {
+        let error = |words: &[&str]| Cli::read(&words.iter().map(OsString::from).collect::<Vec<_>>()).unwrap_err();
+        let serve = error(&["trine", "serve"]);
+        let text = serve.to_string();
+        assert!(text.contains("`trine dev`") && text.contains("`trine node`") && serve.exit_code() == 2, "{text}");
+        assert!(!error(&["trine", "admin", "serve"]).to_string().contains("trine dev"));
+    }
 
     #[test]
     fn help_says_what_trine_is_and_flags_go_together() {

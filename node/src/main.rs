@@ -9,6 +9,7 @@ mod backend;
 mod cli;
 mod command;
 mod config;
+mod data_lock;
 mod descriptors;
 #[cfg(test)]
 mod document;
@@ -24,8 +25,6 @@ mod tls;
 
 use std::io::Write;
 
-use clap::Parser;
-
 use crate::cli::{Cli, Command};
 use crate::error::Error;
 
@@ -37,13 +36,14 @@ fn main() -> std::process::ExitCode {
     #[expect(deprecated, reason = "servers of every age must agree on an exchange of keys")]
     let provider = rustls::crypto::ring::default_provider();
     drop(provider.install_default());
-    let cli = Cli::parse();
+    let cli = Cli::read(&std::env::args_os().collect::<Vec<_>>()).unwrap_or_else(|error| error.exit());
     let result = match cli.command {
         Command::Node(flags) => {
             allocator::settle();
             command::node::run(&flags)
         }
         Command::Dev(flags) => command::dev::run(flags),
+        Command::Demo(flags) => command::demo::run(&flags),
         Command::Admin(flags) => command::admin::run(flags),
         Command::Query(flags) => command::query::run(&flags),
         Command::Tail(flags) => command::tail::run(&flags),
@@ -53,6 +53,9 @@ fn main() -> std::process::ExitCode {
         Command::Export(flags) => command::export::run(&flags),
         Command::Check(flags) => command::check::run(&flags),
         Command::Bench(flags) => command::bench::run(flags),
+        Command::Completions(flags) => command::completions::script(&flags),
+        Command::ShellCandidates(flags) => command::completions::candidates(&flags),
+        Command::Man(flags) => command::man::run(&flags),
     };
     match result {
         Ok(()) => std::process::ExitCode::SUCCESS,

@@ -16,7 +16,7 @@ use crate::backend::ClusterBackend;
 use crate::config::{Config, address};
 use crate::error::{Error, io};
 use crate::stop::Stop;
-use crate::{audit, backend, descriptors, listener, memory, telemetry, tls};
+use crate::{audit, backend, data_lock, descriptors, listener, memory, telemetry, tls};
 
 /// Longest wait for the last records of the audit trail.
 const AUDIT_PATIENCE: Duration = Duration::from_secs(5);
@@ -32,6 +32,8 @@ async fn reload_when_asked(cluster: &Cluster, hangups: &mut Signal) {
 
 /// Runs a node until it is asked to stop.
 pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop) -> Result<(), Error> {
+    // Before the listeners, because a second start of the same node would otherwise be told to use other ports.
+    let _data_lock = data_lock::take(&config.node.data_dir)?;
     let connections = server::Connections::new(descriptors::raise());
     memory::warn_if_small(config.node.memory_bytes);
     let tls = tls::load(&config.tls)?;

@@ -25,6 +25,8 @@ use capture::LogLine;
 pub(crate) const TENANT: &str = trine_api::tenant::TENANT_OWN;
 /// Lines of own log that are kept a second; more are dropped and counted.
 const LINES_A_SECOND: usize = 100;
+/// Number of samples after the start that are only a second apart, so that a new cluster shows a curve at once.
+const EARLY_SAMPLES: u32 = 5;
 
 /// Log lines of this process on their way into the cluster.
 #[derive(Debug)]
@@ -58,12 +60,16 @@ pub(crate) async fn ingest(backend: Backend, api: Api, config: Config, mut own: 
     for ticks in [&mut metric_ticks, &mut log_ticks] {
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     }
+    let mut early_samples = 0..EARLY_SAMPLES;
     loop {
         tokio::select! {
             _ = metric_ticks.tick() => {
                 if backend.health.ready().is_err() {
                     metric_ticks.reset_after(Duration::from_millis(200));
                     continue;
+                }
+                if early_samples.next().is_some() {
+                    metric_ticks.reset_after(Duration::from_secs(1));
                 }
                 let check = traces::SelfCheck::begin(&node);
                 let families = check.step("collect metrics", || api.families());

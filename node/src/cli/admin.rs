@@ -111,6 +111,7 @@ pub(crate) enum AdminCommand {
     /// Remove a dead node for good. The cluster creates its replicas again on other nodes.
     RemoveNode {
         /// Name of the node.
+        #[arg(value_name = "NODE")]
         name: String,
         /// Remove a node that is alive. The cluster moves its data away first. Stop the node then: the cluster forgets it once
         /// it has been away for 10 minutes.
@@ -162,6 +163,7 @@ pub(crate) enum AdminCommand {
     /// Let a node lead nothing, and give it no new replicas, for some time. Refused if a shard could lose its majority.
     Maintenance {
         /// Name of the node.
+        #[arg(value_name = "NODE")]
         name: String,
         /// Length of the maintenance, such as 90s, 30m or 2h: at most a week.
         #[arg(long = "for", value_name = "TIME", default_value = "30m", value_parser = seconds)]
@@ -185,6 +187,7 @@ pub(crate) enum AdminCommand {
     #[command(group = ArgGroup::new("change").args(["zone", "weight"]).required(true).multiple(true))]
     ConfigureNode {
         /// Name of the node.
+        #[arg(value_name = "NODE")]
         name: String,
         /// Zone. It counts instead of the one in the node's file.
         #[arg(long)]
@@ -196,11 +199,13 @@ pub(crate) enum AdminCommand {
     /// End the maintenance of a node, or use a drained node again.
     Activate {
         /// Name of the node.
+        #[arg(value_name = "NODE")]
         name: String,
     },
     /// Check whether a node can stop without costing a shard its majority. Fails if it cannot.
     MayStop {
         /// Name of the node.
+        #[arg(value_name = "NODE")]
         name: String,
         /// Time to wait while another replica catches up, such as 90s or 5m.
         #[arg(long, value_name = "TIME", value_parser = seconds)]

@@ -51,8 +51,17 @@ pub(crate) struct NodeFlags {
     pub(crate) stop_with_stdin: bool,
 }
 
-#[derive(Debug, Args)]
+const DEV_EXAMPLES: &str = "Examples:
+  trine dev                 then open the address that it prints
+  trine dev --demo          with a simulated shop that has an incident every few minutes
+  trine dev --port 9190     beside a Prometheus that uses port 9090";
+
+#[derive(Clone, Debug, Args)]
+#[command(after_help = DEV_EXAMPLES)]
 pub(crate) struct DevFlags {
+    /// Send the metrics, logs and traces of a simulated shop to the tenant `demo`.
+    #[arg(long)]
+    pub(crate) demo: bool,
     /// Directory for the data of the nodes.
     #[arg(long, default_value = "data")]
     pub(crate) data_dir: PathBuf,

@@ -3,7 +3,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use super::{LogqlFlags, SignIn};
+use super::{LogqlFlags, SignIn, TraceqlFlags};
 use crate::moment::{Moment, seconds};
 
 #[derive(Debug, Args)]
@@ -18,6 +18,8 @@ pub(crate) enum QueryLanguage {
     Promql(PromqlFlags),
     /// Show log lines, or evaluate a metric query over logs.
     Logql(LogqlFlags),
+    /// List the traces that a search finds, or draw one as a waterfall.
+    Traceql(TraceqlFlags),
 }
 
 const PROMQL_EXAMPLES: &str = "Examples:

@@ -1,13 +1,18 @@
 //! `trine dev`: peers as child processes on loopback, to try Trine out.
+mod banner;
+
 use std::fs::{File, OpenOptions, TryLockError};
 use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 
 use trine_actors::identity::Identity;
 
+use self::banner::banner;
+use super::demo::{self, Demo};
 use super::out;
 use super::peers::{Peer, Peers, taken};
-use crate::cli::DevFlags;
+use super::words::Quote;
+use crate::cli::{DevFlags, SignIn};
 use crate::config::UDP_LISTENERS;
 use crate::error::{Error, io};
 use crate::memory;
@@ -20,6 +25,8 @@ const BELOW_HTTP: u16 = 2020;
 /// The HTTP port beside which the ports of the protocols' own clients are opened too; a cluster that is moved elsewhere
 /// leaves them to the one that is here.
 const HTTP_PORT: u16 = 9090;
+/// Other ports, 100 apart, that are tried for the advice on a taken one.
+const PORT_TRIES: u16 = 50;
 /// Listeners at the ports where each protocol's clients look, in the order of [`OwnPorts`].
 const OWN_PORTS: [(&str, u16); 12] = [
     ("loki", 3100),
@@ -132,15 +139,22 @@ async fn dev(flags: &DevFlags) -> Result<(), Error> {
     let _lock = lock(&flags.data_dir)?;
     let own = own_ports(flags.port);
     let all: Vec<Peer> = (0..flags.nodes).map(|n| peer(flags, n, own)).collect();
-    free(&all)?;
+    free(flags).map_err(|(port, error)| port_taken(flags, port, &error))?;
     let nodes = if flags.nodes == 1 { "1 node".to_owned() } else { format!("{} nodes", flags.nodes) };
     // The nodes run on whether anybody reads this or not.
     drop(out::line(format_args!("Starting {nodes}, data under {}", flags.data_dir.display())));
     let mut peers = Peers::spawn(&flags.data_dir, all)?;
     let running = async {
         peers.wait_ready().await?;
-        drop(out::print(banner(flags, peers.peers(), own)));
-        peers.keep_running().await
+        let url = peers.peers()[0].url();
+        let greeting = async {
+            greet(flags, &url, own).await;
+            std::future::pending().await
+        };
+        tokio::select! {
+            failed = peers.keep_running() => failed,
+            never = greeting => never,
+        }
     };
     let ended = tokio::select! {
         () = stop.asked() => Ok(()),
@@ -151,76 +165,58 @@ async fn dev(flags: &DevFlags) -> Result<(), Error> {
     ended
 }
 
-fn free(all: &[Peer]) -> Result<(), Error> {
-    for peer in all {
-        let on = |port| ("127.0.0.1", port);
-        for (port, what, bound) in [
-            (peer.http, "HTTP", TcpListener::bind(on(peer.http)).map(drop)),
-            (peer.rpc, "node to node", TcpListener::bind(on(peer.rpc)).map(drop)),
-            (peer.gossip, "gossip, UDP", UdpSocket::bind(on(peer.gossip)).map(drop)),
-        ] {
-            bound.map_err(|e| {
-                Error::Dev(format!(
-                    "{} cannot use port {port} ({what}): {e}. If another `trine dev` is running, stop it with Ctrl-C. To \
-                     find the program that uses the port, run `ss -lntup 'sport = :{port}'`. Or choose another --port, \
-                     with its own --data-dir",
-                    peer.name
-                ))
-            })?;
+/// Whether the nodes can have all their ports. The error names the first port that they cannot have.
+fn free(flags: &DevFlags) -> Result<(), (u16, std::io::Error)> {
+    for node in 0..flags.nodes {
+        let Peer { http, rpc, gossip, .. } = peer(flags, node, OwnPorts::default());
+        for port in [http, rpc] {
+            TcpListener::bind(("127.0.0.1", port)).map_err(|error| (port, error))?;
         }
+        UdpSocket::bind(("127.0.0.1", gossip)).map_err(|error| (gossip, error))?;
     }
     Ok(())
 }
 
-/// Addresses of everything, printed once all nodes are ready.
-fn banner(flags: &DevFlags, all: &[Peer], own: OwnPorts) -> String {
-    let urls: Vec<String> = all.iter().map(Peer::url).collect();
-    let [loki, tempo, mimir, grpc, http, receivers @ .., syslog_tcp, syslog_udp] = own;
-    let otlp = match (grpc, http) {
-        (true, true) => "127.0.0.1:4317 (gRPC), http://127.0.0.1:4318".to_owned(),
-        (true, false) => format!("127.0.0.1:4317 (gRPC), {}", urls[0]),
-        (false, true) => format!("127.0.0.1:{} (gRPC), http://127.0.0.1:4318", flags.port),
-        (false, false) => format!("127.0.0.1:{} (gRPC), {}", flags.port, urls[0]),
+/// The error for a port that is taken, with the same command for ports that are free.
+fn port_taken(flags: &DevFlags, port: u16, error: &std::io::Error) -> Error {
+    let mut others = (1..=PORT_TRIES).map(|step| DevFlags { port: HTTP_PORT + 100 * step, ..flags.clone() });
+    let advice = match others.find(|other| free(other).is_ok()) {
+        Some(other) => format!("Start Trine on a free port:\n\n  {}\n", command_line(&other)),
+        None => "Choose another --port.".to_owned(),
     };
-    let mut lines = vec![
-        format!("Healthy: {} of {} nodes ready", all.len(), all.len()),
-        format!("  APIs (Prometheus, Loki, Tempo, OTLP, admin)  {}", urls.join("  ")),
-        format!("  Grafana data sources (any node works)        {}", urls[0]),
-        format!("  OTLP                                         {otlp}"),
-    ];
-    let open: Vec<String> = [("Loki", 3100, loki), ("Tempo", 3200, tempo), ("Mimir", 8080, mimir)]
-        .into_iter()
-        .filter(|(_, _, open)| *open)
-        .map(|(who, port, _)| format!("http://127.0.0.1:{port} ({who})"))
-        .collect();
-    if !open.is_empty() {
-        lines.push(format!("  The same APIs on their usual ports           {}", open.join("  ")));
+    Error::Dev(format!(
+        "cannot use port {port}: {error}. {advice}\nOr find the program that uses the port with `ss -lntup 'sport = :{port}'`, \
+         and stop it."
+    ))
+}
+
+/// The command that has these flags.
+fn command_line(flags: &DevFlags) -> String {
+    let mut words = vec![format!("trine dev --port {}", flags.port)];
+    words.extend(flags.demo.then(|| "--demo".to_owned()));
+    words.extend((flags.nodes != 3).then(|| format!("--nodes {}", flags.nodes)));
+    words.extend(flags.memory_bytes.map(|bytes| format!("--memory-bytes {bytes}")));
+    if flags.data_dir != Path::new("data") {
+        words.push(format!("--data-dir={}", Quote::None.escape(&flags.data_dir.to_string_lossy())));
     }
-    let ports = OWN_PORTS[5..].iter().zip(receivers).filter(|(_, open)| *open).map(|((_, port), _)| port.to_string());
-    let ports: Vec<String> = ports.collect();
-    if !ports.is_empty() {
-        lines.push(format!("  Spans of Jaeger and Zipkin                   {}", ports.join(", ")));
+    words.join(" ")
+}
+
+/// Writes the shop's history, prints the banner, and keeps the shop running. The cluster outlives a failure of the shop.
+async fn greet(flags: &DevFlags, url: &str, own: OwnPorts) {
+    let mut shop = None;
+    if flags.demo {
+        drop(out::line("Writing the history of the shop"));
+        match Demo::begin(url, &SignIn::default(), demo::TENANT).await {
+            Ok(begun) => shop = Some(begun),
+            Err(error) => drop(out::note(format_args!("warning: the shop does not run: {error}"))),
+        }
     }
-    let syslog = [("1514 (TCP)", syslog_tcp), ("1514 (UDP)", syslog_udp)];
-    let syslog: Vec<&str> = syslog.into_iter().filter(|(_, open)| *open).map(|(port, _)| port).collect();
-    if !syslog.is_empty() {
-        lines.push(format!("  Syslog                                       {}", syslog.join(", ")));
+    drop(out::print(banner(&DevFlags { demo: shop.is_some(), ..flags.clone() }, own)));
+    if let Some(shop) = shop {
+        let failure = shop.keep_running().await;
+        drop(out::note(format_args!("warning: the shop has stopped: {failure}")));
     }
-    let closed = OWN_PORTS.iter().zip(own).filter(|(_, open)| !open).map(|((_, port), _)| port.to_string());
-    let mut closed: Vec<String> = closed.collect();
-    closed.dedup();
-    if flags.port == HTTP_PORT && !closed.is_empty() {
-        lines.push(format!("  Ports in use by other programs               {}", closed.join(", ")));
-    }
-    lines.extend([
-        "  Telemetry of the nodes themselves            tenant trine (header X-Scope-OrgID)".to_owned(),
-        "Try:".to_owned(),
-        format!("  curl -H 'X-Scope-OrgID: trine' '{}/api/v1/query?query=trine_node_memory_bytes'", urls[0]),
-        format!("  trine admin --url {} status", urls[0]),
-        format!("Logs of the nodes: {}", flags.data_dir.join("node-*.log").display()),
-        "Press Ctrl-C to stop all nodes. The data stays for the next start.\n".to_owned(),
-    ]);
-    lines.join("\n")
 }
 
 #[cfg(test)]
@@ -228,7 +224,7 @@ mod tests {
     use super::*;
 
     fn flags(port: u16, nodes: u16, data_dir: &Path) -> DevFlags {
-        DevFlags { data_dir: data_dir.to_owned(), port, nodes, memory_bytes: None }
+        DevFlags { data_dir: data_dir.to_owned(), port, nodes, memory_bytes: None, demo: false }
     }
 
     #[test]
@@ -289,28 +285,12 @@ mod tests {
     }
 
     #[test]
-    fn the_banner_names_what_is_open() {
-        let dir = tempfile::tempdir().unwrap();
-        let said = |port: u16, own: OwnPorts| {
-            let flags = flags(port, 1, dir.path());
-            banner(&flags, &[peer(&flags, 0, own)], own)
-        };
-        let all = said(9090, [true; OWN_PORTS.len()]);
-        assert!(
-            all.contains("127.0.0.1:4317 (gRPC), http://127.0.0.1:4318\n") && all.contains(":8080 (Mimir)"),
-            "{all}"
-        );
-        assert!(!all.contains("in use by") && all.contains("14250, 14268, 6831, 6832, 9411\n"), "{all}");
-        assert!(all.contains(" 1514 (TCP), 1514 (UDP)\n"), "{all}");
-        let moved = said(9190, own_ports(9190));
-        assert!(moved.contains("127.0.0.1:9190 (gRPC), http://127.0.0.1:9190\n"), "{moved}");
-        assert!(!moved.contains("4317") && !moved.contains("3100") && !moved.contains("in use by"), "{moved}");
-        let some = said(9090, [false, true, true, true, false, true, true, true, true, true, false, true]);
-        assert!(some.contains("  1514 (UDP)\n") && !some.contains("(TCP)") && !moved.contains("Syslog"), "{some}");
-        assert!(some.contains("127.0.0.1:4317 (gRPC), http://127.0.0.1:9090\n"), "{some}");
-        assert!(
-            some.contains("by other programs               3100, 4318, 1514\n") && !some.contains(":3100 (Loki)"),
-            "{some}"
+    fn the_command_for_another_port_keeps_the_other_flags() {
+        assert_eq!(command_line(&flags(9190, 3, Path::new("data"))), "trine dev --port 9190");
+        let all = DevFlags { demo: true, memory_bytes: Some(5), ..flags(9290, 1, Path::new("my $data")) };
+        assert_eq!(
+            command_line(&all),
+            r"trine dev --port 9290 --demo --nodes 1 --memory-bytes 5 --data-dir=my\ \$data"
         );
     }
 }

@@ -5,6 +5,8 @@ mod logs;
 mod nothing;
 mod plot;
 mod table;
+mod traces;
+mod waterfall;
 
 use std::io::{IsTerminal, Write, stderr, stdout};
 
@@ -27,6 +29,7 @@ pub(crate) fn run(flags: &QueryFlags) -> Result<(), Error> {
     match &flags.language {
         QueryLanguage::Promql(flags) => runtime.block_on(promql(flags)),
         QueryLanguage::Logql(flags) => runtime.block_on(logs::run(flags)),
+        QueryLanguage::Traceql(flags) => runtime.block_on(traces::run(flags)),
     }
 }
 

@@ -1,0 +1,65 @@
+//! `trine completions`: scripts for bash, zsh and fish, and the candidates that they ask for.
+//!
+//! A script passes the command line as text, and never evaluates it or a candidate. The scripts of `clap_complete` are
+//! not used, because its script for bash inserts candidates unquoted, and any client may choose the name of a metric.
+mod names;
+
+use std::ffi::{OsStr, OsString};
+use std::sync::Arc;
+
+use clap::{Arg, Command, CommandFactory};
+use clap_complete::engine::{ArgValueCompleter, CompletionCandidate, complete};
+
+use self::names::{Kind, Source};
+use super::out;
+use super::words::Words;
+use crate::cli::{CandidatesFlags, Cli, CompletionsFlags, Shell};
+use crate::error::Error;
+
+pub(crate) fn script(flags: &CompletionsFlags) -> Result<(), Error> {
+    out::print(match flags.shell {
+        Shell::Bash => include_str!("completions/trine.bash"),
+        Shell::Zsh => include_str!("completions/trine.zsh"),
+        Shell::Fish => include_str!("completions/trine.fish"),
+    })
+}
+
+/// Prints one candidate in each line. For zsh and fish, a tab and a description may follow.
+pub(crate) fn candidates(flags: &CandidatesFlags) -> Result<(), Error> {
+    let typed = Words::split(&flags.line);
+    let mut trine = with_names(Cli::command(), &Arc::new(Source::of(&typed.words)));
+    let arguments = typed.words.iter().map(OsString::from).collect();
+    let here = std::env::current_dir().ok();
+    let found = complete(&mut trine, arguments, typed.words.len() - 1, here.as_deref()).unwrap_or_default();
+    let line = |candidate: &CompletionCandidate| {
+        let value = candidate.get_value().to_str().filter(|value| !value.contains(char::is_control))?;
+        Some(match (&flags.bash_word, candidate.get_help()) {
+            (Some(word), _) => format!("{word}{}\n", typed.quote.escape(value.strip_prefix(typed.last())?)),
+            (None, Some(help)) => format!("{value}\t{}\n", first_sentence(&help.to_string())),
+            (None, None) => format!("{value}\n"),
+        })
+    };
+    out::print(found.iter().filter(|candidate| !candidate.is_hide_set()).filter_map(line).collect::<String>())
+}
+
+fn first_sentence(help: &str) -> &str {
+    help.lines().next().and_then(|line| line.split(". ").next()).unwrap_or_default()
+}
+
+/// Lets the cluster complete each argument that takes one of its names.
+fn with_names(command: Command, source: &Arc<Source>) -> Command {
+    let with_completer = |arg: Arg| {
+        let kind = match arg.get_value_names().and_then(<[_]>::first).map(|name| name.as_str()) {
+            Some("TENANT") => Kind::Tenant,
+            Some("NODE") => Kind::Node,
+            Some("METRIC") => Kind::Metric,
+            Some("EXPRESSION") => Kind::Expression,
+            _ => return arg,
+        };
+        let source = source.clone();
+        arg.add(ArgValueCompleter::new(move |typed: &OsStr| -> Vec<CompletionCandidate> {
+            source.complete(kind, &typed.to_string_lossy()).into_iter().map(CompletionCandidate::new).collect()
+        }))
+    };
+    command.mut_args(with_completer).mut_subcommands(|below| with_names(below, source))
+}
