@@ -110,7 +110,7 @@ def schema_of(path: str, default: Any) -> Object:
 
 def files() -> dict[pathlib.Path, str]:
     """Returns the content that each generated file must have."""
-    schema = {"$schema": "http://json-schema.org/draft-07/schema#"} | schema_of("", load(CHART / "values.yaml"))
+    schema: Object = {"$schema": "http://json-schema.org/draft-07/schema#"} | schema_of("", load(CHART / "values.yaml"))
     # Helm passes these two to a chart that is a part of another one.
     schema["properties"] |= {"global": {"type": "object"}, "enabled": {"type": "boolean"}}
     provisioning = DEPLOY / "grafana/provisioning"

@@ -33,7 +33,8 @@ def create(pod: Object, name: str, objects: list[Object], secrets: Secrets) -> t
     """Returns the container of a pod, and its arguments."""
     [spec] = pod["containers"]
     volumes = {volume["name"]: volume for volume in pod.get("volumes", [])}
-    files, claim = {}, ""
+    files: dict[str, str] = {}
+    claim = ""
     for mount in spec.get("volumeMounts", []):
         match volumes.get(mount["name"]):
             case {"configMap": source}:

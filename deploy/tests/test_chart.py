@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-import hcl2
+import hcl2.api
 from kubernetes_validate import utils as kubernetes
 
 import generate
@@ -206,7 +206,7 @@ class Chart(unittest.TestCase):
                     self.assertNotIn("nil pointer", message)
 
     def test_the_values_of_the_terraform_example_render(self) -> None:
-        example = hcl2.loads("\n".join(path.read_text() for path in sorted((DEPLOY / "terraform").glob("*.tf"))))
+        example = hcl2.api.loads("\n".join(path.read_text() for path in sorted((DEPLOY / "terraform").glob("*.tf"))))
         resources = {kind: body for block in example["resource"] for kind, body in block.items()}
         known = {f"var.{name}": body["default"] for block in example["variable"] for name, body in block.items()}
         secret = resources["kubernetes_secret_v1"]["cluster_key"]

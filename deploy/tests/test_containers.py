@@ -68,6 +68,8 @@ class Containers(unittest.TestCase):
                 node.await_page(url + get["path"])
         sockets = [line.split() for line in run("ss", "--net", nodes[0].network, "-Hlntu").splitlines()]
         listeners = {(int(row[4].rpartition(":")[2]), row[0].upper()) for row in sockets}
+        # Gossip sends from ports that the system chooses.
+        listeners = {(port, protocol) for port, protocol in listeners if protocol == "TCP" or port < 32768}
         self.assertEqual(listeners, {(port["containerPort"], port["protocol"]) for port in spec["ports"]})
         return nodes, urls
 
@@ -108,14 +110,19 @@ class Containers(unittest.TestCase):
         }
         nodes, urls = self.start_pods(objects, secrets)
         pod = named(objects, "Job", "trine-settings")["spec"]["template"]["spec"]
-        job, arguments = kubelet.create(pod, "trine-settings-x", objects, secrets)
-        eventually(lambda: job.exec("trine", *arguments), 60)
+        job = [kubelet.create(pod | {"containers": [spec]}, "job", objects, secrets) for spec in pod["containers"]]
+
+        def run_job() -> str:
+            return "".join(container.exec("trine", *arguments) for container, arguments in job)
+
+        eventually(run_job, 60)
         token = {"Authorization": f"Bearer {TOKEN}"}
         eventually(lambda: find_setting(urls[1], token, "access.mode", "required"), 30)
         eventually(lambda: expect_refusal(urls[1]), 30)
         # Each upgrade runs the Job again, now against nodes that ask for tokens.
-        job.exec("trine", *arguments)
-        for name, value in [("retention.metrics", "400d"), ("retention.logs", "90d"), ("retention.traces", "30d")]:
+        self.assertRegex(run_job(), "retention.logs=14d, frees .* in ")
+        # The shorter retention waits, and holds nothing else back.
+        for name, value in [("retention.metrics", "400d"), ("retention.logs", "30d"), ("metrics.ingestion_rate", "5000000")]:
             find_setting(urls[1], token, name, value)
         push(urls[0], "with a token", token)
         find(urls[2], "with a token", token)

@@ -8,7 +8,7 @@ from common import CHART, Failed, Object, named
 from helm import VERSIONS, helm, matrix, render
 from kube_api import Api, path_of
 
-WITH_KEY = {"clusterKey": {"existingSecret": "trine-cluster-key"}}
+WITH_KEY: Object = {"clusterKey": {"existingSecret": "trine-cluster-key"}}
 
 
 def install(api: Api, values: Object, *flags: str, version: int = 4) -> str:
@@ -98,3 +98,4 @@ class Install(unittest.TestCase):
             running = self.accept(running, step)
         in_file = {"config": {"cluster": {"key_file": "/etc/vault/key"}}}
         self.accept(render(in_file), in_file)
+        self.assertIn("clusterKey.existingSecret", self.refusal(render(in_file), {}))

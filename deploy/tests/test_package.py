@@ -48,8 +48,13 @@ class Package(unittest.TestCase):
         enter = ["unshare", f"--root={self.root}", f"--wd={unit['WorkingDirectory']}", f"--setgid={group}", f"--setuid={user}"]
         with tempfile.TemporaryFile("w+") as log:
             node = subprocess.Popen([*enter, *unit["ExecStart"].split()], env=ENVIRONMENT, stdout=log, stderr=log)
+
+            def check_ready() -> None:
+                self.assertIsNone(node.poll())
+                request(f"{URL}/ready")
+
             try:
-                eventually(lambda: self.assertIsNone(node.poll()) or request(f"{URL}/ready"))
+                eventually(check_ready)
                 yield
                 node.terminate()
                 self.assertEqual(node.wait(int(unit["TimeoutStopSec"])), 0)

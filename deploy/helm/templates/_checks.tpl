@@ -61,14 +61,13 @@
 {{- $root := index . 0 }}{{ $live := index . 1 }}{{ $key := $root.Values.clusterKey -}}
 {{- $before := dict -}}
 {{- range (first $live.spec.template.spec.containers).env }}{{ $_ := set $before .name . }}{{ end -}}
-{{- $hadKey := hasKey $before "TRINE__CLUSTER__KEY" -}}
+{{- $hadKey := or (hasKey $before "TRINE__CLUSTER__KEY") (hasKey ($live.metadata.annotations | default dict) "trine/has-cluster-key") -}}
 {{- $isInSteps := or $key.secondKey (hasKey $before "TRINE__CLUSTER__SECOND_KEY") (eq (int $live.spec.replicas) 1) -}}
-{{- $isMarked := hasKey ($live.metadata.annotations | default dict) "trine/has-cluster-key" -}}
 {{- if $isInSteps -}}
 {{- else if and $hadKey (not (include "trine.hasKey" $root)) -}}
-  {{- $secret := dig "valueFrom" "secretKeyRef" "name" "NAME" (get $before "TRINE__CLUSTER__KEY") -}}
+  {{- $secret := dig "valueFrom" "secretKeyRef" "name" "NAME" (get $before "TRINE__CLUSTER__KEY" | default dict) -}}
   {{- fail (printf "clusterKey.existingSecret: the nodes that run have a key, and nodes without it could not reach them. Set clusterKey.existingSecret=%s." $secret) -}}
-{{- else if and (not $hadKey) (not $isMarked) (include "trine.hasKey" $root) -}}
+{{- else if and (not $hadKey) (include "trine.hasKey" $root) -}}
   {{- fail (printf "clusterKey.existingSecret: the nodes that run have no key, and nodes with one could not reach them. Introduce it with clusterKey.secondKey, as docs/operations/helm.md shows. Or stop all nodes with `kubectl -n %s delete statefulset %s`, which keeps the volumes, and upgrade again." $root.Release.Namespace (include "trine.name" $root)) -}}
 {{- end -}}
 {{- end }}

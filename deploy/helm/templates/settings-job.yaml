@@ -1,5 +1,12 @@
 {{- with $settings := include "trine.settings" . | fromJson }}
-{{- $secrets := omit (include "trine.secrets" $ | fromYaml) "node-certificate" -}}
+{{- $secrets := omit (include "trine.secrets" $ | fromYaml) "node-certificate" }}
+{{- /* A change waits for an hour if any part of it deletes data. So each such setting gets a change of its own. */}}
+{{- $changes := dict }}
+{{- range $name, $value := $settings }}
+  {{- $mayDelete := regexMatch "retention|^replication_factor$" $name }}
+  {{- $change := ternary (regexReplaceAll "[^a-z0-9]+" $name "-") "settings" $mayDelete }}
+  {{- $_ := set $changes $change (set (get $changes $change | default dict) $name $value) }}
+{{- end -}}
 # The cluster keeps these settings in its metadata, so no file can change them.
 apiVersion: batch/v1
 kind: Job
@@ -22,14 +29,15 @@ spec:
       enableServiceLinks: false
       {{- include "trine.podBasics" $ | trim | nindent 6 }}
       containers:
-        - name: settings
+        {{- range $change, $values := $changes }}
+        - name: {{ $change }}
           image: {{ include "trine.image" $ | quote }}
           imagePullPolicy: {{ $.Values.image.pullPolicy }}
           args:
             - admin
             - settings
             - set
-            {{- range $name, $value := $settings }}
+            {{- range $name, $value := $values }}
             {{- /* Kubernetes reads $$ as $, and would take $(NAME) for a variable. */}}
             - {{ printf "%s=%s" $name (ternary $value (toJson $value) (kindIs "string" $value)) | replace "$" "$$" | toJson }}
             {{- end }}
@@ -45,7 +53,10 @@ spec:
           {{- with $secrets }}
           volumeMounts:
             {{- include "trine.secretMounts" . | trim | nindent 12 }}
+          {{- end }}
+        {{- end }}
+      {{- with $secrets }}
       volumes:
         {{- include "trine.secretVolumes" . | trim | nindent 8 }}
-          {{- end }}
+      {{- end }}
 {{- end }}

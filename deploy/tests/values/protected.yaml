@@ -2,7 +2,7 @@
 clusterKey: {existingSecret: trine-cluster-key}
 tls: {existingSecret: trine-tls}
 access: {mode: required, existingSecret: trine-token}
-retention: {metrics: 400d, logs: 90d}
+retention: {metrics: 400d, logs: 14d}
 settings: {metrics.ingestion_rate: 5000000}
 extraEnv: [{name: TRINE__NODE__STOP_DELAY_S, value: "0"}]
 config:
