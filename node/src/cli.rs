@@ -6,6 +6,7 @@ mod check;
 mod demo;
 #[cfg(test)]
 mod document;
+mod grafana;
 mod logs;
 mod node;
 mod rules;
@@ -28,6 +29,7 @@ pub(crate) use self::bench::{BenchCommand, BenchFlags, BenchKind, BenchSignal, B
 pub(crate) use self::bench_scraping::BenchScraping;
 pub(crate) use self::check::{CheckFlags, CheckWhat};
 pub(crate) use self::demo::DemoFlags;
+pub(crate) use self::grafana::GrafanaFlags;
 pub(crate) use self::logs::{LogqlFlags, TailFlags};
 pub(crate) use self::node::{DevFlags, NodeFlags};
 pub(crate) use self::rules::{
@@ -86,6 +88,7 @@ const EXAMPLES: &str = "Examples:
   trine rules test tests.yml                  run unit tests of rules
   trine inspect block FILE                    contents of a block file
   trine export --start -1d --output day.om    samples as OpenMetrics text
+  trine grafana --dir provisioning            data sources, links and dashboards for Grafana
   trine check config prometheus.yml           errors in a configuration of Prometheus
   trine bench metrics --local 1               measure the throughput of one node on this machine";
 
@@ -111,6 +114,8 @@ pub(crate) enum Command {
     Inspect(InspectFlags),
     /// Export samples as OpenMetrics text, logs as JSON lines, or traces as OTLP.
     Export(ExportFlags),
+    /// Give Grafana data sources, links and dashboards for a running cluster.
+    Grafana(Box<GrafanaFlags>),
     /// Check files of Prometheus before Trine uses them.
     Check(CheckFlags),
     /// Measure a server's throughput, its use of CPU and memory, and the size of its data on disk.

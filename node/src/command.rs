@@ -8,6 +8,7 @@ pub(crate) mod completions;
 pub(crate) mod demo;
 pub(crate) mod dev;
 pub(crate) mod export;
+pub(crate) mod grafana;
 pub(crate) mod inspect;
 pub(crate) mod man;
 pub(crate) mod node;

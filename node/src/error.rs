@@ -41,6 +41,9 @@ pub(crate) enum Error {
     /// An export did not come about; the text says what to do next.
     #[error("{0}")]
     Export(String),
+    /// Grafana was not set up; the text says what to do next.
+    #[error("{0}")]
+    Grafana(String),
     /// A file has problems; the text lists them.
     #[error("{0}")]
     Check(String),

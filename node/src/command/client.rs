@@ -1,4 +1,4 @@
-//! Requests to one node for a tenant, with errors that say what to do next.
+//! Requests to one server, with errors that say what to do next.
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -6,7 +6,7 @@ use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
 
 use super::columns::printable;
-use super::url::server_url;
+use super::url::url_in;
 use crate::cli::SignIn;
 use crate::error::{Error, chain, io};
 
@@ -16,8 +16,8 @@ const QUOTED_CHARS_MAX: usize = 500;
 /// A failed request.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
-    #[error("no answer from {url}: {cause}; use --url to give a node's address")]
-    Silent { url: String, cause: String },
+    #[error("no answer from {url}: {cause}; check {flag}")]
+    Silent { url: String, flag: &'static str, cause: String },
     #[error("{url} answered {status}: {text}")]
     Refused { url: String, status: StatusCode, text: String },
     #[error("the answer of {url} has an unknown form: {cause}")]
@@ -32,6 +32,11 @@ impl Failure {
             Self::Refused { status, .. } => [429, 502, 503, 504].contains(&status.as_u16()),
             Self::Unreadable { .. } => false,
         }
+    }
+
+    /// Whether the node will not run this query, as for a limit of its tenant.
+    pub(crate) fn is_about_query(&self) -> bool {
+        self.has_status(StatusCode::BAD_REQUEST) || self.has_status(StatusCode::UNPROCESSABLE_ENTITY)
     }
 
     pub(crate) fn has_status(&self, wanted: StatusCode) -> bool {
@@ -68,20 +73,45 @@ impl Answer {
     }
 }
 
-/// A client of one node. Cheap to clone.
+/// A client of one server. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     /// Base URL without a slash at its end.
     pub(crate) url: String,
     http: reqwest::Client,
+    /// Flag that has named the URL.
+    flag: &'static str,
     tenant: Option<String>,
+    is_strict: bool,
 }
 
 impl Client {
+    /// A client of the node that `--url` names.
     pub(crate) fn new(url: &str, sign_in: &SignIn, timeout: Duration) -> Result<Self, Error> {
-        let url = server_url(url).map_err(Error::Query)?.as_str().trim_end_matches('/').to_owned();
-        let http = sign_in.client(reqwest::Client::builder().no_proxy().timeout(timeout)).map_err(Error::Query)?;
-        Ok(Self { url, http, tenant: None })
+        Self::with("--url", url, sign_in.client(reqwest::Client::builder().no_proxy().timeout(timeout)))
+    }
+
+    /// A client of another server, which gets none of the credentials for the cluster.
+    pub(crate) fn of_other_server(flag: &'static str, url: &str, timeout: Duration) -> Result<Self, Error> {
+        Self::with(
+            flag,
+            url,
+            SignIn::default().client_without_token(reqwest::Client::builder().no_proxy().timeout(timeout)),
+        )
+    }
+
+    fn with(flag: &'static str, url: &str, http: Result<reqwest::Client, String>) -> Result<Self, Error> {
+        let url = url_in(flag, url).map_err(Error::Query)?;
+        if url.password().is_some() {
+            return Err(Error::Query(format!("{flag} has a password, which messages would show; use a token instead")));
+        }
+        let url = url.as_str().trim_end_matches('/').to_owned();
+        Ok(Self { url, http: http.map_err(Error::Query)?, flag, tenant: None, is_strict: false })
+    }
+
+    /// The same client, whose queries fail unless every shard answers if `is_strict`.
+    pub(crate) fn strict(self, is_strict: bool) -> Self {
+        Self { is_strict, ..self }
     }
 
     /// The same client for a tenant. `None` is the tenant of requests that name none.
@@ -91,6 +121,7 @@ impl Client {
 
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
         let request = self.http.request(method, format!("{}{path}", self.url));
+        let request = if self.is_strict { request.header("x-trine-strict", "true") } else { request };
         match &self.tenant {
             Some(tenant) => request.header("x-scope-orgid", tenant),
             None => request,
@@ -99,7 +130,11 @@ impl Client {
 
     pub(crate) async fn send(&self, request: RequestBuilder) -> Result<Answer, Failure> {
         let url = self.url.clone();
-        let silent = |error: reqwest::Error| Failure::Silent { url: url.clone(), cause: chain(&error.without_url()) };
+        let silent = |error: reqwest::Error| Failure::Silent {
+            url: url.clone(),
+            flag: self.flag,
+            cause: chain(&error.without_url()),
+        };
         let reply = request.send().await.map_err(silent)?;
         let status = reply.status();
         let completeness = reply.headers().get("x-trine-completeness").and_then(|value| value.to_str().ok());
@@ -119,7 +154,7 @@ impl Client {
 }
 
 /// The start of a server's text, safe for a terminal.
-pub(crate) fn quoted(body: &[u8]) -> String {
+fn quoted(body: &[u8]) -> String {
     printable(&String::from_utf8_lossy(body).trim().chars().take(QUOTED_CHARS_MAX).collect::<String>())
 }
 

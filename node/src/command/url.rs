@@ -3,15 +3,20 @@ use reqwest::Url;
 
 /// Parses a `--url`; the error says what is expected.
 pub(super) fn server_url(text: &str) -> Result<Url, String> {
+    url_in("--url", text)
+}
+
+/// Parses the URL of a server in any flag.
+pub(super) fn url_in(flag: &str, text: &str) -> Result<Url, String> {
     let like = "use a URL such as http://127.0.0.1:9090";
     let Some((scheme, _)) = text.split_once("://") else {
-        return Err(format!("--url {text} must begin with http:// or https://; {like}"));
+        return Err(format!("{flag} {text} must begin with http:// or https://; {like}"));
     };
     if !["http", "https"].contains(&scheme.to_ascii_lowercase().as_str()) {
-        return Err(format!("--url {text}: {scheme}:// is not supported; {like}"));
+        return Err(format!("{flag} {text}: {scheme}:// is not supported; {like}"));
     }
-    let parsed = Url::parse(text).map_err(|e| format!("--url {text}: {e}; {like}"))?;
-    if parsed.has_host() { Ok(parsed) } else { Err(format!("--url {text} has no host; {like}")) }
+    let parsed = Url::parse(text).map_err(|e| format!("{flag} {text}: {e}; {like}"))?;
+    if parsed.has_host() { Ok(parsed) } else { Err(format!("{flag} {text} has no host; {like}")) }
 }
 
 #[cfg(test)]

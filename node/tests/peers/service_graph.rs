@@ -95,11 +95,12 @@ async fn the_service_graph_and_the_links_to_metrics_have_no_empty_panel() {
     let query = format!(r#"sum by ({by}) (rate(traces_service_graph_request_total{{client="shop"}}[3600s]))"#);
     native.shows(&query, &["shop web cart web"]).await;
 
-    let links: Vec<&str> = DATA_SOURCES.lines().filter(|line| line.contains("traces_spanmetrics_")).collect();
+    let sources: Value = serde_saphyr::from_str(DATA_SOURCES).expect("the file is YAML");
+    let links = sources["datasources"][2]["jsonData"]["tracesToMetrics"]["queries"].as_array().expect("it has links");
     assert_eq!(links.len(), 3, "rate, errors and duration");
     for link in links {
-        let query = link.trim().trim_start_matches("query: ").trim_matches('\'');
-        let query = query.replace("$$__tags", r#"service="cart""#).replace("$$__rate_interval", "5m");
+        let query = link["query"].as_str().expect("a link has a query");
+        let query = query.replace(r#"$${__span.tags["service.name"]}"#, "cart").replace("$$__rate_interval", "5m");
         plain.shows(&query, &["checkout"]).await;
     }
 }

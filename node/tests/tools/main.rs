@@ -1,11 +1,17 @@
 //! `trine query`, `trine inspect` and `trine export` against three nodes, and Debian's promtool on what was exported.
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
+mod demo;
+mod grafana;
 #[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
 #[path = "../common/harness.rs"]
 mod harness;
 mod logs;
 mod metrics;
+#[allow(dead_code, reason = "shared with other tests, which use all of it")]
+#[path = "../edges/node.rs"]
+mod node;
 mod scraping;
+mod shell;
 mod traces;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use opentelemetry_proto::tonic::trace::v1::TracesData;
-use reqwest::{Method, RequestBuilder, StatusCode};
+use reqwest::{Method, StatusCode};
 use serde_json::Value as Json;
 
 use super::waterfall::{self, duration};
@@ -19,7 +19,9 @@ const PATIENCE: Duration = Duration::from_secs(600);
 const WIDTH: u16 = 120;
 
 pub(super) async fn run(flags: &TraceqlFlags) -> Result<(), Error> {
-    let client = Client::new(&flags.node.url, &flags.node.sign_in, PATIENCE)?.for_tenant(flags.node.tenant.as_deref());
+    let client = Client::new(&flags.node.url, &flags.node.sign_in, PATIENCE)?
+        .strict(flags.strict)
+        .for_tenant(flags.node.tenant.as_deref());
     let query = flags.query.trim();
     if is_trace_id(query) {
         return draw(&client, flags, query).await;
@@ -32,7 +34,7 @@ pub(super) async fn run(flags: &TraceqlFlags) -> Result<(), Error> {
     // The API takes whole seconds, and the last one must be in the range.
     let range = [("start", start_ms / 1000), ("end", end_ms / 1000 + 1), ("limit", flags.limit.into())];
     let search = client.request(Method::GET, "/api/search").query(&[("q", query)]).query(&range);
-    let found: Json = tell(client.send(strictly(search, flags)).await?)?.json()?;
+    let found: Json = tell(client.send(search).await?)?.json()?;
     if flags.format == InspectFormat::Json {
         return out::line(format_args!("{found:#}"));
     }
@@ -52,10 +54,6 @@ fn is_trace_id(text: &str) -> bool {
     (1..=32).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-fn strictly(request: RequestBuilder, flags: &TraceqlFlags) -> RequestBuilder {
-    if flags.strict { request.header("x-trine-strict", "true") } else { request }
-}
-
 fn tell(answer: Answer) -> Result<Answer, Error> {
     if let Some(partial) = &answer.partial {
         out::note(format_args!("warning: only {partial} shards answered, so the result is incomplete"))?;
@@ -67,7 +65,7 @@ async fn draw(client: &Client, flags: &TraceqlFlags, id: &str) -> Result<(), Err
     let is_json = flags.format == InspectFormat::Json;
     let request = client.request(Method::GET, &format!("/api/traces/{id}"));
     let request = request.header("accept", if is_json { "application/json" } else { "application/protobuf" });
-    let answer = match client.send(strictly(request, flags)).await {
+    let answer = match client.send(request).await {
         Err(failure) if failure.has_status(StatusCode::NOT_FOUND) => {
             return Err(Error::Query(format!("no trace has the id {id}; check --tenant")));
         }

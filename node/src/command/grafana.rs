@@ -1,0 +1,174 @@
+//! `trine grafana`: data sources, links and dashboards for a running cluster.
+//!
+//! [`link`] lists the ways that each link could take, and [`trial`] follows them with live data. [`sources`] and
+//! [`dashboards`] make Grafana's documents, which [`files`] or [`api`] deliver.
+mod api;
+mod dashboards;
+mod files;
+mod link;
+mod sources;
+mod starts;
+mod trial;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use trine_api::overview_model::Overview;
+use trine_api::tenant::{TENANT_DEFAULT, TENANT_OWN, check_name};
+
+use self::sources::{Connection, Tenant};
+use self::trial::Trial;
+use super::client::{Client, block_on};
+use super::columns::{listed, printable};
+use super::out;
+use crate::cli::GrafanaFlags;
+use crate::error::Error;
+
+/// Longest wait for one answer.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// Most tenants that get data sources without being named.
+const TENANTS_MAX: usize = 100;
+const TOKEN_VARIABLE: &str = "TRINE_TOKEN";
+
+pub(crate) fn run(flags: &GrafanaFlags) -> Result<(), Error> {
+    block_on(provide(flags))
+}
+
+async fn provide(flags: &GrafanaFlags) -> Result<(), Error> {
+    let url = source_url(flags)?;
+    let client = Client::new(&flags.url, &flags.sign_in, PATIENCE)?.strict(true);
+    let grafana = match &flags.grafana_url {
+        Some(url) => Some(api::Grafana::connect(url, flags).await?),
+        None => None,
+    };
+    let overview: Overview = client.get("/trine/v1/overview", &[]).await?;
+    if !overview.ready {
+        let troubles = printable(&overview.troubles.join("; "));
+        return Err(Error::Grafana(format!("{} is not ready: {troubles}; try again later", client.url)));
+    }
+    // The node's clock counts, because the data is recent by that clock.
+    let now_ms = overview.now_ms;
+    let range_ms = (flags.start.resolve(now_ms), now_ms);
+    if range_ms.0 >= now_ms {
+        return Err(Error::Grafana("--start must be in the past".into()));
+    }
+    let mut tenants = Vec::new();
+    for name in tenant_names(flags, &overview)? {
+        let has_data = overview.tenants.iter().any(|tenant| tenant.name == name);
+        let ways = ways_of(&name, has_data, &Trial::new(client.for_tenant(Some(&name)), range_ms)).await?;
+        tenants.push(Tenant { name, ways });
+    }
+    let watched = watched_tenant(&client, &tenants, &overview, range_ms).await?;
+    let dashboards = dashboards::all(&sources::uid("metrics", watched));
+    let token_variable = flags.token_variable.as_deref().or(overview.access.required.then_some(TOKEN_VARIABLE));
+    let connection = Connection { url, token_variable, tenant_variable: flags.tenant_variable.as_deref() };
+    if let Some(grafana) = grafana {
+        return grafana.store(&tenants, &connection, &dashboards).await;
+    }
+    if let Some(variable) = token_variable {
+        out::note(format_args!("Give Grafana the environment variable {variable}, with a token of the scope `read`."))?;
+    }
+    match &flags.dir {
+        Some(dir) => files::write_folder(dir, flags.mounted_at.as_deref(), &tenants, &connection, &dashboards),
+        None => out::print(files::config_maps(flags.namespace.as_deref(), &tenants, &connection, &dashboards)?),
+    }
+}
+
+/// The URL of the data sources.
+fn source_url(flags: &GrafanaFlags) -> Result<&str, Error> {
+    let url = flags.source_url.as_deref().unwrap_or(&flags.url);
+    let problem = match reqwest::Url::parse(url) {
+        _ if url.starts_with('$') && flags.grafana_url.is_some() => "Grafana reads variables only in files",
+        _ if url.starts_with('$') => return Ok(url),
+        Ok(parsed) if parsed.password().is_some() => "it has a password, which must not be written down",
+        Ok(parsed) if ["http", "https"].contains(&parsed.scheme()) => return Ok(url),
+        _ => "it is no HTTP URL",
+    };
+    Err(Error::Grafana(format!(
+        "the data sources cannot have this URL, because {problem}; use --source-url with a URL such as http://trine:9090"
+    )))
+}
+
+/// The tenants that get data sources, `default` first.
+fn tenant_names(flags: &GrafanaFlags, overview: &Overview) -> Result<Vec<String>, Error> {
+    let mut names: BTreeSet<&String> = flags.tenants.iter().collect();
+    for name in &names {
+        check_name(name).map_err(|error| Error::Grafana(format!("--tenant: {error}")))?;
+    }
+    if names.is_empty() {
+        names.extend(overview.tenants.iter().map(|tenant| &tenant.name));
+        if names.len() > TENANTS_MAX {
+            return Err(Error::Grafana(format!("the cluster has {} tenants; choose some with --tenant", names.len())));
+        }
+    }
+    let others = names.into_iter().filter(|name| *name != TENANT_DEFAULT).cloned();
+    Ok(std::iter::once(TENANT_DEFAULT.to_owned()).chain(others).collect())
+}
+
+/// Tries the links of a tenant and reports the results. Links that cannot be tried take their usual ways.
+async fn ways_of(tenant: &str, has_data: bool, trial: &Trial) -> Result<Vec<link::Way>, Error> {
+    let reason = match if has_data { trial.follow_links().await } else { Ok(None) } {
+        Ok(Some(outcomes)) => {
+            out::note(report(tenant, &outcomes))?;
+            return Ok(outcomes.into_iter().flat_map(|outcome| outcome.found).collect());
+        }
+        Ok(None) => "no recent data to try".to_owned(),
+        // The limits of one tenant must not cost the others their data sources.
+        Err(failure) if failure.is_about_query() => format!("its data cannot be read ({failure})"),
+        Err(failure) => return Err(Error::Grafana(format!("try the links of the tenant {tenant}: {failure}"))),
+    };
+    out::note(format_args!("Tenant {tenant}: {reason}, so it gets the links for OpenTelemetry's usual names\n"))?;
+    Ok(link::usual())
+}
+
+/// The tenant that has the metrics of the nodes, for the dashboards. Reports the panels that have data there.
+async fn watched_tenant<'a>(
+    client: &Client,
+    tenants: &'a [Tenant],
+    overview: &Overview,
+    range_ms: (i64, i64),
+) -> Result<&'a str, Error> {
+    let mut names: Vec<&str> = tenants.iter().map(|tenant| tenant.name.as_str()).collect();
+    names.sort_by_key(|name| *name != TENANT_OWN);
+    for name in names.iter().filter(|name| overview.tenants.iter().any(|tenant| tenant.name == **name)) {
+        let trial = Trial::new(client.for_tenant(Some(name)), range_ms);
+        if !trial.has_series(dashboards::SIGN_OF_NODES, range_ms.1).await? {
+            continue;
+        }
+        let mut empty = Vec::new();
+        for panel in dashboards::panels() {
+            if !trial.has_series(panel.query, range_ms.1).await? {
+                empty.push(panel.title);
+            }
+        }
+        let all = dashboards::panels().count();
+        let rest = if empty.is_empty() { String::new() } else { format!("; none yet for: {}", empty.join(", ")) };
+        out::note(format_args!(
+            "Dashboards: {} of {all} panels have data in the tenant {name}{rest}",
+            all - empty.len()
+        ))?;
+        return Ok(name);
+    }
+    out::note(
+        "Dashboards: none of these tenants has the metrics of the nodes. Set telemetry.ingest_own = true and include the \
+         tenant trine, or scrape /metrics of each node.",
+    )?;
+    Ok(names.first().copied().unwrap_or(TENANT_DEFAULT))
+}
+
+/// The links of a tenant that were tried, and the ways that were found.
+fn report(tenant: &str, outcomes: &[trial::Outcome]) -> String {
+    let row = |outcome: &trial::Outcome| {
+        let ways: Vec<String> = outcome.found.iter().map(link::Way::describe).collect();
+        let (result, detail) = match (ways.is_empty(), &outcome.refusal, outcome.tries) {
+            (false, ..) => ("found", ways.join(", ")),
+            (true, Some(refusal), _) => ("left out", refusal.to_string()),
+            (true, None, 0) => ("left out", "the data has nothing to start from".to_owned()),
+            (true, None, tries) => ("left out", format!("no result in {tries} tries")),
+        };
+        vec![format!("  {}", outcome.name), result.to_owned(), detail]
+    };
+    let found = outcomes.iter().filter(|outcome| !outcome.found.is_empty()).count();
+    let rows = listed(&outcomes.iter().map(row).collect::<Vec<_>>());
+    format!("Tenant {tenant}: {found} of {} links found\n{rows}", outcomes.len())
+}
