@@ -1,0 +1,102 @@
+// Prometheus' query API.
+import { type Frame, frameOf, type Points } from '../core/frame';
+import { type Ask, getData } from '../core/http';
+import { type Labels, selectorOf } from '../core/quote';
+import { stepMsOf } from '../core/range';
+
+type Sample = [timeS: number, value: string];
+type HistogramSample = [timeS: number, histogram: { count: string; sum: string }];
+
+/** A series of a matrix or a vector. Loki answers in the same form. */
+export interface WireSeries {
+  metric: Labels;
+  values?: Sample[];
+  value?: Sample;
+  histograms?: HistogramSample[];
+  histogram?: HistogramSample;
+}
+
+export interface Row {
+  labels: Labels;
+  value: string;
+}
+
+export interface Exemplar {
+  seriesLabels: Labels;
+  labels: Labels;
+  value: number;
+  timeMs: number;
+}
+
+const POINTS = 240;
+const NAMES_MAX = 10_000;
+
+export const rangeParams = ({ range }: Ask) => ({
+  start: String(range.startMs / 1000),
+  end: String(range.endMs / 1000),
+});
+
+/** A native histogram is drawn by its count. */
+export function pointsOf(series: WireSeries): Points {
+  const counts = (series.histograms ?? []).map(([timeS, histogram]): Sample => [timeS, histogram.count]);
+  const samples = [...(series.values ?? (series.value ? [series.value] : [])), ...counts];
+  const name = selectorOf(series.metric) + (counts.length > 0 ? ' (count)' : '');
+  return { name, labels: series.metric, points: samples.map(([timeS, value]) => [timeS * 1000, Number(value)]) };
+}
+
+export async function queryRange(ask: Ask, query: string, stepMs = stepMsOf(ask.range, POINTS)): Promise<Frame> {
+  // A start at a multiple of the step keeps the curve's shape from one refresh to the next.
+  const start = String((Math.floor(ask.range.startMs / stepMs) * stepMs) / 1000);
+  const params = { ...rangeParams(ask), start, query, step: String(stepMs / 1000) };
+  const { result } = await getData<{ result: WireSeries[] }>(ask, 'api/v1/query_range', params);
+  return frameOf(result.map(pointsOf), ask.range, stepMs);
+}
+
+/** Evaluates a query at the end of the range. */
+export async function queryInstant(ask: Ask, query: string): Promise<Row[]> {
+  type Answer =
+    { resultType: 'vector' | 'matrix'; result: WireSeries[] } | { resultType: 'scalar' | 'string'; result: Sample };
+  const answer = await getData<Answer>(ask, 'api/v1/query', { query, time: rangeParams(ask).end });
+  if (answer.resultType !== 'vector' && answer.resultType !== 'matrix') {
+    return [{ labels: {}, value: String(answer.result[1]) }];
+  }
+  const text = ([, value]: Sample | HistogramSample) =>
+    typeof value === 'string' ? value : `count ${value.count}, sum ${value.sum}`;
+  return answer.result.map((series) => {
+    const single = series.value ?? series.histogram;
+    const many = [...(series.values ?? []), ...(series.histograms ?? [])];
+    const value = single ? text(single) : many.map((sample) => `${text(sample)} @${sample[0]}`).join('\n');
+    return { labels: series.metric, value };
+  });
+}
+
+/** Returns the exemplars of a query, those with the largest values first. */
+export async function queryExemplars(ask: Ask, query: string): Promise<Exemplar[]> {
+  type Answer = { seriesLabels: Labels; exemplars: { labels: Labels; value: string; timestamp: number }[] }[];
+  const answer = await getData<Answer | undefined>(ask, 'api/v1/query_exemplars', { ...rangeParams(ask), query });
+  const all = (answer ?? []).flatMap(({ seriesLabels, exemplars }) =>
+    exemplars.map(({ labels, value, timestamp }) => ({
+      seriesLabels,
+      labels,
+      value: Number(value),
+      timeMs: Math.round(timestamp * 1000),
+    })),
+  );
+  return all.filter((exemplar) => Number.isFinite(exemplar.value)).sort((a, b) => b.value - a.value);
+}
+
+export async function labelValues(ask: Ask, label: string, selector?: string): Promise<string[]> {
+  const params = { ...rangeParams(ask), 'match[]': selector, limit: String(NAMES_MAX) };
+  return (await getData<string[] | null>(ask, `api/v1/label/${encodeURIComponent(label)}/values`, params)) ?? [];
+}
+
+export async function labelNames(ask: Ask, selector?: string): Promise<string[]> {
+  const params = { ...rangeParams(ask), 'match[]': selector, limit: String(NAMES_MAX) };
+  return (await getData<string[] | null>(ask, 'api/v1/labels', params)) ?? [];
+}
+
+export const metricNames = (ask: Ask, selector?: string): Promise<string[]> => labelValues(ask, '__name__', selector);
+
+export type Metadata = Record<string, { type: string; help: string }[]>;
+
+export const metadata = (ask: Ask): Promise<Metadata> => getData(ask, 'api/v1/metadata', { limit: String(NAMES_MAX) });

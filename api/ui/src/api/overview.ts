@@ -1,0 +1,80 @@
+// State of the node, its clock, and the tenants that the user may see. The page asks for it all the time.
+import { urlOf } from '../core/address';
+import { setClock } from '../core/clock';
+import { messageOf } from '../core/format';
+import { get, HttpError } from '../core/http';
+import { Store, useStore } from '../core/store';
+
+export interface TenantFacts {
+  name: string;
+  samples: number;
+  lines: number;
+  spans: number;
+  refused: { signal: string; reason: string; facts: number }[];
+  last_refusal: { time_ms: number; text: string } | null;
+}
+
+export interface Overview {
+  version: string;
+  now_ms: number;
+  ready: boolean;
+  troubles: string[];
+  require_tenant: boolean;
+  own_tenant: string;
+  default_tenant: string;
+  access: { required: boolean; token: string | null; admin: boolean; all_tenants: boolean; read: boolean };
+  tenants: TenantFacts[];
+}
+
+export interface Contact {
+  /** The latest answer. It stays while the node does not answer. */
+  overview?: Overview;
+  error?: string;
+  needsToken?: boolean;
+}
+
+const EVERY_MS = 2000;
+const WAIT_MS_MAX = 30_000;
+
+export const contact = new Store<Contact>({});
+
+async function ask(): Promise<void> {
+  try {
+    const overview = await get<Overview>({ signal: AbortSignal.timeout(WAIT_MS_MAX) }, 'trine/v1/overview');
+    setClock(overview.now_ms);
+    contact.set({ overview });
+  } catch (error) {
+    if (error instanceof HttpError && error.status === 401) contact.set({ needsToken: true });
+    else contact.set({ overview: contact.value.overview, error: messageOf(error) });
+  }
+}
+
+export function watchOverview(): void {
+  const round = async () => {
+    const isWanted = !contact.value.needsToken && !(document.hidden && contact.value.overview);
+    if (isWanted) await ask();
+    setTimeout(round, contact.value.overview?.ready === false ? EVERY_MS / 4 : EVERY_MS);
+  };
+  // The browser's steady timer may stand still while the computer sleeps.
+  document.addEventListener('visibilitychange', () => {
+    if (!document.hidden && !contact.value.needsToken) void ask();
+  });
+  void round();
+}
+
+export const useOverview = (): Overview | undefined => useStore(contact).overview;
+
+/** Gives the token to the node, which keeps it in a cookie that scripts cannot read. */
+export async function signIn(token: string): Promise<void> {
+  const body = new URLSearchParams({ token });
+  const response = await fetch(urlOf('login'), { method: 'POST', body, redirect: 'manual' });
+  if (response.status === 403) throw new Error('This token is not known. It may have expired or been revoked.');
+  if (response.status >= 400) throw new Error(`The node answered with status ${response.status}.`);
+  await ask();
+  if (contact.value.needsToken) throw new Error('The browser did not keep the token. Allow cookies for this address.');
+}
+
+export async function signOut(): Promise<void> {
+  await fetch(urlOf('logout'), { method: 'POST', redirect: 'manual' });
+  location.assign(urlOf(''));
+}

@@ -1,0 +1,61 @@
+// The browser's address, which holds the whole view. Paths are relative to the root, which may lie below any prefix.
+import { Store } from './store';
+
+export interface Address {
+  /** Path below the root, without slashes at its ends. */
+  path: string;
+  params: URLSearchParams;
+}
+
+/** New values of parameters. An empty or undefined value removes the parameter. */
+export type Changes = Record<string, string | undefined>;
+
+/** Address of the node's root, with a slash at its end. */
+export const ROOT = new URL('.', document.baseURI);
+
+const pathOf = (url: URL): string => url.pathname.slice(ROOT.pathname.length).replace(/\/+$/, '');
+
+function read(): Address {
+  const url = new URL(location.href);
+  return { path: pathOf(url), params: url.searchParams };
+}
+
+export const address = new Store(read());
+
+export function urlOf(path: string, changes: Changes = {}, kept?: URLSearchParams): string {
+  const params = new URLSearchParams(kept);
+  for (const [name, value] of Object.entries(changes)) {
+    if (value) params.set(name, value);
+    else params.delete(name);
+  }
+  const query = params.toString();
+  return `${ROOT.href}${path}${query && `?${query}`}`;
+}
+
+/** Returns the present address with some parameters changed. */
+export const here = (changes: Changes): string => urlOf(address.value.path, changes, address.value.params);
+
+/** Opens an address. With `replace`, the back button skips the present one. */
+export function go(url: string, replace = false): void {
+  if (url === location.href) return;
+  if (replace) history.replaceState(null, '', url);
+  else history.pushState(null, '', url);
+  address.set(read());
+}
+
+export const change = (changes: Changes, replace = false): void => go(here(changes), replace);
+
+/** Opens links to pages without loading the document again. */
+export function followLinks(isPage: (path: string) => boolean): void {
+  // The relative base would point elsewhere after a step to a deeper path.
+  document.querySelector('base')?.setAttribute('href', ROOT.href);
+  addEventListener('popstate', () => address.set(read()));
+  document.addEventListener('click', (event) => {
+    if (event.defaultPrevented || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+    const anchor = event.target instanceof Element ? event.target.closest('a') : null;
+    const href = anchor?.getAttribute('href');
+    if (!href?.startsWith(ROOT.href) || !isPage(pathOf(new URL(href)))) return;
+    event.preventDefault();
+    go(href);
+  });
+}

@@ -1,0 +1,70 @@
+// Numbers, times and users' text, as the pages show them.
+
+export type Unit = 'number' | 'bytes' | 'seconds' | 'rate' | 'byteRate' | 'share';
+
+const digits = (value: number): string => String(Number(value.toPrecision(Math.abs(value) >= 1000 ? 4 : 3)));
+
+function scaled(value: number, base: number, suffixes: string[]): string {
+  let power = 0;
+  while (power < suffixes.length - 1 && Math.abs(value) >= base ** (power + 1)) power += 1;
+  return digits(value / base ** power) + suffixes[power];
+}
+
+export const count = (value: number): string => value.toLocaleString('en-US');
+export const counted = (value: number, noun: string, plural = `${noun}s`): string =>
+  `${count(value)} ${value === 1 ? noun : plural}`;
+export const bytes = (value: number): string => scaled(value, 1024, [' B', ' KiB', ' MiB', ' GiB', ' TiB', ' PiB']);
+
+export function seconds(value: number): string {
+  const units = [
+    [86_400, 'd'],
+    [3600, 'h'],
+    [60, 'min'],
+    [1, 's'],
+    [1e-3, 'ms'],
+    [1e-6, 'µs'],
+  ] as const;
+  const [size, name] = units.find(([least]) => Math.abs(value) >= least) ?? [1e-9, value === 0 ? 's' : 'ns'];
+  return `${digits(value / size)} ${name}`;
+}
+
+export function inUnit(value: number, unit: Unit): string {
+  if (!Number.isFinite(value)) return String(value);
+  const plain = () => scaled(value, 1000, ['', 'k', 'M', 'G', 'T', 'P']);
+  const forms: Record<Unit, () => string> = {
+    number: plain,
+    bytes: () => bytes(value),
+    seconds: () => seconds(value),
+    rate: () => `${plain()}/s`,
+    byteRate: () => `${bytes(value)}/s`,
+    share: () => `${digits(value * 100)} %`,
+  };
+  return forms[unit]();
+}
+
+/** Returns `2026-01-31 12:00:00.000`, in UTC or in the browser's zone. */
+export function preciseTime(timeMs: number, utc: boolean): string {
+  const date = new Date(timeMs - (utc ? 0 : new Date(timeMs).getTimezoneOffset() * 60_000));
+  return Number.isNaN(date.getTime()) ? 'no time' : date.toISOString().replace('T', ' ').slice(0, -1);
+}
+
+export const dateTime = (timeMs: number, utc: boolean): string => preciseTime(timeMs, utc).slice(0, 19);
+
+export function ago(timeMs: number, nowMs: number): string {
+  const passedS = Math.round((nowMs - timeMs) / 1000);
+  const round = (value: number) => seconds(value).replace(/\.\d+/, '');
+  return passedS < -1 ? `in ${round(-passedS)}` : `${round(Math.max(0, passedS))} ago`;
+}
+
+/** Replaces characters that would hide or reorder text by visible signs. Tabs and line breaks stay. */
+export function visible(text: string): string {
+  return text.replace(/(?![\t\n])[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, (sign) => {
+    const code = sign.charCodeAt(0);
+    return code < 32 ? String.fromCharCode(0x2400 + code) : `\\u${code.toString(16).padStart(4, '0')}`;
+  });
+}
+
+export const cut = (text: string, lengthMax: number): string =>
+  text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text;
+
+export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -1,0 +1,84 @@
+// Requests to the node. Each answer's warnings and missing shards are noted, so that no view can forget them.
+import { type Changes, urlOf } from './address';
+import { cut } from './format';
+import { missingShards, type Notes } from './notes';
+import type { Range } from './range';
+
+/** Context of one load. */
+export interface Ask {
+  /** One tenant, or several as `a|b`. */
+  tenant: string;
+  range: Range;
+  signal?: AbortSignal;
+  notes?: Notes;
+}
+
+export class HttpError extends Error {
+  /** The status is 0 if the node did not answer. */
+  constructor(
+    readonly status: number,
+    message: string,
+  ) {
+    super(message);
+  }
+
+  /** Whether the same request may work later. */
+  get isPassing(): boolean {
+    return [0, 429, 502, 503, 504].includes(this.status);
+  }
+}
+
+/** Fields in which the APIs of Prometheus, Loki and Tempo report the faults of an answer. */
+interface Envelope {
+  error?: string;
+  warnings?: string[];
+  infos?: string[];
+  status?: string;
+  message?: string;
+}
+
+const ERROR_LENGTH_MAX = 2000;
+
+async function errorOf(response: Response): Promise<HttpError> {
+  const text = (await response.text()).trim();
+  let message = text || `The node answered with status ${response.status}.`;
+  try {
+    const body: Envelope = JSON.parse(text);
+    message = body.error ?? body.message ?? message;
+  } catch {
+    // Loki and Tempo send their errors as plain text.
+  }
+  return new HttpError(response.status, cut(message, ERROR_LENGTH_MAX));
+}
+
+async function request<T>(url: string, init: RequestInit, notes?: Notes): Promise<T> {
+  const response = await fetch(url, { cache: 'no-store', ...init }).catch(() => {
+    throw new HttpError(0, 'The node does not answer.');
+  });
+  if (!response.ok) throw await errorOf(response);
+  const text = await response.text().catch(() => {
+    throw new HttpError(0, 'The answer of the node broke off.');
+  });
+  const body: T & Envelope = JSON.parse(text || '{}');
+  notes?.shards.push(...missingShards(response.headers.get('x-trine-shards') ?? ''));
+  notes?.warnings.push(...(body.warnings ?? []), ...(body.infos ?? []));
+  if (body.status === 'PARTIAL' && body.message) notes?.warnings.push(body.message);
+  return body;
+}
+
+export function get<T>(ask: Partial<Ask>, path: string, params: Changes = {}, headers: HeadersInit = {}): Promise<T> {
+  const all = new Headers({ accept: 'application/json', ...headers });
+  if (ask.tenant) all.set('x-scope-orgid', ask.tenant);
+  return request(urlOf(path, params), { headers: all, signal: ask.signal }, ask.notes);
+}
+
+/** Reads the field `data` of an answer of Prometheus or Loki. */
+export async function getData<T>(ask: Ask, path: string, params: Changes = {}, headers: HeadersInit = {}): Promise<T> {
+  return (await get<{ data: T }>(ask, path, params, headers)).data;
+}
+
+/** Sends a document to the admin API. */
+export function send<T>(method: 'POST' | 'PATCH' | 'DELETE', path: string, document?: object): Promise<T> {
+  const headers = { 'content-type': 'application/json' };
+  return request(urlOf(path), { method, headers, body: document && JSON.stringify(document) });
+}

@@ -1,0 +1,17 @@
+// Entry of the bundle.
+import 'uplot/dist/uPlot.min.css';
+import './styles/base.css';
+import './styles/shell.css';
+import './styles/parts.css';
+import './styles/pages.css';
+import { render } from 'preact';
+import { watchOverview } from './api/overview';
+import { followLinks } from './core/address';
+import { App } from './shell/app';
+import { isPage } from './shell/routes';
+import { restoreTheme } from './shell/theme';
+
+restoreTheme();
+followLinks(isPage);
+watchOverview();
+render(<App />, document.body);

@@ -1,0 +1,123 @@
+// Queries that lead from one signal to another, made of the labels that the node has found to match.
+import { type Labels, labelName, quoted, regexOf } from '../core/quote';
+import { ALL_STREAMS } from './logql';
+
+export interface Label {
+  label: string;
+  /** Whether values have the form `namespace/value`. */
+  prefixed: boolean;
+  /** Whether a label of logs belongs to the stream. Otherwise it is structured metadata. */
+  stream: boolean;
+}
+
+/** Names of one thing in the three signals, the best match first. */
+export interface Match {
+  span_attribute: string | null;
+  logs: Label[];
+  metrics: Label[];
+}
+
+export interface Links {
+  service: Match;
+  pod: Match;
+  namespace: Match;
+  trace_id: { log_field: string | null; exemplar_label: string | null };
+}
+
+/** The service and the pod that a span, a line or a sample comes from. */
+export interface Origin {
+  service?: string;
+  pod?: string;
+  namespace?: string;
+}
+
+/** The label that the node gives to each stream. */
+export const SERVICE_NAME: Label = { label: 'service_name', prefixed: false, stream: true };
+/** More services than these make a selector that is hard to read. */
+const SERVICES_MAX = 20;
+const METRIC_LABELS_MAX = 3;
+
+export function matcher({ label, prefixed }: Label, values: string[]): string {
+  const name = labelName(label);
+  if (!prefixed && values.length === 1) return `${name}=${quoted(values[0] ?? '')}`;
+  const any = values.map(regexOf).join('|');
+  return `${name}=~${quoted(prefixed ? `(.*/)?(${any})` : any)}`;
+}
+
+export const plainValue = (label: Label, value: string): string =>
+  label.prefixed ? value.slice(value.lastIndexOf('/') + 1) : value;
+
+export function originOfSpan(links: Links, resource: Labels): Origin {
+  const value = (match: Match, usual: string) => resource[match.span_attribute ?? usual];
+  return {
+    service: value(links.service, 'service.name'),
+    pod: value(links.pod, 'k8s.pod.name'),
+    namespace: value(links.namespace, 'k8s.namespace.name'),
+  };
+}
+
+export function originOfLabels(links: Links, signal: 'logs' | 'metrics', labels: Labels): Origin {
+  const value = (match: Match) => {
+    const found = match[signal].find(({ label }) => labels[label]);
+    return found && plainValue(found, labels[found.label] ?? '');
+  };
+  return { service: value(links.service), pod: value(links.pod), namespace: value(links.namespace) };
+}
+
+function logQuery(conditions: [Label | undefined, (string | undefined)[]][]): string {
+  const parts = conditions.flatMap(([label, values]) => {
+    const known = values.flatMap((value) => value || []);
+    return label && known.length > 0 ? [{ isStream: label.stream, text: matcher(label, known) }] : [];
+  });
+  const matchers = parts.filter((part) => part.isStream).map((part) => part.text);
+  const filters = parts.filter((part) => !part.isStream).map((part) => ` | ${part.text}`);
+  return (matchers.length > 0 ? `{${matchers.join(', ')}}` : ALL_STREAMS) + filters.join('');
+}
+
+export const serviceLogsQuery = (links: Links, service: string): string =>
+  logQuery([[links.service.logs[0] ?? SERVICE_NAME, [service]]]);
+
+/** Returns no query if the logs do not name pods. */
+export function podLogsQuery(links: Links, { service, pod, namespace }: Origin): string | undefined {
+  const podLabel = links.pod.logs[0];
+  if (!pod || !podLabel) return undefined;
+  // A filter on metadata reads all lines of its streams, so the service narrows them.
+  const serviceLabel = podLabel.stream ? undefined : links.service.logs[0];
+  return logQuery([
+    [links.namespace.logs[0], [namespace]],
+    [serviceLabel, [service]],
+    [podLabel, [pod]],
+  ]);
+}
+
+export function traceLogsQuery(links: Links, traceId: string, services: string[]): string {
+  const streams = logQuery([[links.service.logs[0], services.length > SERVICES_MAX ? [] : services]]);
+  const field = links.trace_id.log_field;
+  // Programs with ids of 64 bits write them without the zeros in front.
+  const short = traceId.replace(/^0{16}/, '');
+  if (!field) return `${streams} |= ${quoted(short)}`;
+  return `${streams} | ${matcher({ label: field, prefixed: false, stream: false }, [...new Set([traceId, short])])}`;
+}
+
+/** Returns lists of matchers for the metrics of the pod, or else of the service. The narrowest list comes first. */
+export function metricMatchers(links: Links, { service, pod, namespace }: Origin): string[][] {
+  const [match, value] = pod ? [links.pod, pod] : [links.service, service ?? ''];
+  const own = match.metrics.slice(0, METRIC_LABELS_MAX).map((label) => [matcher(label, [value])]);
+  const spaceLabel = links.namespace.metrics[0];
+  if (!namespace || !spaceLabel) return own;
+  // Series without the label of the namespace still count.
+  const space = `${labelName(spaceLabel.label)}=~${quoted(`${regexOf(namespace)}|`)}`;
+  return own.map((matchers) => [...matchers, space]);
+}
+
+/** Returns a trace id with all its 32 digits, if the text is one. */
+export function asTraceId(text: string | undefined): string | undefined {
+  return text && /^[0-9a-f]{1,32}$/i.test(text) && /[^0]/.test(text) ? text.toLowerCase().padStart(32, '0') : undefined;
+}
+
+/** Finds the trace id of a line or an exemplar: in the known field, in a field of a usual name, or in the text. */
+export function traceIdIn(labels: Labels, field: string | null | undefined, text = ''): string | undefined {
+  const usual = Object.keys(labels).find((name) => /^trace[_.]?id$/i.test(name));
+  const named = /trace[_.-]?id\W{1,4}([0-9a-f]{16,32})\b/i.exec(text) ?? /\b([0-9a-f]{32})\b/.exec(text);
+  return asTraceId(labels[field ?? '']) ?? asTraceId(labels[usual ?? '']) ?? asTraceId(named?.[1]);
+}

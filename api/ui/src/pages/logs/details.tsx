@@ -1,0 +1,68 @@
+// One line in full, with its fields and its links.
+import { useLinks } from '../../api/links';
+import { here } from '../../core/address';
+import { cut, preciseTime, visible } from '../../core/format';
+import { msOfNs } from '../../core/range';
+import { useParam, useView } from '../../core/view';
+import { type Line, labelsOf } from '../../model/line';
+import { originOfLabels, traceIdIn } from '../../model/links';
+import { Notices, Pairs } from '../../parts/basics';
+import { RelatedLinks } from '../../parts/related';
+import { SidePanel } from '../../parts/side';
+import { LinesAround } from './around';
+import { ExcludeLink, filterHref } from './fields';
+
+export function LineDetails({ query, line }: { query: string; line: Line }) {
+  const { link, utc } = useView();
+  const timeMs = msOfNs(line.timeNs);
+  // Lines of the same minute share one request.
+  const links = useLinks(timeMs - (timeMs % 60_000));
+  const isAround = useParam('around') === '1';
+  const labels = labelsOf(line);
+  const traceId = traceIdIn(labels, links.data?.trace_id.log_field, line.text);
+  const filters = (name: string, value: string) => {
+    const href = (keep: boolean) => filterHref(query, name, value, keep, Object.hasOwn(line.stream, name));
+    return (
+      <>
+        <a
+          class="button quiet"
+          href={href(true)}
+          title="Show only these lines"
+          aria-label={`Only ${name} ${cut(value, 60)}`}
+        >
+          =
+        </a>
+        <ExcludeLink href={href(false)} name={name} value={value} />
+      </>
+    );
+  };
+  return (
+    <SidePanel
+      label="Details of the line"
+      title={preciseTime(timeMs, utc) + line.timeNs.slice(-6)}
+      closeHref={here({ line: '', around: '' })}
+    >
+      <pre class={`full-line ${line.level}`}>{visible(line.text)}</pre>
+      <div class="tools small">
+        {traceId && (
+          <a class="button primary" href={link(`ui/trace/${traceId}`, { span: labels.span_id })}>
+            Trace
+          </a>
+        )}
+        <a class="button" href={here({ around: '1' })}>
+          Lines around
+        </a>
+        {links.data && (
+          <RelatedLinks
+            links={links.data}
+            origin={originOfLabels(links.data, 'logs', labels)}
+            range={{ startMs: timeMs, endMs: timeMs }}
+          />
+        )}
+      </div>
+      <Notices tone="warn" texts={[links.error?.message]} />
+      <Pairs labels={labels} tools={filters} />
+      {isAround && <LinesAround line={line} />}
+    </SidePanel>
+  );
+}

@@ -1,0 +1,67 @@
+// The list of lines, between their fields and the details of the selected one.
+import { useMemo } from 'preact/hooks';
+import { queryLines } from '../../api/logs';
+import { change } from '../../core/address';
+import type { Ask } from '../../core/http';
+import { useLoad } from '../../core/load';
+import { addNs } from '../../core/range';
+import { useParam } from '../../core/view';
+import type { Line } from '../../model/line';
+import { Empty, Notices } from '../../parts/basics';
+import { VirtualList } from '../../parts/virtual';
+import { LineDetails } from './details';
+import { Fields } from './fields';
+import { LineRow } from './row';
+
+interface Props {
+  query: string;
+  lines: Line[];
+  empty?: string;
+  follow?: boolean;
+  onScroll?(atEnd: boolean): void;
+}
+
+const SAME_TIME_MAX = 100;
+
+/** Finds the line that the address names. It is loaded by its time if newer lines have pushed it out of the list. */
+function useSelected(query: string, lines: Line[]): { index: number; line?: Line; fault?: string } {
+  const id = useParam('line');
+  const index = useMemo(() => (id ? lines.findIndex((line) => line.id === id) : -1), [lines, id]);
+  const startNs = /^(\d{1,19})-/.exec(id)?.[1];
+  const load = (ask: Ask) => queryLines(ask, { query, limit: SAME_TIME_MAX, startNs, endNs: addNs(startNs ?? '0', 1) });
+  const loaded = useLoad([query, id], load, { skip: index >= 0 || !startNs, everyMs: 0 });
+  const line = lines[index] ?? loaded.data?.find((other) => other.id === id);
+  return {
+    index,
+    line,
+    fault: id && !line && !loaded.loading ? 'The query does not find the line in the parameter “line”.' : undefined,
+  };
+}
+
+export function LineBrowser({ query, lines, empty = 'No line matches in this range.', follow, onScroll }: Props) {
+  const selected = useSelected(query, lines);
+  return (
+    <>
+      <Notices tone="warn" texts={[selected.fault]} />
+      <div class="split">
+        {!selected.line && lines.length > 0 && <Fields query={query} lines={lines} />}
+        <div class="card list">
+          {lines.length === 0 ? (
+            <Empty>{empty}</Empty>
+          ) : (
+            <VirtualList
+              label="Lines"
+              items={lines}
+              row={(line) => <LineRow line={line} />}
+              selected={selected.index}
+              onSelect={(line, byKey) => change({ line: line.id }, byKey)}
+              follow={follow}
+              onScroll={onScroll}
+            />
+          )}
+        </div>
+        {selected.line && <LineDetails query={query} line={selected.line} />}
+      </div>
+    </>
+  );
+}

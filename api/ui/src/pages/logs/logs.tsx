@@ -1,0 +1,116 @@
+// LogQL: lines with their volume and fields, patterns, a live tail, or the graph of a metric query.
+import { queryLines, queryLogMetrics } from '../../api/logs';
+import { here } from '../../core/address';
+import { nowMs } from '../../core/clock';
+import { counted } from '../../core/format';
+import { HttpError } from '../../core/http';
+import { useLoad } from '../../core/load';
+import { msOfNs, resolve, textOf } from '../../core/range';
+import { submit, useParam, useView } from '../../core/view';
+import type { Line } from '../../model/line';
+import { ALL_STREAMS, isLinesQuery } from '../../model/logql';
+import { Card, Notices, Result, Tabs } from '../../parts/basics';
+import { Choice } from '../../parts/forms';
+import { QueryInput } from '../../parts/query';
+import { SeriesView } from '../metrics/series';
+import { Downloads } from './download';
+import { LineBrowser } from './lines';
+import { LiveLines } from './live';
+import { Patterns } from './patterns';
+import { Volume } from './volume';
+
+const LIMIT_DEFAULT = 1000;
+const LIMIT_MAX = 50_000;
+const TABS = [
+  ['', 'Lines'],
+  ['patterns', 'Patterns'],
+  ['live', 'Live tail'],
+] as const;
+
+export function LogsPage() {
+  const query = useParam('q').trim() || ALL_STREAMS;
+  const askedTab = useParam('tab');
+  const tab = TABS.find(([id]) => id === askedTab)?.[0] ?? '';
+  const forward = useParam('order') === 'oldest';
+  const askedLimit = Number(useParam('limit') || LIMIT_DEFAULT);
+  const isLimit = Number.isInteger(askedLimit) && askedLimit > 0 && askedLimit <= LIMIT_MAX;
+  // The other tabs ask for one line, because only this request names the place of an error in the query.
+  const limit = tab ? 1 : isLimit ? askedLimit : LIMIT_DEFAULT;
+  const givesLines = isLinesQuery(query);
+  const lines = useLoad([query, limit, forward], (ask) => queryLines(ask, { query, limit, forward }), {
+    skip: !givesLines,
+  });
+  const graph = useLoad([query], (ask) => queryLogMetrics(ask, query), { skip: givesLines });
+  const isRefused = lines.error instanceof HttpError && !lines.error.isPassing;
+  return (
+    <>
+      <Card label="Query">
+        <QueryInput
+          language="LogQL"
+          query={query}
+          answer={givesLines ? lines : graph}
+          onRun={(q) => submit({ q, line: '', around: '' })}
+        />
+        <Notices
+          tone="bad"
+          texts={[isLimit ? undefined : 'The parameter “limit” must be a number from 1 to 50,000.']}
+        />
+        <Result of={graph} parameter="q">
+          {(frame) => <SeriesView frame={frame} parameter="series" />}
+        </Result>
+        {givesLines && !isRefused && <Volume query={query} />}
+      </Card>
+      {givesLines && (
+        <div class="bar">
+          <Tabs
+            label="Form of the answer"
+            tabs={TABS.map(([id, name]) => ({ name, href: here({ tab: id, line: '' }), current: id === tab }))}
+          />
+          {!tab && lines.data && <LineTools lines={lines.data} isFull={lines.data.length >= limit} forward={forward} />}
+        </div>
+      )}
+      {givesLines && (!tab || isRefused) && (
+        <Result of={lines} parameter="q">
+          {(found) => <LineBrowser query={query} lines={found} />}
+        </Result>
+      )}
+      {givesLines && !isRefused && tab === 'patterns' && <Patterns query={query} />}
+      {givesLines && !isRefused && tab === 'live' && <LiveLines query={query} />}
+    </>
+  );
+}
+
+function LineTools({ lines, isFull, forward }: { lines: Line[]; isFull: boolean; forward: boolean }) {
+  const { range } = useView();
+  const lastMs = msOfNs(lines.at(-1)?.timeNs ?? '0');
+  const { startMs, endMs } = resolve(range, nowMs());
+  const rest = forward ? { startMs: lastMs, endMs } : { startMs, endMs: lastMs + 1 };
+  return (
+    <>
+      <span class="dim">{counted(lines.length, 'line')}</span>
+      {isFull && rest.endMs > rest.startMs && (
+        <a class="button" href={here({ ...textOf(rest), line: '' })}>
+          {forward ? 'Newer lines' : 'Older lines'}
+        </a>
+      )}
+      <Choice
+        parameter="order"
+        label="Order"
+        options={[
+          ['', 'Newest first'],
+          ['oldest', 'Oldest first'],
+        ]}
+      />
+      <Choice
+        parameter="limit"
+        label="Most lines"
+        options={[
+          ['100', 'Up to 100'],
+          ['', 'Up to 1,000'],
+          ['5000', 'Up to 5,000'],
+        ]}
+      />
+      <Downloads lines={lines} />
+    </>
+  );
+}

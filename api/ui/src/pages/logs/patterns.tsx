@@ -1,0 +1,91 @@
+// Patterns of the query's streams. A click on one shows its lines.
+import { patterns } from '../../api/logs';
+import { here } from '../../core/address';
+import { colorAt } from '../../core/colors';
+import { count } from '../../core/format';
+import { frameOf, total } from '../../core/frame';
+import type { Ask } from '../../core/http';
+import { useLoad } from '../../core/load';
+import { quoted } from '../../core/quote';
+import { stepMsOf } from '../../core/range';
+import { selectorIn, withStage } from '../../model/logql';
+import { Card, Result, Text } from '../../parts/basics';
+import { Sparkline } from '../../parts/chart';
+import { Table } from '../../parts/table';
+
+const POINTS = 40;
+/** Shortest step of the API. */
+const STEP_MS_LEAST = 10_000;
+
+async function loadPatterns(ask: Ask, selector: string) {
+  const stepMs = Math.max(STEP_MS_LEAST, stepMsOf(ask.range, POINTS));
+  const all = (await patterns(ask, selector, stepMs)).map(({ pattern, level, samples }) => ({
+    name: pattern,
+    labels: { level },
+    points: samples.map(([timeS, lines]): [number, number] => [timeS * 1000, lines]),
+  }));
+  const rows = frameOf(all, ask.range, stepMs).series.map((series) => ({ ...series, lines: total(series.values) }));
+  return rows.sort((a, b) => b.lines - a.lines);
+}
+
+export function Patterns({ query }: { query: string }) {
+  const selector = selectorIn(query);
+  const loaded = useLoad([selector], (ask) => loadPatterns(ask, selector));
+  const href = (operator: string, pattern: string) =>
+    here({ q: withStage(query, `${operator} ${quoted(pattern)}`), tab: '' });
+  return (
+    <Card label="Patterns">
+      {selector !== query && (
+        <p class="dim">Patterns cover all lines of the selector. The query's filters do not count.</p>
+      )}
+      <Result of={loaded}>
+        {(rows) => (
+          <Table
+            rows={rows}
+            empty="No pattern in this range."
+            columns={[
+              {
+                name: 'Lines',
+                look: 'number',
+                cell: (row) => (
+                  <span class="figure">
+                    {count(row.lines)}
+                    <Sparkline values={row.values} color={colorAt(0)} />
+                  </span>
+                ),
+              },
+              {
+                name: 'Level',
+                look: 'minor',
+                cell: (row) => (
+                  <span class="nowrap">
+                    <Text value={row.labels.level ?? ''} max={20} />
+                  </span>
+                ),
+              },
+              {
+                name: 'Pattern',
+                look: 'wide',
+                cell: (row) => (
+                  <a href={href('|>', row.name)}>
+                    <code>
+                      <Text value={row.name} max={500} />
+                    </code>
+                  </a>
+                ),
+              },
+              {
+                name: 'Filter',
+                cell: (row) => (
+                  <a class="button quiet" href={href('!>', row.name)}>
+                    Hide
+                  </a>
+                ),
+              },
+            ]}
+          />
+        )}
+      </Result>
+    </Card>
+  );
+}

@@ -1,0 +1,74 @@
+// The number of lines over time, by level.
+import { queryLogMetrics } from '../../api/logs';
+import { GREY, RED } from '../../core/colors';
+import { count } from '../../core/format';
+import { added, type Frame, grouped, type Series, total } from '../../core/frame';
+import type { Ask } from '../../core/http';
+import { useLoad } from '../../core/load';
+import { stepMsOf } from '../../core/range';
+import { useView } from '../../core/view';
+import { LEVELS, type Level, levelOf } from '../../model/line';
+import { volumeQuery } from '../../model/logql';
+import { Result } from '../../parts/basics';
+import { Chart, Swatch } from '../../parts/chart';
+import { filterHref } from './fields';
+
+const BARS = 120;
+const LIVE_MS = 5000;
+const COLORS: Record<Level, string> = {
+  critical: '#b23bb8',
+  error: RED,
+  warn: '#e5a32b',
+  info: '#5b8def',
+  debug: '#7fb8a8',
+  trace: '#9fc5d6',
+  unknown: GREY,
+};
+
+async function loadVolume(ask: Ask, query: string): Promise<Frame> {
+  const stepMs = stepMsOf(ask.range, BARS);
+  const frame = await queryLogMetrics(ask, volumeQuery(query, stepMs), stepMs);
+  const byLevel = grouped(frame.series, ({ labels }) => levelOf(labels));
+  const series = LEVELS.flatMap((level): Series[] => {
+    const group = byLevel.get(level);
+    return group
+      ? [
+          {
+            name: level,
+            labels: group[0]?.labels ?? {},
+            values: added(group, frame.timesMs.length),
+            color: COLORS[level],
+          },
+        ]
+      : [];
+  });
+  return { ...frame, series };
+}
+
+export function Volume({ query }: { query: string }) {
+  const isLive = useView().params.get('tab') === 'live';
+  const loaded = useLoad([query], (ask) => loadVolume(ask, query), isLive ? { everyMs: LIVE_MS } : {});
+  const hrefOf = ({ labels }: Series) => {
+    const name = labels.detected_level ? 'detected_level' : 'level';
+    return filterHref(query, name, labels[name] ?? '', true, false);
+  };
+  return (
+    <div class="volume">
+      <Result of={loaded}>
+        {(frame) => (
+          <>
+            <Chart frame={frame} label="Volume" shape="bars" height={104} />
+            <div class="legend">
+              {frame.series.map((series) => (
+                <a key={series.name} href={hrefOf(series)}>
+                  <Swatch color={series.color ?? GREY} />
+                  {series.name} <strong>{count(total(series.values))}</strong>
+                </a>
+              ))}
+            </div>
+          </>
+        )}
+      </Result>
+    </div>
+  );
+}

@@ -1,0 +1,159 @@
+// The map of zones, nodes and shards.
+import { type Cluster, type ClusterNode, type Healing, type Shard, useAdmin } from '../../api/admin';
+import { bytes, count } from '../../core/format';
+import { grouped, total } from '../../core/frame';
+import { Badge, Card, Notice, Notices, Result, Stat, Text } from '../../parts/basics';
+import { Table } from '../../parts/table';
+import { HealingCard } from './healing';
+import { isDown, lagOf, NodeCard } from './node-card';
+
+const EVERY_MS = 1000;
+
+/** Names the shards without a leader. The admin API has no header for them, so each operator's page shows this. */
+export function LeaderlessNotice({ cluster }: { cluster?: Cluster }) {
+  const shards = cluster?.shards_without_leader ?? [];
+  if (shards.length === 0) return null;
+  return (
+    <Notice tone="bad">
+      <strong>{shards.length === 1 ? `Shard ${shards[0]} is` : `Shards ${shards.join(', ')} are`} missing.</strong> A
+      shard without a leader takes no writes and answers no queries. It returns when most of its nodes run.
+    </Notice>
+  );
+}
+
+export const ClusterNotice = () => <LeaderlessNotice cluster={useAdmin<Cluster>('cluster', 5 * EVERY_MS).data} />;
+
+export function ClusterPage() {
+  // Each document is loaded by itself, because some of them wait for nodes that do not answer.
+  const cluster = useAdmin<Cluster>('cluster', EVERY_MS).data;
+  const nodes = useAdmin<ClusterNode[]>('nodes', EVERY_MS);
+  const shards = useAdmin<Shard[]>('shards', EVERY_MS);
+  const healing = useAdmin<Healing>('healing', 2 * EVERY_MS);
+  const all = shards.data ?? [];
+  return (
+    <>
+      <LeaderlessNotice cluster={cluster} />
+      <Notices tone="warn" texts={cluster?.warnings ?? []} />
+      <Result of={nodes}>
+        {(found) => (
+          <>
+            <Summary cluster={cluster} nodes={found} shards={all} />
+            <div class="zones">
+              {[
+                ...grouped(
+                  [...found].sort((a, b) => a.zone.localeCompare(b.zone) || a.name.localeCompare(b.name)),
+                  (node) => node.zone,
+                ),
+              ].map(([zone, members]) => (
+                <section
+                  key={zone}
+                  class="zone"
+                  aria-label={zone ? `Zone ${zone}` : 'No zone'}
+                  style={{ flexGrow: members.length }}
+                >
+                  <h3>
+                    {zone ? (
+                      <>
+                        Zone <Text value={zone} max={60} />
+                      </>
+                    ) : (
+                      'No zone'
+                    )}
+                  </h3>
+                  <div class="nodes">
+                    {members.map((node) => (
+                      <NodeCard
+                        key={node.id}
+                        node={node}
+                        shards={all}
+                        healing={healing.data}
+                        leadsMetadata={cluster?.metadata_leader === node.name}
+                      />
+                    ))}
+                  </div>
+                </section>
+              ))}
+            </div>
+            <div class="legend">
+              {['leader', 'follower', 'lagging', 'healing', 'silent'].map((state) => (
+                <span key={state}>
+                  <span class={`replica ${state}`} />
+                  {state}
+                </span>
+              ))}
+            </div>
+          </>
+        )}
+      </Result>
+      <HealingCard healing={healing} />
+      <Card title="Shards">
+        <Result of={shards}>{(found) => <ShardTable shards={found} />}</Result>
+      </Card>
+    </>
+  );
+}
+
+function Summary({ cluster, nodes, shards }: { cluster?: Cluster; nodes: ClusterNode[]; shards: Shard[] }) {
+  const up = nodes.filter((node) => !isDown(node, shards)).length;
+  const led = cluster && cluster.shards_count - cluster.shards_without_leader.length;
+  const versions = [...new Set(nodes.map((node) => node.version).filter((version) => version))];
+  return (
+    <div class="stats">
+      <Stat name="Nodes up" tone={up === nodes.length ? 'good' : 'bad'}>
+        {up} of {nodes.length}
+      </Stat>
+      {cluster && (
+        <Stat name="Shards with a leader" tone={led === cluster.shards_count ? 'good' : 'bad'}>
+          {led} of {cluster.shards_count}
+        </Stat>
+      )}
+      {cluster && <Stat name="Replicas of a shard">{cluster.replicas}</Stat>}
+      <Stat name="Disk used">{bytes(total(nodes.map((node) => node.disk_used_bytes)))}</Stat>
+      <Stat name="Version" tone={versions.length > 1 ? 'warn' : 'plain'}>
+        <Text value={versions.join(', ')} max={40} />
+      </Stat>
+    </div>
+  );
+}
+
+function ShardTable({ shards }: { shards: Shard[] }) {
+  const replicas = (shard: Shard) => (
+    <span class="chips">
+      {shard.replicas.map((replica) => (
+        <Badge key={replica.replica} tone={replica.matched === null ? 'bad' : 'plain'}>
+          <Text value={replica.node} max={40} />
+          {replica.matched === null && ', silent'}
+          {!replica.voter && ', catching up'}
+        </Badge>
+      ))}
+    </span>
+  );
+  const size = (value: number | null) => (value === null ? '–' : bytes(value));
+  return (
+    <Table
+      rows={shards}
+      columns={[
+        { name: 'Shard', look: 'number', cell: (shard) => shard.shard },
+        {
+          name: 'Leader',
+          cell: ({ leader }) =>
+            leader ? (
+              <span class="nowrap">
+                <Text value={leader} max={40} />
+              </span>
+            ) : (
+              <Badge tone="bad">none</Badge>
+            ),
+        },
+        { name: 'Replicas', look: 'wide', cell: replicas },
+        {
+          name: 'Lag',
+          look: 'number',
+          cell: (shard) => count(Math.max(0, ...shard.replicas.map((replica) => lagOf(shard, replica)))),
+        },
+        { name: 'In memory', look: 'number minor', cell: (shard) => size(shard.head_bytes) },
+        { name: 'In blocks', look: 'number minor', cell: (shard) => size(shard.blocks_bytes) },
+      ]}
+    />
+  );
+}

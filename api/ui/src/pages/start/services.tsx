@@ -1,0 +1,161 @@
+// The table of services, and curves of the busiest ones. Spans and lines give all figures, so no setting is needed.
+import { useMemo } from 'preact/hooks';
+import { useLinks } from '../../api/links';
+import { volumeBy } from '../../api/logs';
+import { spanMetrics, spanMetricsRange } from '../../api/traces';
+import { colorAt, GREY, RED } from '../../core/colors';
+import { bytes, inUnit, seconds, type Unit } from '../../core/format';
+import type { Frame } from '../../core/frame';
+import type { Ask } from '../../core/http';
+import { useLoad } from '../../core/load';
+import { stepMsOf } from '../../core/range';
+import { useView } from '../../core/view';
+import { SERVICE_NAME } from '../../model/links';
+import { type Service, type SpanFigures, servicesOf } from '../../model/services';
+import { SERVICE } from '../../model/traceql';
+import { Badge, Card, Notices, Text } from '../../parts/basics';
+import { Chart, Legend, Sparkline } from '../../parts/chart';
+import { Filter, useFilter } from '../../parts/forms';
+import { type Column, Table } from '../../parts/table';
+
+const POINTS = 60;
+const CURVES_MAX = 8;
+/** Share of errors from which a service counts as failing. */
+const FAILING_SHARE = 0.01;
+
+/** Loads the figures of the spans that a filter of TraceQL picks. */
+export async function loadSpanFigures(ask: Ask, filter: string): Promise<SpanFigures> {
+  const stepMs = stepMsOf(ask.range, POINTS);
+  const [rates, p95] = await Promise.all([
+    spanMetricsRange(ask, `${filter} | rate() by (${SERVICE}, kind, status)`, stepMs),
+    spanMetrics(ask, `${filter} | quantile_over_time(duration, 0.95) by (${SERVICE}, kind)`),
+  ]);
+  return { rates, stepMs, p95 };
+}
+
+export function ErrorShare({ share = 0 }: { share?: number }) {
+  if (share === 0) return <span class="dim">0 %</span>;
+  return <Badge tone={share >= FAILING_SHARE ? 'bad' : 'warn'}>{inUnit(share, 'share')}</Badge>;
+}
+
+const NONE = <span class="dim">–</span>;
+
+function columnsOf(hrefOf: (service: string) => string): Column<Service>[] {
+  return [
+    {
+      name: 'Service',
+      look: 'wide',
+      cell: ({ name }) => (
+        <a class="strong" href={hrefOf(name)}>
+          <Text value={name} max={80} />
+        </a>
+      ),
+    },
+    {
+      name: 'Rate',
+      look: 'number',
+      cell: ({ perSecond, rates }) =>
+        perSecond === undefined ? (
+          NONE
+        ) : (
+          <span class="figure">
+            {inUnit(perSecond, 'rate')}
+            <Sparkline values={rates} color={colorAt(0)} />
+          </span>
+        ),
+    },
+    {
+      name: 'Errors',
+      look: 'number',
+      cell: ({ errorShare, errorRates }) =>
+        errorShare === undefined ? (
+          NONE
+        ) : (
+          <span class="figure">
+            <ErrorShare share={errorShare} />
+            <Sparkline values={errorRates} color={RED} />
+          </span>
+        ),
+    },
+    { name: 'p95', look: 'number', cell: ({ p95Seconds }) => (p95Seconds === undefined ? NONE : seconds(p95Seconds)) },
+    {
+      name: 'Log volume',
+      look: 'number',
+      cell: ({ logBytes, volumes }) =>
+        logBytes === undefined ? (
+          NONE
+        ) : (
+          <span class="figure">
+            {bytes(logBytes)}
+            <Sparkline values={volumes} color={GREY} />
+          </span>
+        ),
+    },
+  ];
+}
+
+export function Services({ hasSpans, hasLines }: { hasSpans: boolean; hasLines: boolean }) {
+  const { link } = useView();
+  const matches = useFilter('find');
+  const label = useLinks().data?.service.logs.find(({ stream }) => stream) ?? SERVICE_NAME;
+  const spans = useLoad([], (ask) => loadSpanFigures(ask, '{ }'), { skip: !hasSpans });
+  const loadVolume = (ask: Ask) => volumeBy(ask, label.label, `{${label.label}=~".+"}`, stepMsOf(ask.range, POINTS));
+  const volume = useLoad([label.label], loadVolume, { skip: !hasLines });
+  const services = useMemo(() => servicesOf(spans.data, volume.data, label), [spans.data, volume.data]);
+  const isLoading = spans.loading || volume.loading;
+  // Rows would change their order under the pointer if the lines came before the spans.
+  const rows = spans.loading && !spans.data ? [] : services.filter(({ name }) => matches(name));
+  return (
+    <>
+      <Card title="Services" tools={<Filter parameter="find" label="Filter services" />}>
+        <Notices tone="bad" texts={[spans.error?.message, volume.error?.message]} />
+        <Table
+          rows={rows}
+          keyOf={({ name }) => name}
+          columns={columnsOf((service) => link('ui/service', { service }))}
+          first={20}
+          empty={isLoading ? 'Loading…' : 'No service has spans or lines in this range.'}
+        />
+      </Card>
+      <div class="charts pair">
+        {spans.data && (
+          <Curves title="Requests" unit="rate" grid={spans.data.rates} services={services} field="rates" />
+        )}
+        {spans.data && (
+          <Curves title="Errors" unit="rate" grid={spans.data.rates} services={services} field="errorRates" />
+        )}
+        {!hasSpans && volume.data && (
+          <Curves title="Log volume" unit="bytes" grid={volume.data} services={services} field="volumes" />
+        )}
+      </div>
+    </>
+  );
+}
+
+interface CurvesProps {
+  title: string;
+  unit: Unit;
+  grid: Frame;
+  services: Service[];
+  field: 'rates' | 'errorRates' | 'volumes';
+}
+
+function Curves({ title, unit, grid, services, field }: CurvesProps) {
+  const frame = useMemo(() => {
+    // A service has the same colour in all curves, wherever the table puts it.
+    const first = services.slice(0, CURVES_MAX).sort((a, b) => a.name.localeCompare(b.name));
+    const series = first.map((service, index) => ({
+      name: service.name,
+      labels: {},
+      values: service[field] ?? [],
+      color: colorAt(index),
+    }));
+    return { ...grid, series: series.filter(({ values }) => values.some((value) => value)) };
+  }, [grid, services]);
+  return (
+    <Card title={title}>
+      <Chart frame={frame} label={title} unit={unit} height={150} shape={field === 'volumes' ? 'bars' : 'lines'} />
+      <Legend frame={frame} />
+    </Card>
+  );
+}

@@ -1,0 +1,68 @@
+// Home: the tenant's services, or the cluster's own figures until other data arrive.
+import { useState } from 'preact/hooks';
+import { type Overview, useOverview } from '../../api/overview';
+import { here } from '../../core/address';
+import { isUsers, tenantsWithData } from '../../core/tenants';
+import { useView } from '../../core/view';
+import { ALL_STREAMS } from '../../model/logql';
+import { Notice, Text } from '../../parts/basics';
+import { LatestLines } from '../logs/latest';
+import { MetricNames } from '../metrics/names';
+import { OwnFigures } from './own-figures';
+import { Refusals } from './refusals';
+import { SendData } from './send-data';
+import { Services } from './services';
+
+export function StartPage() {
+  const overview = useOverview();
+  return overview ? <Start overview={overview} /> : null;
+}
+
+function Start({ overview }: { overview: Overview }) {
+  const { tenant, link } = useView();
+  const chosen = overview.tenants.filter(({ name }) => tenant.split('|').includes(name));
+  const has = (kind: 'samples' | 'lines' | 'spans') => chosen.some((facts) => facts[kind] > 0);
+  const isOwn = tenant === overview.own_tenant;
+  const users = tenantsWithData(overview).filter((name) => isUsers(overview, name));
+  // A node that starts knows no tenant yet, so only a ready one can tell old data from new ones.
+  const [usersBefore, setUsersBefore] = useState(overview.ready ? users : undefined);
+  if (!usersBefore && overview.ready) setUsersBefore(users);
+  const arrived = usersBefore && users.find((name) => !usersBefore.includes(name));
+  return (
+    <>
+      {arrived && (
+        <Notice tone="good">
+          <strong>
+            First data have arrived in the tenant <Text value={arrived} />.
+          </strong>
+          {arrived !== tenant && (
+            <a class="spaced" href={here({ tenant: arrived })}>
+              Show them
+            </a>
+          )}
+        </Notice>
+      )}
+      {isOwn && (
+        <Notice tone="info">
+          <strong>These are the cluster's own figures.</strong>{' '}
+          {users.length === 0
+            ? 'Send your first data, and this page notices them by itself.'
+            : 'Choose another tenant to see your data.'}
+        </Notice>
+      )}
+      <Refusals tenants={overview.tenants} />
+      <div class="start">
+        <div class="stack">
+          {isOwn && <OwnFigures />}
+          {!isOwn && (has('spans') || has('lines')) && <Services hasSpans={has('spans')} hasLines={has('lines')} />}
+          {has('lines') && <LatestLines query={ALL_STREAMS} />}
+          {!isOwn && has('samples') && <MetricNames hrefOf={(query) => link('graph', { 'g0.expr': query })} />}
+          {!isOwn && !has('samples') && !has('lines') && !has('spans') && (
+            <Notice tone="info">Waiting for data. This page notices them by itself.</Notice>
+          )}
+        </div>
+        <SendData overview={overview} />
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,191 @@
+// Small parts that all pages use.
+import type { ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
+import { nowMs } from '../core/clock';
+import { ago, cut, dateTime, visible } from '../core/format';
+import type { Loaded } from '../core/load';
+import type { Labels } from '../core/quote';
+import { useView } from '../core/view';
+
+export type Tone = 'good' | 'warn' | 'bad' | 'info' | 'plain';
+
+interface Parent {
+  children?: ComponentChildren;
+}
+
+/** Users' text. Its direction does not reach the text around it, and its control characters are visible. */
+export function Text({ value, max = 300 }: { value: string; max?: number }) {
+  return <bdi title={value.length > max ? visible(cut(value, 4096)) : undefined}>{visible(cut(value, max))}</bdi>;
+}
+
+export function Card({
+  title,
+  tools,
+  children,
+  label,
+}: Parent & { title?: ComponentChildren; tools?: ComponentChildren; label?: string }) {
+  return (
+    <section class="card" aria-label={label ?? (typeof title === 'string' ? title : undefined)}>
+      {(title || tools) && (
+        <header>
+          {title && <h2>{title}</h2>}
+          {tools && <div class="tools">{tools}</div>}
+        </header>
+      )}
+      {children}
+    </section>
+  );
+}
+
+export function Notice({ tone, children }: Parent & { tone: Tone }) {
+  return (
+    <div class={`notice ${tone}`} role={tone === 'bad' ? 'alert' : 'status'}>
+      {children}
+    </div>
+  );
+}
+
+/** One notice for each text. */
+export function Notices({ tone, texts }: { tone: Tone; texts: (string | null | undefined)[] }) {
+  const present = [...new Set(texts.flatMap((text) => text || []))];
+  return (
+    <>
+      {present.map((text) => (
+        <Notice key={text} tone={tone}>
+          <Text value={text} max={2000} />
+        </Notice>
+      ))}
+    </>
+  );
+}
+
+export const Badge = ({ tone, children }: Parent & { tone: Tone }) => <span class={`badge ${tone}`}>{children}</span>;
+
+export const Empty = ({ children }: Parent) => <p class="empty">{children}</p>;
+
+/** Shows the data of a load, or its error, or that it is under way. `parameter` is the one that holds the query. */
+export function Result<T>({
+  of,
+  parameter,
+  children,
+}: {
+  of: Loaded<T>;
+  parameter?: string;
+  children: (data: T) => ComponentChildren;
+}) {
+  if (of.error) {
+    return (
+      <Notice tone="bad">
+        {parameter && <strong>The query in the parameter “{parameter}” has failed. </strong>}
+        <Text value={of.error.message} max={2000} />
+      </Notice>
+    );
+  }
+  if (of.data === undefined) return of.loading ? <p class="empty loading">Loading…</p> : null;
+  return (
+    <div class="result" aria-busy={of.loading}>
+      {children(of.data)}
+    </div>
+  );
+}
+
+export function Tabs({ label, tabs }: { label: string; tabs: { name: string; href: string; current: boolean }[] }) {
+  return (
+    <nav class="tabs" aria-label={label}>
+      {tabs.map(({ name, href, current }) => (
+        <a key={name} href={href} aria-current={current}>
+          {name}
+        </a>
+      ))}
+    </nav>
+  );
+}
+
+export function Chips({ labels }: { labels: Labels }) {
+  return (
+    <span class="chips">
+      {Object.entries(labels).map(([name, value]) => (
+        <span class="chip" key={name}>
+          <span class="dim">
+            <Text value={name} max={80} />=
+          </span>
+          <Text value={value} max={120} />
+        </span>
+      ))}
+    </span>
+  );
+}
+
+/** Names with their values, one pair in a row. */
+export function Pairs({
+  labels,
+  tools,
+}: {
+  labels: Labels;
+  tools?: (name: string, value: string) => ComponentChildren;
+}) {
+  return (
+    <dl class="pairs">
+      {Object.entries(labels).map(([name, value]) => (
+        <div key={name}>
+          <dt>
+            <Text value={name} />
+          </dt>
+          <dd>
+            <span>
+              <Text value={value} max={65_536} />
+            </span>
+            {tools?.(name, value)}
+          </dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+export function Meter({ share, tone = 'info', label }: { share: number; tone?: Tone; label: string }) {
+  return <progress class={`meter ${tone}`} aria-label={label} value={Number.isFinite(share) ? share : 0} max={1} />;
+}
+
+export function Stat({ name, tone = 'plain', children }: Parent & { name: string; tone?: Tone }) {
+  return (
+    <div class={`stat ${tone}`}>
+      <span class="dim">{name}</span>
+      <strong>{children}</strong>
+    </div>
+  );
+}
+
+/** A time as its distance from now. Times before 1970 stand for "never" in Prometheus' API. */
+export function Ago({ timeMs }: { timeMs: number | null | undefined }) {
+  const { utc } = useView();
+  if (!timeMs || timeMs < 0) return <span class="dim">never</span>;
+  return (
+    <span class="nowrap" title={dateTime(timeMs, utc)}>
+      {ago(timeMs, nowMs())}
+    </span>
+  );
+}
+
+/** Text to copy. Without HTTPS the browser has no clipboard for scripts, so the button then selects the text. */
+export function Copyable({ text }: { text: string }) {
+  const [copied, setCopied] = useState('');
+  const copy = async (event: Event) => {
+    const code = (event.currentTarget as HTMLElement).previousElementSibling;
+    try {
+      await navigator.clipboard.writeText(text);
+      setCopied(text);
+    } catch {
+      if (code) getSelection()?.selectAllChildren(code);
+      if (document.execCommand('copy')) setCopied(text);
+    }
+  };
+  return (
+    <div class="copyable">
+      <pre>{text}</pre>
+      <button type="button" onClick={copy}>
+        {copied === text ? 'Copied' : 'Copy'}
+      </button>
+    </div>
+  );
+}

@@ -1,0 +1,184 @@
+// A chart over time. Dragging over it sets the page's range.
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import uPlot from 'uplot';
+import { counted, dateTime, inUnit, type Unit } from '../core/format';
+import type { Frame } from '../core/frame';
+import { textOf } from '../core/range';
+import { setRange, useView } from '../core/view';
+import { Empty, Text } from './basics';
+import { colorOf, dataOf, optionsOf, type Scene, type Shape } from './plot';
+
+/** A point on the chart that is a link, such as an exemplar. */
+export interface Mark {
+  timeMs: number;
+  value: number;
+  href: string;
+  label: string;
+  selected: boolean;
+}
+
+interface Props {
+  frame: Frame;
+  label: string;
+  unit?: Unit;
+  shape?: Shape;
+  height?: number;
+  marks?: Mark[];
+  /** Time that gets a vertical line. */
+  atMs?: number;
+}
+
+interface Cursor {
+  index: number;
+  value: number;
+  leftPx: number;
+}
+
+const TIP_ROWS = 8;
+
+function zoom(plot: uPlot): void {
+  const { left, width } = plot.select;
+  if (width === 0) return;
+  const startMs = Math.floor(plot.posToVal(left, 'x'));
+  setRange(textOf({ startMs, endMs: Math.max(startMs + 1000, Math.ceil(plot.posToVal(left + width, 'x'))) }));
+  plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
+}
+
+function cursorOf(plot: uPlot): Cursor | undefined {
+  const { idx, left = -1, top = 0 } = plot.cursor;
+  if (idx === null || idx === undefined || left < 0) return undefined;
+  return { index: idx, value: plot.posToVal(top, 'y'), leftPx: left + plot.over.offsetLeft };
+}
+
+export function Chart(props: Props) {
+  return props.frame.series.length > 0 ? <Plot {...props} /> : <Empty>No data in this range.</Empty>;
+}
+
+function Plot({ frame, label, unit = 'number', shape = 'lines', height = 180, marks = [], atMs }: Props) {
+  const { utc } = useView();
+  const box = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot | undefined>(undefined);
+  const [cursor, setCursor] = useState<Cursor>();
+  const [, setDrawings] = useState(0);
+  const scene = useRef<Scene>({ frame, extraValues: [] });
+  scene.current = { frame, extraValues: marks.map((mark) => mark.value) };
+  const data = useMemo(() => dataOf(frame, shape), [frame, shape]);
+  const colors = useMemo(() => frame.series.map(colorOf).join(), [frame]);
+
+  useLayoutEffect(() => {
+    const element = box.current;
+    if (!element) return;
+    const hooks = {
+      setSelect: [zoom],
+      setCursor: [(drawn: uPlot) => setCursor(cursorOf(drawn))],
+      draw: [() => setDrawings((drawings) => drawings + 1)],
+    };
+    const options = { ...optionsOf(() => scene.current, shape, unit, utc), hooks, width: element.clientWidth, height };
+    const made = new uPlot(options, data, element);
+    plot.current = made;
+    const observer = new ResizeObserver(() => {
+      if (element.clientWidth !== made.width) made.setSize({ width: element.clientWidth, height });
+    });
+    observer.observe(element);
+    return () => {
+      observer.disconnect();
+      made.destroy();
+    };
+  }, [colors, shape, unit, utc, height]);
+  useLayoutEffect(() => plot.current?.setData(data), [data, scene.current.extraValues.join()]);
+
+  const drawn = plot.current;
+  const place = (value: number, scale: 'x' | 'y') => `${(drawn?.valToPos(value, scale, true) ?? 0) / uPlot.pxRatio}px`;
+  const isInRange = (timeMs = 0) => drawn && timeMs >= frame.range.startMs && timeMs <= frame.range.endMs;
+  return (
+    <figure
+      class="chart"
+      style={{ height: `${height}px` }}
+      aria-label={`${label}: ${counted(frame.series.length, 'series', 'series')}`}
+    >
+      <div ref={box} />
+      {atMs && isInRange(atMs) && <div class="moment" style={{ left: place(atMs, 'x') }} />}
+      {marks
+        .filter((mark) => isInRange(mark.timeMs))
+        .map((mark) => (
+          <a
+            key={mark.href}
+            class="mark"
+            href={mark.href}
+            title={mark.label}
+            aria-current={mark.selected}
+            tabIndex={-1}
+            style={{ left: place(mark.timeMs, 'x'), top: place(mark.value, 'y') }}
+          >
+            <span class="unseen">{mark.label}</span>
+          </a>
+        ))}
+      {cursor && <Tip frame={frame} cursor={cursor} unit={unit} widthPx={drawn?.width ?? 0} />}
+    </figure>
+  );
+}
+
+/** Values at the cursor's time, of the series that are nearest to it. */
+function Tip({ frame, cursor, unit, widthPx }: { frame: Frame; cursor: Cursor; unit: Unit; widthPx: number }) {
+  const { utc } = useView();
+  const rows = frame.series.flatMap((series, index) => {
+    const value = series.values[cursor.index] ?? null;
+    return value === null ? [] : [{ name: series.name, color: colorOf(series, index), value }];
+  });
+  rows.sort((a, b) => Math.abs(a.value - cursor.value) - Math.abs(b.value - cursor.value));
+  const side =
+    cursor.leftPx < widthPx / 2 ? { left: `${cursor.leftPx + 12}px` } : { right: `${widthPx - cursor.leftPx + 12}px` };
+  return (
+    <div class="tip" style={side}>
+      <div class="dim">{dateTime(frame.timesMs[cursor.index] ?? 0, utc)}</div>
+      {rows
+        .slice(0, TIP_ROWS)
+        .sort((a, b) => b.value - a.value)
+        .map(({ name, color, value }) => (
+          <div key={name}>
+            <Swatch color={color} />
+            <span class="clip">
+              <Text value={name} />
+            </span>
+            <strong>{inUnit(value, unit)}</strong>
+          </div>
+        ))}
+    </div>
+  );
+}
+
+export const Swatch = ({ color }: { color: string }) => <span class="swatch" style={{ background: color }} />;
+
+const LEGEND_MAX = 12;
+
+/** Names of the first series, in one line. */
+export function Legend({ frame }: { frame: Frame }) {
+  const hidden = frame.series.length - LEGEND_MAX;
+  return (
+    <div class="legend">
+      {frame.series.slice(0, LEGEND_MAX).map((series, index) => (
+        <span key={series.name}>
+          <Swatch color={colorOf(series, index)} />
+          <span class="clip">
+            <Text value={series.name} max={100} />
+          </span>
+        </span>
+      ))}
+      {hidden > 0 && <span>and {hidden} more</span>}
+    </div>
+  );
+}
+
+/** A small curve without axes. */
+export function Sparkline({ values = [], color }: { values?: (number | null)[]; color: string }) {
+  const most = Math.max(0, ...values.map((value) => value ?? 0));
+  if (most === 0) return <span class="sparkline" />;
+  const points = values.map((value, index) => `${index},${(19 - (18 * (value ?? 0)) / most).toFixed(1)}`).join(' ');
+  const last = values.length - 1;
+  return (
+    <svg class="sparkline" viewBox={`0 0 ${last} 20`} preserveAspectRatio="none" aria-hidden="true">
+      <polygon points={`0,20 ${points} ${last},20`} fill={color} opacity="0.14" />
+      <polyline points={points} fill="none" stroke={color} stroke-width="1.25" vector-effect="non-scaling-stroke" />
+    </svg>
+  );
+}

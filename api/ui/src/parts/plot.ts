@@ -1,0 +1,97 @@
+// Options and data for uPlot.
+import uPlot from 'uplot';
+import { colorAt, GREY } from '../core/colors';
+import { inUnit, preciseTime, type Unit } from '../core/format';
+import type { Frame, Series } from '../core/frame';
+
+export type Shape = 'lines' | 'stacked' | 'bars';
+
+/** The picture's content. Hooks read it anew for each drawing, so new data need no new plot. */
+export interface Scene {
+  frame: Frame;
+  /** Values that must fit on the scale beside the series. */
+  extraValues: number[];
+}
+
+const GRID = { stroke: 'rgba(133, 145, 161, 0.16)', width: 1 };
+const FONT = '11px system-ui, sans-serif';
+/** More series than these are drawn without areas and single points, which cost most of the time. */
+const FEW_SERIES = 8;
+const MANY_SERIES = 100;
+
+export const colorOf = (series: Series, index: number): string => series.color ?? colorAt(index);
+
+/** Stacked series are drawn from the top one down, each over the one before. */
+export function dataOf(frame: Frame, shape: Shape): uPlot.AlignedData {
+  if (shape === 'lines') return [frame.timesMs, ...frame.series.map((series) => series.values)];
+  let sums: (number | null)[] = [];
+  const stacked = frame.series.map(({ values }) => {
+    sums = values.map((value, index) => (value === null ? (sums[index] ?? null) : value + (sums[index] ?? 0)));
+    return sums;
+  });
+  return [frame.timesMs, ...stacked.reverse()];
+}
+
+/** Returns the indices of points between two gaps, which a line cannot show. */
+function lonePoints(plot: uPlot, seriesIndex: number): number[] {
+  const values = Array.from<number | null | undefined>(plot.data[seriesIndex] ?? []);
+  const isGap = (index: number) => (values[index] ?? null) === null;
+  return values.flatMap((_, index) => (!isGap(index) && isGap(index - 1) && isGap(index + 1) ? [index] : []));
+}
+
+function seriesOptions(frame: Frame, shape: Shape): uPlot.Series[] {
+  const { length } = frame.series;
+  const all = frame.series.map((series, index): uPlot.Series => {
+    const color = colorOf(series, index);
+    if (shape === 'bars')
+      return {
+        fill: color,
+        width: 0,
+        points: { show: false },
+        paths: uPlot.paths.bars?.({ size: [0.85, 40], align: -1 }),
+      };
+    const area = length <= FEW_SERIES ? `${color}14` : undefined;
+    const points = { show: false, filter: length <= MANY_SERIES ? lonePoints : undefined, size: 5, fill: color };
+    return { stroke: color, width: length <= MANY_SERIES ? 1.5 : 1, fill: shape === 'stacked' ? color : area, points };
+  });
+  return [{}, ...(shape === 'lines' ? all : all.reverse())];
+}
+
+function timeLabel(timeMs: number, stepMs: number, utc: boolean): string {
+  const text = preciseTime(timeMs, utc);
+  if (stepMs >= 28 * 86_400_000) return text.slice(0, 7);
+  if (stepMs >= 86_400_000 || (stepMs >= 3_600_000 && text.slice(11, 16) === '00:00')) return text.slice(5, 10);
+  return stepMs < 1000 ? text.slice(17) : text.slice(11, stepMs < 60_000 ? 19 : 16);
+}
+
+export function optionsOf(
+  scene: () => Scene,
+  shape: Shape,
+  unit: Unit,
+  utc: boolean,
+): Omit<uPlot.Options, 'width' | 'height'> {
+  const axis = { stroke: GREY, font: FONT, grid: GRID, ticks: { show: false } };
+  const valueRange = (_: uPlot, least: number | null, most: number | null): uPlot.Range.MinMax => {
+    const low = Math.min(0, least ?? 0, ...scene().extraValues);
+    const high = Math.max(0, most ?? 0, ...scene().extraValues);
+    return [low * 1.08, high === low ? 1 : high * 1.08];
+  };
+  return {
+    ms: 1,
+    tzDate: utc ? (timeMs) => uPlot.tzDate(new Date(timeMs), 'Etc/UTC') : undefined,
+    padding: [8, 12, 0, 0],
+    legend: { show: false },
+    cursor: { y: false, points: { show: false }, drag: { x: true, y: false, setScale: false, dist: 8 } },
+    series: seriesOptions(scene().frame, shape),
+    scales: { x: { range: () => [scene().frame.range.startMs, scene().frame.range.endMs] }, y: { range: valueRange } },
+    axes: [
+      {
+        ...axis,
+        size: 26,
+        space: 70,
+        values: (_, ticks, _axis, _space, stepMs) => ticks.map((tick) => timeLabel(tick, stepMs, utc)),
+      },
+      { ...axis, size: 68, space: 28, values: (_, ticks) => ticks.map((tick) => inUnit(tick, unit)) },
+    ],
+  };
+}

@@ -1,0 +1,58 @@
+// The menu of pages, with the version and the token below it.
+import { type Overview, signOut } from '../api/overview';
+import { urlOf } from '../core/address';
+import { grouped } from '../core/frame';
+import { useView } from '../core/view';
+import { Text } from '../parts/basics';
+import { showsKeys } from './keys';
+import { isAllowed, ROUTES, type Route } from './routes';
+import { switchTheme } from './theme';
+
+export function Logo() {
+  return (
+    <svg class="logo" viewBox="0 0 24 24" aria-hidden="true">
+      <path d="M12 5 4.5 18h15z" fill="none" stroke="#8591a1" stroke-width="1.5" />
+      <circle cx="12" cy="5" r="3.5" fill="#4f7df3" />
+      <circle cx="4.5" cy="18" r="3.5" fill="#18a884" />
+      <circle cx="19.5" cy="18" r="3.5" fill="#e5932b" />
+    </svg>
+  );
+}
+
+export function Menu({ overview, route }: { overview: Overview; route?: Route }) {
+  const { link } = useView();
+  const entries = ROUTES.filter((entry) => entry.menu && isAllowed(entry, overview));
+  const current = route?.below ?? route?.path;
+  return (
+    <nav class="menu" aria-label="Pages">
+      <a class="brand" href={urlOf('')}>
+        <Logo />
+        Trine
+      </a>
+      {[...grouped(entries, (entry) => entry.menu ?? '')].map(([group, pages]) => (
+        <div class="group" key={group}>
+          <span>{group}</span>
+          {pages.map(({ path, title }) => (
+            <a key={path} href={link(path)} aria-current={path === current ? 'page' : undefined}>
+              {title}
+            </a>
+          ))}
+        </div>
+      ))}
+      <div class="group last">
+        <button type="button" onClick={switchTheme}>
+          Light or dark
+        </button>
+        <button type="button" onClick={() => showsKeys.set(true)}>
+          Keys
+        </button>
+        {overview.access.token !== null && (
+          <button type="button" onClick={signOut}>
+            Sign out <Text value={overview.access.token} max={14} />
+          </button>
+        )}
+        <span>Version {overview.version}</span>
+      </div>
+    </nav>
+  );
+}

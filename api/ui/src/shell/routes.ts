@@ -1,0 +1,69 @@
+// The pages with their addresses.
+import type { FunctionComponent } from 'preact';
+import type { Overview } from '../api/overview';
+import { LogsPage } from '../pages/logs/logs';
+import { MetricsPage } from '../pages/metrics/metrics';
+import { RelatedMetricsPage } from '../pages/metrics/related';
+import { AlertsPage } from '../pages/operate/alerts';
+import { CardinalityPage } from '../pages/operate/cardinality';
+import { ClusterPage } from '../pages/operate/cluster';
+import { LedgerPage } from '../pages/operate/ledger';
+import { LimitsPage } from '../pages/operate/limits';
+import { RebalancePage } from '../pages/operate/rebalance';
+import { RulesPage } from '../pages/operate/rules';
+import { TargetsPage } from '../pages/operate/targets';
+import { TokensPage } from '../pages/operate/tokens';
+import { ServicePage } from '../pages/start/service';
+import { StartPage } from '../pages/start/start';
+import { TracePage } from '../pages/traces/trace';
+import { TracesPage } from '../pages/traces/traces';
+
+export interface Route {
+  /** A `*` at the end stands for any text. */
+  path: string;
+  title: string;
+  page: FunctionComponent;
+  /** Choices in the top bar that the page follows. */
+  uses: ('tenant' | 'range')[];
+  needs: 'read' | 'all_tenants' | 'admin';
+  /** Group in the menu. Pages without one are reached by links. */
+  menu?: 'Explore' | 'Alerting' | 'Operate';
+  /** Path of the menu's entry that stands for this page. */
+  below?: string;
+  /** Key that opens the page after `g`. */
+  key?: string;
+}
+
+const DATA: Pick<Route, 'uses' | 'needs'> = { uses: ['tenant', 'range'], needs: 'read' };
+const ADMIN: Pick<Route, 'uses' | 'needs' | 'menu'> = { uses: [], needs: 'admin', menu: 'Operate' };
+
+export const ROUTES: Route[] = [
+  { ...DATA, path: '', title: 'Home', page: StartPage, menu: 'Explore', key: 'h' },
+  { ...DATA, path: 'graph', title: 'Metrics', page: MetricsPage, menu: 'Explore', key: 'm' },
+  { ...DATA, path: 'ui/logs', title: 'Logs', page: LogsPage, menu: 'Explore', key: 'l' },
+  { ...DATA, path: 'ui/traces', title: 'Traces', page: TracesPage, menu: 'Explore', key: 't' },
+  { ...DATA, path: 'ui', title: 'Home', page: StartPage, below: '' },
+  { ...DATA, path: 'query', title: 'Metrics', page: MetricsPage, below: 'graph' },
+  { ...DATA, path: 'ui/service', title: 'Service', page: ServicePage, below: '' },
+  { ...DATA, path: 'ui/metrics', title: 'Metrics', page: RelatedMetricsPage, below: 'graph' },
+  { ...DATA, path: 'ui/trace/*', title: 'Trace', page: TracePage, uses: ['tenant'], below: 'ui/traces' },
+  { path: 'alerts', title: 'Alerts', page: AlertsPage, uses: ['tenant'], needs: 'read', menu: 'Alerting', key: 'a' },
+  { path: 'rules', title: 'Rules', page: RulesPage, uses: ['tenant'], needs: 'read', menu: 'Alerting', key: 'r' },
+  { path: 'targets', title: 'Targets', page: TargetsPage, uses: [], needs: 'all_tenants', menu: 'Operate' },
+  { ...ADMIN, path: 'ui/cluster', title: 'Cluster', page: ClusterPage, key: 'c' },
+  { ...ADMIN, path: 'ui/rebalance', title: 'Rebalance', page: RebalancePage },
+  { ...ADMIN, path: 'ui/cardinality', title: 'Cardinality', page: CardinalityPage, uses: ['tenant'] },
+  { ...ADMIN, path: 'ui/ledger', title: 'Ledger', page: LedgerPage },
+  { ...ADMIN, path: 'ui/limits', title: 'Limits', page: LimitsPage, uses: ['tenant'] },
+  { ...ADMIN, path: 'ui/tokens', title: 'Tokens', page: TokensPage },
+];
+
+export const routeOf = (path: string): Route | undefined =>
+  ROUTES.find((route) => (route.path.endsWith('*') ? path.startsWith(route.path.slice(0, -1)) : route.path === path));
+
+export const isPage = (path: string): boolean => routeOf(path) !== undefined;
+
+export function isAllowed({ needs }: Route, { access }: Overview): boolean {
+  if (!access.required) return true;
+  return needs === 'all_tenants' ? access.admin || (access.read && access.all_tenants) : access[needs];
+}
