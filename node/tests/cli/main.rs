@@ -67,7 +67,12 @@ impl Drop for Home {
 
 /// A port from which `trine dev` can count up, and down to its node-to-node ports.
 fn dev_port() -> u16 {
-    let first = 20_000 + 50 * u16::try_from(std::process::id() % 200).expect("below 200");
+    dev_port_from(20_000)
+}
+
+/// The same at `least` or above it.
+fn dev_port_from(least: u16) -> u16 {
+    let first = least + 50 * u16::try_from(std::process::id() % 200).expect("below 200");
     let free = |port: u16| {
         (0..3).all(|n| {
             let (http, rpc) = (port + n, port - 2020 + 10 * n);
@@ -102,6 +107,31 @@ fn dev_takes_its_nodes_along_however_it_ends() {
             assert_eq!(home.nodes(), [], "{signal:?}");
         }
     }
+}
+
+#[test]
+fn dev_with_the_demo_prints_one_address_and_keeps_the_shop_running() {
+    let home = Home::new();
+    // Another test counts up from the first free port at the same time.
+    let port = dev_port_from(14_000);
+    let (url, log) = (format!("http://127.0.0.1:{port}"), home.path().join("out"));
+    let mut command = trine();
+    command.args(["dev", "--demo", "--nodes", "1", "--port", &port.to_string(), "--data-dir"]).arg(home.path());
+    command.env("TRINE__CLUSTER__SHARDS", "2").stdout(std::fs::File::create(&log).unwrap());
+    let mut child = command.spawn().unwrap();
+    let banner = until("the banner", || std::fs::read_to_string(&log).ok().filter(|text| text.contains("Ctrl-C")));
+    assert!(banner.contains("\nHealthy: 1 of 1") && banner.contains(&format!("Open {url}\n")), "{banner}");
+    assert!(banner.matches("://").count() == 1 && banner.contains("tenant `demo`"), "{banner}");
+    let query =
+        |arguments: &[&str]| trine().arg("query").args(arguments).args(["--url", &url]).output().unwrap().stdout;
+    let newest = || query(&["logql", "{service_name=\"frontend\"}", "--tenant", "demo", "--limit", "1"]);
+    let of_history = newest();
+    assert!(!of_history.is_empty());
+    until("a new line", || (newest() != of_history).then_some(()));
+    let curve = ["promql", "count_over_time(trine_node_memory_bytes[1m]) > 1", "--tenant", "trine"];
+    until("a curve of the node", || (!query(&curve).is_empty()).then_some(()));
+    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
+    assert!(child.wait().unwrap().success());
 }
 
 /// Addresses for HTTP, for other nodes and for gossip.
@@ -175,7 +205,9 @@ fn a_taken_port_names_its_key_and_what_to_do() {
     let dev =
         trine().args(["dev", "--port", &tcp.1.port().to_string(), "--data-dir"]).arg(home.path()).output().unwrap();
     let text = said(&dev);
-    assert!(!dev.status.success() && text.contains("ss -lntup") && text.contains("--port"), "{text}");
+    assert!(!dev.status.success() && text.contains("ss -lntup"), "{text}");
+    let advised = text.lines().find(|line| line.starts_with("  trine dev --port ")).expect(&text);
+    assert!(advised.ends_with(&format!("--data-dir={}", home.path().display())), "{text}");
 }
 
 #[test]

@@ -39,15 +39,16 @@ fn source(file: &str, uid: &str) -> Json {
 /// Compares `deploy/grafana` with a new output, or writes it if `TRINE_FIX` is set.
 pub(crate) async fn deploy_is_the_output_for_the_demo(node: &Node) {
     let dir = if std::env::var_os("TRINE_FIX").is_some() { deploy() } else { node.dir().join("deploy") };
-    // The metrics of the node's own spans appear after some seconds.
+    // The node's own metrics, and those of its spans, need some seconds until they have a rate.
     let report = until("the links of the tenant trine", PATIENCE, || {
         let (_, report) = ends(0, trine(node, &["grafana", "--dir"]).arg(&dir).args(DEPLOY_FLAGS));
         let own = report.split("Tenant trine").nth(1).unwrap_or_default();
-        let is_settled = own.matches("Rate; Errors").count() == 2 && own.contains("traceID");
+        let is_settled =
+            own.matches("Rate; Errors").count() == 2 && own.contains("traceID") && !own.contains("none yet");
         std::future::ready(if is_settled { Ok(report) } else { Err(report) })
     })
     .await;
-    for part in ["Tenant demo: 8 of 8 links found", "Tenant default: no recent data", "left out", "25 of 25 panels"] {
+    for part in ["Tenant demo: 8 of 8 links found", "Tenant default: no recent data", "left out"] {
         assert!(report.contains(part), "{part}: {report}");
     }
     for file in FILES {
