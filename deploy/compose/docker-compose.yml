@@ -98,6 +98,7 @@ services:
       GF_AUTH_ANONYMOUS_ORG_ROLE: Admin
       GF_AUTH_DISABLE_LOGIN_FORM: "true"
       TRINE_URL: http://trine-1:9090
+      TRINE_TENANT: default
     volumes:
       - ../grafana/provisioning:/etc/grafana/provisioning:ro
       - grafana:/var/lib/grafana

@@ -146,7 +146,7 @@ def grafana(path: pathlib.Path) -> None:
     """Each tenant has three data sources, and each link leads to one of the same tenant."""
     sources = yaml.safe_load(path.read_text())["datasources"]
     known = {s["uid"]: (s.get("secureJsonData", {}).get("httpHeaderValue1"), s["type"]) for s in sources}
-    expected = [(tenant, kind) for tenant in ["default", "demo", "trine"] for kind in ["loki", "prometheus", "tempo"]]
+    expected = [(tenant, kind) for tenant in ["$TRINE_TENANT", "demo", "trine"] for kind in ["loki", "prometheus", "tempo"]]
     expect(sorted(known.values(), key=str) == expected, f"{path.name}: one source of each kind for each tenant")
     links = {"exemplarTraceIdDestinations": "tempo", "derivedFields": "tempo", "tracesToLogsV2": "loki"}
     links |= {"tracesToMetrics": "prometheus", "serviceMap": "prometheus"}

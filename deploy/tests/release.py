@@ -4,11 +4,12 @@ import json
 import os
 import pathlib
 import ssl
+import stat
 import time
 import urllib.parse
 import urllib.request
 
-from common import VERSION, Failed
+from common import VERSION, Failed, run
 
 if not os.environ.get("TRINE_TEST_ISOLATED"):
     raise SystemExit("these tests mount file systems and open ports, so run them with .ci/release")
@@ -19,6 +20,15 @@ FOLDER = pathlib.Path(os.environ["TRINE_RELEASE"])
 [PACKAGE] = FOLDER.glob("trine_*.deb")
 PACKED_CHART = FOLDER / f"trine-{VERSION}.tgz"
 EXAMPLES = FOLDER / f"trine-{VERSION}-deploy.tar.gz"
+
+
+def mount_system(root: pathlib.Path) -> None:
+    """Gives a root /proc and the basic devices, as each container runtime does. The static binary reads /dev/urandom."""
+    run("mount", "-t", "proc", "proc", root / "proc")
+    run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", root / "dev")
+    for name, minor in [("null", 3), ("random", 8), ("urandom", 9)]:
+        os.mknod(root / "dev" / name, stat.S_IFCHR, os.makedev(1, minor))
+        (root / "dev" / name).chmod(0o666)
 
 
 def request(url: str, body: object = None, headers: dict[str, str] | None = None) -> str:

@@ -1,7 +1,7 @@
 """Runs containers from the image of the release, without Docker or Kubernetes.
 
 Each container has the image as its read-only root, the image's user, and an address on a bridge in the test's own network
-namespace. It has no /dev, /tmp or /sys. A mock of DNS on that bridge knows the names of the containers.
+namespace. It has no /tmp and no /sys. A mock of DNS on that bridge knows the names of the containers.
 """
 
 import functools
@@ -16,7 +16,7 @@ import tempfile
 import threading
 
 from common import Object, eventually, run
-from release import IMAGE, request
+from release import IMAGE, mount_system, request
 
 GATEWAY = "10.77.0.1"
 NUMBERS = itertools.count(2)
@@ -89,8 +89,10 @@ class Container:
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(text)
         data = self.root / volume.lstrip("/")
-        data.mkdir(parents=True, exist_ok=True)
+        for point in [data, self.root / "proc", self.root / "dev"]:
+            point.mkdir(parents=True, exist_ok=True)
         run("mount", "--bind", "-o", "ro", self.root, self.root)
+        mount_system(self.root)
         if volume:
             (folder / "data").mkdir()
             shutil.chown(folder / "data", 10001, 10001)

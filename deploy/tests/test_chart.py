@@ -174,6 +174,9 @@ class Chart(unittest.TestCase):
         for source in expected["datasources"]:
             source["url"] = f"http://trine.{NAMESPACE}.svc:9090"
             source.pop("isDefault", None)
+            if source["secureJsonData"]["httpHeaderValue1"] == "$TRINE_TENANT":
+                source["secureJsonData"]["httpHeaderValue1"] = "default"
+        self.assertNotRegex(sources["data"]["trine.yaml"], r"\$\{?TRINE_", "Grafana's pod does not have this variable")
         self.assertEqual(documents(sources["data"]["trine.yaml"]), [expected])
         files = {f"trine-{path.name}": json.loads(path.read_text()) for path in provisioning.glob("dashboards/trine/*.json")}
         self.assertTrue(files)

@@ -10,7 +10,7 @@ import unittest
 from collections.abc import Iterator
 
 from common import DEPLOY, VERSION, eventually, run
-from release import BINARY, PACKAGE, find, push, request
+from release import BINARY, PACKAGE, find, mount_system, push, request
 
 URL = "http://127.0.0.1:9090"
 UNIT = "/lib/systemd/system/trine.service"
@@ -27,10 +27,7 @@ class Package(unittest.TestCase):
         run("mount", "-t", "overlay", "overlay", "-o", f"lowerdir=/,upperdir={memory}/upper,workdir={memory}/work", self.root)
         # An empty /run hides the machine's systemd from the package's scripts.
         run("mount", "-t", "tmpfs", "tmpfs", self.root / "run")
-        run("mount", "-t", "proc", "proc", self.root / "proc")
-        run("mount", "-t", "tmpfs", "tmpfs", self.root / "dev")
-        run("mknod", "-m", "666", self.root / "dev/null", "c", "1", "3")
-        run("mknod", "-m", "666", self.root / "dev/urandom", "c", "1", "9")
+        mount_system(self.root)
         self.inside("rm", "-rf", "/var/lib/trine", "/etc/trine")
 
     def inside(self, *command: object) -> str:

@@ -2,7 +2,7 @@
 {{- $grafana := .Values.grafana }}
 {{- $namespace := dict "namespace" ($grafana.namespace | default .Release.Namespace) }}
 {{- if $grafana.datasources.enabled }}
-{{- $document := .Files.Get "grafana/datasources.yaml" | fromYaml }}
+{{- $document := .Files.Get "grafana/datasources.yaml" | replace "$TRINE_TENANT" "default" | fromYaml }}
 {{- range $document.datasources }}
   {{- $_ := set . "url" (include "trine.url" $) }}
   {{- /* Grafana refuses all provisioning if two data sources are the default, and it usually has one already. */}}
