@@ -5,6 +5,7 @@ FROM rust:1-slim-bookworm AS build
 WORKDIR /src
 # The image has a C compiler, which zstd needs.
 COPY . .
+ENV RUSTFLAGS='--cfg getrandom_backend="linux_getrandom"'
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
     cargo rustc --locked --release -p trine --bin trine -- -C target-feature=+crt-static \

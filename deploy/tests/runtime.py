@@ -69,9 +69,11 @@ def dns() -> dict[str, list[str]]:
 
 
 class Container:
-    """One container. `files` are read-only, and `volume` is the only folder that it can write to."""
+    """One container. `files` are read-only, and `volume` is the only folder that it can write to. A bare one has no /proc and no /dev."""
 
-    def __init__(self, environment: dict[str, str], files: dict[str, str], volume: str = "", search: str = "test") -> None:
+    def __init__(
+        self, environment: dict[str, str], files: dict[str, str], volume: str = "", search: str = "test", is_bare: bool = False
+    ) -> None:
         dns()
         source, self.settings = image()
         number = next(NUMBERS)
@@ -92,7 +94,8 @@ class Container:
         for point in [data, self.root / "proc", self.root / "dev"]:
             point.mkdir(parents=True, exist_ok=True)
         run("mount", "--bind", "-o", "ro", self.root, self.root)
-        mount_system(self.root)
+        if not is_bare:
+            mount_system(self.root)
         if volume:
             (folder / "data").mkdir()
             shutil.chown(folder / "data", 10001, 10001)

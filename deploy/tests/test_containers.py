@@ -2,6 +2,7 @@
 
 import functools
 import json
+import os
 import pathlib
 import re
 import tempfile
@@ -78,7 +79,9 @@ class Containers(unittest.TestCase):
         self.assertEqual(node.exec(*spec["lifecycle"]["preStop"]["exec"]["command"]), f"{name} may stop\n")
 
     def test_the_image_starts_in_an_empty_root(self) -> None:
-        node = Container({"TRINE__NODE__STOP_DELAY_S": "0"}, {}, "/var/lib/trine")
+        # Only a build of deploy/release does without /dev/urandom.
+        is_bare = bool(os.environ.get("TRINE_RELEASE_LONG"))
+        node = Container({"TRINE__NODE__STOP_DELAY_S": "0"}, {}, "/var/lib/trine", is_bare=is_bare)
         self.addCleanup(node.kill)
         node.start()
         url = f"http://{node.address}:9090"

@@ -205,7 +205,7 @@ pub(crate) enum AdminCommand {
     /// Check whether a node can stop without costing a shard its majority. Fails if it cannot.
     MayStop {
         /// Name of the node.
-        #[arg(value_name = "NODE")]
+        #[arg(value_name = "NODE", env = "TRINE__NODE__NAME")]
         name: String,
         /// Time to wait while another replica catches up, such as 90s or 5m.
         #[arg(long, value_name = "TIME", value_parser = seconds)]
