@@ -44,12 +44,25 @@ export function pointsOf(series: WireSeries): Points {
   return { name, labels: series.metric, points: samples.map(([timeS, value]) => [timeS * 1000, Number(value)]) };
 }
 
+/**
+ * Evaluates a query at the multiples of the step, so that a curve keeps its shape from one refresh to the next.
+ * The last point is at the very end of the range, because a sample that was just sent must show at once.
+ */
 export async function queryRange(ask: Ask, query: string, stepMs = stepMsOf(ask.range, POINTS)): Promise<Frame> {
-  // A start at a multiple of the step keeps the curve's shape from one refresh to the next.
-  const start = String((Math.floor(ask.range.startMs / stepMs) * stepMs) / 1000);
-  const params = { ...rangeParams(ask), start, query, step: String(stepMs / 1000) };
-  const { result } = await getData<{ result: WireSeries[] }>(ask, 'api/v1/query_range', params);
-  return frameOf(result.map(pointsOf), ask.range, stepMs);
+  const { startMs, endMs } = ask.range;
+  const from = async (firstMs: number) => {
+    const params = { ...rangeParams(ask), start: String(firstMs / 1000), query, step: String(stepMs / 1000) };
+    return (await getData<{ result: WireSeries[] }>(ask, 'api/v1/query_range', params)).result.map(pointsOf);
+  };
+  const [steps, ends] = await Promise.all([from(Math.floor(startMs / stepMs) * stepMs), from(endMs)]);
+  const lastStepMs = Math.ceil(endMs / stepMs) * stepMs;
+  const byName = new Map(steps.map((series) => [series.name, series]));
+  for (const end of ends) {
+    const last = end.points.map(([, value]): [number, number] => [lastStepMs, value]);
+    byName.set(end.name, { ...end, points: [...(byName.get(end.name)?.points ?? []), ...last] });
+  }
+  const frame = frameOf([...byName.values()], ask.range, stepMs);
+  return { ...frame, timesMs: frame.timesMs.map((timeMs) => Math.min(timeMs, endMs)) };
 }
 
 /** Evaluates a query at the end of the range. */

@@ -23,6 +23,9 @@ interface Message {
   dropped_entries?: unknown[];
 }
 
+/** A browser does not tell scripts why a WebSocket was refused. */
+const REFUSED =
+  'The tail cannot connect. The node is down or serves too many tails, or a proxy does not pass WebSockets.';
 const WAIT_MS_FIRST = 500;
 const WAIT_MS_MAX = 5000;
 const HISTORY_FIRST = 200;
@@ -56,12 +59,14 @@ export function tail(tenant: string, query: string, startNs: string, listener: T
     // A WebSocket of a browser cannot send the tenant's header.
     socket = new WebSocket(urlOf('loki/api/v1/tail', { query, start, limit, tenant }).replace(/^http/, 'ws'));
     socket.onmessage = receive;
+    let reason = REFUSED;
     socket.onopen = () => {
+      reason = '';
       waitMs = WAIT_MS_FIRST;
       listener.onState(true, '');
     };
     socket.onclose = (event) => {
-      listener.onState(false, event.reason);
+      listener.onState(false, event.reason || reason);
       timer = window.setTimeout(connect, waitMs);
       waitMs = Math.min(2 * waitMs, WAIT_MS_MAX);
     };

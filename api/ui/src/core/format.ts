@@ -56,11 +56,11 @@ export function ago(timeMs: number, nowMs: number): string {
   return passedS < -1 ? `in ${round(-passedS)}` : `${round(Math.max(0, passedS))} ago`;
 }
 
-/** Replaces characters that would hide or reorder text by visible signs. Tabs and line breaks stay. */
+/** Replaces characters that would hide or reorder text by their escapes. Tabs and line breaks stay. */
 export function visible(text: string): string {
   return text.replace(/(?![\t\n])[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, (sign) => {
     const code = sign.charCodeAt(0);
-    return code < 32 ? String.fromCharCode(0x2400 + code) : `\\u${code.toString(16).padStart(4, '0')}`;
+    return code < 0x100 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u${code.toString(16).padStart(4, '0')}`;
   });
 }
 

@@ -10,7 +10,8 @@ export interface Ask {
   tenant: string;
   range: Range;
   signal?: AbortSignal;
-  notes?: Notes;
+  /** Gets the warnings and missing shards of each answer. */
+  note?(notes: Notes): void;
 }
 
 export class HttpError extends Error {
@@ -51,7 +52,7 @@ async function errorOf(response: Response): Promise<HttpError> {
   return new HttpError(response.status, cut(message, ERROR_LENGTH_MAX));
 }
 
-async function request<T>(url: string, init: RequestInit, notes?: Notes): Promise<T> {
+async function request<T>(url: string, init: RequestInit, note?: Ask['note']): Promise<T> {
   const response = await fetch(url, { cache: 'no-store', ...init }).catch(() => {
     throw new HttpError(0, 'The node does not answer.');
   });
@@ -60,16 +61,18 @@ async function request<T>(url: string, init: RequestInit, notes?: Notes): Promis
     throw new HttpError(0, 'The answer of the node broke off.');
   });
   const body: T & Envelope = JSON.parse(text || '{}');
-  notes?.shards.push(...missingShards(response.headers.get('x-trine-shards') ?? ''));
-  notes?.warnings.push(...(body.warnings ?? []), ...(body.infos ?? []));
-  if (body.status === 'PARTIAL' && body.message) notes?.warnings.push(body.message);
+  const partial = body.status === 'PARTIAL' && body.message ? [body.message] : [];
+  note?.({
+    shards: missingShards(response.headers.get('x-trine-shards') ?? ''),
+    warnings: [...(body.warnings ?? []), ...(body.infos ?? []), ...partial],
+  });
   return body;
 }
 
 export function get<T>(ask: Partial<Ask>, path: string, params: Changes = {}, headers: HeadersInit = {}): Promise<T> {
   const all = new Headers({ accept: 'application/json', ...headers });
   if (ask.tenant) all.set('x-scope-orgid', ask.tenant);
-  return request(urlOf(path, params), { headers: all, signal: ask.signal }, ask.notes);
+  return request(urlOf(path, params), { headers: all, signal: ask.signal }, ask.note);
 }
 
 /** Reads the field `data` of an answer of Prometheus or Loki. */

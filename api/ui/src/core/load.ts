@@ -45,9 +45,15 @@ export function useLoad<T>(inputs: unknown[], load: (ask: Ask) => Promise<T>, op
     };
     const run = async () => {
       const notes: Notes = { shards: [], warnings: [] };
+      // A load may take several slow requests, and the first one already tells why they are slow.
+      const note = ({ shards, warnings }: Notes) => {
+        notes.shards.push(...shards);
+        notes.warnings.push(...warnings);
+        if (shards.length > 0 && !signal.aborted) publishNotes(abort, notes);
+      };
       let outcome: { data?: T; error?: Error };
       try {
-        outcome = { data: await latest.current({ tenant, range: resolve(range, nowMs()), signal, notes }) };
+        outcome = { data: await latest.current({ tenant, range: resolve(range, nowMs()), signal, note }) };
       } catch (error) {
         outcome = { error: error instanceof Error ? error : new Error(messageOf(error)) };
       }

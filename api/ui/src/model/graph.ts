@@ -10,10 +10,17 @@ export interface Edge {
 }
 
 export interface Place {
-  name: string;
+  /** Name of the service. A place without one keeps room for an edge that passes the column. */
+  name?: string;
   column: number;
   /** Distance from the middle line, in rows. */
   row: number;
+}
+
+export interface Layout {
+  places: Place[];
+  /** Places of each edge, from its client to its server. */
+  routes: Map<Edge, Place[]>;
 }
 
 export function edgesOfTraces(traces: Trace[]): Edge[] {
@@ -45,19 +52,36 @@ function callOrder(edges: Edge[]): string[] {
   return finished.reverse();
 }
 
-export function layOut(edges: Edge[]): Place[] {
+function inColumns(edges: Edge[]): Map<string, Place> {
   const incoming = grouped(edges, (edge) => edge.server);
   const places = new Map<string, Place>();
-  const callers = (name: string) => (incoming.get(name) ?? []).flatMap((edge) => places.get(edge.client) ?? []);
   for (const name of callOrder(edges)) {
-    places.set(name, { name, column: Math.max(-1, ...callers(name).map((place) => place.column)) + 1, row: 0 });
+    const before = (incoming.get(name) ?? []).map((edge) => places.get(edge.client)?.column ?? -1);
+    places.set(name, { name, column: Math.max(-1, ...before) + 1, row: 0 });
   }
-  // A service stands near its callers, so that few lines cross.
-  const pull = ({ name }: Place) => callers(name).reduce((sum, place, _, all) => sum + place.row / all.length, 0);
-  const byColumn = [...places.values()].sort((a, b) => a.column - b.column);
-  for (const column of grouped(byColumn, (place) => String(place.column)).values()) {
-    column.sort((a, b) => pull(a) - pull(b) || a.name.localeCompare(b.name));
+  return places;
+}
+
+export function layOut(edges: Edge[]): Layout {
+  const services = inColumns(edges);
+  const routes = new Map<Edge, Place[]>();
+  const callers = new Map<Place, Place[]>();
+  for (const edge of edges) {
+    const [from, to] = [services.get(edge.client), services.get(edge.server)];
+    if (!from || !to || from === to) continue;
+    const length = Math.max(0, to.column - from.column - 1);
+    const route = [from, ...Array.from({ length }, (_, index) => ({ column: from.column + index + 1, row: 0 })), to];
+    routes.set(edge, route);
+    for (const [index, place] of route.slice(1).entries()) {
+      callers.set(place, [...(callers.get(place) ?? []), route[index] ?? from]);
+    }
+  }
+  // A place lies near those that lead to it, so that few lines cross.
+  const pull = (place: Place) => (callers.get(place) ?? []).reduce((sum, { row }, _, all) => sum + row / all.length, 0);
+  const places = [...new Set([...services.values(), ...callers.keys()])].sort((a, b) => a.column - b.column);
+  for (const column of grouped(places, (place) => String(place.column)).values()) {
+    column.sort((a, b) => pull(a) - pull(b) || (a.name ?? '').localeCompare(b.name ?? ''));
     for (const [index, place] of column.entries()) place.row = index - (column.length - 1) / 2;
   }
-  return byColumn;
+  return { places, routes };
 }

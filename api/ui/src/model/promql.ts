@@ -33,10 +33,11 @@ export function panelOf(metric: string, matchers: string[], window: string, isNa
   return { ...panel, query: matchers.length > 0 ? `topk(${SERIES_MAX}, ${selector})` : selector };
 }
 
-/** Puts memory and CPU first, and leaves out the sums of histograms. */
+/** Puts memory and CPU first, and leaves out the sums of histograms and the start times of alerts. */
 export function inOrderOfUse(metrics: string[]): string[] {
   const all = new Set(metrics);
   const rank = (metric: string) => [...FIRST, /./].findIndex((pattern) => pattern.test(metric));
-  const shown = metrics.filter((metric) => !(metric.endsWith('_sum') && all.has(metric.replace(/_sum$/, '_bucket'))));
+  const isSum = (metric: string) => metric.endsWith('_sum') && all.has(metric.replace(/_sum$/, '_bucket'));
+  const shown = metrics.filter((metric) => !isSum(metric) && metric !== 'ALERTS_FOR_STATE');
   return shown.sort((a, b) => rank(a) - rank(b) || a.localeCompare(b));
 }

@@ -4,6 +4,9 @@ import type { Labels } from '../core/quote';
 import { type Label, plainValue } from './links';
 import { SERVICE } from './traceql';
 
+/** Share of errors from which a service counts as failing. */
+export const FAILING_SHARE = 0.01;
+
 export interface Service {
   name: string;
   /** Kind of the spans that count as requests. */

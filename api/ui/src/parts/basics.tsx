@@ -119,13 +119,15 @@ export function Chips({ labels }: { labels: Labels }) {
 /** Names with their values, one pair in a row. */
 export function Pairs({
   labels,
+  stacked,
   tools,
 }: {
   labels: Labels;
+  stacked?: boolean;
   tools?: (name: string, value: string) => ComponentChildren;
 }) {
   return (
-    <dl class="pairs">
+    <dl class={stacked ? 'pairs stacked' : 'pairs'}>
       {Object.entries(labels).map(([name, value]) => (
         <div key={name}>
           <dt>

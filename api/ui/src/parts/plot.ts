@@ -15,9 +15,11 @@ export interface Scene {
 
 const GRID = { stroke: 'rgba(133, 145, 161, 0.16)', width: 1 };
 const FONT = '11px system-ui, sans-serif';
-/** More series than these are drawn without areas and single points, which cost most of the time. */
-const FEW_SERIES = 8;
+/** More series than these get no areas, which would hide each other. */
+const FEW_SERIES = 3;
+/** More series than these get thin lines and no single points, which cost most of the time. */
 const MANY_SERIES = 100;
+const BYTE_STEPS = Array.from({ length: 60 }, (_, power) => 2 ** power);
 
 export const colorOf = (series: Series, index: number): string => series.color ?? colorAt(index);
 
@@ -70,28 +72,40 @@ export function optionsOf(
   unit: Unit,
   utc: boolean,
 ): Omit<uPlot.Options, 'width' | 'height'> {
+  const isBytes = unit === 'bytes' || unit === 'byteRate';
   const axis = { stroke: GREY, font: FONT, grid: GRID, ticks: { show: false } };
   const valueRange = (_: uPlot, least: number | null, most: number | null): uPlot.Range.MinMax => {
     const low = Math.min(0, least ?? 0, ...scene().extraValues);
     const high = Math.max(0, most ?? 0, ...scene().extraValues);
     return [low * 1.08, high === low ? 1 : high * 1.08];
   };
+  // A bar stands before its time, so the newest one would be cut at the end of the range.
+  const timeRange = (): uPlot.Range.MinMax => {
+    const { range, timesMs } = scene().frame;
+    return [range.startMs, shape === 'bars' ? (timesMs.at(-1) ?? range.endMs) : range.endMs];
+  };
   return {
     ms: 1,
     tzDate: utc ? (timeMs) => uPlot.tzDate(new Date(timeMs), 'Etc/UTC') : undefined,
-    padding: [8, 12, 0, 0],
+    padding: [8, 18, 0, 0],
     legend: { show: false },
     cursor: { y: false, points: { show: false }, drag: { x: true, y: false, setScale: false, dist: 8 } },
     series: seriesOptions(scene().frame, shape),
-    scales: { x: { range: () => [scene().frame.range.startMs, scene().frame.range.endMs] }, y: { range: valueRange } },
+    scales: { x: { range: timeRange }, y: { range: valueRange } },
     axes: [
       {
         ...axis,
         size: 26,
-        space: 70,
+        space: 60,
         values: (_, ticks, _axis, _space, stepMs) => ticks.map((tick) => timeLabel(tick, stepMs, utc)),
       },
-      { ...axis, size: 68, space: 28, values: (_, ticks) => ticks.map((tick) => inUnit(tick, unit)) },
+      {
+        ...axis,
+        size: isBytes ? 72 : 54,
+        space: 28,
+        ...(isBytes && { incrs: BYTE_STEPS }),
+        values: (_, ticks) => ticks.map((tick) => inUnit(tick, unit)),
+      },
     ],
   };
 }

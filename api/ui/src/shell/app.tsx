@@ -42,6 +42,11 @@ function Frame({ overview, contactError }: { overview: Overview; contactError?: 
   useEffect(() => {
     document.title = `${route?.title ?? 'No such page'} · Trine`;
   }, [route]);
+  // In a narrow window, the whole document scrolls, and so does the menu.
+  useEffect(() => {
+    document.querySelector('.menu [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
+    scrollTo(0, 0);
+  }, [shown.path]);
 
   return (
     <ViewContext.Provider value={view}>

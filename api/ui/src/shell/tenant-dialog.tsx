@@ -27,7 +27,11 @@ export function TenantDialog({ overview, onClose }: { overview: Overview; onClos
   const facts = (name: string) => {
     const tenant = known.get(name);
     const kinds = (['samples', 'lines', 'spans'] as const).filter((kind) => tenant?.[kind]);
-    return kinds.map((kind) => `${inUnit(tenant?.[kind] ?? 0, 'number')} ${kind}`).join(', ') || 'no data';
+    return (
+      kinds
+        .map((kind) => `${inUnit(tenant?.[kind] ?? 0, 'number')} ${tenant?.[kind] === 1 ? kind.slice(0, -1) : kind}`)
+        .join(', ') || 'no data'
+    );
   };
   return (
     <Dialog title="Tenants" onClose={onClose}>

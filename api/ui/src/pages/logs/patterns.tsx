@@ -3,7 +3,7 @@ import { patterns } from '../../api/logs';
 import { here } from '../../core/address';
 import { colorAt } from '../../core/colors';
 import { count } from '../../core/format';
-import { frameOf, total } from '../../core/frame';
+import { added, frameOf, grouped, total } from '../../core/frame';
 import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { quoted } from '../../core/quote';
@@ -24,7 +24,12 @@ async function loadPatterns(ask: Ask, selector: string) {
     labels: { level },
     points: samples.map(([timeS, lines]): [number, number] => [timeS * 1000, lines]),
   }));
-  const rows = frameOf(all, ask.range, stepMs).series.map((series) => ({ ...series, lines: total(series.values) }));
+  // The API has a row for each level, but the filter of a pattern finds the lines of all.
+  const { series, timesMs } = frameOf(all, ask.range, stepMs);
+  const rows = [...grouped(series, ({ name }) => name)].map(([name, levels]) => {
+    const values = added(levels, timesMs.length);
+    return { name, values, lines: total(values), levels: levels.map(({ labels }) => labels.level).join(', ') };
+  });
   return rows.sort((a, b) => b.lines - a.lines);
 }
 
@@ -55,11 +60,11 @@ export function Patterns({ query }: { query: string }) {
                 ),
               },
               {
-                name: 'Level',
+                name: 'Levels',
                 look: 'minor',
                 cell: (row) => (
                   <span class="nowrap">
-                    <Text value={row.labels.level ?? ''} max={20} />
+                    <Text value={row.levels} max={40} />
                   </span>
                 ),
               },

@@ -49,7 +49,7 @@ export function ClusterPage() {
                   key={zone}
                   class="zone"
                   aria-label={zone ? `Zone ${zone}` : 'No zone'}
-                  style={{ flexGrow: members.length }}
+                  style={{ '--nodes': members.length }}
                 >
                   <h3>
                     {zone ? (
@@ -96,7 +96,7 @@ export function ClusterPage() {
 function Summary({ cluster, nodes, shards }: { cluster?: Cluster; nodes: ClusterNode[]; shards: Shard[] }) {
   const up = nodes.filter((node) => !isDown(node, shards)).length;
   const led = cluster && cluster.shards_count - cluster.shards_without_leader.length;
-  const versions = [...new Set(nodes.map((node) => node.version).filter((version) => version))];
+  const versions = [...new Set(nodes.map((node) => node.version.split('+')[0]).filter((version) => version))];
   return (
     <div class="stats">
       <Stat name="Nodes up" tone={up === nodes.length ? 'good' : 'bad'}>

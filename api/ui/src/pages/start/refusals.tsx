@@ -1,14 +1,14 @@
 // Data that the cluster has refused, with the reasons.
 import type { TenantFacts } from '../../api/overview';
 import { nowMs } from '../../core/clock';
-import { count } from '../../core/format';
+import { counted } from '../../core/format';
 import { useView } from '../../core/view';
 import { Ago, Notice, Text } from '../../parts/basics';
 
 /** Refusals of other tenants show for this long, because a newcomer's first request goes to a tenant without data. */
 const RECENT_MS = 10 * 60_000;
 const TENANTS_MAX = 3;
-const FACTS: Record<string, string> = { metrics: 'samples', logs: 'lines', traces: 'spans' };
+const FACTS: Record<string, string> = { metrics: 'sample', logs: 'line', traces: 'span' };
 
 export function Refusals({ tenants }: { tenants: TenantFacts[] }) {
   const chosen = useView().tenant.split('|');
@@ -31,7 +31,7 @@ export function Refusals({ tenants }: { tenants: TenantFacts[] }) {
           {refused
             .map(
               ({ signal, reason, facts }) =>
-                `${count(facts)} ${FACTS[signal] ?? signal}: ${reason.replaceAll('_', ' ')}`,
+                `${counted(facts, FACTS[signal] ?? 'fact')}: ${reason.replaceAll('_', ' ')}`,
             )
             .join('; ')}
           {last && (

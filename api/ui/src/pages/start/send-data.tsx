@@ -61,6 +61,7 @@ export function SendData({ overview }: { overview: Overview }) {
       </Card>
       <Card title="Addresses">
         <Pairs
+          stacked
           labels={{
             'Grafana’s three data sources': base,
             'Remote write': `${base}/api/v1/write`,

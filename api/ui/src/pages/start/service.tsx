@@ -59,7 +59,9 @@ function ServiceView({ name }: { name: string }) {
   const condition = `${SERVICE} = ${quoted(name)}`;
   const figures = useLoad([name], (ask) => loadFigures(ask, condition));
   const lines = links.data && serviceLogsQuery(links.data, name);
-  const p95Ms = Math.floor((figures.data?.service.p95Seconds ?? 0) * 1000);
+  // The p95 is an estimate between two powers of two. Only the lower one surely has spans above it.
+  const p95Ns = Math.max(1, (figures.data?.service.p95Seconds ?? 0) * 1e9);
+  const slowMs = Math.floor(2 ** (Math.ceil(Math.log2(p95Ns)) - 1) / 1e6);
   return (
     <>
       <div class="heading">
@@ -102,7 +104,7 @@ function ServiceView({ name }: { name: string }) {
       {figures.data && (
         <div class="charts pair">
           <Traces title="Failed traces" query={`{ ${condition} && status = error }`} />
-          <Traces title="Slow traces" query={`{ ${figures.data.requests} && duration >= ${p95Ms}ms }`} />
+          <Traces title="Slow traces" query={`{ ${figures.data.requests} && duration >= ${slowMs}ms }`} />
         </div>
       )}
       <Notices tone="bad" texts={[links.error?.message]} />

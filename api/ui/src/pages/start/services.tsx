@@ -11,7 +11,7 @@ import { useLoad } from '../../core/load';
 import { stepMsOf } from '../../core/range';
 import { useView } from '../../core/view';
 import { SERVICE_NAME } from '../../model/links';
-import { type Service, type SpanFigures, servicesOf } from '../../model/services';
+import { FAILING_SHARE, type Service, type SpanFigures, servicesOf } from '../../model/services';
 import { SERVICE } from '../../model/traceql';
 import { Badge, Card, Notices, Text } from '../../parts/basics';
 import { Chart, Legend, Sparkline } from '../../parts/chart';
@@ -20,8 +20,6 @@ import { type Column, Table } from '../../parts/table';
 
 const POINTS = 60;
 const CURVES_MAX = 8;
-/** Share of errors from which a service counts as failing. */
-const FAILING_SHARE = 0.01;
 
 /** Loads the figures of the spans that a filter of TraceQL picks. */
 export async function loadSpanFigures(ask: Ask, filter: string): Promise<SpanFigures> {
@@ -46,7 +44,7 @@ function columnsOf(hrefOf: (service: string) => string): Column<Service>[] {
       name: 'Service',
       look: 'wide',
       cell: ({ name }) => (
-        <a class="strong" href={hrefOf(name)}>
+        <a class="strong name-cell" href={hrefOf(name)}>
           <Text value={name} max={80} />
         </a>
       ),
@@ -154,7 +152,7 @@ function Curves({ title, unit, grid, services, field }: CurvesProps) {
   }, [grid, services]);
   return (
     <Card title={title}>
-      <Chart frame={frame} label={title} unit={unit} height={150} shape={field === 'volumes' ? 'bars' : 'lines'} />
+      <Chart frame={frame} label={title} unit={unit} height={150} shape={field === 'rates' ? 'lines' : 'bars'} />
       <Legend frame={frame} />
     </Card>
   );

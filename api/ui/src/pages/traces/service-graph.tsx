@@ -1,20 +1,18 @@
 // Calls between services, as a picture and as a table.
 import { queryInstant } from '../../api/metrics';
 import { searchTraces, traceById } from '../../api/traces';
-import { count, counted, cut, inUnit, visible } from '../../core/format';
-import { total } from '../../core/frame';
+import { count, counted } from '../../core/format';
+
 import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
-import { useView } from '../../core/view';
-import { type Edge, edgesOfTraces, layOut, type Place } from '../../model/graph';
+import { type Edge, edgesOfTraces } from '../../model/graph';
 import { Card, Empty, Result, Text } from '../../parts/basics';
 import { Table } from '../../parts/table';
 import { ErrorShare } from '../start/services';
+import { Picture } from './graph-picture';
 
 const EDGES_DRAWN_MAX = 200;
 const SAMPLE_TRACES = 20;
-const BOX = { width: 150, height: 46, columnPx: 230, rowPx: 70, marginPx: 12 };
-const FAILING_SHARE = 0.01;
 
 /** Reads the metrics that the cluster makes from spans. If there are none, the latest traces give the edges. */
 async function loadEdges(ask: Ask): Promise<{ edges: Edge[]; sampled?: number }> {
@@ -78,68 +76,5 @@ export function ServiceGraph() {
         }}
       </Result>
     </Card>
-  );
-}
-
-function Picture({ edges }: { edges: Edge[] }) {
-  const { link } = useView();
-  const places = layOut(edges);
-  const reach = Math.max(...places.map((place) => place.row));
-  const pointOf = ({ column, row }: Place) => ({
-    x: BOX.marginPx + column * BOX.columnPx,
-    y: BOX.marginPx + (row + reach) * BOX.rowPx,
-  });
-  const points = new Map(places.map((place) => [place.name, pointOf(place)]));
-  const width = Math.max(...places.map((place) => pointOf(place).x)) + BOX.width + BOX.marginPx;
-  const height = 2 * reach * BOX.rowPx + BOX.height + 2 * BOX.marginPx;
-  const line = (edge: Edge) => {
-    const [from, to] = [points.get(edge.client), points.get(edge.server)];
-    if (!from || !to || from === to) return null;
-    const [x1, y1, x2, y2] = [from.x + BOX.width, from.y + BOX.height / 2, to.x - 7, to.y + BOX.height / 2];
-    const bend = Math.max(40, Math.abs(x2 - x1) / 2);
-    return (
-      <g
-        key={JSON.stringify([edge.client, edge.server])}
-        class={`edge ${edge.failed / edge.calls >= FAILING_SHARE ? 'failing' : ''}`}
-      >
-        <path
-          d={`M${x1} ${y1}C${x1 + bend} ${y1} ${x2 - bend} ${y2} ${x2} ${y2}`}
-          stroke-width={1 + (2 * edge.calls) / (edges[0]?.calls ?? 1)}
-        />
-        <polygon points={`${x2},${y2 - 4} ${x2 + 7},${y2} ${x2},${y2 + 4}`} />
-      </g>
-    );
-  };
-  const box = (place: Place) => {
-    const incoming = edges.filter((edge) => edge.server === place.name);
-    const calls = total(incoming.map((edge) => edge.calls));
-    const share = total(incoming.map((edge) => edge.failed)) / (calls || 1);
-    const { x, y } = pointOf(place);
-    return (
-      <a
-        key={place.name}
-        href={link('ui/service', { service: place.name })}
-        class={`node ${share >= FAILING_SHARE ? 'failing' : ''}`}
-      >
-        <title>{visible(cut(place.name, 300))}</title>
-        <rect x={x} y={y} width={BOX.width} height={BOX.height} rx="8" />
-        <text x={x + 10} y={y + 19}>
-          {visible(cut(place.name, 16))}
-        </text>
-        <text x={x + 10} y={y + 36} class="small">
-          {calls > 0 ? `${inUnit(Math.round(calls), 'number')} calls` : 'caller'}
-          {share > 0 && `, ${inUnit(share, 'share')} fail`}
-        </text>
-      </a>
-    );
-  };
-  return (
-    <div class="service-graph">
-      <svg width={width} height={height}>
-        <title>Calls between services</title>
-        {edges.map(line)}
-        {places.map(box)}
-      </svg>
-    </div>
   );
 }

@@ -25,8 +25,8 @@ export function TracePage() {
           <TraceView trace={trace} />
         ) : (
           <Notice tone="info">
-            No span of the trace <code>{id}</code> was found in this tenant. It may not have been sampled, or it has
-            expired.
+            No span of the trace <code>{id}</code> was found in this tenant. It may still be on its way, or it was not
+            sampled, or it has expired.
           </Notice>
         )
       }

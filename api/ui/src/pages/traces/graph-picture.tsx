@@ -1,0 +1,85 @@
+// The picture of the service graph.
+import { cut, inUnit, visible } from '../../core/format';
+import { total } from '../../core/frame';
+import { useView } from '../../core/view';
+import { type Edge, layOut, type Place } from '../../model/graph';
+import { FAILING_SHARE } from '../../model/services';
+
+interface Point {
+  x: number;
+  y: number;
+}
+
+const BOX = { width: 164, height: 46 };
+const COLUMN_PX = 234;
+const ROW_PX = 64;
+const MARGIN_PX = 44;
+const ARROW_PX = 7;
+
+export function Picture({ edges }: { edges: Edge[] }) {
+  const { places, routes } = layOut(edges);
+  const reach = Math.max(...places.map((place) => place.row));
+  const pointOf = ({ column, row }: Place): Point => ({
+    x: column * COLUMN_PX + 2,
+    y: (row + reach) * ROW_PX + ROW_PX / 2,
+  });
+  const width = Math.max(...places.map((place) => pointOf(place).x)) + BOX.width + MARGIN_PX;
+  const callsMost = Math.max(...edges.map((edge) => edge.calls));
+  return (
+    <div class="service-graph">
+      <svg width={width} height={(2 * reach + 1) * ROW_PX}>
+        <title>Calls between services</title>
+        {[...routes].map(([edge, route], index) => (
+          <Arrow key={index} edge={edge} points={route.map(pointOf)} weight={edge.calls / callsMost} />
+        ))}
+        {places.map(
+          (place) =>
+            place.name !== undefined && (
+              <Box
+                key={place.name}
+                name={place.name}
+                point={pointOf(place)}
+                incoming={edges.filter((edge) => edge.server === place.name)}
+              />
+            ),
+        )}
+      </svg>
+    </div>
+  );
+}
+
+/** Each point is the middle of the left side of a place. */
+function Arrow({ edge, points, weight }: { edge: Edge; points: Point[]; weight: number }) {
+  const curves = points.slice(1).map((to, index) => {
+    const from = points[index] ?? to;
+    const [startX, endX] = [from.x + BOX.width, to.x - ARROW_PX];
+    const bend = (COLUMN_PX - BOX.width) / 2;
+    return `${index === 0 ? 'M' : 'L'}${startX} ${from.y}C${startX + bend} ${from.y} ${endX - bend} ${to.y} ${endX} ${to.y}`;
+  });
+  const { x, y } = points.at(-1) ?? { x: 0, y: 0 };
+  return (
+    <g class={`edge ${edge.failed / edge.calls >= FAILING_SHARE ? 'failing' : ''}`}>
+      <path d={curves.join('')} stroke-width={1 + 2 * weight} />
+      <polygon points={`${x - ARROW_PX},${y - 4} ${x},${y} ${x - ARROW_PX},${y + 4}`} />
+    </g>
+  );
+}
+
+function Box({ name, point: { x, y }, incoming }: { name: string; point: Point; incoming: Edge[] }) {
+  const { link } = useView();
+  const calls = total(incoming.map((edge) => edge.calls));
+  const share = total(incoming.map((edge) => edge.failed)) / (calls || 1);
+  return (
+    <a href={link('ui/service', { service: name })} class={`node ${share >= FAILING_SHARE ? 'failing' : ''}`}>
+      <title>{visible(cut(name, 300))}</title>
+      <rect x={x} y={y - BOX.height / 2} width={BOX.width} height={BOX.height} rx="8" />
+      <text x={x + 10} y={y - 4}>
+        {cut(visible(name), 16)}
+      </text>
+      <text x={x + 10} y={y + 13} class="small">
+        {calls > 0 ? `${inUnit(Math.round(calls), 'number')} calls` : 'caller'}
+        {share > 0 && `, ${inUnit(share, 'share')} fail`}
+      </text>
+    </a>
+  );
+}

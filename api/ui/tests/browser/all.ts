@@ -1,0 +1,32 @@
+// All browser tests, one after the other. `.ci/browser` runs them.
+import { after, before, describe } from 'node:test';
+import { accessTests } from './access';
+import { badInputTests } from './bad-input';
+import { clusterTests } from './cluster';
+import { exploreTests } from './explore';
+import { firstMinuteTests } from './first-minute';
+import { logsTests } from './logs';
+import { operateTests } from './operate';
+import { closeBrowser } from './support/browser';
+import { openShop, type Shop } from './support/shop';
+import { tracesTests } from './traces';
+
+function demoTests(): void {
+  // The tests are declared before the node runs, so they get an object that is filled later.
+  const shop = {} as Shop;
+  before(async () => void Object.assign(shop, await openShop()));
+  after(() => shop.node.kill());
+  // The last ones restart the node and make it ask for tokens.
+  for (const declare of [exploreTests, logsTests, tracesTests, operateTests, badInputTests, accessTests]) declare(shop);
+}
+
+const SUITES: Record<string, () => void> = { 'first-minute': firstMinuteTests, demo: demoTests, cluster: clusterTests };
+
+describe('the web UI', () => {
+  after(closeBrowser);
+  for (const name of process.env.TRINE_SUITES?.match(/\S+/g) ?? Object.keys(SUITES)) {
+    const declare = SUITES[name];
+    if (!declare) throw new Error(`there is no suite ${name}; choose from ${Object.keys(SUITES).join(', ')}`);
+    describe(name, declare);
+  }
+});

@@ -1,0 +1,46 @@
+// A newcomer starts `trine dev` and opens its address.
+import assert from 'node:assert/strict';
+import { after, before, it } from 'node:test';
+import { button, card, link, looksRight, sees, seesCurve, visit } from './support/browser';
+import { nsAgo, post } from './support/data';
+import { devNode, type Node, run } from './support/nodes';
+import { addressOf } from './support/proxy';
+
+export function firstMinuteTests(): void {
+  let node: Node;
+  before(async () => {
+    node = await devNode(1).ready();
+  });
+  after(() => node.kill());
+
+  it('shows its own curves, then refused data, then the line of one copied command', async () => {
+    const base = addressOf(node);
+    await visit(base, async (page) => {
+      await page.goto('');
+      await sees(page, "These are the cluster's own figures.");
+      await seesCurve(card(page, 'Memory'));
+      await looksRight(page, 'first-minute');
+
+      const send = card(page, 'Send data');
+      await link(send, 'Prometheus').click();
+      await sees(send, `url: "${base}/api/v1/write"`);
+      await link(send, 'OpenTelemetry').click();
+      await sees(send, "OTEL_EXPORTER_OTLP_HEADERS='X-Scope-OrgID=default'");
+
+      const tomorrow = [{ stream: { app: 'early' }, values: [[String(nsAgo(-86_400_000)), 'too early']] }];
+      assert.equal((await post(node, 'default', 'loki/api/v1/push', { streams: tomorrow })).status, 400);
+      await sees(page, 'Data of the tenant default were refused.');
+      await sees(page, '1 line: too far in future');
+
+      await link(send, 'curl').click();
+      await button(send, 'Copy').click();
+      await button(send, 'Copied').waitFor();
+      await run('sh', ['-c', await page.evaluate(() => navigator.clipboard.readText())]);
+      await sees(page, 'First data have arrived in the tenant default.');
+      await sees(card(page, 'Latest lines'), 'My first line');
+      // This service has a line and no span.
+      await link(card(page, 'Services'), 'hello').waitFor();
+      await looksRight(page, 'first-line');
+    });
+  });
+}

@@ -1,0 +1,136 @@
+// Measures the speed marks and prints them as a table: `TRINE_MARKS=1 .ci/browser`. A missed mark does not fail.
+import type { Page } from 'playwright-core';
+import { nodeCard } from './cluster';
+import { address, card, closeBrowser, launched, sees, seesCurve, visit } from './support/browser';
+import { numbered, pushGauge, pushLargeTrace, pushLines } from './support/data';
+import { devNode, type Node, startCluster, startNode, until } from './support/nodes';
+
+const RUNS = 5;
+const TRACE_ID = 'a7'.repeat(16);
+
+const report = (what: string, figure: string, mark: string) => console.log(`| ${what} | ${figure} | ${mark} |`);
+const inSeconds = (ms: number) => `${(ms / 1000).toFixed(2)} s`;
+
+async function firstCurve(): Promise<void> {
+  await launched();
+  const startMs = performance.now();
+  const node = devNode(3);
+  await until('the port', () => fetch(`${node.url}/ready`));
+  await visit(
+    node.url,
+    async (page) => {
+      await page.goto('');
+      await seesCurve(card(page, 'Memory'));
+      report(
+        '`trine dev` in an empty folder, until the browser shows a curve',
+        inSeconds(performance.now() - startMs),
+        '10 s',
+      );
+    },
+    { failures: /status of 503/ },
+  );
+  await node.kill();
+}
+
+async function firstLoad(node: Node, what: string, path: string, selector: string): Promise<void> {
+  await visit(node.url, async (page) => {
+    await page.goto(path);
+    await page.locator(selector).first().waitFor();
+    const bytes = await page.evaluate(() => {
+      const entries = ['navigation', 'resource'].flatMap(
+        (type) => performance.getEntriesByType(type) as PerformanceResourceTiming[],
+      );
+      return entries
+        .filter((entry) => entry.initiatorType !== 'fetch')
+        .reduce((sum, entry) => sum + entry.encodedBodySize, 0);
+    });
+    report(`first load of ${what}, compressed`, `${Math.round(bytes / 1000)} KB`, '400 KB');
+  });
+}
+
+/** Returns the time from the start of the navigation until the frame after the element has appeared. */
+async function drawnMs(page: Page, path: string, selector: string): Promise<number> {
+  await page.goto(path, { waitUntil: 'commit' });
+  return page.evaluate(async (wanted) => {
+    while (!document.querySelector(wanted)) await new Promise(requestAnimationFrame);
+    await new Promise(requestAnimationFrame);
+    await new Promise((resolve) => setTimeout(resolve));
+    return performance.now();
+  }, selector);
+}
+
+/** Scrolls from the top to the end in 120 frames, and returns the longest time between two of them. */
+function longestPauseMs(page: Page, selector: string): Promise<number> {
+  return page.locator(selector).evaluate(async (box) => {
+    let longestMs = 0;
+    for (let frame = 0; frame <= 120; frame += 1) {
+      const beforeMs = performance.now();
+      box.scrollTop = (frame / 120) * (box.scrollHeight - box.clientHeight);
+      await new Promise(requestAnimationFrame);
+      longestMs = Math.max(longestMs, performance.now() - beforeMs);
+    }
+    return longestMs;
+  });
+}
+
+async function largeAnswers(): Promise<void> {
+  const node = await startNode([]);
+  const lines = numbered(
+    'level=info msg="request done" method=GET path=/api/cart status=200 duration=12ms request',
+    5000,
+  );
+  await pushLines(node, 'default', { app: 'large' }, lines);
+  await pushLargeTrace(node, 'default', TRACE_ID, 10_000);
+  await pushGauge(
+    node,
+    'default',
+    'queue_length',
+    numbered('queue', 1000).map((queue) => ({ queue })),
+    31,
+  );
+  await firstLoad(node, 'home', '', '.card');
+  await firstLoad(node, 'a page with the editor', 'graph', '.cm-content');
+  const cases = [
+    ['5,000 lines', 'ui/logs?limit=5000', '[aria-setsize="5000"]', '.virtual'],
+    ['a trace of 10,000 spans', `ui/trace/${TRACE_ID}`, '[aria-setsize="10000"]', '.virtual'],
+    [
+      '1,000 series',
+      address('graph', { 'g0.expr': 'queue_length' }),
+      '[aria-label="Graph: 1,000 series"] canvas',
+      'main',
+    ],
+  ] as const;
+  for (const [what, path, drawn, scrolled] of cases) {
+    await visit(node.url, async (page) => {
+      const timesMs: number[] = [];
+      for (let run = 0; run < RUNS; run += 1) timesMs.push(await drawnMs(page, path, drawn));
+      report(`${what} drawn, median of ${RUNS} loads`, inSeconds(timesMs.sort((a, b) => a - b)[RUNS >> 1] ?? 0), '1 s');
+      report(`${what}, longest pause while scrolling`, inSeconds(await longestPauseMs(page, scrolled)), '0.2 s');
+    });
+  }
+  await node.kill();
+}
+
+async function killedNode(): Promise<void> {
+  const nodes = await startCluster(4, () => []);
+  const [first, , , last] = nodes as [Node, Node, Node, Node];
+  await visit(
+    first.url,
+    async (page) => {
+      await page.goto('ui/cluster');
+      await sees(nodeCard(page, last), /^ready$/);
+      const startMs = performance.now();
+      await last.kill();
+      await sees(nodeCard(page, last), /^(down|no answer)$/);
+      report('a killed node on the map', inSeconds(performance.now() - startMs), '5 s');
+    },
+    { failures: /status of 503/ },
+  );
+  await Promise.all(nodes.map((node) => node.kill()));
+}
+
+console.log('| case | measured | mark |\n|---|---:|---:|');
+await firstCurve();
+await largeAnswers();
+await killedNode();
+await closeBrowser();

@@ -1,0 +1,77 @@
+// The operators' pages that need only one node.
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { button, card, link, looksRight, parameter, sees, visit } from './support/browser';
+import { numbered, pushGauge, pushLines } from './support/data';
+import { ALERT_EXPRESSION, type Shop } from './support/shop';
+
+export function operateTests(shop: Shop): void {
+  it('shows alerts, rules and targets with their last errors', () =>
+    visit(shop.base, async (page) => {
+      await page.goto('alerts');
+      await sees(card(page, 'Alert TargetDown'), /127\.0\.0\.1:\d+ is <b>down<\/b>/);
+      await sees(card(page, 'Alert NeverFires'), 'inactive');
+      await looksRight(page, 'alerts');
+
+      await page.goto('rules');
+      await sees(page.getByRole('row').filter({ hasText: 'shop:clash' }), 'same labelset');
+      await looksRight(page, 'rules');
+      await link(page, ALERT_EXPRESSION).click();
+      assert.equal(parameter(page, 'g0.expr'), ALERT_EXPRESSION);
+
+      await page.goto('targets');
+      const job = card(page, 'Job shop');
+      await sees(job, '1 of 2 up');
+      const [down = '', up = ''] = await job.locator('tbody tr').allInnerTexts();
+      assert.match(down, /^down\b.*refused.*node-1/is);
+      assert.match(up, /^up\b.*node-1\s+1\s+[\d.]+ .?s/s);
+      await looksRight(page, 'targets');
+      await page.getByLabel('State').selectOption('dropped');
+      await sees(job, '1 dropped');
+      await sees(job, /relabel|rule/);
+      await looksRight(page, 'targets-dropped');
+    }));
+
+  it('finds the label with too many values, and tries its demotion', async () => {
+    const series = numbered('user', 400).map((user, index) => ({ user_id: user, region: `region-${index % 2}` }));
+    await pushGauge(shop.node, 'crowded', 'cart_items', series);
+    await visit(shop.base, async (page) => {
+      await page.goto('ui/cardinality?tenant=crowded');
+      await sees(page, 'The label user_id of cart_items has the most values: 400');
+      await looksRight(page, 'cardinality');
+      await link(page, 'Try its demotion').click();
+      await sees(page.getByRole('dialog'), /^Series now400$/);
+      await sees(page.getByRole('dialog'), /^Series after2$/);
+      assert.deepEqual(await shop.node.admin('demotions'), { demotions: [] });
+      await looksRight(page, 'demotion');
+      await button(page, /^Demote/).click();
+      await button(page, 'Yes').click();
+      await sees(card(page, 'Demoted labels'), 'crowded · cart_items · user_id');
+    });
+  });
+
+  it('shows the ledger with a recount, and changes a limit', async () => {
+    await pushLines(shop.node, 'counted', { app: 'counted' }, numbered('line', 37));
+    await visit(
+      shop.base,
+      async (page) => {
+        await page.goto('ui/ledger');
+        await card(page, 'At the nodes').getByRole('row', { name: 'counted logs 37 37 0 0 0' }).waitFor();
+        await button(page, 'Count again').click();
+        await sees(page, 'The books balance');
+        await looksRight(page, 'ledger');
+
+        await page.goto('ui/limits?tenant=counted');
+        await button(page, 'Change logs.max_global_streams_per_user').click();
+        await page.getByLabel('Value', { exact: true }).fill('many');
+        await button(page, 'Save').click();
+        await sees(page.getByRole('dialog').getByRole('alert'), 'many');
+        await page.getByLabel('Value', { exact: true }).fill('250');
+        await button(page, 'Save').click();
+        await page.getByRole('row', { name: /^logs.max_global_streams_per_user own value 250/ }).waitFor();
+        await looksRight(page, 'limits');
+      },
+      { failures: /status of 400/ },
+    );
+  });
+}

@@ -1,0 +1,86 @@
+// The pages of traces.
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { address, button, card, link, looksRight, parameter, rows, sees, seesCurve, visit } from './support/browser';
+import { nsAgo, pushGauge, pushLargeTrace, pushLines, pushTrace } from './support/data';
+import { until } from './support/nodes';
+import type { Shop } from './support/shop';
+
+export function tracesTests(shop: Shop): void {
+  it('finds traces by form and by TraceQL, and draws the service graph', () =>
+    visit(shop.base, async (page) => {
+      const found = card(page, 'Traces').locator('tbody tr');
+      await page.goto('ui/traces?tenant=demo');
+      await page.getByLabel('Service').selectOption('payment');
+      await page.getByLabel('Status').selectOption('error');
+      await page.getByLabel('At least').fill('100ms');
+      await button(page, 'Search').click();
+      await until('only failed traces', async () => {
+        const texts = await found.allInnerTexts();
+        return texts.length > 0 && texts.every((text) => /\d errors?/.test(text));
+      });
+      await looksRight(page, 'traces');
+      await link(page, 'TraceQL').click();
+      await sees(
+        page.getByLabel('TraceQL query'),
+        '{ resource.service.name = "payment" && status = error && duration >= 100ms }',
+      );
+      await found.first().waitFor();
+
+      await page.getByLabel('TraceQL query').fill('{ status = error } | rate() by (resource.service.name)');
+      await button(page, 'Run').click();
+      await seesCurve(page);
+
+      await link(page, 'Service graph').click();
+      await page
+        .getByRole('row', { name: /^frontend \w+/ })
+        .first()
+        .waitFor();
+      await looksRight(page, 'service-graph');
+      await page.locator('.service-graph a', { hasText: 'frontend' }).click();
+      await card(page, 'Rate').waitFor();
+      assert.equal(parameter(page, 'service'), 'frontend');
+    }));
+
+  it('draws a trace of 10,000 spans, folds it and finds spans in it', async () => {
+    const id = 'b1'.repeat(16);
+    await pushLargeTrace(shop.node, 'large', id, 10_000);
+    await visit(shop.base, async (page) => {
+      await page.goto(`ui/trace/${id}?tenant=large`);
+      await sees(page, '10,000 spans');
+      assert.ok((await rows(page, 'Spans').count()) < 100);
+      await page.getByRole('listbox').press('End');
+      await page.locator('[aria-posinset="10000"][aria-selected=true]').waitFor();
+      await page.keyboard.press('Home');
+      await page.locator('[aria-posinset="1"][aria-selected=true]').waitFor();
+      await page.keyboard.press('ArrowLeft');
+      await until('one row', async () => (await rows(page, 'Spans').count()) === 1);
+      await page.getByLabel('Find spans').fill('step 7');
+      await page.locator('[aria-setsize="500"]').first().waitFor();
+    });
+  });
+
+  it("links a span, pod logs with Promtail's labels and the id in their text, and the pod's metrics", async () => {
+    const id = 'c2'.repeat(16);
+    const resource = { 'service.name': 'mail', 'k8s.pod.name': 'mail-0', 'k8s.namespace.name': 'office' };
+    await pushTrace(shop.node, 'pods', id, resource, [{ id: 1, name: 'send', startMs: 0, endMs: 80 }]);
+    const stream = (pod: string) => ({ job: 'office/mail', pod, namespace: 'office' });
+    await pushLines(shop.node, 'pods', stream('mail-0'), [`sent traceID=${id}`, 'queue is empty'], nsAgo(20_000));
+    await pushLines(shop.node, 'pods', stream('mail-1'), ['another pod'], nsAgo(20_000));
+    await pushGauge(shop.node, 'pods', 'queue_length', [stream('mail-0')], 3);
+    await visit(shop.base, async (page) => {
+      const lines = () => rows(page, 'Lines').locator('.text').allInnerTexts();
+      await page.goto(address(`ui/trace/${id}`, { tenant: 'pods', span: '0000000000000001' }));
+      await link(page, 'Lines of the trace').click();
+      await rows(page, 'Lines').click();
+      assert.deepEqual(await lines(), [`sent traceID=${id}`]);
+      await link(page, 'Trace').click();
+      await rows(page, 'Spans').click();
+      await link(page, 'Lines of the pod').click();
+      await rows(page, 'Lines').first().click();
+      assert.deepEqual(await lines(), [`sent traceID=${id}`, 'queue is empty']);
+      await link(page, 'Metrics of the service').click();
+      await seesCurve(card(page, 'queue_length'));
+    });
+  });
+}

@@ -1,0 +1,109 @@
+// Figures of services, the service graph, and the first tenant.
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import type { Overview } from '../../src/api/overview';
+import { frameOf, type Points } from '../../src/core/frame';
+import { firstTenant } from '../../src/core/tenants';
+import { layOut } from '../../src/model/graph';
+import { servicesOf } from '../../src/model/services';
+
+const RANGE = { startMs: 10_000, endMs: 30_000 };
+const constant = (labels: Record<string, string>, value: number): Points => ({
+  name: '',
+  labels,
+  points: [
+    [20_000, value],
+    [30_000, value],
+  ],
+});
+
+it('puts points on a grid, with gaps for those that are not finite', () => {
+  const points: Points['points'] = [
+    [10_000, 1],
+    [20_001, Number.NaN],
+    [29_999, 3],
+    [90_000, 4],
+  ];
+  const { timesMs, series } = frameOf([{ name: 'a', labels: {}, points }], RANGE, 10_000);
+  assert.deepEqual(
+    [timesMs, series[0]?.values],
+    [
+      [10_000, 20_000, 30_000],
+      [1, null, 3],
+    ],
+  );
+});
+
+it("counts a service's server spans as its requests, and lists services that have only lines", () => {
+  const labels = (service: string, kind: string, status = 'unset') => ({
+    'resource.service.name': service,
+    kind,
+    status,
+  });
+  const all = [
+    constant(labels('web', 'server'), 3),
+    constant(labels('web', 'server', 'error'), 1),
+    constant(labels('web', 'client'), 50),
+    constant(labels('cron', 'internal'), 2),
+  ];
+  const p95 = [
+    { labels: labels('web', 'client'), value: 9 },
+    { labels: labels('web', 'server'), value: 0.5 },
+  ];
+  const volume = frameOf([constant({ job: 'shop/web' }, 10), constant({ job: 'shop/db' }, 7)], RANGE, 10_000);
+  const services = servicesOf({ rates: frameOf(all, RANGE, 10_000), stepMs: 10_000, p95 }, volume, {
+    label: 'job',
+    prefixed: true,
+    stream: true,
+  });
+  assert.deepEqual(
+    services.map((one) => [one.name, one.perSecond, one.errorShare, one.p95Seconds, one.logBytes]),
+    [
+      ['web', 4, 0.25, 0.5, 20],
+      ['cron', 2, 0, undefined, undefined],
+      ['db', undefined, undefined, undefined, 14],
+    ],
+  );
+});
+
+it('puts callees right of their callers, keeps room for long edges, and ends in spite of circles', () => {
+  const edges = ['ab', 'bc', 'ac', 'cb', 'cc'].map(([client = '', server = '']) => ({
+    client,
+    server,
+    calls: 1,
+    failed: 0,
+  }));
+  const { places } = layOut(edges);
+  assert.deepEqual(
+    places.map(({ name, column }) => `${name ?? '-'}${column}`),
+    ['a0', 'b1', '-1', 'c2'],
+  );
+  assert.equal(new Set(places.map(({ column, row }) => `${column} ${row}`)).size, places.length);
+});
+
+it("opens the user's data before the demo, and the demo before the cluster's own figures", () => {
+  const first = (withData: string[]) => {
+    const tenant = (name: string, lines: number) => ({
+      name,
+      samples: 0,
+      lines,
+      spans: 0,
+      refused: [],
+      last_refusal: null,
+    });
+    const overview: Overview = {
+      version: '',
+      now_ms: 0,
+      ready: true,
+      troubles: [],
+      require_tenant: false,
+      own_tenant: 'trine',
+      default_tenant: 'default',
+      access: { required: false, token: null, admin: true, all_tenants: true, read: true },
+      tenants: [tenant('empty', 0), ...withData.map((name) => tenant(name, 1))],
+    };
+    return firstTenant(overview);
+  };
+  const cases = [[], ['trine'], ['trine', 'demo'], ['demo', 'team'], ['a', 'default']];
+  assert.deepEqual(cases.map(first), ['default', 'trine', 'demo', 'team', 'default']);
+});
