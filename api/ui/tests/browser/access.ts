@@ -1,12 +1,27 @@
 // Tokens: made on the page, and then required by the cluster.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import type { Token } from '../../src/api/admin';
 import { button, card, link, looksRight, rows, sees, visit } from './support/browser';
 import { pushLines } from './support/data';
 import { until } from './support/nodes';
 import type { Shop } from './support/shop';
 
 export function accessTests(shop: Shop): void {
+  it('rotates and revokes a token', async () => {
+    await shop.node.admin('tokens', { name: 'agent', scopes: ['write'], tenants: ['*'] });
+    await visit(shop.base, async (page) => {
+      await page.goto('ui/tokens');
+      await button(page, 'Rotate').click();
+      await button(page, 'Yes').click();
+      await sees(page, 'Copy the value of the token agent now.');
+      await until('two values', async () => (await shop.node.admin<Token[]>('tokens'))[0]?.values.length === 2);
+      await button(page, 'Revoke').click();
+      await button(page, 'Yes').click();
+      await sees(page, 'The cluster has no tokens.');
+    });
+  });
+
   it("asks for a token, and shows only the token's tenants", async () => {
     for (const tenant of ['mine', 'foreign'])
       await pushLines(shop.node, tenant, { app: tenant }, [`line of ${tenant}`]);

@@ -45,7 +45,7 @@ export function exploreTests(shop: Shop): void {
       await looksRight(page, 'line');
 
       await link(line, 'Metrics of the pod').click();
-      await seesCurve(card(page, 'container_memory_working_set_bytes'));
+      await seesCurve(card(page, 'container_memory_working_set_bytes'), 100);
       assert.equal(parameter(page, 'pod'), pod);
       await looksRight(page, 'pod');
     }));
@@ -94,6 +94,22 @@ export function exploreTests(shop: Shop): void {
       },
       { failures: /status of 400/ },
     ));
+
+  it('shows several queries of one address, stacked or as a table, and one series alone', () =>
+    visit(shop.base, async (page) => {
+      const memory = 'sum by (job) (container_memory_working_set_bytes)';
+      await page.goto(
+        address('graph', { tenant: 'demo', 'g0.expr': memory, 'g0.stacked': '1', 'g1.expr': '6 * 7', 'g1.tab': '1' }),
+      );
+      await seesCurve(card(page, 'Query 1'), 100);
+      assert.ok(await card(page, 'Query 1').getByLabel('Stacked').isChecked());
+      await card(page, 'Query 2').getByRole('cell', { name: '42' }).waitFor();
+      await looksRight(page, 'stacked');
+      await link(page, '{job="payment"}').click();
+      await page.getByRole('figure', { name: 'Graph: 1 series' }).waitFor();
+      await link(page, 'Remove').click();
+      await card(page, 'Query 2').waitFor({ state: 'detached' });
+    }));
 
   it('leads from an exemplar to its trace', () =>
     visit(shop.base, async (page) => {
@@ -179,7 +195,10 @@ export function exploreTests(shop: Shop): void {
   });
 
   it('queries several tenants at once', async () => {
-    for (const tenant of ['team-a', 'team-b']) await pushGauge(shop.node, tenant, 'queue_length', [{ queue: 'mail' }]);
+    for (const tenant of ['team-a', 'team-b']) {
+      await pushGauge(shop.node, tenant, 'queue_length', [{ queue: 'mail' }]);
+      await pushLines(shop.node, tenant, { app: `app-of-${tenant}` }, [`line of ${tenant}`]);
+    }
     await visit(shop.base, async (page) => {
       await page.goto(address('graph', { tenant: 'team-a', 'g0.expr': 'queue_length', 'g0.tab': 'table' }));
       await button(page, 'Tenant team-a').click();
@@ -188,6 +207,18 @@ export function exploreTests(shop: Shop): void {
       await page.keyboard.press('Escape');
       await sees(page, '__tenant_id__="team-a"');
       await sees(page, '__tenant_id__="team-b"');
+
+      await link(page, 'Home').click();
+      for (const name of ['app-of-team-a', 'app-of-team-b']) await link(card(page, 'Services'), name).waitFor();
+      await link(page, 'Logs').click();
+      await rows(page, 'Lines').filter({ hasText: 'line of team-a' }).click();
+      await link(page, 'Lines around').click();
+      await sees(rows(page, 'Lines of the stream'), 'line of team-a');
+      await page.keyboard.press('Escape');
+      await link(page, 'Live tail').click();
+      await sees(page, 'Connected');
+      await sees(rows(page, 'Lines'), 'line of team-a');
+      await sees(rows(page, 'Lines'), 'line of team-b');
     });
   });
 }

@@ -18,7 +18,7 @@ export function firstMinuteTests(): void {
     await visit(base, async (page) => {
       await page.goto('');
       await sees(page, "These are the cluster's own figures.");
-      await seesCurve(card(page, 'Memory'));
+      await seesCurve(card(page, 'Memory'), 100);
       await looksRight(page, 'first-minute');
 
       const send = card(page, 'Send data');

@@ -34,6 +34,20 @@ export function logsTests(shop: Shop): void {
       assert.match(parameter(page, 'q') ?? '', /^\{service_name="payment"\} \|> "/);
     }));
 
+  it('completes LogQL, and draws a metric query', () =>
+    visit(shop.base, async (page) => {
+      await page.goto('ui/logs?tenant=demo&limit=100');
+      const editor = page.getByLabel('LogQL query');
+      await editor.fill('');
+      await editor.pressSequentially('rate({service_name="pay');
+      await page.locator('.cm-tooltip-autocomplete').getByRole('option', { name: 'payment' }).click();
+      await sees(editor, 'rate({service_name="payment"})');
+      await editor.fill('sum by (service_name) (rate({service_name="payment"}[1m]))');
+      await editor.press('Enter');
+      await link(page, '{service_name="payment"}').waitFor();
+      await seesCurve(page, 100);
+    }));
+
   it('scrolls through 5,000 lines, shows the lines around one, and downloads them with all digits', async () => {
     const firstNs = nsAgo(60_000) + 123_456n;
     await pushLines(shop.node, 'long', { app: 'long' }, numbered('line', 5000), firstNs);

@@ -20,7 +20,7 @@ async function firstCurve(): Promise<void> {
     node.url,
     async (page) => {
       await page.goto('');
-      await seesCurve(card(page, 'Memory'));
+      await seesCurve(card(page, 'Memory'), 100);
       report(
         '`trine dev` in an empty folder, until the browser shows a curve',
         inSeconds(performance.now() - startMs),

@@ -1,8 +1,10 @@
 // The operators' pages that need only one node.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { button, card, link, looksRight, parameter, sees, visit } from './support/browser';
+import type { Demotion } from '../../src/api/admin';
+import { button, card, link, looksRight, sees, visit } from './support/browser';
 import { numbered, pushGauge, pushLines } from './support/data';
+import { until } from './support/nodes';
 import { ALERT_EXPRESSION, type Shop } from './support/shop';
 
 export function operateTests(shop: Shop): void {
@@ -17,7 +19,7 @@ export function operateTests(shop: Shop): void {
       await sees(page.getByRole('row').filter({ hasText: 'shop:clash' }), 'same labelset');
       await looksRight(page, 'rules');
       await link(page, ALERT_EXPRESSION).click();
-      assert.equal(parameter(page, 'g0.expr'), ALERT_EXPRESSION);
+      await sees(page.getByLabel('PromQL query'), ALERT_EXPRESSION);
 
       await page.goto('targets');
       const job = card(page, 'Job shop');
@@ -47,6 +49,12 @@ export function operateTests(shop: Shop): void {
       await button(page, /^Demote/).click();
       await button(page, 'Yes').click();
       await sees(card(page, 'Demoted labels'), 'crowded · cart_items · user_id');
+      await button(page, 'Restore').click();
+      await button(page, 'Yes').click();
+      await until('the end of the demotion', async () => {
+        const { demotions } = await shop.node.admin<{ demotions: Demotion[] }>('demotions');
+        return demotions.every(({ until_unix_ms: untilMs }) => untilMs !== null);
+      });
     });
   });
 

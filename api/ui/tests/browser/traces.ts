@@ -42,6 +42,22 @@ export function tracesTests(shop: Shop): void {
       assert.equal(parameter(page, 'service'), 'frontend');
     }));
 
+  it('draws the service graph from traces that are too old for metrics, and opens a trace by its id', async () => {
+    const id = 'a9'.repeat(16);
+    const span = { name: 'call', startMs: -600_000, endMs: -599_000 };
+    await pushTrace(shop.node, 'old', id, { 'service.name': 'caller' }, [{ ...span, id: 1 }]);
+    await pushTrace(shop.node, 'old', id, { 'service.name': 'callee' }, [{ ...span, id: 2, parent: 1 }]);
+    await visit(shop.base, async (page) => {
+      await page.goto('ui/traces?tenant=old&tab=graph');
+      await sees(page, 'the graph shows the latest 1 trace');
+      await page.getByRole('row', { name: 'caller callee 1 0 %' }).waitFor();
+      await link(page, 'TraceQL').click();
+      await page.getByLabel('TraceQL query').fill(id);
+      await button(page, 'Run').click();
+      await sees(page, '2 services');
+    });
+  });
+
   it('draws a trace of 10,000 spans, folds it and finds spans in it', async () => {
     const id = 'b1'.repeat(16);
     await pushLargeTrace(shop.node, 'large', id, 10_000);

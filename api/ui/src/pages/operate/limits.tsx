@@ -76,7 +76,7 @@ function TenantLimits({ tenant }: { tenant: string }) {
                 look: 'wide',
                 cell: (limit) => (
                   <>
-                    <code>{limit.name}</code> {limit.tenant !== null && <Badge tone="info">own value</Badge>}
+                    {limit.name} {limit.tenant !== null && <Badge tone="info">own value</Badge>}
                   </>
                 ),
               },
@@ -84,8 +84,8 @@ function TenantLimits({ tenant }: { tenant: string }) {
                 name: 'Value',
                 look: 'number',
                 cell: ({ value }) => (
-                  <span class={value === 'off' ? 'dim' : 'strong'}>
-                    <Text value={value} max={40} />
+                  <span class={value === 'off' ? 'dim' : 'strong limit'}>
+                    <Text value={value} max={1000} />
                   </span>
                 ),
               },

@@ -9,7 +9,7 @@ import { Card, Empty, Result } from '../../parts/basics';
 import { Chart, Legend } from '../../parts/chart';
 
 const POINTS = 300;
-const LENGTH_MS_LEAST = 10_000;
+const LENGTH_MS_LEAST = 1000;
 const FIGURES: [title: string, unit: Unit, query: (window: string) => string][] = [
   ['Memory', 'bytes', () => 'sum by (instance) (trine_node_memory_bytes)'],
   ['Requests', 'rate', (window) => `sum by (instance) (rate(trine_api_requests_total[${window}]))`],

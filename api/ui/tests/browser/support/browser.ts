@@ -97,17 +97,19 @@ export const parameter = (page: Page, name: string): string | null => new URL(pa
 export const address = (path: string, params: Record<string, string>): string =>
   `${path}?${new URLSearchParams(params)}`;
 
-/** Waits until a chart in this place has painted something in colour. Its axes and its grid are grey. */
-export async function seesCurve(place: Page | Locator): Promise<void> {
-  const hasColor = (canvas: HTMLCanvasElement) => {
+/** Waits until a chart in this place has colour in so many columns of pixels. Its axes and its grid are grey. */
+export async function seesCurve(place: Page | Locator, columnsLeast = 1): Promise<void> {
+  const coloredColumns = (canvas: HTMLCanvasElement) => {
     const pixels = canvas.getContext('2d')?.getImageData(0, 0, canvas.width, canvas.height).data ?? [];
+    const columns = new Set<number>();
     for (let index = 0; index < pixels.length; index += 4) {
-      const [red = 0, green = 0, blue = 0, alpha = 0] = pixels.slice(index, index + 4);
-      if (alpha > 100 && Math.max(red, green, blue) - Math.min(red, green, blue) > 80) return true;
+      if ((pixels[index + 3] ?? 0) < 100) continue;
+      const channels = pixels.slice(index, index + 3);
+      if (Math.max(...channels) - Math.min(...channels) > 80) columns.add((index / 4) % canvas.width);
     }
-    return false;
+    return columns.size;
   };
-  await until('a curve', () => place.locator('canvas').first().evaluate(hasColor));
+  await until('a curve', async () => (await place.locator('canvas').first().evaluate(coloredColumns)) >= columnsLeast);
 }
 
 async function assertFits(page: Page): Promise<void> {

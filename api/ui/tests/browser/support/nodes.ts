@@ -75,6 +75,8 @@ export class Node {
     const child = spawn(BINARY, this.args, { cwd: this.folder, stdio: ['ignore', log, log], detached: true });
     child.on('exit', () => running.delete(child));
     running.add(child);
+    // A node that a failed test has left behind must not keep the process alive.
+    child.unref();
     this.child = child;
     return this;
   }
@@ -88,6 +90,7 @@ export class Node {
 
   async kill(): Promise<void> {
     if (!this.child || !running.has(this.child)) return;
+    this.child.ref();
     killGroup(this.child);
     await once(this.child, 'exit');
   }
