@@ -38,6 +38,12 @@ function requestKind(series: Series[]): string {
   return ['server', 'consumer'].find((kind) => kinds.includes(kind)) ?? kinds[0] ?? '';
 }
 
+/** Leaves out a last step that is not over, because it would look like a drop. It stays if it has the only requests. */
+function finished(rates: (number | null)[], { timesMs, range }: Frame): (number | null)[] {
+  const before = rates.slice(0, -1);
+  return (timesMs.at(-1) ?? 0) > range.endMs && total(before) > 0 ? [...before, null] : rates;
+}
+
 function ofSpans(name: string, series: Series[], { rates: frame, stepMs, p95 }: SpanFigures): Service {
   const kind = requestKind(series);
   const requests = series.filter(({ labels }) => labels.kind === kind);
@@ -50,7 +56,7 @@ function ofSpans(name: string, series: Series[], { rates: frame, stepMs, p95 }: 
   return {
     name,
     kind,
-    rates,
+    rates: finished(rates, frame),
     errorRates,
     perSecond: (total(rates) * stepMs) / (frame.range.endMs - frame.range.startMs),
     errorShare: total(errorRates) / (total(rates) || 1),

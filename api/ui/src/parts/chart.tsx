@@ -170,7 +170,9 @@ export function Legend({ frame }: { frame: Frame }) {
 }
 
 /** A small curve without axes. */
-export function Sparkline({ values = [], color }: { values?: (number | null)[]; color: string }) {
+export function Sparkline({ values: all = [], color }: { values?: (number | null)[]; color: string }) {
+  // The last step may not be over yet.
+  const values = all.at(-1) === null ? all.slice(0, -1) : all;
   const most = Math.max(0, ...values.map((value) => value ?? 0));
   if (most === 0) return <span class="sparkline" />;
   const points = values.map((value, index) => `${index},${(19 - (18 * (value ?? 0)) / most).toFixed(1)}`).join(' ');

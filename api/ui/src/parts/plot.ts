@@ -63,7 +63,7 @@ function timeLabel(timeMs: number, stepMs: number, utc: boolean): string {
   const text = preciseTime(timeMs, utc);
   if (stepMs >= 28 * 86_400_000) return text.slice(0, 7);
   if (stepMs >= 86_400_000 || (stepMs >= 3_600_000 && text.slice(11, 16) === '00:00')) return text.slice(5, 10);
-  return stepMs < 1000 ? text.slice(17) : text.slice(11, stepMs < 60_000 ? 19 : 16);
+  return stepMs < 1000 ? text.slice(14, 21) : text.slice(11, stepMs < 60_000 ? 19 : 16);
 }
 
 export function optionsOf(

@@ -44,13 +44,15 @@ async function spread(node: Node): Promise<void> {
   await until('its end', async () => (await node.admin<Operation>(`operations/${id}`)).state === 'done');
 }
 
+/** Flips a byte in a block of one of the node's replicas. The files of a replica that has moved away may still be there. */
 async function damageBlock(node: Node): Promise<void> {
-  type Blocks = { shards: { windows: { blocks: { file: string }[] }[] }[] };
-  const { shards } = await node.admin<Blocks>('blocks');
-  const names = shards.flatMap((shard) => shard.windows.flatMap((window) => window.blocks.map((block) => block.file)));
-  const path = await until('a block on disk', () =>
-    filesIn(node.folder).find((file) => names.some((name) => file.endsWith(name))),
+  const folders = (await node.admin<Shard[]>('shards')).flatMap(({ shard, replicas }) =>
+    replicas
+      .filter((one) => one.node === node.name)
+      .map(({ replica }) => `/${String(shard).padStart(5, '0')}-${replica}/blocks/`),
   );
+  const isInUse = (file: string) => file.endsWith('.trnb') && folders.some((folder) => file.includes(folder));
+  const path = await until('a block on disk', () => filesIn(node.folder).find(isInUse));
   const bytes = readFileSync(path);
   const middle = bytes.length >> 1;
   bytes.writeUInt8(bytes.readUInt8(middle) ^ 0xff, middle);

@@ -5,6 +5,7 @@ import type { Overview } from '../../src/api/overview';
 import { frameOf, type Points } from '../../src/core/frame';
 import { firstTenant } from '../../src/core/tenants';
 import { layOut } from '../../src/model/graph';
+import { SERVICE_NAME } from '../../src/model/links';
 import { servicesOf } from '../../src/model/services';
 
 const RANGE = { startMs: 10_000, endMs: 30_000 };
@@ -64,6 +65,12 @@ it("counts a service's server spans as its requests, and lists services that hav
       ['db', undefined, undefined, undefined, 14],
     ],
   );
+});
+
+it('does not draw the unfinished last step as a drop of the rate', () => {
+  const series = constant({ 'resource.service.name': 'web', kind: 'server' }, 3);
+  const rates = frameOf([series], { startMs: 10_000, endMs: 21_000 }, 10_000);
+  assert.deepEqual(servicesOf({ rates, stepMs: 10_000, p95: [] }, undefined, SERVICE_NAME)[0]?.rates, [null, 3, null]);
 });
 
 it('puts callees right of their callers, keeps room for long edges, and ends in spite of circles', () => {
