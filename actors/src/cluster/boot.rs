@@ -1,5 +1,6 @@
 //! Boot in stages: identity; then, beside each other, the log on the one hand, and listener, gossip, joining or
 //! creating a cluster on the other; then the replicas. Only the first is waited for: clients are answered meanwhile.
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
@@ -39,6 +40,8 @@ use crate::steward::Steward;
 const JOIN_PATIENCE: Duration = Duration::from_secs(5);
 /// The same trouble is told again after this long.
 const TELL_AGAIN: Duration = Duration::from_secs(30);
+/// Time without a new or lost peer after which a node has heard of all that run.
+const SETTLED_AFTER: Duration = Duration::from_secs(3);
 /// Replica id of the founder in the metadata group.
 const FOUNDER_META_REPLICA: u64 = 1;
 
@@ -256,8 +259,15 @@ async fn find_cluster(context: &Arc<NodeContext>, rejoin: &str, mut found: Seeds
     // Nobody is known to have no cluster before all entries were looked up.
     drop(found.wait_for(Option::is_some).await);
     let mut told: Option<(String, Instant)> = None;
+    let mut seen_outside = BTreeSet::new();
+    let (mut same_ids, mut same_since) = (Vec::new(), Instant::now());
     loop {
         let peers = live.borrow_and_update().clone();
+        seen_outside.retain(|id| peers.contains_key(id));
+        seen_outside.extend(peers.values().filter(|peer| peer.cluster.is_empty()).map(|peer| peer.node.id));
+        if !peers.keys().eq(&same_ids) {
+            (same_ids, same_since) = (peers.keys().copied().collect(), Instant::now());
+        }
         let seeds = found.borrow_and_update().clone().unwrap_or_default();
         let sight = Sight {
             me: context.node_id(),
@@ -267,7 +277,8 @@ async fn find_cluster(context: &Arc<NodeContext>, rejoin: &str, mut found: Seeds
             own: peers.get(&context.node_id()).and_then(|p| p.gossip).unwrap_or(context.config.gossip_listen),
             seeds: &seeds,
             senders: &gossip.senders(),
-            names_nobody_else: preflight::names_nobody_else(&context.config),
+            seen_outside: &seen_outside,
+            is_settled: same_since.elapsed() >= SETTLED_AFTER,
         };
         let trouble = match next_move(&sight) {
             Move::Join(member) => match join(context, member).await {

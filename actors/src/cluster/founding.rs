@@ -6,7 +6,7 @@
 //! and both found.
 //!
 //! A cluster also talks to the addresses of its dead nodes, where a stranger may run by now. So a node joins only the
-//! cluster that `join` leads to.
+//! cluster that `join` leads to, or one that was founded while it waited.
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
@@ -28,19 +28,25 @@ pub struct Sight<'a> {
     pub seeds: &'a [Seed],
     /// Addresses that gossip comes from. A node may be reached at another address than the one it announces.
     pub senders: &'a BTreeSet<SocketAddr>,
-    /// Whether `join` names no other node. Such a node is the seed of the others, unless it expects to be alone.
-    pub names_nobody_else: bool,
+    /// Ids of the peers that this node has seen without a cluster.
+    pub seen_outside: &'a BTreeSet<u64>,
+    /// Whether the live peers have been the same for a while. Gossip tells of the nodes of a cluster one after the other.
+    pub is_settled: bool,
 }
 
 impl Sight<'_> {
-    /// Whether this node may join a cluster.
-    fn may_join(&self, cluster: &str) -> bool {
+    /// Whether this node may join the cluster of a member.
+    fn may_join(&self, member: &Peer) -> bool {
         if !self.rejoin.is_empty() && self.rejoin != ANY_CLUSTER {
-            return cluster == self.rejoin;
+            return member.cluster == self.rejoin;
         }
-        if self.names_nobody_else {
-            return !self.stands_alone();
-        }
+        // A node whose `join` names no other node is their seed, and cannot know their cluster.
+        let is_only_seed = self.seeds.iter().all(|seed| seed.is_heard(&BTreeSet::from([self.own])));
+        !self.stands_alone() && (is_only_seed || self.leads_to(&member.cluster) || self.is_new(member))
+    }
+
+    /// Whether an address of `join` belongs to a member of the cluster, or to a node that announces another address.
+    fn leads_to(&self, cluster: &str) -> bool {
         let leads_there = |address: &SocketAddr| {
             let mut there = self.peers.values().filter(|peer| peer.gossip == Some(*address)).peekable();
             match there.peek() {
@@ -51,9 +57,21 @@ impl Sight<'_> {
         self.seeds.iter().flat_map(|seed| &seed.addresses).filter(|address| **address != self.own).any(leads_there)
     }
 
+    /// Whether a member has just founded or joined its cluster. The founder has the lowest name, and `join` may not name it.
+    fn is_new(&self, member: &Peer) -> bool {
+        let is_alone = self.peers.values().filter(|peer| !peer.cluster.is_empty()).count() == 1;
+        self.seen_outside.contains(&member.node.id) || (is_alone && self.is_settled && self.silent_seeds().is_empty())
+    }
+
     /// Whether this node is a cluster of its own, as with the default settings.
     fn stands_alone(&self) -> bool {
-        self.seeds.is_empty() && self.names_nobody_else && self.expect == 1 && self.rejoin.is_empty()
+        self.seeds.is_empty() && self.expect == 1 && self.rejoin.is_empty()
+    }
+
+    /// Entries of `join` with a node that has not answered.
+    fn silent_seeds(&self) -> Vec<&str> {
+        let heard: BTreeSet<SocketAddr> = self.peers.values().filter_map(|p| p.gossip).chain([self.own]).collect();
+        self.seeds.iter().filter(|seed| !seed.is_heard(&heard)).map(|seed| seed.name.as_str()).collect()
     }
 }
 
@@ -67,10 +85,10 @@ pub enum Move<'a> {
 }
 
 pub fn next_move<'a>(sight: &Sight<'a>) -> Move<'a> {
-    let Sight { me, peers, rejoin, expect, own, seeds, .. } = sight;
+    let Sight { me, peers, rejoin, expect, .. } = sight;
     let (me, expect) = (*me, *expect);
     let members = || peers.values().filter(|peer| !peer.cluster.is_empty());
-    if let Some(member) = members().find(|member| sight.may_join(&member.cluster)) {
+    if let Some(member) = members().find(|member| sight.may_join(member)) {
         return Move::Join(member);
     }
     if !rejoin.is_empty() {
@@ -78,7 +96,7 @@ pub fn next_move<'a>(sight: &Sight<'a>) -> Move<'a> {
         return Move::Wait(Some(reason));
     }
     if let Some(Peer { node, cluster, .. }) = members().next() {
-        // Other nodes found nothing here, because this may be their own cluster, whose seeds are away.
+        // A node with seeds must not found a cluster now, because the visible one may be its own.
         let reason = format!(
             "{} of cluster {cluster} talks to this node, but cluster.join leads to no node of that cluster; to join it, add \
              one; to stay apart, use another cluster.key or listen.gossip",
@@ -89,8 +107,7 @@ pub fn next_move<'a>(sight: &Sight<'a>) -> Move<'a> {
     if expect == 0 || peers.len() < expect || !has_lowest_name(peers, me) {
         return Move::Wait(None);
     }
-    let heard: BTreeSet<SocketAddr> = peers.values().filter_map(|p| p.gossip).chain([*own]).collect();
-    let silent: Vec<&str> = seeds.iter().filter(|s| !s.is_heard(&heard)).map(|s| s.name.as_str()).collect();
+    let silent = sight.silent_seeds();
     if silent.is_empty() {
         return Move::Found;
     }
@@ -113,6 +130,8 @@ mod tests {
 
     /// Address from which gossip comes, but which no node announces.
     const ALIAS: u8 = 99;
+    /// Node that was seen without a cluster.
+    const WATCHED: u8 = 50;
 
     fn at(n: u8) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, n], 7))
@@ -141,7 +160,6 @@ mod tests {
 
     fn moves(me: u8, peers: &[(u8, &str)], seeds: &[u8], expect: usize, rejoin: &str) -> String {
         let peers: Peers = peers.iter().map(|(n, c)| peer(*n, c)).collect();
-        let names_nobody_else = seeds.iter().all(|n| *n == me);
         let seeds: Vec<Seed> = seeds.iter().map(|n| seed(&[at(*n)])).collect();
         let senders = &[at(ALIAS)].into();
         let sight = Sight {
@@ -152,7 +170,8 @@ mod tests {
             own: at(me),
             seeds: &seeds,
             senders,
-            names_nobody_else,
+            seen_outside: &[WATCHED.into()].into(),
+            is_settled: true,
         };
         match next_move(&sight) {
             Move::Join(p) => format!("join {}", p.node.name),
@@ -185,12 +204,18 @@ mod tests {
         let beside_old = [(1, ""), (2, "old")];
         assert_eq!(moves(1, &beside_old, &[], 1, ""), "found", "the default settings");
         assert_eq!(moves(1, &beside_old, &[1, 3], 2, ""), "wait");
-        assert_eq!(moves(1, &[(1, ""), (2, "old"), (3, "")], &[1, 3], 2, ""), "wait");
+        assert_eq!(moves(1, &[(1, ""), (2, "old"), (3, ""), (4, "old")], &[1, 3], 2, ""), "wait");
         assert_eq!(moves(1, &[(1, ""), (2, "old"), (3, "new")], &[3], 0, ""), "join n3");
         assert_eq!(moves(1, &beside_old, &[ALIAS], 0, ""), "join n2", "join has another address of a member");
         for seeds in [&[][..], &[1]] {
             assert_eq!(moves(1, &beside_old, seeds, 3, ""), "join n2", "the others name this node");
         }
+    }
+
+    #[test]
+    fn seeds_join_a_founder_that_they_do_not_name() {
+        assert_eq!(moves(2, &[(1, "c"), (2, ""), (3, "")], &[2, 3], 3, ""), "join n1");
+        assert_eq!(moves(2, &[(1, "c"), (2, ""), (3, ""), (WATCHED, "c")], &[2, 3], 4, ""), "join n50");
     }
 
     #[test]
@@ -218,7 +243,8 @@ mod tests {
                 own: at(1),
                 seeds: &seeds,
                 senders,
-                names_nobody_else: false,
+                seen_outside: &BTreeSet::new(),
+                is_settled: true,
             };
             match next_move(&sight) {
                 Move::Wait(Some(reason)) => assert!(reason.contains("n.example:7"), "{reason}"),

@@ -164,7 +164,7 @@ fn has_files(dir: &Path) -> Result<bool, Error> {
 }
 
 /// Nobody else is named who could have a copy of anything.
-pub(super) fn names_nobody_else(config: &ClusterConfig) -> bool {
+fn names_nobody_else(config: &ClusterConfig) -> bool {
     let own = format!("{}:{}", config.advertise_host, config.gossip_listen.port());
     config.join.iter().all(|seed| *seed == own)
 }

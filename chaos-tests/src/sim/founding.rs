@@ -279,7 +279,8 @@ impl World {
             own: address(name),
             seeds: &seeds,
             senders: &BTreeSet::new(),
-            names_nobody_else: self.seeds == [name],
+            seen_outside: &BTreeSet::new(),
+            is_settled: true,
         };
         match (self.rules.next_move)(&sight) {
             Move::Wait(_) => {}

@@ -152,9 +152,13 @@ fn lonely_node(home: &Home) -> (Child, String) {
     (child.expect("trine starts"), format!("http://{http}"))
 }
 
-fn node(data_dir: &PathBuf, http: &str, rpc: &str, gossip: &str) -> Command {
+fn node(data_dir: &Path, http: &str, rpc: &str, gossip: &str) -> Command {
+    named_node("n1", data_dir, http, rpc, gossip)
+}
+
+fn named_node(name: &str, data_dir: &Path, http: &str, rpc: &str, gossip: &str) -> Command {
     let mut command = trine();
-    command.args(["node", "--node-name", "n1", "--advertise", "127.0.0.1", "--data-dir"]).arg(data_dir);
+    command.args(["node", "--node-name", name, "--advertise", "127.0.0.1", "--data-dir"]).arg(data_dir);
     command.args(["--http", http, "--rpc", rpc, "--gossip", gossip]);
     for listener in ["loki", "tempo", "mimir", "otlp_grpc", "otlp_http"] {
         command.args(["--set", &format!("listen.{listener}=\"\"")]);
@@ -185,6 +189,51 @@ fn admin_says_what_a_node_without_a_cluster_waits_for() {
     }
     assert!(admin(&["status", "--json"]).status.success());
     child.kill().and_then(|()| child.wait()).unwrap();
+}
+
+/// The output of `trine admin status --json` for a node, once it has this text.
+fn status_with(http: &str, text: &str) -> String {
+    let status =
+        || said(&trine().args(["admin", "--url", &format!("http://{http}"), "status", "--json"]).output().unwrap());
+    until(text, || Some(status()).filter(|status| status.contains(text)))
+}
+
+#[test]
+fn a_second_node_on_the_same_data_is_refused() {
+    let home = Home::new();
+    let (mut first, url) = lonely_node(&home);
+    status_with(url.trim_start_matches("http://"), "{");
+    let [http, rpc, gossip] = addresses();
+    let second = node(&home.path().join("node-1"), &http, &rpc, &gossip).output().unwrap();
+    assert!(!second.status.success() && said(&second).contains("another node uses the data directory"), "{second:?}");
+    first.kill().and_then(|()| first.wait()).unwrap();
+}
+
+#[test]
+fn a_new_node_at_an_old_address_stays_out_of_the_old_cluster() {
+    let home = Home::new();
+    let log = home.path().join("log");
+    let start = |name: &str, [http, rpc, gossip]: &[String; 3], arguments: &[&str]| {
+        let mut command = named_node(name, &home.path().join(name), http, rpc, gossip);
+        command.args(["--set", "cluster.shards=1"]).args(arguments);
+        command.stderr(std::fs::File::options().create(true).append(true).open(&log).unwrap()).spawn().unwrap()
+    };
+    let founder = addresses();
+    let mut nodes = vec![start("node-1", &founder, &[])];
+    status_with(&founder[0], "node-1");
+    let reused = addresses();
+    let mut old = start("node-2", &reused, &["--join", &founder[2], "--bootstrap-expect", "0"]);
+    status_with(&founder[0], "node-2");
+    old.kill().and_then(|()| old.wait()).unwrap();
+
+    let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
+    nodes.push(start("node-3", &reused, &["--join", &silent.local_addr().unwrap().to_string()]));
+    let is_told = || std::fs::read_to_string(&log).unwrap().contains("cluster.join leads to no node of that cluster");
+    until("the new node hears of the old cluster", || is_told().then_some(()));
+    assert!(!status_with(&founder[0], "node-1").contains("node-3"));
+    for mut node in nodes {
+        node.kill().and_then(|()| node.wait()).unwrap();
+    }
 }
 
 #[test]
