@@ -34,7 +34,7 @@ const PAGES: &[Line] = &[
     ("Web UI, in a browser", "/"),
     ("Readiness of this node", "/ready"),
     ("Metrics of this node", "/metrics"),
-    ("Scrape targets", "/targets"),
+    ("Scrape targets", "/api/v1/targets"),
     ("Cluster", "/admin/v1/cluster"),
     ("Nodes", "/admin/v1/nodes"),
     ("Shards", "/admin/v1/shards"),

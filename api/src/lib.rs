@@ -30,6 +30,7 @@ mod home;
 mod json;
 mod json_body;
 mod last_refusals;
+mod latest;
 mod limits;
 mod links;
 pub mod links_model;

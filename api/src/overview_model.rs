@@ -18,7 +18,7 @@ pub struct Overview {
     /// Tenant of requests that name none.
     pub default_tenant: String,
     pub access: Access,
-    /// Tenants that the caller may read and that have sent data, and those that its token names. Sorted by name.
+    /// Tenants that have sent data, and those that the token names, by name. Only an admin gets those that it may not read.
     pub tenants: Vec<Tenant>,
 }
 

@@ -8,6 +8,7 @@ use trine_query::scatter::QueryContext;
 use trine_store::model::{Signal, Slot};
 use trine_store::shard::PartOutcome;
 
+use crate::admin_model::AdminLedgerRow;
 use crate::backend::{Admin, Backend, Health, Ingest, Read, Rules, ShardPart};
 use crate::budget::Budget;
 use crate::config::ApiConfig;
@@ -18,6 +19,7 @@ use crate::error::ApiError;
 use crate::failures;
 use crate::growths::Growths;
 use crate::last_refusals::LastRefusals;
+use crate::latest::Latest;
 use crate::metrics::{MetricFamily, MetricsSource, Registry, TenantCount};
 use crate::notifications::Notifications;
 use crate::series_cache::SeriesCache;
@@ -57,6 +59,7 @@ struct Inner {
     configs: LimitedConfigs,
     tails: Places,
     last_refusals: LastRefusals,
+    ledger_rows: Latest<Vec<AdminLedgerRow>>,
 }
 
 impl Api {
@@ -89,6 +92,7 @@ impl Api {
             configs: LimitedConfigs::default(),
             tails: Places::default(),
             last_refusals: LastRefusals::default(),
+            ledger_rows: Latest::default(),
         }))
     }
 
@@ -192,6 +196,12 @@ impl Api {
 
     pub(crate) fn tails(&self) -> &Places {
         &self.0.tails
+    }
+
+    /// Sums of the ledger by tenant and signal. They are some seconds old while a node is slow to answer.
+    pub(crate) async fn ledger_rows(&self) -> Arc<Vec<AdminLedgerRow>> {
+        let admin = Arc::clone(&self.0.backend.admin);
+        self.0.ledger_rows.get(async move { admin.ledger().await.facts }).await.unwrap_or_default()
     }
 
     pub(crate) fn last_refusals(&self) -> &LastRefusals {

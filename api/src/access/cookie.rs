@@ -56,8 +56,8 @@ async fn sign_in(State(api): State<Api>, request: Request) -> Response {
     let token = token_in(&body);
     let table = api.access();
     let holder = table.find(&token).filter(|holder| api.now_ms() < holder.ends_ms);
-    let cookie =
-        format!("{COOKIE}={token}; Path=/; HttpOnly; SameSite=Strict{}", if is_https { "; Secure" } else { "" });
+    // Without a path, the browser sends the cookie only below the prefix at which a proxy serves this node.
+    let cookie = format!("{COOKIE}={token}; HttpOnly; SameSite=Strict{}", if is_https { "; Secure" } else { "" });
     match HeaderValue::try_from(cookie) {
         Ok(cookie) if holder.is_some() => {
             let mut response = reply::empty(StatusCode::SEE_OTHER);
@@ -72,7 +72,7 @@ async fn sign_in(State(api): State<Api>, request: Request) -> Response {
 /// Lets the browser forget its token.
 async fn sign_out() -> Response {
     let mut response = reply::empty(StatusCode::NO_CONTENT);
-    if let Ok(cookie) = HeaderValue::try_from(format!("{COOKIE}=; Path=/; HttpOnly; SameSite=Strict; Max-Age=0")) {
+    if let Ok(cookie) = HeaderValue::try_from(format!("{COOKIE}=; HttpOnly; SameSite=Strict; Max-Age=0")) {
         response.headers_mut().insert(SET_COOKIE, cookie);
     }
     response

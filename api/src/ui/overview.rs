@@ -1,5 +1,6 @@
-//! `GET /trine/v1/overview`. A caller with a token learns nothing about other tenants.
+//! `GET /trine/v1/overview`. A token without the scope `admin` learns nothing about other tenants.
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -32,8 +33,10 @@ pub(super) async fn overview(State(api): State<Api>, holder: Option<Extension<Ho
         let lasting = api.notifications().look(api.health(), api.now_ns());
         troubles.extend(lasting.all().iter().map(|trouble| trouble.text.clone()));
     }
-    let mut tenants = if access.read { tenants(&api, holder).await } else { Vec::new() };
-    tenants.retain(|tenant| is_open || holder.is_some_and(|holder| holder.covers(&tenant.name)));
+    // The ledger shows an admin all tenants, too.
+    let mut tenants = if access.read || access.admin { tenants(&api, holder).await } else { Vec::new() };
+    let is_reader = |tenant: &Tenant| holder.is_some_and(|holder| holder.covers(&tenant.name));
+    tenants.retain(|tenant| is_reader(tenant) || access.admin);
     let overview = Overview {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         now_ms: api.now_ms(),
@@ -50,10 +53,10 @@ pub(super) async fn overview(State(api): State<Api>, holder: Option<Extension<Ho
 
 /// All tenants of the ledger, those with a refusal, and those that the token names.
 async fn tenants(api: &Api, holder: Option<&Holder>) -> Vec<Tenant> {
-    let rows = if api.check_ready().is_ok() { api.admin().ledger().await.facts } else { Vec::new() };
+    let rows = if api.check_ready().is_ok() { api.ledger_rows().await } else { Arc::default() };
     let mut tenants: BTreeMap<String, Tenant> = BTreeMap::new();
     // The row without a name sums the tenants that the ledger has no room for.
-    for row in rows.into_iter().filter(|row| !row.tenant.is_empty()) {
+    for row in rows.iter().filter(|row| !row.tenant.is_empty()) {
         add(tenants.entry(row.tenant.clone()).or_default(), row);
     }
     for (name, refusal) in api.last_refusals().all() {
@@ -65,7 +68,7 @@ async fn tenants(api: &Api, holder: Option<&Holder>) -> Vec<Tenant> {
     tenants.into_iter().map(|(name, tenant)| Tenant { name, ..tenant }).collect()
 }
 
-fn add(tenant: &mut Tenant, row: AdminLedgerRow) {
+fn add(tenant: &mut Tenant, row: &AdminLedgerRow) {
     let stored = row.applied.saturating_sub(row.folded + row.expired + row.deleted);
     match Signal::ALL.into_iter().find(|signal| signal.as_str() == row.signal) {
         Some(Signal::Metrics) => tenant.samples = stored,
@@ -73,7 +76,11 @@ fn add(tenant: &mut Tenant, row: AdminLedgerRow) {
         Some(Signal::Traces) => tenant.spans = stored,
         None => {}
     }
-    for rejected in row.rejected_by_reason {
-        tenant.refused.push(Refused { signal: row.signal.clone(), reason: rejected.reason, facts: rejected.facts });
+    for rejected in &row.rejected_by_reason {
+        tenant.refused.push(Refused {
+            signal: row.signal.clone(),
+            reason: rejected.reason.clone(),
+            facts: rejected.facts,
+        });
     }
 }

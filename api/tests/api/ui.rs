@@ -86,7 +86,7 @@ async fn a_token_sees_only_its_tenants() {
         ("reader", &["a"][..], 0),
         ("foreign", &["b"], 0),
         ("writer", &[], 0),
-        ("admin", &[], 1),
+        ("admin", &["a", "b"], 1),
         ("proxy", &["a", "b"], 1),
     ] {
         let overview = client.get_with(OVERVIEW, &[("cookie", &format!("trine_token={token}"))]).await.json();

@@ -54,7 +54,7 @@ async fn provide(flags: &GrafanaFlags) -> Result<(), Error> {
     }
     let mut tenants = Vec::new();
     for name in tenant_names(flags, &overview)? {
-        let has_data = overview.tenants.iter().any(|tenant| tenant.name == name);
+        let has_data = with_data(&overview).any(|tenant| *tenant == name);
         let ways = ways_of(&name, has_data, &Trial::new(client.for_tenant(Some(&name)), range_ms)).await?;
         tenants.push(Tenant { name, ways });
     }
@@ -89,6 +89,11 @@ fn source_url(flags: &GrafanaFlags) -> Result<&str, Error> {
     )))
 }
 
+/// Names of the tenants that have stored facts. A mistyped header leaves a tenant that has only refusals.
+fn with_data(overview: &Overview) -> impl Iterator<Item = &String> {
+    overview.tenants.iter().filter(|tenant| tenant.samples + tenant.lines + tenant.spans > 0).map(|tenant| &tenant.name)
+}
+
 /// The tenants that get data sources, `default` first.
 fn tenant_names(flags: &GrafanaFlags, overview: &Overview) -> Result<Vec<String>, Error> {
     let mut names: BTreeSet<&String> = flags.tenants.iter().collect();
@@ -96,7 +101,7 @@ fn tenant_names(flags: &GrafanaFlags, overview: &Overview) -> Result<Vec<String>
         check_name(name).map_err(|error| Error::Grafana(format!("--tenant: {error}")))?;
     }
     if names.is_empty() {
-        names.extend(overview.tenants.iter().map(|tenant| &tenant.name));
+        names.extend(with_data(overview));
         if names.len() > TENANTS_MAX {
             return Err(Error::Grafana(format!("the cluster has {} tenants; choose some with --tenant", names.len())));
         }
@@ -130,7 +135,7 @@ async fn watched_tenant<'a>(
 ) -> Result<&'a str, Error> {
     let mut names: Vec<&str> = tenants.iter().map(|tenant| tenant.name.as_str()).collect();
     names.sort_by_key(|name| *name != TENANT_OWN);
-    for name in names.iter().filter(|name| overview.tenants.iter().any(|tenant| tenant.name == **name)) {
+    for name in names.iter().filter(|name| with_data(overview).any(|tenant| tenant == **name)) {
         let trial = Trial::new(client.for_tenant(Some(name)), range_ms);
         if !trial.has_series(dashboards::SIGN_OF_NODES, range_ms.1).await? {
             continue;

@@ -3,8 +3,10 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { nowMs } from '../core/clock';
 import { ago, cut, dateTime, visible } from '../core/format';
+import { HttpError } from '../core/http';
 import type { Loaded } from '../core/load';
 import type { Labels } from '../core/quote';
+import { resolve } from '../core/range';
 import { useView } from '../core/view';
 
 export type Tone = 'good' | 'warn' | 'bad' | 'info' | 'plain';
@@ -63,6 +65,14 @@ export const Badge = ({ tone, children }: Parent & { tone: Tone }) => <span clas
 
 export const Empty = ({ children }: Parent) => <p class="empty">{children}</p>;
 
+const DAY_MS = 86_400_000;
+
+/** The node refuses some queries over more than a day, whatever their text. */
+function RangeAdvice() {
+  const { startMs, endMs } = resolve(useView().range, nowMs());
+  return endMs - startMs > DAY_MS ? <p>If the time range is too long, shorten it with the parameter “from”.</p> : null;
+}
+
 /** Shows the data of a load, or its error, or that it is under way. `parameter` is the one that holds the query. */
 export function Result<T>({
   of,
@@ -74,10 +84,12 @@ export function Result<T>({
   children: (data: T) => ComponentChildren;
 }) {
   if (of.error) {
+    const isRefused = parameter && !(of.error instanceof HttpError && of.error.isPassing);
     return (
       <Notice tone="bad">
-        {parameter && <strong>The query in the parameter “{parameter}” has failed. </strong>}
+        {isRefused && <strong>The query in the parameter “{parameter}” has failed. </strong>}
         <Text value={of.error.message} max={2000} />
+        {isRefused && <RangeAdvice />}
       </Notice>
     );
   }

@@ -38,8 +38,10 @@ function useTail(query: string): Tail {
   const { tenant } = useView();
   const [shown, setShown] = useState(BEGIN);
   const names = useRef<string[] | undefined>(undefined);
-  const loadedNames = useLoad([], streamLabels, { everyMs: LABELS_MS }).data;
-  names.current = loadedNames ? ['service_name', ...loadedNames] : names.current;
+  const loaded = useLoad([], streamLabels, { everyMs: LABELS_MS });
+  if (loaded.data) names.current = ['service_name', ...loaded.data];
+  // The tail starts without the names, too, and then tells its own error.
+  if (loaded.error) names.current ??= ['service_name'];
   const isReady = names.current !== undefined;
 
   useEffect(() => {
