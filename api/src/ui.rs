@@ -74,7 +74,7 @@ pub(crate) fn to_login(path: &str) -> Response {
 }
 
 fn page(path: &str) -> Response {
-    let html = files::index().replacen(BASE, &format!("<base href=\"{}\">", way_to_root(path)), 1);
+    let html = files::INDEX.replacen(BASE, &format!("<base href=\"{}\">", way_to_root(path)), 1);
     let mut response = reply::with_type(StatusCode::OK, "text/html; charset=utf-8", html);
     for (name, value) in [
         (CACHE_CONTROL, "no-store"),
@@ -90,7 +90,7 @@ fn page(path: &str) -> Response {
 
 async fn asset(Path(name): Path<String>, headers: HeaderMap) -> Response {
     match files::find(&name) {
-        Some(file) => file.respond(&headers).await,
+        Some(file) => file.respond(&headers),
         None => reply::text(StatusCode::NOT_FOUND, "This release of the web UI has no such file. Reload the page.\n"),
     }
 }

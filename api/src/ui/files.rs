@@ -1,41 +1,32 @@
-//! Files of the web UI, which are part of the binary. Each is compressed once, when the first browser asks for it.
-use std::io::Write;
-use std::sync::LazyLock;
+//! Files of the web UI, which are part of the binary. The build script compresses them.
+use std::io::Read;
+use std::sync::{LazyLock, OnceLock};
 
 use axum::response::Response;
-use bytes::Bytes;
-use flate2::Compression;
-use flate2::write::GzEncoder;
+use flate2::read::GzDecoder;
 use http::header::{
     ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, ETAG, IF_NONE_MATCH, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
-use tokio::sync::OnceCell;
 
+use crate::error::{ApiError, Family};
 use crate::reply;
 
-const INDEX: &str = "index.html";
-/// Names and contents of the files in `ui/dist`.
+/// The page of all views.
+pub(super) const INDEX: &str = include_str!("../../ui/dist/index.html");
+/// Names of the other files in `ui/dist`, with their contents as gzip.
 const BUNDLE: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/ui_files.rs"));
 
-static FILES: LazyLock<Vec<File>> = LazyLock::new(|| {
-    BUNDLE.iter().filter(|(name, _)| *name != INDEX).map(|(name, content)| File::new(name, content)).collect()
-});
+static FILES: LazyLock<Vec<File>> = LazyLock::new(|| BUNDLE.iter().map(|(name, gzip)| File::new(name, gzip)).collect());
 
 /// A script, style sheet or picture.
 pub(super) struct File {
     name: &'static str,
-    content: &'static [u8],
+    gzip: &'static [u8],
     /// Hash of the content in quotes.
     tag: String,
-    /// The content as gzip; `None` if it could not be compressed.
-    compressed: OnceCell<Option<Bytes>>,
-}
-
-/// The page of all views.
-pub(super) fn index() -> &'static str {
-    let content = BUNDLE.iter().find(|(name, _)| *name == INDEX).map(|(_, content)| *content);
-    content.and_then(|content| std::str::from_utf8(content).ok()).unwrap_or_default()
+    /// The content for the few clients that take no gzip; `None` if it does not inflate.
+    plain: OnceLock<Option<Vec<u8>>>,
 }
 
 /// A file other than the page.
@@ -44,15 +35,15 @@ pub(super) fn find(name: &str) -> Option<&'static File> {
 }
 
 impl File {
-    fn new(name: &'static str, content: &'static [u8]) -> Self {
-        let tag = format!("\"{:016x}\"", xxhash_rust::xxh3::xxh3_64(content));
-        Self { name, content, tag, compressed: OnceCell::new() }
+    fn new(name: &'static str, gzip: &'static [u8]) -> Self {
+        let tag = format!("\"{:016x}\"", xxhash_rust::xxh3::xxh3_64(gzip));
+        Self { name, gzip, tag, plain: OnceLock::new() }
     }
 
     /// The file, or 304 if the browser has it already.
-    pub(super) async fn respond(&self, request: &HeaderMap) -> Response {
+    pub(super) fn respond(&'static self, request: &HeaderMap) -> Response {
         let is_known = items(request, IF_NONE_MATCH).any(|tag| tag.trim_start_matches("W/") == self.tag);
-        let mut response = if is_known { reply::empty(StatusCode::NOT_MODIFIED) } else { self.body(request).await };
+        let mut response = if is_known { reply::empty(StatusCode::NOT_MODIFIED) } else { self.body(request) };
         let headers = response.headers_mut();
         // Weak, because the plain and the compressed form share it.
         if let Ok(tag) = HeaderValue::try_from(format!("W/{}", self.tag)) {
@@ -65,17 +56,16 @@ impl File {
         response
     }
 
-    async fn body(&self, request: &HeaderMap) -> Response {
-        let content = self.content;
-        let compress = || async move { tokio::task::spawn_blocking(move || gzip(content)).await.ok().flatten() };
-        let compressed = match items(request, ACCEPT_ENCODING).any(|coding| coding == "gzip") {
-            true => self.compressed.get_or_init(compress).await.clone(),
-            false => None,
-        };
-        let Some(compressed) = compressed else { return reply::with_type(StatusCode::OK, self.media_type(), content) };
-        let mut response = reply::with_type(StatusCode::OK, self.media_type(), compressed);
-        response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-        response
+    fn body(&'static self, request: &HeaderMap) -> Response {
+        if items(request, ACCEPT_ENCODING).any(|coding| coding == "gzip") {
+            let mut response = reply::with_type(StatusCode::OK, self.media_type(), self.gzip);
+            response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+            return response;
+        }
+        match self.plain.get_or_init(|| inflate(self.gzip)) {
+            Some(plain) => reply::with_type(StatusCode::OK, self.media_type(), plain.as_slice()),
+            None => ApiError::Internal(format!("{} of the web UI is damaged", self.name)).respond(Family::Admin),
+        }
     }
 
     fn media_type(&self) -> &'static str {
@@ -95,8 +85,7 @@ fn items(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
     texts.flat_map(|text| text.split(',')).map(str::trim)
 }
 
-fn gzip(content: &[u8]) -> Option<Bytes> {
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-    encoder.write_all(content).ok()?;
-    encoder.finish().ok().map(Bytes::from)
+fn inflate(gzip: &[u8]) -> Option<Vec<u8>> {
+    let mut plain = Vec::new();
+    GzDecoder::new(gzip).read_to_end(&mut plain).ok().map(|_| plain)
 }
