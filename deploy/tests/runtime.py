@@ -69,7 +69,10 @@ def dns() -> dict[str, list[str]]:
 
 
 class Container:
-    """One container. `files` are read-only, and `volume` is the only folder that it can write to. A bare one has no /proc and no /dev."""
+    """One container. `files` are read-only, and `volume` is the only folder that it can write to.
+
+    A bare one has no /proc and no /dev.
+    """
 
     def __init__(
         self, environment: dict[str, str], files: dict[str, str], volume: str = "", search: str = "test", is_bare: bool = False
