@@ -18,7 +18,7 @@ use super::counts::Wish;
 use super::{Limits, signal_of};
 use crate::clock::unix_ms;
 use crate::rpc::proto;
-use crate::shard::ShardHandle;
+use crate::shard::{ShardHandle, SubmitError};
 
 const MINUTE_MS: u64 = 60_000;
 /// Time for which a node that gave no answer is not asked.
@@ -80,47 +80,52 @@ fn locked(active: &Mutex<Active>) -> MutexGuard<'_, Active> {
 
 impl Limits {
     /// Returns the part without the new series or streams for which the tenant has no room, and says what was left out.
-    pub(crate) async fn admit_series(&self, handle: &ShardHandle, part: Bytes) -> (Bytes, Option<LeftOut>) {
+    /// Fails if this node has yet to count the stored series and cannot confirm that it leads.
+    pub(crate) async fn admit_series(
+        &self,
+        handle: &ShardHandle,
+        part: Bytes,
+    ) -> Result<(Bytes, Option<LeftOut>), SubmitError> {
         // Nearly all clusters stop here.
         if self.table.load().is_empty() {
-            return (part, None);
+            return Ok((part, None));
         }
         // The shard refuses what cannot be read, and a node that does not lead refuses everything.
-        let Ok(head) = PartHead::decode(&part) else { return (part, None) };
+        let Ok(head) = PartHead::decode(&part) else { return Ok((part, None)) };
         let (of_tenant, of_metric) = self.of(head.tenant).map_or((0, 0), |limits| limits.series(head.signal));
         let status = handle.group.status();
         if of_tenant == 0 && of_metric == 0 || !status.is_leader {
-            return (part, None);
+            return Ok((part, None));
         }
         let key = (handle.shard, Arc::from(head.tenant), head.signal);
         let tracker = self.trackers.tracker(&key, status.term, of_metric > 0);
         let count = async || {
-            // A node that has just begun to lead may not have applied the newest series yet.
+            // An unconfirmed view may lack the newest series, which would then count as new until the term ends.
             let view = self.context.confirmed_views(&[handle.shard]).await.0.pop();
-            stored(view.unwrap_or_else(|| handle.view()), key.clone(), of_metric > 0).await
+            Ok(stored(view.ok_or(SubmitError::NotLeader { leader_node: None })?, key.clone(), of_metric > 0).await)
         };
-        let active = tracker.active.get_or_init(count).await;
-        let Ok(decoded) = PartRef::decode(&part) else { return (part, None) };
+        let active = tracker.active.get_or_try_init(count).await?;
+        let Ok(decoded) = PartRef::decode(&part) else { return Ok((part, None)) };
         if locked(active).see(&decoded.defs, minute()).is_empty() {
-            return (part, None);
+            return Ok((part, None));
         }
         let _turn = tracker.turn.lock().await;
         // Parts before this one may have brought the same series.
         let new = locked(active).see(&decoded.defs, minute());
         if new.is_empty() {
-            return (part, None);
+            return Ok((part, None));
         }
         let refused = self.ask_for_series(&key, active, new, (of_tenant, of_metric)).await;
-        let Some((left_out, over)) = refused else { return (part, None) };
+        let Some((left_out, over)) = refused else { return Ok((part, None)) };
         match decoded.without(&left_out) {
             Ok(Remainder { part: rest, positions }) => {
                 let kept = PartHead::decode(&rest).map_or(0, |head| head.facts_count);
                 let series = left_out.into_iter().collect();
                 let over = OverLimit { facts: decoded.facts_count.saturating_sub(kept), series, ..over };
-                (rest.into(), Some(LeftOut { is_all: positions.is_empty() && kept == 0, positions, over }))
+                Ok((rest.into(), Some(LeftOut { is_all: positions.is_empty() && kept == 0, positions, over })))
             }
             // The shard names what is wrong with it.
-            Err(_) => (part, None),
+            Err(_) => Ok((part, None)),
         }
     }
 
