@@ -3,6 +3,7 @@
 //!
 //! At any time `received = acknowledged + rejected + unclear + in flight`.
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -58,28 +59,29 @@ impl Intake {
         }
     }
 
-    /// The facts of parts of one tenant and signal are on their way to their shards. What is not acknowledged when the
-    /// reply is dropped is unclear.
+    /// Counts the facts of parts as on their way to their shards. They are unclear if the result is dropped without an
+    /// acknowledgement. Results of rules and metrics from traces mix tenants and signals.
     pub fn begin<'i, 'p>(&'i self, parts: impl Iterator<Item = &'p Bytes>) -> OnTheirWay<'i> {
-        let mut on_their_way = OnTheirWay { intake: self, tenant: "".into(), signal: Signal::Metrics, facts: 0 };
-        for part in parts {
-            // What has no head is refused by its shard, whole.
-            if let Ok(head) = PartHead::decode(part) {
-                if *on_their_way.tenant != *head.tenant {
-                    on_their_way.tenant = head.tenant.into();
+        let mut runs: Vec<Run> = Vec::new();
+        for (index, part) in parts.enumerate() {
+            // A shard refuses a part without a head as a whole.
+            let Ok(head) = PartHead::decode(part) else { continue };
+            let facts = u64::from(head.facts_count);
+            match runs.last_mut().filter(|run| *run.tenant == *head.tenant && run.signal == head.signal) {
+                Some(run) => (run.parts.end, run.facts) = (index + 1, run.facts + facts),
+                None => {
+                    runs.push(Run { tenant: head.tenant.into(), signal: head.signal, parts: index..index + 1, facts })
                 }
-                on_their_way.signal = head.signal;
-                on_their_way.facts += u64::from(head.facts_count);
             }
         }
-        let OnTheirWay { tenant, signal, facts, .. } = &on_their_way;
-        if *facts > 0 {
+        runs.retain(|run| run.facts > 0);
+        for Run { tenant, signal, facts, .. } in &runs {
             self.change(tenant, *signal, |row| {
                 row.received += facts;
                 row.in_flight += facts;
             });
         }
-        on_their_way
+        OnTheirWay { intake: self, runs }
     }
 
     /// All rows, as other nodes are told.
@@ -105,39 +107,45 @@ impl Intake {
 #[derive(Debug)]
 pub struct OnTheirWay<'i> {
     intake: &'i Intake,
+    /// Facts that are not accounted for yet.
+    runs: Vec<Run>,
+}
+
+/// Neighbouring parts of one tenant and signal.
+#[derive(Debug)]
+struct Run {
     tenant: Box<str>,
     signal: Signal,
-    /// Not accounted for yet.
+    /// Indexes of the parts in their request.
+    parts: Range<usize>,
     facts: u64,
 }
 
 impl OnTheirWay<'_> {
-    /// Every part was applied, and the client is told so.
+    /// Every part was applied, and the client is told so. `outcomes` are in the order of the parts.
     pub fn acknowledge(mut self, outcomes: &[PartOutcome]) {
-        let facts = std::mem::take(&mut self.facts);
-        let stored: u64 = outcomes.iter().map(|o| u64::from(o.accepted) + u64::from(o.repeated)).sum();
-        let conflicts: u64 = outcomes.iter().map(|o| u64::from(o.conflicts_count)).sum();
-        let over_limit: u64 = outcomes.iter().filter_map(|o| Some(u64::from(o.over_limit.as_ref()?.facts))).sum();
-        if facts == 0 {
-            return;
-        }
-        self.intake.change(&self.tenant, self.signal, |row| {
-            row.in_flight -= facts;
-            row.acknowledged += stored;
-            for (reason, facts) in [(CONFLICT, conflicts), (SERIES_LIMIT, over_limit)] {
-                if facts > 0 {
-                    *row.rejected.entry(reason).or_default() += facts;
+        for Run { tenant, signal, parts, facts } in std::mem::take(&mut self.runs) {
+            let outcomes = outcomes.get(parts).unwrap_or_default();
+            let stored: u64 = outcomes.iter().map(|o| u64::from(o.accepted) + u64::from(o.repeated)).sum();
+            let conflicts: u64 = outcomes.iter().map(|o| u64::from(o.conflicts_count)).sum();
+            let over_limit: u64 = outcomes.iter().filter_map(|o| Some(u64::from(o.over_limit.as_ref()?.facts))).sum();
+            self.intake.change(&tenant, signal, |row| {
+                row.in_flight -= facts;
+                row.acknowledged += stored;
+                for (reason, facts) in [(CONFLICT, conflicts), (SERIES_LIMIT, over_limit)] {
+                    if facts > 0 {
+                        *row.rejected.entry(reason).or_default() += facts;
+                    }
                 }
-            }
-        });
+            });
+        }
     }
 }
 
 impl Drop for OnTheirWay<'_> {
     fn drop(&mut self) {
-        let facts = self.facts;
-        if facts > 0 {
-            self.intake.change(&self.tenant, self.signal, |row| {
+        for Run { tenant, signal, facts, .. } in &self.runs {
+            self.intake.change(tenant, *signal, |row| {
                 row.in_flight -= facts;
                 row.unclear += facts;
             });
@@ -152,10 +160,27 @@ mod tests {
     use super::*;
 
     fn part(rows: i64) -> Bytes {
-        let mut part = RowsPartBuilder::new(Signal::Logs, "acme");
+        part_of("acme", rows)
+    }
+
+    fn part_of(tenant: &str, rows: i64) -> Bytes {
+        let mut part = RowsPartBuilder::new(Signal::Logs, tenant);
         let stream = part.stream(1, b"");
         (0..rows).for_each(|i| part.row(stream, i + 1, b"line", [].into_iter()));
         part.finish().into()
+    }
+
+    #[test]
+    fn each_tenant_of_a_mixed_write_gets_its_own_facts() {
+        let intake = Intake::default();
+        let parts = [part_of("a", 1), part_of("a", 2), part_of("b", 4), part_of("a", 8)];
+        intake
+            .begin(parts.iter())
+            .acknowledge(&[1, 2, 4, 8].map(|accepted| PartOutcome { accepted, ..PartOutcome::default() }));
+        let rows = intake.rows();
+        let counts: Vec<_> =
+            rows.iter().map(|row| (&*row.tenant, row.received, row.acknowledged, row.in_flight)).collect();
+        assert_eq!(counts, [("a", 11, 11, 0), ("b", 4, 4, 0)]);
     }
 
     #[test]
