@@ -18,7 +18,7 @@ pub(crate) fn advised(error: String, text: &str) -> String {
 }
 
 /// The error of a query, with advice if the query does not parse.
-pub(crate) fn of_query(error: trine_query::Error, query: &str) -> trine_query::Error {
+pub fn of_query(error: trine_query::Error, query: &str) -> trine_query::Error {
     match error {
         trine_query::Error::Parse { message } => trine_query::Error::Parse { message: advised(message, query) },
         other => other,

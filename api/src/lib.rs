@@ -17,7 +17,7 @@ mod conflicts;
 mod connection;
 pub mod credentials;
 mod deltas;
-mod dotted;
+pub mod dotted;
 pub mod error;
 mod exemplar;
 mod failures;

@@ -30,7 +30,7 @@ pub(crate) use self::bench_scraping::BenchScraping;
 pub(crate) use self::check::{CheckFlags, CheckWhat};
 pub(crate) use self::demo::DemoFlags;
 pub(crate) use self::grafana::GrafanaFlags;
-pub(crate) use self::logs::{LogqlFlags, TailFlags};
+pub(crate) use self::logs::{LogqlFlags, LogsNode, TailFlags};
 pub(crate) use self::node::{DevFlags, NodeFlags};
 pub(crate) use self::rules::{
     BackfillFlags, BacktestFlags, BacktestFormat, RulesCommand, RulesFlags, RulesLanguage, RulesNode,

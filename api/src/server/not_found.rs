@@ -57,13 +57,17 @@ pub(super) fn respond(request: &Request, known: &[&str]) -> Response {
     reply::text(StatusCode::NOT_FOUND, format!("404 page not found\n{advice}\n"))
 }
 
-/// The longest known path at the end of `path`, as after a doubled prefix. Otherwise the one with the fewest edits.
+/// The longest known path at the end of `path`, as after a doubled prefix. Otherwise one with the same last and
+/// first segments, and the fewest edits.
 fn nearest<'k>(path: &str, known: &[&'k str]) -> &'k str {
     let path = path.trim_end_matches('/');
     let path = &path[path.ceil_char_boundary(path.len().saturating_sub(COMPARED_BYTES_MAX))..];
     let behind_prefix = known.iter().filter(|known| path.ends_with(**known)).max_by_key(|known| known.len());
     let last_segment = path.rfind('/').map_or(path, |slash| &path[slash..]);
-    let distance = |known: &&&str| (!known.ends_with(last_segment), strsim::levenshtein(path, known));
+    let first_segment = path.split('/').nth(1);
+    let distance = |known: &&&str| {
+        (!known.ends_with(last_segment), known.split('/').nth(1) != first_segment, strsim::levenshtein(path, known))
+    };
     behind_prefix.or_else(|| known.iter().min_by_key(distance)).copied().unwrap_or("/")
 }
 

@@ -53,7 +53,8 @@ async fn labels_of_promtail_match_the_spans_of_an_sdk() {
     assert_eq!(links["service"]["logs"], json!([label("app", false, true), label("job", true, true)]));
     assert_eq!(links["service"]["metrics"][0], label("job", true, true));
     let pod = json!([label("pod", false, true)]);
-    assert_eq!(links["pod"], json!({"span_attribute": "k8s.pod.name", "logs": pod, "metrics": pod}));
+    let of_metrics = json!([label("pod", false, true), label("k8s_pod_name", false, true)]);
+    assert_eq!(links["pod"], json!({"span_attribute": "k8s.pod.name", "logs": pod, "metrics": of_metrics}));
     assert_eq!(links["trace_id"], json!({"log_field": null, "exemplar_label": "trace_id"}));
 }
 

@@ -14,9 +14,12 @@ pub(crate) fn line(text: impl Display) -> Result<(), Error> {
     print(format_args!("{text}\n"))
 }
 
-/// Prints a line for people to standard error.
+/// Prints a line for people to standard error. The command goes on if nobody reads it any more.
 pub(crate) fn note(text: impl Display) -> Result<(), Error> {
-    writeln!(stderr(), "{text}").map_err(io("write to standard error"))
+    match writeln!(stderr(), "{text}") {
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
+        written => written.map_err(io("write to standard error")),
+    }
 }
 
 fn put(out: &mut impl Write, text: impl Display) -> Result<(), Error> {

@@ -193,8 +193,8 @@ fn admin_says_what_a_node_without_a_cluster_waits_for() {
 
 /// The output of `trine admin status --json` for a node, once it has this text.
 fn status_with(http: &str, text: &str) -> String {
-    let status =
-        || said(&trine().args(["admin", "--url", &format!("http://{http}"), "status", "--json"]).output().unwrap());
+    let arguments = ["admin", "--url", &format!("http://{http}"), "status", "--json"];
+    let status = || said(&trine().args(arguments).output().expect("trine starts"));
     until(text, || Some(status()).filter(|status| status.contains(text)))
 }
 

@@ -43,7 +43,8 @@ export function parseTimeMs(text: string, nowMs: number): number | undefined {
 export function rangeFault(text: RangeText, nowMs: number, names: RangeText = { from: 'from', to: 'to' }) {
   const startMs = parseTimeMs(text.from, nowMs);
   const endMs = parseTimeMs(text.to, nowMs);
-  const noTime = (name: string) => `The parameter “${name}” is not a time. Use now-1h, or 2026-01-31T12:00:00Z.`;
+  const noTime = (name: string) =>
+    `The parameter “${name}” is not a time. Use now, now-1h, or a date such as 2026-01-31T12:00:00Z.`;
   if (endMs === undefined || endMs > TIME_MS_MAX) return noTime(names.to);
   if (startMs === undefined) return noTime(names.from);
   if (endMs <= startMs) return `The parameter “${names.to}” must be later than “${names.from}”.`;

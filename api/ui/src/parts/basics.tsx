@@ -70,7 +70,12 @@ const DAY_MS = 86_400_000;
 /** The node refuses some queries over more than a day, whatever their text. */
 function RangeAdvice() {
   const { startMs, endMs } = resolve(useView().range, nowMs());
-  return endMs - startMs > DAY_MS ? <p>If the time range is too long, shorten it with the parameter “from”.</p> : null;
+  return endMs - startMs > DAY_MS ? (
+    <p>
+      If the time range is too long, choose a shorter one (parameter “from”). By default, searches cover 30 days of logs
+      and 7 days of traces, and TraceQL metrics cover one day.
+    </p>
+  ) : null;
 }
 
 /** Shows the data of a load, or its error, or that it is under way. `parameter` is the one that holds the query. */
@@ -84,10 +89,10 @@ export function Result<T>({
   children: (data: T) => ComponentChildren;
 }) {
   if (of.error) {
-    const isRefused = parameter && !(of.error instanceof HttpError && of.error.isPassing);
+    const isRefused = !(of.error instanceof HttpError && of.error.isPassing);
     return (
       <Notice tone="bad">
-        {isRefused && <strong>The query in the parameter “{parameter}” has failed. </strong>}
+        {isRefused && parameter && <strong>The query in the parameter “{parameter}” has failed. </strong>}
         <Text value={of.error.message} max={2000} />
         {isRefused && <RangeAdvice />}
       </Notice>

@@ -41,7 +41,7 @@ export function operateTests(shop: Shop): void {
       await page.goto('ui/cardinality?tenant=crowded');
       await sees(page, 'The label user_id of cart_items has the most values: 400');
       await looksRight(page, 'cardinality');
-      await link(page, 'Try its demotion').click();
+      await link(page, 'Preview the series without it').click();
       await sees(page.getByRole('dialog'), /^Series now400$/);
       await sees(page.getByRole('dialog'), /^Series after2$/);
       assert.deepEqual(await shop.node.admin('demotions'), { demotions: [] });

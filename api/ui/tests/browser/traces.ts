@@ -13,7 +13,7 @@ export function tracesTests(shop: Shop): void {
       await page.goto('ui/traces?tenant=demo');
       await page.getByLabel('Service').selectOption('payment');
       await page.getByLabel('Status').selectOption('error');
-      await page.getByLabel('At least').fill('100ms');
+      await page.getByLabel('Min duration').fill('100ms');
       await button(page, 'Search').click();
       await until('only failed traces', async () => {
         const texts = await found.allInnerTexts();

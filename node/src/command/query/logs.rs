@@ -1,15 +1,17 @@
 //! `trine query logql`: log lines, or the series of a metric query.
+use trine_api::dotted;
 use trine_query::logql::{self, ast::Expr};
 
 use super::lines::{self, Line};
-use super::{Asker, STEPS, show};
+use super::{Asker, STEPS, nothing, show};
 use crate::cli::{LogqlFlags, QueryFormat};
 use crate::command::out;
 use crate::error::Error;
 use crate::moment::now_ms;
 
 pub(super) async fn run(flags: &LogqlFlags) -> Result<(), Error> {
-    let is_log = matches!(logql::parse(&flags.query).map_err(|error| Error::Query(error.to_string()))?, Expr::Log(_));
+    let parsed = logql::parse(&flags.query).map_err(|error| dotted::of_query(error, &flags.query));
+    let is_log = matches!(parsed.map_err(|error| Error::Query(error.to_string()))?, Expr::Log(_));
     let now_ms = now_ms();
     // The end is not a part of the range, and `now` must include this millisecond.
     let (start_ms, end_ms) = (flags.start.resolve(now_ms), flags.end.map_or(now_ms + 1, |end| end.resolve(now_ms)));
@@ -36,7 +38,7 @@ pub(super) async fn run(flags: &LogqlFlags) -> Result<(), Error> {
     let reply = asker.ask("/loki/api/v1/query_range", &form).await?;
     reply.tell()?;
     if reply.is_empty() {
-        out::note("no lines match; check --tenant, and --start, which is one hour ago at first")?;
+        out::note(nothing::in_range(node, "lines", |tenant| tenant.lines).await)?;
     }
     match flags.format {
         Some(QueryFormat::Csv) if is_log => Err(Error::Query("--format csv is for metric queries; use json".into())),

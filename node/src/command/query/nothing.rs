@@ -1,10 +1,12 @@
-//! Reasons why a query finds no series: the metric, the tenant or the time.
+//! Reasons why a query finds nothing: the metric, the tenant or the time.
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::Value as Json;
+use trine_api::overview_model::{Overview, Tenant};
 
-use crate::cli::PromqlFlags;
+use crate::cli::{LogsNode, PromqlFlags};
+use crate::command::client::Client;
 
 /// Longest wait for an answer. The reason is a help, and the query itself is done.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -32,6 +34,20 @@ pub(super) async fn reason(flags: &PromqlFlags) -> String {
     }
     let ledger = server.get("/admin/v1/ledger", &[]).await.unwrap_or_default();
     text(tenant, &there, &missing, &tenants_with_metrics(&ledger))
+}
+
+/// Says where to look if a search finds no `facts`, such as "lines". `count` gives a tenant's number of them.
+pub(super) async fn in_range(node: &LogsNode, facts: &str, count: fn(&Tenant) -> u64) -> String {
+    let overview: Overview = match Client::new(&node.url, &node.sign_in, PATIENCE) {
+        Ok(client) => client.get("/trine/v1/overview", &[]).await.unwrap_or_default(),
+        Err(_) => Overview::default(),
+    };
+    let tenants = overview.tenants.iter().filter(|tenant| count(tenant) > 0).take(TENANTS_MAX);
+    let text = format!("no {facts} match; check --tenant, and --start, which is one hour ago by default");
+    match tenants.map(|tenant| tenant.name.as_str()).collect::<Vec<_>>().join(", ") {
+        names if names.is_empty() => text,
+        names => format!("{text}; tenants with {facts}: {names}"),
+    }
 }
 
 fn text(tenant: &str, there: &[String], missing: &[String], tenants: &[String]) -> String {

@@ -5,6 +5,7 @@ use opentelemetry_proto::tonic::trace::v1::TracesData;
 use reqwest::{Method, StatusCode};
 use serde_json::Value as Json;
 
+use super::nothing;
 use super::waterfall::{self, duration};
 use crate::cli::{InspectFormat, TraceqlFlags};
 use crate::command::client::{Answer, Client};
@@ -40,7 +41,7 @@ pub(super) async fn run(flags: &TraceqlFlags) -> Result<(), Error> {
     }
     let traces = found["traces"].as_array().map_or(&[][..], Vec::as_slice);
     let Some(first) = traces.first() else {
-        return out::note("no traces match; check --tenant, and --start, which is one hour ago at first");
+        return out::note(nothing::in_range(&flags.node, "traces", |tenant| tenant.spans).await);
     };
     out::print(table(traces))?;
     if !flags.waterfall {

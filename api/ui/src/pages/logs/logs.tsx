@@ -5,6 +5,7 @@ import { nowMs } from '../../core/clock';
 import { counted } from '../../core/format';
 import { HttpError } from '../../core/http';
 import { useLoad } from '../../core/load';
+import { quoted } from '../../core/quote';
 import { msOfNs, resolve, textOf } from '../../core/range';
 import { submit, useParam, useView } from '../../core/view';
 import type { Line } from '../../model/line';
@@ -20,7 +21,8 @@ import { Patterns } from './patterns';
 import { Volume } from './volume';
 
 const LIMIT_DEFAULT = 1000;
-const LIMIT_MAX = 50_000;
+/** A node gives no more lines unless the limit logs.max_entries_limit_per_query is raised. */
+const LIMIT_MAX = 5000;
 const TABS = [
   ['', 'Lines'],
   ['patterns', 'Patterns'],
@@ -51,10 +53,12 @@ export function LogsPage() {
           answer={givesLines ? lines : graph}
           onRun={(q) => submit({ q, line: '', around: '' })}
         />
-        <Notices
-          tone="bad"
-          texts={[isLimit ? undefined : 'The parameter “limit” must be a number from 1 to 50,000.']}
-        />
+        <Notices tone="bad" texts={[isLimit ? undefined : 'The parameter “limit” must be a number from 1 to 5,000.']} />
+        {!query.includes('{') && graph.error && (
+          <p>
+            <a href={here({ q: `${ALL_STREAMS} |= ${quoted(query)}` })}>Search all lines for this text</a>
+          </p>
+        )}
         <Result of={graph} parameter="q">
           {(frame) => <SeriesView frame={frame} parameter="series" />}
         </Result>

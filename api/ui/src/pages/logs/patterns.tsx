@@ -43,6 +43,7 @@ export function Patterns({ query }: { query: string }) {
       {selector !== query && (
         <p class="dim">Patterns cover all lines of the selector. The query's filters do not count.</p>
       )}
+      <p class="dim">A line counts for each pattern that matches it, and Hide hides it with any of them.</p>
       <Result of={loaded}>
         {(rows) => (
           <Table

@@ -65,7 +65,7 @@ function Figures({ found }: { found: TenantCardinality }) {
           </code>{' '}
           has the most values: <strong>{count(offender.values)}</strong>, in {count(offender.series)} series.
           <a class="spaced" href={demotionHref(tenant, offender.metric, offender.label)}>
-            Try its demotion
+            Preview the series without it
           </a>
         </Notice>
       )}

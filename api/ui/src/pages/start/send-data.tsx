@@ -6,7 +6,12 @@ import { useParam, useView } from '../../core/view';
 import { curlCommand, prometheusConfig, sdkEnvironment } from '../../model/commands';
 import { Card, Copyable, Pairs, Tabs, Text } from '../../parts/basics';
 
-const CURL = { id: '', name: 'curl', text: curlCommand, help: 'Run this in a terminal to send one log line.' };
+const CURL = {
+  id: '',
+  name: 'curl',
+  text: curlCommand,
+  help: 'Run this in a terminal to send one log line. The answer {"partialSuccess":{}} means that all was stored.',
+};
 const WAYS = [
   CURL,
   {
@@ -54,9 +59,7 @@ export function SendData({ overview }: { overview: Overview }) {
             <Text value={tenant} />
           </strong>
           . {needsToken && 'The token needs the scope write. '}
-          {overview.require_tenant
-            ? 'Every request needs the header X-Scope-OrgID.'
-            : `Without the header X-Scope-OrgID, the tenant is ${overview.default_tenant}.`}
+          {overview.require_tenant && 'Every request needs the header X-Scope-OrgID.'}
         </p>
       </Card>
       <Card title="Addresses">

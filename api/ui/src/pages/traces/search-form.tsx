@@ -31,8 +31,8 @@ export function SearchFields({ form }: { form: SearchForm }) {
       <Field label="Service">{select('service', services)}</Field>
       <Field label="Span name">{select('name', names)}</Field>
       <Field label="Status">{select('status', ['error', 'ok', 'unset'])}</Field>
-      <Field label="At least">{input('min', '250ms')}</Field>
-      <Field label="At most">{input('max', '5s')}</Field>
+      <Field label="Min duration">{input('min', '250ms')}</Field>
+      <Field label="Max duration">{input('max', '5s')}</Field>
       <Field label="Attribute">{input('key', 'http.route')}</Field>
       <Field label="Value">{input('value', '/cart')}</Field>
       <button type="submit" class="primary">
