@@ -15,6 +15,7 @@ mod sign_in;
 mod targets;
 mod tools;
 mod traces;
+mod transfer;
 
 use std::ffi::OsString;
 
@@ -39,10 +40,10 @@ pub(crate) use self::shell::{CandidatesFlags, CompletionsFlags, ManFlags, Shell}
 pub(crate) use self::sign_in::SignIn;
 pub(crate) use self::targets::{TargetHealth, TargetsFlags};
 pub(crate) use self::tools::{
-    ExportFlags, ExportSignal, InspectFlags, InspectFormat, InspectWhat, PromqlFlags, QueryFlags, QueryFormat,
-    QueryLanguage,
+    InspectFlags, InspectFormat, InspectWhat, PromqlFlags, QueryFlags, QueryFormat, QueryLanguage,
 };
 pub(crate) use self::traces::TraceqlFlags;
+pub(crate) use self::transfer::{ExportFlags, ExportSignal, ImportFlags, Resume};
 
 /// Metrics, logs and traces in one replicated binary.
 #[derive(Debug, Parser)]
@@ -88,6 +89,7 @@ const EXAMPLES: &str = "Examples:
   trine rules test tests.yml                  run unit tests of rules
   trine inspect block FILE                    contents of a block file
   trine export --start -1d --output day.om    samples as OpenMetrics text
+  trine import ./snapshot                     the history of a Prometheus, or the files of an export
   trine grafana --dir provisioning            data sources, links and dashboards for Grafana
   trine check config prometheus.yml           errors in a configuration of Prometheus
   trine bench metrics --local 1               measure the throughput of one node on this machine";
@@ -112,8 +114,10 @@ pub(crate) enum Command {
     Rules(RulesFlags),
     /// Show the contents of a node's data file.
     Inspect(InspectFlags),
-    /// Export samples as OpenMetrics text, logs as JSON lines, or traces as OTLP.
-    Export(ExportFlags),
+    /// Export metrics, logs and traces to files or to a receiver.
+    Export(Box<ExportFlags>),
+    /// Import the files of an export, or the blocks of a Prometheus.
+    Import(ImportFlags),
     /// Give Grafana data sources, links and dashboards for a running cluster.
     Grafana(Box<GrafanaFlags>),
     /// Check files of Prometheus before Trine uses them.

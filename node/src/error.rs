@@ -41,6 +41,9 @@ pub(crate) enum Error {
     /// An export did not come about; the text says what to do next.
     #[error("{0}")]
     Export(String),
+    /// An import was refused, was interrupted, or lacks some data; the text says what to do next.
+    #[error("{0}")]
+    Import(String),
     /// Grafana was not set up; the text says what to do next.
     #[error("{0}")]
     Grafana(String),

@@ -51,6 +51,7 @@ fn main() -> std::process::ExitCode {
         Command::Rules(flags) => command::rules::run(&flags),
         Command::Inspect(flags) => command::inspect::run(&flags),
         Command::Export(flags) => command::export::run(&flags),
+        Command::Import(flags) => command::import::run(&flags),
         Command::Grafana(flags) => command::grafana::run(&flags),
         Command::Check(flags) => command::check::run(&flags),
         Command::Bench(flags) => command::bench::run(flags),

@@ -24,6 +24,9 @@ const SAMPLES_MAX: u64 = 50_000_000;
 /// Requests that are answered at a time; others wait.
 const REQUESTS_MAX: usize = 10;
 const KINDS: [SampleKind; 3] = [SampleKind::Float, SampleKind::IntHistogram, SampleKind::FloatHistogram];
+/// The same with the start timestamps of floats, which only a plain sample has a field for.
+const KINDS_WITH_STARTS: [SampleKind; 4] =
+    [SampleKind::Float, SampleKind::IntHistogram, SampleKind::FloatHistogram, SampleKind::StartTimestamp];
 
 static GATE: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(REQUESTS_MAX));
 
@@ -40,9 +43,11 @@ pub(super) async fn read(call: Call) -> Outcome {
     let response_type = request.response_type()?;
     let ctx = call.context(None);
     let external: Vec<(String, String)> = call.api.config().external_labels.clone().into_iter().collect();
+    let has_starts = response_type == ResponseType::Samples && call.api.config().start_timestamps;
+    let kinds: &[SampleKind] = if has_starts { &KINDS_WITH_STARTS } else { &KINDS };
     let mut results = Vec::with_capacity(request.queries.len());
     for query in &request.queries {
-        results.push(find(&call, &ctx, query, &external).await?);
+        results.push(find(&call, &ctx, query, kinds, &external).await?);
     }
     match response_type {
         ResponseType::Samples => samples::respond(&ctx, results, external).await,
@@ -64,6 +69,7 @@ async fn find(
     call: &Call,
     ctx: &QueryContext,
     query: &ReadQuery,
+    kinds: &[SampleKind],
     external: &[(String, String)],
 ) -> Result<Found, ApiError> {
     let sets = [stored_matchers(query, external)];
@@ -73,7 +79,7 @@ async fn find(
         let answer = promql::series(&call.scatter(), ctx, &sets, from_ms, to_ms, 0).await?;
         return Ok(Found::without_samples(answer));
     }
-    let found = promql::records(&call.scatter(), ctx, &sets, range, &KINDS, SAMPLES_MAX).await;
+    let found = promql::records(&call.scatter(), ctx, &sets, range, kinds, SAMPLES_MAX).await;
     found.map_err(|error| match error {
         trine_query::Error::Limit { .. } => ApiError::BadRequest(format!("exceeded sample limit ({SAMPLES_MAX})")),
         other => other.into(),

@@ -1,4 +1,4 @@
-//! Flags of the commands that look at data: `query`, `inspect`, `export`.
+//! Flags of the commands that look at data: `query` and `inspect`.
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
@@ -109,61 +109,4 @@ pub(crate) enum InspectWhat {
 pub(crate) enum InspectFormat {
     Table,
     Json,
-}
-
-const EXPORT_EXAMPLES: &str = "Examples:
-  trine export --start -1d --output day.om
-  trine export --match '{job=\"api\"}' --match up --start 2026-11-01 --end 2026-11-08 | gzip > week.om.gz
-  promtool tsdb create-blocks-from openmetrics day.om ./prometheus-data
-  trine export --signal logs --match '{app=\"shop\"} |= \"timeout\"' --start -1d --output shop.jsonl
-  trine export --signal logs --start -1h --to http://127.0.0.1:3100
-  trine export --signal traces --start -1h --output ./traces
-  trine export --signal traces --match '{ status = error }' --start -1d --to http://127.0.0.1:4318
-
-Native histograms are written as classic ones: NAME_bucket, NAME_count and NAME_sum. Histograms with custom bounds lose
-nothing. Exponential histograms lose their schema, and each sample has the bounds of its own buckets. Exemplars are written
-where OpenMetrics 1.0 allows them: one per sample, on counters and on the buckets of native histograms.
-
-OpenMetrics 1.0 cannot express some data, such as stale markers, names with non-ASCII characters, and exemplars of classic
-histograms. The export leaves such data out and reports the counts on standard error.";
-
-#[derive(Debug, Args)]
-#[command(after_help = EXPORT_EXAMPLES)]
-pub(crate) struct ExportFlags {
-    /// Base URL of any node.
-    #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090")]
-    pub(crate) url: String,
-    #[command(flatten)]
-    pub(crate) sign_in: SignIn,
-    /// Tenant to read from [default: the tenant of requests that name none].
-    #[arg(long)]
-    pub(crate) tenant: Option<String>,
-    /// Data to export.
-    #[arg(long, value_enum, default_value = "metrics")]
-    pub(crate) signal: ExportSignal,
-    /// PromQL selector for the series to export, which may be repeated, or one LogQL query or TraceQL search [default: everything].
-    #[arg(long = "match", value_name = "SELECTOR")]
-    pub(crate) selectors: Vec<String>,
-    /// Time of the first sample, line or trace: an age such as `-1d`, an RFC 3339 time, a date, or Unix time in seconds.
-    #[arg(long, allow_hyphen_values = true)]
-    pub(crate) start: Moment,
-    /// Time of the last sample, line or trace [default: now].
-    #[arg(long, allow_hyphen_values = true)]
-    pub(crate) end: Option<Moment>,
-    /// File to write, or `-` for standard output. An existing file is replaced. For traces: a new or empty directory.
-    #[arg(long, default_value = "-")]
-    pub(crate) output: PathBuf,
-    /// Send logs to this Loki, or traces to this receiver of OTLP over HTTP. A URL without a path gets the usual one.
-    #[arg(long, value_name = "URL", conflicts_with = "output")]
-    pub(crate) to: Option<reqwest::Url>,
-    /// Header for the receiver, such as `X-Scope-OrgID: team-a`. May be repeated.
-    #[arg(long, value_name = "HEADER", requires = "to")]
-    pub(crate) to_header: Vec<String>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum ExportSignal {
-    Metrics,
-    Logs,
-    Traces,
 }

@@ -4,7 +4,7 @@ use http::header::CONTENT_ENCODING;
 use trine_query::memory::{Charge, hold};
 use trine_query::promql::{Found, SeriesRecords};
 use trine_query::scatter::QueryContext;
-use trine_store::codec::{put_bytes, put_uvarint};
+use trine_store::codec::{Reader, put_bytes, put_uvarint};
 use trine_store::part::SampleKind;
 
 use super::stream::put_labels;
@@ -65,12 +65,20 @@ fn time_series(
     let mut out = Vec::with_capacity(times.len() * 20 + series.labels.as_bytes().len() * 2);
     put_labels(&mut out, &series.labels, external);
     let mut sample = Vec::new();
+    let starts = series.blobs(SampleKind::StartTimestamp);
     for (time_ms, value) in times.iter().zip(values.iter()) {
         sample.clear();
         sample.push(0x09);
         sample.extend_from_slice(&value.to_bits().to_le_bytes());
         sample.push(0x10);
         put_uvarint(&mut sample, *time_ms as u64);
+        // The field is that of remote write 2.0. Readers that do not know it skip it.
+        if let Ok(found) = starts.binary_search_by_key(time_ms, |(time_ms, _)| *time_ms)
+            && let Ok(start_ms) = Reader::new(starts[found].1).ivarint("start timestamp")
+        {
+            sample.push(0x18);
+            put_uvarint(&mut sample, start_ms as u64);
+        }
         out.push(0x12);
         put_bytes(&mut out, &sample);
     }

@@ -6,12 +6,10 @@ use std::path::{Path, PathBuf};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message;
 
+use super::STANDARD_OUTPUT;
 use super::receiver::Receiver;
 use crate::cli::ExportFlags;
 use crate::error::{Error, io};
-
-/// A directory has this file until its export is complete.
-const MARKER: &str = "PARTIAL";
 
 pub(super) enum Destination {
     Output,
@@ -20,24 +18,23 @@ pub(super) enum Destination {
 }
 
 impl Destination {
-    pub(super) fn open(flags: &ExportFlags) -> Result<Self, Error> {
+    /// A directory keeps its first `count` files.
+    pub(super) fn open(flags: &ExportFlags, output: &Path, count: u32) -> Result<Self, Error> {
         match &flags.to {
             Some(url) => Receiver::new(url.clone(), "/v1/traces", &flags.to_header).map(Self::Receiver),
-            None if flags.output != Path::new("-") => Self::files(&flags.output),
+            None if output != Path::new(STANDARD_OUTPUT) => Self::files(output, count),
             None if stdout().is_terminal() => Err(Error::Export("OTLP is binary; use --output, --to or a pipe".into())),
             None => Ok(Self::Output),
         }
     }
 
-    fn files(dir: &Path) -> Result<Self, Error> {
-        let name = dir.display();
-        std::fs::create_dir_all(dir).map_err(io(format!("create {name}")))?;
-        // An export that failed before its first file has left only the marker.
-        if dir.read_dir().map_err(io(format!("list {name}")))?.flatten().any(|entry| entry.file_name() != MARKER) {
-            return Err(Error::Export(format!("--output {name} is not empty; name a new directory")));
+    fn files(dir: &Path, count: u32) -> Result<Self, Error> {
+        std::fs::create_dir_all(dir).map_err(io(format!("create {}", dir.display())))?;
+        // An interrupted run of this export may have written more files than its position says.
+        for path in (count + 1..).map(|number| file(dir, number)).take_while(|path| path.exists()) {
+            std::fs::remove_file(&path).map_err(io(format!("remove {}", path.display())))?;
         }
-        File::create(dir.join(MARKER)).map_err(io(format!("write to {name}")))?;
-        Ok(Self::Files { dir: dir.to_owned(), count: 0 })
+        Ok(Self::Files { dir: dir.to_owned(), count })
     }
 
     /// Writes one encoded export.
@@ -47,7 +44,7 @@ impl Destination {
             Self::Output => stdout().write_all(&batch).map_err(io("write to standard output")),
             Self::Files { dir, count } => {
                 *count += 1;
-                let path = dir.join(format!("traces-{count:06}.pb"));
+                let path = file(dir, *count);
                 let write = |mut file: File| file.write_all(&batch).and_then(|()| file.sync_all());
                 File::create(&path).and_then(write).map_err(io(format!("write {}", path.display())))
             }
@@ -65,10 +62,11 @@ impl Destination {
     pub(super) fn finish(self) -> Result<(), Error> {
         match self {
             Self::Output => stdout().flush().map_err(io("write to standard output")),
-            Self::Files { dir, .. } => {
-                std::fs::remove_file(dir.join(MARKER)).map_err(io(format!("complete {}", dir.display())))
-            }
-            Self::Receiver(_) => Ok(()),
+            Self::Files { .. } | Self::Receiver(_) => Ok(()),
         }
     }
+}
+
+fn file(dir: &Path, number: u32) -> PathBuf {
+    dir.join(format!("traces-{number:06}.pb"))
 }

@@ -40,6 +40,10 @@ impl Pending {
         Self(all.into())
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Takes those that were observed when the sample at `time_ms` was taken.
     pub(super) fn until(&mut self, time_ms: i64) -> Vec<Exemplar> {
         let due = self.0.partition_point(|e| e.time_ms <= time_ms);
@@ -72,6 +76,11 @@ impl Exemplars {
         let mut own = labels.clone();
         own.retain(|name, value| !self.added.iter().any(|(n, v)| n == name && v == value));
         self.of.get_mut(&own)
+    }
+
+    /// Series with exemplars that no sample has taken.
+    pub(super) fn waiting(&self) -> Vec<Labels> {
+        self.of.iter().filter(|(_, pending)| !pending.is_empty()).map(|(labels, _)| labels.clone()).collect()
     }
 
     /// How many no sample has taken.

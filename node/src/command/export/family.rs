@@ -2,16 +2,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-/// Type, help and unit of a metric, as the node has them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize)]
-pub(super) struct Metadata {
-    #[serde(rename = "type", default)]
-    pub(super) kind: String,
-    #[serde(default)]
-    pub(super) help: String,
-    #[serde(default)]
-    pub(super) unit: String,
-}
+use crate::command::transfer::remote_write::Metadata;
 
 /// Names of families that are written.
 #[derive(Debug)]
@@ -25,6 +16,11 @@ impl Families {
         Self { known, used: BTreeSet::new() }
     }
 
+    /// The metadata of a metric, or else that of the family that it is a part of.
+    pub(super) fn metadata(&self, name: &str) -> Option<&Metadata> {
+        self.known.get(name).or_else(|| self.known.get(base(name)))
+    }
+
     /// What is said before the samples of a metric, whose name is spelled. Of one whose type nobody told, `has_exemplars` says
     /// that it is a counter.
     ///
@@ -32,7 +28,7 @@ impl Families {
     /// theirs would have to be interleaved time by time, which no stream of series is.
     pub(super) fn head(&mut self, name: &str, has_exemplars: bool) -> Head {
         let counter = name.strip_suffix("_total").filter(|family| !self.used.contains(*family));
-        let about = self.known.get(name).or_else(|| self.known.get(base(name))).cloned().unwrap_or_default();
+        let about = self.metadata(name).cloned().unwrap_or_default();
         let (family, kind) = match (about.kind.as_str(), counter) {
             ("counter", Some(family)) => (family, "counter"),
             ("" | "unknown", Some(family)) if has_exemplars => (family, "counter"),

@@ -4,8 +4,9 @@ mod output;
 mod page;
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
-use indicatif::ProgressBar;
+use serde::{Deserialize, Serialize};
 use trine_query::logql::ast::Expr;
 use trine_query::logql::parse;
 use trine_query::promql::parse_duration_ms;
@@ -13,8 +14,10 @@ use trine_query::promql::parse_duration_ms;
 use self::output::Output;
 use self::page::{Page, Refused, time_text};
 use super::Range;
+use super::job::Job;
 use super::source::Source;
 use crate::cli::ExportFlags;
+use crate::command::transfer::bar::{Bar, Done};
 use crate::error::Error;
 
 const NS_PER_MS: i64 = 1_000_000;
@@ -26,23 +29,60 @@ const WINDOW_MS_MAX: u64 = 30 * 86_400_000;
 const WINDOW_NS_MIN: i64 = 1000 * NS_PER_MS;
 /// Most streams have this label, so one query for it finds nearly all lines.
 const SERVICE_NAME: &str = "service_name";
+/// Share of the work that the first of several queries has.
+const FIRST_SHARE: f64 = 0.9;
 
-/// Exports the lines that match. Returns a sentence with their number.
-pub(super) async fn export(source: &Source, flags: &ExportFlags, range: Range) -> Result<String, Error> {
+/// The lines that the output has.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Position {
+    /// All queries of the export. They depend on the labels that the cluster had at its start.
+    queries: Vec<String>,
+    /// Number of the queries that are complete.
+    queries_done: usize,
+    /// The next query is complete before this time.
+    next_ns: i64,
+    bytes: u64,
+    lines: u64,
+}
+
+impl Position {
+    fn done(&self, range: Range) -> Done {
+        let within = range.share_before(self.next_ns / NS_PER_MS);
+        let share = match (self.queries_done, self.queries.len()) {
+            (_, 0 | 1) => within,
+            (0, _) => within * FIRST_SHARE,
+            (done, all) => FIRST_SHARE + (1.0 - FIRST_SHARE) * ((done - 1) as f64 + within) / (all - 1) as f64,
+        };
+        Done { share, facts: self.lines }
+    }
+}
+
+/// Exports the lines that match. Returns a line with their number.
+pub(super) async fn export(
+    source: &Source,
+    flags: &ExportFlags,
+    output: &Path,
+    job: &mut Job,
+) -> Result<String, Error> {
     let in_ns = |ms: i64| ms.max(0).saturating_mul(NS_PER_MS);
-    let (start_ns, end_ns) = (in_ns(range.start_ms), in_ns(range.end_ms.saturating_add(1)));
+    let (start_ns, end_ns) = (in_ns(job.range().start_ms), in_ns(job.range().end_ms.saturating_add(1)));
     let queries = match &flags.selectors[..] {
         [] => everything(source, start_ns, end_ns).await?,
         [query] => vec![log_query(query)?],
         _ => return Err(Error::Export("logs take one --match; a regex such as {app=~\"a|b\"} selects more".into())),
     };
-    let mut reader = Reader::new(source, Output::open(flags)?).await?;
-    for query in &queries {
-        reader.range(query, start_ns, end_ns).await?;
+    let (output, mut position) = Output::open(flags, output, job.position())?;
+    if position.queries.is_empty() {
+        position.queries = queries;
+    }
+    let mut reader = Reader::new(source, output, job, position).await?;
+    while let Some(query) = reader.position.queries.get(reader.position.queries_done).cloned() {
+        reader.range(&query, start_ns.max(reader.position.next_ns), end_ns).await?;
+        reader.position.queries_done += 1;
+        reader.position.next_ns = 0;
     }
     reader.output.finish()?;
-    reader.spinner.finish_and_clear();
-    Ok(format!("exported {} lines", reader.lines))
+    Ok(format!("exported {} lines\n", reader.position.lines))
 }
 
 /// The query without comments, so that more stages can follow it.
@@ -78,13 +118,14 @@ struct Reader<'a> {
     /// Lines of a page. The number falls if the pages are too large.
     page_lines: usize,
     window_ns_max: i64,
-    lines: usize,
-    spinner: ProgressBar,
+    job: &'a mut Job,
+    position: Position,
+    bar: Bar,
 }
 
 impl<'a> Reader<'a> {
     /// Begins with the largest pages that the tenant's limits allow.
-    async fn new(source: &'a Source, output: Output) -> Result<Self, Error> {
+    async fn new(source: &'a Source, output: Output, job: &'a mut Job, position: Position) -> Result<Self, Error> {
         let limits = &source.json("/loki/api/v1/drilldown-limits").await?["limits"];
         let lines = limits["max_entries_limit_per_query"].as_u64().and_then(|lines| usize::try_from(lines).ok());
         let window_ms = limits["max_query_length"].as_str().and_then(|text| parse_duration_ms(text).ok());
@@ -94,8 +135,9 @@ impl<'a> Reader<'a> {
             output,
             page_lines: lines.filter(|lines| *lines > 0).unwrap_or(PAGE_LINES_MAX).min(PAGE_LINES_MAX),
             window_ns_max: window_ms as i64 * NS_PER_MS,
-            lines: 0,
-            spinner: ProgressBar::new_spinner(),
+            bar: Bar::new("logs", position.done(job.range())),
+            job,
+            position,
         })
     }
 
@@ -128,10 +170,23 @@ impl<'a> Reader<'a> {
                 Some(_) => {
                     self.crowd(query, start_ns).await?;
                     start_ns += 1;
+                    self.reached(start_ns)?;
                     continue;
                 }
             }
             self.write(&page).await?;
+            self.reached(start_ns)?;
+        }
+        Ok(())
+    }
+
+    /// Notes that the output has all lines of the query before a time.
+    fn reached(&mut self, time_ns: i64) -> Result<(), Error> {
+        self.position.next_ns = time_ns;
+        self.bar.show(self.position.done(self.job.range()), "lines");
+        if self.position.lines > 0 && self.job.is_due() {
+            self.position.bytes = self.output.sync()?;
+            self.job.save(&self.position)?;
         }
         Ok(())
     }
@@ -147,8 +202,7 @@ impl<'a> Reader<'a> {
 
     async fn write(&mut self, page: &Page) -> Result<(), Error> {
         self.output.write(page).await?;
-        self.lines += page.len();
-        self.spinner.set_message(format!("{} lines", self.lines));
+        self.position.lines += page.len() as u64;
         Ok(())
     }
 }

@@ -42,13 +42,19 @@ impl Receiver {
 
     /// Sends a body until the receiver takes it, and returns the answer.
     pub(super) async fn send(&self, content_type: &str, body: Bytes) -> Result<Bytes, Error> {
+        Ok(self.send_with(&[("content-type", content_type)], body).await?.1)
+    }
+
+    /// The same with the headers of the request and those of the answer.
+    pub(super) async fn send_with(&self, headers: &[(&str, &str)], body: Bytes) -> Result<(HeaderMap, Bytes), Error> {
         let mut failure = String::new();
         let mut pause_s = 0;
         for attempt in 0..TRIES {
             tokio::time::sleep(Duration::from_secs(PAUSE_S_MAX.min(pause_s))).await;
             pause_s = 1 << attempt;
             let request = self.http.post(self.url.clone()).headers(self.headers.clone()).body(body.clone());
-            let reply = match request.header("content-type", content_type).send().await {
+            let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+            let mut reply = match request.send().await {
                 Ok(reply) => reply,
                 Err(error) => {
                     failure = format!("did not answer: {}", chain(&error));
@@ -57,10 +63,11 @@ impl Receiver {
             };
             let status = reply.status();
             pause_s = reply.headers().get("retry-after").and_then(|v| v.to_str().ok()?.parse().ok()).unwrap_or(pause_s);
+            let answer_headers = std::mem::take(reply.headers_mut());
             let answer =
                 reply.bytes().await.map_err(|e| self.failed(&format!("broke off its answer: {}", chain(&e))))?;
             if status.is_success() {
-                return Ok(answer);
+                return Ok((answer_headers, answer));
             }
             let text: String = String::from_utf8_lossy(&answer).chars().filter(|c| !c.is_control()).take(300).collect();
             failure = format!("answered {status}: {text}");

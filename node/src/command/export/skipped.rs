@@ -6,7 +6,7 @@ use super::family::Form;
 const LISTED: usize = 5;
 
 /// Data that OpenMetrics 1.0 cannot express.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub(super) struct Skipped {
     /// Metrics by name.
     pub(super) names: Vec<String>,

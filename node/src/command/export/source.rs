@@ -8,12 +8,17 @@ use trine_store::index::{MatchOp, Matcher};
 
 use super::Range;
 use super::exemplar::{Exemplar, Pending};
-use super::family::{Metadata, escaped};
+use super::family::{escaped, is_spelled};
 use super::series::Labels;
-use super::wire::{ChunkedReadResponse, LabelMatcher, Query, ReadRequest};
+use super::wire::{ChunkedReadResponse, LabelMatcher, Query, ReadRequest, ReadResponse};
 use crate::cli::SignIn;
+use crate::command::transfer::remote_write::Metadata;
 use crate::command::url::server_url;
 use crate::error::{Error, chain};
+
+/// Forms of the answer to a remote read.
+const SAMPLES: i32 = 0;
+const STREAMED_CHUNKS: i32 = 1;
 
 /// A node, over HTTP.
 #[derive(Debug)]
@@ -82,18 +87,58 @@ impl Source {
 
     /// Labels that the node adds to the series of a read, and to nothing else.
     pub(super) async fn external_labels(&self) -> Result<Vec<(String, String)>, Error> {
-        let config = self.data("/api/v1/status/config", &[]).await?;
+        // A tenant's token may not read this. Only the exemplars of a cluster with such labels are lost then, and are counted.
+        let config = self.ask("/api/v1/status/config", &[]).await?.unwrap_or_default();
         Ok(external_labels(config["yaml"].as_str().unwrap_or_default()))
     }
 
     /// The samples that match. The inner error is the node's refusal.
     pub(super) async fn read(&self, matchers: &[Matcher], range: Range) -> Result<Result<Stream, String>, Error> {
-        let matchers = matchers
-            .iter()
-            .map(|m| LabelMatcher { kind: kind(m.op), name: m.name.clone(), value: m.value.clone() })
-            .collect();
-        let query = Query { start_timestamp_ms: range.start_ms, end_timestamp_ms: range.end_ms, matchers };
-        let body = ReadRequest { queries: vec![query], accepted_response_types: vec![1] }.encode_to_vec();
+        let reply = self.remote_read(&[matchers.to_vec()], range, STREAMED_CHUNKS).await?;
+        Ok(reply.map(|reply| Stream { reply, url: self.url.clone(), buffer: Vec::new() }))
+    }
+
+    /// The samples of each set of matchers as they are stored, and their size. The inner error is the node's refusal, or says that
+    /// they have more than `bytes_max` bytes.
+    pub(super) async fn samples(
+        &self,
+        sets: &[Vec<Matcher>],
+        range: Range,
+        bytes_max: usize,
+    ) -> Result<Result<(ReadResponse, usize), String>, Error> {
+        let mut reply = match self.remote_read(sets, range, SAMPLES).await? {
+            Ok(reply) => reply,
+            Err(refusal) => return Ok(Err(refusal)),
+        };
+        let damaged =
+            |error: &dyn std::error::Error| Error::Export(format!("{} sent damaged samples: {error}", self.url));
+        let mut body = Vec::new();
+        while let Some(chunk) = reply.chunk().await.map_err(|e| self.lost(&e))? {
+            body.extend_from_slice(&chunk);
+            // The first bytes announce the whole size.
+            if body.len().max(snap::raw::decompress_len(&body).unwrap_or(0)) > bytes_max {
+                return Ok(Err(format!("an answer of {} has more than {bytes_max} bytes", self.url)));
+            }
+        }
+        let message = snap::raw::Decoder::new().decompress_vec(&body).map_err(|e| damaged(&e))?;
+        let size = message.len();
+        Ok(Ok((ReadResponse::decode(bytes::Bytes::from(message)).map_err(|e| damaged(&e))?, size)))
+    }
+
+    async fn remote_read(
+        &self,
+        sets: &[Vec<Matcher>],
+        range: Range,
+        form: i32,
+    ) -> Result<Result<reqwest::Response, String>, Error> {
+        let matcher = |m: &Matcher| LabelMatcher { kind: kind(m.op), name: m.name.clone(), value: m.value.clone() };
+        let query = |set: &Vec<Matcher>| Query {
+            start_timestamp_ms: range.start_ms,
+            end_timestamp_ms: range.end_ms,
+            matchers: set.iter().map(matcher).collect(),
+        };
+        let body = ReadRequest { queries: sets.iter().map(query).collect(), accepted_response_types: vec![form] }
+            .encode_to_vec();
         let body = snap::raw::Encoder::new().compress_vec(&body);
         let body = body.map_err(|e| Error::Export(format!("compress a request: {e}")))?;
         let request = self.http.post(format!("{}/api/v1/read", self.url)).body(body);
@@ -103,7 +148,7 @@ impl Source {
             let (status, text) = (reply.status(), reply.text().await.map_err(|e| self.lost(&e))?);
             return Ok(Err(format!("{} answered {status}: {}", self.url, text.trim())));
         }
-        Ok(Ok(Stream { reply, url: self.url.clone(), buffer: Vec::new() }))
+        Ok(Ok(reply))
     }
 
     /// An answer of Tempo's API in protobuf. The inner error is the node's refusal of the parameters.
@@ -178,8 +223,11 @@ fn times(range: Range) -> Vec<(&'static str, String)> {
 }
 
 fn selector(matchers: &[Matcher]) -> String {
+    let name = |name: &str| {
+        if is_spelled(name) && !name.contains(':') { name.to_owned() } else { format!("\"{}\"", escaped(name)) }
+    };
     let text: Vec<String> =
-        matchers.iter().map(|m| format!("{}{}\"{}\"", m.name, operator(m.op), escaped(&m.value))).collect();
+        matchers.iter().map(|m| format!("{}{}\"{}\"", name(&m.name), operator(m.op), escaped(&m.value))).collect();
     format!("{{{}}}", text.join(","))
 }
 

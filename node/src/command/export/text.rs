@@ -43,6 +43,15 @@ pub(super) struct Text<W: Write> {
     pub(super) skipped: Skipped,
 }
 
+/// Counts of the data in a text.
+#[derive(Debug, Default, serde::Serialize, serde::Deserialize)]
+pub(super) struct Written {
+    samples: u64,
+    histograms: u64,
+    exemplars: u64,
+    skipped: Skipped,
+}
+
 /// Lines that are not written yet.
 #[derive(Debug, Default)]
 struct Lines {
@@ -51,9 +60,17 @@ struct Lines {
 }
 
 impl<W: Write> Text<W> {
-    pub(super) fn new(out: W) -> Self {
-        let (lines, skipped) = (Lines::default(), Skipped::default());
-        Self { out, begun: None, lines, samples: 0, histograms: 0, skipped }
+    /// Continues a text that ends with a whole metric, or is empty.
+    pub(super) fn after(out: W, written: Written) -> Self {
+        let Written { samples, histograms, exemplars, skipped } = written;
+        Self { out, begun: None, lines: Lines { text: String::new(), exemplars }, samples, histograms, skipped }
+    }
+
+    /// Hands everything so far to the output, and counts it.
+    pub(super) fn flush(&mut self) -> Result<Written, Error> {
+        self.out.flush().map_err(refused)?;
+        let (exemplars, skipped) = (self.lines.exemplars, self.skipped.clone());
+        Ok(Written { samples: self.samples, histograms: self.histograms, exemplars, skipped })
     }
 
     /// The samples of a chunk; the metric's head first, if it is not written yet.
@@ -255,7 +272,7 @@ mod tests {
     #[test]
     fn a_counter_has_the_newest_exemplar() {
         let mut out = Vec::new();
-        let mut text = Text::new(&mut out);
+        let mut text = Text::after(&mut out, Written::default());
         let (head, of) = (head("a_total"), labels(&[("__name__", "a_total")]));
         let all =
             [exemplar(3, 0.25, "old"), exemplar(16, 0.5, "new"), exemplar(9, 0.5, "a.b"), exemplar(17, 0.5, "late")];
@@ -281,7 +298,7 @@ mod tests {
     #[test]
     fn a_gauge_has_no_exemplars() {
         let mut out = Vec::new();
-        let mut text = Text::new(&mut out);
+        let mut text = Text::after(&mut out, Written::default());
         let (head, of) = (head("a"), labels(&[("__name__", "a")]));
         let mut pending = Pending::new(vec![exemplar(3, 0.25, "a")]);
         text.chunk(&mut series(&head, &of, Some(&mut pending)), &float_chunk()).unwrap();
@@ -330,7 +347,7 @@ mod tests {
     #[test]
     fn a_family_has_samples_of_one_kind() {
         let mut out = Vec::new();
-        let mut text = Text::new(&mut out);
+        let mut text = Text::after(&mut out, Written::default());
         let of = labels(&[("__name__", "h")]);
         let h = head("h");
         text.chunk(&mut series(&h, &of, None), &histogram_chunk(0)).unwrap();
@@ -358,7 +375,7 @@ mod tests {
 
     #[test]
     fn what_cannot_be_spelled_is_counted_and_damage_is_an_error() {
-        let mut text = Text::new(Vec::new());
+        let mut text = Text::after(Vec::new(), Written::default());
         let (head, of) = (head("h"), labels(&[("__name__", "h")]));
         let of_dots = labels(&[("__name__", "h"), ("a.b", "x")]);
         text.chunk(&mut series(&head, &of_dots, None), &float_chunk()).unwrap();

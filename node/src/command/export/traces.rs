@@ -1,13 +1,17 @@
 //! Whole traces as OTLP. Searches list them page by page, newest first, and each one is read by its id.
+use std::path::Path;
+
 use futures::{StreamExt, TryStreamExt, stream};
-use indicatif::ProgressBar;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use prost::Message;
+use serde::{Deserialize, Serialize};
 
 use super::Range;
 use super::destination::Destination;
+use super::job::Job;
 use super::source::Source;
 use crate::cli::ExportFlags;
+use crate::command::transfer::bar::{Bar, Done};
 use crate::error::Error;
 
 /// Traces of a page, unless one second has more. Doubling it reaches the largest limit that a node allows by default.
@@ -43,42 +47,72 @@ struct Found {
     trace: ExportTraceServiceRequest,
 }
 
-/// Exports the traces that match and start in `range`. Returns a sentence with their number.
-pub(super) async fn export(source: &Source, flags: &ExportFlags, range: Range) -> Result<String, Error> {
+/// The traces that the destination has.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Position {
+    /// Start in ns and id of the oldest one.
+    last: Option<(u64, String)>,
+    batches: u32,
+    traces: u64,
+    spans: u64,
+}
+
+impl Position {
+    fn done(&self, range: Range) -> Done {
+        let share = self.last.as_ref().map_or(0.0, |(ns, _)| 1.0 - range.share_before((ns / 1_000_000) as i64));
+        Done { share, facts: self.spans }
+    }
+}
+
+/// Exports the traces that match and start in the job's range. Returns a line with their number.
+pub(super) async fn export(
+    source: &Source,
+    flags: &ExportFlags,
+    output: &Path,
+    job: &mut Job,
+) -> Result<String, Error> {
     let query = match &flags.selectors[..] {
         [] => "{}",
         [query] => query,
         _ => return Err(Error::Export("traces take one --match; join several filters with ||".into())),
     };
-    let mut destination = Destination::open(flags)?;
-    let mut pages = Pages::new(range);
-    let spinner = ProgressBar::new_spinner();
+    let mut position: Position = job.position().unwrap_or_default();
+    let mut destination = Destination::open(flags, output, position.batches)?;
+    let (range, resumed) = (job.range(), position.last.clone());
+    let end_ms = resumed.as_ref().map_or(range.end_ms, |(ns, _)| (ns / 1_000_000) as i64);
+    let mut pages = Pages::new(Range { end_ms, ..range });
+    let bar = Bar::new("traces", position.done(range));
     let mut batch = Vec::new();
-    let (mut traces, mut spans) = (0, 0);
-    while let Some(page) = pages.next(source, query).await? {
-        let mut reads = stream::iter(page).map(|listed| read(source, listed.id)).buffered(READS);
-        while let Some(trace) = reads.try_next().await? {
-            // A trace that has expired since the search is empty.
-            traces += usize::from(!trace.resource_spans.is_empty());
-            spans += trace.resource_spans.iter().flat_map(|r| &r.scope_spans).map(|s| s.spans.len()).sum::<usize>();
+    while let Some(mut page) = pages.next(source, query).await? {
+        // Traces that start together need an order, so that a position tells them apart.
+        page.sort_by(|a, b| (b.start_ns, &b.id).cmp(&(a.start_ns, &a.id)));
+        page.retain(|listed| resumed.as_ref().is_none_or(|(ns, id)| (listed.start_ns, &listed.id) < (*ns, id)));
+        let mut reads = stream::iter(page).map(|listed| read(source, listed)).buffered(READS);
+        while let Some((listed, trace)) = reads.try_next().await? {
             // Exports that follow each other are one export in protobuf.
             let bytes = trace.encode_to_vec();
-            if batch.len() + bytes.len() > BATCH_BYTES {
+            if !batch.is_empty() && batch.len() + bytes.len() > BATCH_BYTES {
                 destination.write(std::mem::take(&mut batch)).await?;
+                position.batches += 1;
+                job.save(&position)?;
             }
             batch.extend(bytes);
+            // A trace that has expired since the search is empty.
+            position.traces += u64::from(!trace.resource_spans.is_empty());
+            position.spans +=
+                trace.resource_spans.iter().flat_map(|r| &r.scope_spans).map(|s| s.spans.len() as u64).sum::<u64>();
+            position.last = Some((listed.start_ns, listed.id));
+            bar.show(position.done(range), "spans");
         }
-        spinner.set_message(format!("{traces} traces"));
     }
     destination.write(batch).await?;
     destination.finish()?;
-    spinner.finish_and_clear();
-    Ok(format!("exported {traces} traces with {spans} spans"))
+    Ok(format!("exported {} traces with {} spans\n", position.traces, position.spans))
 }
 
-async fn read(source: &Source, id: String) -> Result<ExportTraceServiceRequest, Error> {
-    let found: Found = source.message(&format!("/api/v2/traces/{id}"), &[]).await?.map_err(Error::Export)?;
-    Ok(found.trace)
+async fn read(source: &Source, listed: Listed) -> Result<(Listed, ExportTraceServiceRequest), Error> {
+    let found: Found = source.message(&format!("/api/v2/traces/{}", listed.id), &[]).await?.map_err(Error::Export)?;
+    Ok((listed, found.trace))
 }
 
 /// Position in the list of traces. A page has whole seconds, because searches take no finer times.

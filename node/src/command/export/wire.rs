@@ -1,4 +1,5 @@
 //! The messages of Prometheus' remote read that an export needs.
+use bytes::Bytes;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct LabelMatcher {
@@ -25,7 +26,7 @@ pub(super) struct Query {
 pub(super) struct ReadRequest {
     #[prost(message, repeated, tag = "1")]
     pub(super) queries: Vec<Query>,
-    /// 1 streamed chunks.
+    /// 0 samples, 1 streamed chunks.
     #[prost(int32, repeated, tag = "2")]
     pub(super) accepted_response_types: Vec<i32>,
 }
@@ -59,4 +60,41 @@ pub(super) struct ChunkedSeries {
 pub(super) struct ChunkedReadResponse {
     #[prost(message, repeated, tag = "1")]
     pub(super) chunked_series: Vec<ChunkedSeries>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct ReadResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub(super) results: Vec<QueryResult>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct QueryResult {
+    #[prost(message, repeated, tag = "1")]
+    pub(super) timeseries: Vec<TimeSeries>,
+}
+
+/// Samples and histograms stay encoded, because remote write 2.0 has the same messages for them.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct TimeSeries {
+    #[prost(message, repeated, tag = "1")]
+    pub(super) labels: Vec<Label>,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub(super) samples: Vec<Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub(super) histograms: Vec<Bytes>,
+}
+
+/// The time of a `Sample`.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct SampleTime {
+    #[prost(int64, tag = "2")]
+    pub(super) time_ms: i64,
+}
+
+/// The time of a `Histogram`.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct HistogramTime {
+    #[prost(int64, tag = "15")]
+    pub(super) time_ms: i64,
 }

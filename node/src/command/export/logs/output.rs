@@ -1,12 +1,13 @@
 //! The destination of exported lines: JSON lines in a file or on standard output, or Loki's push.
-use std::io::{BufWriter, Write, stdout};
+use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::super::Partial;
+use super::super::partial::Partial;
 use super::super::receiver::Receiver;
+use super::Position;
 use super::page::Page;
 use crate::cli::ExportFlags;
 use crate::error::{Error, io};
@@ -15,25 +16,26 @@ use crate::error::{Error, io};
 const PUSH_BYTES: usize = 1 << 20;
 
 pub(super) enum Output {
-    /// `file` is missing for standard output.
-    Lines {
-        out: BufWriter<Box<dyn Write>>,
-        file: Option<Partial>,
-    },
+    Lines { out: BufWriter<Box<dyn Write>>, file: Partial },
     Push(Receiver),
 }
 
 impl Output {
-    pub(super) fn open(flags: &ExportFlags) -> Result<Self, Error> {
+    /// Returns the position from which the output continues, too.
+    pub(super) fn open(flags: &ExportFlags, path: &Path, saved: Option<Position>) -> Result<(Self, Position), Error> {
         if let Some(url) = &flags.to {
-            return Ok(Self::Push(Receiver::new(url.clone(), "/loki/api/v1/push", &flags.to_header)?));
+            let receiver = Receiver::new(url.clone(), "/loki/api/v1/push", &flags.to_header)?;
+            return Ok((Self::Push(receiver), saved.unwrap_or_default()));
         }
-        if flags.output == Path::new("-") {
-            return Ok(Self::Lines { out: BufWriter::new(Box::new(stdout())), file: None });
-        }
-        let partial = Partial::create(&flags.output)?;
-        let file = partial.file.try_clone().map_err(io("open the output again"))?;
-        Ok(Self::Lines { out: BufWriter::new(Box::new(file)), file: Some(partial) })
+        let (file, position) = Partial::open(path, saved, |position| position.bytes)?;
+        Ok((Self::Lines { out: BufWriter::new(file.writer()?), file }, position))
+    }
+
+    /// Makes all lines so far durable. Returns the size of the file.
+    pub(super) fn sync(&mut self) -> Result<u64, Error> {
+        let Self::Lines { out, file } = self else { return Ok(0) };
+        out.flush().map_err(io("write the lines"))?;
+        file.sync()
     }
 
     pub(super) async fn write(&mut self, page: &Page) -> Result<(), Error> {
@@ -46,7 +48,7 @@ impl Output {
     pub(super) fn finish(self) -> Result<(), Error> {
         let Self::Lines { mut out, file } = self else { return Ok(()) };
         out.flush().map_err(io("write the lines"))?;
-        file.map_or(Ok(()), Partial::keep)
+        file.keep()
     }
 }
 
