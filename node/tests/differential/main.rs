@@ -2,7 +2,7 @@
 //!
 //! Three nodes are asked in turn, the second half of the questions after everything was sealed into blocks. The seed is new in
 //! every run and printed first; `TRINE_DIFFERENTIAL_SEED` repeats one, `TRINE_DIFFERENTIAL_QUESTIONS` asks more. Where
-//! Prometheus 3 differs from 2.42 is a table: [`rules`].
+//! Prometheus 3 differs from 2.42 is a table: [`rules`]. In a second run Trine gets the data by `trine import` of a snapshot.
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 mod answer;
 mod data;
@@ -27,10 +27,11 @@ use answer::Answer;
 use expression::{Dialect, Expr};
 use generate::{Generator, Order, Question, When};
 use harness::remote::WriteRequest;
-use harness::{Cluster, Http, Program, free_tcp_ports, installed, now_ms, until};
+use harness::{Cluster, Http, Program, free_tcp_ports, installed, now_ms, output_of, until};
 use rules::{Verdict, judge};
 
 const QUESTIONS: usize = 700;
+const QUESTIONS_AFTER_IMPORT: usize = 1_000;
 const HOUR_MS: i64 = 3_600_000;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Requests that the data is written in.
@@ -41,6 +42,13 @@ const EMPTY_MAX: f64 = 0.4;
 /// Differences that are shown.
 const SHOWN: usize = 12;
 
+/// The way in which Trine gets the data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Way {
+    RemoteWrite,
+    Import,
+}
+
 /// Both servers, with the data.
 struct Servers {
     cluster: Cluster,
@@ -49,7 +57,7 @@ struct Servers {
 }
 
 impl Servers {
-    async fn start(seed: u64, start_ms: i64) -> Self {
+    async fn start(seed: u64, start_ms: i64, way: Way) -> Self {
         let cluster = Cluster::start().await;
         let (theirs, prometheus) = start_prometheus(cluster.dir());
         until("Prometheus", PATIENCE, || async { theirs.try_get("/-/ready", &[]).await?.success().map(drop) }).await;
@@ -58,10 +66,14 @@ impl Servers {
         for timeseries in data::slices(&all, start_ms, REQUESTS) {
             let body = WriteRequest { timeseries }.encode_to_vec();
             let body = snap::raw::Encoder::new().compress_vec(&body).unwrap();
-            let to = [&cluster.first().http, &theirs].map(|http| http.post("/api/v1/write", &headers, body.clone()));
+            let to = [Some(&theirs), (way == Way::RemoteWrite).then_some(&cluster.first().http)];
+            let to = to.into_iter().flatten().map(|http| http.post("/api/v1/write", &headers, body.clone()));
             for reply in futures::future::join_all(to).await {
                 assert_eq!(reply.status, 204, "{}", reply.text());
             }
+        }
+        if way == Way::Import {
+            import_snapshot(&theirs, &cluster).await;
         }
         Self { cluster, theirs, _prometheus: prometheus }
     }
@@ -129,6 +141,14 @@ impl Servers {
     }
 }
 
+async fn import_snapshot(theirs: &Http, cluster: &Cluster) {
+    let taken = theirs.post("/api/v1/admin/tsdb/snapshot", &[], Vec::new()).await.json();
+    let snapshot = cluster.dir().join("prometheus/snapshots").join(taken["data"]["name"].as_str().unwrap());
+    let mut import = Command::new(env!("CARGO_BIN_EXE_trine"));
+    import.args(["import", "--url", &cluster.first().url]).arg(snapshot).env("XDG_STATE_HOME", cluster.dir());
+    print!("{}", output_of(&mut import));
+}
+
 fn start_prometheus(dir: &Path) -> (Http, Program) {
     let at = format!("127.0.0.1:{}", free_tcp_ports(1)[0]);
     let config = dir.join("prometheus.yml");
@@ -138,7 +158,7 @@ fn start_prometheus(dir: &Path) -> (Http, Program) {
         .arg(format!("--config.file={}", config.display()))
         .arg(format!("--storage.tsdb.path={}", dir.join("prometheus").display()))
         .arg(format!("--web.listen-address={at}"))
-        .arg("--web.enable-remote-write-receiver")
+        .args(["--web.enable-remote-write-receiver", "--web.enable-admin-api"])
         .args(rules::FLAGS);
     (Http::new(&format!("http://{at}")), Program::start("prometheus", &mut command, dir))
 }
@@ -150,13 +170,22 @@ fn setting<T: std::str::FromStr>(name: &str) -> Option<T> {
 
 #[tokio::test]
 async fn answers_are_those_of_prometheus() {
+    compare(Way::RemoteWrite, QUESTIONS).await;
+}
+
+#[tokio::test]
+async fn answers_after_an_import_are_those_of_prometheus() {
+    compare(Way::Import, QUESTIONS_AFTER_IMPORT).await;
+}
+
+async fn compare(way: Way, usual_count: usize) {
     let seed: u64 = setting("TRINE_DIFFERENTIAL_SEED").unwrap_or_else(rand::random);
-    let count: usize = setting("TRINE_DIFFERENTIAL_QUESTIONS").unwrap_or(QUESTIONS);
+    let count: usize = setting("TRINE_DIFFERENTIAL_QUESTIONS").unwrap_or(usual_count);
     // A whole hour: every grid of the questions is the same in a repeated run.
     let start_ms = now_ms() / HOUR_MS * HOUR_MS - 3 * HOUR_MS;
     let begun = std::time::Instant::now();
     println!("TRINE_DIFFERENTIAL_SEED={seed}, {count} questions about data from {start_ms} ms on");
-    let servers = Servers::start(seed, start_ms).await;
+    let servers = Servers::start(seed, start_ms, way).await;
     println!("ready after {:?}", begun.elapsed());
     let mut rng = StdRng::seed_from_u64(seed.wrapping_add(1));
     let questions = Generator::new(start_ms / 1000, &mut rng).questions(count);

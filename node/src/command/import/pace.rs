@@ -10,8 +10,8 @@ const REQUEST_FACTS_MAX: f64 = 20_000.0;
 const REQUESTS_PER_SECOND: f64 = 4.0;
 /// Facts of a second that a refusal leaves.
 const RATE_MIN: f64 = 20.0;
-/// Growth of the rate with each success. It doubles after 139 requests.
-const GROWTH: f64 = 1.005;
+/// Growth of the rate with each success. It doubles after 347 requests.
+const GROWTH: f64 = 1.002;
 
 /// Rates are facts in a second, and may be infinite.
 #[derive(Clone, Copy, Debug)]
@@ -52,6 +52,9 @@ impl Pace {
 
 #[cfg(test)]
 mod tests {
+    use rand::rngs::StdRng;
+    use rand::{Rng, SeedableRng};
+
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);
@@ -63,29 +66,37 @@ mod tests {
         assert_eq!([None, Some(100), Some(1)].map(|rate| Pace::new(rate).request_facts()), [20_000, 25, 1]);
     }
 
-    /// The tenant's account works as in the cluster: a request passes while the account is not overdrawn.
+    /// The tenant's account works as in the cluster: a request passes while the account is not overdrawn. Agents use half of the
+    /// limit, with requests at random times.
     #[test]
     fn other_clients_of_a_limited_tenant_are_seldom_refused() {
-        let (limit, others) = (10_000.0, 5_000.0);
-        let (mut pace, mut level) = (Pace::new(None), limit);
-        let (mut seconds, mut overdrawn_s, mut imported) = (0.0, 0.0, 0.0);
-        while seconds < 3600.0 {
+        let (limit, agent_facts) = (10_000.0_f64, 500.0);
+        let (mut pace, mut level, mut rng) = (Pace::new(None), limit, StdRng::seed_from_u64(1));
+        let (mut now_s, mut import_s, mut agent_s) = (0.0, 0.0_f64, 0.0);
+        let (mut imported, mut requests, mut refused) = (0, 0, 0);
+        while now_s < 3600.0 {
+            level = (level + limit * (import_s.min(agent_s) - now_s)).min(limit);
+            now_s = import_s.min(agent_s);
             let facts = pace.request_facts();
-            let rest = if level < 0.0 {
+            if agent_s < import_s {
+                requests += 1;
+                if level < 0.0 {
+                    refused += 1
+                } else {
+                    level -= agent_facts
+                }
+                agent_s += rng.random_range(0.0..0.2);
+            } else if level < 0.0 {
                 let wait = Duration::from_secs_f64((-level / limit).ceil());
                 pace.refused(facts, wait);
-                wait
+                import_s += wait.as_secs_f64();
             } else {
                 level -= facts as f64;
-                imported += facts as f64;
-                pace.answered(facts, SECOND / 100) + SECOND / 100
-            };
-            let blocked_s = (-level / limit).clamp(0.0, rest.as_secs_f64());
-            level = (level + limit * rest.as_secs_f64() - others * (rest.as_secs_f64() - blocked_s)).min(limit);
-            seconds += rest.as_secs_f64();
-            overdrawn_s += blocked_s;
+                imported += facts;
+                import_s += (pace.answered(facts, SECOND / 100) + SECOND / 100).as_secs_f64();
+            }
         }
-        assert!(overdrawn_s < 0.05 * seconds, "overdrawn for {overdrawn_s} s");
-        assert!(imported > 0.5 * (limit - others) * seconds, "imported {imported}");
+        assert!(refused * 20 < requests, "{refused} of {requests} requests of agents were refused");
+        assert!(imported > 2_500 * 3600, "the import took less than half of the spare rate: {imported}");
     }
 }

@@ -25,7 +25,9 @@ impl Retention {
     pub(super) fn ask(sender: &Sender, tenant: Option<&str>, inputs: &[Input]) -> Result<Self, Error> {
         let metrics = match sender.get("/api/v1/user_limits") {
             Ok(limits) => limits["compactor_blocks_retention_period"].as_u64().map(|s| s.saturating_mul(1000)),
-            Err(failure) if failure.has_status(StatusCode::FORBIDDEN) => None,
+            Err(failure) if failure.has_status(StatusCode::FORBIDDEN) || failure.has_status(StatusCode::NOT_FOUND) => {
+                None
+            }
             Err(failure) => return Err(failure.into()),
         };
         let mut retention = [FOREVER; 3];
@@ -42,7 +44,7 @@ impl Retention {
             if found.is_none() {
                 let (name, noun) = (signal.name(), signal.noun());
                 out::note(format!(
-                    "warning: this token cannot read the retention of {name}; older {noun} will be counted as missing"
+                    "warning: the cluster does not tell this client the retention of {name}; older {noun} will be counted as missing"
                 ))?;
             }
             retention[signal as usize] = found.unwrap_or(FOREVER);

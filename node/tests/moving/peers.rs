@@ -1,0 +1,51 @@
+//! The long form: a real Loki and a real Tempo receive an export, if `TRINE_LOKI` and `TRINE_TEMPO` name their programs.
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use opentelemetry_proto::tonic::trace::v1::{Span, TracesData};
+use prost::Message;
+
+use crate::answers::Asked;
+use crate::data::{self, TRACES};
+use crate::tempo::Tempo;
+use crate::until::until;
+use crate::{loki, run, trine};
+
+pub(crate) async fn receive(dir: &Path, url: &str, source: Asked<'_>) {
+    let export = |signal: &str, to: &str| {
+        trine(dir, &format!("export --signal {signal} --tenant {} --start -1d --url {url} --to {to}", source.tenant))
+    };
+    if let Ok(program) = std::env::var(loki::PROGRAM) {
+        let (http, _loki) = loki::start(&program, dir).await;
+        run(export("logs", http.base()), 0).await;
+        // Loki's queries ask its ingesters only for the last three hours.
+        http.post("/flush", &[], Vec::new()).await.success().unwrap();
+        let query = [("query", "{pod=\"1\"}"), ("limit", "5000")];
+        let expected = source.json("/loki/api/v1/query_range", &query).await;
+        assert_eq!(Asked { http: &http, ..source }.json("/loki/api/v1/query_range", &query).await, expected);
+    }
+    if let Ok(program) = std::env::var("TRINE_TEMPO") {
+        let tempo = Tempo::start(&program, dir);
+        until("Tempo", loki::PATIENCE, || async { tempo.http.try_get("/ready", &[]).await?.success().map(drop) }).await;
+        run(export("traces", tempo.otlp.base()), 0).await;
+        for number in 1..=TRACES {
+            let path = format!("/api/traces/{}", format!("{number:02x}").repeat(16));
+            let expected = spans(data::trace(number, source.start_ms));
+            until("a trace in Tempo", loki::PATIENCE, || async {
+                let reply = tempo.http.get_with(&path, &[], &[("accept", "application/protobuf")]).await.success()?;
+                if spans(TracesData::decode(&*reply.body).unwrap()) == expected {
+                    Ok(())
+                } else {
+                    Err(format!("{path} differs"))
+                }
+            })
+            .await;
+        }
+    }
+}
+
+/// Spans by id. Tempo cuts long attributes, so those of the spans are left out.
+fn spans(trace: TracesData) -> BTreeMap<Vec<u8>, Span> {
+    let spans = trace.resource_spans.into_iter().flat_map(|group| group.scope_spans).flat_map(|scope| scope.spans);
+    spans.map(|span| (span.span_id.clone(), Span { attributes: Vec::new(), status: None, ..span })).collect()
+}

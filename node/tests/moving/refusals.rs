@@ -1,0 +1,107 @@
+//! Imports that are refused, lack some data, or meet a limit, and both commands at feature level 1.
+use std::path::Path;
+
+use prost::Message;
+use serde_json::json;
+
+use crate::data::{self, HOUR_MS};
+use crate::harness::{Http, until};
+use crate::kept::{Kept, Nodes};
+use crate::node::Node;
+use crate::until::now_ms;
+use crate::{PATIENCE, assert_has, run, trine};
+
+const DAY_MS: i64 = 24 * HOUR_MS;
+
+fn log_line(time_ms: i64, line: &str) -> String {
+    let timestamp = jiff::Timestamp::from_millisecond(time_ms).unwrap().to_string();
+    format!("{}\n", json!({"timestamp": timestamp, "labels": {"service_name": "shop"}, "line": line}))
+}
+
+/// Writes a file of each signal into a new directory, with a sample, a line and a trace at each of the times.
+fn write_files(dir: &Path, times_ms: &[i64]) {
+    std::fs::create_dir(dir).unwrap();
+    let samples: String = times_ms.iter().map(|time_ms| format!("up 1 {}\n", time_ms / 1000)).collect();
+    std::fs::write(dir.join("a.om"), samples + "# EOF\n").unwrap();
+    std::fs::write(dir.join("b.jsonl"), times_ms.iter().map(|time_ms| log_line(*time_ms, "x")).collect::<String>())
+        .unwrap();
+    let traces = (1..).zip(times_ms).flat_map(|(number, time_ms)| data::trace(number, *time_ms).encode_to_vec());
+    std::fs::write(dir.join("c.pb"), traces.collect::<Vec<_>>()).unwrap();
+}
+
+async fn metric_names(http: &Http) -> serde_json::Value {
+    http.json("/api/v1/label/__name__/values", &[]).await["data"].take()
+}
+
+#[tokio::test]
+async fn bad_input_is_refused_or_counted() {
+    let node = Node::start(&[], &[]).await;
+    let (dir, now_ms) = (node.dir(), now_ms());
+    let import = |words: &str| trine(dir, &format!("import {words} --url {}", node.url));
+    write_files(&dir.join("new"), &[now_ms - HOUR_MS]);
+    write_files(&dir.join("old"), &[now_ms - 40 * DAY_MS, now_ms - 2 * HOUR_MS]);
+    std::fs::write(dir.join("notes\u{1b}.csv"), "time,value\n1,2\n").unwrap();
+    assert_has(
+        &run(import("new notes\u{1b}.csv"), 1).await,
+        &["notes\\u{1b}.csv is a file of an unknown kind", "OpenMetrics text"],
+    );
+    for (file, signal) in [("old/a.om", "metrics"), ("old/b.jsonl", "logs"), ("old/c.pb", "traces")] {
+        let text = run(import(&format!("new {file}")), 1).await;
+        assert_has(&text, &[file, &format!("the retention of {signal} is 30d"), "--start -30d"]);
+    }
+    assert_eq!(metric_names(&node.http).await, json!([]), "a refused import has written");
+    assert_eq!(run(import("old --start -30d"), 0).await, "imported 1 samples, 0 exemplars, 1 lines and 15 spans\n");
+    assert_eq!(metric_names(&node.http).await, json!(["up"]));
+
+    let now_s = now_ms / 1000;
+    std::fs::write(
+        dir.join("bad.om"),
+        format!("a 1 {now_s}\nb{{ 2 {now_s}\nc 3 {}\nd 4 {now_s}\n# EOF\n", now_s + 86_400),
+    )
+    .unwrap();
+    std::fs::write(dir.join("bad.jsonl"), log_line(now_ms, &"x".repeat(300_000)) + "{\"cut\n" + &log_line(now_ms, "y"))
+        .unwrap();
+    let parts = [
+        "bad.om: line 2: expected a name",
+        "bad.om: the cluster refused 1 samples: out of bounds",
+        "bad.jsonl: the cluster refused 1 lines: max entry size",
+        "imported 2 samples, 0 exemplars, 1 lines and 0 spans\nmissing: 2 damaged lines\nmissing: 1 lines that the cluster refused",
+    ];
+    assert_has(&run(import("bad.om bad.jsonl"), 1).await, &parts);
+    assert_eq!(metric_names(&node.http).await, json!(["a", "d", "up"]));
+
+    run(trine(dir, &format!("admin limits set metrics.ingestion_rate=8000 --tenant slow --url {}", node.url)), 0).await;
+    let samples: String = (0..21_000).map(|n| format!("many {n} {}\n", now_s - 21_000 + n)).collect();
+    std::fs::write(dir.join("many.om"), samples + "# EOF\n").unwrap();
+    // The limit is in force a moment after it is set.
+    until("an import that meets the limit", PATIENCE, || async {
+        let text = run(import("many.om --tenant slow"), 0).await;
+        assert_has(&text, &["imported 21000 samples"]);
+        if text.contains("waiting, and slowing down") { Ok(()) } else { Err(text) }
+    })
+    .await;
+    let count = node
+        .http
+        .get_with("/api/v1/query", &[("query", "count_over_time(many[1d])")], &[("x-scope-orgid", "slow")])
+        .await;
+    assert_eq!(count.json()["data"]["result"][0]["value"][1], "21000");
+}
+
+#[tokio::test]
+async fn both_commands_work_at_level_1() {
+    let Some(kept) = Kept::of_first_release() else { return };
+    let nodes = Nodes::start(&kept, "one-node", Path::new(env!("CARGO_BIN_EXE_trine")));
+    let (url, scratch) = (&nodes.urls[0], tempfile::tempdir().unwrap());
+    assert_eq!(Http::new(url).get("/admin/v1/settings", &[]).await.status, 409, "the cluster is not at level 1");
+    let dir = scratch.path();
+    write_files(&dir.join("in"), &[now_ms() - HOUR_MS]);
+    let counts = "1 samples, 0 exemplars, 1 lines and 15 spans\n";
+    assert_eq!(
+        run(trine(dir, &format!("import in --tenant first --url {url}")), 0).await,
+        format!("imported {counts}")
+    );
+    let export = format!("export --signal all --start -1d --url {url}");
+    run(trine(dir, &format!("{export} --tenant first --to {url} --to-header X-Scope-OrgID:second")), 0).await;
+    run(trine(dir, &format!("{export} --tenant second --output out")), 0).await;
+    assert_has(&run(trine(dir, "import out --dry-run"), 0).await, &[&format!("would import {counts}")]);
+}
