@@ -105,7 +105,7 @@ pub(crate) struct ImportFlags {
     /// Read and check all files, show their contents, and send nothing. Needs no cluster.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Most samples, lines or spans to send in a second [default: as many as the cluster takes beside its other work].
+    /// Most samples, lines or spans to send in a second [default: the rate that the cluster takes beside its other work].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: Option<u32>,
     #[command(flatten)]

@@ -1,5 +1,7 @@
-//! A proxy in front of a node. It holds one request back, so that a test can kill a command at a known place.
+//! A proxy in front of a node. It holds one request back, so that a test can kill a command at a known place. It also
+//! refuses requests, as a node does when they ask for too much.
 use std::process::Stdio;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -17,6 +19,8 @@ struct Shared {
     /// The start of the requests that are counted, and the number of those that may still pass.
     rule: Mutex<(&'static str, u64)>,
     is_holding: Notify,
+    /// Number of the next such requests that are refused.
+    refusals: AtomicU64,
 }
 
 impl Gate {
@@ -42,6 +46,11 @@ impl Gate {
         }
     }
 
+    /// Refuses the next requests that are counted.
+    pub(crate) fn refuse(&self, count: u64) {
+        self.shared.refusals.store(count, Ordering::SeqCst);
+    }
+
     /// Runs a command to its end. Returns its output, and the number of its requests that begin with `start`.
     pub(crate) async fn count(&self, command: Command, start: &'static str) -> (String, u64) {
         *self.shared.rule.lock().unwrap() = (start, u64::MAX);
@@ -51,6 +60,11 @@ impl Gate {
 }
 
 impl Shared {
+    fn refuses(&self, bytes: &[u8]) -> bool {
+        bytes.starts_with(self.rule.lock().unwrap().0.as_bytes())
+            && self.refusals.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
+    }
+
     fn lets_pass(&self, bytes: &[u8]) -> bool {
         let (start, left) = &mut *self.rule.lock().unwrap();
         if !bytes.starts_with(start.as_bytes()) {
@@ -68,13 +82,21 @@ async fn forward(client: TcpStream, node: TcpStream, shared: Arc<Shared>) -> std
     client.set_nodelay(true)?;
     node.set_nodelay(true)?;
     let ((mut from_client, mut to_client), (mut from_node, mut to_node)) = (client.into_split(), node.into_split());
-    tokio::spawn(async move { tokio::io::copy(&mut from_node, &mut to_client).await });
     let mut buffer = vec![0; 64 << 10];
-    loop {
-        match from_client.read(&mut buffer).await? {
-            0 => return Ok(()),
-            count if shared.lets_pass(&buffer[..count]) => to_node.write_all(&buffer[..count]).await?,
-            _ => shared.is_holding.notify_one(),
+    let until_refusal = async {
+        loop {
+            match from_client.read(&mut buffer).await? {
+                0 => return Err::<(), std::io::Error>(std::io::ErrorKind::UnexpectedEof.into()),
+                count if shared.refuses(&buffer[..count]) => return Ok(()),
+                count if shared.lets_pass(&buffer[..count]) => to_node.write_all(&buffer[..count]).await?,
+                _ => shared.is_holding.notify_one(),
+            }
         }
+    };
+    tokio::select! {
+        copied = tokio::io::copy(&mut from_node, &mut to_client) => return copied.map(drop),
+        refusal = until_refusal => refusal?,
     }
+    to_client.write_all(b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await?;
+    tokio::io::copy(&mut from_client, &mut tokio::io::sink()).await.map(drop)
 }

@@ -42,6 +42,17 @@ async fn a_tenant_moves_whole_although_the_commands_are_killed() {
     let mut start = vec![0x18];
     prost::encoding::encode_varint(start_ms as u64, &mut start);
     assert!(sent.stored("other_rare").await.ends_with(&start), "the start timestamp is lost");
+
+    // Eight refusals lead from four metrics to one, from an hour to two minutes, and then to single series.
+    gate.refuse(8);
+    let flags =
+        format!("--start {} --url {} --to {} --to-header X-Scope-OrgID:pieces", start_ms / 1000, gate.url, empty.url);
+    let (_, reads) = gate.count(trine(dir, &format!("export --tenant team-a {flags}")), READ).await;
+    assert!(reads > 10, "{reads} reads");
+    assert!(
+        Asked { tenant: "pieces", ..sent }.stored(".+").await == source.stored(".+").await,
+        "the pieces have other samples"
+    );
     assert_eq!(dir.join("state/trine").read_dir().unwrap().count(), 0, "finished commands leave no position behind");
     peers::receive(dir, &cluster.first().url, source).await;
 }
