@@ -35,6 +35,10 @@ use crate::wire::{self, VERSION, missing, proto};
 /// found earlier, by keep-alive.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
 
+/// Pause after a stream did not open. openraft backs off only while its requests are polled, which a refused connection
+/// never does. Without the pause, a leader would spend a whole core on a dead follower.
+const REOPEN_PAUSE: Duration = Duration::from_millis(100);
+
 type Client = RaftClient<tonic::transport::Channel>;
 type Rpc = RPCError<TypeConfig>;
 
@@ -228,7 +232,13 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         }
         Box::pin(async move {
             let peer: &'s Peer = self;
-            let appends = peer.open_stream(input, option.soft_ttl()).await?;
+            let appends = match peer.open_stream(input, option.soft_ttl()).await {
+                Ok(appends) => appends,
+                Err(error) => {
+                    tokio::time::sleep(REOPEN_PAUSE).await;
+                    return Err(error);
+                }
+            };
             let outcomes = futures::stream::unfold(Some(appends), move |appends| async move {
                 let mut appends = appends?;
                 let outcome = appends.next(peer).await?;
