@@ -14,6 +14,9 @@ use crate::clock::unix_ms;
 const LIMIT_LEAST_MS: i64 = 30_000;
 /// Time for which a comparison holds.
 const FRESH: Duration = Duration::from_secs(30);
+/// Time for which a comparison can prove this node's clock wrong. A clock that differs is asked each second, so an older
+/// comparison is with a node that is gone or silent. Two of those must not outvote the nodes that answer.
+const RECENT: Duration = Duration::from_secs(6);
 
 /// Comparisons with the other nodes.
 #[derive(Debug)]
@@ -83,7 +86,7 @@ impl Clocks {
     pub(crate) fn decide(&self, nodes_count: usize) {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         seen.retain(|_, seen| seen.is_fresh());
-        let differences = || seen.values().map(|seen| seen.ahead_ms);
+        let differences = || seen.values().filter(|seen| seen.at.elapsed() < RECENT).map(|seen| seen.ahead_ms);
         let is_most = |count: usize| count * 2 > nodes_count;
         let wrong_ms = if is_most(differences().filter(|ahead_ms| *ahead_ms > self.limit_ms).count()) {
             differences().max()
