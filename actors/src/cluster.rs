@@ -1,5 +1,6 @@
 //! One node of a cluster, from boot to stop.
 mod access;
+mod backups;
 pub mod blocks;
 mod boot;
 mod deletions;
@@ -13,6 +14,7 @@ mod maintenance;
 mod membership;
 mod operations;
 mod preflight;
+mod recovery;
 mod rules;
 mod ruling;
 mod scraping;
@@ -53,12 +55,14 @@ use crate::words::Refusal;
 
 pub use crate::context::{LiveNodes, NotReady, Replayed};
 pub use crate::status::resident_bytes;
+pub use crate::tasks::BackupWish;
 pub use access::TokenError;
 pub use deletions::{DeleteError, LineDeleteError, NotApplied};
 pub use flush::Flushed;
 pub use maintenance::StandDownError;
 pub use membership::RemoveError;
 pub use operations::{OperationError, OperationView, Share, Wish, WishOptions, reason};
+pub use recovery::{RecoveryError, RecoveryPlan, Survivor};
 pub use rules::RuleGroupError;
 use services::Services;
 pub use settings::{SettingsError, TakenChange};
@@ -489,6 +493,8 @@ pub(crate) mod tests {
             retention: Retention::default(),
             named: NamedSettings::default(),
             quarantine_keep_ms: 0,
+            snapshots_keep_ms: 0,
+            own_tenant: "trine".into(),
             quarantine_bytes_max: 0,
             fetch_bytes_per_second: 0,
             fetches_max: 2,

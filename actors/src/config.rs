@@ -56,6 +56,10 @@ pub struct ClusterConfig {
     pub pool_threads: usize,
     /// Files of healed damage stay in quarantine this long, in ms.
     pub quarantine_keep_ms: u64,
+    /// Age at which snapshots of this node's blocks are removed, in ms; 0: never.
+    pub snapshots_keep_ms: u64,
+    /// Tenant of the nodes' own telemetry. A cluster with no other data counts as empty.
+    pub own_tenant: String,
     /// Files of healed damage go earlier while the quarantine has more bytes than this.
     pub quarantine_bytes_max: u64,
     /// Rules for the compaction of blocks.

@@ -5,6 +5,7 @@ mod presence;
 mod progress;
 mod slots;
 mod waiting;
+mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
@@ -13,7 +14,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
 use trine_raft::{Credentials, CredentialsError, Group, GroupId, Multi, NodeId, OwnCertificate, PeerBook};
-use trine_store::model::{Demotions, Slot, Spreads};
+use trine_store::model::{Demotions, SLOTS, Slot, Spreads};
 use trine_store::shard::ShardView;
 use trine_store::wal::Wal;
 
@@ -95,6 +96,7 @@ pub(crate) struct NodeContext {
     pub(crate) fetches: Arc<Fetches>,
     /// Progress of the backfill that this node evaluates.
     pub(crate) backfill: ArcSwapOption<proto::BackfillStatus>,
+    work: Mutex<work::OwnWork>,
     /// Tells other nodes of the use of tokens here.
     pub(crate) access: OnceLock<TellAccess>,
     /// Damage that was found on this node.
@@ -134,6 +136,7 @@ impl NodeContext {
             pool: Pool::new(config.pool_threads),
             fetches: Arc::new(Fetches::new(config.fetches_max, config.fetch_bytes_per_second)),
             backfill: ArcSwapOption::default(),
+            work: Mutex::default(),
             access: OnceLock::new(),
             healing,
             leaving: watch::Sender::new(false),
@@ -166,6 +169,17 @@ impl NodeContext {
     /// The shard of a slot, without a lock or a count that decoders would share.
     pub(crate) fn shard_of(&self, slot: Slot) -> u32 {
         self.slots.get(slot).unwrap_or_else(|| self.meta().shard_of(slot))
+    }
+
+    /// Places of log entries, as far as this node has applied the metadata.
+    pub(crate) fn spreads(&self) -> Spreads {
+        self.meta.get().map_or_else(Spreads::default, |meta| meta.spreads.borrow().clone())
+    }
+
+    /// Whether this node's table of slots has every split of a replica. Until then, the table gives it slots that it has lost.
+    pub(crate) fn knows_splits_of(&self, view: &ShardView) -> bool {
+        let end = view.share().map(|share| share.slots().end).filter(|end| *end < SLOTS);
+        end.is_none_or(|end| self.shard_of(Slot(end)) != view.shard)
     }
 
     pub(crate) fn handles(&self) -> Arc<BTreeMap<u32, ShardHandle>> {

@@ -121,6 +121,7 @@ pub(crate) async fn in_shards(
     deadline: Instant,
 ) -> Result<BTreeSet<u32>, NotApplied> {
     let (mut reasons, mut hiding) = (Vec::new(), BTreeSet::new());
+    let mut asked = left.clone();
     let mut attempt = 0;
     while !left.is_empty() {
         if attempt > 0 {
@@ -141,6 +142,8 @@ pub(crate) async fn in_shards(
                 Ok(reply) => {
                     left.retain(|shard| !reply.shards_done.contains(shard));
                     hiding.extend(reply.shards_hiding);
+                    // A new shard lacks the request if its split came first.
+                    left.extend(reply.children.into_iter().filter(|child| asked.insert(*child)));
                     reasons.extend(reply.errors);
                 }
                 Err(error) => reasons.push(format!("{node}: {}", chain(&error))),
@@ -201,5 +204,7 @@ pub(crate) async fn answer_delete(
             reply.shards_hiding.push(handle.shard);
         }
     }
+    let done = reply.shards_done.iter().filter_map(|shard| handles.get(shard));
+    reply.children = done.flat_map(|handle| handle.view().children()).map(|(child, _)| child).collect();
     Ok(reply)
 }

@@ -80,7 +80,16 @@ async fn replica_books(handle: &ShardHandle) -> ReplicaBooks {
     let told = ReplicaBooks { shard, replica, leads, ..ReplicaBooks::default() };
     match handle.cut().await {
         Ok(cut) => {
-            ReplicaBooks { position: cut.view.position, since: cut.books.since, rows: books_rows(&cut.books), ..told }
+            let share = cut.manifest.limits.share.as_ref();
+            let shares =
+                cut.manifest.blocks.iter().any(|block| share.is_some_and(|share| share.concerns(block.made_at)));
+            ReplicaBooks {
+                shares,
+                position: cut.view.position,
+                since: cut.books.since,
+                rows: books_rows(&cut.books),
+                ..told
+            }
         }
         Err(error) => ReplicaBooks { closed: error.to_string(), ..told },
     }
@@ -91,14 +100,15 @@ fn books_rows(ledger: &Ledger) -> Vec<BooksRow> {
 }
 
 fn books_row(tenant: &str, signal: Signal, books: &Books) -> BooksRow {
-    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted } = *books;
+    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited } = *books;
     let (tenant, signal) = (tenant.to_owned(), u32::from(signal as u8));
-    BooksRow { tenant, signal, applied, deduplicated, conflicting, sealed, folded, expired, deleted }
+    BooksRow { tenant, signal, applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited }
 }
 
 impl From<&BooksRow> for Books {
     fn from(row: &BooksRow) -> Self {
-        let BooksRow { applied, deduplicated, conflicting, sealed, folded, expired, deleted, .. } = *row;
-        Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted }
+        let BooksRow { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited, .. } =
+            *row;
+        Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited }
     }
 }

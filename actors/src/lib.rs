@@ -5,17 +5,19 @@
 //! ```text
 //! cluster                                                boots the node, serves its peers
 //! router scatter spread scrub ledger limits retention settings
-//! registers steward balancer generator                   services, each with its own state
+//! registers steward balancer generator
+//! tasks split salvage                                    services, each with its own state
 //! context                                                configuration, identity and handles for all services
 //! background                                             long work, one run at a time
 //! rpc                                                    messages between nodes, clients of peers
 //! shard                                                  a shard's replica on this node
 //! placement planner gossip meta healing identity budget
-//! disk                                                   decisions and records that need no running shard
+//! disk backup                                            decisions and records that need no running shard
 //! config ages error words clock                          settings, retention, failures, exact words, time
 //! ```
 mod ages;
 mod background;
+pub mod backup;
 pub(crate) mod balancer;
 pub mod budget;
 mod clock;
@@ -30,6 +32,7 @@ pub mod device;
 pub mod discovery;
 pub mod disk;
 pub mod error;
+mod former;
 #[doc(hidden)]
 pub mod fuzz;
 mod generator;
@@ -52,6 +55,7 @@ pub mod retention;
 pub mod router;
 pub mod rpc;
 pub mod ruler;
+mod salvage;
 mod sample_parts;
 pub mod scatter;
 mod scraper;
@@ -60,9 +64,11 @@ mod settings;
 pub mod shard;
 #[doc(hidden)]
 pub mod sim;
+mod split;
 pub mod spread;
 mod status;
 pub mod steward;
+mod tasks;
 pub mod words;
 
 pub use cluster::{Cluster, blocks};

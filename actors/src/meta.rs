@@ -1,6 +1,7 @@
 //! The metadata group: nodes, slots, shards and their replicas. Raft is the truth, gossip a hint.
 mod apply;
 mod backfill;
+mod backups;
 mod command;
 mod demotion;
 mod election;
@@ -10,14 +11,19 @@ mod export;
 mod line_deletes;
 mod machine;
 mod operations;
+mod origins;
 mod replace;
+mod restore;
 mod rules;
 mod settings;
+mod splits;
 mod spread;
 mod state;
+mod tasks;
 mod tokens;
 
 pub use backfill::Backfill;
+pub use backups::{BackupPlan, Backups};
 pub use command::{Command, Reply};
 pub(crate) use demotion::LEAD_MS;
 pub use demotion::{DemotionRecord, DemotionTable};
@@ -30,14 +36,18 @@ pub use machine::MetaMachine;
 pub use operations::{
     Balance, MoveRecord, MoveState, NewOperation, NodeOptions, Operation, OperationState, Steering, Why, Work,
 };
+pub use origins::{Aside, Origin, Recovery, Source};
+pub use restore::{NewRestore, Restored};
 pub use rules::{StoredGroup, StoredGroups};
 pub use settings::{
     AttributeAction, AttributeRule, BlockedQuery, ChangeRecord, ChangeState, DocumentError, ImportError,
     ImportedLimits, LimitsSource, LogSettings, NewValues, OtlpRules, Row, Setting, SettingError, SettingValue,
     SettingsChange, SettingsRows, SettingsTable, hours_of, import_limits,
 };
+pub use splits::{DoneSplit, Splits, even_cuts};
 pub use spread::{SpreadRecord, StreamPlaces};
 pub use state::{GoneNode, LeavingReplica, MetaState, NodeRecord, ReplicaRecord, ShardRecord};
+pub use tasks::{Outcome, Task, TaskKind};
 pub use tokens::{Rotation, TokenRecord, TokenValue, Tokens};
 
 /// Shard number that stands for the metadata group in statuses.

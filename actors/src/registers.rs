@@ -60,6 +60,10 @@ impl ClusterRegisters {
                 return Err(RegisterError::Unavailable(reason.to_string()));
             }
         }
+        // A split may have moved the registers that the caller looks for.
+        if !self.context.knows_splits_of(&handle.view()) {
+            return Err(RegisterError::NotLeader);
+        }
         let registers = handle.registers(Bytes::copy_from_slice(prefix)).await;
         registers.map_err(|error| RegisterError::Unavailable(error.to_string()))
     }
@@ -78,7 +82,7 @@ impl ClusterRegisters {
             Ok(Err(RegisterRefusal::Changed { version })) => Err(RegisterError::Changed { version }),
             Ok(Err(RegisterRefusal::Full)) => Err(RegisterError::Full),
             Ok(Err(RegisterRefusal::Level)) => Err(RegisterError::Level),
-            Err(SubmitError::NotLeader { .. }) => Err(RegisterError::NotLeader),
+            Ok(Err(RegisterRefusal::Moved)) | Err(SubmitError::NotLeader { .. }) => Err(RegisterError::NotLeader),
             Err(error) => Err(RegisterError::Unavailable(error.to_string())),
         }
     }

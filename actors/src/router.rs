@@ -1,4 +1,7 @@
 //! The way of a write: every part to its shard's leader, here or by gRPC, retried through elections.
+
+mod pieces;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -6,6 +9,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::future::join_all;
 use tracing::debug;
+use trine_store::part::{PartRef, PlaceError};
 use trine_store::shard::{Conflict, OverLimit, PartOutcome};
 
 use crate::context::NodeContext;
@@ -15,6 +19,7 @@ use crate::limits::Limits;
 use crate::rpc::answer;
 use crate::rpc::proto::{self, part_result};
 use crate::shard::{HotStreams, SubmitError};
+use pieces::{Numbered, Pieces};
 
 /// Time for which a write is retried: below the clients' usual 10 s, so that they hear a typed answer.
 pub const WRITE_DEADLINE: Duration = Duration::from_secs(8);
@@ -30,9 +35,6 @@ const MOVE_PATIENCE: Duration = Duration::from_secs(3);
 /// Time limit for the answer of one node. A node that hangs must not use up the whole deadline, because another try may
 /// find a new leader.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(4);
-
-/// A part on its way: position in the request, shard, bytes.
-type Numbered = (usize, u32, Bytes);
 
 /// Hands parts to leaders.
 #[derive(Clone)]
@@ -85,7 +87,7 @@ impl Router {
     pub(crate) async fn write(&self, parts: Vec<(u32, Bytes)>) -> Result<Vec<PartOutcome>, WriteError> {
         let started = Instant::now();
         let deadline = started + WRITE_DEADLINE;
-        let mut outcomes: Vec<Option<PartOutcome>> = vec![None; parts.len()];
+        let mut pieces = Pieces::new(parts.len());
         let mut left: Vec<Numbered> =
             parts.into_iter().enumerate().map(|(i, (shard, part))| (i, shard, part)).collect();
         let mut last_reason = String::from("no leader");
@@ -97,6 +99,10 @@ impl Router {
                     return Err(WriteError::Unavailable { shard, reason: last_reason, retry_after: RETRY_AFTER });
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;
+                let meta = self.context.meta();
+                if meta.slots_generation > 1 {
+                    left = pieces.follow(left, &meta, &self.context.spreads());
+                }
             }
             attempt += 1;
             let mut by_node: BTreeMap<u64, Vec<Numbered>> = BTreeMap::new();
@@ -107,7 +113,7 @@ impl Router {
             let sends = by_node.into_iter().map(|(node, parts)| self.send(node, parts, deadline));
             for (part, result) in join_all(sends).await.into_iter().flatten() {
                 match result {
-                    Ok(outcome) => outcomes[part.0] = Some(outcome),
+                    Ok(outcome) => pieces.note(part.0, outcome),
                     Err(SubmitError::Invalid { reason }) => return Err(WriteError::Invalid { reason }),
                     Err(SubmitError::Busy { what }) => {
                         return Err(WriteError::Busy { what: what.to_owned(), retry_after: RETRY_AFTER });
@@ -133,7 +139,14 @@ impl Router {
                 }
             }
         }
-        Ok(outcomes.into_iter().map(|o| o.expect("every part has left the loop with an outcome")).collect())
+        Ok(pieces.into_outcomes())
+    }
+
+    /// Cuts a part with facts of any slots into one for each shard.
+    pub(crate) fn divide(&self, part: &[u8]) -> Result<Vec<(u32, Bytes)>, PlaceError> {
+        let meta = self.context.meta();
+        let pieces = PartRef::decode(part)?.divide(&self.context.spreads(), |slot| meta.shard_of(slot))?;
+        Ok(pieces.into_iter().map(|(shard, piece)| (shard, piece.part.into())).collect())
     }
 
     /// Whether a shard has a replica on a live node with room, so that its leader may move there.

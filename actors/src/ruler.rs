@@ -45,6 +45,7 @@ use crate::meta::StoredGroups;
 use crate::registers::{ClusterRegisters, RegisterError};
 use crate::router::Router;
 use crate::scatter::ClusterScatter;
+use crate::shard::ShardHandle;
 use crate::spread::Spreader;
 pub use backfill::{BackfillError, BackfillWish};
 use drive::Drive;
@@ -273,7 +274,9 @@ impl Ruler {
         let handles = self.context.handles();
         let leads = |key: &GroupKey| {
             let handle = handles.get(&self.context.shard_of(key.slot()));
-            handle.is_some_and(|handle| handle.group.status().is_leader)
+            let has_slot =
+                |handle: &ShardHandle| handle.view().share().is_none_or(|share| share.slots().contains(key.slot()));
+            handle.is_some_and(|handle| handle.group.status().is_leader && has_slot(handle))
         };
         let before = running.len();
         for (key, group) in running.iter().filter(|(key, _)| !wanted.groups.contains_key(key) && leads(key)) {

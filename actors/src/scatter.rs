@@ -21,7 +21,8 @@ use trine_query::memory;
 use trine_query::promql::SegmentCache;
 use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
 use trine_query::{Error, Result, run_fragment};
-use trine_store::model::slot_of_trace;
+use trine_store::model::{Slot, slot_of_trace};
+use trine_store::slots::SlotRange;
 
 use crate::context::NodeContext;
 use crate::error::PeerError;
@@ -66,15 +67,16 @@ impl ClusterScatter {
 impl Scatter for ClusterScatter {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         let shards = self.context.meta().shards.keys().copied().collect();
-        self.scatter_to(shards, ctx, fragment)
+        self.scatter_to(shards, None, ctx, fragment)
     }
 
     fn scatter_trace(&self, ctx: &QueryContext, id: &[u8; 16], fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         let mut shards: BTreeSet<u32> = self.context.meta().shards.keys().copied().collect();
         // Before the cluster exists, there is none.
-        let owner = self.context.shard_of(slot_of_trace(&ctx.tenant, id));
+        let slot = slot_of_trace(&ctx.tenant, id);
+        let owner = self.context.meta().shard_of(slot);
         shards.retain(|shard| *shard == owner);
-        self.scatter_to(shards, ctx, fragment)
+        self.scatter_to(shards, Some(slot), ctx, fragment)
     }
 }
 
@@ -82,14 +84,23 @@ impl ClusterScatter {
     fn scatter_to(
         &self,
         shards: BTreeSet<u32>,
+        slot: Option<Slot>,
         ctx: &QueryContext,
         fragment: Fragment,
     ) -> BoxStream<'static, Result<Item>> {
         let (tx, rx) = mpsc::channel(FRAMES_QUEUED);
         let (started, give_up) = (Instant::now(), give_up(Instant::now(), ctx.deadline));
         let me = self.context.node_name(self.context.node_id());
-        let drive =
-            Drive { scatter: self.clone(), ctx: ctx.clone(), fragment, shards: shards.clone(), started, give_up, tx };
+        let drive = Drive {
+            scatter: self.clone(),
+            ctx: ctx.clone(),
+            fragment,
+            shards: shards.clone(),
+            slot,
+            started,
+            give_up,
+            tx,
+        };
         accounted(driven(drive.run(), rx), shards, me, ctx.strict)
     }
 }
@@ -110,6 +121,8 @@ struct Drive {
     ctx: QueryContext,
     fragment: Fragment,
     shards: BTreeSet<u32>,
+    /// The only slot that the query needs.
+    slot: Option<Slot>,
     started: Instant,
     /// From here on shards that have not answered are left out.
     give_up: Instant,
@@ -123,6 +136,8 @@ struct NodeAnswer {
     node: Option<String>,
     /// Ask again: (shard, leader if known, why).
     again: Vec<(u32, Option<u64>, String)>,
+    /// Shards that splits of those which have answered have made, with their slots.
+    children: Vec<(u32, SlotRange)>,
     /// The node has met a damaged block; whether waiting for its healing is hopeless.
     damage: Option<bool>,
     /// The whole query is over: an error of the fragment, or nobody listens.
@@ -146,7 +161,7 @@ impl Drive {
             let first = ShardAnswer { node: me, error, ..ShardAnswer::default() };
             return self.send(Err(Error::ShardMissing(first.into()))).await;
         }
-        let shards_count = pending.len();
+        let mut asked = pending.clone();
         let mut missed = Missed::default();
         let mut patience = Patience::until(self.started + self.give_up.saturating_duration_since(self.started) / 2);
         let mut attempt = 0;
@@ -171,6 +186,13 @@ impl Drive {
                 if let Some(hopeless) = answer.damage {
                     patience.met(hopeless);
                 }
+                // A shard that was split since the query began has answered for fewer slots. Its new shards have the others.
+                for (shard, slots) in answer.children {
+                    if self.slot.is_none_or(|slot| slots.contains(slot)) && asked.insert(shard) {
+                        missed.note(shard, None, "a split is making it".to_owned());
+                        pending.insert(shard);
+                    }
+                }
                 for (shard, leader, reason) in answer.again {
                     self.scatter.context.leaders.set(shard, leader);
                     missed.note(shard, answer.node.as_deref(), reason);
@@ -178,6 +200,7 @@ impl Drive {
                 }
             }
         }
+        let shards_count = asked.len();
         let nothing = pending.len() == shards_count;
         for shard in pending {
             let account = missed.account(shard, &me);
@@ -284,7 +307,8 @@ impl Out<'_> {
                     held_bytes += frame.len();
                     held.push(Item::Frame(frame));
                 }
-                Ok(Reply::Done { shard, replica, position, incomplete: error }) => {
+                Ok(Reply::Done { shard, replica, position, incomplete: error, children }) => {
+                    answer.children.extend(children);
                     open.remove(&shard);
                     let account = ShardAnswer { shard, node: name.clone(), replica, position, error };
                     if self.strict && account.error.is_some() {
@@ -390,7 +414,10 @@ impl ClusterScatter {
     ) {
         let handles = self.context.handles();
         let watch = Watch::new(handles.clone(), &asked.shards);
-        let (views, not_led) = self.context.confirmed_views(&asked.shards).await;
+        let (mut views, mut not_led) = self.context.confirmed_views(&asked.shards).await;
+        // The asking node comes again in a moment.
+        let splitting = views.extract_if(.., |view| view.is_splitting());
+        not_led.extend(splitting.map(|view| (view.shard, Some(self.context.node_id()))));
         for (shard, leader) in not_led {
             if tx.send(Ok(Reply::NotLeader { shard, leader })).await.is_err() {
                 return;
@@ -402,7 +429,7 @@ impl ClusterScatter {
         let (views, mut missing) = if asked.accept_incomplete { without_lost(views) } else { (views, BTreeMap::new()) };
         let watch = watch.over(&views);
         let replica = |shard: u32| handles.get(&shard).map_or(0, |h| h.replica);
-        let answered: Vec<_> = views.iter().map(|v| (v.shard, replica(v.shard), v.position)).collect();
+        let answered: Vec<_> = views.iter().map(|v| (v.shard, replica(v.shard), v.position, v.children())).collect();
         let frames = tx.clone();
         let stop = limits.stop.clone();
         let node = self.context.node_name(self.context.node_id());
@@ -440,8 +467,8 @@ impl ClusterScatter {
         let closing: Vec<Result<Reply>> = match result {
             Ok(()) => answered
                 .into_iter()
-                .map(|(shard, replica, position)| {
-                    Ok(Reply::Done { shard, replica, position, incomplete: missing.remove(&shard) })
+                .map(|(shard, replica, position, children)| {
+                    Ok(Reply::Done { shard, replica, position, incomplete: missing.remove(&shard), children })
                 })
                 .collect(),
             Err(error) => match watch.explains(&error) {
@@ -467,7 +494,7 @@ mod tests {
     use super::*;
 
     fn done(shard: u32) -> Result<Reply> {
-        Ok(Reply::Done { shard, replica: 1, position: 1, incomplete: None })
+        Ok(Reply::Done { shard, replica: 1, position: 1, incomplete: None, children: Vec::new() })
     }
 
     fn frame() -> Result<Reply> {

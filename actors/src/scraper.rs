@@ -11,6 +11,7 @@ use trine_query::promql::{self, InstantQuery, Value, VectorSample};
 use trine_query::scatter::{QueryContext, Scatter};
 use trine_store::go_string::quote;
 use trine_store::model::{Labels, Signal, Slot};
+use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) use self::states::{own_targets, targets};
 use crate::clock::unix_ms;
@@ -54,8 +55,13 @@ impl Ground for ClusterGround {
     }
 
     fn term(&self, shard: u32) -> Option<u64> {
-        let status = self.context.handles().get(&shard)?.group.status();
-        status.is_leader.then_some(status.term)
+        // A split or a new replica begins a new term here, because the shard's targets may be others from then on.
+        let handles = self.context.handles();
+        let handle = handles.get(&shard)?;
+        let (status, view) = (handle.group.status(), handle.view());
+        let splits = view.share().map_or(0, |share| share.splits().len() as u64);
+        let term = xxh3_64([handle.replica, status.term, splits].map(u64::to_le_bytes).as_flattened());
+        (status.is_leader && self.context.knows_splits_of(&view)).then_some(term)
     }
 
     async fn confirm(&self, shards: &[u32]) -> Terms {

@@ -85,7 +85,7 @@ impl Keeper {
         let declared = Declared::agree(&self.known, &members, &live).map(Arc::new);
         self.context.declared.store(declared.clone());
         let now_ms = self.context.clocks.median_ms(meta.nodes_in_use());
-        let ages = declared.filter(|_| is_current).map(|declared| match &meta.settings {
+        let ages = declared.filter(|_| is_current && !meta.is_unconfirmed()).map(|declared| match &meta.settings {
             Some(table) => table.rows.ages(),
             None => declared.ages.clone(),
         });

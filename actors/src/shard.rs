@@ -14,6 +14,7 @@ mod hot;
 mod keeper;
 mod load;
 mod machine;
+mod mark;
 mod merger;
 mod pool;
 mod proposer;
@@ -35,7 +36,6 @@ pub use fetch::{BlockSource, FetchCounts, Fetches, ListedBlock, ListedBlocks, Ne
 pub use handle::{ShardHandle, SubmitError};
 pub(crate) use healer::Complaint;
 pub(crate) use hot::{Hot, HotStreams};
-pub(crate) use keeper::SealPolicy;
 pub use merger::{MergeCounts, Merges};
 pub use pool::{Pool, PoolError};
 pub use replica::{Replica, ReplicaContext, directory};

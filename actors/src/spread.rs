@@ -85,7 +85,7 @@ impl Spreader {
 
     /// Where log entries go, as far as this node has applied the metadata.
     pub(crate) fn spreads(&self) -> Spreads {
-        self.context.meta.get().map_or_else(Spreads::default, |m| m.spreads.borrow().clone())
+        self.context.spreads()
     }
 
     async fn keep_horizon(&self) {

@@ -10,12 +10,15 @@ use trine_store::wal::{Wal, WalConfig};
 use crate::context::NodeContext;
 use crate::error::PeerError;
 use crate::majority::Statuses;
-use crate::meta::META_SHARD;
+use crate::meta::{META_SHARD, MetaState};
 use crate::rpc::{answer, proto};
 use crate::shard::ShardHandle;
 
 /// Time limit for a node's answer.
 const PATIENCE: Duration = Duration::from_secs(3);
+
+/// Problems of one task in a status.
+const PROBLEMS_MAX: usize = 8;
 
 /// A node's own status.
 pub(crate) fn status(context: &NodeContext) -> proto::StatusReply {
@@ -26,6 +29,7 @@ pub(crate) fn status(context: &NodeContext) -> proto::StatusReply {
         replicas.push(group_status(META_SHARD, &meta.group));
     }
     let wal = context.wal().map(Wal::stats).unwrap_or_default();
+    let opening = context.work().opening.clone();
     proto::StatusReply {
         node,
         ready: context.ready().is_ok(),
@@ -40,6 +44,43 @@ pub(crate) fn status(context: &NodeContext) -> proto::StatusReply {
         disk_full: context.disk.is_full(),
         fetch_bytes_per_s: context.fetches.per_second(),
         backfill: context.backfill.load().as_deref().cloned(),
+        tasks: tasks(context, &meta),
+        opening,
+    }
+}
+
+/// This node's share of the backups, verifications and the restore that are open.
+fn tasks(context: &NodeContext, meta: &MetaState) -> Vec<proto::TaskStatus> {
+    let work = context.work();
+    let metered = work.meters.iter().map(|(id, meter)| proto::TaskStatus {
+        id: id.clone(),
+        bytes: meter.bytes.load(Ordering::Relaxed),
+        bytes_done: meter.bytes_done.load(Ordering::Relaxed),
+        bytes_per_s: meter.per_second(),
+        ..proto::TaskStatus::default()
+    });
+    let restore = meta.open_restore().map(|id| {
+        let problems = work.unprepared.values().take(PROBLEMS_MAX).cloned().collect();
+        let mut status = proto::TaskStatus { id: id.to_owned(), problems, ..proto::TaskStatus::default() };
+        context.handles().values().for_each(|handle| add_restored(&mut status, handle));
+        status
+    });
+    metered.chain(restore).collect()
+}
+
+/// A block that neither the backup nor a replica has counts as done, with a problem.
+fn add_restored(status: &mut proto::TaskStatus, handle: &ShardHandle) {
+    let lost = handle.observed().lost.load();
+    for block in &handle.observed().manifest.load().blocks {
+        let lost = lost.get(&block.file);
+        status.bytes += block.bytes;
+        status.bytes_done += if lost.is_none_or(|lost| lost.hopeless) { block.bytes } else { 0 };
+        if lost.is_some_and(|lost| lost.hopeless) && status.problems.len() < PROBLEMS_MAX {
+            let (shard, file, digest) = (handle.shard, &block.file, block.digest);
+            status.problems.push(format!(
+                "block {file} of shard {shard} is damaged or missing in the backup, where its name has {digest:032x}"
+            ));
+        }
     }
 }
 
@@ -97,6 +138,8 @@ fn replica_status(handle: &ShardHandle) -> proto::ReplicaStatus {
         blocks_lost: observed.lost.load().len() as u64,
         blocks_bytes: manifest.blocks.iter().map(|b| b.bytes).sum(),
         load_bytes_per_s: observed.load.per_second() as u64,
+        last_entry_ms: observed.time_ms.load(Ordering::Relaxed),
+        newest_fact_ms: handle.view().newest_ms().map_or(0, |ms| ms.max(0) as u64),
         fetched_bytes,
         fetch_bytes,
         ..group_status(handle.shard, &handle.group)

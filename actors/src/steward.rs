@@ -6,6 +6,7 @@ mod heal;
 mod heir;
 mod open;
 mod relapse;
+mod seed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,17 +28,21 @@ use crate::placement::{
     ChangeLeader, GroupView, MembershipStep, change_leader, dropped, membership_step, preferred_leaders,
 };
 use crate::planner::metadata_votes;
+use crate::salvage::Salvage;
 use crate::shard::{Replica, ReplicaContext};
 pub(crate) use counts::Counts;
 use heal::{Closed, Looked};
 pub(crate) use heir::heir;
 use open::Opening;
 use relapse::Relapses;
+use seed::Seeding;
 
 /// How often the steward looks even when nothing seems to have changed.
 const TICK: Duration = Duration::from_millis(300);
 /// The same while a shard that is led here moves a replica. Each step of a move waits for a look.
 const MOVING_TICK: Duration = Duration::from_millis(40);
+/// The same while a replica waits for its first data. Requests for its slots wait, too.
+const SEEDING_TICK: Duration = Duration::from_millis(15);
 /// Membership changes at a time.
 const CHANGES_AT_ONCE: usize = 8;
 /// How long one may take before the steward looks at the group anew.
@@ -71,6 +76,8 @@ pub(crate) struct Steward {
     damaged: BTreeMap<u32, Closed>,
     looked: Looked,
     relapses: Relapses,
+    seeding: Seeding,
+    salvage: Arc<Salvage>,
     /// When this round began, all of the metadata log on this node was applied: what an older leader has decided, and
     /// what this node did before it was restarted, is then known.
     metadata_is_current: bool,
@@ -82,6 +89,7 @@ impl Steward {
         counts: Arc<Counts>,
         log: Arc<NodeLog>,
         replica_context: ReplicaContext,
+        salvage: Arc<Salvage>,
     ) -> Self {
         Self {
             context,
@@ -97,6 +105,8 @@ impl Steward {
             damaged: BTreeMap::new(),
             looked: Looked::default(),
             relapses: Relapses::default(),
+            seeding: Seeding::default(),
+            salvage,
             metadata_is_current: false,
         }
     }
@@ -114,6 +124,7 @@ impl Steward {
             tokio::select! {
                 _ = ticks.tick() => {}
                 () = tokio::time::sleep(MOVING_TICK), if self.leads_a_move() => {}
+                () = tokio::time::sleep(SEEDING_TICK), if self.awaits_seeds() => {}
                 Some(arrived) = self.arriving.join_next_with_id() => self.arrived(arrived).await,
                 changed = meta_changes.changed() => if changed.is_err() { break },
                 _ = stop.changed() => {}
@@ -125,6 +136,13 @@ impl Steward {
         for (_, replica) in std::mem::take(&mut self.replicas) {
             replica.close().await;
         }
+    }
+
+    fn awaits_seeds(&self) -> bool {
+        let (state, me) = (self.context.meta(), self.context.node_id());
+        let is_new =
+            |record: &ShardRecord| record.on_node(me).is_some_and(|held| state.origins.contains_key(&held.replica));
+        !state.origins.is_empty() && self.seeding.has_not_failed() && state.shards.values().any(is_new)
     }
 
     fn leads_a_move(&self) -> bool {
@@ -150,6 +168,7 @@ impl Steward {
         // Nodes in maintenance lead nothing and get nothing new.
         let live: BTreeSet<u64> = live.keys().copied().filter(|node| !state.in_maintenance(*node, now_ms)).collect();
         self.open_and_close(&state).await;
+        self.contribute(&state);
         self.heal(&state).await;
         self.follow_membership(&state);
         self.balance_leaders(&state, &live).await;
@@ -186,6 +205,9 @@ impl Steward {
             })
             .collect();
         self.close_unwanted(&wanted).await;
+        let is_coming =
+            |wanted: &&Wanted| !self.replicas.contains_key(&wanted.shard) && !self.damaged.contains_key(&wanted.shard);
+        self.context.work().opening = wanted.iter().filter(is_coming).map(|wanted| wanted.replica).collect();
         self.open_missing(state, wanted).await;
     }
 

@@ -181,6 +181,9 @@ worded! {
             "the cancel window of the delete request is over, and some lines may be gone; cancel it with force=true to keep the others",
         LineDeletesFull { whose: String, bytes_max: usize } =
             "the open delete requests of {whose} may have {bytes_max} bytes; wait until some are processed, or cancel them",
+        Splitting { shard: u32 } = "shard {shard} is being split; ask again in a moment",
+        CannotSteer { id: String } = "operation {id} is a restore, which cannot be paused or cancelled",
+        NotRestored = "this cluster was not restored from a backup, so there is nothing to confirm",
         /// A command of a later release, or damage.
         UnreadableCommand { reason: String } = "metadata command: {reason}",
     }

@@ -71,6 +71,16 @@ impl StateMachine {
     }
 }
 
+/// An entry as machines know it.
+pub(crate) fn committed(entry: &Entry) -> Committed {
+    let payload = match &entry.payload {
+        RaftPayload::Blank => Payload::Blank,
+        RaftPayload::Normal(Command(bytes)) => Payload::Normal(bytes.clone()),
+        RaftPayload::Membership(membership) => Payload::Membership(encode_membership(membership)),
+    };
+    Committed { position: from_log_id(&entry.log_id), payload }
+}
+
 /// Entries on their way to [`Machine::apply`].
 #[derive(Default)]
 struct Batch {
@@ -83,17 +93,10 @@ struct Batch {
 
 impl Batch {
     fn push(&mut self, entry: Entry, responder: Option<ApplyResponder<TypeConfig>>) {
-        let position = from_log_id(&entry.log_id);
-        let payload = match entry.payload {
-            RaftPayload::Blank => Payload::Blank,
-            RaftPayload::Normal(Command(bytes)) => Payload::Normal(bytes),
-            RaftPayload::Membership(membership) => {
-                let bytes = encode_membership(&membership);
-                self.membership = Some(StoredMembership::new(Some(entry.log_id), membership));
-                Payload::Membership(bytes)
-            }
-        };
-        let committed = Committed { position, payload };
+        let committed = committed(&entry);
+        if let RaftPayload::Membership(membership) = entry.payload {
+            self.membership = Some(StoredMembership::new(Some(entry.log_id), membership));
+        }
         self.bytes += committed.payload_bytes();
         self.last = Some(entry.log_id);
         self.entries.push(committed);

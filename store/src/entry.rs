@@ -26,6 +26,11 @@
 //!   step(u8) id tenant query min(i64) max(i64)
 //! kind 10, retention of log streams (from level 2 on):
 //!   now_ms tenants_count (tenant rules)*
+//! kind 11, split (from level 2 on):
+//!   child first(u16) end(u16) at(u16) spreads      a new shard takes the slots from `at` on
+//!
+//! version(u8 = 2), from level 2 on: the same, followed by
+//!   time_ms(u64) splits(u16)                       the leader's time, and the splits that it had applied
 //! ```
 //! All counts, positions, references and lengths are uvarints.
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
@@ -33,14 +38,45 @@ use crate::facts::CompactRequest;
 use crate::generator::Command;
 use crate::level::Level;
 use crate::limits::{AgesChange, Cutoffs, DeleteSeries, LinesStep};
-use crate::model::{Signal, TENANT_BYTES_MAX};
+use crate::model::{Signal, Spreads, TENANT_BYTES_MAX};
 use crate::part::{MetricsBody, PartRef, RowsBody};
 use crate::registers::RegisterChange;
+use crate::slots::Split;
 
 /// Version byte of an encoded entry.
 pub const ENTRY_VERSION: u8 = 1;
+/// Version byte of an entry that ends with a [`Stamp`].
+const STAMPED_VERSION: u8 = 2;
+const STAMP_BYTES: usize = 10;
 /// Largest encoded entry that a proposer makes and a replica accepts.
 pub const ENTRY_BYTES_MAX: usize = 128 << 10;
+
+/// Facts of its leader that an entry carries from level 2 on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Stamp {
+    /// The leader's clock, Unix ms.
+    pub time_ms: u64,
+    /// Number of splits that the leader had applied when it checked the slots of the entry's facts.
+    pub splits: u16,
+}
+
+impl Stamp {
+    /// Adds the stamp to an encoded entry that has none.
+    pub fn put(self, entry: &mut Vec<u8>) {
+        debug_assert_eq!(entry.first(), Some(&ENTRY_VERSION));
+        entry[0] = STAMPED_VERSION;
+        entry.extend_from_slice(&self.time_ms.to_le_bytes());
+        entry.extend_from_slice(&self.splits.to_le_bytes());
+    }
+
+    /// The stamp of an encoded entry, if it has one.
+    pub fn read(entry: &[u8]) -> Option<Self> {
+        let (body, stamp) = entry.split_last_chunk::<STAMP_BYTES>()?;
+        let mut r = Reader::new(stamp);
+        (body.first() == Some(&STAMPED_VERSION))
+            .then_some(Self { time_ms: r.u64("time").ok()?, splits: r.u16("splits").ok()? })
+    }
+}
 
 /// Why a shard was sealed. On disk: never reuse a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,11 +86,15 @@ pub enum SealReason {
     HeadAge = 2,
     LogBytes = 3,
     Requested = 4,
+    /// The manifest becomes part of a backup. From level 2 on.
+    Mark = 5,
 }
 
 impl SealReason {
     fn from_u8(v: u8) -> Option<Self> {
-        [Self::HeadBytes, Self::HeadAge, Self::LogBytes, Self::Requested].into_iter().find(|r| *r as u8 == v)
+        [Self::HeadBytes, Self::HeadAge, Self::LogBytes, Self::Requested, Self::Mark]
+            .into_iter()
+            .find(|r| *r as u8 == v)
     }
 }
 
@@ -108,14 +148,20 @@ pub enum Entry<'a> {
     Generator(Command),
     DeleteLines(LinesStep),
     AgeStreams(AgesChange),
+    /// `spreads` has the places of all log entries before the split.
+    Split {
+        split: Split,
+        spreads: Spreads,
+    },
 }
 
 impl<'a> Entry<'a> {
     /// Decodes and checks a whole entry, so that applying it cannot fail half-way.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Error> {
-        let mut r = Reader::new(bytes);
+        let is_stamped = Stamp::read(bytes).is_some();
+        let mut r = Reader::new(if is_stamped { &bytes[..bytes.len() - STAMP_BYTES] } else { bytes });
         let version = r.u8("entry version")?;
-        if version != ENTRY_VERSION {
+        if version != ENTRY_VERSION && !is_stamped {
             return Err(Error::Unknown { what: "entry version", value: u64::from(version), at: 0 });
         }
         match r.u8("entry kind")? {
@@ -136,6 +182,7 @@ impl<'a> Entry<'a> {
             8 => whole(&mut r, |r| Command::decode(r).map(Self::Generator)),
             9 => whole(&mut r, |r| LinesStep::decode(r).map(Self::DeleteLines)),
             10 => whole(&mut r, |r| AgesChange::decode(r).map(Self::AgeStreams)),
+            11 => whole(&mut r, |r| Ok(Self::Split { split: Split::decode(r)?, spreads: Spreads::decode(r)? })),
             other => Err(Error::Unknown { what: "entry kind", value: u64::from(other), at: 1 }),
         }
     }
@@ -284,6 +331,23 @@ pub fn encode_age_streams(change: &AgesChange) -> Vec<u8> {
     out
 }
 
+/// Encodes a split. The shard must have level 2.
+pub fn encode_split(split: Split, spreads: &Spreads) -> Vec<u8> {
+    let mut out = vec![ENTRY_VERSION, 11];
+    split.encode(&mut out);
+    spreads.encode(&mut out);
+    out
+}
+
+/// The split that an encoded entry asks for, if it is one.
+pub fn split_of(entry: &[u8]) -> Option<Split> {
+    let Entry::Split { split, .. } = Entry::decode(entry.get(1).filter(|kind| **kind == 11).map(|_| entry)?).ok()?
+    else {
+        return None;
+    };
+    Some(split)
+}
+
 /// Builds one write entry from parts whose definitions have been turned into references.
 #[derive(Debug)]
 pub struct WriteEntryBuilder {
@@ -348,7 +412,7 @@ impl WriteEntryBuilder {
     }
 
     pub fn finish(self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(self.bytes_len() + 16 * self.tenants.len());
+        let mut out = Vec::with_capacity(self.bytes_len() + 16 * self.tenants.len() + STAMP_BYTES);
         out.extend_from_slice(&[ENTRY_VERSION, 1]);
         out.extend_from_slice(&self.table.to_le_bytes());
         put_uvarint(&mut out, u64::from(self.first_ref));

@@ -68,11 +68,13 @@ pub struct CompactedFacts {
     pub expired: u64,
     /// Left out by request.
     pub deleted: u64,
+    /// Left out: another shard has it since a split.
+    pub moved: u64,
 }
 
 impl CompactedFacts {
     pub(crate) fn of(tenant: &Arc<str>) -> Self {
-        Self { tenant: tenant.clone(), facts: 0, folded: 0, expired: 0, deleted: 0 }
+        Self { tenant: tenant.clone(), facts: 0, folded: 0, expired: 0, deleted: 0, moved: 0 }
     }
 }
 
@@ -87,22 +89,25 @@ pub struct Seen {
     pub expired: u64,
     /// Not in answers: deleted by request, and not compacted away yet.
     pub deleted: u64,
+    /// Not in answers: another shard has it since a split, and it is not compacted away yet.
+    pub moved: u64,
 }
 
 impl Seen {
     /// All of them.
     pub fn total(&self) -> u64 {
-        let Self { readable, shadowed, expired, deleted } = *self;
-        readable + shadowed + expired + deleted
+        let Self { readable, shadowed, expired, deleted, moved } = *self;
+        readable + shadowed + expired + deleted + moved
     }
 
     /// Adds the counts of `other`.
     pub fn add(&mut self, other: &Self) {
-        let Self { readable, shadowed, expired, deleted } = other;
+        let Self { readable, shadowed, expired, deleted, moved } = other;
         self.readable += readable;
         self.shadowed += shadowed;
         self.expired += expired;
         self.deleted += deleted;
+        self.moved += moved;
     }
 }
 

@@ -30,6 +30,8 @@ pub use settings::{Feature, Features, ITEMS_MAX, Settings};
 pub use tenant::Counts;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
+use crate::model::slot_of_trace;
+use crate::slots::SlotRange;
 use numbers::{put_times, times};
 use plan::Plan;
 use tenant::{Around, Tenant, Usage};
@@ -146,6 +148,19 @@ impl Generator {
         let counted = tenant.count(streams, body, &Around { others, ..around }, &mut self.counts);
         self.usage = others.plus(tenant.usage());
         counted
+    }
+
+    /// Makes the generator of the shard that takes these slots. Spans that wait go with their traces. Counters stay, because
+    /// their series name the shard, and both halves remember the spans that were counted.
+    pub(crate) fn split_off(&mut self, moved: SlotRange) -> Self {
+        let split = |(name, tenant): (&Arc<str>, &mut Tenant)| {
+            (name.clone(), tenant.split_off(|trace_id| moved.contains(slot_of_trace(name, trace_id))))
+        };
+        let tenants = self.tenants.iter_mut().map(split).collect();
+        let mut child = Self { tenants, counts: Counts::default(), ..self.clone() };
+        self.sum_usage();
+        child.sum_usage();
+        child
     }
 
     fn around(&self) -> Around {

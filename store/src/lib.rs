@@ -27,6 +27,7 @@ pub mod registers;
 mod retry;
 pub mod rows;
 pub mod shard;
+pub mod slots;
 pub mod tsdb;
 pub mod wal;
 

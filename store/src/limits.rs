@@ -14,6 +14,7 @@ pub use streams::{AgesChange, StreamAge, StreamAges, StreamCutoffs, StreamRules}
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::index::{MatchOp, Matcher};
 use crate::model::TENANT_BYTES_MAX;
+use crate::slots::Share;
 
 /// From which time on facts of one signal are kept, by tenant. Times are ms for metrics, ns for rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -209,6 +210,8 @@ pub struct Limits {
     pub tombstones: Vec<Arc<Tombstone>>,
     /// Log indexes at which the view's frozen heads were, oldest first; the heads behind them are open.
     pub frozen: Vec<u64>,
+    /// Series of older blocks may belong to other shards.
+    pub share: Option<Arc<Share>>,
 }
 
 impl Limits {
@@ -221,6 +224,11 @@ impl Limits {
     ) -> impl Iterator<Item = &'a DeleteSeries> {
         let concerned = self.tombstones.iter().filter(move |t| t.concerns(tenant, made_at)).map(|t| &t.delete);
         concerned.filter(move |d| d.min_ms <= max_ms && d.max_ms >= min_ms)
+    }
+
+    /// The share, if a block that was made at this log index may have series of other shards.
+    pub(crate) fn share_of(&self, made_at: u64) -> Option<&Share> {
+        self.share.as_deref().filter(|share| share.concerns(made_at))
     }
 
     /// Whether anything of the tenant was deleted.

@@ -15,7 +15,7 @@ pub use demotion::{
     DEMOTIONS_OF_METRIC_MAX, Demoted, Demotion, Demotions, LabelOfMetric, SeriesDemotions, TenantDemotions,
 };
 pub use labels::{Labels, LabelsBuilder};
-pub use signal::{SLOTS, Signal, Slot, slot_of_key, slot_of_trace};
+pub use signal::{SLOTS, Signal, Slot, key_hash, slot_of_hash, slot_of_key, slot_of_trace};
 pub use spread::{NotFinal, SPREAD_SLOTS_MAX, Spread, Spreads};
 pub use value::{Value, ValueType};
 

@@ -3,10 +3,12 @@
 //! A part names its series or streams once, in a list of definitions; its body refers to them by position. On the way
 //! into the shard's log the proposer replaces each definition by a reference that the shard already knows, and copies the
 //! body verbatim, so no step after the decoder touches single samples. Byte tables: `docs/formats/part.md`.
+mod divide;
 mod metrics;
 mod rows;
 mod without;
 
+pub use divide::PlaceError;
 pub use metrics::{FloatRun, MetricRecord, MetricsBody, MetricsPartBuilder, SampleKind};
 pub use rows::{RowRef, RowValue, RowsBody, RowsPartBuilder, ShapeColumn};
 pub use without::Remainder;

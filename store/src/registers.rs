@@ -14,7 +14,8 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
-use crate::model::SLOTS;
+use crate::model::{SLOTS, Slot};
+use crate::slots::SlotRange;
 
 /// Longest key.
 pub const KEY_BYTES_MAX: usize = 1 << 10;
@@ -94,6 +95,8 @@ pub enum RegisterRefusal {
     Changed { version: u64 },
     #[error("the registers of a shard have {SHARD_BYTES_MAX} bytes at most")]
     Full,
+    #[error("a split has moved the register to another shard")]
+    Moved,
 }
 
 /// All registers of a shard. A clone copies a pointer. The first change after that copies one pointer a register, and no
@@ -136,6 +139,14 @@ impl Registers {
         let from = (Bound::Included(prefix), Bound::Unbounded);
         let registers = self.0.by_key.range::<[u8], _>(from).map(|(_, register)| register);
         registers.take_while(move |register| register.key.starts_with(prefix))
+    }
+
+    /// The registers that have one of these slots.
+    pub(crate) fn within(&self, slots: SlotRange) -> Self {
+        let mut table = Table::clone(&self.0);
+        table.by_key.retain(|_, register| slots.contains(Slot(register.slot)));
+        table.bytes = table.by_key.values().map(Register::bytes).sum();
+        Self(Arc::new(table))
     }
 
     /// Bytes of all registers, as [`SHARD_BYTES_MAX`] bounds them.

@@ -12,6 +12,7 @@ mod count;
 mod error;
 mod fields;
 mod filter;
+mod foreign;
 mod format;
 mod freeze;
 mod granule;

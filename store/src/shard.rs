@@ -1,6 +1,8 @@
 //! One shard's state over the three engines: what an entry does to it, what readers see, and its files.
+mod archive;
 mod blocks;
 mod check;
+mod child;
 mod compaction;
 mod config;
 mod damage;
@@ -10,6 +12,8 @@ mod ledger;
 mod manifest;
 mod plan;
 mod proposer_table;
+mod replay;
+mod reread;
 mod retention;
 mod seal;
 mod state;
@@ -17,8 +21,10 @@ mod state;
 mod tests;
 mod view;
 
+pub use archive::ArchivedLog;
 pub use blocks::{BlockOpener, OpenBlocks, entry_of};
 pub use check::{FileCheck, recount_block, verify_block};
+pub use child::{CHILDREN_DIR, Child, child_dir, link_blocks, remove_dir};
 pub use compaction::{CompactJob, Compacted, Compaction, MERGES_DIR, Swapped, adopt, descendants, forget_merges};
 pub use config::ShardConfig;
 pub use damage::{BlockDamage, OnDamage};
@@ -28,6 +34,7 @@ pub use ledger::{Books, Ledger};
 pub use manifest::{BlockEntry, LogPosition, Manifest, ManifestLimits};
 pub use plan::{CompactionPolicy, Expiry, expiry, plan};
 pub use proposer_table::ProposerTable;
+pub use replay::{Replay, ReplayError};
 pub use retention::cutoff_of_bytes;
 pub use seal::{SealJob, Sealed};
 pub use state::{Applied, ShardState};

@@ -3,7 +3,9 @@ use std::collections::BTreeSet;
 
 use super::decide::runs;
 use crate::level::number_of;
-use crate::meta::{Command, MetaState, NewOperation, Operation, OperationState, Setting, Why, Work, hours_of};
+use crate::meta::{
+    Command, MetaState, NewOperation, Operation, OperationState, Setting, TaskKind, Why, Work, even_cuts, hours_of,
+};
 use crate::planner::{Goals, NodeFacts, Situation, plan};
 
 /// Modes of [`Setting::BalanceMode`].
@@ -13,6 +15,8 @@ const DAY_MS: u64 = 24 * 3_600_000;
 const MINUTE_MS: u64 = 60_000;
 /// A shard that has moved so often in a day goes back and forth.
 const RESTLESS: usize = 3;
+/// Shards up to which a cluster splits by itself. Each query asks all of them.
+const SHARDS_MAX: usize = 512;
 
 /// Reason why nothing begins by itself now.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -86,10 +90,33 @@ pub(super) fn begin(situation: &Situation<'_>) -> Option<Command> {
     } else {
         return None;
     };
-    let beside = BTreeSet::new();
-    let new =
-        NewOperation { id: None, work, is_automatic: true, bytes_per_s: 0, at_ms: now_ms, generation: None, beside };
-    Some(Command::StartOperation(new))
+    Some(Command::StartOperation(NewOperation::automatic(work, now_ms)))
+}
+
+/// Splits the shard that is furthest above `split.bytes` or `split.load`, one at a time.
+pub(super) fn split(situation: &Situation<'_>) -> Option<Command> {
+    let (meta, now_ms) = (situation.meta, situation.now_ms);
+    let rows = &meta.settings.as_ref()?.rows;
+    let is_busy = meta.open_tasks().next().is_some() || !meta.splits.pending.is_empty();
+    if is_busy || meta.shards.len() >= SHARDS_MAX || pause_of(meta, now_ms, false).is_some() || !lacks_none(situation) {
+        return None;
+    }
+    // Both halves have all blocks until they are compacted, and the load is an average over minutes.
+    let has_rested = |shard: u32| {
+        let last = meta.splits.done.iter().rfind(|done| done.shard == shard || done.child == shard);
+        last.is_none_or(|done| now_ms >= done.time_ms.saturating_add(situation.policy.rest_ms))
+    };
+    let share = |used: f64, setting| {
+        Some(rows.get(None, setting)).filter(|most| *most > 0).map_or(0.0, |most| used / most as f64)
+    };
+    let candidates = situation.shards.iter().filter(|(shard, _)| has_rested(**shard)).filter_map(|(shard, facts)| {
+        let slots = meta.slots_of(*shard).filter(|slots| slots.count() > 1)?;
+        let excess = share(facts.bytes as f64, Setting::SplitBytes).max(share(facts.load, Setting::SplitLoad));
+        (excess > 1.0).then_some((excess, *shard, slots))
+    });
+    let (_, shard, slots) = candidates.max_by(|a, b| a.0.total_cmp(&b.0))?;
+    let work = TaskKind::Split { shard, cuts: even_cuts(slots, 2) }.into();
+    Some(Command::StartOperation(NewOperation::automatic(work, now_ms)))
 }
 
 fn wants(situation: &Situation<'_>, goals: Goals) -> bool {

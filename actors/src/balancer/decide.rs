@@ -38,6 +38,7 @@ pub fn decide(situation: &Situation<'_>, able: &BTreeSet<u64>) -> Decision {
     if meta.level > Level::FIRST {
         commands.extend(ended(&situation, &plan));
         commands.extend(automatic::begin(&situation));
+        commands.extend(automatic::split(&situation));
         commands.extend(leaders(&situation, able));
     }
     Decision { commands, is_busy }
@@ -105,8 +106,8 @@ fn ended(situation: &Situation<'_>, now: &Plan) -> Vec<Command> {
                 !is_there || !meta.nodes.contains_key(to)
             }
             Work::Rebalance | Work::Repair => true,
-            // The ruler ends it.
-            Work::Backfill(_) => false,
+            // They have drivers of their own.
+            Work::Backfill(_) | Work::Task(_) => false,
         };
         let is_done_now = operation.state == OperationState::Running && !is_copying && !has_more(now) && is_empty;
         is_done_now && !has_more(later.get_or_init(|| plan(&situation.when_settled())))

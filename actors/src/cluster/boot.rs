@@ -16,7 +16,7 @@ use trine_store::wal::{OnFatal, OpenProgress, Wal, WalConfig};
 use super::founding::{Move, Sight, next_move};
 use super::membership::Standing;
 use super::services::Services;
-use super::{Cluster, leave, listen, preflight, watches};
+use super::{Cluster, leave, listen, preflight, snapshots, watches};
 use crate::balancer;
 use crate::clock::unix_ms;
 use crate::config::ClusterConfig;
@@ -33,7 +33,7 @@ use crate::planner::near_sources;
 use crate::retention;
 use crate::rpc::{answer, proto};
 use crate::settings;
-use crate::shard::{Arbiters, CompactorConfig, Neighbours, ReplicaContext, SealPolicy};
+use crate::shard::{Arbiters, CompactorConfig, Neighbours, ReplicaContext};
 use crate::steward::Steward;
 
 /// Time limit for a member's answer to a node that wants to join.
@@ -219,11 +219,24 @@ async fn refuse_the_past(context: &NodeContext) -> Result<Standing, Error> {
     }
     match context.standing(&nodes).await {
         Some(Err(refusal)) => {
+            hand_over_former(context, nodes).await;
             context.end_as_gone(&refusal);
             Err(Error::Gone(refusal))
         }
         Some(Ok(standing)) => Ok(standing),
         None => Ok(Standing::Member),
+    }
+}
+
+/// A shard may have gone on without this node's replica, which then has facts that no member has.
+async fn hand_over_former(context: &NodeContext, mut members: Vec<NodeRecord>) {
+    while context.log.get().is_none() {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    members.extend(context.live().into_values().map(|peer| peer.node));
+    if let Err(error) = crate::salvage::hand_over(context, &members).await {
+        error!(%error, "this node has facts that its former cluster lacks, and could not hand them over; start it again");
+        std::process::exit(1);
     }
 }
 
@@ -479,12 +492,10 @@ fn neighbours(context: &Arc<NodeContext>) -> Neighbours {
 const COMPACTOR_TICK: Duration = Duration::from_secs(5);
 
 async fn run_services(context: Arc<NodeContext>, services: Arc<Services>, log: Arc<NodeLog>) {
-    let Some(multi) = context.multi.get().cloned() else { return };
+    let (Some(multi), Some(meta)) = (context.multi.get().cloned(), context.meta.get()) else { return };
     let config = &context.config;
     let (log_pressure, log_pressure_rx) = watch::channel(Vec::new());
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    // A cluster that was there before may have another number than a new one would get.
-    let shards = config.shards_count.max(context.meta().shards.len() as u32);
     let arbiters = match Arbiters::start(cores) {
         Ok(arbiters) => arbiters,
         Err(error) => return error!(%error, "the shard actors' threads do not start"),
@@ -512,7 +523,9 @@ async fn run_services(context: Arc<NodeContext>, services: Arc<Services>, log: A
             room: services.room.clone(),
             tick: COMPACTOR_TICK,
         }),
-        seal: SealPolicy::new(context.budget.shares.heads_soft, shards, Duration::from_millis(config.head_age_ms_max)),
+        head_age_max: Duration::from_millis(config.head_age_ms_max),
+        meta: meta.state.clone(),
+        spreads: meta.spreads.clone(),
         log_pressure: log_pressure_rx,
         healing: context.healing.clone(),
         disk: context.disk.clone(),
@@ -524,6 +537,10 @@ async fn run_services(context: Arc<NodeContext>, services: Arc<Services>, log: A
         tokio::spawn(leave::lead_nothing_when_asked(context.clone())),
         tokio::spawn(watches::measure_disk(context.clone())),
         tokio::spawn(balancer::run(context.clone())),
+        tokio::spawn(crate::tasks::run(context.clone())),
+        tokio::spawn(crate::split::run(context.clone())),
+        tokio::spawn(services.archiver.clone().run()),
+        tokio::spawn(snapshots::expire(context.clone())),
         tokio::spawn(services.clone().generate()),
         tokio::spawn(services.scraper.clone().run(services.ruler.configuration.subscribe())),
     ];
@@ -540,7 +557,8 @@ async fn run_services(context: Arc<NodeContext>, services: Arc<Services>, log: A
         let services = services.clone();
         tokio::spawn(async move { services.spreader.run().await })
     };
-    let steward = Steward::new(context.clone(), services.steward.clone(), log, replica_context);
+    let steward =
+        Steward::new(context.clone(), services.steward.clone(), log, replica_context, services.salvage.clone());
     steward.run(context.stopping.subscribe()).await;
     tasks.iter().for_each(tokio::task::JoinHandle::abort);
     scrubbing.abort();

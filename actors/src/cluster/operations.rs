@@ -6,7 +6,8 @@ use tracing::info;
 
 use super::maintenance::loss_by_removal;
 use super::upgrade::unfinished;
-use super::{Cluster, UpgradeError};
+use super::{Cluster, RecoveryError, UpgradeError};
+use crate::backup::BackupError;
 use crate::balancer::{Known, Pause, able_nodes, move_rate, operation_of, pause_of, policy_of};
 use crate::clock::unix_ms;
 use crate::context::size;
@@ -16,8 +17,10 @@ use crate::meta::{
     self, Command, MetaState, MoveState, NewOperation, NodeOptions, Operation, OperationState, Reply, ShardRecord,
     Steering, Work,
 };
+use crate::meta::{NewRestore, Task, TaskKind, even_cuts};
 use crate::planner::{Forecast, Goals, Held, Lack, Move, Problem, Situation, cannot_drain, copies_max, forecast};
 use crate::ruler::{BackfillError, BackfillWish};
+use crate::tasks::{BackupWish, plan_backup, plan_restore, plan_verify};
 use crate::words::Refusal;
 
 /// Longest wait of a request for its operation to arrive in this node's metadata.
@@ -28,10 +31,34 @@ const ARRIVAL_PATIENCE: Duration = Duration::from_secs(5);
 pub enum Wish {
     Rebalance,
     Repair,
-    Drain { nodes: Vec<String> },
-    Replace { node: String, by: String },
-    Move { shard: u32, from: String, to: String },
+    Drain {
+        nodes: Vec<String>,
+    },
+    Replace {
+        node: String,
+        by: String,
+    },
+    Move {
+        shard: u32,
+        from: String,
+        to: String,
+    },
     Backfill(BackfillWish),
+    Backup(BackupWish),
+    /// Without `from`, the directory of the last backup. Without `backup`, all files in it.
+    Verify {
+        from: Option<String>,
+        backup: Option<String>,
+    },
+    /// Without a time, the newest backup.
+    Restore {
+        from: String,
+        at_ms: Option<u64>,
+    },
+    Split {
+        shard: u32,
+        into: u32,
+    },
 }
 
 /// Options of a new operation.
@@ -64,8 +91,20 @@ pub struct OperationView {
     pub allowed_bytes_per_s: Option<u64>,
     /// Share of each node now and at the end.
     pub nodes: BTreeMap<u64, [Share; 2]>,
-    /// Share of a backfill that is done, in thousandths.
+    /// Share of a backfill or task that is done, in thousandths.
     pub done: u32,
+    /// Bytes that a task has to copy or read. A dry run has the size of the backup.
+    pub task_bytes: u64,
+    /// Problems of a task: those of now while it is open, and the reasons of its failure afterwards.
+    pub task_problems: Vec<String>,
+}
+
+/// A request that has passed its checks.
+struct Checked {
+    meta: std::sync::Arc<MetaState>,
+    command: Command,
+    /// Size of the backup that is made or restored.
+    bytes: u64,
 }
 
 /// Data and leaders of a node.
@@ -92,6 +131,12 @@ pub enum OperationError {
         "{by} cannot take the place of {name}: name a node that runs, is not being drained and lacks shards of {name}"
     )]
     CannotReplace { name: String, by: String },
+    #[error("shard {shard} has {slots} slot{}, so it cannot become {into} shards; each needs a slot, and a split makes 2 or more", if *slots == 1 { "" } else { "s" })]
+    CannotSplit { shard: u32, slots: u16, into: u32 },
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+    #[error(transparent)]
+    Recovery(#[from] RecoveryError),
     #[error(transparent)]
     CostsMajority(#[from] MajorityLoss),
     #[error(transparent)]
@@ -100,6 +145,12 @@ pub enum OperationError {
     Level(#[from] UpgradeError),
     #[error(transparent)]
     Meta(#[from] meta::Error),
+}
+
+impl OperationError {
+    pub(super) fn unknown_shard(meta: &MetaState, shard: u32) -> Self {
+        Self::UnknownShard { shard, last: meta.shards.keys().last().copied().unwrap_or_default() }
+    }
 }
 
 /// Explains why a replica of so many bytes stays where it is, and what helps.
@@ -119,6 +170,38 @@ pub fn reason(shard: u32, lack: Lack, bytes: u64) -> String {
         }
     };
     format!("shard {shard} {lack}")
+}
+
+fn plan_split(meta: &MetaState, (shard, into): (u32, u32), is_repeated: bool) -> Result<TaskKind, OperationError> {
+    let slots = meta.slots_of(shard).ok_or_else(|| OperationError::unknown_shard(meta, shard))?;
+    match u16::try_from(into) {
+        _ if is_repeated => Ok(TaskKind::Split { shard, cuts: Vec::new() }),
+        Ok(into) if (2..=slots.count()).contains(&into) => Ok(TaskKind::Split { shard, cuts: even_cuts(slots, into) }),
+        _ => Err(OperationError::CannotSplit { shard, slots: slots.count(), into }),
+    }
+}
+
+/// Adds the progress that the nodes report of a task, or its outcome.
+fn show_task(mut view: OperationView, task: &Task, known: &Known) -> OperationView {
+    let (bytes, problems) = (task.outcome.bytes, task.outcome.problems.clone());
+    (view.task_bytes, view.bytes_done, view.task_problems) = (bytes, bytes, problems);
+    let reported = known.statuses.values().flatten().flat_map(|status| &status.tasks);
+    for share in reported.filter(|share| share.id == view.operation.id && view.operation.state.is_open()) {
+        view.task_bytes += share.bytes;
+        view.bytes_done += share.bytes_done;
+        view.bytes_per_s += share.bytes_per_s;
+        view.task_problems.extend(share.problems.iter().cloned());
+    }
+    if view.operation.state != OperationState::Done {
+        let (done, all) = match &task.kind {
+            TaskKind::Split { cuts, .. } => (task.outcome.new_shards.len() as u64, cuts.len() as u64),
+            TaskKind::Backup { .. } | TaskKind::Verify { .. } | TaskKind::Restore { .. } => {
+                (view.bytes_done, view.task_bytes)
+            }
+        };
+        view.done = (u128::from(done) * 1000).checked_div(u128::from(all)).unwrap_or(0).min(1000) as u32;
+    }
+    view
 }
 
 impl Cluster {
@@ -153,23 +236,23 @@ impl Cluster {
     /// Plans an operation, and changes nothing.
     pub async fn plan_operation(&self, wish: &Wish, options: &WishOptions) -> Result<OperationView, OperationError> {
         let known = Known::ask(&self.context).await;
-        let (mut meta, new) = self.checked(wish, options, &known).await?;
+        let Checked { mut meta, command, bytes } = self.checked(wish, options, &known, true).await?;
         let mut planned = MetaState::clone(&meta);
-        let id = match planned.apply(Command::StartOperation(new)) {
+        let id = match planned.apply(command) {
             Reply::Operation(id) => id,
             Reply::Refused(refusal) => return Err(meta::Error::from(refusal).into()),
             other => return Err(meta::Error::unexpected(other).into()),
         };
         meta = planned.into();
         let operation = meta.balance.find(&id).cloned().ok_or_else(|| meta::Error::from(Refusal::LayoutChanged))?;
-        Ok(self.view(&meta, &known, &operation))
+        Ok(OperationView { task_bytes: bytes, ..self.view(&meta, &known, &operation) })
     }
 
     /// Starts an operation.
     pub async fn start_operation(&self, wish: &Wish, options: &WishOptions) -> Result<OperationView, OperationError> {
         let known = Known::ask(&self.context).await;
-        let (_, new) = self.checked(wish, options, &known).await?;
-        let id = match self.context.meta_command(&Command::StartOperation(new)).await? {
+        let Checked { command, .. } = self.checked(wish, options, &known, false).await?;
+        let id = match self.context.meta_command(&command).await? {
             Reply::Operation(id) => id,
             other => return Err(meta::Error::unexpected(other).into()),
         };
@@ -202,7 +285,7 @@ impl Cluster {
         Ok(())
     }
 
-    async fn check_level(&self) -> Result<(), OperationError> {
+    pub(super) async fn check_level(&self) -> Result<(), OperationError> {
         match self.context.meta().level {
             Level::FIRST => Err(unfinished(&self.context).await.into()),
             _ => Ok(()),
@@ -216,7 +299,7 @@ impl Cluster {
     }
 
     /// Waits until this node's metadata are so.
-    async fn arrived(&self, is_there: impl Fn(&MetaState) -> bool) -> Result<(), meta::Error> {
+    pub(super) async fn arrived(&self, is_there: impl Fn(&MetaState) -> bool) -> Result<(), meta::Error> {
         let mut state = self.context.meta.get().ok_or(Refusal::NoCluster)?.state.clone();
         let arrived = tokio::time::timeout(ARRIVAL_PATIENCE, state.wait_for(|meta| is_there(meta))).await;
         arrived.ok().and_then(Result::ok).map(drop).ok_or(meta::Error::Late)
@@ -228,11 +311,26 @@ impl Cluster {
         wish: &Wish,
         options: &WishOptions,
         known: &Known,
-    ) -> Result<(std::sync::Arc<MetaState>, NewOperation), OperationError> {
+        is_dry_run: bool,
+    ) -> Result<Checked, OperationError> {
         self.check_level().await?;
         let meta = self.context.meta();
         let is_repeated = options.id.as_ref().is_some_and(|id| meta.balance.find(id).is_some());
+        let (mut bytes, mut restore) = (0, None);
         let work = match wish {
+            Wish::Backup(wish) => {
+                let kind;
+                (kind, bytes) = plan_backup(&self.context, wish, known, is_dry_run).await?;
+                kind.into()
+            }
+            Wish::Verify { from, backup } => plan_verify(&self.context, from.as_deref(), backup.clone()).await?.into(),
+            Wish::Restore { from, at_ms } => {
+                let books = if is_repeated { Vec::new() } else { self.ledger(false, true).await };
+                let planned = plan_restore(&self.context, (from, *at_ms), &books).await?;
+                (bytes, restore) = (planned.bytes, Some((planned.tables, planned.nodes)));
+                planned.kind.into()
+            }
+            Wish::Split { shard, into } => plan_split(&meta, (*shard, *into), is_repeated)?.into(),
             Wish::Rebalance => Work::Rebalance,
             Wish::Repair => Work::Repair,
             Wish::Drain { nodes } => {
@@ -252,9 +350,8 @@ impl Cluster {
             }
             Wish::Backfill(wish) => Work::Backfill(Box::new(self.services.ruler.plan_backfill(wish).await?)),
             Wish::Move { shard, from, to } => {
-                let last = meta.shards.keys().last().copied().unwrap_or_default();
                 if !meta.shards.contains_key(shard) {
-                    return Err(OperationError::UnknownShard { shard: *shard, last });
+                    return Err(OperationError::unknown_shard(&meta, *shard));
                 }
                 let (from, to_id) = (self.node_named(from)?, self.node_named(to)?);
                 if !is_repeated && meta.shards.get(shard).is_some_and(|record| record.on_node(to_id).is_some()) {
@@ -282,7 +379,12 @@ impl Cluster {
         }
         let WishOptions { id, bytes_per_s, generation } = options.clone();
         let (at_ms, beside) = (unix_ms(), meta.retiring.clone());
-        Ok((meta, NewOperation { id, work, is_automatic: false, bytes_per_s, at_ms, generation, beside }))
+        let operation = NewOperation { id, work, is_automatic: false, bytes_per_s, at_ms, generation, beside };
+        let command = match restore {
+            Some((tables, nodes)) => Command::BeginRestore(Box::new(NewRestore { operation, tables, nodes })),
+            None => Command::StartOperation(operation),
+        };
+        Ok(Checked { meta, command, bytes })
     }
 
     fn situation<'a>(&self, meta: &'a MetaState, known: &'a Known) -> Situation<'a> {
@@ -306,9 +408,14 @@ impl Cluster {
             bytes_least: operation.bytes_begun,
             bytes_per_s: 0,
             allowed_bytes_per_s: None,
+            task_bytes: 0,
+            task_problems: Vec::new(),
             nodes: BTreeMap::new(),
             done: if operation.state == OperationState::Done { 1000 } else { 0 },
         };
+        if let Some(task) = operation.work.task() {
+            return show_task(view, task, known);
+        }
         if let Work::Backfill(backfill) = &mut view.operation.work {
             let mut statuses = known.statuses.values().flatten().filter_map(|status| status.backfill.as_ref());
             if let Some(status) = statuses.find(|status| status.id == operation.id) {

@@ -22,7 +22,8 @@ use crate::rpc::proto::{
     FragmentReply, FragmentRequest, HealingReply, HealingRequest, JoinReply, JoinRequest, LedgerReply, LedgerRequest,
     LimitsReply, LimitsRequest, ListBlocksReply, ListBlocksRequest, ProposeReply, ProposeRequest, ReadBlockRequest,
     RulesReply, RulesRequest, ScrubReply, ScrubRequest, SettingsReply, SettingsRequest, StandingReply, StandingRequest,
-    StatusReply, StatusRequest, SubmitReply, SubmitRequest, TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
+    StatusReply, StatusRequest, StepReply, StepRequest, SubmitReply, SubmitRequest, TargetsReply, TargetsRequest,
+    UpgradeReply, UpgradeRequest,
 };
 use crate::scatter::{self, Reply};
 use crate::scraper;
@@ -261,6 +262,19 @@ impl Node for NodeService {
         self.check(request.into_inner().to.as_ref())?;
         let document = self.context.access.get().map(|tell| tell()).unwrap_or_default();
         Ok(Response::new(AccessReply { document: document.into() }))
+    }
+
+    async fn backup(&self, request: Request<StepRequest>) -> Result<Response<StepReply>, Status> {
+        let request = request.into_inner();
+        self.check(request.to.as_ref())?;
+        let done = crate::tasks::answer_step(&self.context, &self.services.archiver, &request.step).await;
+        Ok(Response::new(StepReply { done: done.into() }))
+    }
+
+    async fn contribute(&self, request: Request<StepRequest>) -> Result<Response<StepReply>, Status> {
+        let request = request.into_inner();
+        self.check(request.to.as_ref())?;
+        Ok(Response::new(StepReply { done: self.services.salvage.answer(&request.step).await.into() }))
     }
 
     async fn limits(&self, request: Request<LimitsRequest>) -> Result<Response<LimitsReply>, Status> {

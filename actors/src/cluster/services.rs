@@ -10,12 +10,14 @@ use crate::limits::Limits;
 use crate::registers::ClusterRegisters;
 use crate::router::Router;
 use crate::ruler::Ruler;
+use crate::salvage::Salvage;
 use crate::scatter::ClusterScatter;
 use crate::scraper::ClusterGround;
 use crate::scrub::Scrubber;
 use crate::shard::{Expiry, HotStreams, Merges, Room};
 use crate::spread::Spreader;
 use crate::steward;
+use crate::tasks::Archiver;
 
 pub(crate) struct Services {
     pub(super) router: Router,
@@ -35,6 +37,8 @@ pub(crate) struct Services {
     pub(super) scraper: Arc<Scraper<ClusterGround>>,
     pub(super) limits: Arc<Limits>,
     pub(super) generators: Arc<Generators>,
+    pub(super) archiver: Arc<Archiver>,
+    pub(super) salvage: Arc<Salvage>,
 }
 
 impl Services {
@@ -68,6 +72,8 @@ impl Services {
             room: room.clone(),
         };
         Self {
+            archiver: Arc::new(Archiver::new(context.clone())),
+            salvage: Arc::new(Salvage::new(context.clone(), router.clone(), ledger.clone())),
             scraper: Arc::new(Scraper::new(ground, &config.ruler.tenant, context.budget.shares.scrape)),
             ruler: Arc::new(Ruler::new(
                 context.clone(),

@@ -3,18 +3,24 @@
 use std::fs;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
+use tracing::{info, warn};
 use trine_store::shard::{BLOCKS_DIR, MANIFEST_FILE, Manifest};
 
 use super::Cluster;
+use crate::context::NodeContext;
 use crate::shard::{PoolError, ShardHandle};
 
 /// Directory of snapshots in the data directory.
 const SNAPSHOTS_DIR: &str = "snapshots";
 /// A block that is compacted away meanwhile is left out of another try.
 const TRIES: u32 = 3;
+/// Interval between two looks for snapshots that have expired.
+const EXPIRE_EVERY: Duration = Duration::from_secs(60);
 
-/// Failure of a snapshot. What was linked until then stays.
+/// Failure of a snapshot. What was linked until then goes when snapshots expire.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// Heads were not sealed; the texts name shards and nodes.
@@ -47,6 +53,31 @@ impl Cluster {
         }
         Ok(name)
     }
+}
+
+/// Removes snapshots that are older than the configuration allows. They keep blocks on the disk that compactions and
+/// retention have dropped. Runs until it is aborted.
+pub(super) async fn expire(context: Arc<NodeContext>) {
+    let keep = Duration::from_millis(context.config.snapshots_keep_ms);
+    while !keep.is_zero() {
+        let dir = context.config.data_dir.join(SNAPSHOTS_DIR);
+        if let Ok(Err(error)) = context.pool.run(move || remove_older(&dir, keep)).await {
+            warn!(%error, "a snapshot that has expired could not be removed");
+        }
+        tokio::time::sleep(keep.min(EXPIRE_EVERY)).await;
+    }
+}
+
+fn remove_older(dir: &Path, keep: Duration) -> io::Result<()> {
+    for snapshot in fs::read_dir(dir).into_iter().flatten() {
+        let snapshot = snapshot?;
+        let found = snapshot.metadata()?;
+        if found.is_dir() && found.modified()?.elapsed().is_ok_and(|age| age > keep) {
+            fs::remove_dir_all(snapshot.path())?;
+            info!(snapshot = %snapshot.path().display(), "removed a snapshot that has expired");
+        }
+    }
+    Ok(())
 }
 
 fn link_replica(data_dir: &Path, handle: &ShardHandle, to: &Path) -> io::Result<()> {

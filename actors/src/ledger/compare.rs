@@ -81,7 +81,7 @@ fn within(node: &str, recount: &Recount) -> Vec<Imbalance> {
         let Some(told) = &row.books else { continue };
         let (b, RecountRow { in_blocks, readable, shadowed, .. }) = (Books::from(told), row);
         check(told, SEALED, b.sealed, *in_blocks);
-        let counted = [*readable, *shadowed, b.expired, b.deleted].into_iter().fold(0, u64::saturating_add);
+        let counted = [*readable, *shadowed, b.expired, b.deleted, b.moved].into_iter().fold(0, u64::saturating_add);
         check(told, APPLIED, b.applied, counted);
     }
     for told in &recount.sealed_rows {

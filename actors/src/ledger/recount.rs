@@ -67,7 +67,12 @@ pub(super) async fn recount(
         // What seals have left out is in no file: the books know it from the seals alone.
         (row.readable, row.shadowed) = (seen.readable, seen.shadowed + b.folded);
         // Hidden facts count with those that a compaction has removed: queries see neither.
-        let hidden = Books { expired: b.expired + seen.expired, deleted: b.deleted + seen.deleted, ..b };
+        let hidden = Books {
+            expired: b.expired + seen.expired,
+            deleted: b.deleted + seen.deleted,
+            moved: b.moved + seen.moved,
+            ..b
+        };
         row.books = Some(books_row(&key.0, key.1, &hidden));
     }
     Ok(Recount {

@@ -94,8 +94,10 @@ fn sums(nodes: &Answers, replicas: &[(String, ReplicaBooks)]) -> (ByTenant<FactS
     for row in furthest(open, |r| (r.shard, r.position)).into_iter().flat_map(|replica| &replica.rows) {
         let (sum, books) = (facts.entry(key(&row.tenant, row.signal)).or_default(), Books::from(row));
         sum.in_heads += books.applied.saturating_sub(books.outside_heads());
-        add(&mut sum.books, &books);
+        sum.books = sum.books.plus(&books);
     }
+    let shares = replicas().any(|replica| replica.shares);
+    facts.values_mut().for_each(|sum| count_once(&mut sum.books, shares));
     let verifications = verifications(nodes);
     let recounts = furthest_recounts(&verifications);
     let shards_count = furthest(replicas(), |r| (r.shard, r.position)).len();
@@ -182,15 +184,17 @@ fn add_intake(sum: &mut IntakeRow, came: &IntakeRow) {
     }
 }
 
-fn add(sum: &mut Books, books: &Books) {
-    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted } = books;
-    sum.applied += applied;
-    sum.deduplicated += deduplicated;
-    sum.conflicting += conflicting;
-    sum.sealed += sealed;
-    sum.folded += folded;
-    sum.expired += expired;
-    sum.deleted += deleted;
+/// Takes the second count of the facts out that both halves of a split have. Those that no compaction has left out yet are in
+/// blocks while a shard `shares` some. After that they were left out for another reason, by both halves.
+fn count_once(sum: &mut Books, shares: bool) {
+    let mut twice = sum.inherited.saturating_sub(sum.moved);
+    sum.applied = sum.applied.saturating_sub(sum.inherited);
+    (sum.inherited, sum.moved) = (0, 0);
+    let Books { sealed, folded, expired, deleted, .. } = sum;
+    for count in if shares { [sealed, expired, deleted, folded] } else { [expired, folded, deleted, sealed] } {
+        let taken = twice.min(*count);
+        (*count, twice) = (*count - taken, twice - taken);
+    }
 }
 
 fn recounted(recounts: &[&Recount]) -> ByTenant<Recounted> {
@@ -198,10 +202,17 @@ fn recounted(recounts: &[&Recount]) -> ByTenant<Recounted> {
     for row in recounts.iter().flat_map(|recount| &recount.rows) {
         let Some(books) = &row.books else { continue };
         let sum = rows.entry(key(&books.tenant, books.signal)).or_default();
-        add(&mut sum.books, &books.into());
+        sum.books = sum.books.plus(&books.into());
         sum.in_blocks += row.in_blocks;
         sum.readable += row.readable;
         sum.shadowed += row.shadowed;
+    }
+    for Recounted { books, readable, shadowed, .. } in rows.values_mut().filter(|row| row.books.inherited > 0) {
+        // Queries see each fact in one half only. Both halves may have left out the same repeated or expired one.
+        count_once(books, true);
+        let hidden = books.applied.saturating_sub(*readable + books.deleted);
+        books.expired = books.expired.min(hidden);
+        *shadowed = (*shadowed).min(hidden - books.expired);
     }
     rows
 }

@@ -36,6 +36,9 @@ impl MetaState {
             },
             Command::AddReplica { shard, node } => self.add_replica(shard, node),
             Command::RemoveReplica { shard, replica } => {
+                if let Err(refusal) = self.check_not_splitting(shard) {
+                    return Reply::Refused(refusal);
+                }
                 if let Some(record) = self.record_mut(shard)
                     && let Some(at) = record.replicas.iter().position(|r| r.replica == replica)
                 {
@@ -47,6 +50,7 @@ impl MetaState {
                 Reply::Done
             }
             Command::MarkOpened { replicas } => {
+                self.origins.retain(|replica, _| !replicas.contains(replica));
                 self.opened.extend(replicas.into_iter().filter(|r| *r < self.next_replica));
                 Reply::Done
             }
@@ -70,6 +74,7 @@ impl MetaState {
                     }
                     record.generation += 1;
                     self.opened.remove(&replica);
+                    self.origins.remove(&replica);
                     self.note_end(shard, replica, MoveState::Done);
                 }
                 Reply::Done
@@ -88,6 +93,10 @@ impl MetaState {
                 Reply::Done
             }
             Command::SpreadStream { tenant, stream, from_ns, slots, earliest_ns } => {
+                // A split carries this table in its entry, and needs all rows for the lines before it.
+                if let Some(shard) = self.splits.pending.keys().next() {
+                    return Reply::Refused(Refusal::Splitting { shard: *shard });
+                }
                 match self.places.spread(tenant, stream, from_ns, slots, earliest_ns) {
                     Ok(from_ns) => Reply::SpreadFrom(from_ns),
                     Err(refusal) => Reply::Refused(refusal),
@@ -148,6 +157,19 @@ impl MetaState {
             Command::RotateToken(rotation) => replied(self.rotate_token(rotation)),
             Command::RevokeToken { name } => replied(self.revoke_token(&name)),
             Command::ChangeLineDeletes(change) => replied(self.change_line_deletes(change)),
+            Command::EndTask { id, at_ms, outcome } => self.end_task(&id, at_ms, outcome),
+            Command::StopBackups => {
+                self.backups.plan = None;
+                Reply::Done
+            }
+            Command::BeginRestore(new) => replied(self.begin_restore(*new)),
+            Command::ConfirmRestore => replied(self.confirm_restore()),
+            Command::FinishSplit { done, leader } => self.finish_split(done, leader),
+            Command::RecoverShard(recovery) => replied(self.recover_shard(recovery)),
+            Command::Contributed { replica } => {
+                self.aside.remove(&replica);
+                Reply::Done
+            }
             Command::StoreRules(group) => replied(self.store_rules(group)),
             Command::DeleteRules { tenant, language, namespace, name } => {
                 replied(self.delete_rules(&tenant, language, &namespace, name.as_deref()))
@@ -233,7 +255,7 @@ impl MetaState {
         Reply::Done
     }
 
-    fn founded(&mut self, node: u64, replica: Option<u64>) -> ShardRecord {
+    pub(super) fn founded(&mut self, node: u64, replica: Option<u64>) -> ShardRecord {
         let replica = replica.unwrap_or_else(|| self.draw_replica());
         ShardRecord {
             generation: 1,

@@ -7,9 +7,13 @@ use super::demotion::DemotionRecord;
 use super::election::Claim;
 use super::line_deletes::LineDeleteChange;
 use super::operations::{MoveRecord, NewOperation, NodeOptions, Steering};
+use super::origins::Recovery;
+use super::restore::NewRestore;
 use super::rules::StoredGroup;
 use super::settings::{SettingsChange, SettingsRows};
+use super::splits::DoneSplit;
 use super::state::NodeRecord;
+use super::tasks::Outcome;
 use super::tokens::{Rotation, TokenRecord};
 use crate::words::Refusal;
 
@@ -176,6 +180,28 @@ pub enum Command {
     },
     /// Makes, cancels or advances a request to delete log lines.
     ChangeLineDeletes(LineDeleteChange),
+    /// A backup, verification or restore has ended.
+    EndTask {
+        id: String,
+        at_ms: u64,
+        outcome: Outcome,
+    },
+    /// Ends the schedule of backups and the archive of logs.
+    StopBackups,
+    /// Replaces all shards and tables by those of a backup.
+    BeginRestore(Box<NewRestore>),
+    ConfirmRestore,
+    /// The files of a split's new shard are durable on the node `leader`.
+    FinishSplit {
+        done: DoneSplit,
+        leader: u64,
+    },
+    /// A shard without a majority goes on from one replica.
+    RecoverShard(Recovery),
+    /// A replica that was kept aside has written its facts again, so its files can go.
+    Contributed {
+        replica: u64,
+    },
 }
 
 /// Answer to a command.

@@ -17,11 +17,15 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::backups::Backups;
 use super::envelope::{decode, encode};
 use super::line_deletes::LineDeletes;
 use super::operations::Balance;
+use super::origins::{Aside, Origin};
+use super::restore::Restored;
 use super::rules::StoredGroups;
 use super::settings::SettingsTable;
+use super::splits::Splits;
 use super::state::MetaState;
 use super::tokens::Tokens;
 use crate::level::{Level, shut_first_release_out};
@@ -48,6 +52,16 @@ struct Later {
     line_deletes: LineDeletes,
 }
 
+/// Fields that stand behind [`Later`], unless all of them are empty.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Last {
+    backups: Backups,
+    restored: Option<Restored>,
+    splits: Splits,
+    origins: BTreeMap<u64, Origin>,
+    aside: BTreeMap<u64, Aside>,
+}
+
 /// Content of the file besides magic, version and checksum.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Export {
@@ -72,7 +86,12 @@ pub(crate) fn decode_export(bytes: &[u8]) -> io::Result<Export> {
     match body.first() {
         Some(&VERSION) => decode("export", &enveloped(body)).map_err(corrupt),
         Some(&LEVELLED_VERSION) => {
-            let (mut export, later): (Export, Later) = decode("export", &enveloped(body)).map_err(corrupt)?;
+            let body = enveloped(body);
+            let whole = decode("export", &body)
+                .or_else(|_| decode("export", &body).map(|(export, later)| (export, later, Last::default())));
+            let (mut export, later, last): (Export, Later, Last) = whole.map_err(corrupt)?;
+            let Last { backups, restored, splits, origins, aside } = last;
+            export.state = MetaState { backups, restored, splits, origins, aside, ..export.state };
             export.state.level = Level::new(later.level).ok_or_else(|| {
                 let (level, newest) = (later.level, Level::NEWEST.number());
                 let reason = format!(
@@ -118,7 +137,9 @@ pub(crate) fn encode_export(export: &Export) -> Vec<u8> {
             tokens: Tokens::clone(tokens),
             line_deletes: LineDeletes::clone(line_deletes),
         };
-        body = encode(&(export, later));
+        let MetaState { backups, restored, splits, origins, aside, .. } = export.state.clone();
+        let last = Last { backups, restored, splits, origins, aside };
+        body = if last == Last::default() { encode(&(export, later)) } else { encode(&(export, later, last)) };
         body[0] = LEVELLED_VERSION;
     }
     let hash = blake3::hash(&body);

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::backfill::Backfill;
 use super::command::Reply;
 use super::state::{LeavingReplica, MetaState, ReplicaRecord, ShardRecord};
+use super::tasks::{Task, TaskKind};
 use crate::level::Level;
 use crate::words::Refusal;
 
@@ -35,6 +36,8 @@ pub enum Work {
     Repair,
     /// Evaluates recording rules over a past time.
     Backfill(Box<Backfill>),
+    /// Makes, verifies or restores a backup, or splits a shard.
+    Task(Box<Task>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +47,8 @@ pub enum OperationState {
     Paused,
     Done,
     Cancelled,
+    /// A task has ended with problems.
+    Failed,
 }
 
 impl OperationState {
@@ -130,6 +135,13 @@ pub struct NewOperation {
     pub beside: BTreeSet<u64>,
 }
 
+impl NewOperation {
+    /// An operation that no operator has asked for.
+    pub fn automatic(work: Work, at_ms: u64) -> Self {
+        Self { id: None, work, is_automatic: true, bytes_per_s: 0, at_ms, generation: None, beside: BTreeSet::new() }
+    }
+}
+
 /// Change of an open operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Steering {
@@ -202,7 +214,7 @@ impl Work {
                 by.iter_mut().for_each(put);
             }
             Self::Move { from, to, .. } => [from, to].into_iter().for_each(put),
-            Self::Rebalance | Self::Repair | Self::Backfill(_) => {}
+            Self::Rebalance | Self::Repair | Self::Backfill(_) | Self::Task(_) => {}
         }
     }
 
@@ -210,7 +222,7 @@ impl Work {
     pub fn drained(&self) -> impl Iterator<Item = u64> + '_ {
         let nodes = match self {
             Self::Drain { nodes, .. } => Some(nodes),
-            Self::Rebalance | Self::Move { .. } | Self::Repair | Self::Backfill(_) => None,
+            Self::Rebalance | Self::Move { .. } | Self::Repair | Self::Backfill(_) | Self::Task(_) => None,
         };
         nodes.into_iter().flatten().copied()
     }
@@ -224,6 +236,7 @@ impl Work {
             Self::Move { .. } => "move",
             Self::Repair => "repair",
             Self::Backfill(_) => "backfill",
+            Self::Task(task) => task.kind.word(),
         }
     }
 
@@ -231,6 +244,7 @@ impl Work {
     fn is_like(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Backfill(one), Self::Backfill(other)) => one.is_like(other),
+            (Self::Task(one), Self::Task(other)) => one.kind.is_like(&other.kind),
             _ => self == other,
         }
     }
@@ -288,6 +302,9 @@ impl MetaState {
         }
         let id = id.unwrap_or_default();
         self.retiring.extend(new.work.drained());
+        if let Some(TaskKind::Backup { to, every_ms, keep_ms }) = new.work.task().map(|task| &task.kind) {
+            self.backups.begin(to, (*every_ms, *keep_ms), new.at_ms);
+        }
         self.balance.open.push(Operation {
             id: id.clone(),
             work: new.work,
@@ -300,6 +317,7 @@ impl MetaState {
             moves_begun: 0,
             bytes_begun: 0,
         });
+        self.advance_splits(new.at_ms);
         Ok(Reply::Operation(id))
     }
 
@@ -314,6 +332,7 @@ impl MetaState {
                 Some(other) => Err(Refusal::OperationRuns { id: other.id.clone(), kind: other.work.kind().to_owned() }),
                 None => Ok(()),
             },
+            Work::Task(task) => self.check_task(&task.kind),
             Work::Drain { nodes, by } => {
                 nodes.iter().chain(by).try_for_each(|node| known(*node))?;
                 let is_same =
@@ -358,6 +377,10 @@ impl MetaState {
                 _ => Err(Refusal::OperationEnded { id: id.to_owned() }),
             };
         };
+        // The old shards are gone, and the new ones need their data.
+        if self.open_restore() == Some(id) {
+            return Err(Refusal::CannotSteer { id: id.to_owned() });
+        }
         match steering {
             Steering::Pause => self.balance.open[at].state = OperationState::Paused,
             Steering::Resume => self.balance.open[at].state = OperationState::Running,
@@ -376,6 +399,7 @@ impl MetaState {
                 self.balance.close(at, OperationState::Cancelled, at_ms);
             }
         }
+        self.advance_splits(at_ms);
         Ok(Reply::Done)
     }
 

@@ -10,6 +10,9 @@ impl MetaState {
         if !self.nodes.contains_key(&node) {
             return Reply::Refused(Refusal::UnknownNode { node });
         }
+        if !lost && let Err(refusal) = self.check_not_splitting(shard) {
+            return Reply::Refused(refusal);
+        }
         let Some(record) = self.record_mut(shard) else {
             return Reply::Refused(Refusal::UnknownShard { shard });
         };

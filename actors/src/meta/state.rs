@@ -2,8 +2,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::backups::Backups;
 use super::demotion::DemotionTable;
 use super::election::Elections;
+use super::origins::{Aside, Origin};
+use super::restore::Restored;
+use super::splits::Splits;
 use serde::{Deserialize, Serialize};
 use trine_store::model::{SLOTS, Slot};
 
@@ -183,6 +187,19 @@ pub struct MetaState {
     /// Requests to delete log lines. The export has them from level 2 on.
     #[serde(skip)]
     pub line_deletes: Arc<LineDeletes>,
+    /// The plan of backups. The export has this and what follows from level 2 on.
+    #[serde(skip)]
+    pub backups: Backups,
+    #[serde(skip)]
+    pub restored: Option<Restored>,
+    #[serde(skip)]
+    pub splits: Splits,
+    /// Replicas that are to begin with data, by id.
+    #[serde(skip)]
+    pub origins: BTreeMap<u64, Origin>,
+    /// Replicas that their shards have gone on without, by id.
+    #[serde(skip)]
+    pub aside: BTreeMap<u64, Aside>,
 }
 
 impl MetaState {
@@ -207,6 +224,7 @@ impl MetaState {
         !self.cluster.is_empty()
             && replica < self.next_replica
             && !unknown
+            && !self.keeps_files(replica)
             && !self.records().any(|(_, record)| record.knows(replica))
     }
 

@@ -69,6 +69,14 @@ impl Tokens {
         self.changes
     }
 
+    /// Takes the tokens of a backup whose names are free.
+    pub(super) fn adopt(&mut self, restored: &Self) {
+        for token in restored.iter().take(TOKENS_MAX.saturating_sub(self.records.len())) {
+            self.records.entry(token.name.clone()).or_insert_with(|| token.clone());
+        }
+        self.changes += 1;
+    }
+
     /// Takes a new token. Repeating it changes nothing.
     fn store(&mut self, token: TokenRecord) -> Result<(), Refusal> {
         let sizes = [("a name of a token", &token.name, NAME_BYTES_MAX)].into_iter();

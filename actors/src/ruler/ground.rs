@@ -121,6 +121,10 @@ impl Ground for Ruler {
     }
 
     fn send(&self, alerts: Vec<Notification>, accepted: impl FnOnce(Vec<bool>) + Send + 'static) {
+        // The old cluster may still send the same alerts. These stay due, so they go out after the confirmation.
+        if self.context.meta().is_unconfirmed() {
+            return accepted(vec![false; alerts.len()]);
+        }
         let delivery = self.notifier.send(alerts);
         tokio::spawn(async move { accepted(delivery.wait(ANSWER_PATIENCE).await) });
     }

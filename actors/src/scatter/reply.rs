@@ -2,6 +2,7 @@
 use bytes::Bytes;
 use trine_query::memory::Exceeded;
 use trine_query::{Error, Result};
+use trine_store::slots::SlotRange;
 
 use crate::rpc::proto::{self, fragment_reply};
 
@@ -15,6 +16,8 @@ pub(crate) enum Reply {
         replica: u64,
         position: u64,
         incomplete: Option<String>,
+        /// Shards that have slots which this one had.
+        children: Vec<(u32, SlotRange)>,
     },
     /// The fragment ended at a damaged block: nothing of this answer counts.
     Damage {
@@ -32,8 +35,17 @@ impl Reply {
         use fragment_reply::Item as I;
         match reply.item {
             Some(I::Frame(frame)) => Ok(Self::Frame(frame)),
-            Some(I::Done(proto::ShardDone { shard, replica, position, not_leader: None, incomplete })) => {
-                Ok(Self::Done { shard, replica, position, incomplete: (!incomplete.is_empty()).then_some(incomplete) })
+            Some(I::Done(proto::ShardDone { shard, replica, position, not_leader: None, incomplete, children })) => {
+                let child =
+                    |new: &proto::NewShard| (new.shard, SlotRange { first: new.first as u16, end: new.end as u16 });
+                let children = children.iter().map(child).collect();
+                Ok(Self::Done {
+                    shard,
+                    replica,
+                    position,
+                    incomplete: (!incomplete.is_empty()).then_some(incomplete),
+                    children,
+                })
             }
             Some(I::Done(proto::ShardDone { shard, not_leader: Some(n), .. })) => {
                 Ok(Self::NotLeader { shard, leader: (n.leader_node != 0).then_some(n.leader_node) })
@@ -48,9 +60,15 @@ impl Reply {
         use fragment_reply::Item as I;
         let item = match reply {
             Ok(Self::Frame(frame)) => I::Frame(frame),
-            Ok(Self::Done { shard, replica, position, incomplete }) => {
+            Ok(Self::Done { shard, replica, position, incomplete, children }) => {
+                let child = |(shard, slots): (u32, SlotRange)| proto::NewShard {
+                    shard,
+                    first: slots.first.into(),
+                    end: slots.end.into(),
+                };
+                let children = children.into_iter().map(child).collect();
                 let incomplete = incomplete.unwrap_or_default();
-                I::Done(proto::ShardDone { shard, replica, position, not_leader: None, incomplete })
+                I::Done(proto::ShardDone { shard, replica, position, not_leader: None, incomplete, children })
             }
             Ok(Self::Damage { hopeless, reason }) => {
                 I::Error(proto::QueryError { kind: DAMAGE, message: reason, hopeless })

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot, watch};
 use tracing::{error, info, warn};
 use trine_raft::{Committed, Payload, Position};
+use trine_store::entry::SealReason;
 use trine_store::shard::{
     Applied, BlockDamage, Compacted, Compaction, FileError, Ledger, LogPosition, Manifest, OpenBlocks, SealJob, Sealed,
     ShardState, ShardView,
@@ -21,6 +22,7 @@ use trine_store::{generator, rows, tsdb};
 use super::error::{Failed, WorkError};
 use super::fetch::Copying;
 use super::load::Load;
+use super::mark::{Marks, Unarchived};
 use super::merger::{LastFetch, Merges, Merging, RETIRED_TICK, Retired};
 use super::pool::Pool;
 use super::repair::Repair;
@@ -61,6 +63,10 @@ pub struct Observed {
     pub copying: Copying,
     /// Summary of the metrics from traces.
     pub generator: ArcSwap<generator::Status>,
+    /// Time of the last applied entry, Unix ms; 0 if it is not known.
+    pub time_ms: AtomicU64,
+    pub marks: Marks,
+    pub unarchived: Unarchived,
 }
 
 impl Observed {
@@ -187,6 +193,7 @@ impl ShardActor {
         self.observed.view.store(Arc::new(self.state.view()));
         let head = self.state.head_bytes();
         self.observed.head_bytes.store(head, Ordering::Relaxed);
+        self.observed.time_ms.store(self.state.time_ms(), Ordering::Relaxed);
         self.observed.head_facts.store(self.state.head_facts(), Ordering::Relaxed);
         self.observed.level.store(self.state.level().number(), Ordering::Relaxed);
         self.observed.generator.store(Arc::new(self.state.generator().status()));
@@ -240,7 +247,7 @@ impl ShardActor {
             if observed.no_room.swap(false, Ordering::Relaxed) {
                 info!(shard, "the seal that waited for disk space is done");
             }
-            let sent = addr.send(SealDone { resets, result: result.map(Box::new) }).await;
+            let sent = addr.send(SealDone { resets, reason: job.reason, result: result.map(Box::new) }).await;
             if sent.is_err() {
                 info!("seal finished after its shard had stopped");
             }
@@ -427,6 +434,7 @@ impl Handler<FreezeDone> for ShardActor {
 #[rtype(result = "()")]
 pub(super) struct SealDone {
     resets: u64,
+    reason: SealReason,
     result: Result<Box<Sealed>, WorkError>,
 }
 
@@ -452,7 +460,11 @@ impl Handler<SealDone> for ShardActor {
                     let signal = signal.as_str();
                     error!(shard = self.shard, epoch, tenant, signal, ?books, "the books do not balance after a seal");
                 }
-                self.observed.manifest.store(Arc::new(manifest));
+                let manifest = Arc::new(manifest);
+                if msg.reason == SealReason::Mark {
+                    self.observed.marks.manifest.send_replace(Some(manifest.clone()));
+                }
+                self.observed.manifest.store(manifest);
                 self.publish();
                 self.sealed.send_replace(index);
                 info!(shard = self.shard, epoch, index, facts, "sealed");

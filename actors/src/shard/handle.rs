@@ -49,7 +49,7 @@ pub(super) enum Work {
     },
     /// An entry without parts. `ends_table`: applying it starts an empty reference table.
     Entry {
-        payload: Bytes,
+        payload: Vec<u8>,
         ends_table: bool,
         done: oneshot::Sender<Result<Answered, SubmitError>>,
     },
@@ -105,7 +105,9 @@ impl ShardHandle {
         let (done, outcome) = oneshot::channel();
         let work = Work::Part { part, done, _held: held };
         self.work.try_send(work).map_err(|_| SubmitError::Busy { what: "queue of the shard" })?;
-        outcome.await.unwrap_or_else(|_| Err(SubmitError::Unknown { reason: "the shard stopped".into() }))
+        let outcome = outcome.await.map_err(|_| stopped())??;
+        self.observed.marks.released().await;
+        Ok(outcome)
     }
 
     /// Proposes an entry without parts; returns its log index once it is applied. `ends_table` says that applying it
@@ -117,12 +119,12 @@ impl ShardHandle {
     /// Queues an entry ahead of all later parts, and does not wait for it. Returns whether the queue had room.
     pub(crate) fn propose_ahead(&self, payload: Vec<u8>) -> bool {
         let (done, _) = oneshot::channel();
-        self.work.try_send(Work::Entry { payload: payload.into(), ends_table: false, done }).is_ok()
+        self.work.try_send(Work::Entry { payload, ends_table: false, done }).is_ok()
     }
 
     async fn propose_entry(&self, payload: Vec<u8>, ends_table: bool) -> Result<Answered, SubmitError> {
         let (done, proposed) = oneshot::channel();
-        let work = Work::Entry { payload: payload.into(), ends_table, done };
+        let work = Work::Entry { payload, ends_table, done };
         self.work.send(work).await.map_err(|_| stopped())?;
         proposed.await.map_err(|_| stopped())?
     }

@@ -18,8 +18,10 @@ use super::fetch::{BlockSource, Fetches};
 use super::handle::ShardHandle;
 use super::pool::Pool;
 use super::repair::{Lose, PutIn, SetHopeless};
+use crate::backup::{Directory, Meter, copy_checked};
 use crate::error::chain;
 use crate::healing::{Found, Healing, Kind, Reason, State};
+use crate::meta::MetaState;
 
 /// Complaints that wait for the healer; a block complains once. What does not fit is met again by a scrub.
 pub(super) const COMPLAINTS_QUEUED: usize = 1024;
@@ -52,12 +54,13 @@ pub(super) struct Healer {
     pub(super) complaints: mpsc::Receiver<Complaint>,
     /// Digests that most replicas have, of blocks whose own content was outvoted.
     pub(super) outvoted: BTreeMap<String, u128>,
+    pub(super) meta: watch::Receiver<Arc<MetaState>>,
 }
 
 impl Healer {
     /// Runs until `stop` changes. Begins with the blocks that did not open.
     pub(super) async fn run(mut self, mut stop: watch::Receiver<bool>) {
-        for lost in self.handle.observed().lost.load_full().values() {
+        for lost in self.handle.observed().lost.load_full().values().filter(|lost| !self.is_unrestored(&lost.damage)) {
             self.quarantine(&lost.damage).await;
         }
         let mut ticks = tokio::time::interval(RETRY);
@@ -127,8 +130,13 @@ impl Healer {
     async fn heal_all(&mut self) {
         let lost = self.handle.observed().lost.load_full();
         self.outvoted.retain(|file, _| lost.contains_key(file));
-        for file in lost.keys() {
+        // The newest data come first, because most queries ask for them.
+        let manifest = self.handle.observed().manifest.load_full();
+        for file in manifest.blocks.iter().rev().map(|block| &block.file).filter(|file| lost.contains_key(*file)) {
             if let Some(entry) = self.entry(file) {
+                if self.is_unrestored(&lost[file].damage) && self.fetch_from_backup(&entry).await.is_ok() {
+                    continue;
+                }
                 let digest = self.outvoted.get(file).copied().unwrap_or(entry.digest);
                 self.heal(&BlockEntry { digest, ..entry }).await;
             }
@@ -186,10 +194,43 @@ impl Healer {
                 }
             }
         }
+        match self.fetch_from_backup(entry).await {
+            Ok(from) => return Ok(from),
+            Err(failed) => reasons.extend(failed),
+        }
         if reasons.is_empty() {
             reasons.push("the shard has no other replica".into());
         }
         Err(NotHealed { reason: reasons.join("; "), hopeless })
+    }
+
+    /// Whether a block is not damaged, but has not come from the backup yet.
+    fn is_unrestored(&self, damage: &BlockDamage) -> bool {
+        damage.kind == DamageKind::Missing && self.meta.borrow().open_restore().is_some()
+    }
+
+    /// Copies a block from the backup that was restored, or from the cluster's own. Returns the directory, or the reasons.
+    async fn fetch_from_backup(&self, entry: &BlockEntry) -> Result<String, Vec<String>> {
+        let meta = self.meta.borrow().clone();
+        let mut reasons = Vec::new();
+        for from in meta.restored.iter().map(|restored| &restored.from).chain(&meta.backups.directory) {
+            let (directory, copy, expected) =
+                (Directory::new(from), self.dir.join(COPIES_DIR).join(&entry.file), entry.clone());
+            let to = copy.clone();
+            let copied = tokio::task::spawn_blocking(move || {
+                copy_checked(&directory?.block(&expected), &to, &expected, &Meter::new(0))
+            });
+            let put_in =
+                match copied.await.map_err(|e| e.to_string()).and_then(|copied| copied.map_err(|e| e.to_string())) {
+                    Ok(()) => self.put_in(entry.clone(), Some(copy)).await.map_err(|e| chain(&e)),
+                    failed => failed,
+                };
+            match put_in {
+                Ok(()) => return Ok(format!("the backup in {from}")),
+                Err(reason) => reasons.push(reason),
+            }
+        }
+        Err(reasons)
     }
 
     /// Fetches a block by its name, with this digest if there is one, and puts it in.

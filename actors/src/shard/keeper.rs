@@ -11,10 +11,11 @@ use trine_store::entry::SealReason;
 
 use super::handle::{ShardHandle, SubmitError};
 use crate::budget::Budget;
+use crate::meta::MetaState;
 
 /// When to seal; pure, so that it can be tested without a shard.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SealPolicy {
+struct SealPolicy {
     head_bytes_max: u64,
     /// A head of so many bytes is sealed while the node's heads are over their soft share.
     pressed_bytes_min: u64,
@@ -27,7 +28,7 @@ const HEAD_BYTES_MOST: u64 = 64 << 20;
 
 impl SealPolicy {
     /// For a node whose `shards` heads may have `heads_soft` bytes together before it is pressed.
-    pub(crate) fn new(heads_soft: u64, shards: u32, head_age_max: Duration) -> Self {
+    fn new(heads_soft: u64, shards: u32, head_age_max: Duration) -> Self {
         let share = heads_soft / u64::from(shards.max(1));
         let head_bytes_max = share.clamp(HEAD_BYTES_LEAST, HEAD_BYTES_MOST);
         // Half a share at most: heads that are all smaller are no reason to be pressed.
@@ -35,7 +36,7 @@ impl SealPolicy {
     }
 
     /// `age` since the head's first fact was seen; `pressed` when the node's heads are over their soft share.
-    pub(super) fn decide(&self, head_bytes: u64, facts: u64, age: Duration, pressed: bool) -> Option<SealReason> {
+    fn decide(&self, head_bytes: u64, facts: u64, age: Duration, pressed: bool) -> Option<SealReason> {
         if facts == 0 {
             None
         } else if head_bytes >= self.head_bytes_max || (pressed && head_bytes >= self.pressed_bytes_min) {
@@ -58,7 +59,7 @@ const FOLLOWERS_PATIENCE: Duration = Duration::from_secs(10);
 /// Runs until `stop` changes.
 pub(super) async fn keep(
     handle: ShardHandle,
-    policy: SealPolicy,
+    (head_age_max, meta): (Duration, watch::Receiver<Arc<MetaState>>),
     budget: Arc<Budget>,
     mut log_pressure: watch::Receiver<Vec<u64>>,
     mut stop: watch::Receiver<bool>,
@@ -96,6 +97,8 @@ pub(super) async fn keep(
         let age = first_fact.map_or(Duration::ZERO, |at| at.elapsed());
         let pressed = budget.heads_bytes() > budget.shares.heads_soft;
         let holds_log_back = log_pressure.borrow_and_update().contains(&handle.replica);
+        // Splits and restores change the number of shards.
+        let policy = SealPolicy::new(budget.shares.heads_soft, meta.borrow().shards.len() as u32, head_age_max);
         let reason = policy.decide(head_bytes, facts, age, pressed).or(holds_log_back.then_some(SealReason::LogBytes));
         if let Some(reason) = reason {
             first_fact = None;
@@ -122,6 +125,7 @@ fn is_purge_due(status: &GroupStatus, index: u64, age: Duration) -> bool {
 ///
 /// Raft builds the snapshot in the background, and purges only as far as a finished one reaches. So it may take a second call.
 async fn forget(handle: &ShardHandle, index: u64) {
+    let index = handle.observed().unarchived.get().map_or(index, |needed| index.min(needed.saturating_sub(1)));
     if let Err(error) = handle.group.snapshot_taken().await {
         warn!(shard = handle.shard, %error, "raft did not take the snapshot");
         return;

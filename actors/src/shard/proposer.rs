@@ -1,19 +1,25 @@
 //! The one task of a shard that makes log entries: it takes whatever parts wait while earlier entries are in flight.
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tracing::{debug, warn};
 use trine_raft::{Group, ProposeError, Proposed};
-use trine_store::entry::{ENTRY_BYTES_MAX, WriteEntryBuilder, check_body};
+use trine_store::entry::{ENTRY_BYTES_MAX, Stamp, WriteEntryBuilder, check_body};
+use trine_store::model::Spreads;
 use trine_store::part::PartRef;
 use trine_store::shard::{PartOutcome, ProposerTable};
+use trine_store::slots::Share;
 
+use super::actor::Observed;
 use super::handle::{Answered, SubmitError, Work};
 use super::reply::EntryReply;
+use crate::clock::unix_ms;
+use crate::level::Level;
 
 /// Entries proposed and not yet applied. One more than is being written keeps disk and network busy; what waits
 /// meanwhile goes into one entry, since most of what an entry costs does not depend on its length.
@@ -43,6 +49,8 @@ pub(super) struct Proposer {
     shard: u32,
     group: Group,
     work: mpsc::Receiver<Work>,
+    observed: Arc<Observed>,
+    spreads: watch::Receiver<Spreads>,
     table: ProposerTable,
     /// Term in which the table began: another leader may have replaced it since.
     term: u64,
@@ -51,10 +59,16 @@ pub(super) struct Proposer {
 }
 
 impl Proposer {
-    pub(super) fn new(shard: u32, group: Group, work: mpsc::Receiver<Work>) -> Self {
+    pub(super) fn new(
+        shard: u32,
+        group: Group,
+        work: mpsc::Receiver<Work>,
+        observed: Arc<Observed>,
+        spreads: watch::Receiver<Spreads>,
+    ) -> Self {
         let table = ProposerTable::new(fresh_table());
         let (waiting, in_flight) = (VecDeque::new(), FuturesOrdered::new());
-        Self { shard, group, work, table, term: 0, waiting, in_flight }
+        Self { shard, group, work, observed, spreads, table, term: 0, waiting, in_flight }
     }
 
     /// Runs until every handle is gone.
@@ -111,7 +125,7 @@ impl Proposer {
 
     fn propose_entry(
         &mut self,
-        payload: Bytes,
+        payload: Vec<u8>,
         ends_table: bool,
         done: oneshot::Sender<Result<Answered, SubmitError>>,
     ) {
@@ -119,7 +133,7 @@ impl Proposer {
         while !self.waiting.is_empty() {
             self.propose_waiting();
         }
-        self.enqueue(Carried::Entry { done }, payload);
+        self.enqueue(Carried::Entry { done }, payload, None);
         if ends_table {
             // Apply starts an empty table, and so does the leader.
             self.new_table();
@@ -128,10 +142,11 @@ impl Proposer {
 
     fn propose_waiting(&mut self) {
         self.check_term();
+        let share = self.observed.view.load().logs.share.clone();
         let mut entry = WriteEntryBuilder::new(self.table.id(), self.table.len());
         let mut parts = Vec::new();
         while let Some(pending) = self.waiting.pop_front() {
-            match self.checked(&pending.part) {
+            match self.checked(&pending.part, share.as_deref()) {
                 Err(error) => answer(pending.done, Err(error)),
                 Ok(part) => {
                     let long = entry.bytes_len() + pending.part.len() > ENTRY_BYTES_MAX;
@@ -151,12 +166,12 @@ impl Proposer {
         }
         if !parts.is_empty() {
             let carried = Carried::Parts { table: self.table.id(), parts };
-            self.enqueue(carried, entry.finish().into());
+            self.enqueue(carried, entry.finish(), share.as_deref());
         }
     }
 
     /// Decodes a part and checks its body, so that no replica ever meets one that it cannot apply.
-    fn checked<'p>(&self, part: &'p Bytes) -> Result<PartRef<'p>, SubmitError> {
+    fn checked<'p>(&self, part: &'p Bytes, share: Option<&Share>) -> Result<PartRef<'p>, SubmitError> {
         if part.len() > PART_BYTES_MAX {
             let reason = format!("{} bytes; at most {PART_BYTES_MAX} are possible", part.len());
             return Err(SubmitError::Invalid { reason });
@@ -164,11 +179,20 @@ impl Proposer {
         let invalid = |e: trine_store::codec::Error| SubmitError::Invalid { reason: e.to_string() };
         let part = PartRef::decode(part).map_err(invalid)?;
         check_body(part.signal, part.body, part.defs.len()).map_err(invalid)?;
+        // The router cuts the part anew once it knows the split. A line whose place is not settled here yet comes again, too.
+        if share.is_some_and(|share| !part.is_within(share.slots(), &self.spreads.borrow()).unwrap_or(false)) {
+            return Err(SubmitError::Unknown { reason: "a split has moved slots to another shard".into() });
+        }
         Ok(part)
     }
 
-    fn enqueue(&mut self, carried: Carried, payload: Bytes) {
-        match self.group.propose(payload) {
+    /// `share` has the slots that the entry's parts were checked against. Apply refuses them if another split has come since.
+    fn enqueue(&mut self, carried: Carried, mut payload: Vec<u8>, share: Option<&Share>) {
+        if self.observed.level() >= Level::SECOND {
+            Stamp { time_ms: unix_ms(), splits: share.map_or(0, |share| share.splits().len() as u16) }
+                .put(&mut payload);
+        }
+        match self.group.propose(payload.into()) {
             Ok(reply) => self.in_flight.push_back(Box::pin(async move { (carried, reply.await) })),
             Err(error) => self.settle(carried, Err(error)),
         }

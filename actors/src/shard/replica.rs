@@ -3,12 +3,14 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::time::Duration;
 
 use actix::{Actor, Addr};
 use arc_swap::ArcSwap;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use trine_raft::{GroupId, LogDevice, Multi, NodeId, ReplicaId, Stopped, Storage};
+use trine_store::model::Spreads;
 use trine_store::shard::{BlockDamage, FileError, OnDamage, ShardConfig};
 
 use super::actor::{ActorParts, Lost, Observed, Recovered, ShardActor, Stop, recover};
@@ -19,9 +21,10 @@ use super::failure::Failure;
 use super::fetch::{BlockSource, Copying, Fetches, Neighbours};
 use super::handle::{QUEUE_PARTS, ShardHandle};
 use super::healer::{COMPLAINTS_QUEUED, Complaint, Healer};
-use super::keeper::{SealPolicy, keep};
+use super::keeper::keep;
 use super::load::Load;
 use super::machine::ShardMachine;
+use super::mark::{Marks, Unarchived};
 use super::merger::{LastFetch, Merges};
 use super::pool::Pool;
 use super::proposer::Proposer;
@@ -29,6 +32,7 @@ use crate::budget::Budget;
 use crate::disk::DiskGuard;
 use crate::error::{Error, chain, io_error};
 use crate::healing::{Healing, Reason};
+use crate::meta::MetaState;
 
 /// What all replicas of a node share.
 #[derive(Clone)]
@@ -46,7 +50,10 @@ pub struct ReplicaContext {
     /// Bounds what snapshots fetch.
     pub fetches: Arc<Fetches>,
     pub config: ShardConfig,
-    pub(crate) seal: SealPolicy,
+    /// Age at which a head is sealed.
+    pub head_age_max: Duration,
+    pub meta: watch::Receiver<Arc<MetaState>>,
+    pub spreads: watch::Receiver<Spreads>,
     /// Bounds how much is merged at a time.
     pub merges: Arc<Merges>,
     pub compactor: Arc<CompactorConfig>,
@@ -91,14 +98,14 @@ impl Replica {
         let config = ShardConfig { on_damage: on_damage(&complain, &damage_met), ..context.config.clone() };
         let (recover_dir, recover_config) = (dir.clone(), config.clone());
         let recovered = context.pool.run(move || recover(shard, &recover_dir, recover_config)).await;
-        let Recovered { state, manifest, damaged } = recovered
+        let Recovered { mut state, manifest, damaged } = recovered
             .map_err(|_| Error::Panicked { what: "the shard's files" })?
             .map_err(|source| file_error(shard, source))?;
         let applied_term = AtomicU64::new(manifest.position.term);
         let (sealed, sealed_rx) = watch::channel(manifest.position.index);
         let (failed, failed_rx) = watch::channel(None);
         let observed = Arc::new(Observed {
-            view: ArcSwap::default(),
+            view: ArcSwap::from_pointee(state.view()),
             manifest: ArcSwap::from_pointee(manifest),
             head_bytes: AtomicU64::new(0),
             head_facts: AtomicU64::new(0),
@@ -114,6 +121,9 @@ impl Replica {
             load: Load::default(),
             copying: Copying::default(),
             generator: ArcSwap::default(),
+            time_ms: AtomicU64::new(state.time_ms()),
+            marks: Marks::default(),
+            unarchived: Unarchived::default(),
         });
         let (writing, merging) = (Arc::new(Semaphore::new(1)), Arc::new(Semaphore::new(1)));
         let parts = ActorParts {
@@ -184,11 +194,19 @@ impl Replica {
             healing: context.healing.clone(),
             complaints,
             outvoted: BTreeMap::new(),
+            meta: context.meta.clone(),
         };
         let healer = tokio::spawn(healer.run(stop_rx.clone()));
         let compactor = compact(handle.clone(), context.compactor.clone(), stop_rx.clone());
-        let keeper = keep(handle.clone(), context.seal, context.budget.clone(), context.log_pressure.clone(), stop_rx);
-        let proposer = tokio::spawn(Proposer::new(shard, group, queue).run());
+        let keeper = keep(
+            handle.clone(),
+            (context.head_age_max, context.meta.clone()),
+            context.budget.clone(),
+            context.log_pressure.clone(),
+            stop_rx,
+        );
+        let proposer =
+            tokio::spawn(Proposer::new(shard, group, queue, handle.observed.clone(), context.spreads.clone()).run());
         let tasks = vec![proposer, tokio::spawn(keeper), tokio::spawn(compactor), healer];
         Ok(Self { handle, addr, writing, merging, failed: failed_rx, stop, tasks })
     }

@@ -35,6 +35,7 @@ impl EntryReply {
             }
             Self::Register(Err(RegisterRefusal::Full)) => out.push(6),
             Self::Register(Err(RegisterRefusal::Level)) => out.push(7),
+            Self::Register(Err(RegisterRefusal::Moved)) => out.push(8),
             Self::Noted => out.push(3),
             Self::Sealed => out.push(2),
             Self::UnknownTable => out.push(1),
@@ -71,6 +72,7 @@ impl EntryReply {
             5 => Ok(Self::Register(Err(RegisterRefusal::Changed { version: r.uvarint("register version")? }))),
             6 => Ok(Self::Register(Err(RegisterRefusal::Full))),
             7 => Ok(Self::Register(Err(RegisterRefusal::Level))),
+            8 => Ok(Self::Register(Err(RegisterRefusal::Moved))),
             other => Err(Error::Unknown { what: "reply kind", value: u64::from(other), at: 0 }),
         }
     }

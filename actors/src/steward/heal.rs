@@ -148,6 +148,7 @@ impl Steward {
         }
         if due(&mut self.looked.cleaned, CLEAN_EVERY) {
             self.clean(state);
+            self.clean_children(state);
         }
     }
 
@@ -275,8 +276,14 @@ impl Steward {
                 }
             }
         }
+        // Files in quarantine may be the only ones with some facts while a shard lacks two replicas.
+        let lacks_two = |record: &meta::ShardRecord| {
+            record.leaving.iter().any(|left| left.lost) && self.damaged.len() + record.leaving.len() > 1
+        };
         let config = &self.context.config;
-        self.context.healing.sweep(unix_ms(), config.quarantine_keep_ms, config.quarantine_bytes_max);
+        if !state.shards.values().any(lacks_two) {
+            self.context.healing.sweep(unix_ms(), config.quarantine_keep_ms, config.quarantine_bytes_max);
+        }
     }
 }
 

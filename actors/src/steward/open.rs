@@ -7,6 +7,7 @@ use tracing::{debug, error, info, warn};
 
 use super::disk::{Condition, Loss};
 use super::relapse::Verdict;
+use super::seed::stand;
 use super::{Steward, Wanted, end_process, found};
 use crate::error::{Error, chain};
 use crate::healing::Kind;
@@ -20,6 +21,12 @@ pub(super) struct Opening {
     began: Instant,
     log_bytes: u64,
     task: AbortHandle,
+}
+
+impl Opening {
+    pub(super) fn replica(&self) -> u64 {
+        self.wanted.replica
+    }
 }
 
 /// How an opening ended.
@@ -60,6 +67,9 @@ impl Steward {
         match arrived.map(|(_, opened)| opened) {
             Ok(Ok(opened)) => {
                 found(&opened.handle.group, replica, founder, self.context.node_id()).await;
+                if self.seeding.candidates.remove(&replica) {
+                    tokio::spawn(stand(opened.handle.group.clone()));
+                }
                 self.replicas.insert(shard, opened);
                 self.publish();
                 let (took_ms, open) = (began.elapsed().as_millis() as u64, self.replicas.len());
@@ -85,6 +95,12 @@ impl Steward {
         let (mut whole, mut born) = (Vec::new(), Vec::new());
         for wanted in missing {
             let Wanted { shard, replica, .. } = wanted;
+            // The metadata may have forgotten that the replica was opened. Its files must not be made again then.
+            if state.origins.contains_key(&replica)
+                && !(self.metadata_is_current && self.is_seeded(state, shard, replica).await)
+            {
+                continue;
+            }
             let disk = self.disk(replica);
             let condition = match disk.condition(shard, replica, state.opened.contains(&replica)) {
                 Ok(Condition::Unborn) => disk.give_birth(shard, replica).await.map(|()| Condition::Unborn),

@@ -131,6 +131,8 @@ impl Nodes {
                 retention: retention.clone(),
                 named: NamedSettings::default(),
                 quarantine_keep_ms: 3_600_000,
+                snapshots_keep_ms: 0,
+                own_tenant: "trine".into(),
                 quarantine_bytes_max: 1 << 30,
                 fetch_bytes_per_second: 0,
                 fetches_max: 2,

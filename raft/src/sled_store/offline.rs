@@ -1,5 +1,4 @@
 //! The metadata store of a node that does not run: its log read back, and a new store made that goes on from a state.
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
@@ -13,7 +12,7 @@ use crate::error::Error;
 use crate::ids::{GroupId, NodeId, Position, ReplicaId};
 use crate::machine::{Committed, Payload};
 use crate::record::{decode_entry, decode_vote, encode_membership, encode_position, encode_vote};
-use crate::type_config::{EntryPayload, LeaderId, Member, Membership, Vote, from_log_id, to_log_id};
+use crate::type_config::{EntryPayload, LeaderId, Vote, from_log_id, to_log_id};
 
 /// A store's log as it is on disk.
 #[derive(Clone, Debug, Default)]
@@ -71,7 +70,5 @@ pub fn create_store(dir: &Path, cluster: &str, replica: ReplicaId, at: Position)
 
 /// The membership of a group with one voter, as machines keep it.
 pub fn sole_voter(replica: ReplicaId, node: NodeId) -> Result<Bytes, Error> {
-    let members = BTreeMap::from([(replica.0, Member { node: node.0 })]);
-    let membership = Membership::new(vec![[replica.0].into()], members);
-    membership.map(|m| encode_membership(&m)).map_err(|e| Error::Membership(e.to_string()))
+    crate::outside::first_voters([(replica, node)].into_iter())
 }

@@ -246,6 +246,16 @@ impl Waiting {
         }
     }
 
+    /// Takes the spans of some traces out.
+    pub(super) fn split_off(&mut self, moves: impl Fn(&[u8; 16]) -> bool) -> Self {
+        let mut moved = Self { next: self.next, ..Self::default() };
+        let halves = self.open.iter().chain(&self.settled).filter(|(_, half)| moves(&half.end.trace_id));
+        for number in halves.map(|(number, _)| *number).collect::<Vec<_>>() {
+            self.remove(number).into_iter().for_each(|half| moved.insert(number, half));
+        }
+        moved
+    }
+
     fn insert(&mut self, number: u64, half: Half) {
         self.bytes += half.bytes();
         if half.is_client() {

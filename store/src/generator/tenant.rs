@@ -135,6 +135,11 @@ impl Tenant {
         self.usage().bytes() == TENANT_BYTES
     }
 
+    pub(super) fn split_off(&mut self, moves: impl Fn(&[u8; 16]) -> bool) -> Self {
+        let waiting = self.waiting.split_off(moves);
+        Self { plan: self.plan.clone(), series: SeriesTable::default(), seen: self.seen.clone(), waiting }
+    }
+
     pub(super) fn floor_s(&self) -> i64 {
         self.seen.floor_s
     }

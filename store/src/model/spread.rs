@@ -8,6 +8,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::signal::{SLOTS, Slot, slot_of_hash};
+use crate::codec::{Error, Reader, put_uvarint};
 
 /// Most slots that a stream is spread over.
 pub const SPREAD_SLOTS_MAX: u16 = 256;
@@ -63,6 +64,34 @@ impl Spreads {
     /// Entries before this time, in ns, have their slots for good.
     pub fn final_before_ns(&self) -> i64 {
         self.final_before_ns
+    }
+
+    /// Whether the stream with this hash is spread at any time.
+    pub fn has(&self, hash: u64) -> bool {
+        self.rows.binary_search_by_key(&hash, |row| row.hash).is_ok()
+    }
+
+    /// `count (hash(u64) from_ns(i64) slots(u16))*`.
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        put_uvarint(out, self.rows.len() as u64);
+        for Spread { hash, from_ns, slots } in self.rows.iter() {
+            out.extend_from_slice(&hash.to_le_bytes());
+            out.extend_from_slice(&from_ns.to_le_bytes());
+            out.extend_from_slice(&slots.to_le_bytes());
+        }
+    }
+
+    /// Reads a table that is final for the entries which it was written for.
+    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+        let count = r.count(18, "spread streams count")?;
+        let mut row = || {
+            Ok(Spread {
+                hash: r.u64("stream hash")?,
+                from_ns: r.u64("spread begin")? as i64,
+                slots: r.u16("spread slots")?,
+            })
+        };
+        Ok(Self::new((0..count).map(|_| row()).collect::<Result<_, Error>>()?, i64::MAX))
     }
 
     /// Slot of an entry of the stream with this hash. An entry whose time the server assigns (`time_ns` 0) is not spread: its

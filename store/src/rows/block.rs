@@ -64,6 +64,8 @@ pub struct Block {
     pub(super) version: Version,
     footer: Footer,
     sections: Vec<OnceLock<Source>>,
+    /// Log index of the entry that made it.
+    pub(super) made_at: u64,
     /// What is known of a block whose file is gone: then everything else is an [`Error::Lost`].
     lost: Option<BlockSummary>,
 }
@@ -78,7 +80,22 @@ impl Block {
     pub fn lost(name: &str, signal: Signal, summary: BlockSummary) -> Self {
         let file = Arc::new(bytes::Bytes::new());
         let (footer, sections) = (Footer { digest: summary.digest, ..Footer::default() }, Vec::new());
-        Self { name: name.to_owned(), file, signal, version: Version::First, footer, sections, lost: Some(summary) }
+        Self {
+            name: name.to_owned(),
+            file,
+            signal,
+            version: Version::First,
+            footer,
+            sections,
+            made_at: 0,
+            lost: Some(summary),
+        }
+    }
+
+    /// Says which log entry has made the block.
+    #[must_use]
+    pub fn made_at(self, index: u64) -> Self {
+        Self { made_at: index, ..self }
     }
 
     /// The name it was opened by.
@@ -115,7 +132,7 @@ impl Block {
             return Err(Error::Mismatch { region: "block footer" });
         }
         let sections = footer.sections.iter().map(|_| OnceLock::new()).collect();
-        Ok(Self { name: name.to_owned(), file, signal, version, footer, sections, lost: None })
+        Ok(Self { name: name.to_owned(), file, signal, version, footer, sections, made_at: 0, lost: None })
     }
 
     pub fn signal(&self) -> Signal {
@@ -193,7 +210,7 @@ impl Block {
             })
             .collect();
         let index = pages.map(|pages| Arc::new(StoredIndex { file: self.file.clone(), base: entry.at, pages }));
-        Ok(Source { index, ..Source::new(Arc::new(table), pieces) })
+        Ok(Source { index, made_at: self.made_at, ..Source::new(Arc::new(table), pieces) })
     }
 }
 

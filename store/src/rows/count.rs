@@ -1,5 +1,6 @@
 //! Counting a tenant's rows by what queries see of them, a batch at a time.
 use super::error::Result;
+use super::foreign::Foreign;
 use super::scan::{RowOrder, RowScan};
 use super::view::{RowsView, Scan};
 use crate::facts::Seen;
@@ -15,6 +16,7 @@ pub struct CountRows {
     shadowed: u64,
     /// Rows before this time have expired.
     expired_ns: i64,
+    foreign: Option<Foreign>,
 }
 
 impl RowsView {
@@ -25,7 +27,7 @@ impl RowsView {
         scan.batch_rows_max = STEP_ROWS;
         scan.memory = memory.clone();
         let scan = self.without_limits().scan(&scan)?;
-        Ok(CountRows { scan, shadowed: 0, expired_ns: self.cutoffs.of(tenant) })
+        Ok(CountRows { scan, shadowed: 0, expired_ns: self.cutoffs.of(tenant), foreign: self.foreign(tenant)? })
     }
 }
 
@@ -39,7 +41,14 @@ impl CountRows {
             // The last rows may all have been repeated ones.
             return Ok((shadowed > 0).then(|| Seen { shadowed, ..Seen::default() }));
         };
-        let expired = batch.rows().filter(|row| row.time_ns() < self.expired_ns).count() as u64;
-        Ok(Some(Seen { readable: batch.len() as u64 - expired, shadowed, expired, deleted: 0 }))
+        let mut seen = Seen { shadowed, ..Seen::default() };
+        for row in batch.rows() {
+            match &self.foreign {
+                Some(foreign) if foreign.has(row)? => seen.moved += 1,
+                _ if row.time_ns() < self.expired_ns => seen.expired += 1,
+                _ => seen.readable += 1,
+            }
+        }
+        Ok(Some(seen))
     }
 }

@@ -39,6 +39,12 @@ impl HeadView {
         sources_of(self.signal, tenant, &self.streams, &self.runs, &self.tail)
     }
 
+    /// The latest time of a row.
+    pub(crate) fn newest_ns(&self) -> Option<i64> {
+        let sources = self.tenants().into_iter().flat_map(|tenant| self.sources(&tenant));
+        sources.filter_map(|source| source.pieces.iter().map(|piece| piece.times().1).max()).max()
+    }
+
     /// Repeated rows of the tenant that were left out when the head was compressed.
     pub fn dropped(&self, tenant: &str) -> u64 {
         self.runs.iter().filter_map(|run| run.dropped.get(tenant)).sum()

@@ -30,6 +30,8 @@ pub(crate) struct Source {
     pub(crate) min_ns: i64,
     pub(crate) end_ns: i64,
     pub(crate) index: Option<Arc<StoredIndex>>,
+    /// Log index of the entry that made the block; the greatest number for a head.
+    pub(crate) made_at: u64,
 }
 
 /// The index of trace ids in a block's section.
@@ -46,7 +48,7 @@ impl Source {
         let rows = pieces.iter().map(|piece| u64::from(piece.rows())).sum();
         let extents = pieces.iter().map(ClosedPiece::extent);
         let (min_ns, end_ns) = extents.fold((i64::MAX, i64::MIN), |all, one| (all.0.min(one.0), all.1.max(one.1)));
-        Self { streams, pieces: pieces.into(), rows, min_ns, end_ns, index: None }
+        Self { streams, pieces: pieces.into(), rows, min_ns, end_ns, index: None, made_at: u64::MAX }
     }
 
     /// Id of the first piece, and the number of pieces. They name the content, because a tail only grows at its end.

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use hashbrown::{HashMap, HashSet};
 
 use super::error::{Error, Result};
+use super::foreign::Foreign;
 use super::format::Version;
 use super::piece::Source;
 use super::row::Row;
-use super::stream::{StreamInfo, StreamRef};
+use super::stream::{StreamRef, address};
 use super::write::scan_everything;
 use crate::limits::{DeleteLines, StreamAges, StreamCutoffs};
 use crate::model::{Labels, Signal};
+use crate::slots::Share;
 
 /// The query of a request to delete lines. It must give one answer on every replica.
 pub trait LineTest {
@@ -30,6 +32,8 @@ pub type CompileLineTest = fn(&str) -> io::Result<Box<dyn LineTest>>;
 pub struct Removal {
     pub deletions: Vec<Deletion>,
     pub ages: StreamAges,
+    /// Rows of other shards go, too, whatever their signal.
+    pub share: Option<Arc<Share>>,
 }
 
 /// A request to delete lines, as one compaction carries it out.
@@ -47,6 +51,9 @@ pub(super) struct Judge<'r> {
     streams: HashMap<usize, Threat>,
     /// Lines that were judged to be deleted.
     pub(super) deleted: u64,
+    foreign: Option<Foreign>,
+    /// Rows that were judged to belong to other shards.
+    pub(super) moved: u64,
 }
 
 struct Threat {
@@ -58,7 +65,7 @@ struct Threat {
 impl<'r> Judge<'r> {
     /// A judge that keeps every line.
     pub(super) fn idle() -> Self {
-        Self { deletions: &mut [], streams: HashMap::new(), deleted: 0 }
+        Self { deletions: &mut [], streams: HashMap::new(), deleted: 0, foreign: None, moved: 0 }
     }
 
     /// `sources` come with the names of their blocks. They must outlive the judge, because it knows streams by address.
@@ -81,12 +88,19 @@ impl<'r> Judge<'r> {
                 }
             }
         }
-        Self { deletions: &mut removal.deletions, streams, deleted: 0 }
+        let foreign = Foreign::new(removal.share.as_ref(), tenant, sources.iter().map(|(_, source)| source));
+        Self { deletions: &mut removal.deletions, streams, deleted: 0, foreign, moved: 0 }
     }
 
     /// Whether a line stays.
     #[inline]
     pub(super) fn keeps(&mut self, row: Row<'_>) -> Result<bool> {
+        if let Some(foreign) = &self.foreign
+            && foreign.has(row)?
+        {
+            self.moved += 1;
+            return Ok(false);
+        }
         if self.streams.is_empty() {
             return Ok(true);
         }
@@ -128,14 +142,9 @@ impl<'r> Judge<'r> {
                 }
             }
         }
-        self.deleted = 0;
+        (self.deleted, self.moved) = (0, 0);
         Ok(Some(keys))
     }
-}
-
-/// Names a stream of a source while the source is held.
-pub(super) fn address(stream: &Arc<StreamInfo>) -> usize {
-    Arc::as_ptr(stream) as usize
 }
 
 /// Whether a source has a stream whose lines up to `last_ns` have all expired.

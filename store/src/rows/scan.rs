@@ -5,6 +5,7 @@ use super::needles::Needles;
 use crate::index::Matcher;
 use crate::memory::Account;
 use crate::model::{Scope, intrinsic};
+use crate::slots::Share;
 
 /// Which streams of the tenant to read.
 #[derive(Clone, Debug, Default)]
@@ -76,6 +77,8 @@ pub struct RowScan {
     pub conditions: Vec<Vec<AttrCondition>>,
     /// Rows before this time are not there: they have expired. A [`super::RowsView`] sets it.
     pub expired_ns: i64,
+    /// Rows of older blocks may belong to other shards, and chunks leave them out. A [`super::RowsView`] sets it.
+    pub share: Option<Arc<Share>>,
     /// Rows a batch at most.
     pub batch_rows_max: usize,
     /// Charged for what the scan holds open.
@@ -94,6 +97,7 @@ impl RowScan {
             needles: Needles::default(),
             conditions: Vec::new(),
             expired_ns: i64::MIN,
+            share: None,
             batch_rows_max: 1024,
             memory: Account::unbounded(),
         }

@@ -74,6 +74,11 @@ impl StreamInfo {
     }
 }
 
+/// Names a stream of a source while the source is held.
+pub(super) fn address(stream: &Arc<StreamInfo>) -> usize {
+    Arc::as_ptr(stream) as usize
+}
+
 impl PartialEq for StreamInfo {
     fn eq(&self, other: &Self) -> bool {
         self.key == other.key

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::attr_names::{attr_columns, attr_values};
 use super::block::Block;
 use super::error::Result;
+use super::foreign::Foreign;
 use super::format::Version;
 use super::head::HeadView;
 use super::logs::{Arrivals, LogChunks};
@@ -21,7 +22,8 @@ use crate::block_cache::BlockCache;
 use crate::index::Matcher;
 use crate::limits::{Cutoffs, HiddenLines};
 use crate::memory::Account;
-use crate::model::{Scope, Signal, Value, ValueType};
+use crate::model::{Scope, Signal, Value, ValueType, slot_of_trace};
+use crate::slots::Share;
 
 /// Heads being sealed, the open head, and sealed blocks. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -35,6 +37,9 @@ pub struct RowsView {
     pub cutoffs: Arc<Cutoffs>,
     /// Log lines that the reader must leave out itself, because only it knows the query language.
     pub hidden: HiddenLines,
+    /// Slots of a shard that was split. Chunks and lookups of traces leave out the rows of other shards. Lists of names and
+    /// values do not, because an answer has each of these once.
+    pub share: Option<Arc<Share>>,
     /// Keeps decoded columns from one query to the next.
     pub cache: Option<Arc<BlockCache>>,
     /// The newest log lines, for tails. Heads or blocks have them, too.
@@ -59,6 +64,7 @@ impl RowsView {
             blocks: Vec::new(),
             cutoffs: Arc::default(),
             hidden: HiddenLines::default(),
+            share: None,
             cache: None,
             arrivals: Arc::default(),
         }
@@ -120,7 +126,9 @@ impl RowsView {
 
     /// The same for some traces, by id. That costs less than one after the other, because traces of a time are stored together.
     pub fn traces_by_id(&self, tenant: &str, ids: &BTreeSet<[u8; 16]>, memory: &Account) -> Result<Vec<TraceRows>> {
-        lookup(&self.sources(tenant, ALL_TIMES)?, ids, self.cutoffs.of(tenant), &self.reading(memory))
+        let is_own = |id: &&[u8; 16]| self.shared().is_none_or(|share| share.keeps(0, slot_of_trace(tenant, id)));
+        let ids = ids.iter().filter(is_own).copied().collect();
+        lookup(&self.sources(tenant, ALL_TIMES)?, &ids, self.cutoffs.of(tenant), &self.reading(memory))
     }
 
     /// Traces with a span that starts in the scan's time range, each with all its spans whatever their time. Streams,
@@ -176,6 +184,16 @@ impl RowsView {
         attr_values(&self.sources(tenant, range)?, tenant, (scope, key), range, limit, &self.reading(memory))
     }
 
+    /// The share, while a block may have rows of other shards.
+    pub fn shared(&self) -> Option<&Arc<Share>> {
+        self.share.as_ref().filter(|share| self.blocks.iter().any(|block| share.concerns(block.made_at)))
+    }
+
+    /// Finds the tenant's rows that belong to other shards.
+    pub(super) fn foreign(&self, tenant: &str) -> Result<Option<Foreign>> {
+        Ok(Foreign::new(self.shared(), tenant, self.sources(tenant, ALL_TIMES)?.iter()))
+    }
+
     /// The same with all that has expired and is still there.
     pub(super) fn without_limits(&self) -> Self {
         Self { cutoffs: Arc::default(), ..self.clone() }
@@ -188,7 +206,7 @@ impl RowsView {
 
     fn unexpired(&self, scan: &RowScan) -> RowScan {
         let expired_ns = self.cutoffs.of(&scan.tenant);
-        RowScan { expired_ns, min_ns: scan.min_ns.max(expired_ns), ..scan.clone() }
+        RowScan { expired_ns, share: self.shared().cloned(), min_ns: scan.min_ns.max(expired_ns), ..scan.clone() }
     }
 
     fn reading(&self, memory: &Account) -> Arc<Reading> {

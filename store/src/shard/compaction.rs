@@ -18,6 +18,7 @@ use crate::shard::blocks::{BlockOpener, OpenBlocks};
 use crate::shard::files::{BLOCKS_DIR, FileError, io_error, sync_dir, write_manifest};
 use crate::shard::seal::Checked;
 use crate::shard::{BlockEntry, Manifest, entry_of};
+use crate::slots::Share;
 use crate::{rows, tsdb};
 
 /// Directory of blocks that are being merged, in a replica's directory.
@@ -35,6 +36,8 @@ pub struct Compaction {
     pub cutoffs: Arc<Cutoffs>,
     /// The same for log lines that are deleted, or expired by a rule for their stream.
     pub lines: HiddenLines,
+    /// The same for facts of other shards.
+    pub share: Option<Arc<Share>>,
 }
 
 impl Compaction {
@@ -52,7 +55,7 @@ impl Compaction {
 
     pub(super) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
         let (index, request) = (r.uvarint("compaction index")?, CompactRequest::decode(r)?);
-        Ok(Self { index, request, cutoffs: Arc::new(Cutoffs::decode(r)?), lines: HiddenLines::default() })
+        Ok(Self { index, request, cutoffs: Arc::new(Cutoffs::decode(r)?), lines: HiddenLines::default(), share: None })
     }
 
     /// Whether it can still be carried out, now or once those `before` it have been.
@@ -175,7 +178,12 @@ impl CompactJob {
         Self {
             compaction: compaction.clone(),
             inputs: manifest.blocks.iter().filter(is_input).cloned().collect(),
-            limits: Limits { cutoffs: compaction.cutoffs.clone(), tombstones, frozen: Vec::new() },
+            limits: Limits {
+                cutoffs: compaction.cutoffs.clone(),
+                tombstones,
+                frozen: Vec::new(),
+                share: compaction.share.clone(),
+            },
             opener: config.opener(),
             rows: config.rows.clone(),
             line_tests: config.line_tests,
@@ -209,7 +217,11 @@ impl CompactJob {
     /// A request counts only for the inputs that are older than it. Every replica still knows it while one of these has a line
     /// to delete, so all of them remove the same lines.
     fn removal(&self) -> io::Result<rows::Removal> {
-        let mut removal = rows::Removal { ages: self.compaction.lines.ages.clone(), deletions: Vec::new() };
+        let mut removal = rows::Removal {
+            ages: self.compaction.lines.ages.clone(),
+            deletions: Vec::new(),
+            share: self.compaction.share.clone(),
+        };
         for tombstone in self.compaction.lines.tombstones.iter() {
             let concerned = self.inputs.iter().filter(|input| input.has_lines_of(tombstone));
             let blocks: Vec<String> = concerned.map(|input| input.file.clone()).collect();
@@ -251,7 +263,9 @@ impl CompactJob {
         };
         let (compaction, inputs) = (self.compaction.clone(), self.inputs.clone());
         // Blocks without samples may have metadata of metrics, which stays unless samples went.
-        if facts == 0 && counts.iter().any(|c| c.folded + c.expired + c.deleted > 0) {
+        let has_lost =
+            |c: &CompactedFacts| c.folded + c.expired + c.deleted > 0 || (c.moved > 0 && signal != Signal::Metrics);
+        if facts == 0 && counts.iter().any(has_lost) {
             return Ok(Compacted { compaction, inputs, output: None, facts: counts });
         }
         let (file, bytes, crc) = out.finish().map_err(io_error("write", path))?;

@@ -2,7 +2,7 @@
 //! it writes and leaves out; both are kept in the manifest, so that they survive restarts, snapshots and replacements.
 //!
 //! At every position of the log, and for every row, with the duplicates that compressed heads have left out so far:
-//! `applied = facts in heads + their duplicates + sealed + folded + expired + deleted`.
+//! `applied = facts in heads + their duplicates + sealed + folded + expired + deleted + moved`.
 use std::collections::BTreeMap;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
@@ -27,20 +27,26 @@ pub struct Books {
     pub expired: u64,
     /// Left out by request.
     pub deleted: u64,
+    /// Left out, because another shard has them since a split.
+    pub moved: u64,
+    /// Those of `applied` that were in the blocks which a split began the shard with. The old shard counts them, too.
+    pub inherited: u64,
 }
 
 /// Fields of [`Books`] in the order of the format.
-const FIELDS: usize = 7;
+const FIELDS: usize = 9;
+/// The first ones of them. The others have a place of their own, and only in shards that were split.
+const FIRST_FIELDS: usize = 7;
 
 impl Books {
     fn fields(&self) -> [u64; FIELDS] {
-        let Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted } = *self;
-        [applied, deduplicated, conflicting, sealed, folded, expired, deleted]
+        let Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited } = *self;
+        [applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited]
     }
 
     fn of_fields(fields: [u64; FIELDS]) -> Self {
-        let [applied, deduplicated, conflicting, sealed, folded, expired, deleted] = fields;
-        Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted }
+        let [applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited] = fields;
+        Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited }
     }
 
     /// The sum of both; stops at the largest number, since rows may come from elsewhere.
@@ -57,7 +63,7 @@ impl Books {
 
     /// Applied facts that are accounted for outside of heads.
     pub fn outside_heads(&self) -> u64 {
-        [self.sealed, self.folded, self.expired, self.deleted].into_iter().fold(0, u64::saturating_add)
+        [self.sealed, self.folded, self.expired, self.deleted, self.moved].into_iter().fold(0, u64::saturating_add)
     }
 }
 
@@ -138,14 +144,15 @@ impl Ledger {
 
     /// Blocks were merged into one: what was left out is no longer in blocks.
     pub(super) fn count_compacted(&mut self, signal: Signal, tenants: &[CompactedFacts]) {
-        for CompactedFacts { tenant, folded, expired, deleted, .. } in tenants {
-            let gone = folded + expired + deleted;
+        for CompactedFacts { tenant, folded, expired, deleted, moved, .. } in tenants {
+            let gone = folded + expired + deleted + moved;
             if gone > 0 {
                 let books = self.row(tenant, signal);
                 books.sealed = books.sealed.saturating_sub(gone);
                 books.folded += folded;
                 books.expired += expired;
                 books.deleted += deleted;
+                books.moved += moved;
             }
         }
     }
@@ -169,12 +176,34 @@ impl Ledger {
     pub fn with_blocks_of(mut self, sealed: &Self) -> Self {
         for (tenant, rows) in &sealed.tenants {
             for signal in Signal::ALL {
-                let Books { sealed, folded, expired, deleted, .. } = rows[at(signal)];
+                let Books { sealed, folded, expired, deleted, moved, .. } = rows[at(signal)];
                 let books = self.row(tenant, signal);
-                *books = Books { sealed, folded, expired, deleted, ..*books };
+                *books = Books { sealed, folded, expired, deleted, moved, ..*books };
             }
         }
         self
+    }
+
+    /// The books of a shard that begins with the blocks of these.
+    pub(super) fn inherit(&self) -> Self {
+        let begin = |Books { sealed, .. }| Books { applied: sealed, sealed, inherited: sealed, ..Books::default() };
+        Self {
+            since: self.since,
+            tenants: self.tenants.iter().map(|(name, row)| (name.clone(), row.map(begin))).collect(),
+        }
+    }
+
+    /// `(moved inherited)*`, for each signal of each tenant.
+    pub(super) fn encode_split(&self, out: &mut Vec<u8>) {
+        let counts = self.tenants.values().flatten().flat_map(|books| [books.moved, books.inherited]);
+        counts.for_each(|count| put_uvarint(out, count));
+    }
+
+    pub(super) fn decode_split(&mut self, r: &mut Reader<'_>) -> Result<(), Error> {
+        for books in self.tenants.values_mut().flatten() {
+            (books.moved, books.inherited) = (r.uvarint("moved facts")?, r.uvarint("inherited facts")?);
+        }
+        Ok(())
     }
 
     /// Rows of a manifest that do not balance: all that was applied up to its position must be in its blocks, or left out.
@@ -191,7 +220,7 @@ impl Ledger {
             let present = Signal::ALL.map(|s| !row[at(s)].is_empty());
             out.push(present.iter().zip(0..).map(|(is, bit)| u8::from(*is) << bit).sum());
             for (books, _) in row.iter().zip(present).filter(|(_, is)| *is) {
-                books.fields().into_iter().for_each(|count| put_uvarint(out, count));
+                books.fields().into_iter().take(FIRST_FIELDS).for_each(|count| put_uvarint(out, count));
             }
         }
     }
@@ -211,7 +240,7 @@ impl Ledger {
             for (books, bit) in row.iter_mut().zip(0..) {
                 if signals >> bit & 1 == 1 {
                     let mut fields = [0; FIELDS];
-                    for field in &mut fields {
+                    for field in &mut fields[..FIRST_FIELDS] {
                         *field = r.uvarint("ledger count")?;
                     }
                     *books = Books::of_fields(fields);

@@ -12,6 +12,7 @@ use crate::model::Signal;
 use crate::registers::Registers;
 use crate::shard::dedup::DedupWindow;
 use crate::shard::{Compaction, Ledger};
+use crate::slots::Share;
 
 const MAGIC: &[u8; 4] = b"TRNF";
 /// Version of shards at level 1.
@@ -77,6 +78,8 @@ pub struct Manifest {
     pub registers: Registers,
     /// Counters of spans at `position`. Shards at level 1 have none.
     pub generator: Saved,
+    /// Time of the last entry up to `position` that has one, Unix ms; 0 without any.
+    pub time_ms: u64,
 }
 
 /// What readers do not see at the manifest's position, by signal.
@@ -90,6 +93,8 @@ pub struct ManifestLimits {
     pub deletes: VecDeque<u64>,
     /// Stands at the end of the manifest, and only if there are any.
     pub lines: HiddenLines,
+    /// Slots of a shard that was split, or has come from a split. Stands behind `lines`.
+    pub share: Option<Arc<Share>>,
 }
 
 impl ManifestLimits {
@@ -192,11 +197,20 @@ impl Manifest {
             self.registers.encode(&mut out);
             out.extend_from_slice(self.generator.as_bytes());
             let lines = || std::iter::once(&self.limits.lines).chain(self.pending.iter().map(|noted| &noted.lines));
-            if !lines().all(HiddenLines::is_empty) {
+            let has_end = self.time_ms > 0 || self.limits.share.is_some();
+            if has_end || !lines().all(HiddenLines::is_empty) {
                 if self.generator.as_bytes().is_empty() {
                     out.extend_from_slice(Generator::default().save_whole().as_bytes());
                 }
                 lines().for_each(|lines| lines.encode(&mut out));
+            }
+            if has_end {
+                put_uvarint(&mut out, self.time_ms);
+                Share::encode(self.limits.share.as_deref(), &mut out);
+            }
+            if self.limits.share.is_some() {
+                self.pending.iter().for_each(|noted| Share::encode(noted.share.as_deref(), &mut out));
+                self.ledger.encode_split(&mut out);
             }
         }
         let crc = crc32fast::hash(&out);
@@ -239,7 +253,7 @@ impl Manifest {
         if tag != LEDGER_TAG {
             return Err(Error::Unknown { what: "ledger tag", value: u64::from(tag), at });
         }
-        let ledger = Ledger::decode(&mut r)?;
+        let mut ledger = Ledger::decode(&mut r)?;
         let registers = if level >= Level::SECOND { Registers::decode(&mut r)? } else { Registers::default() };
         let generator = if level >= Level::SECOND { Saved::decode(&mut r)? } else { Saved::default() };
         if level >= Level::SECOND && !r.is_empty() {
@@ -247,7 +261,19 @@ impl Manifest {
                 *lines = HiddenLines::decode(&mut r)?;
             }
         }
+        let mut time_ms = 0;
+        if level >= Level::SECOND && !r.is_empty() {
+            time_ms = r.uvarint("time of the last entry")?;
+            limits.share = Share::decode(&mut r)?.map(Arc::new);
+        }
+        if limits.share.is_some() {
+            for noted in &mut pending {
+                noted.share = Share::decode(&mut r)?.map(Arc::new);
+            }
+            ledger.decode_split(&mut r)?;
+        }
         Ok(Self {
+            time_ms,
             shard,
             level,
             epoch,
@@ -351,6 +377,7 @@ mod tests {
         m.limits.tombstones = vec![Arc::new(Tombstone { index: 4, delete })];
         m.limits.deletes = [2].into();
         m.pending = vec![Compaction {
+            share: None,
             index: 6,
             request: CompactRequest { signal: Signal::Logs, window_ms: 3, inputs: vec!["a".into(), "b".into()] },
             cutoffs: Arc::new(Cutoffs::new(7, [])),

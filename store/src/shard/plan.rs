@@ -3,6 +3,7 @@
 //! A block belongs to the time window in which its newest fact lies. Once a window is over, its blocks become one; then the
 //! windows of the next length follow. Blocks that have expired go at once, and those with deleted log lines come next. Those
 //! with deleted samples, or of which most has expired, are rewritten when nothing else is to be done.
+//! Blocks from before a split are rewritten, too, so that each half keeps only its own facts.
 //! Every step leaves fewer blocks, or less to leave out: it ends.
 use std::collections::BTreeMap;
 
@@ -116,13 +117,14 @@ pub fn plan(
         return Some(request(signal, window_ms, run.into_iter().map(|at| blocks[at].entry)));
     }
     let is_dirty =
-        |entry: &&BlockEntry| expiry_of(entry).is_some_and(|e| e == Expiry::Partly || has_deleted(manifest, entry));
+        |entry: &&BlockEntry| expiry_of(entry).is_some_and(|e| e == Expiry::Partly || has_hidden(manifest, entry));
     let dirty = blocks.iter().map(|b| b.entry).find(is_dirty)?;
     Some(request(signal, dirty.window_ms, [dirty].into_iter()))
 }
 
-fn has_deleted(manifest: &Manifest, entry: &BlockEntry) -> bool {
-    manifest.limits.tombstones.iter().any(|t| entry.is_concerned_by(t))
+fn has_hidden(manifest: &Manifest, entry: &BlockEntry) -> bool {
+    manifest.limits.share.as_ref().is_some_and(|share| share.concerns(entry.made_at))
+        || manifest.limits.tombstones.iter().any(|t| entry.is_concerned_by(t))
 }
 
 fn request<'m>(signal: Signal, window_ms: u64, inputs: impl Iterator<Item = &'m BlockEntry>) -> CompactRequest {

@@ -12,6 +12,7 @@ use crate::level::Level;
 use crate::model::Signal;
 use crate::registers::Registers;
 use crate::shard::blocks::{BlockOpener, OpenBlocks};
+use crate::shard::child::Child;
 use crate::shard::files::{BLOCKS_DIR, FileError, io_error, sync_dir, write_manifest};
 use crate::shard::{BlockEntry, Compaction, DedupWindow, Ledger, LogPosition, Manifest, ManifestLimits, SealedFacts};
 use crate::{rows, tsdb};
@@ -37,6 +38,10 @@ pub struct SealJob {
     pub registers: Registers,
     /// Counters of spans at `position`.
     pub generator: Generator,
+    /// Time of the last entry up to `position`, Unix ms.
+    pub time_ms: u64,
+    /// The new shard, if the entry at `position` is a split.
+    pub child: Option<Child>,
     /// For the blocks that are opened once they are written.
     pub opener: BlockOpener,
     /// Signals that have anything to write.
@@ -82,6 +87,7 @@ impl SealJob {
             ledger: self.ledger.clone().with_blocks_of(&before.ledger),
             registers: self.registers.clone(),
             generator: self.generator.save(),
+            time_ms: self.time_ms,
         };
         let first_new = manifest.blocks.len();
         for signal in Signal::ALL {
@@ -97,6 +103,10 @@ impl SealJob {
         manifest.forget_tombstones();
         sync_dir(&blocks_dir)?;
         let added = self.opener.open_sound(dir, &manifest.blocks[first_new..])?;
+        // Before the manifest, because the split is never applied again after that.
+        if let Some(child) = &self.child {
+            child.write(dir, &manifest)?;
+        }
         write_manifest(dir, &manifest)?;
         Ok(Sealed { manifest, added })
     }

@@ -3,16 +3,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::codec;
-use crate::entry::{Entry, EntryPart, NewDef, SealReason};
+use crate::entry::{Entry, EntryPart, NewDef, SealReason, Stamp};
 use crate::generator::Generator;
 use crate::level::Level;
 use crate::limits::{DeleteSeries, DeleteStep, HiddenLines, Limits, LineTombstone, LinesStep, Tombstone};
-use crate::model::Signal;
+use crate::model::{Signal, Slot, Spreads};
 use crate::registers::{RegisterRefusal, Registers};
 use crate::rows::{self, RowsHead, RowsView, StreamRef};
 use crate::shard::{
-    BlockEntry, Compaction, DedupWindow, Ledger, LogPosition, Manifest, ManifestLimits, PartOutcome, ShardView,
+    BlockEntry, Child, Compaction, DedupWindow, Ledger, LogPosition, Manifest, ManifestLimits, PartOutcome, ShardView,
 };
+use crate::slots::{PastSplit, Share, Split};
 use crate::tsdb::{self, MetricsHead, MetricsView, SeriesRef};
 
 /// What applying an entry did.
@@ -20,7 +21,7 @@ use crate::tsdb::{self, MetricsHead, MetricsView, SeriesRef};
 pub enum Applied {
     /// One outcome a part, in order.
     Parts(Vec<PartOutcome>),
-    /// The entry's references belong to another table: the proposer starts a new one and proposes the parts again.
+    /// The entry's references belong to another table, or a split came before it: the proposer starts a new one and proposes the parts again.
     UnknownTable,
     /// A compaction was noted in [`ShardState::pending`].
     Compacting,
@@ -51,6 +52,8 @@ pub struct ShardState {
     ledger: Ledger,
     registers: Registers,
     generator: Generator,
+    /// Time of the last entry that had one, Unix ms.
+    time_ms: u64,
     /// Signals of the parts in the open head.
     touched: BTreeSet<Signal>,
     pub metrics: MetricsHead,
@@ -83,6 +86,7 @@ impl ShardState {
             ledger: manifest.ledger,
             registers: manifest.registers,
             generator: manifest.generator.restore(),
+            time_ms: manifest.time_ms,
             touched: BTreeSet::new(),
             metrics: MetricsHead::new(config.metrics.clone()).at(manifest.level),
             logs: RowsHead::new(Signal::Logs, config.rows.clone()).at(manifest.level),
@@ -143,9 +147,14 @@ impl ShardState {
 
     /// Applies one entry. An error means bytes that no proposer of a known version makes: the replica must stop.
     pub fn apply(&mut self, position: LogPosition, entry: &[u8]) -> Result<Applied, codec::Error> {
+        let stamp = Stamp::read(entry).unwrap_or(Stamp { time_ms: self.time_ms, splits: 0 });
         let entry = Entry::decode(entry)?;
         self.position = position;
+        self.time_ms = stamp.time_ms;
         match entry {
+            // Its leader has checked its facts against slots that the shard no longer has.
+            Entry::Write { .. } if stamp.splits != self.splits_count() => Ok(Applied::UnknownTable),
+            Entry::Split { split, spreads } => Ok(self.split(split, spreads)),
             Entry::Write { table, first_ref, defs, parts } => {
                 if !self.enter_table(table, first_ref) {
                     return Ok(Applied::UnknownTable);
@@ -163,7 +172,13 @@ impl ShardState {
                 let mut lines =
                     if request.signal == Signal::Logs { self.limits.lines.clone() } else { HiddenLines::default() };
                 lines.tombstones.retain(|tombstone| tombstone.removes_at.is_some());
-                self.pending.push(Compaction { index: position.index, request, cutoffs, lines });
+                self.pending.push(Compaction {
+                    index: position.index,
+                    request,
+                    cutoffs,
+                    lines,
+                    share: self.limits.share.clone(),
+                });
                 Ok(Applied::Compacting)
             }
             Entry::Expire { signal, cutoffs } => {
@@ -181,6 +196,11 @@ impl ShardState {
             }
             // A manifest of level 1 would not keep it.
             Entry::Register { .. } if self.level < Level::SECOND => Ok(Applied::Register(Err(RegisterRefusal::Level))),
+            Entry::Register { change, .. }
+                if self.limits.share.as_ref().is_some_and(|share| !share.slots().contains(Slot(change.slot))) =>
+            {
+                Ok(Applied::Register(Err(RegisterRefusal::Moved)))
+            }
             Entry::Register { change, seen } => {
                 Ok(Applied::Register(self.registers.change(position.index, change, seen)))
             }
@@ -198,6 +218,29 @@ impl ShardState {
                 Ok(Applied::Limited)
             }
         }
+    }
+
+    fn splits_count(&self) -> u16 {
+        self.limits.share.as_ref().map_or(0, |share| share.splits().len() as u16)
+    }
+
+    /// Gives the upper slots to a new shard, which the seal at this position writes. A repeated split changes nothing.
+    fn split(&mut self, split: Split, spreads: Spreads) -> Applied {
+        let before = self.limits.share.as_deref();
+        if self.level < Level::SECOND || before.is_some_and(|share| share.slots() != split.before) {
+            return Applied::Limited;
+        }
+        let past = PastSplit { split, index: self.position.index, time_ms: self.time_ms, is_child: false };
+        self.limits.share = Some(Arc::new(Share::after(before, past, spreads)));
+        let registers = self.registers.within(split.moved());
+        self.registers = self.registers.within(split.kept());
+        let child = Child { shard: split.child, registers, generator: self.generator.split_off(split.moved()) };
+        Applied::Sealed(Box::new(super::SealJob { child: Some(child), ..self.freeze(SealReason::Requested) }))
+    }
+
+    /// Time of the last entry that had one, Unix ms; 0 without any.
+    pub fn time_ms(&self) -> u64 {
+        self.time_ms
     }
 
     /// Whether the entry's references can be understood: same table at the same length, or the start of a new one.
@@ -304,11 +347,14 @@ impl ShardState {
         let cutoffs = |signal| self.limits.cutoffs(signal).clone();
         self.logs_view.cutoffs = cutoffs(Signal::Logs);
         self.logs_view.hidden = self.limits.lines.clone();
+        self.logs_view.share = self.limits.share.clone();
+        self.traces_view.share = self.limits.share.clone();
         self.traces_view.cutoffs = cutoffs(Signal::Traces);
         self.metrics_view.limits = Arc::new(Limits {
             cutoffs: cutoffs(Signal::Metrics),
             tombstones: self.limits.tombstones.clone(),
             frozen: self.frozen.clone(),
+            share: self.limits.share.clone(),
         });
     }
 
@@ -397,6 +443,8 @@ impl ShardState {
             ledger: self.ledger.clone(),
             registers: self.registers.clone(),
             generator: self.generator.clone(),
+            time_ms: self.time_ms,
+            child: None,
             opener: self.config.opener(),
             touched: std::mem::take(&mut self.touched),
             metrics,

@@ -1,5 +1,6 @@
 //! What a reader sees of a shard: immutable, taken by `Arc`, never through the shard's mailbox.
 use crate::rows::RowsView;
+use crate::slots::{Share, SlotRange};
 use crate::tsdb::MetricsView;
 
 /// A consistent cut of one shard across the three signals.
@@ -14,6 +15,34 @@ pub struct ShardView {
 }
 
 impl ShardView {
+    /// The shard's slots, once it was split or has come from a split.
+    pub fn share(&self) -> Option<&Share> {
+        self.logs.share.as_deref()
+    }
+
+    /// Whether a head from before a split is still in memory. Only blocks hide the facts of other shards, so such a view
+    /// must not answer a query.
+    pub fn is_splitting(&self) -> bool {
+        self.metrics.limits.frozen.first().is_some_and(|at| self.share().is_some_and(|share| share.concerns(*at)))
+    }
+
+    /// Shards that splits of this one have made, with their slots at that time.
+    pub fn children(&self) -> Vec<(u32, SlotRange)> {
+        let own = self.share().map_or(&[][..], Share::splits).iter().rev().take_while(|past| !past.is_child);
+        own.map(|past| (past.split.child, past.split.moved())).collect()
+    }
+
+    /// The newest time of a sample, line or span, Unix ms; `None` without any.
+    pub fn newest_ms(&self) -> Option<i64> {
+        let of_heads = self.metrics.heads.iter().map(|head| head.stats().max_time);
+        let metrics = self.metrics.blocks.iter().map(|block| block.summary().max_time).chain(of_heads);
+        let rows = [&self.logs, &self.traces].into_iter().flat_map(|view| {
+            let of_heads = view.heads.iter().filter_map(|head| head.newest_ns());
+            view.blocks.iter().filter_map(|block| block.summary().max_time).chain(of_heads)
+        });
+        metrics.chain(rows.map(|time_ns| time_ns / 1_000_000)).max()
+    }
+
     /// Names of the blocks that are in quarantine: what they hold is missing here.
     pub fn lost(&self) -> Vec<&str> {
         let metrics = self.metrics.blocks.iter().filter(|b| b.is_lost()).map(|b| b.name());

@@ -22,8 +22,11 @@ pub(super) use tenant::TenantIndex;
 
 use super::chunk::blobs::unpack;
 use super::{Error, FamilyMetadata, Result};
+use roaring::RoaringBitmap;
+
 use crate::codec;
 use crate::limits::{DeleteSeries, Limits};
+use crate::model::{Slot, slot_of_key};
 use crate::read_at::{DamageKind, ReadAt};
 use format::{Extent, HEADER_LEN, MAGIC, TAIL_LEN, TenantEntry, VERSION, decode_footer};
 
@@ -148,6 +151,30 @@ impl Block {
         self.cache_id
     }
 
+    /// Whether the block may have series of other shards.
+    pub(super) fn is_shared(&self, limits: &Limits) -> bool {
+        limits.share_of(self.made_at).is_some()
+    }
+
+    /// Whether a slot's series or metadata in this block belong to another shard.
+    pub(super) fn is_foreign(&self, limits: &Limits, slot: Slot) -> bool {
+        limits.share_of(self.made_at).is_some_and(|share| !share.keeps(self.made_at, slot))
+    }
+
+    /// Series of a section that belong to other shards.
+    pub(super) fn foreign(&self, index: &TenantIndex, limits: &Limits) -> Result<RoaringBitmap> {
+        let (mut foreign, mut id) = (RoaringBitmap::new(), 0);
+        if self.is_shared(limits) {
+            index.slots(&mut |slot| {
+                if self.is_foreign(limits, Slot(slot)) {
+                    foreign.insert(id);
+                }
+                id += 1;
+            })?;
+        }
+        Ok(foreign)
+    }
+
     pub(super) fn overlaps(&self, min_ms: i64, max_ms: i64) -> bool {
         self.summary.min_time <= max_ms && self.summary.max_time >= min_ms
     }
@@ -163,8 +190,12 @@ impl Block {
         }
     }
 
-    pub(super) fn metadata(self: &Arc<Self>, tenant: &str) -> Result<Vec<(String, FamilyMetadata)>> {
-        self.tenant(tenant)?.map_or(Ok(Vec::new()), |index| index.metadata())
+    pub(super) fn metadata(self: &Arc<Self>, tenant: &str, limits: &Limits) -> Result<Vec<(String, FamilyMetadata)>> {
+        let mut families = self.tenant(tenant)?.map_or(Ok(Vec::new()), |index| index.metadata())?;
+        if self.is_shared(limits) {
+            families.retain(|(family, _)| !self.is_foreign(limits, slot_of_key(tenant, family.as_bytes())));
+        }
+        Ok(families)
     }
 
     fn piece<T: Send + Sync + 'static>(

@@ -127,7 +127,9 @@ impl MetricsView {
     /// has, where nothing of the range is elsewhere, hidden or still to come.
     pub fn sealed(&self, tenant: &str, (min_ms, max_ms): (i64, i64)) -> Option<impl Iterator<Item = u64>> {
         let is_hidden = self.limits.has_deleted(tenant) || self.limits.cutoffs.of(tenant) > min_ms;
-        if is_hidden || self.heads.iter().any(|head| head.overlaps(min_ms, max_ms)) {
+        let is_shared = |block: &Arc<Block>| block.overlaps(min_ms, max_ms) && block.is_shared(&self.limits);
+        if is_hidden || self.blocks.iter().any(is_shared) || self.heads.iter().any(|head| head.overlaps(min_ms, max_ms))
+        {
             return None;
         }
         Some(self.blocks.iter().filter(move |block| block.overlaps(min_ms, max_ms)).map(|block| block.number()))
@@ -147,7 +149,7 @@ impl MetricsView {
     pub fn metadata(&self, tenant: &str, family: Option<&str>) -> Result<Vec<(String, FamilyMetadata)>> {
         let mut all: BTreeMap<String, FamilyMetadata> = BTreeMap::new();
         for block in &self.blocks {
-            let families = block.metadata(tenant)?;
+            let families = block.metadata(tenant, &self.limits)?;
             all.extend(families.into_iter().filter(|(name, _)| family.is_none_or(|f| f == name)));
         }
         for families in self.heads.iter().flat_map(|head| head.metadata()).filter_map(|piece| piece.tenants.get(tenant))

@@ -148,6 +148,10 @@ pub enum Setting {
     LogsStreamRetention,
     /// Time in which a request to delete lines can be cancelled, in ms.
     LogsCancelPeriod,
+    /// Bytes of a shard from which on it is split by itself; 0: never.
+    SplitBytes,
+    /// The same for the bytes a second that a shard takes.
+    SplitLoad,
 }
 
 /// Values that a setting takes.
@@ -163,6 +167,8 @@ pub(super) enum Form {
     Word(&'static [&'static str]),
     Hours,
     Rate,
+    /// Bytes, or 0 for `off`.
+    Size,
     Limit(LimitForm),
     /// A list with its default.
     List(ListForm, &'static str),
@@ -212,7 +218,7 @@ pub enum SettingError {
 }
 
 impl Setting {
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 17] = [
         Self::RetentionMetrics,
         Self::RetentionLogs,
         Self::RetentionTraces,
@@ -228,6 +234,8 @@ impl Setting {
         Self::BalanceSettle,
         Self::BalanceDead,
         Self::AccessMode,
+        Self::SplitBytes,
+        Self::SplitLoad,
     ];
 
     /// Retentions, in the order of [`trine_store::model::Signal::ALL`].
@@ -251,6 +259,8 @@ impl Setting {
             Self::BalanceSettle => ("balance.settle", Form::Time(0, DAY_MS), HOUR_MS / 12),
             Self::BalanceDead => ("balance.dead", Form::Time(1_000, 7 * DAY_MS), HOUR_MS / 2),
             Self::AccessMode => ("access.mode", Form::Word(&["off", "observe", "required"]), 0),
+            Self::SplitBytes => ("split.bytes", Form::Size, 64 << 30),
+            Self::SplitLoad => ("split.load", Form::Size, 32 << 20),
             other => other.generator_row().or_else(|| other.logs_row()).unwrap_or_else(|| {
                 let (name, form) = other.limit_row();
                 (name, Form::Limit(form), 0)
@@ -303,6 +313,7 @@ impl Setting {
             Form::Word(words) => words.join(", "),
             Form::Hours => "`always` or two times of the day in UTC, such as 22:00-06:00".to_owned(),
             Form::Rate => "`default` or bytes a second, such as 64MiB".to_owned(),
+            Form::Size => "`off` or bytes, such as 64GiB".to_owned(),
             Form::Limit(form) => form.expected(),
             Form::List(form, _) => form.expected(),
             Form::Document(_) => format!("a document in YAML or JSON, nor `{NONE}`"),
@@ -351,7 +362,8 @@ impl Setting {
             Form::Word(words) => words.iter().position(|word| *word == text).map(|at| at as u64),
             Form::Hours if text == "always" => Some(0),
             Form::Hours => parse_hours(text),
-            Form::Rate => text.parse().ok().or_else(|| parse_bytes(text)).filter(|bytes| *bytes > 0),
+            Form::Size if text == "off" => Some(0),
+            Form::Rate | Form::Size => text.parse().ok().or_else(|| parse_bytes(text)).filter(|bytes| *bytes > 0),
             Form::Limit(form) => form.parse(text),
             Form::List(..) | Form::Document(_) => None,
         };
@@ -372,8 +384,10 @@ impl Setting {
             Form::List(_, default) => default.to_owned(),
             Form::Document(_) => NONE.to_owned(),
             Form::Rate if value == 0 => "default".to_owned(),
-            Form::Rate if value.is_multiple_of(1 << 20) => format!("{}MiB", value >> 20),
-            Form::Rate => format!("{value}B"),
+            Form::Size if value == 0 => "off".to_owned(),
+            Form::Size if value.is_multiple_of(1 << 30) => format!("{}GiB", value >> 30),
+            Form::Rate | Form::Size if value.is_multiple_of(1 << 20) => format!("{}MiB", value >> 20),
+            Form::Rate | Form::Size => format!("{value}B"),
             Form::Age if value == 0 => "forever".to_owned(),
             // Days are easier to compare than weeks and years.
             Form::Age | Form::Time(..) if value > 0 && value.is_multiple_of(DAY_MS) => format!("{}d", value / DAY_MS),

@@ -23,6 +23,8 @@ struct InShard {
     /// Requests with their first and last time.
     deletions: Vec<(i64, i64, Arc<Deletion>)>,
     cutoffs: Option<StreamCutoffs>,
+    /// Blocks have lines of other shards. Chunks leave them out, but the sizes in directories count them.
+    is_shared: bool,
 }
 
 impl Hidden {
@@ -43,18 +45,22 @@ impl Hidden {
                 }
                 deletions.push((delete.min_ns, delete.max_ns, compiled[&delete.id].clone()));
             }
-            Ok(InShard { deletions, cutoffs: view.logs.hidden.ages.of(tenant, range.0) })
+            Ok(InShard {
+                deletions,
+                cutoffs: view.logs.hidden.ages.of(tenant, range.0),
+                is_shared: view.logs.shared().is_some(),
+            })
         };
         Ok(Self { shards: shards.iter().map(&mut of_shard).collect::<Result<_>>()?, limits: limits.clone() })
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.shards.iter().all(|shard| shard.deletions.is_empty() && shard.cutoffs.is_none())
+        self.shards.iter().all(|shard| shard.deletions.is_empty() && shard.cutoffs.is_none() && !shard.is_shared)
     }
 
     /// Removes the hidden lines of a chunk of the shard at this position.
     pub(super) fn drop(&self, shard: usize, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<()> {
-        let InShard { deletions, cutoffs } = &self.shards[shard];
+        let InShard { deletions, cutoffs, .. } = &self.shards[shard];
         if deletions.is_empty() && cutoffs.is_none() {
             return Ok(());
         }

@@ -20,9 +20,11 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &TailAsk) -> Result<()> {
     for view in job.shards {
         let after = ask.positions.get(&view.shard).copied();
         let arrivals = &view.logs.arrivals;
-        let has_gap = after.is_none_or(|after| !arrivals.reach_back_to(after));
+        // A shard that a split has made since the last round goes on where the old one has left its slots.
+        let from = after.or_else(|| view.share()?.born_at());
+        let has_gap = from.is_none_or(|from| !arrivals.reach_back_to(from));
         let mut frame = Arrived { shard: view.shard, after, through: view.position, has_gap, entries: None };
-        if after.is_some_and(|after| arrivals.has_news(job.tenant, after)) {
+        if from.is_some_and(|from| arrivals.has_news(job.tenant, from)) {
             // Most rounds find nothing new, and compile nothing.
             let selector = match &mut selector {
                 Some(known) => known,

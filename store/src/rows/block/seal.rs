@@ -20,9 +20,9 @@ use crate::rows::head::HeadView;
 use crate::rows::label_index::LabelIndex;
 use crate::rows::piece::{ClosedPiece, Source};
 use crate::rows::region::{REGION_RAW_BYTES_MAX, Region, RegionWriter};
-use crate::rows::removal::{Judge, Removal, address};
+use crate::rows::removal::{Judge, Removal};
 use crate::rows::spans::{IndexEntry, add_derived, encode_pages};
-use crate::rows::stream::{StreamInfo, StreamRef};
+use crate::rows::stream::{StreamInfo, StreamRef, address};
 use crate::rows::stream_table::{Segment, StreamTable};
 use crate::rows::words::PageWriter;
 use crate::rows::write::{GranuleLimits, scan_everything, write_granules};
@@ -97,7 +97,8 @@ pub fn compact_without(
             let sources = sources.into_iter().map(|(_, source)| source).collect();
             let (kept, repeated) = writer.section(&facts.tenant, cutoff_ns, sources, &mut judge, progress)?;
             (facts.facts, facts.folded, facts.deleted) = (kept, repeated, judge.deleted);
-            facts.expired += rows.saturating_sub(kept + repeated + judge.deleted);
+            facts.moved = judge.moved;
+            facts.expired += rows.saturating_sub(kept + repeated + judge.deleted + judge.moved);
         }
         counts.push(facts);
     }

@@ -62,7 +62,16 @@ impl<'a> LogChunk<'a> {
                 positions.end = positions.start + times.partition_point(|t| *t < min_ns || contains(*t)) as u32;
                 positions.start += times.partition_point(|t| *t < min_ns) as u32;
             }
-            mask.insert_range(positions);
+            let stream = self.stream(stretch);
+            match self.all.share_of(self.at) {
+                Some((share, made_at)) if share.is_spread(stream.hash()) => {
+                    let times = self.times()?;
+                    let own = positions.filter(|at| share.keeps_line(made_at, stream.hash(), times[*at as usize]));
+                    own.for_each(|position| mask.insert(position));
+                }
+                Some((share, made_at)) if !share.keeps(made_at, stream.slot()) => {}
+                _ => mask.insert_range(positions),
+            }
         }
         Ok(mask)
     }

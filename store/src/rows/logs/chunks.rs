@@ -14,6 +14,7 @@ use crate::rows::reading::{Form, Reading};
 use crate::rows::scan::RowScan;
 use crate::rows::select::{NOT_SELECTED, Selection};
 use crate::rows::stream::StreamInfo;
+use crate::slots::Share;
 
 /// The lines of one stream in a chunk. Their times rise.
 #[derive(Clone, Debug)]
@@ -106,6 +107,12 @@ impl LogChunks {
 
     pub fn stream(&self, stretch: &Stretch) -> &Arc<StreamInfo> {
         &self.selection.streams[stretch.stream as usize]
+    }
+
+    /// The share and the log index of the chunk's block, if that may have lines of other shards.
+    pub(super) fn share_of(&self, at: usize) -> Option<(&Share, u64)> {
+        let made_at = self.sources[self.listed[at].source].made_at;
+        self.scan.share.as_deref().filter(|share| share.concerns(made_at)).map(|share| (share, made_at))
     }
 
     fn sort(&self, listed: &Listed, chunk: &Chunk<'_>) -> Result<Layout> {

@@ -12,7 +12,7 @@ use super::index::trace_key;
 use super::join::Joining;
 use super::splits::{Address, Splits};
 use crate::memory::Charge;
-use crate::model::{Scope, intrinsic};
+use crate::model::{Scope, intrinsic, slot_of_trace};
 use crate::rows::columns::{Chunk, Mask};
 use crate::rows::error::Result;
 use crate::rows::granule::init;
@@ -83,7 +83,19 @@ impl SpanChunks {
 
     /// Spans that start in the range and have not expired.
     pub fn rows_in_range(&self, chunk: &SpanChunk<'_>) -> Result<Mask> {
-        chunk.rows_in(self.scan.min_ns, self.scan.max_ns)
+        let mut rows = chunk.rows_in(self.scan.min_ns, self.scan.max_ns)?;
+        if self.scan.share.is_some() && !rows.is_empty() {
+            let table = chunk.traces()?;
+            let is_own = |trace: u32| self.is_own(chunk, &table.traces[trace as usize].id);
+            rows.retain_by_id(&table.trace_of, table.traces.len() as u32, is_own);
+        }
+        Ok(rows)
+    }
+
+    /// Whether a trace of the chunk belongs to this shard, and not to one that a split has given it to.
+    pub fn is_own(&self, chunk: &SpanChunk<'_>, id: &TraceId) -> bool {
+        let made_at = self.sources[chunk.address.source as usize].made_at;
+        self.scan.share.as_ref().is_none_or(|share| share.keeps(made_at, slot_of_trace(&self.scan.tenant, id)))
     }
 
     /// Spans of traces that the chunk alone does not describe, because they have spans elsewhere or expired ones. All

@@ -72,15 +72,28 @@ fn section(
     }
     match kept[..] {
         [] => Ok(None),
-        [(block, entry)] if entry.min_ms >= cutoff_ms && block.deleted(&tenant, limits).next().is_none() => {
+        [(block, entry)]
+            if entry.min_ms >= cutoff_ms
+                && !block.is_shared(limits)
+                && block.deleted(&tenant, limits).next().is_none() =>
+        {
             facts.facts = entry.facts;
             copy_section(block, entry, progress, out).map(Some)
         }
         _ => {
+            // The newest metadata wins.
+            let mut families = BTreeMap::new();
+            for (block, _) in &kept {
+                families.extend(block.metadata(&tenant, limits).map_err(io::Error::other)?);
+            }
             let sources =
                 kept.into_iter().filter_map(|(block, _)| BlockSource::select(block, &tenant, limits).transpose());
             let sources = sources.collect::<Result<Vec<_>>>().map_err(io::Error::other)?;
-            Merge { sources: &sources, cutoff_ms, facts, progress }.run(&tenant, SectionWriter::new(out))
+            Merge { sources: &sources, cutoff_ms, facts, progress }.run(
+                &tenant,
+                &families.into_iter().collect::<Vec<_>>(),
+                SectionWriter::new(out),
+            )
         }
     }
 }
@@ -139,7 +152,12 @@ struct Buffers {
 }
 
 impl Merge<'_, '_> {
-    fn run<W: Write>(mut self, tenant: &str, mut out: SectionWriter<'_, '_, W>) -> io::Result<Option<TenantEntry>> {
+    fn run<W: Write>(
+        mut self,
+        tenant: &str,
+        families: &[(String, FamilyMetadata)],
+        mut out: SectionWriter<'_, '_, W>,
+    ) -> io::Result<Option<TenantEntry>> {
         let symbols: BTreeSet<&str> = self.sources.iter().flat_map(|s| s.index.symbols().iter()).collect();
         let ids: SymbolIds<'_> = symbols.iter().copied().zip(0..).collect();
         let mut cursors: Vec<SeriesCursor> = self.sources.iter().map(|_| SeriesCursor::default()).collect();
@@ -162,6 +180,10 @@ impl Merge<'_, '_> {
                 heap.extend(next(same.source)?);
                 parts.push(same);
             }
+            self.drop_foreign(&mut parts).map_err(io::Error::other)?;
+            if parts.is_empty() {
+                continue;
+            }
             let mut chunks = Vec::new();
             self.series(&parts, &mut buffers, &mut out, &mut chunks)?;
             had_series = true;
@@ -172,11 +194,11 @@ impl Merge<'_, '_> {
             (self.progress)(read)?;
         }
         self.facts.facts = out.facts();
-        if had_series && out.facts() == 0 {
+        if (had_series || (self.facts.moved > 0 && families.is_empty())) && out.facts() == 0 {
             return Ok(None);
         }
         let symbols: Vec<&str> = symbols.into_iter().collect();
-        out.finish(tenant, &symbols, &self.families()?).map(Some)
+        out.finish(tenant, &symbols, families).map(Some)
     }
 
     /// Writes what is left of a series; no chunks when that is nothing.
@@ -272,12 +294,14 @@ impl Merge<'_, '_> {
         self.cutoff_ms.checked_sub(1).map(|until_ms| (i64::MIN, until_ms)).into_iter()
     }
 
-    /// Metadata of all sources; the newest wins.
-    fn families(&self) -> io::Result<Vec<(String, FamilyMetadata)>> {
-        let mut all = BTreeMap::new();
-        for source in self.sources {
-            all.extend(source.index.metadata().map_err(io::Error::other)?);
+    /// Leaves out the parts of a series that belong to another shard.
+    fn drop_foreign(&mut self, parts: &mut Vec<At>) -> Result<()> {
+        let is_foreign = |part: &mut At| self.sources[part.source].foreign.contains(part.series.id);
+        for part in parts.extract_if(.., is_foreign) {
+            for chunk in &part.series.chunks {
+                self.facts.moved += u64::from(self.sources[part.source].index.times(chunk.times)?.count);
+            }
         }
-        Ok(all.into_iter().collect())
+        Ok(())
     }
 }

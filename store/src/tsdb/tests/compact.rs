@@ -44,7 +44,7 @@ fn limits() -> impl Strategy<Value = Limits> {
     let tombstones = proptest::collection::vec(tombstone, 0..4);
     (tombstones, prop_oneof![Just(i64::MIN), 0i64..45], 0i64..45).prop_map(|(tombstones, all, of_a)| {
         let cutoffs = if all == i64::MIN { Cutoffs::default() } else { Cutoffs::new(all, [("a", of_a)]) };
-        Limits { cutoffs: Arc::new(cutoffs), tombstones, frozen: Vec::new() }
+        Limits { cutoffs: Arc::new(cutoffs), tombstones, ..Limits::default() }
     })
 }
 

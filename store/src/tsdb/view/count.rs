@@ -19,6 +19,8 @@ pub struct CountSeries {
     /// With deletions, without retention.
     kept: MetricsView,
     /// With deleted samples that are still there; `None` without deletions.
+    own: Option<MetricsView>,
+    /// With the samples of other shards, too; `None` without such blocks.
     whole: Option<MetricsView>,
     /// Samples before this time have expired.
     expired_ms: i64,
@@ -39,9 +41,11 @@ impl MetricsView {
         names.see("");
         let (names, _names_held) = names.sorted()?;
         let deletions = Limits { cutoffs: Arc::default(), ..Limits::clone(&self.limits) };
+        let undeleted = Limits { share: self.limits.share.clone(), ..Limits::default() };
         Ok(CountSeries {
             kept: Self { limits: Arc::new(deletions), ..self.clone() },
-            whole: self.limits.has_deleted(tenant).then_some(whole),
+            own: self.limits.has_deleted(tenant).then(|| Self { limits: Arc::new(undeleted), ..self.clone() }),
+            whole: self.blocks.iter().any(|block| block.is_shared(&self.limits)).then_some(whole),
             expired_ms: self.limits.cutoffs.of(tenant),
             tenant: tenant.to_owned(),
             names: names.into_iter(),
@@ -57,8 +61,11 @@ impl CountSeries {
         let Some(name) = self.names.next() else { return Ok(None) };
         let matcher = [Matcher::equal(NAME, name)];
         let mut seen = self.count(&self.kept, &matcher)?;
+        if let Some(own) = &self.own {
+            seen.deleted = self.count(own, &matcher)?.total().saturating_sub(seen.total());
+        }
         if let Some(whole) = &self.whole {
-            seen.deleted = self.count(whole, &matcher)?.total().saturating_sub(seen.total());
+            seen.moved = self.count(whole, &matcher)?.total().saturating_sub(seen.total());
         }
         Ok(Some(seen))
     }

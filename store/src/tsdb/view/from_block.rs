@@ -26,6 +26,8 @@ pub(in crate::tsdb) struct BlockSource {
     pub(in crate::tsdb) index: TenantIndex,
     /// Series of which samples were deleted, with the time range.
     deleted: Vec<(RoaringBitmap, i64, i64)>,
+    /// Series that belong to other shards. They count as deleted at all times, too.
+    pub(in crate::tsdb) foreign: RoaringBitmap,
     /// The last used at the end.
     pages: Mutex<Vec<Page>>,
 }
@@ -43,8 +45,12 @@ impl BlockSource {
     pub(in crate::tsdb) fn select(block: &Arc<Block>, tenant: &str, limits: &Limits) -> Result<Option<Self>> {
         let Some(index) = block.tenant(tenant)? else { return Ok(None) };
         let deleted = block.deleted(tenant, limits).map(|d| Ok((select(&index, &d.matchers)?, d.min_ms, d.max_ms)));
-        let deleted = deleted.collect::<Result<_>>()?;
-        Ok(Some(Self { index, deleted, pages: Mutex::default() }))
+        let mut deleted: Vec<_> = deleted.collect::<Result<_>>()?;
+        let foreign = block.foreign(&index, limits)?;
+        if !foreign.is_empty() {
+            deleted.push((foreign.clone(), i64::MIN, i64::MAX));
+        }
+        Ok(Some(Self { index, deleted, foreign, pages: Mutex::default() }))
     }
 
     /// Whether samples of any series were deleted.
@@ -70,7 +76,7 @@ impl BlockSource {
         found: &mut Vec<(Labels, Part)>,
         held: &mut Charge,
     ) -> Result<()> {
-        let ids = select(&self.index, matchers)?;
+        let ids = select(&self.index, matchers)? - &self.foreign;
         let mut buffer = Vec::new();
         self.index.series(&ids, &mut |series| {
             let mut overlapping: SmallVec<[ChunkRef; 1]> = SmallVec::new();

@@ -1,0 +1,25 @@
+//! A backup directory: its files, its catalogue, and the checks of both. Bytes: `docs/formats/backup.md`.
+//!
+//! A backup is one manifest for each shard, all at one cut, with the metadata of that time. Blocks are stored once, under
+//! their digests, so a later backup copies only blocks that are new. Between two backups the directory also gets the
+//! shards' logs, which lets a restore go to any time between them.
+//!
+//! Everything here blocks, and knows no cluster. The services are in `tasks`.
+
+mod catalogue;
+mod copy;
+mod directory;
+mod error;
+mod expire;
+mod point;
+#[cfg(test)]
+mod tests;
+mod verify;
+
+pub use catalogue::{BackupSummary, Catalogue, Listing};
+pub(crate) use catalogue::{Mark, id_of};
+pub(crate) use copy::{Stored, copy_checked};
+pub(crate) use directory::Directory;
+pub use error::BackupError;
+pub(crate) use point::Point;
+pub(crate) use verify::{Meter, Verification};

@@ -1,0 +1,228 @@
+//! The catalogue: one file for each backup, which names its shards and the logs that lead up to it.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use trine_store::shard::ArchivedLog;
+
+use super::directory::{Directory, names, read, read_document, write_document};
+use super::error::BackupError;
+
+/// One backup. Times are Unix ms.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Catalogue {
+    pub id: String,
+    /// Time of the cut.
+    pub time_ms: u64,
+    pub level: u32,
+    pub(crate) marks: Vec<Mark>,
+    /// Bytes of all its blocks.
+    pub bytes: u64,
+    /// Bytes of the blocks that no earlier backup had.
+    pub copied_bytes: u64,
+    /// The backup from which on the logs are whole.
+    pub(crate) previous: Option<String>,
+    /// Those logs, by shard and index.
+    pub(crate) logs: Vec<LogFile>,
+    pub log_bytes: u64,
+    /// Times since that backup at which the tables of the metadata have changed.
+    pub(crate) tables: Vec<u64>,
+}
+
+/// Position of a backup in a shard's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Mark {
+    pub(crate) shard: u32,
+    pub(crate) index: u64,
+}
+
+/// The file with the entries `first..end` of a shard's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct LogFile {
+    pub(crate) shard: u32,
+    pub(crate) first: u64,
+    pub(crate) end: u64,
+}
+
+/// All backups of a directory.
+#[derive(Debug)]
+pub struct Listing {
+    pub directory: String,
+    pub cluster: String,
+    /// Oldest first.
+    pub backups: Vec<Catalogue>,
+    /// Ids of the backups whose catalogues cannot be read, with the reasons.
+    pub unreadable: Vec<(String, BackupError)>,
+}
+
+/// One backup as people see it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupSummary {
+    pub id: String,
+    pub time_ms: u64,
+    pub level: u32,
+    pub shards: u32,
+    pub bytes: u64,
+    pub copied_bytes: u64,
+    pub log_bytes: u64,
+    /// Every time from this one up to `time_ms` can be restored.
+    pub restorable_from_ms: u64,
+}
+
+/// The id of a backup of this time. Ids sort by time, and every file system takes them.
+pub(crate) fn id_of(time_ms: u64) -> String {
+    time_text(time_ms).replace(['-', ':'], "")
+}
+
+pub(super) fn time_text(time_ms: u64) -> String {
+    let time = i64::try_from(time_ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    time.map_or_else(|| format!("{time_ms} ms"), |time| format!("{time:.3}"))
+}
+
+impl Listing {
+    /// The backup from which on the logs up to `backup` are whole, if it has not expired.
+    pub(super) fn previous(&self, backup: &Catalogue) -> Option<&Catalogue> {
+        self.backups.iter().find(|earlier| Some(&earlier.id) == backup.previous.as_ref())
+    }
+
+    pub fn summaries(&self) -> Vec<BackupSummary> {
+        let summary = |backup: &Catalogue| BackupSummary {
+            id: backup.id.clone(),
+            time_ms: backup.time_ms,
+            level: backup.level,
+            shards: backup.marks.len() as u32,
+            bytes: backup.bytes,
+            copied_bytes: backup.copied_bytes,
+            log_bytes: self.previous(backup).map_or(0, |_| backup.log_bytes),
+            restorable_from_ms: self.previous(backup).unwrap_or(backup).time_ms,
+        };
+        self.backups.iter().map(summary).collect()
+    }
+
+    /// The times that can be restored, for a refusal.
+    pub(super) fn available(&self) -> String {
+        const SHOWN_MAX: usize = 8;
+        let mut spans: Vec<(u64, u64)> = Vec::new();
+        for backup in self.summaries() {
+            match spans.last_mut() {
+                Some((_, to_ms)) if *to_ms == backup.restorable_from_ms => *to_ms = backup.time_ms,
+                _ => spans.push((backup.restorable_from_ms, backup.time_ms)),
+            }
+        }
+        let text = |(from_ms, to_ms): &(u64, u64)| match from_ms == to_ms {
+            true => time_text(*to_ms),
+            false => format!("{} to {}", time_text(*from_ms), time_text(*to_ms)),
+        };
+        let (older, shown) = spans.split_at(spans.len().saturating_sub(SHOWN_MAX));
+        let more = (!older.is_empty()).then(|| "older ones that `trine backup list` shows".to_owned());
+        shown.iter().map(text).chain(more).collect::<Vec<_>>().join(", ")
+    }
+
+    /// The id of the newest backup that begins with `name`: an id, or a time in UTC down to any unit.
+    pub(crate) fn find(&self, name: &str) -> Result<String, BackupError> {
+        let prefix = name.replace(['-', ':'], "");
+        let ids = self.backups.iter().map(|backup| &backup.id).chain(self.unreadable.iter().map(|(id, _)| id));
+        let found = ids.filter(|id| id.starts_with(prefix.trim_end_matches('Z'))).max().cloned();
+        found.ok_or_else(|| {
+            let newest: Vec<&str> = self.backups.iter().rev().take(8).map(|backup| &*backup.id).collect();
+            let available = if newest.is_empty() { "none".to_owned() } else { newest.join(", ") };
+            BackupError::UnknownBackup { directory: self.directory.clone(), name: name.to_owned(), available }
+        })
+    }
+}
+
+impl Directory {
+    pub(super) fn catalogue(&self, backup: &str) -> PathBuf {
+        self.backups().join(backup).join("catalogue")
+    }
+
+    pub(crate) fn list(&self) -> Result<Listing, BackupError> {
+        let mut listing =
+            Listing { directory: self.name(), cluster: self.cluster()?, backups: Vec::new(), unreadable: Vec::new() };
+        for id in names(&self.backups())? {
+            let path = self.catalogue(&id);
+            if !path.try_exists().map_err(BackupError::io("look for", &path))? {
+                continue;
+            }
+            match read_document::<Catalogue>(&path) {
+                Ok(backup) if backup.id == id => listing.backups.push(backup),
+                Ok(_) => listing.unreadable.push((id, BackupError::damaged(&path, "it is of another backup"))),
+                Err(error) => listing.unreadable.push((id, error)),
+            }
+        }
+        Ok(listing)
+    }
+
+    /// Completes a backup whose manifests and metadata are there: adds the logs since the last one, and writes the catalogue.
+    pub(crate) fn complete(&self, mut backup: Catalogue) -> Result<Catalogue, BackupError> {
+        let previous = self.list()?.backups.pop();
+        let mut logs = Some(Vec::new());
+        for mark in &backup.marks {
+            let manifest = self.read_manifest(&backup.id, mark.shard)?;
+            for block in &manifest.blocks {
+                super::directory::open(&self.block(block))?;
+                backup.bytes += block.bytes;
+            }
+            let earlier = previous.iter().flat_map(|previous| &previous.marks).find(|other| other.shard == mark.shard);
+            let from = earlier.map(|earlier| earlier.index).or_else(|| manifest.limits.share.as_ref()?.born_at());
+            let cover = from.map(|from| self.cover(mark.shard, from + 1, mark.index + 1)).transpose()?.flatten();
+            logs = logs.zip(cover).map(|(logs, cover)| [logs, cover].concat());
+        }
+        if let Some((previous, logs)) = previous.zip(logs) {
+            let bytes = |file: &LogFile| super::directory::open(&self.log(*file)).map(|(_, bytes)| bytes);
+            backup.log_bytes = logs.iter().map(bytes).sum::<Result<_, _>>()?;
+            backup.tables = self.table_times()?;
+            backup.tables.retain(|time_ms| (previous.time_ms..backup.time_ms).contains(time_ms));
+            (backup.previous, backup.logs) = (Some(previous.id), logs);
+        }
+        write_document(&self.catalogue(&backup.id), &backup)?;
+        Ok(backup)
+    }
+
+    pub(super) fn table_times(&self) -> Result<Vec<u64>, BackupError> {
+        let time = |name: String| name.strip_suffix(".state")?.parse().ok();
+        let mut times: Vec<u64> = names(&self.tables())?.into_iter().filter_map(time).collect();
+        times.sort_unstable();
+        Ok(times)
+    }
+
+    pub(super) fn log(&self, LogFile { shard, first, end }: LogFile) -> PathBuf {
+        self.logs().join(shard.to_string()).join(format!("{first:020}-{end:020}.log"))
+    }
+
+    /// The archived files of a shard's log, in order. Those of two leaders may overlap.
+    pub(crate) fn log_files(&self, shard: u32) -> Result<Vec<LogFile>, BackupError> {
+        let file = |name: String| {
+            let (first, end) = name.strip_suffix(".log")?.split_once('-')?;
+            Some(LogFile { shard, first: first.parse().ok()?, end: end.parse().ok()? })
+        };
+        Ok(names(&self.logs().join(shard.to_string()))?.into_iter().filter_map(file).collect())
+    }
+
+    /// Files with the entries `first..end` of a shard; `None` if some are missing.
+    fn cover(&self, shard: u32, mut first: u64, end: u64) -> Result<Option<Vec<LogFile>>, BackupError> {
+        let mut files = self.log_files(shard)?;
+        files.retain(|file| {
+            let continues = first < end && (file.first..file.end).contains(&first);
+            first = if continues { file.end } else { first };
+            continues
+        });
+        Ok((first >= end).then_some(files))
+    }
+
+    pub(crate) fn write_log(&self, log: &ArchivedLog) -> Result<(), BackupError> {
+        let path = self.log(LogFile { shard: log.shard, first: log.first_index, end: log.end_index() });
+        Self::write(&path, &log.encode().map_err(BackupError::io("compress", &path))?)
+    }
+
+    pub(crate) fn read_log(&self, file: LogFile) -> Result<ArchivedLog, BackupError> {
+        let path = self.log(file);
+        let log = ArchivedLog::decode(&read(&path)?).map_err(|error| BackupError::damaged(&path, error))?;
+        let found = LogFile { shard: log.shard, first: log.first_index, end: log.end_index() };
+        if found == file {
+            Ok(log)
+        } else {
+            Err(BackupError::damaged(&path, "it has other entries than its name says"))
+        }
+    }
+}

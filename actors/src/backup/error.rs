@@ -1,0 +1,101 @@
+//! Failures of backups and restores, in words for the operator.
+
+use std::io;
+use std::path::Path;
+
+use crate::level::Level;
+
+/// Paths are shown as the operator gave them.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    #[error("name the backup directory, because this cluster has made no backup yet")]
+    NoDirectory,
+    #[error("{directory:?} is not an absolute path; name the directory as the nodes see it, such as /mnt/backup")]
+    Relative { directory: String },
+    #[error(
+        "{directory} is not a backup directory; name one that `trine backup create` has written, or an empty one for a new backup"
+    )]
+    NotABackup { directory: String },
+    #[error("{directory} has no backup yet; make one with `trine backup create`")]
+    Empty { directory: String },
+    #[error("{directory} has the backups of cluster {cluster}; give this cluster a directory of its own")]
+    OtherCluster { directory: String, cluster: String },
+    #[error("node {node} does not share {directory}; mount the same directory there, writable and under the same path")]
+    NotShared { directory: String, node: String },
+    #[error("{directory} is full on node {node}{}; make room, or keep fewer backups. Older backups are whole", lacks(*missing_bytes))]
+    Full { directory: String, node: String, missing_bytes: u64 },
+    #[error("{path} is of feature level {level}, and this release knows levels up to {}; use a later release", Level::NEWEST.number())]
+    NewerLevel { path: String, level: u32 },
+    #[error("{path} is damaged: {reason}")]
+    Damaged { path: String, reason: String },
+    #[error("{directory} has no backup {name:?}; it has {available}")]
+    UnknownBackup { directory: String, name: String, available: String },
+    #[error("{directory} cannot restore {time}; the available times are {available}")]
+    OutsideTimes { directory: String, time: String, available: String },
+    #[error("cluster {cluster} has data of tenant {tenant:?}; restore into a new, empty cluster")]
+    HasData { cluster: String, tenant: String },
+    #[error("the interval of backups must be {} s or more", EVERY_MS_MIN / 1000)]
+    Interval,
+    #[error("node {node} does not answer; start it, or remove it from the cluster")]
+    Silent { node: String },
+    /// The text comes from another node, which has named itself in it.
+    #[error("{reason}")]
+    Remote { reason: String },
+    /// Leaders have changed, or a shard was too slow. Another try may work.
+    #[error("{reason}")]
+    Interrupted { reason: String },
+    #[error("cannot {what} {path}: {error}")]
+    Io { what: &'static str, path: String, error: io::Error },
+}
+
+/// Shortest interval of a schedule.
+const EVERY_MS_MIN: u64 = 1_000;
+
+fn lacks(bytes: u64) -> String {
+    if bytes == 0 { String::new() } else { format!(": the backup needs {} MiB more", bytes.div_ceil(1 << 20)) }
+}
+
+impl BackupError {
+    /// Whether the request itself is wrong. Other errors lie in the state of the cluster or of the directory.
+    pub fn is_bad_input(&self) -> bool {
+        matches!(
+            self,
+            Self::NoDirectory
+                | Self::Relative { .. }
+                | Self::NotABackup { .. }
+                | Self::UnknownBackup { .. }
+                | Self::OutsideTimes { .. }
+                | Self::Interval
+        )
+    }
+
+    pub(crate) fn check_interval(every_ms: Option<u64>) -> Result<(), Self> {
+        if every_ms.is_some_and(|ms| (1..EVERY_MS_MIN).contains(&ms)) { Err(Self::Interval) } else { Ok(()) }
+    }
+
+    pub(crate) fn io(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+        let path = path.display().to_string();
+        move |error| Self::Io { what, path, error }
+    }
+
+    pub(crate) fn damaged(path: &Path, reason: impl ToString) -> Self {
+        Self::Damaged { path: path.display().to_string(), reason: reason.to_string() }
+    }
+
+    pub(crate) fn interrupted(reason: impl ToString) -> Self {
+        Self::Interrupted { reason: reason.to_string() }
+    }
+
+    /// Names directory and node if the error is that of a full disk.
+    pub(crate) fn on_node(self, directory: &str, node: &str) -> Self {
+        let is_full =
+            |error: &io::Error| matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+        match &self {
+            Self::Io { error, .. } if is_full(error) => {
+                Self::Full { directory: directory.to_owned(), node: node.to_owned(), missing_bytes: 0 }
+            }
+            Self::Io { .. } => Self::Remote { reason: format!("node {node}: {self}") },
+            _ => self,
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! A directory with small backups: its times, its expiry, and damage in each of its files.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use trine_store::model::Signal;
+use trine_store::shard::{ArchivedLog, BlockEntry, LogPosition, Manifest};
+
+use super::catalogue::LogFile;
+use super::*;
+use crate::meta::{Export, encode_export};
+
+/// Makes a backup of one shard at a log index, with one block of its own and one that all backups have.
+fn back_up(directory: &Directory, time_ms: u64, index: u64) {
+    let block = |digest: u128| {
+        let (content, file) = (digest.to_le_bytes(), format!("{digest}.trnb"));
+        let (bytes, crc) = (16, crc32fast::hash(&content));
+        let (facts, series, min_time, max_time, made_at, window_ms) = Default::default();
+        let entry = BlockEntry {
+            signal: Signal::Logs,
+            file,
+            bytes,
+            crc,
+            facts,
+            series,
+            min_time,
+            max_time,
+            digest,
+            made_at,
+            window_ms,
+        };
+        Directory::write(&directory.block(&entry), &content).unwrap();
+        entry
+    };
+    let (id, position) = (id_of(time_ms), LogPosition { index, ..LogPosition::default() });
+    let manifest = Manifest { position, blocks: vec![block(0), block(index.into())], ..Manifest::default() };
+    Directory::write(&directory.manifest(&id, 0), &manifest.encode()).unwrap();
+    Directory::write(&directory.metadata(&id), &encode_export(&Export::default())).unwrap();
+    directory
+        .complete(Catalogue { id, time_ms, marks: vec![Mark { shard: 0, index }], ..Catalogue::default() })
+        .unwrap();
+}
+
+fn archive(directory: &Directory, indexes: std::ops::Range<u64>) {
+    let mut log = ArchivedLog::new(0, indexes.start);
+    indexes.for_each(|_| log.push(b""));
+    directory.write_log(&log).unwrap();
+}
+
+/// Backups at 1, 2 and 3 s. The log between the last two has a gap.
+fn three_backups() -> (tempfile::TempDir, Directory) {
+    let root = tempfile::tempdir().unwrap();
+    let directory = Directory::new(root.path().to_str().unwrap()).unwrap();
+    directory.claim("c").unwrap();
+    back_up(&directory, 1_000, 10);
+    [9..15, 13..21, 25..35].into_iter().for_each(|indexes| archive(&directory, indexes));
+    back_up(&directory, 2_000, 20);
+    back_up(&directory, 3_000, 30);
+    (root, directory)
+}
+
+fn files(dir: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
+}
+
+fn damage(directory: &Directory) -> Vec<String> {
+    let found =
+        Verification::of(directory, None).and_then(|mut all| all.run(&Meter::new(0), u64::MAX).map(|()| all.damage));
+    found.unwrap_or_else(|error| vec![error]).iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn only_times_with_whole_logs_can_be_restored() {
+    let (_root, directory) = three_backups();
+    let base =
+        |at_ms| Point::find(&directory, at_ms).map(|point| point.base.time_ms).map_err(|error| error.to_string());
+    assert_eq!([None, Some(1_000), Some(1_500), Some(2_000)].map(base), [Ok(3_000), Ok(1_000), Ok(1_000), Ok(2_000)]);
+    let available = "1970-01-01T00:00:01.000Z to 1970-01-01T00:00:02.000Z, 1970-01-01T00:00:03.000Z";
+    for outside in [999, 2_500, 3_001] {
+        assert!(base(Some(outside)).unwrap_err().ends_with(available), "{outside}");
+    }
+    assert_eq!(directory.list().unwrap().find("1970-01-01T00:00:02Z").unwrap(), "19700101T000002.000Z");
+}
+
+#[test]
+fn a_changed_byte_anywhere_is_found_and_its_file_is_named() {
+    let (root, directory) = three_backups();
+    assert_eq!(damage(&directory), [""; 0]);
+    for path in files(root.path()) {
+        let sound = fs::read(&path).unwrap();
+        for at in (0..sound.len()).step_by(7).chain([sound.len() - 1]) {
+            let mut bytes = sound.clone();
+            bytes[at] ^= 0x20;
+            fs::write(&path, bytes).unwrap();
+            let found = damage(&directory);
+            assert!(
+                matches!(&found[..], [one] if one.starts_with(path.to_str().unwrap())),
+                "{path:?} at {at}: {found:?}"
+            );
+        }
+        fs::write(&path, sound).unwrap();
+    }
+}
+
+#[test]
+fn expiry_keeps_the_newest_backup_its_blocks_and_the_log_behind_it() {
+    let (root, directory) = three_backups();
+    let long_ago = std::time::SystemTime::UNIX_EPOCH;
+    for path in files(root.path()).into_iter().filter(|path| !path.ends_with("catalogue")) {
+        fs::File::open(path).unwrap().set_modified(long_ago).unwrap();
+    }
+    assert_eq!(directory.expire(u64::MAX).unwrap(), 2);
+    assert_eq!(damage(&directory), [""; 0]);
+    assert_eq!(files(&directory.blocks()).len(), 2);
+    assert_eq!(directory.log_files(0).unwrap(), [LogFile { shard: 0, first: 25, end: 35 }]);
+    assert_eq!(directory::names(&directory.backups()).unwrap(), [id_of(3_000)]);
+}
+
+#[test]
+fn a_directory_of_another_cluster_or_level_is_refused_by_name() {
+    let (root, directory) = three_backups();
+    assert!(matches!(directory.check_for("other"), Err(BackupError::OtherCluster { cluster, .. }) if cluster == "c"));
+    let body = "trine-backup level 99\n{}\n";
+    fs::write(directory.catalogue(&id_of(3_000)), format!("{body}{:08x}\n", crc32fast::hash(body.as_bytes()))).unwrap();
+    assert!(matches!(Point::find(&directory, None), Err(BackupError::NewerLevel { level: 99, .. })));
+    fs::remove_file(root.path().join("trine-backup")).unwrap();
+    assert!(matches!(directory.check_for("c"), Err(BackupError::NotABackup { .. })));
+}

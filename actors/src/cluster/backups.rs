@@ -1,0 +1,32 @@
+//! The catalogue of backups, the end of their schedule, and the confirmation of a restore. Operations begin the rest.
+
+use tracing::info;
+
+use super::{Cluster, OperationError};
+use crate::backup::Listing;
+use crate::meta::Command;
+use crate::tasks::{blocking, directory_of};
+
+impl Cluster {
+    /// The backups in a directory, or in that of the last backup or restore.
+    pub async fn backups(&self, from: Option<&str>) -> Result<Listing, OperationError> {
+        let directory = directory_of(&self.context.meta(), from)?;
+        Ok(blocking(move || directory.list()).await?)
+    }
+
+    /// Ends the schedule and the archive of logs. The backups stay.
+    pub async fn stop_backups(&self) -> Result<(), OperationError> {
+        self.check_level().await?;
+        self.context.meta_command(&Command::StopBackups).await?;
+        info!("ended the schedule of backups on request");
+        Ok(self.arrived(|meta| meta.backups.plan.is_none()).await?)
+    }
+
+    /// Lets a restored cluster send alerts, accept the restored tokens, and expire data by age.
+    pub async fn confirm_restore(&self) -> Result<(), OperationError> {
+        self.check_level().await?;
+        self.context.meta_command(&Command::ConfirmRestore).await?;
+        info!("confirmed the restore on request");
+        Ok(self.arrived(|meta| !meta.is_unconfirmed()).await?)
+    }
+}

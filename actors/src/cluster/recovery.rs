@@ -1,0 +1,165 @@
+//! Shards that have lost their majority: the data that are left, and the command that opens a shard from them (ADR 0032).
+
+use std::time::{Duration, Instant};
+
+use tracing::warn;
+
+use super::{Cluster, OperationError};
+use crate::error::PeerError;
+use crate::majority::Statuses;
+use crate::meta::{Command, MetaState, Recovery};
+use crate::rpc::proto::ReplicaStatus;
+use crate::status::statuses;
+
+/// Time limit for the recovered shards to have leaders. Their logs are applied first.
+const OPEN_PATIENCE: Duration = Duration::from_secs(60);
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// Refusal of a recovery. Nothing was changed, but for [`Self::NotOpenYet`].
+#[derive(Debug, thiserror::Error)]
+pub enum RecoveryError {
+    #[error("shard {shard} still has its majority and needs no recovery")]
+    HasMajority { shard: u32 },
+    #[error("every shard has its majority; none needs a recovery")]
+    NothingLost,
+    #[error(
+        "node {name} has a replica of shard {shard} and is starting; wait for it, because the shard may get its majority back"
+    )]
+    Starting { shard: u32, name: String },
+    #[error("this is cluster {cluster}, not {confirmed:?}; nothing was done")]
+    NotConfirmed { cluster: String, confirmed: String },
+    #[error("shard {shard} is being recovered and has no leader yet; the log of node {name} shows how far it is")]
+    NotOpenYet { shard: u32, name: String },
+}
+
+/// The replicas that a shard has left. Times are Unix ms, and 0 if they are not known.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecoveryPlan {
+    pub shard: u32,
+    /// The best one first: the shard goes on from it. Without any, the shard begins empty.
+    pub survivors: Vec<Survivor>,
+    /// Names of the nodes whose replicas do not answer.
+    pub lost: Vec<String>,
+    /// Writes that the shard acknowledged from this time on may be missing. All earlier ones are there.
+    pub missing_from_ms: u64,
+    generation: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Survivor {
+    pub node: u64,
+    pub name: String,
+    pub replica: u64,
+    pub term: u64,
+    pub last_index: u64,
+    pub applied_index: u64,
+    /// Time at which the leader wrote the last entry that the replica has applied.
+    pub last_entry_ms: u64,
+    /// Newest time of a sample, line or span.
+    pub newest_fact_ms: u64,
+    pub bytes: u64,
+}
+
+impl Cluster {
+    /// Plans the recovery of some shards, or of all that have no majority. Changes nothing.
+    pub async fn plan_recovery(&self, shards: &[u32]) -> Result<Vec<RecoveryPlan>, OperationError> {
+        self.check_level().await?;
+        let (statuses, meta, live) = (statuses(&self.context).await, self.context.meta(), self.context.live());
+        let is_starting =
+            |node: u64| live.contains_key(&node) && matches!(statuses.get(&node), Some(Err(PeerError::Late)));
+        let mut plans = Vec::new();
+        for shard in meta.shards.keys().filter(|shard| shards.is_empty() || shards.contains(shard)) {
+            match plan(&meta, &statuses, *shard, is_starting) {
+                Err(RecoveryError::HasMajority { .. }) if shards.is_empty() => {}
+                planned => plans.push(planned?),
+            }
+        }
+        match shards.iter().find(|shard| !meta.shards.contains_key(shard)) {
+            Some(shard) => Err(OperationError::unknown_shard(&meta, *shard)),
+            None => Ok(plans),
+        }
+    }
+
+    /// Opens shards from their best survivors. `confirmed` must be the cluster's id. Returns once they have leaders.
+    pub async fn recover_shards(&self, shards: &[u32], confirmed: &str) -> Result<Vec<RecoveryPlan>, OperationError> {
+        let (plans, cluster) = (self.plan_recovery(shards).await?, self.context.cluster_id());
+        if confirmed != cluster {
+            return Err(RecoveryError::NotConfirmed { cluster, confirmed: confirmed.to_owned() }.into());
+        }
+        if plans.is_empty() {
+            return Err(RecoveryError::NothingLost.into());
+        }
+        let mut opening = Vec::new();
+        for RecoveryPlan { shard, survivors, missing_from_ms, generation, .. } in &plans {
+            let node = survivors.first().map_or(self.context.node_id(), |best| best.node);
+            let survivor = survivors.first().map(|best| (best.replica, best.applied_index));
+            let recovery = Recovery { shard: *shard, generation: *generation, node, survivor };
+            self.context.meta_command(&Command::RecoverShard(recovery)).await?;
+            warn!(shard, missing_from_ms, "a shard without a majority goes on from one replica, on request");
+            opening.push((*shard, node));
+        }
+        let deadline = Instant::now() + OPEN_PATIENCE;
+        while let Some((shard, node)) = opening.first().copied() {
+            if Instant::now() >= deadline {
+                return Err(RecoveryError::NotOpenYet { shard, name: self.context.node_name(node) }.into());
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+            let statuses = statuses(&self.context).await;
+            opening.retain(|(shard, _)| !replicas(&statuses, *shard).any(|(_, held)| held.leads));
+        }
+        Ok(plans)
+    }
+}
+
+fn replicas(statuses: &Statuses, shard: u32) -> impl Iterator<Item = (u64, &ReplicaStatus)> {
+    statuses.iter().filter_map(move |(node, status)| {
+        Some((*node, status.as_ref().ok()?.replicas.iter().find(|held| held.shard == shard)?))
+    })
+}
+
+fn plan(
+    meta: &MetaState,
+    statuses: &Statuses,
+    shard: u32,
+    is_starting: impl Fn(u64) -> bool,
+) -> Result<RecoveryPlan, RecoveryError> {
+    let record = &meta.shards[&shard];
+    let mut open: Vec<_> = replicas(statuses, shard).filter(|(_, held)| record.knows(held.replica)).collect();
+    open.sort_by_key(|(_, held)| std::cmp::Reverse((held.applied_index, held.last_index)));
+    let is_open = |replica: &&u64| open.iter().any(|(_, held)| held.replica == **replica);
+    let has_votes =
+        open.first().is_some_and(|(_, best)| best.voters.iter().filter(is_open).count() * 2 > best.voters.len());
+    if has_votes || open.iter().any(|(_, held)| held.leads) {
+        return Err(RecoveryError::HasMajority { shard });
+    }
+    let leaving = record.leaving.iter().map(|left| (left.replica, left.node));
+    let all = record.replicas.iter().map(|held| (held.replica, held.node)).chain(leaving);
+    let away: Vec<(u64, u64)> = all.filter(|(replica, _)| !is_open(&replica)).collect();
+    // A replica that is being prepared, or whose log is being applied, is not open yet.
+    let is_opening = |(replica, node): &&(u64, u64)| {
+        is_starting(*node) || statuses.get(node).into_iter().flatten().any(|status| status.opening.contains(replica))
+    };
+    if let Some((_, node)) = away.iter().find(is_opening) {
+        return Err(RecoveryError::Starting { shard, name: meta.name_of(*node) });
+    }
+    let survivor = |(node, held): &(u64, &ReplicaStatus)| Survivor {
+        node: *node,
+        name: meta.name_of(*node),
+        replica: held.replica,
+        term: held.term,
+        last_index: held.last_index,
+        applied_index: held.applied_index,
+        last_entry_ms: held.last_entry_ms,
+        newest_fact_ms: held.newest_fact_ms,
+        bytes: held.blocks_bytes + held.head_bytes,
+    };
+    // An empty replica waits for a leader to fill it.
+    let survivors: Vec<Survivor> = open.iter().filter(|(_, held)| held.last_index > 0).map(survivor).collect();
+    Ok(RecoveryPlan {
+        shard,
+        missing_from_ms: survivors.first().map_or(0, |best| best.last_entry_ms),
+        survivors,
+        lost: away.iter().map(|(_, node)| meta.name_of(*node)).collect(),
+        generation: record.generation,
+    })
+}

@@ -1,0 +1,23 @@
+//! This node's work for backups and for replicas that are not open yet, as its status shows it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, MutexGuard, PoisonError};
+
+use super::NodeContext;
+use crate::backup::Meter;
+
+#[derive(Debug, Default)]
+pub(crate) struct OwnWork {
+    /// Progress, with the ids of the operations.
+    pub(crate) meters: Vec<(String, Arc<Meter>)>,
+    /// Reasons why the first data of replicas could not be prepared, by replica.
+    pub(crate) unprepared: BTreeMap<u64, String>,
+    /// Replicas that are being prepared or opened.
+    pub(crate) opening: Vec<u64>,
+}
+
+impl NodeContext {
+    pub(crate) fn work(&self) -> MutexGuard<'_, OwnWork> {
+        self.work.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,123 @@
+//! A restore gives an empty cluster the shards and tables of a backup.
+//!
+//! The old cluster may still run, and its tokens may have been revoked since. So the restored cluster sends no alerts and
+//! accepts none of the restored tokens until an operator confirms it. Nothing expires by age until then either, because
+//! the backup may be older than its own retention.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::command::Reply;
+use super::export::decode_export;
+use super::operations::NewOperation;
+use super::origins::Source;
+use super::settings::{Setting, SettingValue};
+use super::state::MetaState;
+use super::tasks::TaskKind;
+use super::tokens::Tokens;
+use crate::words::Refusal;
+
+/// The backup that a cluster was restored from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restored {
+    pub from: String,
+    /// The time that was restored, Unix ms.
+    pub at_ms: u64,
+    pub is_confirmed: bool,
+    /// Tokens of the backup, until the confirmation.
+    pub held_tokens: Arc<Tokens>,
+    /// The backup's value of [`Setting::AccessMode`]. It counts from the confirmation on, if it is the stricter one.
+    access_mode: u64,
+}
+
+/// Request for a restore.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewRestore {
+    pub operation: NewOperation,
+    /// An export of the metadata with the slots and tables of the restored time.
+    pub tables: Vec<u8>,
+    /// Nodes for the replicas of each shard, in the order of the slots.
+    pub nodes: Vec<Vec<u64>>,
+}
+
+impl MetaState {
+    /// Whether the cluster was restored and waits for its confirmation.
+    pub fn is_unconfirmed(&self) -> bool {
+        self.restored.as_ref().is_some_and(|restored| !restored.is_confirmed)
+    }
+
+    pub(super) fn begin_restore(&mut self, new: NewRestore) -> Result<Reply, Refusal> {
+        let NewRestore { operation, tables, nodes } = new;
+        let unreadable = |reason: String| Refusal::UnreadableCommand { reason };
+        let backup = decode_export(&tables).map_err(|error| unreadable(error.to_string()))?.state;
+        let Some(TaskKind::Restore { from, at_ms, .. }) = operation.work.task().map(|task| task.kind.clone()) else {
+            return Err(unreadable("a restore without its operation".to_owned()));
+        };
+        if backup.slots.is_empty() || nodes.len() != backup.slots.len() || nodes.iter().any(Vec::is_empty) {
+            return Err(unreadable("a restore without nodes for each shard".to_owned()));
+        }
+        if let Some(node) = nodes.iter().flatten().find(|node| !self.nodes.contains_key(node)) {
+            return Err(Refusal::UnknownNode { node: *node });
+        }
+        self.settings.as_ref().ok_or(Refusal::NoSettings)?;
+        let is_repeated = operation.id.as_ref().is_some_and(|id| self.balance.find(id).is_some());
+        let reply = self.start_operation(operation)?;
+        if !is_repeated {
+            self.replace_shards(&backup, &nodes);
+            self.take_tables(backup, from, at_ms);
+        }
+        Ok(reply)
+    }
+
+    /// The replicas of the old shards are kept aside, so writes that came since the request was checked stay (P1).
+    fn replace_shards(&mut self, backup: &Self, nodes: &[Vec<u64>]) {
+        let generation = self.layout_generation() + 1;
+        for (shard, record) in std::mem::take(&mut self.shards) {
+            self.put_aside(shard, &record, (0, 0));
+            record.leaving.iter().for_each(|left| self.note_end(shard, left.replica, super::MoveState::TakenBack));
+        }
+        for ((_, shard), nodes) in backup.slots.iter().zip(nodes) {
+            let Some(slots) = backup.slots_of(*shard) else { continue };
+            let record = self.seeded(nodes, Source::Backup { first: slots.first, end: slots.end }, generation);
+            self.shards.insert(*shard, record);
+        }
+        self.slots = backup.slots.clone();
+        self.slots_generation += 1;
+        self.splits = super::Splits::default();
+        self.balance.leaders.clear();
+    }
+
+    fn take_tables(&mut self, backup: Self, from: String, at_ms: u64) {
+        let Self { mut places, deletes, demotions, settings, rules, tokens, line_deletes, .. } = backup;
+        places.raise(self.places.horizon_ns);
+        (self.places, self.deletes, self.demotions) = (places, deletes, demotions);
+        (self.rules, self.line_deletes) = (rules, line_deletes);
+        let mut access_mode = 0;
+        if let (Some(own), Some(restored)) = (&mut self.settings, settings) {
+            access_mode = restored.rows.get(None, Setting::AccessMode);
+            let before = std::mem::replace(&mut own.rows, restored.rows);
+            // These two belong to the new cluster. A required token would lock the operator out.
+            for setting in [Setting::ReplicationFactor, Setting::AccessMode] {
+                own.rows.cluster.insert(setting, SettingValue::Number(before.get(None, setting)));
+            }
+            own.made = own.made.max(restored.made) + 1;
+        }
+        self.restored = Some(Restored { from, at_ms, is_confirmed: false, held_tokens: tokens, access_mode });
+    }
+
+    /// Lets alerts go out, and the restored tokens count. A token of the new cluster keeps its name.
+    pub(super) fn confirm_restore(&mut self) -> Result<Reply, Refusal> {
+        let restored = self.restored.as_mut().ok_or(Refusal::NotRestored)?;
+        if std::mem::replace(&mut restored.is_confirmed, true) {
+            return Ok(Reply::Done);
+        }
+        let held = std::mem::take(&mut restored.held_tokens);
+        Arc::make_mut(&mut self.tokens).adopt(&held);
+        if let Some(table) = &mut self.settings {
+            let mode = table.rows.get(None, Setting::AccessMode).max(restored.access_mode);
+            table.rows.cluster.insert(Setting::AccessMode, SettingValue::Number(mode));
+        }
+        Ok(Reply::Done)
+    }
+}

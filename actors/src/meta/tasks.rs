@@ -1,0 +1,132 @@
+//! Operations that move no replicas: backups, their verification, restores and splits.
+
+use serde::{Deserialize, Serialize};
+
+use super::command::Reply;
+use super::operations::{OperationState, Work};
+use super::state::MetaState;
+use crate::words::Refusal;
+
+/// Problems that an ended task keeps, and their longest text.
+const PROBLEMS_MAX: usize = 16;
+const PROBLEM_BYTES_MAX: usize = 1024;
+/// Longest path of a backup directory.
+const PATH_BYTES_MAX: usize = 4096;
+
+/// An operation of one of these kinds, and its result once it has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Task {
+    pub kind: TaskKind,
+    pub outcome: Outcome,
+}
+
+/// Directories are absolute paths that all nodes share. Times are Unix ms.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TaskKind {
+    /// `every_ms` and `keep_ms` change the plan of backups, if they are given.
+    Backup { to: String, every_ms: Option<u64>, keep_ms: Option<u64> },
+    /// Reads one backup back, or the whole directory.
+    Verify { from: String, backup: Option<String> },
+    /// `backup` is the last one at or before `at_ms`.
+    Restore { from: String, backup: String, at_ms: u64, shards: u32 },
+    /// `cuts` has the first slot of each new shard.
+    Split { shard: u32, cuts: Vec<u16> },
+}
+
+/// Result of a task.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outcome {
+    /// Id and time of the backup that was made.
+    pub backup: Option<(String, u64)>,
+    /// Size of the backup, or of all that was read back or restored.
+    pub bytes: u64,
+    /// Bytes of blocks that the directory did not have before.
+    pub copied_bytes: u64,
+    /// Shards that a split has made so far.
+    pub new_shards: Vec<u32>,
+    /// Reasons of a failure. Empty after a success.
+    pub problems: Vec<String>,
+}
+
+impl TaskKind {
+    /// Word of the kind in the API.
+    pub fn word(&self) -> &'static str {
+        match self {
+            Self::Backup { .. } => "backup",
+            Self::Verify { .. } => "verify",
+            Self::Restore { .. } => "restore",
+            Self::Split { .. } => "split",
+        }
+    }
+
+    /// Whether a repeated request may be meant. The slots of a split and the backup of a restore depend on its time.
+    pub(super) fn is_like(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Split { shard, .. }, Self::Split { shard: other, .. }) => shard == other,
+            (Self::Restore { from, .. }, Self::Restore { from: other, .. }) => from == other,
+            _ => self == other,
+        }
+    }
+}
+
+impl From<TaskKind> for Work {
+    fn from(kind: TaskKind) -> Self {
+        Self::Task(Box::new(Task { kind, outcome: Outcome::default() }))
+    }
+}
+
+impl Work {
+    pub fn task(&self) -> Option<&Task> {
+        if let Self::Task(task) = self { Some(task) } else { None }
+    }
+}
+
+impl MetaState {
+    /// Open tasks with the ids of their operations.
+    pub fn open_tasks(&self) -> impl Iterator<Item = (&str, &TaskKind)> {
+        self.balance.open.iter().filter_map(|operation| Some((&*operation.id, &operation.work.task()?.kind)))
+    }
+
+    /// Id of the restore that is filling the cluster.
+    pub fn open_restore(&self) -> Option<&str> {
+        self.open_tasks().find(|(_, kind)| matches!(kind, TaskKind::Restore { .. })).map(|(id, _)| id)
+    }
+
+    pub(super) fn check_task(&self, new: &TaskKind) -> Result<(), Refusal> {
+        let excludes = |open: &TaskKind| match (open, new) {
+            (TaskKind::Split { shard, .. }, TaskKind::Split { shard: other, .. }) => shard == other,
+            (TaskKind::Restore { .. }, _) | (_, TaskKind::Restore { .. }) => true,
+            _ => open.word() == new.word(),
+        };
+        if let Some((id, open)) = self.open_tasks().find(|(_, open)| excludes(open)) {
+            return Err(Refusal::OperationRuns { id: id.to_owned(), kind: open.word().to_owned() });
+        }
+        match new {
+            TaskKind::Split { shard, cuts } => self.check_split(*shard, cuts),
+            TaskKind::Backup { to: path, .. }
+            | TaskKind::Verify { from: path, .. }
+            | TaskKind::Restore { from: path, .. } => {
+                let (what, bytes) = ("a directory".to_owned(), path.len());
+                let fits = (1..=PATH_BYTES_MAX).contains(&bytes);
+                fits.then_some(()).ok_or(Refusal::NameBytes { what, bytes, bytes_max: PATH_BYTES_MAX })
+            }
+        }
+    }
+
+    /// Ends a task. A repeated request changes nothing.
+    pub(super) fn end_task(&mut self, id: &str, at_ms: u64, mut outcome: Outcome) -> Reply {
+        let Some(at) = self.balance.open.iter().position(|operation| operation.id == id) else { return Reply::Done };
+        let Work::Task(task) = &mut self.balance.open[at].work else { return Reply::Done };
+        outcome.problems.truncate(PROBLEMS_MAX);
+        for problem in &mut outcome.problems {
+            problem.truncate(problem.floor_char_boundary(PROBLEM_BYTES_MAX));
+        }
+        if matches!(task.kind, TaskKind::Backup { .. }) {
+            self.backups.note(&outcome);
+        }
+        let state = if outcome.problems.is_empty() { OperationState::Done } else { OperationState::Failed };
+        task.outcome = outcome;
+        self.balance.close(at, state, at_ms);
+        Reply::Done
+    }
+}

@@ -1,0 +1,38 @@
+//! Watches a restored cluster fill up. The stewards make the replicas, and their healers fetch the blocks.
+
+use std::time::Duration;
+
+use crate::context::NodeContext;
+use crate::meta::{META_SHARD, Outcome};
+use crate::rpc::proto;
+use crate::status::statuses;
+
+const LOOK_EVERY: Duration = Duration::from_millis(300);
+
+/// Returns once each shard has a leader, and each replica on a node that answers has all blocks that can be had.
+pub(super) async fn watch(context: &NodeContext, id: &str) -> Outcome {
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let (meta, statuses) = (context.meta(), statuses(context).await);
+        let answered: Vec<_> =
+            statuses.iter().filter_map(|(node, status)| Some((*node, status.as_ref().ok()?))).collect();
+        let task = |status: &'_ proto::StatusReply| status.tasks.iter().find(|task| task.id == id).cloned();
+        let Some(tasks) = answered.iter().map(|(_, status)| task(status)).collect::<Option<Vec<_>>>() else { continue };
+        let replicas =
+            || answered.iter().flat_map(|(_, status)| &status.replicas).filter(|held| held.shard != META_SHARD);
+        let is_open = |replica: u64| replicas().any(|held| held.replica == replica);
+        let is_there = meta.shards.values().all(|record| {
+            let mut reachable =
+                record.replicas.iter().filter(|held| answered.iter().any(|(node, _)| *node == held.node));
+            replicas().any(|held| held.leads && record.knows(held.replica))
+                && reachable.all(|held| is_open(held.replica))
+        });
+        if is_there && tasks.iter().all(|task| task.bytes_done == task.bytes) {
+            let mut problems: Vec<String> = tasks.iter().flat_map(|task| task.problems.clone()).collect();
+            problems.sort_unstable();
+            problems.dedup();
+            let bytes = replicas().filter(|held| held.leads).map(|held| held.blocks_bytes).sum();
+            return Outcome { bytes, problems, ..Outcome::default() };
+        }
+    }
+}
