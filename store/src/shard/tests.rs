@@ -274,4 +274,5 @@ fn a_part_that_no_head_takes_is_refused_by_the_leader() {
 mod deletion;
 mod lines;
 mod registers;
+mod split;
 mod versions;
