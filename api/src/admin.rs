@@ -1,5 +1,6 @@
 //! Trine's own admin REST and the operational endpoints every protocol shares.
 mod access;
+mod backups;
 mod blocks;
 mod cardinality;
 mod cluster;
@@ -10,6 +11,7 @@ mod ledger;
 mod node_state;
 mod openapi;
 mod operations;
+mod recovery;
 mod rules;
 mod scrub;
 mod settings;

@@ -1,16 +1,19 @@
 //! Documents of the admin REST. Field names are part of the API: add, never rename.
 mod access;
+mod backups;
 mod blocks;
 mod cardinality;
 mod demotion;
 mod ledger;
 mod node_state;
 mod operations;
+mod recovery;
 mod settings;
 mod spread;
 mod upgrade;
 
 pub use access::{AdminAccess, AdminRefused, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret};
+pub use backups::{AdminBackup, AdminBackupSchedule, AdminBackups, AdminRestore};
 pub use blocks::{AdminBlock, AdminBlockWindow, AdminBlocks, AdminCompaction, AdminRoom, AdminShardBlocks};
 pub use cardinality::{
     AdminCardinality, AdminLabelCardinality, AdminMetricCardinality, AdminOffender, AdminPairCardinality,
@@ -26,6 +29,7 @@ pub use operations::{
     AdminBackfill, AdminMove, AdminMoveState, AdminOperation, AdminOperationState, AdminOperations, AdminShare,
     OperationKind, OperationRequest,
 };
+pub use recovery::{AdminKeptReplica, AdminLostShard, AdminRecovery, AdminSurvivor, RecoveryRequest};
 use serde::{Deserialize, Serialize};
 pub use settings::{AdminChangeState, AdminLimit, AdminLimits, AdminSettings, AdminSettingsChange, SettingsRequest};
 pub use spread::{AdminSpread, AdminSpreads, SpreadRequest};
@@ -51,7 +55,7 @@ pub struct AdminCluster {
     pub metadata_leader: Option<String>,
     /// Shards without a known leader. Empty in a healthy cluster.
     pub shards_without_leader: Vec<u32>,
-    /// Settings of the answering node that endanger data.
+    /// Settings of the answering node that endanger data, and a restore that waits for its confirmation.
     #[serde(default)]
     pub warnings: Vec<String>,
 }

@@ -108,6 +108,9 @@ fn texts(is_ready: bool, troubles: &Troubles) -> Vec<String> {
     if troubles.is_open {
         texts.push(Troubles::OPEN_PORT.to_owned());
     }
+    if troubles.is_restore_unconfirmed {
+        texts.push(Troubles::UNCONFIRMED_RESTORE.to_owned());
+    }
     for token in &troubles.expiring {
         texts
             .push(format!("The token {token} expires within two weeks. Make another one, and give it to its clients."));
@@ -209,6 +212,7 @@ mod tests {
             ),
             (true, Troubles { expiring: vec!["ops".to_owned()], ..Troubles::default() }, &["token ops expires"]),
             (true, Troubles { scraping: vec!["no room".to_owned()], ..Troubles::default() }, &["Scraping: no room."]),
+            (true, Troubles { is_restore_unconfirmed: true, ..Troubles::default() }, &["trine backup confirm"]),
             (true, Troubles { is_open: true, ..Troubles::default() }, &["the same cluster.key"]),
             (
                 false,

@@ -115,3 +115,28 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} will refuse new log lines within five minutes, because the metadata has no majority."
+
+      - alert: TrineBackupFailed
+        # Every node reports the state of the whole cluster. A scheduled backup is tried again within five minutes.
+        expr: max by (job) (trine_backup_failed) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last backup has failed, and none has succeeded for 15 minutes since."
+
+      - alert: TrineBackupLate
+        expr: time() - max by (job) (trine_backup_success_time_seconds) > 2 * max by (job) (trine_backup_interval_seconds > 0)
+        for: 1h
+        labels:
+          severity: critical
+        annotations:
+          summary: "The newest backup is older than two intervals of its schedule."
+
+      - alert: TrineRestoreUnconfirmed
+        expr: max by (job) (trine_restore_unconfirmed) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "A restored cluster waits for `trine backup confirm`. It sends no alerts until then."

@@ -175,6 +175,7 @@ impl Health for ClusterBackend {
             damaged: shards(|r| r.blocks_lost > 0),
             expiring: self.expiring(),
             is_open: self.cluster.is_open(),
+            is_restore_unconfirmed: self.cluster.meta().is_unconfirmed(),
             restless: self.cluster.restless_shard(),
             other_files: self.cluster.other_files(),
             unsupported: self.cluster.prometheus().unsupported(),

@@ -1,5 +1,6 @@
 //! The command line.
 mod admin;
+mod backup;
 mod bench;
 mod bench_scraping;
 mod check;
@@ -24,8 +25,10 @@ use clap::{Parser, Subcommand};
 
 pub(crate) use self::admin::{
     AdminCommand, AdminFlags, DemotionCommand, DrainFlags, LimitsCommand, LimitsSystem, NewOperationFlags,
-    RebalanceFlags, RecoverMetadataFlags, SettingsCommand, SpreadCommand, TokenCommand, UpgradeCommand,
+    RebalanceFlags, RecoverMetadataFlags, RecoverShardFlags, SettingsCommand, Shards, SplitFlags, SpreadCommand,
+    TokenCommand, UpgradeCommand,
 };
+pub(crate) use self::backup::{BackupCommand, BackupFlags, FollowFlags};
 pub(crate) use self::bench::{BenchCommand, BenchFlags, BenchKind, BenchSignal, BenchTarget, BenchTraces, Switch};
 pub(crate) use self::bench_scraping::BenchScraping;
 pub(crate) use self::check::{CheckFlags, CheckWhat};
@@ -82,6 +85,7 @@ const EXAMPLES: &str = "Examples:
   trine admin cardinality --tenant team-a     metrics and labels with the most series
   trine admin demotions                       labels that are removed from incoming samples
   trine admin spread                          log streams that are spread over several shards
+  trine backup create --to /mnt/backup --every 15m   back up now, and then every 15 minutes
   trine query promql 'rate(up[5m])' --start -1h   plot an expression over the last hour
   trine query traceql '{ status = error }'    traces with a failed span
   trine tail '{app=\"shop\"}'                   log lines as they arrive
@@ -104,6 +108,8 @@ pub(crate) enum Command {
     Demo(DemoFlags),
     /// Show and manage the state of a cluster.
     Admin(AdminFlags),
+    /// Back a cluster up, verify the backups, and restore one.
+    Backup(BackupFlags),
     /// Query a cluster from the terminal.
     Query(Box<QueryFlags>),
     /// Show log lines as they arrive.

@@ -45,6 +45,7 @@ fn main() -> std::process::ExitCode {
         Command::Dev(flags) => command::dev::run(flags),
         Command::Demo(flags) => command::demo::run(&flags),
         Command::Admin(flags) => command::admin::run(flags),
+        Command::Backup(flags) => command::admin::backup::run(flags),
         Command::Query(flags) => command::query::run(&flags),
         Command::Tail(flags) => command::tail::run(&flags),
         Command::Targets(flags) => command::targets::run(&flags),

@@ -8,8 +8,8 @@ use axum::{Json, Router};
 
 use super::known::Known;
 use super::{
-    access, blocks, cardinality, demotion, ledger, node_state, openapi, operations, rules, scrub, settings, spread,
-    upgrade,
+    access, backups, blocks, cardinality, demotion, ledger, node_state, openapi, operations, recovery, rules, scrub,
+    settings, spread, upgrade,
 };
 use crate::admin_model::{AdminCluster, AdminHealing, AdminNode, AdminShard, FlushReport, RemovedNode};
 use crate::backend::NotRemoved;
@@ -37,6 +37,8 @@ pub(crate) fn routes() -> Router<Api> {
         .merge(upgrade::routes())
         .merge(node_state::routes())
         .merge(operations::routes())
+        .merge(backups::routes())
+        .merge(recovery::routes())
         .merge(rules::routes())
 }
 

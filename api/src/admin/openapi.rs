@@ -3,28 +3,29 @@ use axum::Json;
 use utoipa::OpenApi;
 
 use super::{
-    access, blocks, cardinality, cluster, demotion, ledger, node_state, operations, rules, scrub, settings, spread,
-    upgrade,
+    access, backups, blocks, cardinality, cluster, demotion, ledger, node_state, operations, recovery, rules, scrub,
+    settings, spread, upgrade,
 };
 use crate::admin_model::{
-    AdminAccess, AdminBackfill, AdminBlock, AdminBlockWindow, AdminBlocks, AdminBooks, AdminBooksRow, AdminCardinality,
-    AdminChangeState, AdminCluster, AdminCompaction, AdminDemotion, AdminDemotions, AdminHealing, AdminHealingRecord,
-    AdminImbalance, AdminIntake, AdminIntakeRow, AdminLabelCardinality, AdminLedger, AdminLedgerRow, AdminLimit,
-    AdminLimits, AdminMetricCardinality, AdminMove, AdminMoveState, AdminNode, AdminOffender, AdminOperation,
-    AdminOperationState, AdminOperations, AdminPairCardinality, AdminRefused, AdminRejected, AdminReplacement,
-    AdminReplica, AdminRoom, AdminScrub, AdminScrubFinding, AdminScrubNode, AdminSettings, AdminSettingsChange,
-    AdminShard, AdminShardBlocks, AdminShare, AdminSpread, AdminSpreads, AdminTenantCardinality, AdminToken,
-    AdminTokenValue, AdminUpgrade, AdminUpgradeNode, AdminVerification, AdminVerificationNode, AdminVerifiedRow,
-    DemotionOutcome, DemotionRequest, FlushReport, MayStop, NodeMaintenance, NodeRequest, NodeState, OperationKind,
-    OperationRequest, RemovedNode, RestoreRequest, RotateRequest, SettingsRequest, SpreadRequest, TokenRequest,
-    TokenSecret,
+    AdminAccess, AdminBackfill, AdminBackup, AdminBackupSchedule, AdminBackups, AdminBlock, AdminBlockWindow,
+    AdminBlocks, AdminBooks, AdminBooksRow, AdminCardinality, AdminChangeState, AdminCluster, AdminCompaction,
+    AdminDemotion, AdminDemotions, AdminHealing, AdminHealingRecord, AdminImbalance, AdminIntake, AdminIntakeRow,
+    AdminKeptReplica, AdminLabelCardinality, AdminLedger, AdminLedgerRow, AdminLimit, AdminLimits, AdminLostShard,
+    AdminMetricCardinality, AdminMove, AdminMoveState, AdminNode, AdminOffender, AdminOperation, AdminOperationState,
+    AdminOperations, AdminPairCardinality, AdminRecovery, AdminRefused, AdminRejected, AdminReplacement, AdminReplica,
+    AdminRestore, AdminRoom, AdminScrub, AdminScrubFinding, AdminScrubNode, AdminSettings, AdminSettingsChange,
+    AdminShard, AdminShardBlocks, AdminShare, AdminSpread, AdminSpreads, AdminSurvivor, AdminTenantCardinality,
+    AdminToken, AdminTokenValue, AdminUpgrade, AdminUpgradeNode, AdminVerification, AdminVerificationNode,
+    AdminVerifiedRow, DemotionOutcome, DemotionRequest, FlushReport, MayStop, NodeMaintenance, NodeRequest, NodeState,
+    OperationKind, OperationRequest, RecoveryRequest, RemovedNode, RestoreRequest, RotateRequest, SettingsRequest,
+    SpreadRequest, TokenRequest, TokenSecret,
 };
 
 #[derive(OpenApi)]
 #[openapi(
     info(
         title = "Trine admin API",
-        description = "State and administration of a Trine cluster: nodes, shards and blocks, flushes, scrubs and repairs, settings, operations that move replicas, spread log streams, cardinality, demoted labels, and the account of every fact. A node that does not know its cluster yet answers 503 with Retry-After."
+        description = "State and administration of a Trine cluster: nodes, shards and blocks, flushes, scrubs and repairs, settings, operations that move replicas and split shards, backups, the recovery of shards, spread log streams, cardinality, demoted labels, and the account of every fact. A node that does not know its cluster yet answers 503 with Retry-After."
     ),
     paths(
         access::tokens,
@@ -32,6 +33,10 @@ use crate::admin_model::{
         access::rotate,
         access::revoke,
         access::access,
+        backups::backups,
+        backups::stop,
+        backups::restore,
+        backups::confirm,
         cluster::cluster,
         cluster::nodes,
         cluster::shards,
@@ -47,6 +52,8 @@ use crate::admin_model::{
         operations::pause,
         operations::resume,
         operations::cancel,
+        recovery::plan,
+        recovery::recover,
         rules::backtest,
         scrub::progress,
         scrub::start,
@@ -77,6 +84,15 @@ use crate::admin_model::{
         TokenRequest,
         TokenSecret,
         AdminBackfill,
+        AdminBackup,
+        AdminBackupSchedule,
+        AdminBackups,
+        AdminRestore,
+        AdminRecovery,
+        AdminLostShard,
+        AdminSurvivor,
+        AdminKeptReplica,
+        RecoveryRequest,
         AdminBlock,
         AdminBlockWindow,
         AdminBlocks,

@@ -1,4 +1,4 @@
-//! `/admin/v1/operations`: moves of replicas, with a dry run, their progress and their history.
+//! `/admin/v1/operations`: long-running work, with a dry run, its progress and its history.
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
@@ -51,9 +51,9 @@ pub(super) async fn operation(Known(api): Known, Path(id): Path<String>) -> Resp
     request_body = OperationRequest,
     responses(
         (status = 200, body = AdminOperation),
-        (status = 400, description = "the request is not valid"),
+        (status = 400, description = "the request is not valid, the directory holds no backup, or no backup has the time"),
         (status = 404, description = "no node or shard has this name"),
-        (status = 409, description = "a shard would lack a node, a zone or room, replicas have moved since the dry run, another operation is in the way, or an upgrade must be finalised first"),
+        (status = 409, description = "a shard would lack a node, a zone or room, replicas have moved since the dry run, another operation is in the way, a node does not share the backup directory, the cluster to restore has data, or an upgrade must be finalised first"),
         (status = 503, description = "the metadata group has no leader")
     )
 )]

@@ -31,7 +31,8 @@ impl From<NotChanged> for ApiError {
     }
 }
 
-fn respond<T: serde::Serialize>(result: Result<T, ApiError>) -> Response {
+/// Answers with a document, or with the error in the words of the admin API.
+pub(super) fn respond<T: serde::Serialize>(result: Result<T, ApiError>) -> Response {
     match result {
         Ok(document) => Json(document).into_response(),
         Err(error) => error.respond(Family::Admin),

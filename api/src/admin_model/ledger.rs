@@ -109,6 +109,12 @@ pub struct AdminBooksRow {
     pub folded: u64,
     pub expired: u64,
     pub deleted: u64,
+    /// Facts that have left the replica's blocks because a split gave their slots to another shard.
+    #[serde(default)]
+    pub moved: u64,
+    /// Facts that the shard got from another shard by a split. Both shards count them as applied.
+    #[serde(default)]
+    pub inherited: u64,
 }
 
 /// Recount of all facts on all nodes.

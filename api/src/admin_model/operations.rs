@@ -19,6 +19,14 @@ pub enum OperationKind {
     Repair,
     /// Evaluates the recording rules of a file over a past time, and stores the results that are missing.
     Backfill,
+    /// Copies one consistent cut of all shards into a directory that all nodes share.
+    Backup,
+    /// Reads backups back and checks every byte.
+    Verify,
+    /// Fills an empty cluster from a backup.
+    Restore,
+    /// Divides the slots of a shard among it and new shards.
+    Split,
 }
 
 /// Request for an operation, or for its plan.
@@ -38,15 +46,30 @@ pub struct OperationRequest {
     /// Name of the node that replaces another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
-    /// Shard of the replica to move.
+    /// Shard to split, or of the replica to move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard: Option<u32>,
-    /// Node that gives the replica away.
+    /// Node that gives the replica away. For `verify` and `restore`: the backup directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// Node that gets the replica.
+    /// Node that gets the replica. For `backup`: the directory [default: that of the last backup].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
+    /// Interval between scheduled backups, such as `15m` [default: the schedule stays as it is].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub every: Option<String>,
+    /// Age at which backups expire, such as `30d`, or `forever` [default: `7d` for a new schedule].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep: Option<String>,
+    /// Id or time of the backup to verify [default: all].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
+    /// Time to restore, in RFC 3339 with or without seconds [default: that of the newest backup].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<String>,
+    /// Number of shards that a split makes of one [default: 2].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub into: Option<u32>,
     /// Greatest rate at which a node copies, in bytes per second [default: the setting `balance.rate`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_s: Option<u64>,
@@ -84,6 +107,8 @@ pub enum AdminOperationState {
     Paused,
     Done,
     Cancelled,
+    /// The operation has ended without its result. `problems` has the reasons.
+    Failed,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -137,7 +162,7 @@ pub struct AdminOperation {
     pub ended_unix_ms: Option<u64>,
     /// Generation of the layout. It rises with every change of a shard's replicas.
     pub generation: u64,
-    /// Bytes of all moves.
+    /// Bytes of all moves, or of the files to copy or check.
     pub bytes: u64,
     pub bytes_done: u64,
     /// Fewest bytes that have to be copied to come to the new layout.
@@ -146,7 +171,7 @@ pub struct AdminOperation {
     pub bytes_per_s: u64,
     /// Estimate of the remaining time, in seconds; null if nothing is being copied.
     pub eta_s: Option<u64>,
-    /// Replicas that cannot move, with the reason and what helps.
+    /// Replicas that cannot move, and the reasons of a failure.
     pub problems: Vec<String>,
     /// Moves, the latest ones last. An ended operation lists its last 64 moves.
     pub moves: Vec<AdminMove>,
@@ -155,6 +180,27 @@ pub struct AdminOperation {
     /// Only for a backfill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backfill: Option<AdminBackfill>,
+    /// Directory of a backup, verification or restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub directory: Option<String>,
+    /// Id of the backup that is made, verified or restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
+    /// Bytes that a backup has added to its directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied_bytes: Option<u64>,
+    /// Time that is restored, in Unix ms.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_ms: Option<u64>,
+    /// Number of shards that are restored, or that a split makes of one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shards: Option<u64>,
+    /// Shard that is split.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u32>,
+    /// Numbers of the shards that a split makes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_shards: Option<Vec<u32>>,
 }
 
 /// Recording rules that are evaluated over a past time.

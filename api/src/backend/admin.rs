@@ -5,10 +5,10 @@ use trine_store::model::{Demotion, LabelOfMetric, Labels};
 
 use super::WriteError;
 use crate::admin_model::{
-    AdminAccess, AdminBlocks, AdminCluster, AdminHealing, AdminLedger, AdminLimits, AdminNode, AdminOperation,
-    AdminOperations, AdminScrub, AdminSettings, AdminSettingsChange, AdminShard, AdminSpreads, AdminToken,
-    AdminUpgrade, AdminVerification, FlushReport, OperationRequest, RemovedNode, RotateRequest, SettingsRequest,
-    TokenRequest, TokenSecret,
+    AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminHealing, AdminLedger, AdminLimits,
+    AdminNode, AdminOperation, AdminOperations, AdminRecovery, AdminRestore, AdminScrub, AdminSettings,
+    AdminSettingsChange, AdminShard, AdminSpreads, AdminToken, AdminUpgrade, AdminVerification, FlushReport,
+    OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
 };
 
 /// Shows and changes the cluster. An `Err` with a text says why nothing was done.
@@ -93,6 +93,36 @@ pub trait Admin: Send + Sync + 'static {
 
     async fn change_operation(&self, id: &str, change: OperationChange) -> Result<AdminOperation, NotChanged>;
 
+    /// Returns the catalogue of a backup directory, or of the one that has got the cluster's last backup.
+    async fn backups(&self, _from: Option<&str>) -> Result<AdminBackups, NotChanged> {
+        Err(no_disks())
+    }
+
+    /// Ends the schedule of backups and the archive of logs. Returns the schedule, if there was one.
+    async fn stop_backups(&self) -> Result<Option<AdminBackupSchedule>, NotChanged> {
+        Err(no_disks())
+    }
+
+    /// Returns whether the cluster was restored, and whether an operator has confirmed that.
+    fn restored(&self) -> AdminRestore {
+        AdminRestore::default()
+    }
+
+    /// Lets a restored cluster send alerts and accept the restored tokens.
+    async fn confirm_restore(&self) -> Result<AdminRestore, NotChanged> {
+        Err(no_disks())
+    }
+
+    /// Returns the survivors of one shard that has no majority, or of all such shards.
+    async fn plan_recovery(&self, _shard: Option<u32>) -> Result<AdminRecovery, NotChanged> {
+        Err(no_disks())
+    }
+
+    /// Lets shards continue from their best survivors. Returns the plan once they have leaders.
+    async fn recover_shards(&self, _request: RecoveryRequest) -> Result<AdminRecovery, NotChanged> {
+        Err(no_disks())
+    }
+
     /// Says whether a node can stop without costing a shard its majority.
     async fn may_stop(&self, name: &str) -> Result<(), NotAllowed>;
 
@@ -133,6 +163,11 @@ pub trait Admin: Send + Sync + 'static {
 
     /// Returns the metadata as a checksummed file, which `trine admin recover-metadata` reads.
     async fn export_metadata(&self) -> Result<Vec<u8>, String>;
+}
+
+/// Answer of a cluster in memory to requests for backups and recoveries.
+fn no_disks() -> NotChanged {
+    NotChanged::Conflict("this cluster keeps no data on disks".to_owned())
 }
 
 /// Reason for not finalising an upgrade.

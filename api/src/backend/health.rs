@@ -28,6 +28,8 @@ pub struct Troubles {
     pub damaged: Vec<u32>,
     /// Other machines reach the node-to-node port, and nobody has to prove that it is a node.
     pub is_open: bool,
+    /// The cluster was restored from a backup, and no operator has confirmed that yet.
+    pub is_restore_unconfirmed: bool,
     /// Names of tokens that expire within two weeks.
     pub expiring: Vec<String>,
     /// Names of nodes whose files of Prometheus' configuration have differed from this node's for a while.
@@ -46,4 +48,8 @@ impl Troubles {
     /// What to do about a node that believes everybody.
     pub const OPEN_PORT: &str = "Everybody who reaches the node-to-node port (listen.rpc) can read and change all data. \
         Give all nodes the same cluster.key.";
+
+    /// Advice for a cluster whose restore waits for its confirmation.
+    pub const UNCONFIRMED_RESTORE: &str = "This cluster was restored from a backup. It sends no alerts and accepts no \
+        restored token until you run `trine backup confirm`.";
 }

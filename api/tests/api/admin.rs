@@ -74,7 +74,7 @@ async fn operations_are_planned_started_and_changed() {
         (r#"{"kind":"rebalance","dry_run":true}"#, 200, r#""kind":"rebalance""#),
         (r#"{"kind":"drain","nodes":["n2"]}"#, 200, r#""nodes":["n2"]"#),
         (r#"{"kind":"drain","nodes":["n1"]}"#, 409, "shard 0 lacks another node to go to"),
-        (r#"{"kind":"split"}"#, 400, "unknown variant `split`, expected one of `rebalance`"),
+        (r#"{"kind":"merge"}"#, 400, "unknown variant `merge`, expected one of `rebalance`"),
         (r#"{"kind":"drain","node":"n2"}"#, 400, "unknown field `node`"),
         ("", 400, r#"Send a document like {\"kind\""#),
     ] {
@@ -89,6 +89,29 @@ async fn operations_are_planned_started_and_changed() {
     assert_eq!(client.get("/admin/v1/operations/op-1").await.json()["id"], "op-1");
     assert_eq!(client.get("/admin/v1/operations/op-9").await.status, 404);
     assert_eq!(client.post("/admin/v1/operations/op-9/cancel", &[], "").await.status, 404);
+}
+
+/// A misspelt filter must not widen a request to another directory or to all shards.
+#[tokio::test]
+async fn requests_for_backups_and_recoveries_are_read_strictly() {
+    let client = Client::new();
+    for (method, path, body, status, part) in [
+        ("GET", "backups?from=/mnt/a%20b", "", 200, r#""directory":"/mnt/a b""#),
+        ("GET", "backups?form=/mnt/b", "", 400, "unknown field `form`"),
+        ("DELETE", "backups/schedule", "", 200, r#""every_ms":900000"#),
+        ("GET", "restore", "", 200, r#""restored":false"#),
+        ("POST", "restore/confirm", "", 409, "was not restored"),
+        ("GET", "recovery?shard=7", "", 200, r#""shard":7"#),
+        ("GET", "recovery?shard=x", "", 400, r#"{"error":"#),
+        ("POST", "recovery", r#"{"shards":[7],"confirm_cluster":"c"}"#, 200, r#""shard":7"#),
+        ("POST", "recovery", r#"{"shard":7,"confirm_cluster":"c"}"#, 400, "unknown field `shard`"),
+        ("POST", "recovery", r#"{"shards":[7]}"#, 400, "missing field `confirm_cluster`"),
+    ] {
+        let request = http::Request::builder().method(method).uri(format!("/admin/v1/{path}"));
+        let answer = client.send(request.body(body.into()).unwrap()).await;
+        assert_eq!(answer.status, status, "{method} {path} {body}");
+        assert!(answer.text().contains(part), "{}", answer.text());
+    }
 }
 
 /// The settings of the cluster count, and not those of the node that receives the facts.

@@ -1,12 +1,15 @@
 //! Administration of a running cluster: its views in the words of the admin API.
 pub(super) mod access;
+mod backups;
 mod blocks;
 mod healing;
 mod ledger;
 mod line_deletes;
 mod operations;
+mod recovery;
 mod settings;
 mod spread;
+mod tasks;
 
 use std::time::Duration;
 
@@ -18,10 +21,11 @@ use trine_actors::level::{Level, number_of};
 use trine_actors::meta::{self, META_SHARD, NodeOptions};
 use trine_actors::rpc::proto::{ReplicaStatus, ScrubFinding};
 use trine_api::admin_model::{
-    AdminAccess, AdminBlocks, AdminCluster, AdminHealing, AdminLedger, AdminLimits, AdminNode, AdminOperation,
-    AdminOperations, AdminReplica, AdminScrub, AdminScrubFinding, AdminScrubNode, AdminSettings, AdminSettingsChange,
-    AdminShard, AdminSpreads, AdminToken, AdminUpgrade, AdminUpgradeNode, AdminVerification, FlushReport,
-    OperationRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
+    AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminHealing, AdminLedger, AdminLimits,
+    AdminNode, AdminOperation, AdminOperations, AdminRecovery, AdminReplica, AdminRestore, AdminScrub,
+    AdminScrubFinding, AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard, AdminSpreads, AdminToken,
+    AdminUpgrade, AdminUpgradeNode, AdminVerification, FlushReport, OperationRequest, RecoveryRequest, RemovedNode,
+    RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
 };
 use trine_api::backend::{
     Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, Troubles, WriteError,
@@ -71,6 +75,8 @@ impl Admin for ClusterBackend {
     async fn cluster(&self) -> AdminCluster {
         let (meta, nodes) = (self.cluster.meta(), self.cluster.nodes().await);
         let leader_of = |shard: u32| replicas_of(&nodes, shard).into_iter().find(|(_, r)| r.leads);
+        let warnings =
+            [(self.cluster.is_open(), Troubles::OPEN_PORT), (meta.is_unconfirmed(), Troubles::UNCONFIRMED_RESTORE)];
         AdminCluster {
             id: meta.cluster.clone(),
             node: self.cluster.config().node_name.clone(),
@@ -81,7 +87,7 @@ impl Admin for ClusterBackend {
             replicas: self.cluster.replication_factor() as u32,
             metadata_leader: leader_of(META_SHARD).map(|(name, _)| name.to_owned()),
             shards_without_leader: meta.shards.keys().copied().filter(|s| leader_of(*s).is_none()).collect(),
-            warnings: self.cluster.is_open().then(|| Troubles::OPEN_PORT.to_owned()).into_iter().collect(),
+            warnings: warnings.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect(),
         }
     }
 
@@ -108,6 +114,30 @@ impl Admin for ClusterBackend {
 
     async fn change_operation(&self, id: &str, change: OperationChange) -> Result<AdminOperation, NotChanged> {
         operations::change(&self.cluster, id, change).await
+    }
+
+    async fn backups(&self, from: Option<&str>) -> Result<AdminBackups, NotChanged> {
+        backups::list(&self.cluster, from).await
+    }
+
+    async fn stop_backups(&self) -> Result<Option<AdminBackupSchedule>, NotChanged> {
+        backups::stop(&self.cluster).await
+    }
+
+    fn restored(&self) -> AdminRestore {
+        backups::restored(&self.cluster)
+    }
+
+    async fn confirm_restore(&self) -> Result<AdminRestore, NotChanged> {
+        backups::confirm(&self.cluster).await
+    }
+
+    async fn plan_recovery(&self, shard: Option<u32>) -> Result<AdminRecovery, NotChanged> {
+        recovery::plan(&self.cluster, shard).await
+    }
+
+    async fn recover_shards(&self, request: RecoveryRequest) -> Result<AdminRecovery, NotChanged> {
+        recovery::recover(&self.cluster, request).await
     }
 
     async fn may_stop(&self, name: &str) -> Result<(), NotAllowed> {

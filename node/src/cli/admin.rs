@@ -1,5 +1,6 @@
 //! Commands of `trine admin`.
 mod operations;
+mod shards;
 mod streams;
 
 use std::path::PathBuf;
@@ -8,6 +9,8 @@ use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
 use self::operations::{DRAIN_EXAMPLES, REBALANCE_EXAMPLES};
 pub(crate) use self::operations::{DrainFlags, NewOperationFlags, RebalanceFlags};
+use self::shards::{RECOVER_EXAMPLES, SPLIT_EXAMPLES};
+pub(crate) use self::shards::{RecoverShardFlags, Shards, SplitFlags};
 use self::streams::{DEMOTION_EXAMPLES, SPREAD_EXAMPLES};
 pub(crate) use self::streams::{DemotionCommand, SpreadCommand};
 use super::SignIn;
@@ -175,7 +178,10 @@ pub(crate) enum AdminCommand {
     /// Move all replicas away from nodes. Stop the nodes afterwards.
     #[command(after_help = DRAIN_EXAMPLES)]
     Drain(DrainFlags),
-    /// List operations that move replicas, or show one of them.
+    /// Divide a shard into several. No data is copied, and shards cannot be merged again.
+    #[command(after_help = SPLIT_EXAMPLES)]
+    Split(SplitFlags),
+    /// List operations such as moves of replicas, splits and backups, or show one of them.
     Operations {
         /// Id of an operation, such as op-7.
         id: Option<String>,
@@ -228,6 +234,9 @@ pub(crate) enum AdminCommand {
     },
     /// Restore the metadata group from one node's copy, after a majority of its voters is lost for good. Works offline.
     RecoverMetadata(RecoverMetadataFlags),
+    /// Open a shard again after a majority of its replicas is lost for good. Its newest writes may be missing.
+    #[command(after_help = RECOVER_EXAMPLES)]
+    RecoverShard(RecoverShardFlags),
 }
 
 const UPGRADE_EXAMPLES: &str = "Examples:

@@ -1,5 +1,6 @@
 //! `trine admin`: the admin REST API in a terminal, and what is done to a node that does not run.
 mod audit;
+pub(crate) mod backup;
 mod bars;
 mod blocks;
 mod cardinality;
@@ -12,8 +13,11 @@ mod limits;
 mod metadata;
 mod node_state;
 mod operations;
+mod outcome;
+mod recovery;
 mod scrub;
 mod settings;
+mod split;
 mod spread;
 mod tenants;
 mod token;
@@ -30,20 +34,19 @@ use trine_api::admin_model::{AdminCluster, AdminNode, AdminOperations, AdminShar
 
 pub(super) use operations::backfill_details;
 
+use super::columns::printable;
 use super::out;
 use super::url::server_url;
-use crate::cli::{AdminCommand, AdminFlags};
+use crate::cli::{AdminCommand, AdminFlags, SignIn};
 use crate::error::{Error, chain, io};
 use crate::stop::Stop;
 
 pub(crate) fn run(flags: AdminFlags) -> Result<(), Error> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
-    let url = server_url(&flags.url).map_err(Error::Admin)?.as_str().trim_end_matches('/').to_owned();
     // The status of a node that is not ready is an answer, too.
     let patience = if matches!(flags.command, AdminCommand::Status { .. }) { Duration::ZERO } else { READY_PATIENCE };
-    let http = flags.sign_in.client(reqwest::Client::builder()).map_err(Error::Admin)?;
-    let client = Client { http, url, patience };
+    let client = Client::new(&flags.url, &flags.sign_in, patience)?;
     runtime.block_on(async {
         match flags.command {
             AdminCommand::Status { watch, json } => status(&client, watch, json).await,
@@ -73,6 +76,7 @@ pub(crate) fn run(flags: AdminFlags) -> Result<(), Error> {
             }
             AdminCommand::Rebalance(flags) => operations::rebalance(&client, flags).await,
             AdminCommand::Drain(flags) => operations::drain(&client, flags).await,
+            AdminCommand::Split(flags) => split::run(&client, &flags).await,
             AdminCommand::Operations { id, json } => operations::list(&client, id.as_deref(), json).await,
             AdminCommand::ConfigureNode { name, zone, weight } => {
                 node_state::configure(&client, &name, zone, weight).await
@@ -84,6 +88,7 @@ pub(crate) fn run(flags: AdminFlags) -> Result<(), Error> {
             }
             AdminCommand::ExportMetadata { out } => metadata::export(&client, &out).await,
             AdminCommand::RecoverMetadata(flags) => metadata::recover(&flags).await,
+            AdminCommand::RecoverShard(flags) => recovery::run(&client, flags).await,
         }
     })
 }
@@ -107,6 +112,12 @@ const READY_PATIENCE: Duration = Duration::from_secs(30);
 const READY_POLL: Duration = Duration::from_millis(500);
 
 impl Client {
+    fn new(url: &str, sign_in: &SignIn, patience: Duration) -> Result<Self, Error> {
+        let url = server_url(url).map_err(Error::Admin)?.as_str().trim_end_matches('/').to_owned();
+        let http = sign_in.client(reqwest::Client::builder()).map_err(Error::Admin)?;
+        Ok(Self { http, url, patience })
+    }
+
     async fn call<T: serde::de::DeserializeOwned>(&self, request: reqwest::RequestBuilder) -> Result<T, Error> {
         let body = self.send(request).await?;
         serde_json::from_slice(&body).map_err(|e| Error::Admin(format!("{} gave an unexpected answer: {e}", self.url)))
@@ -141,7 +152,10 @@ impl Client {
     /// Failure of a request, in the node's words.
     fn refusal(&self, status: StatusCode, body: &[u8]) -> Error {
         Error::Admin(match serde_json::from_slice(body) {
-            Ok(AdminRefusal { error }) => format!("{}: {error}", self.url),
+            // The text may quote a path or a name. Its own line breaks stay.
+            Ok(AdminRefusal { error }) => {
+                format!("{}: {}", self.url, error.lines().map(printable).collect::<Vec<_>>().join("\n"))
+            }
             Err(_) => format!("{} answered {status}: {}", self.url, String::from_utf8_lossy(body)),
         })
     }
@@ -231,7 +245,7 @@ fn table(cluster: &AdminCluster, nodes: &[AdminNode], shards: &[AdminShard]) -> 
     ));
     line(format_args!("metadata leader {}  {health}", cluster.metadata_leader.as_deref().unwrap_or("NONE")));
     for warning in &cluster.warnings {
-        line(format_args!("WARNING: {warning}"));
+        line(format_args!("WARNING: {}", printable(warning)));
     }
     line(format_args!(""));
     line(format_args!(

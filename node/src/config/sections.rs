@@ -230,11 +230,20 @@ pub(crate) struct StorageConfig {
     /// at most 2 GiB or a quarter of the disk.
     #[serde(deserialize_with = "size::deserialize")]
     pub(crate) disk_reserve_bytes: u64,
+    /// Age at which this node removes a snapshot of `POST /api/v1/admin/tsdb/snapshot`, in seconds. 0 keeps snapshots for
+    /// ever.
+    pub(crate) snapshots_keep_s: u64,
 }
 
 impl Default for StorageConfig {
     fn default() -> Self {
-        Self { retention_s: 30 * 24 * 3600, head_age_s: 2 * 3600, wal_bytes: 2 << 30, disk_reserve_bytes: 0 }
+        Self {
+            retention_s: 30 * 24 * 3600,
+            head_age_s: 2 * 3600,
+            wal_bytes: 2 << 30,
+            disk_reserve_bytes: 0,
+            snapshots_keep_s: 7 * 24 * 3600,
+        }
     }
 }
 

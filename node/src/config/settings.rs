@@ -66,6 +66,8 @@ impl Config {
             head_age_ms_max: self.storage.head_age_s * 1000,
             wal_bytes_soft: self.storage.wal_bytes,
             disk_reserve_bytes: self.storage.disk_reserve_bytes,
+            snapshots_keep_ms: self.storage.snapshots_keep_s.saturating_mul(1000),
+            own_tenant: trine_api::tenant::TENANT_OWN.into(),
             scrub_interval_ms: self.scrub.interval_s.saturating_mul(1000),
             scrub_bytes_per_second: self.scrub.bytes_per_second,
             pool_threads: cores,

@@ -1,5 +1,6 @@
 //! Metrics of the cluster layer, as one node sees it. [`METRICS`] defines them once, for `/metrics` and for
 //! `docs/metrics.md`.
+mod backups;
 #[cfg(test)]
 mod document;
 mod generator;
@@ -23,8 +24,9 @@ use trine_store::wal::WalStats;
 /// Kinds of things that can be damaged.
 const KINDS: Label = ("kind", "replica, block, wal, metadata");
 
-/// An operation that moves replicas.
-const OPERATION: &[Label] = &[("id", ""), ("kind", "rebalance, repair, drain, replace, move")];
+/// An open operation.
+const OPERATION: &[Label] =
+    &[("id", ""), ("kind", "rebalance, repair, drain, replace, move, backfill, backup, verify, restore, split")];
 
 /// Metrics that this crate defines.
 const METRICS: &[Metric<Snapshot>] = &[
@@ -409,6 +411,7 @@ impl MetricsSource for NodeMetrics {
             .iter()
             .chain(scraping::METRICS)
             .chain(generator::METRICS)
+            .chain(backups::METRICS)
             .map(|metric| metric.family(&self.cluster));
         METRICS.iter().map(|metric| metric.family(&snapshot)).chain(others).collect()
     }

@@ -1,4 +1,6 @@
 //! From the first release to today's: each node can go back until the upgrade is finalised.
+use serde_json::json;
+
 use crate::http::Reply;
 use crate::kept::{Kept, Nodes};
 use crate::until::until;
@@ -7,6 +9,27 @@ use crate::{PATIENCE, today};
 async fn finalize(nodes: &Nodes, node: usize) -> Reply {
     let http = nodes.http().nth(node - 1).unwrap();
     http.post("/admin/v1/upgrade/finalize", &[], Vec::new()).await
+}
+
+async fn backups_recoveries_and_splits_are_refused(nodes: &Nodes) {
+    let http = nodes.http().next().unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = http.json("/admin/v1/cluster", &[]).await["id"].take();
+    let mut requests = vec![("restore/confirm", json!({})), ("recovery", json!({"confirm_cluster": cluster}))];
+    for dry_run in [false, true] {
+        requests.extend([
+            ("operations", json!({"kind": "backup", "to": dir.path(), "dry_run": dry_run})),
+            ("operations", json!({"kind": "verify", "from": dir.path(), "dry_run": dry_run})),
+            ("operations", json!({"kind": "restore", "from": dir.path(), "dry_run": dry_run})),
+            ("operations", json!({"kind": "split", "shard": 1, "dry_run": dry_run})),
+        ]);
+    }
+    for (path, body) in requests {
+        let refused = http.post(&format!("/admin/v1/{path}"), &[], body.to_string().into()).await;
+        assert!(refused.status == 409 && refused.text().contains("upgrade first"), "{path} {body}: {}", refused.text());
+    }
+    assert_eq!(http.get("/admin/v1/recovery", &[]).await.status, 409);
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "a refused backup has written");
 }
 
 #[tokio::test]
@@ -38,6 +61,7 @@ async fn an_upgrade_can_be_taken_back_until_it_is_finalised() {
         Ok(())
     })
     .await;
+    backups_recoveries_and_splits_are_refused(&nodes).await;
     nodes.replace(1, &old).await;
     kept.check(&nodes);
     for node in [3, 1] {

@@ -3,10 +3,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use trine_api::admin_model::{
-    AdminAccess, AdminBlocks, AdminCluster, AdminHealing, AdminLedger, AdminLedgerRow, AdminLimits, AdminNode,
-    AdminOperation, AdminOperationState, AdminOperations, AdminScrub, AdminScrubNode, AdminSettings,
-    AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads, AdminToken, AdminUpgrade, AdminVerification,
-    FlushReport, OperationRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
+    AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminHealing, AdminLedger,
+    AdminLedgerRow, AdminLimits, AdminLostShard, AdminNode, AdminOperation, AdminOperationState, AdminOperations,
+    AdminRecovery, AdminRestore, AdminScrub, AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard,
+    AdminSpread, AdminSpreads, AdminToken, AdminUpgrade, AdminVerification, FlushReport, OperationRequest,
+    RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
 };
 use trine_api::backend::{
     Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, WriteError,
@@ -165,6 +166,32 @@ impl Admin for Cluster {
             OperationChange::Cancel => AdminOperationState::Cancelled,
         };
         Ok(AdminOperation { state, ..self.operation(id).await? })
+    }
+
+    async fn backups(&self, from: Option<&str>) -> Result<AdminBackups, NotChanged> {
+        let directory = from.ok_or_else(|| NotChanged::Invalid("name a directory".to_owned()))?.to_owned();
+        Ok(AdminBackups { directory, ..AdminBackups::default() })
+    }
+
+    async fn stop_backups(&self) -> Result<Option<AdminBackupSchedule>, NotChanged> {
+        Ok(Some(AdminBackupSchedule { every_ms: 900_000, ..AdminBackupSchedule::default() }))
+    }
+
+    fn restored(&self) -> AdminRestore {
+        AdminRestore::default()
+    }
+
+    async fn confirm_restore(&self) -> Result<AdminRestore, NotChanged> {
+        Err(NotChanged::Conflict("the cluster was not restored".to_owned()))
+    }
+
+    async fn plan_recovery(&self, shard: Option<u32>) -> Result<AdminRecovery, NotChanged> {
+        let shards = shard.map(|shard| AdminLostShard { shard, ..AdminLostShard::default() }).into_iter().collect();
+        Ok(AdminRecovery { shards, ..AdminRecovery::default() })
+    }
+
+    async fn recover_shards(&self, request: RecoveryRequest) -> Result<AdminRecovery, NotChanged> {
+        self.plan_recovery(request.shards.first().copied()).await
     }
 
     async fn may_stop(&self, name: &str) -> Result<(), NotAllowed> {

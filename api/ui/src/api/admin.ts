@@ -75,7 +75,7 @@ export interface Operation {
   id: string | null;
   kind: string;
   nodes: string[];
-  state: 'planned' | 'running' | 'paused' | 'done' | 'cancelled';
+  state: 'planned' | 'running' | 'paused' | 'done' | 'cancelled' | 'failed';
   automatic: boolean;
   began_unix_ms: number;
   generation: number;

@@ -34,7 +34,7 @@ fn signal(number: u32) -> String {
 
 fn facts(tenant: String, signal: &str, sums: FactSums) -> AdminLedgerRow {
     let FactSums { intake, books, in_heads, recounted } = sums;
-    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted } = books;
+    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted, .. } = books;
     AdminLedgerRow {
         tenant,
         signal: signal.to_owned(),
@@ -93,9 +93,22 @@ fn books(node: String, replica: ReplicaBooks) -> AdminBooks {
 }
 
 fn books_row(row: BooksRow) -> AdminBooksRow {
-    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted } = (&row).into();
+    let Books { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited } =
+        (&row).into();
     let (tenant, signal) = (row.tenant, signal(row.signal));
-    AdminBooksRow { tenant, signal, applied, deduplicated, conflicting, sealed, folded, expired, deleted }
+    AdminBooksRow {
+        tenant,
+        signal,
+        applied,
+        deduplicated,
+        conflicting,
+        sealed,
+        folded,
+        expired,
+        deleted,
+        moved,
+        inherited,
+    }
 }
 
 fn verified(tenant: String, signal: &str, row: Recounted) -> AdminVerifiedRow {

@@ -12,6 +12,7 @@ use trine_api::backend::{NotChanged, OperationChange};
 use trine_api::tenant::{TENANT_DEFAULT, check_name};
 use trine_query::rules::group::{Language, ReadOptions, read_file};
 
+use super::{backups, recovery, tasks};
 use crate::error::chain;
 use crate::moment::now_ms;
 
@@ -61,12 +62,25 @@ pub(super) async fn change(cluster: &Cluster, id: &str, change: OperationChange)
 }
 
 fn wish(request: OperationRequest) -> Result<Wish, String> {
-    if request.kind == OperationKind::Backfill {
-        return backfill(request).map(Wish::Backfill);
+    match request.kind {
+        OperationKind::Backup => tasks::backup(request),
+        OperationKind::Verify => tasks::verify(request),
+        OperationKind::Restore => tasks::restore(request),
+        OperationKind::Split => tasks::split(request),
+        OperationKind::Backfill => tasks::check_unused(&request).and_then(|()| backfill(request)).map(Wish::Backfill),
+        OperationKind::Rebalance
+        | OperationKind::Repair
+        | OperationKind::Drain
+        | OperationKind::Replace
+        | OperationKind::Move => tasks::check_unused(&request).and_then(|()| moves(request)),
     }
+}
+
+/// The wish of a kind that moves replicas.
+fn moves(request: OperationRequest) -> Result<Wish, String> {
     let OperationRequest { kind, mut nodes, by, shard, from, to, .. } = request;
     let is_plain = by.is_none() && shard.is_none() && from.is_none() && to.is_none();
-    if kind != OperationKind::Backfill && request.rules.is_some() {
+    if request.rules.is_some() {
         return Err("only backfill takes rules".to_owned());
     }
     let wish = match (kind, by, shard, from, to) {
@@ -83,7 +97,7 @@ fn wish(request: OperationRequest) -> Result<Wish, String> {
             Ok(Wish::Move { shard, from, to })
         }
         (OperationKind::Move, ..) => Err("move takes shard, from and to"),
-        (OperationKind::Backfill, ..) => Err("backfill takes rules and start_unix_ms"),
+        _ => Err("this kind moves no replicas"),
     };
     wish.map_err(str::to_owned)
 }
@@ -123,7 +137,9 @@ pub(super) fn refused(error: OperationError) -> NotChanged {
         | OperationError::HasReplica { .. }
         | OperationError::Level(_) => NotChanged::Conflict(text),
         OperationError::Backfill(BackfillError::Unreadable(_)) => NotChanged::Unavailable(text),
-        OperationError::Backfill(_) => NotChanged::Invalid(text),
+        OperationError::Backup(error) => backups::refused(error),
+        OperationError::Recovery(error) => recovery::refused(error),
+        OperationError::CannotSplit { .. } | OperationError::Backfill(_) => NotChanged::Invalid(text),
         OperationError::Meta(meta::Error::Refused(refusal)) => match refusal {
             Refusal::UnknownOperation { .. } | Refusal::UnknownShard { .. } => NotChanged::Unknown(text),
             Refusal::NameBytes { .. } => NotChanged::Invalid(text),
@@ -158,8 +174,9 @@ fn document(meta: &MetaState, view: OperationView) -> AdminOperation {
         state: AdminMoveState::Planned,
         why: why(meta, next.why, next.from.unwrap_or_default()),
     });
-    let bytes = operation.bytes_begun + planned_bytes;
-    let is_copying = operation.moves.iter().any(|moved| moved.state == MoveState::Copying);
+    let bytes = operation.bytes_begun + planned_bytes + view.task_bytes;
+    let is_copying =
+        operation.moves.iter().any(|moved| moved.state == MoveState::Copying) || operation.work.task().is_some();
     let left = bytes.saturating_sub(view.bytes_done);
     let eta_s = match is_copying {
         true => left.checked_div(view.bytes_per_s),
@@ -182,7 +199,7 @@ fn document(meta: &MetaState, view: OperationView) -> AdminOperation {
         .problems
         .iter()
         .map(|(p, bytes)| format!("{} on {}", reason(p.shard, p.lack, *bytes), meta.name_of(p.node)));
-    let mut problems: Vec<String> = lacks.collect();
+    let mut problems: Vec<String> = lacks.chain(view.task_problems).collect();
     let (mut backfill, mut backfill_eta_s) = (None, None);
     if let Work::Backfill(work) = &operation.work {
         problems.extend(work.problems.clone());
@@ -203,14 +220,15 @@ fn document(meta: &MetaState, view: OperationView) -> AdminOperation {
             samples: work.samples,
         });
     }
-    AdminOperation {
-        kind: match operation.work {
+    let mut document = AdminOperation {
+        kind: match &operation.work {
             Work::Rebalance => OperationKind::Rebalance,
             Work::Repair => OperationKind::Repair,
             Work::Move { .. } => OperationKind::Move,
             Work::Drain { by: None, .. } => OperationKind::Drain,
             Work::Drain { by: Some(_), .. } => OperationKind::Replace,
             Work::Backfill(_) => OperationKind::Backfill,
+            Work::Task(task) => tasks::kind(task),
         },
         nodes: operation.work.drained().map(|node| meta.name_of(node)).collect(),
         state: match operation.state {
@@ -218,6 +236,7 @@ fn document(meta: &MetaState, view: OperationView) -> AdminOperation {
             OperationState::Paused => AdminOperationState::Paused,
             OperationState::Done => AdminOperationState::Done,
             OperationState::Cancelled => AdminOperationState::Cancelled,
+            OperationState::Failed => AdminOperationState::Failed,
         },
         automatic: operation.is_automatic,
         began_unix_ms: operation.began_ms,
@@ -233,7 +252,12 @@ fn document(meta: &MetaState, view: OperationView) -> AdminOperation {
         shares,
         backfill,
         id: Some(operation.id),
+        ..AdminOperation::default()
+    };
+    if let Some(task) = operation.work.task() {
+        tasks::describe(&mut document, task);
     }
+    document
 }
 
 /// The reason of a move in words.

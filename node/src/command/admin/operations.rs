@@ -1,4 +1,4 @@
-//! `trine admin operations`, `rebalance` and `drain`.
+//! `trine admin operations`, `rebalance` and `drain`, and the way in which every command follows an operation.
 use std::fmt::Write;
 use std::time::Duration;
 
@@ -11,12 +11,14 @@ use trine_query::promql::format_duration_ms;
 use super::super::columns::{aligned, listed, printable};
 use super::super::out;
 use super::bars::Bars;
-use super::{Client, bytes, unless_interrupted};
-use crate::cli::{DrainFlags, NewOperationFlags, RebalanceFlags};
+use super::{Client, bytes, outcome, unless_interrupted};
+use crate::cli::{DrainFlags, FollowFlags, NewOperationFlags, RebalanceFlags};
 use crate::error::Error;
 
 /// Longest wait for an answer, for which all nodes are asked.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// Longest wait for an answer, for which nodes read a backup directory.
+const CHECKS_PATIENCE: Duration = Duration::from_secs(120);
 /// Interval between two looks at an operation.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Moves that are listed.
@@ -65,12 +67,35 @@ async fn start(client: &Client, request: OperationRequest, flags: &NewOperationF
     tell(&operation, json)
 }
 
+/// Starts a backup, verification, restore or split, follows it to its end, and prints it. Fails unless it is done.
+pub(super) async fn carry_out(
+    client: &Client,
+    request: &OperationRequest,
+    flags: FollowFlags,
+) -> Result<AdminOperation, Error> {
+    let post = client.http.post(format!("{}/admin/v1/operations", client.url)).timeout(CHECKS_PATIENCE);
+    let mut operation: AdminOperation = client.call(post.json(request)).await?;
+    if let Some(id) = operation.id.clone().filter(|_| !flags.no_wait) {
+        let then = format!("Use `trine admin operations {id}` to look again");
+        operation = unless_interrupted(follow(client, &id), &then).await?;
+    }
+    tell(&operation, flags.json)?;
+    if operation.ended_unix_ms.is_some() {
+        ended_well(&operation)?;
+    }
+    Ok(operation)
+}
+
 /// An error unless the operation is done: the next command of a script may end the nodes that it was to empty.
 fn ended_well(operation: &AdminOperation) -> Result<(), Error> {
     if operation.state == AdminOperationState::Done {
         return Ok(());
     }
     let id = operation.id.as_deref().unwrap_or_default();
+    if operation.state == AdminOperationState::Failed {
+        let reason = operation.problems.first().map(|problem| format!(": {}", printable(problem))).unwrap_or_default();
+        return Err(Error::Admin(format!("{id} ({}) failed{reason}", kind(operation.kind))));
+    }
     Err(Error::Admin(format!("{id} ended before it was done: it is {}", state(operation.state))))
 }
 
@@ -81,8 +106,10 @@ async fn follow(client: &Client, id: &str) -> Result<AdminOperation, Error> {
         let operation: AdminOperation = client.get(&format!("/admin/v1/operations/{id}")).await?;
         let copying = operation.moves.iter().filter(|m| m.state == AdminMoveState::Copying).count();
         let left = operation.eta_s.map(|seconds| format!(", {seconds} s left")).unwrap_or_default();
-        let message = format!("{copying} replicas are being copied{left}");
-        bars.show(id, operation.bytes_done, operation.bytes, message);
+        let work =
+            outcome::activity(operation.kind).map_or(format!("{copying} replicas are being copied"), str::to_owned);
+        let problem = operation.problems.first().map(|problem| format!("; {}", printable(problem))).unwrap_or_default();
+        bars.show(id, operation.bytes_done, operation.bytes, format!("{work}{left}{problem}"));
         if operation.ended_unix_ms.is_some() {
             bars.clear();
             return Ok(operation);
@@ -98,17 +125,18 @@ fn tell(operation: &AdminOperation, json: bool) -> Result<(), Error> {
     }
 }
 
-fn state(state: AdminOperationState) -> &'static str {
+pub(super) fn state(state: AdminOperationState) -> &'static str {
     match state {
         AdminOperationState::Planned => "planned",
         AdminOperationState::Running => "running",
         AdminOperationState::Paused => "paused",
         AdminOperationState::Done => "done",
         AdminOperationState::Cancelled => "cancelled",
+        AdminOperationState::Failed => "failed",
     }
 }
 
-fn kind(kind: OperationKind) -> &'static str {
+pub(super) fn kind(kind: OperationKind) -> &'static str {
     match kind {
         OperationKind::Rebalance => "rebalance",
         OperationKind::Drain => "drain",
@@ -116,13 +144,17 @@ fn kind(kind: OperationKind) -> &'static str {
         OperationKind::Move => "move",
         OperationKind::Repair => "repair",
         OperationKind::Backfill => "backfill",
+        OperationKind::Backup => "backup",
+        OperationKind::Verify => "verify",
+        OperationKind::Restore => "restore",
+        OperationKind::Split => "split",
     }
 }
 
 /// All operations, a line each.
 fn table(all: &AdminOperations) -> String {
     let row = |cells: [String; 6]| cells.to_vec();
-    let mut rows = vec![row(["ID", "KIND", "STATE", "MOVES", "COPIED", "NODES"].map(str::to_owned))];
+    let mut rows = vec![row(["ID", "KIND", "STATE", "MOVES", "COPIED", "SUBJECT"].map(str::to_owned))];
     rows.extend(all.operations.iter().map(|operation| {
         if let Some(backfill) = &operation.backfill {
             return row([
@@ -135,13 +167,14 @@ fn table(all: &AdminOperations) -> String {
             ]);
         }
         let done = operation.moves.iter().filter(|m| m.state == AdminMoveState::Done).count();
+        let subject = outcome::subject(operation);
         row([
             operation.id.clone().unwrap_or_default(),
             format!("{}{}", kind(operation.kind), if operation.automatic { " (automatic)" } else { "" }),
             state(operation.state).to_owned(),
-            format!("{done} of {}", operation.moves.len()),
+            if subject.is_some() { String::new() } else { format!("{done} of {}", operation.moves.len()) },
             format!("{} of {}", bytes(operation.bytes_done), bytes(operation.bytes)),
-            operation.nodes.join(", "),
+            subject.unwrap_or_else(|| operation.nodes.join(", ")),
         ])
     }));
     let mut text = if all.operations.is_empty() { "no operations yet\n".to_owned() } else { listed(&rows) };
@@ -196,6 +229,9 @@ pub(in crate::command) fn backfill_details(operation: &AdminOperation, backfill:
 fn details(operation: &AdminOperation) -> String {
     if let Some(backfill) = &operation.backfill {
         return backfill_details(operation, backfill);
+    }
+    if let Some(text) = outcome::details(operation) {
+        return text;
     }
     let mut text = String::new();
     let mut line = |line: std::fmt::Arguments<'_>| {

@@ -13,7 +13,7 @@ import { ClusterNotice } from './cluster';
 const PATH = 'admin/v1/operations';
 const EVERY_MS = 1000;
 const LISTED_MAX = 20;
-const TONES: Record<string, Tone> = { running: 'info', copying: 'info', paused: 'warn', done: 'good' };
+const TONES: Record<string, Tone> = { running: 'info', copying: 'info', paused: 'warn', done: 'good', failed: 'bad' };
 
 export function RebalancePage() {
   const plan = useParam('plan');
@@ -138,7 +138,7 @@ function Moves({ operation: { shares, moves } }: { operation: Operation }) {
 function shareDone({ state, backfill, bytes: all, bytes_done: done, moves }: Operation): number {
   if (state === 'done') return 1;
   if (backfill) return backfill.done_percent / 100;
-  return all > 0 ? done / all : moves.filter((move) => move.state === 'done').length / moves.length;
+  return all > 0 ? done / all : moves.filter((move) => move.state === 'done').length / (moves.length || 1);
 }
 
 function Progress({ operation }: { operation: Operation }) {
@@ -182,7 +182,8 @@ function Progress({ operation }: { operation: Operation }) {
       <Meter share={shareDone(operation)} tone={TONES[state] ?? 'plain'} label="Progress" />
       <p class="dim">
         {automatic ? 'Began by itself' : 'Began'} <Ago timeMs={operation.began_unix_ms} /> ·{' '}
-        {moves.filter((move) => move.state === 'done').length} of {counted(moves.length, 'move')} ·{' '}
+        {moves.length > 0 &&
+          `${moves.filter((move) => move.state === 'done').length} of ${counted(moves.length, 'move')} · `}
         {bytes(operation.bytes_done)} of {bytes(operation.bytes)}
         {etaS !== null && ` · ${bytes(operation.bytes_per_s)}/s, ${seconds(etaS)} left`}
       </p>

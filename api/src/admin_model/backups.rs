@@ -1,0 +1,64 @@
+//! Documents of `/admin/v1/backups` and `/admin/v1/restore`.
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Catalogue of a backup directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdminBackups {
+    /// Path of the directory on the nodes.
+    pub directory: String,
+    /// Id of the cluster that has written the backups.
+    pub cluster: String,
+    /// Schedule of the answering cluster; null if it has none.
+    pub schedule: Option<AdminBackupSchedule>,
+    /// Backups, oldest first.
+    pub backups: Vec<AdminBackup>,
+    /// Reasons why other backups in the directory cannot be read.
+    pub problems: Vec<String>,
+}
+
+/// Schedule of backups.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdminBackupSchedule {
+    /// Directory that gets the backups.
+    pub to: String,
+    /// Interval between two backups, in ms.
+    pub every_ms: u64,
+    /// Age at which a backup expires, in ms. 0: backups do not expire.
+    pub keep_ms: u64,
+}
+
+/// One backup of all shards.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdminBackup {
+    pub id: String,
+    /// Time of the cut, in Unix ms.
+    pub time_ms: u64,
+    /// Feature level that a cluster needs to restore the backup.
+    pub level: u32,
+    /// Number of shards.
+    pub shards: u64,
+    /// Bytes of all blocks, including those that it shares with other backups.
+    pub bytes: u64,
+    /// Bytes that the directory did not have before.
+    pub copied_bytes: u64,
+    /// Bytes of the archived logs since the backup before.
+    pub log_bytes: u64,
+    /// First time that can be restored, in Unix ms. Every time from then until `time_ms` can.
+    pub restorable_from_ms: u64,
+}
+
+/// State of a cluster after a restore.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdminRestore {
+    /// Whether the cluster has got its data from a backup.
+    pub restored: bool,
+    /// Whether an operator has confirmed the restore. Until then the cluster sends no alerts and accepts no restored token.
+    pub confirmed: bool,
+    /// Directory of the backup; null unless the cluster was restored.
+    pub from: Option<String>,
+    /// Time that was restored, in Unix ms; null unless the cluster was restored.
+    pub at_ms: Option<u64>,
+    /// Number of restored tokens that wait for the confirmation.
+    pub held_tokens: u64,
+}

@@ -1,0 +1,60 @@
+//! The catalogue of backups, their schedule and the state of a restore, in the words of the admin API.
+use trine_actors::Cluster;
+use trine_actors::backup::{BackupError, BackupSummary};
+use trine_actors::meta::BackupPlan;
+use trine_api::admin_model::{AdminBackup, AdminBackupSchedule, AdminBackups, AdminRestore};
+use trine_api::backend::NotChanged;
+
+use super::operations;
+use crate::error::chain;
+
+pub(super) async fn list(cluster: &Cluster, from: Option<&str>) -> Result<AdminBackups, NotChanged> {
+    let listing = cluster.backups(from).await.map_err(operations::refused)?;
+    Ok(AdminBackups {
+        schedule: schedule(cluster),
+        backups: listing.summaries().into_iter().map(document).collect(),
+        problems: listing.unreadable.iter().map(|(_, error)| chain(error)).collect(),
+        directory: listing.directory,
+        cluster: listing.cluster,
+    })
+}
+
+pub(super) async fn stop(cluster: &Cluster) -> Result<Option<AdminBackupSchedule>, NotChanged> {
+    let ended = schedule(cluster);
+    cluster.stop_backups().await.map_err(operations::refused)?;
+    Ok(ended)
+}
+
+pub(super) fn restored(cluster: &Cluster) -> AdminRestore {
+    cluster.meta().restored.as_ref().map_or_else(AdminRestore::default, |restored| AdminRestore {
+        restored: true,
+        confirmed: restored.is_confirmed,
+        from: Some(restored.from.clone()),
+        at_ms: Some(restored.at_ms),
+        held_tokens: restored.held_tokens.iter().count() as u64,
+    })
+}
+
+pub(super) async fn confirm(cluster: &Cluster) -> Result<AdminRestore, NotChanged> {
+    cluster.confirm_restore().await.map_err(operations::refused)?;
+    Ok(restored(cluster))
+}
+
+pub(super) fn refused(error: &BackupError) -> NotChanged {
+    match error {
+        BackupError::Interrupted { .. } => NotChanged::Unavailable(chain(error)),
+        _ if error.is_bad_input() => NotChanged::Invalid(chain(error)),
+        _ => NotChanged::Conflict(chain(error)),
+    }
+}
+
+/// A plan without an interval only archives the logs, so it is no schedule.
+fn schedule(cluster: &Cluster) -> Option<AdminBackupSchedule> {
+    let BackupPlan { to, every_ms, keep_ms, .. } = cluster.meta().backups.plan.clone()?;
+    (every_ms > 0).then_some(AdminBackupSchedule { to, every_ms, keep_ms })
+}
+
+fn document(backup: BackupSummary) -> AdminBackup {
+    let BackupSummary { id, time_ms, level, shards, bytes, copied_bytes, log_bytes, restorable_from_ms } = backup;
+    AdminBackup { id, time_ms, level, shards: shards.into(), bytes, copied_bytes, log_bytes, restorable_from_ms }
+}

@@ -1,0 +1,31 @@
+//! Metrics about backups, restores and recoveries. They come from the metadata, so every node reports the same values.
+use trine_actors::Cluster;
+use trine_api::metrics::Metric;
+
+use super::{flag, seconds};
+
+pub(super) const METRICS: &[Metric<Cluster>] = &[
+    Metric::gauge(
+        "trine_backup_success_time_seconds",
+        "Time of the cluster's last backup that succeeded, in seconds of Unix time. 0 if there was none.",
+        |cluster| seconds(cluster.meta().backups.last.as_ref().map_or(0, |(_, time_ms)| *time_ms)),
+    ),
+    Metric::gauge("trine_backup_failed", "1 if the cluster's last backup has failed, otherwise 0.", |cluster| {
+        flag(cluster.meta().backups.has_failed)
+    }),
+    Metric::gauge(
+        "trine_backup_interval_seconds",
+        "Interval between the cluster's scheduled backups, in seconds. 0 without a schedule.",
+        |cluster| seconds(cluster.meta().backups.plan.as_ref().map_or(0, |plan| plan.every_ms)),
+    ),
+    Metric::gauge(
+        "trine_restore_unconfirmed",
+        "1 while a restored cluster waits for `trine backup confirm` and sends no alerts, otherwise 0.",
+        |cluster| flag(cluster.meta().is_unconfirmed()),
+    ),
+    Metric::gauge(
+        "trine_replicas_kept_aside",
+        "Replicas of the cluster that a recovery or restore has left out, and that have not contributed their facts yet.",
+        |cluster| cluster.meta().aside.len() as f64,
+    ),
+];
