@@ -108,7 +108,7 @@ pub(super) fn describe(document: &mut AdminOperation, Task { kind, outcome }: &T
         TaskKind::Split { shard, cuts } => {
             document.shard = Some(*shard);
             document.shards = Some(cuts.len() as u64 + 1);
-            document.new_shards = Some(outcome.new_shards.clone());
+            document.new_shards.insert(outcome.new_shards.clone()).sort_unstable();
         }
     }
 }

@@ -106,8 +106,7 @@ async fn follow(client: &Client, id: &str) -> Result<AdminOperation, Error> {
         let operation: AdminOperation = client.get(&format!("/admin/v1/operations/{id}")).await?;
         let copying = operation.moves.iter().filter(|m| m.state == AdminMoveState::Copying).count();
         let left = operation.eta_s.map(|seconds| format!(", {seconds} s left")).unwrap_or_default();
-        let work =
-            outcome::activity(operation.kind).map_or(format!("{copying} replicas are being copied"), str::to_owned);
+        let work = outcome::activity(&operation).unwrap_or_else(|| format!("{copying} replicas are being copied"));
         let problem = operation.problems.first().map(|problem| format!("; {}", printable(problem))).unwrap_or_default();
         bars.show(id, operation.bytes_done, operation.bytes, format!("{work}{left}{problem}"));
         if operation.ended_unix_ms.is_some() {

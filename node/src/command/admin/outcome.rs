@@ -8,7 +8,8 @@ use crate::moment::utc;
 
 /// A Unix time in ms as `--at` takes it.
 pub(super) fn time(ms: u64) -> String {
-    utc(i64::try_from(ms).unwrap_or(i64::MAX), "%FT%T%.fZ")
+    let format = if ms.is_multiple_of(1000) { "%FT%TZ" } else { "%FT%T%.3fZ" };
+    utc(i64::try_from(ms).unwrap_or(i64::MAX), format)
 }
 
 /// The same for the next whole second.
@@ -17,12 +18,15 @@ pub(super) fn time_rounded_up(ms: u64) -> String {
 }
 
 /// Text beside the progress bar. `None` for kinds that move replicas or evaluate rules.
-pub(super) fn activity(kind: OperationKind) -> Option<&'static str> {
-    match kind {
-        OperationKind::Backup => Some("copying to the backup"),
-        OperationKind::Verify => Some("reading the backup"),
-        OperationKind::Restore => Some("fetching from the backup"),
-        OperationKind::Split => Some("splitting the shard"),
+pub(super) fn activity(operation: &AdminOperation) -> Option<String> {
+    match operation.kind {
+        OperationKind::Backup => Some("copying to the backup".to_owned()),
+        OperationKind::Verify => Some("reading the backup".to_owned()),
+        OperationKind::Restore => Some("fetching from the backup".to_owned()),
+        OperationKind::Split => {
+            let made = operation.new_shards.as_ref().map_or(0, Vec::len);
+            Some(format!("{made} of {} new shards are ready", operation.shards.unwrap_or(1).saturating_sub(1)))
+        }
         OperationKind::Rebalance
         | OperationKind::Drain
         | OperationKind::Replace
@@ -53,6 +57,7 @@ fn facts(operation: &AdminOperation) -> Vec<String> {
     let all = bytes(operation.bytes);
     let size = match operation.state {
         _ if operation.kind == OperationKind::Split => None,
+        AdminOperationState::Planned if operation.kind == OperationKind::Verify => None,
         AdminOperationState::Done if operation.kind == OperationKind::Verify => Some(format!("{all} read, no damage")),
         AdminOperationState::Planned | AdminOperationState::Done => Some(format!("{all} of data")),
         AdminOperationState::Running | AdminOperationState::Paused => {

@@ -95,7 +95,7 @@ mod tests {
         for part in [
             &format!("●{0}●{0}●{1}●\n", "━".repeat(9), "·".repeat(50)),
             "every time from 1970-01-01T00:00:01Z to 1970-01-01T00:00:20Z\n",
-            "restorable: 1970-01-01T00:01:11.5Z\n",
+            "restorable: 1970-01-01T00:01:11.500Z\n",
             "in /b\\u{1b}\n",
         ] {
             assert!(text.contains(part), "{part} in {text}");
