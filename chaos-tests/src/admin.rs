@@ -8,11 +8,18 @@ use serde::de::DeserializeOwned;
 use crate::error::{Error, Result};
 use crate::wait;
 
+mod backups;
+mod blocks;
 mod healing;
 mod ledger;
+mod outcome;
+mod recovery;
 
+pub use backups::{Backup, rfc3339};
+pub use blocks::Blocks;
 pub use healing::{Healing, HealingRecord, Replacement};
 pub use ledger::{Counted, NodeCount, TENANT, Verification};
+pub use recovery::{KeptAside, LostShard, Recovery};
 
 /// A replica of a shard, as its leader sees it.
 #[derive(Clone, Debug, Deserialize)]
@@ -43,7 +50,7 @@ pub struct NodeState {
     pub replicas_count: u32,
 }
 
-/// An operation that moves replicas.
+/// Work of the cluster that takes a while.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Operation {
     /// Layout of the replicas that the plan is for.
@@ -57,6 +64,13 @@ pub struct Operation {
     #[serde(default)]
     pub began_unix_ms: u64,
     pub ended_unix_ms: Option<u64>,
+    /// Reasons why it waits or has failed.
+    #[serde(default)]
+    pub problems: Vec<String>,
+    /// Id of the backup that it has made.
+    pub backup: Option<String>,
+    /// Bytes that a backup has copied.
+    pub copied_bytes: Option<u64>,
 }
 
 /// Open and past operations.

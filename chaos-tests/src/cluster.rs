@@ -1,6 +1,9 @@
 //! A cluster of real processes on loopback.
+mod surgery;
+
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rand::Rng;
@@ -99,13 +102,21 @@ pub struct Cluster {
     clocks: Option<Clocks>,
     pids: Pids,
     /// Dropped last: until then no other cluster starts on this machine.
-    _machine: MachineLock,
+    machine: Arc<MachineLock>,
 }
 
 impl Cluster {
     /// Starts the nodes and waits until all are ready and every shard has all its voters.
     pub async fn start(options: Options) -> Result<Self> {
-        let machine = MachineLock::take().await?;
+        Self::start_under(Arc::new(MachineLock::take().await?), options).await
+    }
+
+    /// Starts a second cluster for the scenario of this one. The two know nothing of each other.
+    pub async fn start_beside(&self, options: Options) -> Result<Self> {
+        Self::start_under(self.machine.clone(), options).await
+    }
+
+    async fn start_under(machine: Arc<MachineLock>, options: Options) -> Result<Self> {
         let binary = options.surroundings.binary.clone().map_or_else(binary::path, Ok)?;
         let dir = tempfile::Builder::new().prefix("trine-chaos-").tempdir().map_err(io("create a directory"))?;
         let mut rng = rand::rng();
@@ -127,7 +138,7 @@ impl Cluster {
             disks,
             clocks,
             pids,
-            _machine: machine,
+            machine,
         };
         cluster.surround()?;
         cluster.boot().await?;

@@ -154,6 +154,11 @@ impl Node {
         }
     }
 
+    /// Starts the process through this program from now on.
+    pub(crate) fn wrap(&mut self, prefix: Vec<String>) {
+        self.host.prefix.splice(..0, prefix);
+    }
+
     /// Forgets all data of a node that does not run.
     pub(crate) fn wipe(&self) -> Result<()> {
         std::fs::remove_dir_all(&self.dir).map_err(io(format!("remove {}", self.dir.display())))

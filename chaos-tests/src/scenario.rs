@@ -1,7 +1,9 @@
 //! What is done to clusters. Each scenario starts its own, and ends with a report or with what it found wrong.
 mod alerts;
 mod back_to_one;
+mod backup;
 mod bad_input;
+mod ballast;
 mod check;
 mod counting;
 mod grow;
@@ -10,6 +12,7 @@ mod kill_all;
 mod kill_one;
 mod ledger;
 mod lose_disk;
+mod lost_majority;
 mod overload;
 mod pause_one;
 mod planned_stop;
@@ -18,12 +21,15 @@ mod recovery;
 mod replay;
 mod resize;
 mod restart_finds_data;
+mod restore;
 mod retry_crosses;
 mod rolling_restart;
 mod scraping;
+mod split;
 mod stand_down;
 mod stop_behind;
 mod upgrade;
+mod victim;
 mod visible_everywhere;
 mod wrong_clock;
 mod zones;
@@ -36,6 +42,7 @@ use crate::settings::Settings;
 
 pub use alerts::alerts;
 pub use back_to_one::back_to_one;
+pub use backup::backup;
 pub use bad_input::bad_input;
 pub use counting::counting;
 pub use grow::grow;
@@ -44,6 +51,7 @@ pub use kill_all::kill_all;
 pub use kill_one::kill_one;
 pub use ledger::ledger;
 pub use lose_disk::lose_disk;
+pub use lost_majority::lost_majority;
 pub use overload::overload;
 pub use pause_one::pause_one;
 pub use planned_stop::planned_stop;
@@ -54,9 +62,11 @@ pub use recovery::{
 pub use replay::replay;
 pub use resize::resize;
 pub use restart_finds_data::{behind_a_purge, restart_finds_data};
+pub use restore::restore;
 pub use retry_crosses::retry_crosses;
 pub use rolling_restart::rolling_restart;
 pub use scraping::scraping;
+pub use split::split;
 pub use stand_down::stand_down;
 pub use stop_behind::stop_behind;
 pub use upgrade::upgrade;
@@ -112,5 +122,9 @@ pub const ALL: &[Scenario] = scenarios![
     alerts,
     scraping,
     wrong_clock,
+    backup,
+    restore,
+    lost_majority,
+    split,
     upgrade
 ];

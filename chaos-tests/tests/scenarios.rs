@@ -57,5 +57,9 @@ tests![
     alerts,
     scraping,
     wrong_clock,
+    backup,
+    restore,
+    lost_majority,
+    split,
     upgrade
 ];

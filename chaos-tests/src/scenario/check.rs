@@ -66,6 +66,11 @@ fn unanswered(node: &str, signal: Signal, error: &ReadError) -> Error {
     }
 }
 
+/// `Err` with the evidence unless a promise holds.
+pub(super) fn require(holds: bool, promise: &'static str, evidence: impl std::fmt::Debug) -> Result<()> {
+    if holds { Ok(()) } else { Err(Error::Promise { promise, evidence: format!("{evidence:?}") }) }
+}
+
 /// `Err` if a write was not acknowledged at once.
 pub(super) fn no_misses(promise: &'static str, seen: &Seen) -> Result<()> {
     if seen.misses.is_empty() {

@@ -1,6 +1,6 @@
 //! P3 for metrics from traces: each span counts once through retries, seals, kills and moves.
-mod check;
-mod spans;
+pub(super) mod check;
+pub(super) mod spans;
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use spans::Sender;
 
 const PATIENCE: Duration = Duration::from_secs(90);
 /// Settings under which a slow machine makes no span late.
-const SETTINGS: [(&str, &str); 3] = [
+pub(super) const SETTINGS: [(&str, &str); 3] = [
     ("metrics_generator.collection_interval", "1s"),
     ("metrics_generator.ingestion_time_range_slack", "1h"),
     ("metrics_generator.processor.service_graphs.wait", "10m"),
@@ -33,7 +33,7 @@ pub async fn counting(settings: Settings) -> Result<Report> {
     let addresses = cluster.https(&all);
     sender.stage(&addresses, || Ok(())).await?;
     for _ in 0..settings.rounds {
-        check::counted(&sender, cluster.http(0)).await?;
+        check::counted(&sender, cluster.http(0), 0).await?;
         let leader = cluster.by_leaders().await?[0];
         sender.stage(&addresses, || cluster.kill(leader)).await?;
         cluster.restart(leader)?;

@@ -3,9 +3,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-use rand::Rng;
 use serde_json::json;
 
+use super::ballast::Ballast;
 use super::check::{check_everything, no_misses, sound_answers};
 use crate::admin::replicated;
 use crate::client::Client;
@@ -44,7 +44,8 @@ async fn pass(report: &mut Report, settings: Settings, has_kills: bool) -> Resul
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("resize")));
     if settings.is_long() {
         let mib = std::env::var("TRINE_RESIZE_MIB").ok().and_then(|text| text.parse().ok()).unwrap_or(LOAD_MIB);
-        load(&cluster, mib << 20).await?;
+        Ballast { streams: 0..mib / 4, lines: 64, line_bytes: 64 << 10 }.store(cluster.http(0)).await?;
+        cluster.admin(0).flush().await?;
         // Large replicas would wait five minutes for a new node, and for ever on a machine with a well-filled disk.
         cluster.admin(0).set("balance.settle", "1s").await?;
         cluster.admin(0).set("balance.disk", "95%").await?;
@@ -188,26 +189,6 @@ impl Stages {
         let admin = self.cluster.admin(n);
         wait::until("an empty node in the place of a lost one", PATIENCE, || admin.ready()).await
     }
-}
-
-/// Stores log lines that do not compress, in blocks.
-async fn load(cluster: &Cluster, bytes: usize) -> Result<()> {
-    const LINE_BYTES: usize = 64 << 10;
-    const LINES: usize = 64;
-    let (url, mut rng) = (format!("http://{}/loki/api/v1/push", cluster.http(0)), rand::rng());
-    let client = crate::client::http();
-    let mut line = || -> String { (0..LINE_BYTES).map(|_| char::from(rng.random_range(b' '..b'~'))).collect() };
-    // The time 0 stands for now. All streams get the same lines, which lie too far apart to compress each other.
-    let values = (0..LINES).map(|_| json!(["0", line()])).collect::<serde_json::Value>().to_string();
-    for batch in 0..bytes / (LINE_BYTES * LINES) {
-        let body = format!(r#"{{"streams":[{{"stream":{{"app":"load-{batch}"}},"values":{values}}}]}}"#);
-        let request = client.post(&url).header("content-type", "application/json").body(body);
-        // Another tenant, because the ledger of the writers must have only their facts.
-        let sent = request.header("x-scope-orgid", "load").timeout(PATIENCE).send().await;
-        let failed = |error: reqwest::Error| Error::Request { url: url.clone(), reason: error.to_string() };
-        sent.and_then(reqwest::Response::error_for_status).map_err(failed)?;
-    }
-    cluster.admin(0).flush().await.map(drop)
 }
 
 /// Waits until every shard has three voters, for as long as large copies take.

@@ -9,8 +9,9 @@ use super::spans::Sender;
 use crate::admin::TENANT;
 use crate::client::TIMEOUT;
 use crate::cluster::Cluster;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::fact::now_ms;
+use crate::scenario::check::require;
 use crate::{audit, wait};
 
 const GENERATED: &str = r#"{__name__=~"traces_.+"}"#;
@@ -57,17 +58,15 @@ fn number(sample: &Value) -> f64 {
     sample[1].as_str().and_then(|text| text.parse().ok()).unwrap_or(f64::NAN)
 }
 
-fn require(holds: bool, promise: &'static str, evidence: impl std::fmt::Debug) -> Result<()> {
-    if holds { Ok(()) } else { Err(Error::Promise { promise, evidence: format!("{evidence:?}") }) }
-}
-
 /// Requires that calls equal spans and edges equal pairs, in samples that are newer than all requests.
-pub(super) async fn counted(sender: &Sender, at: SocketAddr) -> Result<()> {
+///
+/// Other clients have sent `other_spans`, which belong to no edge.
+pub(in crate::scenario) async fn counted(sender: &Sender, at: SocketAddr, other_spans: usize) -> Result<()> {
     let asker = Asker { sender, at, tenant: TENANT };
     let sent_s = now_ms() as f64 / 1000.0;
     for (metric, expected) in [
-        ("traces_spanmetrics_calls_total", sender.spans_count()),
-        ("traces_spanmetrics_latency_count", sender.spans_count()),
+        ("traces_spanmetrics_calls_total", sender.spans_count() + other_spans),
+        ("traces_spanmetrics_latency_count", sender.spans_count() + other_spans),
         ("traces_service_graph_request_total", sender.pairs_count()),
     ] {
         asker.reaches(&format!("sum({metric}) and min(timestamp({metric})) > {sent_s}"), expected).await?;
@@ -78,7 +77,7 @@ pub(super) async fn counted(sender: &Sender, at: SocketAddr) -> Result<()> {
 /// All checks at the end of a run. Returns the number of exemplars' traces.
 pub(super) async fn everything(cluster: &Cluster, sender: &Sender, nodes: &[usize]) -> Result<usize> {
     let asker = Asker { sender, at: cluster.http(nodes[0]), tenant: TENANT };
-    counted(sender, asker.at).await?;
+    counted(sender, asker.at, 0).await?;
     let stored = asker.get("/api/metrics/query", "{} | count_over_time()").await?;
     require(
         stored["series"][0]["value"].as_f64() == Some(sender.spans_count() as f64),

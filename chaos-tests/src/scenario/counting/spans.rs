@@ -22,7 +22,7 @@ const REPEAT_SPANS: usize = 47;
 const REQUESTS_AT_ONCE: usize = 4;
 
 /// Spans by number: each even one is a client, and the next one is its server.
-pub(super) struct Sender {
+pub(in crate::scenario) struct Sender {
     pub(super) client: Client,
     rng: StdRng,
     /// Start of the first span.
@@ -34,12 +34,12 @@ pub(super) struct Sender {
 }
 
 impl Sender {
-    pub(super) fn new(client: Client, rng: StdRng) -> Self {
+    pub(in crate::scenario) fn new(client: Client, rng: StdRng) -> Self {
         let began_ms = now_ms() - 120_000;
         Self { client, rng, began_ms, made: 0, held: Vec::new(), to_repeat: Vec::new(), sent: BTreeSet::new() }
     }
 
-    pub(super) fn spans_count(&self) -> usize {
+    pub(in crate::scenario) fn spans_count(&self) -> usize {
         self.sent.len()
     }
 
@@ -48,7 +48,11 @@ impl Sender {
     }
 
     /// Sends new spans, and repeats those of the stage before. `fault` happens while requests are on their way.
-    pub(super) async fn stage(&mut self, nodes: &[SocketAddr], fault: impl FnOnce() -> Result<()>) -> Result<()> {
+    pub(in crate::scenario) async fn stage(
+        &mut self,
+        nodes: &[SocketAddr],
+        fault: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
         let mut new: Vec<u64> = (self.made..self.made + STAGE_SPANS).collect();
         self.made += STAGE_SPANS;
         new.shuffle(&mut self.rng);
@@ -58,7 +62,7 @@ impl Sender {
     }
 
     /// Sends and repeats all that is left.
-    pub(super) async fn finish(&mut self, nodes: &[SocketAddr]) -> Result<()> {
+    pub(in crate::scenario) async fn finish(&mut self, nodes: &[SocketAddr]) -> Result<()> {
         let held = std::mem::take(&mut self.held);
         self.send(nodes, held, || Ok(())).await?;
         self.send(nodes, Vec::new(), || Ok(())).await
