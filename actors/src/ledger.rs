@@ -80,9 +80,7 @@ async fn replica_books(handle: &ShardHandle) -> ReplicaBooks {
     let told = ReplicaBooks { shard, replica, leads, ..ReplicaBooks::default() };
     match handle.cut().await {
         Ok(cut) => {
-            let share = cut.manifest.limits.share.as_ref();
-            let shares =
-                cut.manifest.blocks.iter().any(|block| share.is_some_and(|share| share.concerns(block.made_at)));
+            let shares = handle.has_shared_blocks();
             ReplicaBooks {
                 shares,
                 position: cut.view.position,

@@ -13,16 +13,17 @@ use futures::{StreamExt, TryStreamExt};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tracing::info;
+use tracing::{info, warn};
 use trine_store::shard::{ShardConfig, ShardState, remove_dir};
 
 use crate::context::NodeContext;
 use crate::device::WalDevice;
+use crate::error::PeerError;
 use crate::former::{other, replay};
 use crate::ledger::NodeLedger;
 use crate::meta::{Aside, Command, NodeRecord, decode, encode};
 use crate::router::Router;
-use crate::rpc::{answer, proto};
+use crate::rpc::proto;
 use crate::shard::directory;
 
 /// Directory of the work, in the data directory.
@@ -31,6 +32,8 @@ const WORK_DIR: &str = "salvage";
 const PARTS_AT_ONCE: usize = 4;
 /// Tries of one part, and the pause between them. After them, the replica begins again later.
 const TRIES: (u32, Duration) = (10, Duration::from_secs(1));
+/// First and longest pause before a replica begins again. It grows, because each try writes the same facts.
+const PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(3600));
 /// Time limit for a member's answer to a node that is none any more.
 const PATIENCE: Duration = Duration::from_secs(15);
 
@@ -56,17 +59,35 @@ pub(crate) struct Salvage {
     context: Arc<NodeContext>,
     router: Router,
     ledger: Arc<NodeLedger>,
+    /// One replica contributes at a time.
+    turn: tokio::sync::Mutex<()>,
 }
 
 impl Salvage {
     pub(crate) fn new(context: Arc<NodeContext>, router: Router, ledger: Arc<NodeLedger>) -> Self {
-        Self { context, router, ledger }
+        Self { context, router, ledger, turn: tokio::sync::Mutex::default() }
     }
 
-    /// Contributes a replica of this node that is closed, and lets the metadata forget it.
-    pub(crate) async fn contribute(&self, replica: u64, aside: Aside) -> io::Result<()> {
-        for_each_part(&self.context, replica, aside, |part| self.write(part)).await?;
-        self.done(replica).await
+    /// Contributes a replica of this node that is closed, until the metadata forgets it.
+    pub(crate) async fn contribute(self: Arc<Self>, replica: u64) {
+        let mut pause = PAUSES.0;
+        loop {
+            let turn = self.turn.lock().await;
+            let Some(aside) = self.context.meta().aside.get(&replica).copied() else { return };
+            let written = for_each_part(&self.context, replica, aside, |part| self.write(part)).await;
+            let Err(error) = async {
+                written?;
+                self.done(replica).await
+            }
+            .await
+            else {
+                return;
+            };
+            drop(turn);
+            warn!(shard = aside.shard, replica, %error, "a former replica has not contributed all its facts, retrying");
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(PAUSES.1);
+        }
     }
 
     /// The facts count as received by this node.
@@ -108,7 +129,11 @@ pub(crate) async fn hand_over(context: &NodeContext, members: &[NodeRecord]) -> 
             let to = Some(proto::Addressed { cluster: context.cluster_id(), target_node: member.id });
             let (mut client, request) = (client.clone(), proto::StepRequest { to, step: encode(&ask).into() });
             async move {
-                let reply = answer(PATIENCE, client.contribute(request)).await.map_err(other)?;
+                let reply = match tokio::time::timeout(PATIENCE, client.contribute(request)).await.map_err(other)? {
+                    // A cluster with a node of the first release has recovered no shard.
+                    Err(status) if status.code() == tonic::Code::Unimplemented => return Ok(Vec::new()),
+                    reply => reply.map_err(|status| other(PeerError::from(status)))?.into_inner(),
+                };
                 decode::<Answer>("answer", &reply.done).map_err(other)?.map_err(io::Error::other)
             }
         };
@@ -121,9 +146,9 @@ pub(crate) async fn hand_over(context: &NodeContext, members: &[NodeRecord]) -> 
             for_each_part(context, replica, aside, write).await?;
             call(Ask::Done { replica }).await?;
         }
-        break;
+        return Ok(());
     }
-    Ok(())
+    Err(io::Error::other("no member of the cluster answers"))
 }
 
 /// Gives `write` each part of a former replica until it succeeds, but not for ever.
@@ -168,9 +193,11 @@ fn read_parts(
     work: PathBuf,
     send: &mut dyn FnMut(Vec<u8>) -> io::Result<()>,
 ) -> io::Result<()> {
-    // The node has lost the replica, and kept its own identity.
-    if !directory(data_dir, aside.shard, replica).try_exists()? {
-        return Ok(());
+    let dir = directory(data_dir, aside.shard, replica);
+    if !dir.try_exists()? {
+        // Without a log, the node has lost the replica and kept its own identity.
+        let advice = format!("{} is missing; move it back from the quarantine if it is there", dir.display());
+        return if device.0.streams().contains(&replica) { Err(io::Error::other(advice)) } else { Ok(()) };
     }
     let config = ShardConfig::default();
     let replayed = replay(data_dir, (aside.shard, replica), (device, config.clone()), &work)?;
@@ -179,6 +206,9 @@ fn read_parts(
     manifest.blocks.retain(|block| block.made_at > aside.known_index);
     // A split in this log may never have reached the cluster, so the facts of both halves count.
     manifest.limits.share = None;
-    let blocks = config.opener().open_sound(&work, &manifest.blocks).map_err(other)?;
-    ShardState::new(aside.shard, config, Some((manifest, blocks))).view().for_each_part(send)
+    let (blocks, damaged) = config.opener().open(&work, &manifest.blocks).map_err(other)?;
+    let view = ShardState::new(aside.shard, config, Some((manifest, blocks))).view().without_lost();
+    view.for_each_part(trine_query::logql::local::line_test, send)?;
+    // The sound blocks have contributed. The files stay, because an operator may still mend the others.
+    damaged.into_iter().next().map_or(Ok(()), |damage| Err(other(damage)))
 }

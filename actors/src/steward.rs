@@ -207,7 +207,7 @@ impl Steward {
         self.close_unwanted(&wanted).await;
         let is_coming =
             |wanted: &&Wanted| !self.replicas.contains_key(&wanted.shard) && !self.damaged.contains_key(&wanted.shard);
-        self.context.work().opening = wanted.iter().filter(is_coming).map(|wanted| wanted.replica).collect();
+        self.context.work().set_opening(wanted.iter().filter(is_coming).map(|wanted| wanted.replica).collect());
         self.open_missing(state, wanted).await;
     }
 

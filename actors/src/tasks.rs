@@ -76,7 +76,7 @@ async fn carry_out(context: Arc<NodeContext>, id: String, kind: TaskKind) {
     let done = match &kind {
         TaskKind::Backup { to, .. } => backup::make(&context, &id, to).await,
         TaskKind::Verify { from, backup } => verify(&context, &id, from, backup.clone()).await,
-        TaskKind::Restore { .. } => Ok(restore::watch(&context, &id).await),
+        TaskKind::Restore { from, backup, .. } => Ok(restore::watch(&context, &id, (from, backup)).await),
         TaskKind::Split { .. } => return,
     };
     let outcome = done.unwrap_or_else(|error| Outcome { problems: vec![error.to_string()], ..Outcome::default() });

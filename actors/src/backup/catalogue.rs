@@ -202,12 +202,13 @@ impl Directory {
     /// Files with the entries `first..end` of a shard; `None` if some are missing.
     fn cover(&self, shard: u32, mut first: u64, end: u64) -> Result<Option<Vec<LogFile>>, BackupError> {
         let mut files = self.log_files(shard)?;
+        let is_forward = first <= end;
         files.retain(|file| {
             let continues = first < end && (file.first..file.end).contains(&first);
             first = if continues { file.end } else { first };
             continues
         });
-        Ok((first >= end).then_some(files))
+        Ok((is_forward && first >= end).then_some(files))
     }
 
     pub(crate) fn write_log(&self, log: &ArchivedLog) -> Result<(), BackupError> {

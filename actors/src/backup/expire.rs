@@ -12,7 +12,22 @@ use super::error::BackupError;
 /// Age from which on a temporary file belongs to no write.
 const TEMPORARY_KEEP: Duration = Duration::from_secs(3600);
 
+/// File by which a restore pins a backup, and the time for which that holds.
+const PIN: &str = "restoring";
+const PIN_KEEP: Duration = Duration::from_secs(900);
+
 impl Directory {
+    /// Keeps a backup and all later ones from expiring for some minutes, because a restore reads them.
+    pub(crate) fn pin(&self, backup: &str) -> Result<(), BackupError> {
+        let path = self.backups().join(backup).join(PIN);
+        fs::write(&path, "A restore reads this backup.\n").map_err(BackupError::io("write", &path))
+    }
+
+    fn is_pinned(&self, backup: &str) -> bool {
+        let touched = modified(&self.backups().join(backup).join(PIN));
+        touched.is_some_and(|at| at.elapsed().unwrap_or_default() < PIN_KEEP)
+    }
+
     /// Removes the backups before `before_ms`, but never the newest one. Returns their number. No backup may be on its way.
     ///
     /// Catalogues go first, so a crash leaves only files that no backup names. Nothing else goes while a catalogue or a
@@ -20,6 +35,8 @@ impl Directory {
     pub(crate) fn expire(&self, before_ms: u64) -> Result<usize, BackupError> {
         let mut listing = self.list()?;
         let Some(newest) = listing.backups.last().cloned() else { return Ok(0) };
+        let pinned = listing.backups.iter().find(|backup| self.is_pinned(&backup.id));
+        let before_ms = pinned.map_or(before_ms, |pinned| pinned.time_ms.min(before_ms));
         let expired: Vec<_> =
             listing.backups.extract_if(.., |old| old.time_ms < before_ms && old.id != newest.id).collect();
         expired.iter().try_for_each(|old| remove(&self.catalogue(&old.id)))?;

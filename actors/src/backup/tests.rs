@@ -110,7 +110,10 @@ fn expiry_keeps_the_newest_backup_its_blocks_and_the_log_behind_it() {
     for path in files(root.path()).into_iter().filter(|path| !path.ends_with("catalogue")) {
         fs::File::open(path).unwrap().set_modified(long_ago).unwrap();
     }
-    assert_eq!(directory.expire(u64::MAX).unwrap(), 2);
+    directory.pin(&id_of(2_000)).unwrap();
+    assert_eq!(directory.expire(u64::MAX).unwrap(), 1);
+    fs::remove_file(directory.backups().join(id_of(2_000)).join("restoring")).unwrap();
+    assert_eq!(directory.expire(u64::MAX).unwrap(), 1);
     assert_eq!(damage(&directory), [""; 0]);
     assert_eq!(files(&directory.blocks()).len(), 2);
     assert_eq!(directory.log_files(0).unwrap(), [LogFile { shard: 0, first: 25, end: 35 }]);

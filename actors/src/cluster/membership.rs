@@ -196,7 +196,7 @@ impl NodeContext {
     pub(crate) async fn leave_if_gone(&self) {
         let (meta, me) = (self.meta(), self.node_id());
         if let Some(gone) = meta.gone.get(&me) {
-            self.end_as_gone(&gone.refusal());
+            self.hand_over_and_end(&gone.refusal()).await;
         }
         let mut peers: Vec<NodeRecord> = self.live().into_values().map(|p| p.node).filter(|n| n.id != me).collect();
         if !peers.is_empty() && !self.clocks.differ() {
@@ -205,10 +205,26 @@ impl NodeContext {
         let answers = peers.iter().map(|peer| self.standing(std::slice::from_ref(peer)));
         for answer in futures::future::join_all(answers).await {
             if let Some(Err(refusal)) = answer {
-                self.end_as_gone(&refusal);
+                self.hand_over_and_end(&refusal).await;
             }
         }
         self.clocks.decide(meta.nodes.len());
+    }
+
+    /// A shard may have gone on without this node's replica. The node stays until its facts are handed over.
+    async fn hand_over_and_end(&self, reason: &Refusal) {
+        let meta = self.meta();
+        let members: Vec<NodeRecord> =
+            self.live().into_values().map(|peer| peer.node).chain(meta.nodes.values().cloned()).collect();
+        // A copy of the metadata that knows the end of this node also knows its former replicas.
+        let has_none =
+            meta.gone.contains_key(&self.node_id()) && meta.aside.values().all(|aside| aside.node != self.node_id());
+        match if has_none { Ok(()) } else { crate::salvage::hand_over(self, &members).await } {
+            Ok(()) => self.end_as_gone(reason),
+            Err(error) => {
+                warn!(%error, "this node no longer belongs to the cluster, and has not handed over its facts yet")
+            }
+        }
     }
 
     pub(super) fn end_as_gone(&self, reason: &Refusal) {

@@ -7,7 +7,7 @@ use tracing::warn;
 use super::{Cluster, OperationError};
 use crate::error::PeerError;
 use crate::majority::Statuses;
-use crate::meta::{Command, MetaState, Recovery};
+use crate::meta::{Command, MetaState, Recovery, Source};
 use crate::rpc::proto::ReplicaStatus;
 use crate::status::statuses;
 
@@ -26,6 +26,8 @@ pub enum RecoveryError {
         "node {name} has a replica of shard {shard} and is starting; wait for it, because the shard may get its majority back"
     )]
     Starting { shard: u32, name: String },
+    #[error("the data of shard {shard} are still in shard {parent}, from which it was split; recover that one first")]
+    ParentFirst { shard: u32, parent: u32 },
     #[error("this is cluster {cluster}, not {confirmed:?}; nothing was done")]
     NotConfirmed { cluster: String, confirmed: String },
     #[error("shard {shard} is being recovered and has no leader yet; the log of node {name} shows how far it is")]
@@ -58,6 +60,8 @@ pub struct Survivor {
     /// Newest time of a sample, line or span.
     pub newest_fact_ms: u64,
     pub bytes: u64,
+    /// Blocks in quarantine.
+    pub blocks_lost: u64,
 }
 
 impl Cluster {
@@ -70,7 +74,7 @@ impl Cluster {
         let mut plans = Vec::new();
         for shard in meta.shards.keys().filter(|shard| shards.is_empty() || shards.contains(shard)) {
             match plan(&meta, &statuses, *shard, is_starting) {
-                Err(RecoveryError::HasMajority { .. }) if shards.is_empty() => {}
+                Err(RecoveryError::HasMajority { .. } | RecoveryError::ParentFirst { .. }) if shards.is_empty() => {}
                 planned => plans.push(planned?),
             }
         }
@@ -92,7 +96,9 @@ impl Cluster {
         let mut opening = Vec::new();
         for RecoveryPlan { shard, survivors, missing_from_ms, generation, .. } in &plans {
             let node = survivors.first().map_or(self.context.node_id(), |best| best.node);
-            let survivor = survivors.first().map(|best| (best.replica, best.applied_index));
+            // A disk that comes back may have the facts of a block that the survivor has lost.
+            let survivor =
+                survivors.first().map(|best| (best.replica, if best.blocks_lost > 0 { 0 } else { best.applied_index }));
             let recovery = Recovery { shard: *shard, generation: *generation, node, survivor };
             self.context.meta_command(&Command::RecoverShard(recovery)).await?;
             warn!(shard, missing_from_ms, "a shard without a majority goes on from one replica, on request");
@@ -139,7 +145,10 @@ fn plan(
     let is_opening = |(replica, node): &&(u64, u64)| {
         is_starting(*node) || statuses.get(node).into_iter().flatten().any(|status| status.opening.contains(replica))
     };
-    if let Some((_, node)) = away.iter().find(is_opening) {
+    if let Some((replica, node)) = away.iter().find(is_opening) {
+        if let Some(Source::Split { parent, .. }) = meta.origins.get(replica).map(|origin| origin.source) {
+            return Err(RecoveryError::ParentFirst { shard, parent });
+        }
         return Err(RecoveryError::Starting { shard, name: meta.name_of(*node) });
     }
     let survivor = |(node, held): &(u64, &ReplicaStatus)| Survivor {
@@ -152,12 +161,13 @@ fn plan(
         last_entry_ms: held.last_entry_ms,
         newest_fact_ms: held.newest_fact_ms,
         bytes: held.blocks_bytes + held.head_bytes,
+        blocks_lost: held.blocks_lost,
     };
     // An empty replica waits for a leader to fill it.
     let survivors: Vec<Survivor> = open.iter().filter(|(_, held)| held.last_index > 0).map(survivor).collect();
     Ok(RecoveryPlan {
         shard,
-        missing_from_ms: survivors.first().map_or(0, |best| best.last_entry_ms),
+        missing_from_ms: survivors.first().filter(|best| best.blocks_lost == 0).map_or(0, |best| best.last_entry_ms),
         survivors,
         lost: away.iter().map(|(_, node)| meta.name_of(*node)).collect(),
         generation: record.generation,

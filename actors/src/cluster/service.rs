@@ -273,7 +273,8 @@ impl Node for NodeService {
 
     async fn contribute(&self, request: Request<StepRequest>) -> Result<Response<StepReply>, Status> {
         let request = request.into_inner();
-        self.check(request.to.as_ref())?;
+        // Any member will do. The caller knows the ids of the past, and this node may have replaced one of them.
+        self.check(request.to.map(|to| Addressed { target_node: self.context.node_id(), ..to }).as_ref())?;
         Ok(Response::new(StepReply { done: self.services.salvage.answer(&request.step).await.into() }))
     }
 

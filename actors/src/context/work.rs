@@ -16,6 +16,15 @@ pub(crate) struct OwnWork {
     pub(crate) opening: Vec<u64>,
 }
 
+impl OwnWork {
+    /// Notes the replicas that are to be open and are not. One that cannot be prepared does not count as opening.
+    pub(crate) fn set_opening(&mut self, mut replicas: Vec<u64>) {
+        self.unprepared.retain(|replica, _| replicas.contains(replica));
+        replicas.retain(|replica| !self.unprepared.contains_key(replica));
+        self.opening = replicas;
+    }
+}
+
 impl NodeContext {
     pub(crate) fn work(&self) -> MutexGuard<'_, OwnWork> {
         self.work.lock().unwrap_or_else(PoisonError::into_inner)

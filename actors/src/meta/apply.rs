@@ -255,7 +255,7 @@ impl MetaState {
         Reply::Done
     }
 
-    pub(super) fn founded(&mut self, node: u64, replica: Option<u64>) -> ShardRecord {
+    fn founded(&mut self, node: u64, replica: Option<u64>) -> ShardRecord {
         let replica = replica.unwrap_or_else(|| self.draw_replica());
         ShardRecord {
             generation: 1,

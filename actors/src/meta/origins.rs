@@ -23,6 +23,8 @@ pub enum Source {
     Backup { first: u16, end: u16 },
     /// An older replica of the shard on the same node, with its whole log.
     Survivor { replica: u64 },
+    /// No data. The log goes on behind this index, which is beyond those of all older groups of the shard.
+    Nothing { index: u64 },
 }
 
 /// A replica that may have facts which its shard lacks. Its files stay until it has contributed them.
@@ -41,7 +43,7 @@ pub struct Recovery {
     /// Generation of the shard's record that the plan was made for.
     pub generation: u64,
     pub node: u64,
-    /// The replica on that node and the log index that it has applied. Without one, the shard begins empty.
+    /// The replica on that node and the log index up to which it has every fact. Without one, the shard begins empty.
     pub survivor: Option<(u64, u64)>,
 }
 
@@ -51,7 +53,8 @@ impl MetaState {
         let replicas: Vec<_> =
             nodes.iter().map(|node| ReplicaRecord { replica: self.draw_replica(), node: *node }).collect();
         // An even number of voters is less available than one voter fewer.
-        let voters = &replicas[..replicas.len() - usize::from(replicas.len() % 2 == 0 && !replicas.is_empty())];
+        let voters =
+            &replicas[..replicas.len() - usize::from(replicas.len().is_multiple_of(2) && !replicas.is_empty())];
         self.origins.extend(replicas.iter().map(|held| (held.replica, Origin { source, voters: voters.to_vec() })));
         ShardRecord { generation, founder: 0, replicas, leaving: Vec::new() }
     }
@@ -87,11 +90,12 @@ impl MetaState {
         if !self.nodes.contains_key(&node) {
             return Err(Refusal::UnknownNode { node });
         }
+        // The survivor may lack what an earlier recovery has counted on.
+        self.aside.values_mut().filter(|aside| aside.shard == shard).for_each(|aside| aside.known_index = 0);
         self.put_aside(shard, &before, survivor.unwrap_or_default());
-        let record = match survivor {
-            Some((replica, _)) => self.seeded(&[node], Source::Survivor { replica }, generation + 1),
-            None => ShardRecord { generation: generation + 1, ..self.founded(node, None) },
-        };
+        let source =
+            survivor.map_or(Source::Nothing { index: generation << 33 }, |(replica, _)| Source::Survivor { replica });
+        let record = self.seeded(&[node], source, generation + 1);
         // A move of the old group would never end.
         before.leaving.iter().for_each(|left| self.note_end(shard, left.replica, super::MoveState::TakenBack));
         let replica = record.replicas[0].replica;

@@ -52,6 +52,20 @@ impl MetaState {
         Some(Split { child, before: self.slots_of(shard)?, at })
     }
 
+    /// The splits of a shard that are done, in order.
+    pub fn splits_of(&self, shard: u32) -> Vec<Split> {
+        let Some(SlotRange { first, .. }) = self.slots_of(shard) else { return Vec::new() };
+        // A new shard took the slots up to the end of its own first new shard, and so on.
+        let first_child =
+            |shard: &u32| self.splits.done.iter().find(|done| done.shard == *shard).map(|done| done.child);
+        let end = |child| std::iter::successors(Some(child), first_child).last().and_then(|last| self.slots_of(last));
+        let own = self.splits.done.iter().filter(|done| done.shard == shard);
+        own.filter_map(|done| {
+            Some(Split { child: done.child, before: SlotRange { first, ..end(done.child)? }, at: done.at })
+        })
+        .collect()
+    }
+
     /// Refuses to take a sound replica from a shard that may have applied a split: the new shard's files wait beside it. A
     /// shard whose replicas are changing has not proposed its split yet.
     pub(super) fn check_not_splitting(&self, shard: u32) -> Result<(), Refusal> {

@@ -44,6 +44,8 @@ impl Ages {
 
 const STEP_MS_LEAST: u64 = 1_000;
 const STEP_MS_MOST: u64 = 600_000;
+/// Between two looks while blocks of a split are left. Each of them is rewritten by itself, and takes room twice until then.
+const SHARED_TICK: Duration = Duration::from_millis(250);
 
 /// Settings of a compactor.
 #[derive(Clone, Debug)]
@@ -66,6 +68,7 @@ pub(super) async fn compact(handle: ShardHandle, config: Arc<CompactorConfig>, m
         tokio::select! {
             _ = stop.changed() => return,
             _ = ticks.tick() => {}
+            () = tokio::time::sleep(SHARED_TICK), if handle.has_shared_blocks() => {}
         }
         if handle.group.status().is_leader && !handle.disk.is_full() {
             match look(&handle, &config, &mut searched).await {

@@ -191,6 +191,13 @@ impl ShardHandle {
         Ok(*cut)
     }
 
+    /// Whether blocks may still have facts that a split has given to another shard.
+    pub(crate) fn has_shared_blocks(&self) -> bool {
+        let manifest = self.observed.manifest.load();
+        let share = manifest.limits.share.as_ref();
+        share.is_some_and(|share| manifest.blocks.iter().any(|block| share.concerns(block.made_at)))
+    }
+
     /// Current view of readers.
     pub fn view(&self) -> Arc<ShardView> {
         self.observed.view.load_full()

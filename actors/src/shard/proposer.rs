@@ -13,13 +13,14 @@ use trine_store::entry::{ENTRY_BYTES_MAX, Stamp, WriteEntryBuilder, check_body};
 use trine_store::model::Spreads;
 use trine_store::part::PartRef;
 use trine_store::shard::{PartOutcome, ProposerTable};
-use trine_store::slots::Share;
+use trine_store::slots::{Share, SlotRange};
 
 use super::actor::Observed;
 use super::handle::{Answered, SubmitError, Work};
 use super::reply::EntryReply;
 use crate::clock::unix_ms;
 use crate::level::Level;
+use crate::meta::MetaState;
 
 /// Entries proposed and not yet applied. One more than is being written keeps disk and network busy; what waits
 /// meanwhile goes into one entry, since most of what an entry costs does not depend on its length.
@@ -51,6 +52,7 @@ pub(super) struct Proposer {
     work: mpsc::Receiver<Work>,
     observed: Arc<Observed>,
     spreads: watch::Receiver<Spreads>,
+    meta: watch::Receiver<Arc<MetaState>>,
     table: ProposerTable,
     /// Term in which the table began: another leader may have replaced it since.
     term: u64,
@@ -64,11 +66,11 @@ impl Proposer {
         group: Group,
         work: mpsc::Receiver<Work>,
         observed: Arc<Observed>,
-        spreads: watch::Receiver<Spreads>,
+        (spreads, meta): (watch::Receiver<Spreads>, watch::Receiver<Arc<MetaState>>),
     ) -> Self {
         let table = ProposerTable::new(fresh_table());
         let (waiting, in_flight) = (VecDeque::new(), FuturesOrdered::new());
-        Self { shard, group, work, observed, spreads, table, term: 0, waiting, in_flight }
+        Self { shard, group, work, observed, spreads, meta, table, term: 0, waiting, in_flight }
     }
 
     /// Runs until every handle is gone.
@@ -143,10 +145,13 @@ impl Proposer {
     fn propose_waiting(&mut self) {
         self.check_term();
         let share = self.observed.view.load().logs.share.clone();
+        // Nodes that have not heard of a restore yet route by the slots of the empty cluster.
+        let restored = || Some(self.meta.borrow()).filter(|meta| meta.open_restore().is_some())?.slots_of(self.shard);
+        let slots = share.as_ref().map(|share| share.slots()).or_else(restored);
         let mut entry = WriteEntryBuilder::new(self.table.id(), self.table.len());
         let mut parts = Vec::new();
         while let Some(pending) = self.waiting.pop_front() {
-            match self.checked(&pending.part, share.as_deref()) {
+            match self.checked(&pending.part, slots) {
                 Err(error) => answer(pending.done, Err(error)),
                 Ok(part) => {
                     let long = entry.bytes_len() + pending.part.len() > ENTRY_BYTES_MAX;
@@ -171,7 +176,7 @@ impl Proposer {
     }
 
     /// Decodes a part and checks its body, so that no replica ever meets one that it cannot apply.
-    fn checked<'p>(&self, part: &'p Bytes, share: Option<&Share>) -> Result<PartRef<'p>, SubmitError> {
+    fn checked<'p>(&self, part: &'p Bytes, slots: Option<SlotRange>) -> Result<PartRef<'p>, SubmitError> {
         if part.len() > PART_BYTES_MAX {
             let reason = format!("{} bytes; at most {PART_BYTES_MAX} are possible", part.len());
             return Err(SubmitError::Invalid { reason });
@@ -180,7 +185,7 @@ impl Proposer {
         let part = PartRef::decode(part).map_err(invalid)?;
         check_body(part.signal, part.body, part.defs.len()).map_err(invalid)?;
         // The router cuts the part anew once it knows the split. A line whose place is not settled here yet comes again, too.
-        if share.is_some_and(|share| !part.is_within(share.slots(), &self.spreads.borrow()).unwrap_or(false)) {
+        if slots.is_some_and(|slots| !part.is_within(slots, &self.spreads.borrow()).unwrap_or(false)) {
             return Err(SubmitError::Unknown { reason: "a split has moved slots to another shard".into() });
         }
         Ok(part)

@@ -205,8 +205,16 @@ impl Replica {
             context.log_pressure.clone(),
             stop_rx,
         );
-        let proposer =
-            tokio::spawn(Proposer::new(shard, group, queue, handle.observed.clone(), context.spreads.clone()).run());
+        let proposer = tokio::spawn(
+            Proposer::new(
+                shard,
+                group,
+                queue,
+                handle.observed.clone(),
+                (context.spreads.clone(), context.meta.clone()),
+            )
+            .run(),
+        );
         let tasks = vec![proposer, tokio::spawn(keeper), tokio::spawn(compactor), healer];
         Ok(Self { handle, addr, writing, merging, failed: failed_rx, stop, tasks })
     }

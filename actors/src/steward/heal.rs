@@ -276,12 +276,14 @@ impl Steward {
                 }
             }
         }
-        // Files in quarantine may be the only ones with some facts while a shard lacks two replicas.
+        // Files in quarantine may be the only ones with some facts while a shard lacks two replicas, or has gone on
+        // without one of this node.
         let lacks_two = |record: &meta::ShardRecord| {
             record.leaving.iter().any(|left| left.lost) && self.damaged.len() + record.leaving.len() > 1
         };
         let config = &self.context.config;
-        if !state.shards.values().any(lacks_two) {
+        let has_aside = state.aside.values().any(|aside| aside.node == self.context.node_id());
+        if !has_aside && !state.shards.values().any(lacks_two) {
             self.context.healing.sweep(unix_ms(), config.quarantine_keep_ms, config.quarantine_bytes_max);
         }
     }

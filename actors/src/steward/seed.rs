@@ -9,11 +9,12 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tracing::{info, warn};
 use trine_raft::{Group, NodeId, ReplicaId, first_voters};
+use trine_store::entry::{encode_raise, encode_split};
 use trine_store::shard::{
-    CHILDREN_DIR, LogPosition, MANIFEST_FILE, Manifest, child_dir, link_blocks, read_manifest, remove_dir,
+    CHILDREN_DIR, LogPosition, MANIFEST_FILE, Manifest, Replay, child_dir, link_blocks, read_manifest, remove_dir,
     write_manifest,
 };
 use trine_store::slots::SlotRange;
@@ -21,6 +22,7 @@ use trine_store::slots::SlotRange;
 use super::Steward;
 use crate::backup::{Directory, Point};
 use crate::former::{other, replay};
+use crate::level::Level;
 use crate::meta::{MetaState, Origin, ReplicaRecord, Source};
 use crate::shard::{ReplicaContext, directory};
 
@@ -40,18 +42,14 @@ pub(super) struct Seeding {
     failed: BTreeMap<u64, Instant>,
     /// Replicas that stand for election as soon as they are open.
     pub(super) candidates: BTreeSet<u64>,
-    contributing: Option<JoinHandle<()>>,
+    /// Former replicas whose contribution has begun.
+    contributing: BTreeSet<u64>,
+    contributions: JoinSet<()>,
 }
 
 impl Seeding {
     pub(super) fn has_not_failed(&self) -> bool {
         self.failed.is_empty()
-    }
-}
-
-impl Drop for Seeding {
-    fn drop(&mut self) {
-        self.contributing.iter().for_each(JoinHandle::abort);
     }
 }
 
@@ -124,12 +122,24 @@ impl Steward {
                 }))
             }
             Source::Survivor { replica } if self.is_in_use(replica) => Seed::Wait,
-            Source::Survivor { replica } => Seed::Run(Box::new(move |context, work| {
-                let replayed =
-                    replay(&context.data_dir, (shard, replica), (&*context.device, context.config.clone()), work)?;
-                keep_children(&directory(&context.data_dir, shard, replica), work)?;
-                let index = replayed.index() + INDEXES_SKIPPED;
-                replayed.finish(index).map_err(other)
+            Source::Survivor { replica } => {
+                let (splits, spreads) = (state.splits_of(shard), state.places.spreads());
+                Seed::Run(Box::new(move |context, work| {
+                    let mut replayed =
+                        replay(&context.data_dir, (shard, replica), (&*context.device, context.config.clone()), work)?;
+                    keep_children(&directory(&context.data_dir, shard, replica), work)?;
+                    // The lost majority may have split the shard without the survivor. The splits that it has change nothing.
+                    let splits = splits.into_iter().map(|split| encode_split(split, &spreads));
+                    for entry in [encode_raise(Level::SECOND)].into_iter().chain(splits) {
+                        replayed.apply(replayed.index() + 1, &entry).map_err(other)?;
+                    }
+                    let index = replayed.index() + INDEXES_SKIPPED;
+                    replayed.finish(index).map_err(other)
+                }))
+            }
+            Source::Nothing { index } => Seed::Run(Box::new(move |context, work| {
+                let empty = Manifest { shard, level: Level::SECOND, ..Manifest::default() };
+                Replay::new(work, context.config.clone(), empty).finish(index).map_err(other)
             })),
         }
     }
@@ -157,25 +167,16 @@ impl Steward {
             || self.opening.values().any(|opening| opening.replica() == replica)
     }
 
-    /// Lets the former replicas on this node contribute their facts, one after the other.
+    /// Lets the former replicas on this node contribute their facts.
     pub(super) fn contribute(&mut self, state: &MetaState) {
-        if self.seeding.contributing.as_ref().is_some_and(|task| !task.is_finished()) {
-            return;
-        }
         let me = self.context.node_id();
-        let own = state.aside.iter().filter(|(replica, aside)| aside.node == me && !self.is_in_use(**replica));
-        let (own, salvage): (Vec<_>, _) =
-            (own.map(|(replica, aside)| (*replica, *aside)).collect(), self.salvage.clone());
-        self.seeding.contributing = (!own.is_empty()).then(|| {
-            tokio::spawn(async move {
-                for (replica, aside) in own {
-                    if let Err(error) = salvage.contribute(replica, aside).await {
-                        warn!(shard = aside.shard, replica, %error, "a former replica has not contributed its facts, retrying");
-                    }
-                }
-                tokio::time::sleep(RETRY).await;
-            })
-        });
+        self.seeding.contributing.retain(|replica| state.aside.contains_key(replica));
+        while self.seeding.contributions.try_join_next().is_some() {}
+        for (&replica, _) in state.aside.iter().filter(|(_, aside)| aside.node == me) {
+            if !self.is_in_use(replica) && self.seeding.contributing.insert(replica) {
+                self.seeding.contributions.spawn(self.salvage.clone().contribute(replica));
+            }
+        }
     }
 
     /// Removes the files that splits have left for new shards, once those do not need them.

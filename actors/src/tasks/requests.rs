@@ -53,7 +53,10 @@ pub(crate) async fn plan_backup(
     let is_new = blocking(move || {
         looked_at.check_for(&own)?;
         let is_new = !looked_at.root().exists();
-        fs::create_dir_all(looked_at.root()).map_err(BackupError::io("create", looked_at.root()))?;
+        // Only the last folder: a missing parent is a typo, or a share that is not mounted.
+        if is_new {
+            fs::create_dir(looked_at.root()).map_err(BackupError::io("create", looked_at.root()))?;
+        }
         Ok(is_new)
     });
     let is_new = is_new.await.map_err(|error| error.on_node(&to, &node))?;

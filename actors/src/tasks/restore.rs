@@ -1,17 +1,33 @@
 //! Watches a restored cluster fill up. The stewards make the replicas, and their healers fetch the blocks.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use tracing::debug;
+
+use super::blocking;
+use crate::backup::Directory;
 use crate::context::NodeContext;
 use crate::meta::{META_SHARD, Outcome};
 use crate::rpc::proto;
 use crate::status::statuses;
 
 const LOOK_EVERY: Duration = Duration::from_millis(300);
+/// Interval at which the backup is pinned again, so that the old cluster does not let it expire.
+const PIN_EVERY: Duration = Duration::from_secs(60);
+/// The restore fails once a replica could not be prepared for so long. Its node goes on trying.
+const UNPREPARED_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Returns once each shard has a leader, and each replica on a node that answers has all blocks that can be had.
-pub(super) async fn watch(context: &NodeContext, id: &str) -> Outcome {
+pub(super) async fn watch(context: &NodeContext, id: &str, (from, backup): (&str, &str)) -> Outcome {
+    let (mut pinned, mut troubled) = (None::<Instant>, None::<Instant>);
     loop {
+        if pinned.is_none_or(|at| at.elapsed() >= PIN_EVERY) {
+            pinned = Some(Instant::now());
+            let (from, backup) = (from.to_owned(), backup.to_owned());
+            if let Err(error) = blocking(move || Directory::new(&from)?.pin(&backup)).await {
+                debug!(%error, "the backup is not pinned; its directory may be read-only");
+            }
+        }
         tokio::time::sleep(LOOK_EVERY).await;
         let (meta, statuses) = (context.meta(), statuses(context).await);
         let answered: Vec<_> =
@@ -27,7 +43,10 @@ pub(super) async fn watch(context: &NodeContext, id: &str) -> Outcome {
             replicas().any(|held| held.leads && record.knows(held.replica))
                 && reachable.all(|held| is_open(held.replica))
         });
-        if is_there && tasks.iter().all(|task| task.bytes_done == task.bytes) {
+        let has_trouble = !is_there && tasks.iter().any(|task| !task.problems.is_empty());
+        troubled = has_trouble.then(|| troubled.unwrap_or_else(Instant::now));
+        let is_stuck = troubled.is_some_and(|since| since.elapsed() >= UNPREPARED_PATIENCE);
+        if is_stuck || (is_there && tasks.iter().all(|task| task.bytes_done == task.bytes)) {
             let mut problems: Vec<String> = tasks.iter().flat_map(|task| task.problems.clone()).collect();
             problems.sort_unstable();
             problems.dedup();

@@ -3,10 +3,11 @@
 use std::io;
 
 use crate::index::Matcher;
+use crate::limits::DeleteLines;
 use crate::memory::Account;
 use crate::model::key_hash;
 use crate::part::{MetricsPartBuilder, PART_BODY_BYTES_TARGET, RowsPartBuilder, SampleKind};
-use crate::rows::{RowScan, RowsView};
+use crate::rows::{CompileLineTest, LineTest, Row, RowScan, RowsView};
 use crate::shard::ShardView;
 use crate::tsdb::{MetricsView, Series, TextSet};
 
@@ -19,13 +20,14 @@ const BLOB_KINDS: [SampleKind; 4] =
 type Sink<'s> = dyn FnMut(Vec<u8>) -> io::Result<()> + 's;
 
 impl ShardView {
-    /// Gives `sink` every fact that the view shows, part by part. An error of it ends the work.
-    pub fn for_each_part(&self, sink: &mut Sink<'_>) -> io::Result<()> {
+    /// Gives `sink` every fact that the view shows, part by part. An error of it ends the work. Lines whose deletion can still
+    /// be cancelled count, too.
+    pub fn for_each_part(&self, line_tests: CompileLineTest, sink: &mut Sink<'_>) -> io::Result<()> {
         for tenant in self.metrics.tenants().map_err(io::Error::other)? {
             metrics(&self.metrics, &tenant, sink)?;
         }
         for view in [&self.logs, &self.traces] {
-            view.tenants().iter().try_for_each(|tenant| rows(view, tenant, sink))?;
+            view.tenants().iter().try_for_each(|tenant| rows(view, tenant, line_tests, sink))?;
         }
         Ok(())
     }
@@ -90,12 +92,28 @@ impl Samples<'_, '_> {
     }
 }
 
-fn rows(view: &RowsView, tenant: &str, sink: &mut Sink<'_>) -> io::Result<()> {
+fn is_deleted(row: Row<'_>, deletions: &mut [(&DeleteLines, Box<dyn LineTest>)]) -> io::Result<bool> {
+    for (delete, test) in deletions {
+        let is_selected = row.stream().labels().is_some_and(|labels| test.has_stream(labels));
+        if is_selected && delete.overlaps((row.time_ns(), row.time_ns())) && test.has_line(row)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn rows(view: &RowsView, tenant: &str, line_tests: CompileLineTest, sink: &mut Sink<'_>) -> io::Result<()> {
+    let removing = view.hidden.tombstones.iter().filter(|t| t.removes_at.is_some() && *t.delete.tenant == *tenant);
+    let mut deletions =
+        removing.map(|t| Ok((&t.delete, line_tests(&t.delete.query)?))).collect::<io::Result<Vec<_>>>()?;
     let new = || RowsPartBuilder::new(view.signal, tenant);
     let (mut builder, mut streams) = (new(), hashbrown::HashMap::<Vec<u8>, u32>::new());
     let mut scan = view.scan(&RowScan::new(tenant, i64::MIN, i64::MAX))?;
     while let Some(batch) = scan.next_batch()? {
         for row in batch.rows() {
+            if is_deleted(row, &mut deletions)? {
+                continue;
+            }
             let (stream, attrs, body) = (row.stream(), row.attrs()?, row.body()?);
             // A long line travels alone, as it did the first time.
             if !builder.is_empty() && builder.bytes_len() + body.len() >= PART_BODY_BYTES_TARGET {

@@ -20,9 +20,10 @@ pub(super) fn refused(error: &RecoveryError) -> NotChanged {
     match error {
         RecoveryError::NotConfirmed { .. } => NotChanged::Invalid(error.to_string()),
         RecoveryError::NotOpenYet { .. } => NotChanged::Unavailable(error.to_string()),
-        RecoveryError::HasMajority { .. } | RecoveryError::NothingLost | RecoveryError::Starting { .. } => {
-            NotChanged::Conflict(error.to_string())
-        }
+        RecoveryError::HasMajority { .. }
+        | RecoveryError::NothingLost
+        | RecoveryError::Starting { .. }
+        | RecoveryError::ParentFirst { .. } => NotChanged::Conflict(error.to_string()),
     }
 }
 

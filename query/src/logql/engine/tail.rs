@@ -1,5 +1,6 @@
 //! A tail on the asking node: the history, and then what arrives, with one log position for each shard.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
 use trine_store::index::MatchOp;
@@ -30,6 +31,44 @@ pub enum Arrival {
     Gap,
 }
 
+/// Lines in one generation of [`Shown`].
+const SHOWN_MAX: usize = 14_000;
+
+/// Hashes of the last lines that a tail has given out. A shard stores a repeated request again if a split has changed its
+/// parts. Queries drop these lines by their natural keys, but a tail reads only the new ones.
+#[derive(Debug, Default)]
+struct Shown {
+    hasher: RandomState,
+    newer: HashSet<u64>,
+    older: HashSet<u64>,
+}
+
+impl Shown {
+    /// Removes the lines that were given out before, and remembers the others. Equal lines of one call all stay, because a
+    /// pipeline may have made them equal.
+    fn retain_new(&mut self, lines: &mut Vec<TailLine>) {
+        let mut hashes = Vec::with_capacity(lines.len());
+        lines.retain(|TailLine { labels, entry }| {
+            let hash = self.hasher.hash_one((
+                labels.as_bytes(),
+                entry.time_ns,
+                &entry.line,
+                &entry.structured_metadata,
+                &entry.parsed,
+            ));
+            hashes.push(hash);
+            !self.newer.contains(&hash) && !self.older.contains(&hash)
+        });
+        for hash in hashes {
+            if self.newer.len() >= SHOWN_MAX {
+                std::mem::swap(&mut self.newer, &mut self.older);
+                self.newer.clear();
+            }
+            self.newer.insert(hash);
+        }
+    }
+}
+
 /// Follows the lines of a log query.
 #[derive(Debug)]
 pub struct Tail {
@@ -37,6 +76,7 @@ pub struct Tail {
     start_ns: i64,
     /// For each shard, the log position up to which all lines were given out.
     positions: BTreeMap<u32, u64>,
+    shown: Shown,
 }
 
 impl Tail {
@@ -63,7 +103,9 @@ impl Tail {
             }
         }
         lines.sort_by_key(|line| line.entry.time_ns);
-        Ok((Self { log, start_ns, positions }, lines))
+        let mut shown = Shown::default();
+        shown.retain_new(&mut lines);
+        Ok((Self { log, start_ns, positions, shown }, lines))
     }
 
     /// Gives what came since the last round to `each`. After an error, the next round continues behind what `each` got.
@@ -98,7 +140,11 @@ impl Tail {
             Some(labels) => Ok(TailLine { labels: labels.clone(), entry: log_entry(entry)? }),
             None => Err(corrupt("LogQL entries", "entry of an unknown stream")),
         });
-        each(Arrival::Lines(lines.collect::<Result<_>>()?));
+        let mut lines = lines.collect::<Result<_>>()?;
+        self.shown.retain_new(&mut lines);
+        if !lines.is_empty() {
+            each(Arrival::Lines(lines));
+        }
         Ok(())
     }
 

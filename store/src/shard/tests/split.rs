@@ -153,7 +153,7 @@ fn the_parts_of_a_view_have_all_its_facts() {
     compact(dirs[0].path());
     let view = open(dirs[0].path()).0.view();
     let (mut copy, mut table, mut index) = (ShardState::new(1, ShardConfig::default(), None), ProposerTable::new(1), 0);
-    view.for_each_part(&mut |part| {
+    view.for_each_part(ShardConfig::default().line_tests, &mut |part| {
         index += 1;
         write(&mut copy, index, &mut table, &part);
         Ok(())
