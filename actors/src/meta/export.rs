@@ -256,6 +256,7 @@ mod tests {
             rules: Arc::default(),
             tokens: Arc::default(),
             line_deletes: Arc::default(),
+            ..MetaState::default()
         };
         Export { position: Some((1, 2, 3)), membership: Some(((1, 2, 3), vec![4, 5])), state }
     }

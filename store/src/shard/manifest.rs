@@ -328,6 +328,7 @@ mod tests {
             shard: 3,
             level: Level::FIRST,
             epoch: 2,
+            time_ms: 0,
             position: LogPosition { term: 4, leader: 5, index: 6 },
             membership: Some((LogPosition { term: 1, leader: 1, index: 1 }, vec![1, 2])),
             blocks: vec![BlockEntry {
