@@ -31,8 +31,10 @@ const PATIENCE: Duration = Duration::from_secs(180);
 const ALL: [usize; 3] = [0, 1, 2];
 /// Acknowledged requests of every writer between two steps.
 const REQUESTS: u64 = 5;
-/// Latest moment of a kill, in ms after the start of the splits.
-const KILL_MS_MAX: u64 = 400;
+/// Operations that are open at a time.
+const AT_ONCE: usize = 4;
+/// Latest moment of a kill, in ms after the start of the splits. A split takes about a second.
+const KILL_MS_MAX: u64 = 1200;
 /// Lines that are written once. The blocks have exactly so many once each shard has removed the slots of the others.
 const BALLAST: Ballast = Ballast { streams: 0..24, lines: 2, line_bytes: 100 };
 
@@ -44,11 +46,15 @@ pub async fn split(settings: Settings) -> Result<Report> {
     let mut report = Report::new("split", settings);
     let mut rng = settings.rng();
     let job = Job::start(settings.pick(12, 100)).await?;
-    let at_once = settings.pick(2, 16);
+    let splits_count = settings.pick(2, 16);
     let options =
-        Options::nodes(ALL.len()).with(&["--set", &job.setting, "--set", &format!("cluster.shards={at_once}")]);
+        Options::nodes(ALL.len()).with(&["--set", &job.setting, "--set", &format!("cluster.shards={splits_count}")]);
     let cluster = Cluster::start(options.with(&facts::ARGUMENTS)).await?;
     cluster.change_settings(&counting::SETTINGS).await?;
+    if settings.is_long() {
+        // Each shard writes its counts to most other shards, which is too much for a small machine each second.
+        cluster.change_settings(&[("metrics_generator.collection_interval", "15s")]).await?;
+    }
     let home = rng.random_range(0..cluster.len());
     let (at, from_ms) = (cluster.http(home), now_ms());
     let (client, ledger) = (Client::new(), Ledger::in_company(Run::from_now("split")));
@@ -64,7 +70,7 @@ pub async fn split(settings: Settings) -> Result<Report> {
     rules::wait_unbroken(&client, at, from_ms).await?;
     let writers = Writers::start(&ledger, &client, &[at], &[]);
     let readers = Readers::start(&ledger, &client, &[at]);
-    let mut stage = Stage { cluster, home, facts, spans, writers, rng, at_once };
+    let mut stage = Stage { cluster, home, facts, spans, writers, rng, splits_count };
 
     let victim = leader_besides(&stage.cluster, home).await?;
     stage.split(settings.pick(2, 4), Some(victim), &mut report).await?;
@@ -102,8 +108,8 @@ struct Stage {
     spans: Sender,
     writers: Writers,
     rng: StdRng,
-    /// Shards that split at the same time.
-    at_once: usize,
+    /// Shards that split in each pass.
+    splits_count: usize,
 }
 
 impl Stage {
@@ -112,7 +118,8 @@ impl Stage {
         let admin = self.cluster.admin(self.home);
         self.writers.progress(REQUESTS, PATIENCE).await?;
         let before = admin.shards().await?;
-        let chosen: Vec<u32> = before.choose_multiple(&mut self.rng, self.at_once).map(|shard| shard.shard).collect();
+        let chosen: Vec<u32> =
+            before.choose_multiple(&mut self.rng, self.splits_count).map(|shard| shard.shard).collect();
         let expected = before.len() + chosen.len() * (into - 1);
         let label = format!("{} to {expected} shards{}", before.len(), if victim.is_some() { ", a kill" } else { "" });
         let kill = victim.map(|n| (n, Duration::from_millis(self.rng.random_range(0..KILL_MS_MAX))));
@@ -169,26 +176,28 @@ impl Stage {
     }
 }
 
-/// Starts the splits together and waits for their ends. A node may be killed some time after their start.
+/// Runs the splits, some at a time. A node may be killed shortly after the start of the first ones.
 async fn operate(
     cluster: &mut Cluster,
     home: usize,
     shards: &[u32],
     into: usize,
-    kill: Option<(usize, Duration)>,
+    mut kill: Option<(usize, Duration)>,
 ) -> Result<()> {
     let admin = cluster.admin(home);
-    let mut ids = Vec::new();
-    for shard in shards {
-        ids.push(admin.begin(&json!({ "kind": "split", "shard": shard, "into": into })).await?);
-    }
-    if let Some((victim, delay)) = kill {
-        // The moment of the kill is part of the fault.
-        tokio::time::sleep(delay).await;
-        cluster.kill(victim)?;
-    }
-    for id in ids {
-        admin.finish(&id).await?;
+    for wave in shards.chunks(AT_ONCE) {
+        let mut ids = Vec::new();
+        for shard in wave {
+            ids.push(admin.begin(&json!({ "kind": "split", "shard": shard, "into": into })).await?);
+        }
+        if let Some((victim, delay)) = kill.take() {
+            // The moment of the kill is part of the fault.
+            tokio::time::sleep(delay).await;
+            cluster.kill(victim)?;
+        }
+        for id in ids {
+            admin.finish(&id).await?;
+        }
     }
     Ok(())
 }

@@ -13,7 +13,8 @@ use crate::fact::now_ms;
 use crate::scenario::check::require;
 use crate::wait;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Time limit of each wait. It is long, because a restored rule first catches up with all times since its backup.
+const PATIENCE: Duration = Duration::from_secs(300);
 /// Tenant of the rule, because the ledger of the writers must have only their facts.
 const TENANT: &str = "rules";
 /// Each evaluation fires a new alert, whose label `tick` has the time of the evaluation in seconds.
