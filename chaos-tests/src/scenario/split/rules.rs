@@ -1,4 +1,4 @@
-//! Recording rules that write their time each second, so that a lost or a second evaluation shows in their results.
+//! Recording rules that write their time, so that a lost or a second evaluation shows in their results.
 use std::net::SocketAddr;
 
 use serde_json::Value;
@@ -11,8 +11,9 @@ use crate::scenario::check::require;
 use crate::wait;
 
 /// Number of groups. Each has its own slot, so some of them move with a split.
-const GROUPS: usize = 5;
-const INTERVAL_MS: i64 = 1000;
+const GROUPS: usize = 10;
+/// A group skips times on purpose once three evaluations in a row took longer than this. A busy machine must not cause that.
+const INTERVAL_MS: i64 = 5000;
 
 pub(super) async fn create(client: &Client, at: SocketAddr) -> Result<()> {
     for n in 0..GROUPS {
