@@ -8,21 +8,23 @@ use crate::level::Level;
 /// Paths are shown as the operator gave them.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    #[error("name the backup directory, because this cluster has made no backup yet")]
+    #[error("name the backup directory with `--to` or `--from`, because this cluster has made no backup yet")]
     NoDirectory,
     #[error("{directory:?} is not an absolute path; name the directory as the nodes see it, such as /mnt/backup")]
     Relative { directory: String },
     #[error(
-        "{directory} is not a backup directory; name one that `trine backup create` has written, or an empty one for a new backup"
+        "{directory} is not a backup directory; check the path and that the share is mounted. Only `trine backup create --to` takes an empty directory"
     )]
     NotABackup { directory: String },
     #[error("{directory} has no backup yet; make one with `trine backup create`")]
     Empty { directory: String },
     #[error("{directory} has the backups of cluster {cluster}; give this cluster a directory of its own")]
     OtherCluster { directory: String, cluster: String },
-    #[error("node {node} does not share {directory}; mount the same directory there, writable and under the same path")]
+    #[error(
+        "node {node} does not share {directory} with the node that was asked; mount the same directory on both, writable and under the same path"
+    )]
     NotShared { directory: String, node: String },
-    #[error("{directory} is full on node {node}{}; make room, or keep fewer backups. Older backups are whole", lacks(*missing_bytes))]
+    #[error("{directory} is full on node {node}{}; make room there. Older backups are whole, and expire only after a backup has succeeded", lacks(*missing_bytes))]
     Full { directory: String, node: String, missing_bytes: u64 },
     #[error("{path} is of feature level {level}, and this release knows levels up to {}; use a later release", Level::NEWEST.number())]
     NewerLevel { path: String, level: u32 },

@@ -106,7 +106,9 @@ fn between(first: &Recount, node: &str, second: &Recount, found: &mut Vec<Imbala
     };
     let mut compare = |first: &[&BooksRow], second: &[&BooksRow]| {
         for (a, b) in pairs(first, second) {
-            check(&a.tenant, &a, REPLICAS_APPLIED, a.applied, b.applied);
+            // A replica inherits fewer facts from a split if it had finished a compaction that others still had to do.
+            let own = |row: &BooksRow| row.applied.saturating_sub(row.inherited);
+            check(&a.tenant, &a, REPLICAS_APPLIED, own(&a), own(&b));
             check(&a.tenant, &a, REPLICAS_DEDUPLICATED, a.deduplicated, b.deduplicated);
         }
     };
@@ -181,6 +183,16 @@ mod tests {
         let ahead = verification(10, vec![row(books(11, 6, 1), 6, 9, 2)], vec![books(7, 6, 1)]);
         assert_eq!(rules(&[&sound, &sound]), []);
         assert_eq!(rules(&[&sound, &ahead]), []);
+    }
+
+    #[test]
+    fn replicas_may_inherit_different_numbers_from_a_split() {
+        let heir = |inherited: u64, own: u64| {
+            let books = BooksRow { inherited, ..books(inherited + own, inherited, 0) };
+            verification(9, vec![row(books, inherited, 8, inherited + own - 8)], vec![])
+        };
+        assert_eq!(rules(&[&heir(6, 4), &heir(5, 4)]), []);
+        assert_eq!(rules(&[&heir(6, 4), &heir(5, 5)]), [(REPLICAS_APPLIED, 4, 5)]);
     }
 
     #[test]

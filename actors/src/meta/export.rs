@@ -382,7 +382,8 @@ mod tests {
 
     /// Values of the cluster and of one tenant, a waiting change, number of changes.
     const SETTINGS: &str = concat!(
-        "0f00fbe80301fbd0070200030304fc80ee3600050206000700080f09050a550bfc40771b000cfce09304000dfc40771b000e0001",
+        "1100fbe80301fbd0070200030304fc80ee3600050206000700080f09050a550bfc40771b000cfce09304000dfc40771b000e00",
+        "56fd000000001000000057fc0000000201",
         "01740300fbb80b01fbb80b02fbb80b010109010174010101fbd00700010101fbb80b05fc85ee3600070001"
     );
     /// One row: tenant, metric, label, from, until.

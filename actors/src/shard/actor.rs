@@ -109,6 +109,8 @@ pub struct ShardActor {
     pub(super) merges: Arc<Merges>,
     /// The merge that is being made.
     pub(super) merging: Option<Merging>,
+    /// Whether a merged block is being put in.
+    pub(super) swapping: bool,
     /// Held while a merge is made, which goes on after this actor has stopped.
     pub(super) merge_files: Arc<Semaphore>,
     /// Merged blocks waiting to be put in.
@@ -171,6 +173,7 @@ impl ShardActor {
             sealing_at,
             merges,
             merging: None,
+            swapping: false,
             merge_files,
             merged: VecDeque::new(),
             retired: Vec::new(),

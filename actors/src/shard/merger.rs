@@ -168,8 +168,10 @@ impl ShardActor {
     /// Begins the first merge that is possible now: one at a time.
     pub(super) fn start_merge(&mut self, ctx: &mut Context<Self>) {
         let Some(last) = self.state.pending().last().map(|c| c.index) else { return };
+        // A merge counts until its block is put in, or a second one would write to the same file.
+        let is_busy = self.merging.is_some() || !self.merged.is_empty() || self.swapping;
         // Which compactions are void is known once all blocks before them are there.
-        if self.merging.is_some() || !self.merged.is_empty() || self.sealing_at.front().is_some_and(|at| *at < last) {
+        if is_busy || self.sealing_at.front().is_some_and(|at| *at < last) {
             return;
         }
         let manifest = self.observed.manifest.load_full();
@@ -206,7 +208,7 @@ impl ShardActor {
     /// Puts in the next merged block, or else a repaired one.
     pub(super) fn start_swap(&mut self, ctx: &mut Context<Self>) {
         let Some(compacted) = self.merged.pop_front() else { return self.start_repair(ctx) };
-        self.writing = true;
+        (self.writing, self.swapping) = (true, true);
         let (dir, before, pool) = (self.dir.clone(), self.observed.manifest.load_full(), self.pool.clone());
         let (addr, resets, opener, files) = (ctx.address(), self.resets, self.config.opener(), self.files.clone());
         let work = async move {
@@ -298,8 +300,9 @@ impl Handler<SwapDone> for ShardActor {
     type Result = ();
 
     fn handle(&mut self, msg: SwapDone, ctx: &mut Self::Context) {
+        self.swapping = false;
         if msg.resets != self.resets {
-            return;
+            return self.start_merge(ctx);
         }
         self.writing = false;
         let Compacted { inputs, output, facts, compaction } = &*msg.compacted;

@@ -49,8 +49,12 @@ pub(crate) async fn plan_backup(
     let replicas = known.statuses.values().flatten().flat_map(|status| &status.replicas);
     let bytes: u64 = replicas.filter(|held| held.leads).map(|held| held.blocks_bytes).sum();
 
-    let (looked_at, own) = (directory.clone(), cluster.clone());
+    let (looked_at, own, is_named) = (directory.clone(), cluster.clone(), wish.to.is_some());
     let is_new = blocking(move || {
+        // The directory of earlier backups is empty or missing while its share is not mounted.
+        if !is_named {
+            looked_at.list()?;
+        }
         looked_at.check_for(&own)?;
         let is_new = !looked_at.root().exists();
         // Only the last folder: a missing parent is a typo, or a share that is not mounted.
