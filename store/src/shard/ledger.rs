@@ -324,9 +324,12 @@ mod tests {
                 let signal = Signal::ALL[usize::from(signal) % 3];
                 *ledger.row(&format!("t{tenant}"), signal) = Books::of_fields(fields);
             }
-            let bytes = encoded(&ledger);
+            let mut bytes = encoded(&ledger);
+            ledger.encode_split(&mut bytes);
             let mut r = Reader::new(&bytes);
-            prop_assert_eq!(Ledger::decode(&mut r).unwrap(), ledger);
+            let mut decoded = Ledger::decode(&mut r).unwrap();
+            decoded.decode_split(&mut r).unwrap();
+            prop_assert_eq!(decoded, ledger);
             prop_assert!(r.is_empty());
         }
 

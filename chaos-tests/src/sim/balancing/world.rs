@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::Rng;
 use rand::rngs::StdRng;
 use trine_actors::meta::{
-    Command, META_SHARD, MetaState, MoveRecord, NewOperation, NodeRecord, ReplicaRecord, Reply, SettingsRows,
-    ShardRecord, Steering, Work,
+    Command, META_SHARD, MetaState, MoveRecord, NewOperation, NodeRecord, ReplicaRecord, Reply, Setting, SettingValue,
+    SettingsRows, ShardRecord, Steering, Work,
 };
 use trine_actors::planner::{Goals, Move, NodeFacts, Policy, ShardFacts, Situation, cannot_drain, plan};
 use trine_actors::sim::farewell;
@@ -95,7 +95,9 @@ impl World {
         world.meta.apply(create);
         (0..nodes).for_each(|_| world.join());
         world.meta.apply(Command::RaiseLevel { level: 2 });
-        world.meta.apply(Command::StartSettings { rows: SettingsRows::default() });
+        // This world only moves shards, so a split would never end.
+        let cluster = [(Setting::SplitBytes, SettingValue::Number(0))].into();
+        world.meta.apply(Command::StartSettings { rows: SettingsRows { cluster, ..SettingsRows::default() } });
         for shard in 0..shards {
             // Most shards are alike, and some are a hundred times larger.
             let size = world.rng.random_range(0.0..1.0_f64).powi(6) * 100.0 + 1.0;
