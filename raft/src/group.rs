@@ -205,9 +205,9 @@ impl Group {
         });
     }
 
-    /// Stands for election now.
+    /// Stands for election now, if a majority says that it would vote for this replica.
     pub async fn elect(&self) -> Result<(), Error> {
-        self.opened.raft.trigger().elect(false).await.map_err(|fatal| fatal_error(&fatal))
+        self.opened.raft.trigger().elect(true).await.map_err(|fatal| fatal_error(&fatal))
     }
 
     /// [`crate::Machine::snapshot`] has moved: look again. Followers behind the log get it from now on, and the log up

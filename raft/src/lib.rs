@@ -35,6 +35,7 @@ pub mod sim;
 mod sled_store;
 mod state_machine;
 mod status;
+mod succession;
 mod type_config;
 mod wire;
 

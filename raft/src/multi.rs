@@ -30,6 +30,7 @@ use crate::server::{self, RaftServer};
 use crate::sled_store::{self, SledLog};
 use crate::state_machine::{Raft, StateMachine};
 use crate::status::GroupStatus;
+use crate::succession;
 use crate::type_config::{LogId, TypeConfig, from_log_id};
 
 /// Where a group keeps its log.
@@ -69,6 +70,7 @@ impl Multi {
         let handle = runtime.handle().clone();
         let registry = Arc::new(Registry::default());
         let config = Arc::new(config);
+        handle.spawn(succession::run(Arc::clone(&config), Arc::clone(&registry), Arc::clone(&peers)));
         let connections = Arc::new(Connections::new(peers));
         Ok(Self {
             confirmer: Confirmer::new(

@@ -91,6 +91,19 @@ impl PeerBook {
         &self.link
     }
 
+    /// Whether the host of `node` answers in time that no process listens at its address.
+    pub(crate) async fn refuses(&self, node: NodeId, patience: Duration) -> bool {
+        let Some(address) = self.address(node) else { return false };
+        let connected = async {
+            match address.numeric {
+                Some(numeric) => TcpStream::connect(numeric).await,
+                None => TcpStream::connect(&*address.name).await,
+            }
+        };
+        let outcome = tokio::time::timeout(patience, connected).await;
+        matches!(outcome, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
+    }
+
     fn lock(&self) -> MutexGuard<'_, HashMap<NodeId, Address>> {
         // Each change of the map is one call: it is whole after any panic.
         self.addresses.lock().unwrap_or_else(PoisonError::into_inner)

@@ -67,6 +67,27 @@ async fn survivors_go_on_and_the_dead_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_leader_whose_port_is_closed_is_replaced_without_an_election_timeout() {
+    let mut nodes = cluster(3).await;
+    for node in &mut nodes {
+        node.stop().await;
+        node.election = Some(Duration::from_secs(3600));
+        node.start().await;
+    }
+    introduce(&nodes);
+    let dead = open_everywhere(&mut nodes, GROUP).await;
+    soon(nodes[dead].group(GROUP).propose(item(0, 0)).unwrap()).await.unwrap();
+    for node in &nodes {
+        node.machine(GROUP).holds(1).await;
+    }
+    nodes[dead].stop().await;
+
+    let leads = leader(&nodes, GROUP).await;
+    soon(nodes[leads].group(GROUP).propose(item(0, 1)).unwrap()).await.unwrap();
+    assert_eq!(nodes[leads].machine(GROUP).holds(2).await, [item(0, 0), item(0, 1)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn all_come_back_with_what_was_acknowledged() {
     let mut nodes = cluster(3).await;
     let leads = open_everywhere(&mut nodes, GROUP).await;

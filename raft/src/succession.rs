@@ -1,0 +1,83 @@
+//! Elections that begin early, because the leader's process is known to be gone.
+//!
+//! Followers bear a silent leader for its lease and an election timeout, up to two seconds, because it may only be slow. A host
+//! that refuses connections has no such process any more. Its followers drop the lease, and stand for election at once.
+//!
+//! A wrong verdict does no harm. No promise rests on leases (see `confirm`), and a follower asks with a pre-vote, which those
+//! who still hear the leader refuse.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::Fatal;
+use openraft::raft::TransferLeaderRequest;
+use tracing::debug;
+
+use crate::config::MultiConfig;
+use crate::ids::{NodeId, ReplicaId};
+use crate::peers::PeerBook;
+use crate::registry::{Opened, Registry};
+use crate::type_config::TypeConfig;
+
+const LOOK_EVERY: Duration = Duration::from_millis(60);
+/// A host that refuses a connection does so at once.
+const REFUSAL_PATIENCE: Duration = Duration::from_millis(100);
+/// Time between the candidacies of two followers, so that they do not spoil each other's election.
+const TURN: Duration = Duration::from_millis(30);
+
+/// Runs until the runtime ends.
+pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, peers: Arc<PeerBook>) {
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let peers = &peers;
+        join_all(silent_leaders(&config, &registry).into_iter().map(|(node, groups)| async move {
+            if peers.refuses(node, REFUSAL_PATIENCE).await {
+                join_all(groups.iter().map(|(leader, opened)| async move {
+                    if let Err(error) = succeed(opened, *leader).await {
+                        debug!(%error, "a group has stopped before its election");
+                    }
+                }))
+                .await;
+            }
+        }))
+        .await;
+    }
+}
+
+/// The nodes that are silent in all groups that they lead, with the leader and the follower here of each group.
+fn silent_leaders(config: &MultiConfig, registry: &Registry) -> BTreeMap<NodeId, Vec<(ReplicaId, Opened)>> {
+    let mut led: BTreeMap<NodeId, Vec<(ReplicaId, Opened)>> = BTreeMap::new();
+    for (_, opened) in registry.all() {
+        let leader = opened.status.borrow().leader.filter(|(_, node)| *node != config.node);
+        if let Some((leader, node)) = leader {
+            led.entry(node).or_default().push((leader, opened));
+        }
+    }
+    // After the end of this range, openraft's own timer has taken over.
+    let suspect = config.heartbeat * 2..config.election_max * 2;
+    led.retain(|_, groups| {
+        let silence = groups.iter().map(|(_, opened)| opened.progress.silence()).min();
+        silence.is_some_and(|silence| suspect.contains(&silence))
+    });
+    led
+}
+
+/// Drops the lease of `leader`, and stands for election unless another follower has been faster.
+async fn succeed(opened: &Opened, leader: ReplicaId) -> Result<(), Fatal<TypeConfig>> {
+    let vote = opened.raft.metrics().borrow_watched().vote;
+    if vote.leader_id.node_id != leader.0 {
+        return Ok(());
+    }
+    // A transfer to another replica ends the lease here, and does nothing else. Only an heir can refuse it.
+    let _never_refused = opened.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader.0, None)).await?;
+    let turns =
+        opened.status.borrow().voters.keys().filter(|voter| **voter != leader && **voter < opened.replica).count();
+    tokio::time::sleep(TURN * turns as u32).await;
+    if opened.raft.metrics().borrow_watched().vote == vote {
+        opened.raft.trigger().elect(true).await?;
+    }
+    Ok(())
+}
