@@ -11,6 +11,7 @@ mod copy;
 mod directory;
 mod error;
 mod expire;
+pub(crate) mod fuzz;
 mod point;
 #[cfg(test)]
 mod tests;

@@ -16,13 +16,13 @@ use crate::planner::{self, Goals, NodeFacts, Policy, Situation};
 use crate::rpc::proto;
 use crate::shard::EntryReply;
 use crate::words::{Reason, Refusal};
-use crate::{balancer, collect, gossip, router, rpc, scatter};
+use crate::{backup, balancer, collect, gossip, router, rpc, scatter};
 
 /// Name and function of a decoder.
 pub type Decoder = (&'static str, fn(&[u8]));
 
 /// All of this crate.
-pub const TARGETS: [Decoder; 12] = [
+pub const TARGETS: [Decoder; 14] = [
     ("metadata", metadata),
     ("metadata_commands", commands),
     ("metadata_export", export),
@@ -35,6 +35,8 @@ pub const TARGETS: [Decoder; 12] = [
     ("relabelling", relabelling),
     ("exposition", collect::exposition::fuzz),
     ("discovery", collect::discovery::fuzz),
+    ("backup_catalogue", backup::fuzz::catalogue),
+    ("backup_log", backup::fuzz::log),
 ];
 
 /// Good inputs of a target; none for one of another crate.
@@ -76,6 +78,8 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
             ]
         }
         "healing_file" => vec![healing_seed()],
+        "backup_catalogue" => vec![backup::fuzz::CATALOGUE.as_bytes().to_vec()],
+        "backup_log" => vec![backup::fuzz::log_seed()],
         "exposition" => scraping::pages(),
         "discovery" => scraping::answers(),
         "prometheus_configuration" => vec![CONFIGURATION.as_bytes().to_vec()],

@@ -180,6 +180,7 @@ impl Directory {
     }
 
     pub(super) fn table_times(&self) -> Result<Vec<u64>, BackupError> {
+        // Other names are those of files that are being written.
         let time = |name: String| name.strip_suffix(".state")?.parse().ok();
         let mut times: Vec<u64> = names(&self.tables())?.into_iter().filter_map(time).collect();
         times.sort_unstable();
@@ -197,6 +198,21 @@ impl Directory {
             Some(LogFile { shard, first: first.parse().ok()?, end: end.parse().ok()? })
         };
         Ok(names(&self.logs().join(shard.to_string()))?.into_iter().filter_map(file).collect())
+    }
+
+    /// The index behind the last archived entry of a shard.
+    pub(crate) fn log_end(&self, shard: u32) -> Result<Option<u64>, BackupError> {
+        Ok(self.log_files(shard)?.iter().map(|file| file.end).max())
+    }
+
+    /// The first entry that the archive needs of a shard that is sealed up to `sealed`.
+    pub(crate) fn first_unarchived(&self, shard: u32, sealed: u64) -> Result<u64, BackupError> {
+        if let Some(end) = self.log_end(shard)? {
+            return Ok(end);
+        }
+        // No backup needs the log before the first mark. A shard that is newer than the newest backup needs all of its log.
+        let Some(newest) = self.list()?.backups.pop() else { return Ok(sealed + 1) };
+        Ok(newest.marks.iter().find(|mark| mark.shard == shard).map_or(0, |mark| mark.index + 1))
     }
 
     /// Files with the entries `first..end` of a shard; `None` if some are missing.

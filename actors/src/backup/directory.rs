@@ -207,7 +207,10 @@ pub(super) fn write_document(path: &Path, value: &impl Serialize) -> Result<(), 
 }
 
 pub(super) fn read_document<T: DeserializeOwned>(path: &Path) -> Result<T, BackupError> {
-    let bytes = read(path)?;
+    decode_document(path, &read(path)?)
+}
+
+pub(super) fn decode_document<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<T, BackupError> {
     let (body, crc) = bytes.split_at(bytes.len().saturating_sub(9));
     if crc != format!("{:08x}\n", crc32fast::hash(body)).as_bytes() {
         return Err(BackupError::damaged(path, "its checksum does not match"));

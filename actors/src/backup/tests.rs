@@ -84,6 +84,19 @@ fn only_times_with_whole_logs_can_be_restored() {
 }
 
 #[test]
+fn the_archive_of_a_shard_goes_on_behind_its_files_or_its_mark() {
+    let root = tempfile::tempdir().unwrap();
+    let directory = Directory::new(root.path().to_str().unwrap()).unwrap();
+    directory.claim("c").unwrap();
+    let first = |shard| directory.first_unarchived(shard, 99).unwrap();
+    assert_eq!(first(0), 100);
+    back_up(&directory, 1_000, 10);
+    assert_eq!([first(0), first(1)], [11, 0]);
+    archive(&directory, 11..15);
+    assert_eq!(first(0), 15);
+}
+
+#[test]
 fn a_changed_byte_anywhere_is_found_and_its_file_is_named() {
     let (root, directory) = three_backups();
     assert_eq!(damage(&directory), [""; 0]);

@@ -314,6 +314,11 @@ impl Cluster {
         is_dry_run: bool,
     ) -> Result<Checked, OperationError> {
         self.check_level().await?;
+        if matches!(wish, Wish::Restore { .. }) {
+            // A script starts a cluster and restores at once, but a new cluster agrees on its settings only after a moment.
+            let has_settings = self.arrived(|meta| meta.settings.is_some()).await;
+            has_settings.map_err(|_| meta::Error::from(Refusal::NoSettings))?;
+        }
         let meta = self.context.meta();
         let is_repeated = options.id.as_ref().is_some_and(|id| meta.balance.find(id).is_some());
         let (mut bytes, mut restore) = (0, None);

@@ -11,6 +11,7 @@ use trine_store::entry::SealReason;
 
 use super::handle::{ShardHandle, SubmitError};
 use crate::budget::Budget;
+use crate::clock::unix_ms;
 use crate::meta::MetaState;
 
 /// When to seal; pure, so that it can be tested without a shard.
@@ -71,20 +72,21 @@ pub(super) async fn keep(
     // The seal in progress: the loop goes on meanwhile, since what it makes durable must be forgotten.
     let mut sealing: Option<JoinHandle<()>> = None;
     let mut newest_seal = (*sealed.borrow(), Instant::now());
+    let unarchived = || handle.observed().unarchived.get(meta.borrow().backups.archive(unix_ms()).is_some());
     loop {
         tokio::select! {
             _ = stop.changed() => return,
             changed = sealed.changed() => {
                 if changed.is_err() { return }
                 let (before, _) = std::mem::replace(&mut newest_seal, (*sealed.borrow_and_update(), Instant::now()));
-                forget(&handle, before).await;
+                forget(&handle, before, unarchived()).await;
                 continue;
             }
             _ = ticks.tick() => {}
         }
         let status = handle.group.status();
         if is_purge_due(&status, newest_seal.0, newest_seal.1.elapsed()) {
-            forget(&handle, newest_seal.0).await;
+            forget(&handle, newest_seal.0, unarchived()).await;
         }
         sealing = sealing.filter(|task| !task.is_finished());
         if !status.is_leader || sealing.is_some() {
@@ -121,11 +123,11 @@ fn is_purge_due(status: &GroupStatus, index: u64, age: Duration) -> bool {
     !is_purged && (is_alone || age >= FOLLOWERS_PATIENCE)
 }
 
-/// Lets raft offer the manifest as its snapshot, and purge the log up to `index`.
+/// Lets raft offer the manifest as its snapshot, and purge the log up to `index`, as far as it is archived.
 ///
 /// Raft builds the snapshot in the background, and purges only as far as a finished one reaches. So it may take a second call.
-async fn forget(handle: &ShardHandle, index: u64) {
-    let index = handle.observed().unarchived.get().map_or(index, |needed| index.min(needed.saturating_sub(1)));
+async fn forget(handle: &ShardHandle, index: u64, unarchived: Option<u64>) {
+    let index = unarchived.map_or(index, |needed| index.min(needed.saturating_sub(1)));
     if let Err(error) = handle.group.snapshot_taken().await {
         warn!(shard = handle.shard, %error, "raft did not take the snapshot");
         return;

@@ -49,8 +49,10 @@ impl Unarchived {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((index, Instant::now()));
     }
 
-    pub(super) fn get(&self) -> Option<u64> {
-        let set = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    /// The index from which on the log stays. A replica that knows nothing of the archive yet keeps its whole log.
+    pub(super) fn get(&self, is_archived: bool) -> Option<u64> {
+        let mut set = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        *set = is_archived.then(|| set.unwrap_or((0, Instant::now())));
         set.filter(|(_, at)| at.elapsed() < ARCHIVE_PATIENCE).map(|(index, _)| index)
     }
 }
@@ -82,5 +84,20 @@ impl ShardHandle {
         let reached = tokio::time::timeout(patience, newest.wait_for(is_reached)).await;
         let found = reached.ok().and_then(|newest| newest.ok()?.clone()).filter(|at| at.position.index == index);
         found.ok_or_else(|| SubmitError::Unknown { reason: "the blocks of the mark were not written".into() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_log_waits_for_the_archive_from_the_start_but_not_for_ever() {
+        let unarchived = Unarchived::default();
+        assert_eq!([false, true].map(|is_archived| unarchived.get(is_archived)), [None, Some(0)]);
+        unarchived.set(7);
+        assert_eq!(unarchived.get(true), Some(7));
+        tokio::time::advance(ARCHIVE_PATIENCE).await;
+        assert_eq!([true, false, true].map(|is_archived| unarchived.get(is_archived)), [None, None, Some(0)]);
     }
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use tokio::task::{JoinHandle, JoinSet};
 use tracing::{info, warn};
-use trine_raft::{Group, NodeId, ReplicaId, first_voters};
+use trine_raft::{Group, GroupStatus, NodeId, ReplicaId, first_voters};
 use trine_store::entry::{encode_raise, encode_split};
 use trine_store::shard::{
     CHILDREN_DIR, LogPosition, MANIFEST_FILE, Manifest, Replay, child_dir, link_blocks, read_manifest, remove_dir,
@@ -32,8 +32,10 @@ const REPLAYS_MAX: usize = 2;
 const RETRY: Duration = Duration::from_secs(5);
 /// The log of a recovered shard goes on so far behind the survivor's. No index then means two entries, to a tail or an archive.
 const INDEXES_SKIPPED: u64 = 1 << 32;
-/// Pauses between the elections that a new shard's first leader begins. The other replicas open at about the same time.
-const ELECTION_PAUSES_MS: [u64; 4] = [80, 150, 250, 400];
+/// Interval at which a new shard's first leader asks for votes, and the number of times. The other replicas open at about the
+/// same time.
+const ASK_EVERY: Duration = Duration::from_millis(40);
+const ASKS_MAX: usize = 25;
 
 /// Work for replicas that are not open, by replica.
 #[derive(Debug, Default)]
@@ -241,16 +243,16 @@ fn prepare(context: &ReplicaContext, job: Job, voters: &[ReplicaRecord], dir: &P
     Ok(())
 }
 
-/// Stands for election until the group has a leader, so that the moved slots need not wait for an election timeout.
+/// Stands for election once a majority is open, so that the moved slots need not wait for an election timeout.
 pub(super) async fn stand(group: Group) {
     let mut status = group.watch();
-    for pause_ms in ELECTION_PAUSES_MS {
-        if status.borrow().leader.is_some() || group.elect().await.is_err() {
+    let term = status.borrow().term;
+    // A second election would void the votes that are on their way.
+    let has_begun = |status: &GroupStatus| status.leader.is_some() || status.term != term;
+    for _ in 0..ASKS_MAX {
+        if has_begun(&status.borrow()) || group.elect().await.is_err() {
             return;
         }
-        drop(
-            tokio::time::timeout(Duration::from_millis(pause_ms), status.wait_for(|status| status.leader.is_some()))
-                .await,
-        );
+        drop(tokio::time::timeout(ASK_EVERY, status.wait_for(has_begun)).await);
     }
 }

@@ -3,6 +3,8 @@
 //! A log is purged only behind a seal, so the archiver writes after each seal and at each backup. The purge waits for it,
 //! but not for long: a directory that fails must not fill the node's disk. The next backup then finds a gap, and the
 //! times before it cannot be restored.
+//!
+//! Followers wait too, until they see the entries in the directory, because any of them may be the next to archive.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,11 +28,11 @@ const TICK: Duration = Duration::from_millis(500);
 const FILE_BYTES: usize = 8 << 20;
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// The place of one leader in a shard's archive.
+/// The place of one replica in a shard's archive.
 #[derive(Debug)]
 struct Place {
-    /// Directory, replica and term that `next` holds for.
-    of: (Directory, u64, u64),
+    /// Directory, replica and term of leadership that `next` holds for.
+    of: (Directory, u64, Option<u64>),
     /// Index of the first entry that the archive lacks.
     next: u64,
 }
@@ -70,9 +72,12 @@ impl Archiver {
         meta: Arc<MetaState>,
         tables: &mut Option<Arc<MetaState>>,
     ) -> Result<(), BackupError> {
-        for handle in self.context.handles().values().filter(|handle| handle.group.status().is_leader) {
+        for handle in self.context.handles().values() {
             let sealed = handle.observed().manifest.load().position.index;
-            self.archive(handle, directory, sealed).await?;
+            match handle.group.status().is_leader {
+                true => self.archive(handle, directory, sealed).await?,
+                false => self.follow(handle, directory, sealed).await?,
+            }
         }
         if !self.context.meta.get().is_some_and(|meta| meta.group.status().is_leader) {
             *tables = None;
@@ -88,6 +93,30 @@ impl Archiver {
         Ok(())
     }
 
+    /// Keeps a follower's log until the archive has it. An archive that makes no progress renews nothing.
+    async fn follow(&self, handle: &ShardHandle, directory: &Directory, sealed: u64) -> Result<(), BackupError> {
+        // Without a term, so that this replica looks into the directory again once it leads.
+        let (shard, of) = (handle.shard, (directory.clone(), handle.replica, None));
+        let mut places = self.places.lock().await;
+        let known = places.get(&shard).filter(|place| place.of == of).map(|place| place.next);
+        let next = match known {
+            Some(next) if next > sealed => next,
+            _ => {
+                let directory = directory.clone();
+                blocking(move || match known {
+                    Some(known) => Ok(directory.log_end(shard)?.unwrap_or(0).max(known)),
+                    None => directory.first_unarchived(shard, sealed),
+                })
+                .await?
+            }
+        };
+        if next > sealed || known != Some(next) {
+            handle.observed().unarchived.set(next);
+        }
+        places.insert(shard, Place { of, next });
+        Ok(())
+    }
+
     /// Archives a shard's log up to an entry that is applied.
     pub(super) async fn archive(
         &self,
@@ -97,7 +126,7 @@ impl Archiver {
     ) -> Result<(), BackupError> {
         let Some(wal) = self.context.wal() else { return Ok(()) };
         let (shard, replica, device) = (handle.shard, handle.replica, WalDevice(wal.clone()));
-        let of = (directory.clone(), replica, handle.group.status().term);
+        let of = (directory.clone(), replica, Some(handle.group.status().term));
         let mut places = self.places.lock().await;
         let known = places.get(&shard).filter(|place| place.of == of).map(|place| place.next);
         let next = match known {
@@ -108,11 +137,7 @@ impl Archiver {
                     if directory.cluster()? != cluster {
                         return Err(BackupError::NotABackup { directory: directory.name() });
                     }
-                    let listed = || Ok(directory.log_files(shard)?.iter().map(|file| file.end).max());
-                    // The first backup needs no log before its mark.
-                    let next = known.map_or_else(listed, |next| Ok::<_, BackupError>(Some(next)))?;
-                    let is_first = next.is_none() && directory.list()?.backups.is_empty();
-                    let next = next.unwrap_or(if is_first { through + 1 } else { 0 });
+                    let next = known.map_or_else(|| directory.first_unarchived(shard, through), Ok)?;
                     write(&directory, (&device, ReplicaId(replica), shard), next, through + 1)
                 })
                 .await?

@@ -31,8 +31,6 @@ const PATIENCE: Duration = Duration::from_secs(180);
 const ALL: [usize; 3] = [0, 1, 2];
 /// Acknowledged requests of every writer between two steps.
 const REQUESTS: u64 = 5;
-/// Operations that are open at a time.
-const AT_ONCE: usize = 4;
 /// Latest moment of a kill, in ms after the start of the splits. A split takes about a second.
 const KILL_MS_MAX: u64 = 1200;
 /// Lines that are written once. The blocks have exactly so many once each shard has removed the slots of the others.
@@ -176,28 +174,26 @@ impl Stage {
     }
 }
 
-/// Runs the splits, some at a time. A node may be killed shortly after the start of the first ones.
+/// Runs all splits at once. A node may be killed shortly after their start.
 async fn operate(
     cluster: &mut Cluster,
     home: usize,
     shards: &[u32],
     into: usize,
-    mut kill: Option<(usize, Duration)>,
+    kill: Option<(usize, Duration)>,
 ) -> Result<()> {
     let admin = cluster.admin(home);
-    for wave in shards.chunks(AT_ONCE) {
-        let mut ids = Vec::new();
-        for shard in wave {
-            ids.push(admin.begin(&json!({ "kind": "split", "shard": shard, "into": into })).await?);
-        }
-        if let Some((victim, delay)) = kill.take() {
-            // The moment of the kill is part of the fault.
-            tokio::time::sleep(delay).await;
-            cluster.kill(victim)?;
-        }
-        for id in ids {
-            admin.finish(&id).await?;
-        }
+    let mut ids = Vec::new();
+    for shard in shards {
+        ids.push(admin.begin(&json!({ "kind": "split", "shard": shard, "into": into })).await?);
+    }
+    if let Some((victim, delay)) = kill {
+        // The moment of the kill is part of the fault.
+        tokio::time::sleep(delay).await;
+        cluster.kill(victim)?;
+    }
+    for id in ids {
+        admin.finish(&id).await?;
     }
     Ok(())
 }

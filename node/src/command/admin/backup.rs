@@ -26,12 +26,18 @@ pub(crate) fn run(flags: BackupFlags) -> Result<(), Error> {
         match flags.command {
             BackupCommand::Create { to, every, keep, follow } => {
                 let request = OperationRequest { to, every, keep, ..request(OperationKind::Backup, follow) };
-                carry_out(&client, &request, follow).await.map(drop)
+                create(&client, &request, follow).await
             }
             BackupCommand::List { from, json } => {
                 let from = from.as_deref().map(|from| ("from", from));
                 let backups: AdminBackups = client.get_with("/admin/v1/backups", from).await?;
-                tell(&backups, json, &list::text(&backups))
+                tell(&backups, json, &list::text(&backups))?;
+                match backups.problems.len() {
+                    0 => Ok(()),
+                    count => Err(Error::Admin(format!(
+                        "{count} of the catalogues cannot be read; replace them from a copy, or remove the folders of these backups"
+                    ))),
+                }
             }
             BackupCommand::Verify { backup, from, follow } => {
                 let request = OperationRequest { backup, from, ..request(OperationKind::Verify, follow) };
@@ -53,6 +59,17 @@ fn tell(document: &impl Serialize, json: bool, text: &str) -> Result<(), Error> 
         true => out::line(format_args!("{:#}", serde_json::json!(document))),
         false => out::line(text.trim_end()),
     }
+}
+
+/// Makes a backup, and names the schedule if the request has changed it.
+async fn create(client: &Client, request: &OperationRequest, follow: FollowFlags) -> Result<(), Error> {
+    let operation = carry_out(client, request, follow).await?;
+    let is_scheduling = request.every.is_some() || request.keep.is_some();
+    if !is_scheduling || operation.state == AdminOperationState::Planned || follow.json {
+        return Ok(());
+    }
+    let backups: AdminBackups = client.get("/admin/v1/backups").await?;
+    backups.schedule.as_ref().map_or(Ok(()), |schedule| out::line(list::schedule(schedule)))
 }
 
 async fn restore(client: &Client, from: String, at: Option<Moment>, follow: FollowFlags) -> Result<(), Error> {

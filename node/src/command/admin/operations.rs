@@ -86,6 +86,10 @@ pub(super) async fn carry_out(
     Ok(operation)
 }
 
+/// Next step after a verification that has failed.
+const MEND: &str =
+    ". Remove a damaged file of `blocks/` and make a backup, which copies it again. Replace other files from a copy";
+
 /// An error unless the operation is done: the next command of a script may end the nodes that it was to empty.
 fn ended_well(operation: &AdminOperation) -> Result<(), Error> {
     if operation.state == AdminOperationState::Done {
@@ -94,7 +98,8 @@ fn ended_well(operation: &AdminOperation) -> Result<(), Error> {
     let id = operation.id.as_deref().unwrap_or_default();
     if operation.state == AdminOperationState::Failed {
         let reason = operation.problems.first().map(|problem| format!(": {}", printable(problem))).unwrap_or_default();
-        return Err(Error::Admin(format!("{id} ({}) failed{reason}", kind(operation.kind))));
+        let next = if operation.kind == OperationKind::Verify { MEND } else { "" };
+        return Err(Error::Admin(format!("{id} ({}) failed{reason}{next}", kind(operation.kind))));
     }
     Err(Error::Admin(format!("{id} ended before it was done: it is {}", state(operation.state))))
 }

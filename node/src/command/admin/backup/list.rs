@@ -27,7 +27,7 @@ pub(super) fn text(all: &AdminBackups) -> String {
     format!("backups of cluster {cluster} in {directory}\n{schedule}\n\n{table}\n{line}{spans}{problems}")
 }
 
-fn schedule(AdminBackupSchedule { to, every_ms, keep_ms }: &AdminBackupSchedule) -> String {
+pub(super) fn schedule(AdminBackupSchedule { to, every_ms, keep_ms }: &AdminBackupSchedule) -> String {
     let keep = if *keep_ms == 0 { "ever".to_owned() } else { format_duration_ms(*keep_ms) };
     format!(
         "this cluster backs up to {} every {}, and keeps backups for {keep}",

@@ -1,0 +1,36 @@
+//! Entry points for the fuzzer. They add the checksums, which no mutation would guess.
+
+use std::path::Path;
+
+use trine_store::shard::ArchivedLog;
+
+use super::catalogue::{Catalogue, Listing};
+use super::directory::decode_document;
+
+pub(crate) const CATALOGUE: &str = r#"trine-backup level 2
+{"id":"b","time_ms":2000,"level":2,"marks":[{"shard":0,"index":20}],"bytes":32,"copied_bytes":16,"previous":"b",
+"logs":[{"shard":0,"first":9,"end":21}],"log_bytes":40,"tables":[1500]}
+"#;
+
+pub(crate) fn catalogue(bytes: &[u8]) {
+    let document = [bytes, format!("{:08x}\n", crc32fast::hash(bytes)).as_bytes()].concat();
+    if let Ok(backup) = decode_document::<Catalogue>(Path::new("catalogue"), &document) {
+        let (directory, cluster, unreadable) = Default::default();
+        drop(Listing { directory, cluster, backups: vec![backup], unreadable }.available());
+    }
+}
+
+pub(crate) fn log(bytes: &[u8]) {
+    if let Ok(log) = ArchivedLog::decode(&[bytes, &crc32fast::hash(bytes).to_le_bytes()].concat()) {
+        assert!(log.entries().all(|(index, _)| (log.first_index..log.end_index()).contains(&index)));
+    }
+}
+
+/// An archived log without its checksum.
+pub(crate) fn log_seed() -> Vec<u8> {
+    let mut log = ArchivedLog::new(3, 9);
+    [&b"an entry"[..], b"", b"another entry"].into_iter().for_each(|entry| log.push(entry));
+    let mut bytes = log.encode().unwrap_or_default();
+    bytes.truncate(bytes.len().saturating_sub(size_of::<u32>()));
+    bytes
+}
