@@ -81,6 +81,8 @@ pub(crate) struct Steward {
     /// When this round began, all of the metadata log on this node was applied: what an older leader has decided, and
     /// what this node did before it was restarted, is then known.
     metadata_is_current: bool,
+    /// The metadata has been current, and level with its leader, in this life of the process.
+    has_caught_up: bool,
 }
 
 impl Steward {
@@ -108,6 +110,7 @@ impl Steward {
             seeding: Seeding::default(),
             salvage,
             metadata_is_current: false,
+            has_caught_up: false,
         }
     }
 
@@ -153,10 +156,12 @@ impl Steward {
 
     async fn round(&mut self) {
         // Before the state is read, or it could be older than what this speaks of.
-        self.metadata_is_current = self.context.meta.get().is_some_and(|meta| {
-            let status = meta.group.status();
-            status.applied.map(|p| p.index) >= status.last_log
-        });
+        let meta = self.context.meta.get();
+        let status = meta.map(|meta| meta.group.status());
+        let is_applied = status.is_some_and(|status| status.applied.map(|p| p.index) >= status.last_log);
+        // A process that has caught up once forgets nothing. A busy log always has a tail, which must not delay new replicas.
+        self.has_caught_up |= is_applied && meta.is_some_and(|meta| meta.group.has_caught_up());
+        self.metadata_is_current = is_applied || self.has_caught_up;
         let state = self.context.meta();
         self.context.slots.refresh(&state);
         let live = self.context.live();

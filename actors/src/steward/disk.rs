@@ -119,10 +119,13 @@ impl Disk<'_> {
     /// before.
     pub(super) async fn give_birth(&self, shard: u32, replica: u64) -> io::Result<()> {
         let dir = directory(self.data_dir, shard, replica);
-        std::fs::create_dir_all(dir.join(BLOCKS_DIR))?;
-        for made in [Some(dir.as_path()), dir.parent(), Some(self.data_dir)].into_iter().flatten() {
-            std::fs::File::open(made)?.sync_all()?;
-        }
+        let data_dir = self.data_dir.to_owned();
+        let make = move || {
+            std::fs::create_dir_all(dir.join(BLOCKS_DIR))?;
+            let mut made = [Some(dir.as_path()), dir.parent(), Some(&*data_dir)].into_iter().flatten();
+            made.try_for_each(|made| std::fs::File::open(made)?.sync_all())
+        };
+        tokio::task::spawn_blocking(make).await.map_err(io::Error::other)??;
         if self.wal.streams().binary_search(&replica).is_ok() {
             return Ok(());
         }

@@ -92,7 +92,7 @@ impl Steward {
 
     /// Those that can be opened now. New ones are born first, and noted in the metadata; lost ones are closed.
     async fn whole(&mut self, state: &MetaState, missing: Vec<Wanted>) -> Vec<Wanted> {
-        let (mut whole, mut born) = (Vec::new(), Vec::new());
+        let (mut whole, mut unborn) = (Vec::new(), Vec::new());
         for wanted in missing {
             let Wanted { shard, replica, .. } = wanted;
             // The metadata may have forgotten that the replica was opened. Its files must not be made again then.
@@ -101,25 +101,34 @@ impl Steward {
             {
                 continue;
             }
-            let disk = self.disk(replica);
-            let condition = match disk.condition(shard, replica, state.opened.contains(&replica)) {
-                Ok(Condition::Unborn) => disk.give_birth(shard, replica).await.map(|()| Condition::Unborn),
-                other => other,
-            };
-            match condition {
+            match self.disk(replica).condition(shard, replica, state.opened.contains(&replica)) {
                 Ok(Condition::Whole) => whole.push(wanted),
-                Ok(Condition::Unborn) => born.push(replica),
+                Ok(Condition::Unborn) => unborn.push(wanted),
                 Ok(Condition::Undecided) => debug!(shard, replica, "waits for the metadata log to be applied"),
                 Ok(Condition::Lost(loss)) => self.close_damaged(shard, replica, loss),
                 Err(error) => warn!(shard, replica, %error, "the replica's files cannot be read, retrying"),
             }
         }
+        let born = self.give_birth(&unborn).await;
         if !born.is_empty()
             && let Err(error) = self.context.meta_submit(&Command::MarkOpened { replicas: born }).await
         {
             debug!(error = chain(&error), "new replicas are not in the metadata yet, trying again");
         }
         whole
+    }
+
+    /// Makes all replicas at once, so that they share their fsyncs. Returns those that exist now.
+    async fn give_birth(&self, unborn: &[Wanted]) -> Vec<u64> {
+        let births = unborn.iter().map(|&Wanted { shard, replica, .. }| {
+            let disk = self.disk(replica);
+            async move {
+                let made = disk.give_birth(shard, replica).await;
+                made.inspect_err(|error| warn!(shard, replica, %error, "the replica's files cannot be made, retrying"))
+                    .map(|()| replica)
+            }
+        });
+        futures::future::join_all(births).await.into_iter().flatten().collect()
     }
 
     pub(super) fn publish(&self) {
