@@ -53,10 +53,10 @@ impl Blocks {
         self.each().map(|(_, block)| block.rows).sum()
     }
 
-    /// Number of blocks that several shards have.
+    /// Number of blocks with facts that several shards have. Blocks with only metadata of metrics are equal without being shared.
     pub fn shared_count(&self) -> usize {
         let mut owners = BTreeMap::<&str, BTreeSet<u32>>::new();
-        for (shard, block) in self.each() {
+        for (shard, block) in self.each().filter(|(_, block)| block.rows > 0) {
             owners.entry(&block.digest).or_default().insert(shard);
         }
         owners.values().filter(|shards| shards.len() > 1).count()
