@@ -23,6 +23,7 @@ use crate::limits::Limits;
 use crate::meta::Setting;
 use crate::router::Router;
 use crate::shard::Room;
+use trine_store::shard::ShardView;
 
 /// Time limit of the query for the last scrapes. The targets of a new owner wait for it.
 const PAST_PATIENCE: Duration = Duration::from_secs(2);
@@ -59,9 +60,20 @@ impl Ground for ClusterGround {
         let handles = self.context.handles();
         let handle = handles.get(&shard)?;
         let (status, view) = (handle.group.status(), handle.view());
-        let splits = view.share().map_or(0, |share| share.splits().len() as u64);
-        let term = xxh3_64([handle.replica, status.term, splits].map(u64::to_le_bytes).as_flattened());
+        let term = term_of(handle.replica, status.term, splits_count(&view));
         (status.is_leader && self.context.knows_splits_of(&view)).then_some(term)
+    }
+
+    fn has_only_split(&self, shard: u32, term: u64) -> bool {
+        self.context.handles().get(&shard).is_some_and(|handle| {
+            let (status, count) = (handle.group.status(), splits_count(&handle.view()));
+            status.is_leader && (0..count).any(|splits| term_of(handle.replica, status.term, splits) == term)
+        })
+    }
+
+    fn is_first_leader(&self, shard: u32) -> bool {
+        let status = self.context.handles().get(&shard).map(|handle| handle.group.status());
+        status.is_some_and(|status| status.is_leader && status.term == 1)
     }
 
     async fn confirm(&self, shards: &[u32]) -> Terms {
@@ -120,4 +132,12 @@ impl ClusterGround {
         let answer = answer.inspect_err(|error| debug!(%error, "the past of a target is unknown")).ok()?;
         if let Value::Vector(samples) = answer.value { Some(samples) } else { None }
     }
+}
+
+fn splits_count(view: &ShardView) -> u64 {
+    view.share().map_or(0, |share| share.splits().len() as u64)
+}
+
+fn term_of(replica: u64, raft_term: u64, splits_count: u64) -> u64 {
+    xxh3_64([replica, raft_term, splits_count].map(u64::to_le_bytes).as_flattened())
 }

@@ -50,6 +50,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 const TARGET_BYTES: u64 = 16 << 10;
 /// Interval at which targets without room in memory are tried again.
 const REFUSED_PAUSE: Duration = Duration::from_secs(5);
+/// Time for which a target waits for the first leader of a new shard, which is mostly the node that has split the old one.
+const SPLIT_PATIENCE: Duration = Duration::from_secs(3);
 /// Queries for the series of single targets that run at once.
 const QUERIES_AT_ONCE: usize = 2;
 
@@ -76,12 +78,16 @@ struct Pool {
     running: HashMap<u64, Running>,
     /// Targets of this node that have no room in its memory.
     refused: usize,
+    /// Targets that wait for the end of a split.
+    waiting: usize,
 }
 
 /// A target that is being scraped. Dropping it ends that at once.
 struct Running {
     owned: Arc<Owned>,
     task: Option<AbortHandle>,
+    /// Time at which a split has left the target without an owner.
+    waits_since: Option<Instant>,
 }
 
 impl Drop for Running {
@@ -91,6 +97,28 @@ impl Drop for Running {
 }
 
 impl Running {
+    /// Keeps the scraping of a target that is in `shard` now, which this node leads in `term` or not at all.
+    ///
+    /// A takeover costs seconds, and splits in a row would lose a scrape. So a target stays with its owner across a split.
+    fn follow(mut self, ground: &impl Ground, shard: u32, term: Option<u64>) -> Option<Self> {
+        let (old_shard, old_term) = self.owned.lead();
+        if (shard, term) == (old_shard, Some(old_term)) {
+            return Some(self);
+        }
+        if !ground.has_only_split(old_shard, old_term) {
+            return None;
+        }
+        let Some(term) = term else {
+            // The old lead has ended, so the task scrapes nothing meanwhile.
+            return (self.waits_since.get_or_insert_with(Instant::now).elapsed() < SPLIT_PATIENCE).then_some(self);
+        };
+        self.waits_since = None;
+        (shard == old_shard || ground.is_first_leader(shard)).then(|| {
+            self.owned.pass_to((shard, term));
+            self
+        })
+    }
+
     /// Lets the task mark the target's series as stale.
     fn end_as_gone(mut self) {
         self.task = None;
@@ -168,21 +196,24 @@ impl<G: Ground> Scraper<G> {
     /// Starts and ends the scraping of targets, so that this node scrapes those of a pool that it owns.
     fn settle(self: &Arc<Self>, pool: &mut Pool, terms: &Terms, pasts: &Arc<Pasts>) {
         let Some(listing) = pool.lister.listing() else { return };
-        let tries_again = pool.refused > 0 && pool.settled_at.elapsed() >= REFUSED_PAUSE;
+        let tries_again = (pool.refused > 0 && pool.settled_at.elapsed() >= REFUSED_PAUSE) || pool.waiting > 0;
         if Arc::ptr_eq(&listing, &pool.settled.0) && *terms == pool.settled.1 && !tries_again {
             return;
         }
         let mut before = std::mem::take(&mut pool.running);
         let refused_before = std::mem::take(&mut pool.refused);
+        pool.waiting = 0;
         for (place, discovered) in listing.kept() {
             let shard = self.ground.shard_of(place.slot);
-            let known = before.remove(&place.id);
-            let Some(&term) = terms.get(&shard).filter(|_| !pool.running.contains_key(&place.id)) else { continue };
-            let goes_on =
-                |known: &Running| known.owned.lead == (shard, term) && Arc::ptr_eq(&known.owned.job, &pool.job);
-            let running = match known.filter(goes_on) {
-                Some(known) => known,
-                None => {
+            let known = before.remove(&place.id).filter(|known| Arc::ptr_eq(&known.owned.job, &pool.job));
+            if pool.running.contains_key(&place.id) {
+                continue;
+            }
+            let term = terms.get(&shard).copied();
+            let running = match (known.and_then(|known| known.follow(&self.ground, shard, term)), term) {
+                (Some(known), _) => known,
+                (None, None) => continue,
+                (None, Some(term)) => {
                     let Some(held) = self.memory.hold_spare(TARGET_BYTES) else {
                         pool.refused += 1;
                         continue;
@@ -191,9 +222,14 @@ impl<G: Ground> Scraper<G> {
                     let owned = Arc::new(Owned::new(pool.job.clone(), target, (shard, term)));
                     pasts.expect(&owned.target);
                     let drive = Drive::new(self.clone(), owned.clone(), held);
-                    Running { owned, task: Some(tokio::spawn(drive.run(pasts.clone())).abort_handle()) }
+                    Running {
+                        owned,
+                        task: Some(tokio::spawn(drive.run(pasts.clone())).abort_handle()),
+                        waits_since: None,
+                    }
                 }
             };
+            pool.waiting += usize::from(running.waits_since.is_some());
             pool.running.insert(place.id, running);
         }
         if pool.refused > refused_before {
@@ -204,7 +240,7 @@ impl<G: Ground> Scraper<G> {
         let may_return = |Running { owned, .. }: &Running| {
             !listing.found.is_complete()
                 && !Arc::ptr_eq(&owned.job, &pool.job)
-                && terms.get(&owned.lead.0) == Some(&owned.lead.1)
+                && terms.get(&owned.lead().0) == Some(&owned.lead().1)
         };
         let kept: Vec<_> = before.extract_if(|_, running| may_return(running)).collect();
         pool.running.extend(kept);
@@ -228,6 +264,7 @@ impl Pool {
             settled_at: Instant::now(),
             running,
             refused: 0,
+            waiting: 0,
         }
     }
 }

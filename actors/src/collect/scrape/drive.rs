@@ -41,7 +41,7 @@ const END_ATTEMPTS: usize = 3;
 pub(super) struct Owned {
     pub(super) job: Arc<Job>,
     pub(super) target: Target,
-    pub(super) lead: Lead,
+    lead: Mutex<Lead>,
     /// Tells that discovery has the target no more.
     pub(super) gone: Notify,
     shown: Mutex<Shown>,
@@ -55,7 +55,16 @@ pub(super) struct Shown {
 
 impl Owned {
     pub(super) fn new(job: Arc<Job>, target: Target, lead: Lead) -> Self {
-        Self { job, target, lead, gone: Notify::new(), shown: Mutex::default() }
+        Self { job, target, lead: Mutex::new(lead), gone: Notify::new(), shown: Mutex::default() }
+    }
+
+    pub(super) fn lead(&self) -> Lead {
+        *self.lead.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Goes on under another lead. No other node may have owned the target in between.
+    pub(super) fn pass_to(&self, lead: Lead) {
+        *self.lead.lock().unwrap_or_else(PoisonError::into_inner) = lead;
     }
 
     pub(super) fn shown(&self) -> MutexGuard<'_, Shown> {
@@ -132,7 +141,7 @@ impl<G: Ground> Drive<G> {
             let due_ms = times.due(self.last_ms.filter(|last_ms| *last_ms < now_ms + AHEAD_MS), now_ms);
             let due_ms = if due_ms < now_ms { scraper.unscheduled.take(now_ms, times.next(now_ms)) } else { due_ms };
             ground.reach(due_ms - CHECK_BEFORE_MS).await;
-            let leads = || scraper.writer.leads(ground, owned.lead);
+            let leads = || scraper.writer.leads(ground, owned.lead());
             // The second check is for a node that has slept meanwhile.
             if !leads().await || !ground.reach(due_ms).then(|()| leads()).await || !self.scrape().await {
                 // No other node owns the target in this term, so the history stays true.
@@ -202,7 +211,7 @@ impl<G: Ground> Drive<G> {
         let families = known.families.clone();
         self.known = Some(known);
         let before_ms = self.last_ms.replace(time_ms);
-        if !open.store(owned.lead, target.tenant.clone(), samples, target.times.next(time_ms)).await {
+        if !open.store(owned.lead(), target.tenant.clone(), samples, target.times.next(time_ms)).await {
             self.last_ms = before_ms;
             self.known.iter_mut().for_each(|known| known.go_back(&stored));
             return false;
@@ -216,7 +225,7 @@ impl<G: Ground> Drive<G> {
     /// Marks the series of a target that is gone as stale, unless another target goes on with them.
     async fn end(mut self) {
         let (Some(known), Some(last_ms)) = (self.known.take(), self.last_ms) else { return };
-        let (Scraper { ground, writer, .. }, Owned { target, lead, .. }) = (&*self.scraper, &*self.owned);
+        let (Scraper { ground, writer, .. }, target) = (&*self.scraper, &self.owned.target);
         let mut markers = known.markers(target, target.times.next(last_ms));
         drop(known);
         ground.reach(ground.now_ms() + 2 * target.times.interval_ms).await;
@@ -232,7 +241,10 @@ impl<G: Ground> Drive<G> {
         let is_checked = |hash: &u64| asked.is_some() || have_all.contains(hash);
         markers.others.retain(|(line, ..)| is_checked(&line.hash) && !newer.contains(&line.hash));
         if !markers.others.is_empty() {
-            writer.open().store(*lead, target.tenant.clone(), markers, target.times.next(ground.now_ms())).await;
+            writer
+                .open()
+                .store(self.owned.lead(), target.tenant.clone(), markers, target.times.next(ground.now_ms()))
+                .await;
         }
     }
 

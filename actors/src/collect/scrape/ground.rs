@@ -36,6 +36,16 @@ pub trait Ground: Send + Sync + 'static {
     /// The same for one shard.
     fn term(&self, shard: u32) -> Option<u64>;
 
+    /// Whether only splits have ended this term of a shard. The node has led the shard all along then.
+    fn has_only_split(&self, _shard: u32, _term: u64) -> bool {
+        false
+    }
+
+    /// Whether this node is the first leader of a shard.
+    fn is_first_leader(&self, _shard: u32) -> bool {
+        false
+    }
+
     /// Those of the shards for which a majority confirms that now.
     fn confirm(&self, shards: &[u32]) -> impl Future<Output = Terms> + Send;
 
