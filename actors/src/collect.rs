@@ -1,6 +1,6 @@
 //! Collecting metrics as Prometheus does: its configuration, discovery of targets, relabelling and scraping.
 #[macro_use]
-mod section;
+pub mod section;
 
 pub mod config;
 pub mod discovery;

@@ -11,7 +11,10 @@ pub use definition::{Definition, Label, Metric, MetricFamily, MetricKind, Metric
 use trine_query::memory::QueryMemory;
 
 pub(crate) use registry::{Registry, Snapshot, TenantCount};
-pub(crate) use text::{push_quoted, render};
+pub use text::push_quoted;
+pub(crate) use text::render;
+
+pub use crate::number::push_float;
 
 /// Metrics that this crate defines.
 const METRICS: &[Metric<Snapshot>] = &[

@@ -3,7 +3,7 @@ use std::fmt::Write;
 
 /// Appends a sample value: shortest decimal that comes back, plain for 1e-6 <= |v| < 1e21 and 0, otherwise with a signed
 /// exponent of at least two digits; `NaN`, `+Inf`, `-Inf`.
-pub(crate) fn push_float(out: &mut String, v: f64) {
+pub fn push_float(out: &mut String, v: f64) {
     let written = if v.is_nan() {
         out.push_str("NaN");
         Ok(())

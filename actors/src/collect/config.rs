@@ -21,6 +21,7 @@ pub use trine_query::rules::group::Duration;
 use trine_query::yaml;
 
 pub use self::alerting::{AlertingConfig, AlertmanagerConfig};
+pub use self::check::settle_log_job;
 pub use self::discovery::Discovery;
 pub use self::files::Missing;
 pub use self::global::GlobalConfig;

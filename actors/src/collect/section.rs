@@ -38,7 +38,7 @@ impl<T: Into<String>> From<T> for Invalid {
 }
 
 /// A struct that reads its fields one by one.
-pub(crate) trait Section: Default {
+pub trait Section: Default {
     /// Names of all fields, those of inner structs included.
     fn names() -> &'static [&'static str];
 
@@ -121,7 +121,7 @@ macro_rules! section {
 }
 
 /// Reads a mapping into a section and notes its place.
-pub(crate) fn read<'de, S: Section, D: Deserializer<'de>>(deserializer: D) -> Result<S, D::Error> {
+pub fn read<'de, S: Section, D: Deserializer<'de>>(deserializer: D) -> Result<S, D::Error> {
     let Spanned { value: Body(mut section), referenced, .. } = Spanned::<Body<S>>::deserialize(deserializer)?;
     section.set_place(Place { line: referenced.line(), column: referenced.column() });
     Ok(section)

@@ -35,7 +35,7 @@ fn push_labels(out: &mut String, labels: &[(&'static str, String)]) {
 }
 
 /// Appends a label value, or a name that needs quotes.
-pub(crate) fn push_quoted(out: &mut String, text: &str) {
+pub fn push_quoted(out: &mut String, text: &str) {
     out.push('"');
     for c in text.chars() {
         match c {

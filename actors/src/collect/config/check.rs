@@ -146,6 +146,15 @@ impl<'f> Checker<'f> {
     }
 }
 
+/// Checks the sources and rules of a job that reads logs, and gives their settings their values.
+pub fn settle_log_job(sources: &mut Discovery, rules: &mut [Rule]) -> Vec<yaml::Error> {
+    let mut checker = Checker::new(&[]);
+    // The address of such a target is never called, so it may be any text.
+    checker.discovery(sources, true, NameScheme::Utf8);
+    checker.rules(rules, NameScheme::Utf8);
+    checker.into_errors()
+}
+
 /// Lines at which the items of a list end.
 fn ends(places: impl Iterator<Item = Place>) -> Vec<u64> {
     places.skip(1).map(|place| place.line).chain([u64::MAX]).collect()

@@ -30,7 +30,7 @@ impl HttpClientConfig {
     }
 
     /// Turns an old bearer token into an authorization. Says which settings exclude each other.
-    pub(in crate::collect::config) fn settle(&mut self) -> Result<(), Invalid> {
+    pub fn settle(&mut self) -> Result<(), Invalid> {
         let (has_token, has_token_file) = (!self.bearer_token.is_empty(), !self.bearer_token_file.is_empty());
         let others = [self.basic_auth.is_some(), self.oauth2.is_some(), has_token || has_token_file];
         if has_token && has_token_file {
