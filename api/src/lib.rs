@@ -65,7 +65,7 @@ mod ui;
 mod units;
 mod utf8;
 mod websocket;
-mod wire;
+pub mod wire;
 mod write_limits;
 mod writer;
 

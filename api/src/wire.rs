@@ -5,7 +5,7 @@
 /// Why bytes are not protobuf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("proto: cannot parse reserved or truncated wire data in {message}")]
-pub(crate) struct WireError {
+pub struct WireError {
     pub(crate) message: &'static str,
 }
 
@@ -17,7 +17,7 @@ impl From<WireError> for crate::error::ApiError {
 
 /// One field's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Field<'a> {
+pub enum Field<'a> {
     Varint(u64),
     Fixed64(u64),
     Fixed32(u32),
@@ -25,27 +25,27 @@ pub(crate) enum Field<'a> {
 }
 
 impl<'a> Field<'a> {
-    pub(crate) fn bytes(self) -> Option<&'a [u8]> {
+    pub fn bytes(self) -> Option<&'a [u8]> {
         if let Self::Bytes(b) = self { Some(b) } else { None }
     }
 }
 
 /// The fields of one message in their order.
 #[derive(Clone, Debug)]
-pub(crate) struct Fields<'a> {
+pub struct Fields<'a> {
     rest: &'a [u8],
     message: &'static str,
 }
 
 /// Walks `bytes` as the message called `message` in errors.
-pub(crate) fn fields<'a>(bytes: &'a [u8], message: &'static str) -> Fields<'a> {
+pub fn fields<'a>(bytes: &'a [u8], message: &'static str) -> Fields<'a> {
     Fields { rest: bytes, message }
 }
 
 impl<'a> Fields<'a> {
     /// Number and value of the next field, `None` at the end.
     #[inline]
-    pub(crate) fn next_field(&mut self) -> Result<Option<(u32, Field<'a>)>, WireError> {
+    pub fn next_field(&mut self) -> Result<Option<(u32, Field<'a>)>, WireError> {
         if self.rest.is_empty() {
             return Ok(None);
         }
@@ -65,7 +65,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Bytes that have not been read yet.
-    pub(crate) fn left(&self) -> usize {
+    pub fn left(&self) -> usize {
         self.rest.len()
     }
 

@@ -6,6 +6,7 @@ mod connect;
 mod credentials;
 mod file;
 mod oauth2;
+mod resolve;
 mod tls;
 mod transport;
 
@@ -102,6 +103,11 @@ impl HttpClient {
     /// `timeout` ends with the head. The caller limits the length of the body and the time for it.
     pub async fn open(&self, request: Request<Bytes>, timeout: Duration) -> Result<Response<Incoming>, HttpError> {
         tokio::time::timeout(timeout, self.follow(request)).await.map_err(|_| HttpError::Timeout(timeout))?
+    }
+
+    /// Gives up the open connections. The next one goes to the next address of the server's name.
+    pub async fn turn(&self) {
+        self.transport.turn().await;
     }
 
     async fn follow(&self, mut request: Request<Bytes>) -> Result<Response<Incoming>, HttpError> {

@@ -17,6 +17,7 @@ use tower::Service;
 
 use super::HttpError;
 use super::credentials::secret_value;
+use super::resolve::Resolver;
 use crate::collect::config::http::ProxyConfig;
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -71,9 +72,9 @@ impl Proxies {
 /// Connector that goes through a proxy if the URL has one.
 #[derive(Clone)]
 pub(super) struct Route {
-    pub(super) direct: HttpConnector,
+    pub(super) direct: HttpConnector<Resolver>,
     /// For proxies that speak TLS themselves.
-    pub(super) to_proxy: HttpsConnector<HttpConnector>,
+    pub(super) to_proxy: HttpsConnector<HttpConnector<Resolver>>,
     pub(super) proxies: Arc<Proxies>,
 }
 

@@ -16,6 +16,7 @@ use tokio::sync::Mutex;
 
 use super::HttpError;
 use super::connect::{Proxies, Route};
+use super::resolve::Resolver;
 use super::tls::{Material, versions};
 use crate::collect::config::http::{ProxyConfig, TlsConfig};
 
@@ -31,6 +32,7 @@ pub(super) struct Transport {
     tls: TlsConfig,
     server_name: Option<ServerName<'static>>,
     proxies: Arc<Proxies>,
+    resolver: Resolver,
     /// Connections, and the certificates that they were made with.
     current: Mutex<Option<(Material, Connections)>>,
 }
@@ -45,6 +47,7 @@ impl Transport {
         Ok(Self {
             server_name: server_name.transpose()?,
             proxies: Arc::new(Proxies::new(proxy)?),
+            resolver: Resolver::new(),
             current: Mutex::default(),
             tls,
         })
@@ -69,6 +72,12 @@ impl Transport {
         Ok(connections.request(request).await?)
     }
 
+    /// Gives up the open connections, and puts the next address of each name first.
+    pub(super) async fn turn(&self) {
+        self.resolver.turn();
+        *self.current.lock().await = None;
+    }
+
     /// Connections with the certificates that the files have now.
     async fn connections(&self) -> Result<Connections, HttpError> {
         let material = Material::read(&self.tls).await?;
@@ -85,7 +94,7 @@ impl Transport {
 
     fn connect(&self, material: &Material) -> Result<Connections, HttpError> {
         let tls = material.client_config(&self.tls)?;
-        let mut direct = HttpConnector::new();
+        let mut direct = HttpConnector::new_with_resolver(self.resolver.clone());
         direct.enforce_http(false);
         direct.set_nodelay(true);
         let to_proxy = HttpsConnector::from((direct.clone(), tls.clone()));

@@ -1,0 +1,67 @@
+//! Addresses of a name, in an order that the client can turn.
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll};
+
+use hyper_util::client::legacy::connect::dns::{GaiResolver, Name};
+use tower::Service;
+
+/// The system's resolver. Its order holds until the first turn.
+#[derive(Clone)]
+pub(super) struct Resolver {
+    system: GaiResolver,
+    turns: Arc<AtomicUsize>,
+}
+
+impl Resolver {
+    pub(super) fn new() -> Self {
+        Self { system: GaiResolver::new(), turns: Arc::default() }
+    }
+
+    /// Puts the next address first, also for all clones.
+    pub(super) fn turn(&self) {
+        self.turns.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+impl Service<Name> for Resolver {
+    type Response = std::vec::IntoIter<SocketAddr>;
+    type Error = io::Error;
+    type Future = Pin<Box<dyn Future<Output = io::Result<Self::Response>> + Send>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.system.poll_ready(cx)
+    }
+
+    fn call(&mut self, name: Name) -> Self::Future {
+        let turns = self.turns.load(Ordering::Relaxed);
+        let found = self.system.call(name);
+        Box::pin(async move { Ok(turned(found.await?.collect(), turns).into_iter()) })
+    }
+}
+
+fn turned(mut addresses: Vec<SocketAddr>, turns: usize) -> Vec<SocketAddr> {
+    if turns > 0 && !addresses.is_empty() {
+        // A name server may shuffle its answers. Only a fixed order gives each address its turn.
+        addresses.sort_unstable();
+        let first = turns % addresses.len();
+        addresses.rotate_left(first);
+    }
+    addresses
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_address_comes_first_in_its_turn() {
+        let addresses = [3, 1, 2].map(|last| SocketAddr::from(([127, 0, 0, last], 0)));
+        let first = |turns| turned(addresses.to_vec(), turns)[0];
+        assert_eq!([0, 1, 2, 3].map(first), [addresses[0], addresses[2], addresses[0], addresses[1]]);
+        assert_eq!(turned(Vec::new(), 1), []);
+    }
+}
