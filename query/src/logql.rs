@@ -29,8 +29,9 @@ pub use engine::{
 };
 pub use metadata_name::metadata_name;
 pub use parser::{parse, parse_selector};
+pub use pipeline::{ANSI, Digest, LineSelector, StageScope, StageTemplate, TemplateError, logfmt_pairs};
 pub use series_labels::SeriesLabels;
-pub use units::parse_bytes;
+pub use units::{parse_bytes, parse_duration_ns};
 
 use crate::error::Result;
 

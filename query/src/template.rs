@@ -22,6 +22,7 @@ pub(crate) use self::function::{
     Called, Failed, Function, Functions, Kind, Scope, check_length, functions, lower, replace_matches, text_of, title,
     upper, url_encode,
 };
+pub use self::time::TimeLayout;
 pub(crate) use self::time::{Time, Zone};
 pub(crate) use self::tree::Template;
 pub(crate) use self::value::Value;

@@ -8,6 +8,7 @@ mod logfmt;
 mod parser;
 mod pattern;
 mod required;
+mod selector;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -25,9 +26,12 @@ pub(super) use self::label_filter::Filter;
 use self::labels::EXTRACTED;
 pub(super) use self::labels::EntryLabels;
 pub(super) use self::line::{LineMatcher, text_of};
+pub use self::logfmt::logfmt_pairs;
 pub(super) use self::parser::{Need, Parser};
 pub(super) use self::pattern::Pattern;
 pub(super) use self::required::{Required, required_labels};
+pub use self::selector::LineSelector;
+pub use self::template::{Digest, StageScope, StageTemplate, TemplateError};
 use self::template::{Failed, Template};
 use super::ast::{LabelFilter, LabelFormat, LabelPick, Stage};
 use crate::error::{Error, Result};
@@ -36,7 +40,7 @@ use crate::memory::Exceeded;
 /// Label that names the first error of an entry.
 pub(super) const ERROR_LABEL: &str = "__error__";
 /// Sequences with which texts control a terminal: those with parameters, texts for the terminal, and short ones.
-const ANSI: &str = r"(?:\x1b\[|\x{9b})[0-?]*[ -/]*[@-~]?|\x1b[\]PX^_][^\x07\x1b]*(?:\x07|\x1b\\)|\x1b[ -/]*[0-~]";
+pub const ANSI: &str = r"(?:\x1b\[|\x{9b})[0-?]*[ -/]*[@-~]?|\x1b[\]PX^_][^\x07\x1b]*(?:\x07|\x1b\\)|\x1b[ -/]*[0-~]";
 const TEMPLATE_ERROR: &str = "TemplateFormatErr";
 /// Label with the error's text.
 pub(super) const ERROR_DETAILS_LABEL: &str = "__error_details__";

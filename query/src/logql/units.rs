@@ -4,7 +4,7 @@ use trine_store::go_string;
 use super::values::size_bytes;
 
 /// Go's `time.ParseDuration`, extended by the units `d`, `w` and `y` of Prometheus; a sign is allowed. Nanoseconds.
-pub(super) fn parse_duration_ns(text: &str) -> Option<i64> {
+pub fn parse_duration_ns(text: &str) -> Option<i64> {
     let (negative, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text.strip_prefix('+').unwrap_or(text)),

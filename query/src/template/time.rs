@@ -6,6 +6,7 @@ mod zone;
 use std::cmp::Ordering;
 use std::fmt;
 
+pub use self::read::TimeLayout;
 pub(crate) use self::zone::Zone;
 use super::duration::{Duration, SECOND_NS};
 use crate::calendar::{Civil, civil};

@@ -128,6 +128,14 @@ fn read<'a>(scanner: &Scanner<'a>, item: Item<'a>) -> Result<(&'a str, Cow<'a, s
     }
 }
 
+/// Calls `each` with every key and value of a line, up to the first token that is no pair.
+pub fn logfmt_pairs(line: &str, mut each: impl FnMut(&str, &str)) {
+    let mut scanner = Scanner::new(line);
+    while let Some(Ok((key, value))) = scanner.next().map(|item| read(&scanner, item)) {
+        each(key, &value);
+    }
+}
+
 /// `| logfmt`: a label for every pair that is wanted.
 pub(super) fn extract_all(line: &str, strict: bool, keep_empty: bool, wanted: &Wanted, labels: &mut EntryLabels) {
     let mut scanner = Scanner::new(line);

@@ -1,5 +1,7 @@
 //! Templates of `line_format` and `label_format`: Go's templates with the functions of Loki.
 mod function;
+mod sprig;
+mod stage;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +15,7 @@ use super::EntryLabels;
 use crate::memory::Account;
 use crate::template::{self, Called, Scope, Value};
 
+pub use self::stage::{Digest, StageScope, StageTemplate, TemplateError};
 pub(super) use crate::template::Failed;
 
 /// A parsed template.
@@ -69,6 +72,6 @@ impl Scope for Entry<'_> {
     }
 
     fn call(&mut self, function: LineFunction, arguments: &[Value], regex: Option<&Regex>) -> Called<Value> {
-        function.apply(self, arguments, regex)
+        function.apply(self.line, self.time_ns, arguments, regex)
     }
 }

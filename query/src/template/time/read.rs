@@ -3,12 +3,52 @@ use super::layout::{Part, part};
 use super::{DAY_S, MONTHS, Time, WEEKDAYS, Zone, days_of};
 use crate::calendar::civil;
 
+/// A layout of Go with the zone of times that name none.
+#[derive(Clone, Debug)]
+pub struct TimeLayout {
+    layout: String,
+    zone: Zone,
+    has_year: bool,
+}
+
+impl TimeLayout {
+    /// `None` for an unknown zone. The empty name is UTC.
+    pub fn new(layout: &str, zone: &str) -> Option<Self> {
+        // Both forms of the year end in these digits, and no other part has them.
+        Some(Self { layout: layout.to_owned(), zone: Zone::named(zone)?, has_year: layout.contains("06") })
+    }
+
+    /// Unix ns of a text; `None` if it does not fit the layout, or 64 bits.
+    ///
+    /// A time without a year is in the year of `now_ns`, or in its neighbour around New Year.
+    pub fn read_ns(&self, text: &str, now_ns: i64) -> Option<i64> {
+        let read = |year: i64| Time::parse_in_year(&self.layout, text, &self.zone, year);
+        let time = if self.has_year {
+            read(0)?
+        } else {
+            let now = civil(now_ns.div_euclid(1_000_000_000));
+            let time = read(now.year)?;
+            match (now.month, time.civil().month) {
+                (1, 12) => read(now.year - 1)?,
+                (12, 1) => read(now.year + 1)?,
+                _ => time,
+            }
+        };
+        i64::try_from(time.ns()).ok()
+    }
+}
+
 impl Time {
     /// Reads a text by a layout; `None` if it does not fit. Without an offset, the clock of `zone` shows the time.
     pub(crate) fn parse(layout: &str, text: &str, zone: &Zone) -> Option<Self> {
+        Self::parse_in_year(layout, text, zone, 0)
+    }
+
+    /// The same with the year of a text that names none.
+    fn parse_in_year(layout: &str, text: &str, zone: &Zone, year: i64) -> Option<Self> {
         let mut read = Read {
             text,
-            year: 0,
+            year,
             month: 1,
             day: 1,
             seconds: 0,
@@ -21,21 +61,26 @@ impl Time {
         let mut rest = layout;
         while let Some(c) = rest.chars().next() {
             match part(rest) {
-                Some((part, len)) => {
-                    read.part(part)?;
+                Some((found, len)) => {
+                    read.part(found)?;
                     rest = &rest[len..];
+                    // A fraction may follow the seconds although the layout has none.
+                    if matches!(found, Part::Second(_))
+                        && read.has_fraction()
+                        && !matches!(part(rest), Some((Part::Fraction(..), _)))
+                    {
+                        read.fraction(None)?;
+                    }
+                }
+                // Blanks stand for any number of blanks.
+                None if c == ' ' && read.text.starts_with(' ') => {
+                    read.text = read.text.trim_start_matches(' ');
+                    rest = rest.trim_start_matches(' ');
                 }
                 None => {
                     read.text = read.text.strip_prefix(c)?;
                     rest = &rest[c.len_utf8()..];
                 }
-            }
-            // A fraction may follow the seconds although the layout has none.
-            if read.text.starts_with('.')
-                && layout[..layout.len() - rest.len()].ends_with('5')
-                && !rest.starts_with('.')
-            {
-                read.fraction()?;
             }
         }
         read.finish(zone)
@@ -77,10 +122,17 @@ impl<'t> Read<'t> {
         Some(at as i64)
     }
 
-    fn fraction(&mut self) -> Option<()> {
+    fn has_fraction(&self) -> bool {
+        matches!(self.text.as_bytes(), [b'.' | b',', b'0'..=b'9', ..])
+    }
+
+    /// A fraction of `exact` digits, or of all that are there.
+    fn fraction(&mut self, exact: Option<usize>) -> Option<()> {
         let digits = self.text.strip_prefix(['.', ','])?;
-        let count = digits.bytes().take_while(u8::is_ascii_digit).count();
-        self.ns = format!("{:0<9.9}", &digits[..count]).parse().ok()?;
+        let found = digits.bytes().take_while(u8::is_ascii_digit).count();
+        let count = Some(exact.unwrap_or(found)).filter(|count| *count <= found)?;
+        let nine = digits.bytes().take(count).chain(std::iter::repeat(b'0')).take(9);
+        self.ns = nine.fold(0, |ns, digit| ns * 10 + i64::from(digit - b'0'));
         self.text = &digits[count..];
         Some(())
     }
@@ -108,12 +160,12 @@ impl<'t> Read<'t> {
             }
             Part::Weekday => drop(self.name(&WEEKDAYS, true)?),
             Part::WeekdayOfThree => drop(self.name(&WEEKDAYS, false)?),
-            Part::Hour => self.hour = self.number(2, 2).filter(|hour| *hour < 24)?,
+            Part::Hour => self.hour = self.number(1, 2).filter(|hour| *hour < 24)?,
             Part::HourOfTwelve(digits) => self.hour = self.number(digits, 2).filter(|hour| *hour <= 12)?,
             Part::Minute(digits) => self.seconds += 60 * self.number(digits, 2).filter(|minute| *minute < 60)?,
             Part::Second(digits) => self.seconds += self.number(digits, 2).filter(|second| *second < 60)?,
-            Part::Fraction(_, true) if !self.text.starts_with(['.', ',']) => {}
-            Part::Fraction(..) => self.fraction()?,
+            Part::Fraction(_, true) if !self.has_fraction() => {}
+            Part::Fraction(digits, trims) => self.fraction((!trims).then_some(digits))?,
             Part::Noon(_) => self.noon = Some(self.name(&["AM", "PM"], true)? == 1),
             Part::Zone(zone) => self.zone(zone)?,
             Part::ZoneName => {
@@ -191,6 +243,8 @@ mod tests {
             ("02/Jan/2006:15:04:05 -0700", "10/Oct/2000:13:55:36 -0700", Some("2000-10-10 13:55:36 -0700 -0700")),
             ("3:04 PM Jan 2 2006", "12:05 AM Feb 3 2024", Some("2024-02-03 00:05:00 +0000 UTC")),
             ("2006-01-02 MST", "2024-02-03 PST", Some("2024-02-03 00:00:00 +0000 PST")),
+            ("2006-01-02 15:04:05", "2021-11-02  1:30:00,25", Some("2021-11-02 01:30:00.25 +0000 UTC")),
+            ("2006-01-02 15:04:05.000", "2021-11-02 01:30:00.5", None),
             ("2006-01-02", "2021-02-30", None),
             ("2006-01-02", "2021-11-02x", None),
             ("2006-01-02", "", None),

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use regex::Regex;
 use trine_store::re2;
 
-use super::Entry;
 use crate::logql::values;
 use crate::template::{
     Called, Function, Functions, Kind, Time, Value, Zone, check_length, functions, replace_matches, text_of,
@@ -98,8 +97,8 @@ impl Functions for LineFunction {
 
 impl LineFunction {
     /// Applies the function. Texts that are made have a bound, because functions in a chain multiply.
-    pub(super) fn apply(self, entry: &Entry<'_>, arguments: &[Value], regex: Option<&Regex>) -> Called<Value> {
-        let made = self.made(entry, arguments, regex)?;
+    pub(super) fn apply(self, line: &str, time_ns: i64, arguments: &[Value], regex: Option<&Regex>) -> Called<Value> {
+        let made = self.made(line, time_ns, arguments, regex)?;
         if let Value::Text(text) = &made
             && self != Self::Line
         {
@@ -108,10 +107,10 @@ impl LineFunction {
         Ok(made)
     }
 
-    fn made(self, entry: &Entry<'_>, arguments: &[Value], regex: Option<&Regex>) -> Called<Value> {
+    fn made(self, line: &str, time_ns: i64, arguments: &[Value], regex: Option<&Regex>) -> Called<Value> {
         match self {
-            Self::Line => Ok(Value::Text(entry.line.to_owned())),
-            Self::Timestamp | Self::Now => Ok(Value::Time(Time::from_ns(i128::from(entry.time_ns)))),
+            Self::Line => Ok(Value::Text(line.to_owned())),
+            Self::Timestamp | Self::Now => Ok(Value::Time(Time::from_ns(i128::from(time_ns)))),
             Self::RegexReplace | Self::RegexReplaceLiteral | Self::Count => self.with_regex(arguments, regex),
             Self::FromJson => Ok(from_json(text_of(arguments, 0)?)),
             Self::Default => Ok(arguments.last().filter(|v| v.is_true()).unwrap_or(&arguments[0]).clone()),
