@@ -46,6 +46,7 @@ mod parts;
 pub mod prom;
 pub mod receivers;
 mod refusals;
+pub mod relay;
 mod reply;
 mod ruler;
 mod series_cache;

@@ -1,5 +1,6 @@
 //! Loki: push, the query API, rules and status.
 mod blocked;
+mod collect;
 mod delete;
 mod detected;
 mod metadata;
@@ -9,6 +10,7 @@ mod push;
 pub(crate) mod push_decode;
 mod query;
 mod query_limits;
+pub mod relay;
 mod render;
 mod status;
 mod tail;

@@ -13,6 +13,7 @@ pub(crate) mod metrics;
 mod names;
 mod pieces;
 pub(crate) mod protobuf;
+pub mod relay;
 mod response;
 mod store;
 pub(crate) mod trace;

@@ -21,7 +21,7 @@ const SETTLE_TRIES: u32 = 3;
 
 /// Form of a push body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
+pub(super) enum Form {
     /// Protobuf, compressed with snappy.
     Protobuf,
     /// Protobuf as gRPC delivers it.
@@ -47,7 +47,7 @@ pub(super) async fn push_grpc(call: Call) -> Outcome {
     otlp::grpc_answer(&())
 }
 
-fn form_of(content_type: &str, json: Form) -> Result<Form, ApiError> {
+pub(super) fn form_of(content_type: &str, json: Form) -> Result<Form, ApiError> {
     let media_type = content_type.split(';').next().unwrap_or_default().trim();
     // RFC 9110 §5.6.2.
     let is_token =
@@ -109,7 +109,7 @@ impl Push {
     fn decode(self, mut held: Held) -> Result<(Entries, Held), ApiError> {
         let Self { api, tenant, body, form, encoding } = self;
         let limits = EntryLimits::of_tenant(&api, &tenant);
-        let body = decompress(&encoding, body, form, &api, &mut held)?;
+        let body = decompress(&encoding, body, form, api.config().loki_push_decoded_bytes_max, &mut held)?;
         let shard_of = |slot: Slot| api.shard_of(slot);
         let mut collector = Collector::new(&tenant, &limits, &shard_of, &mut held);
         match form {
@@ -122,8 +122,13 @@ impl Push {
     }
 }
 
-fn decompress(encoding: &str, body: Bytes, form: Form, api: &Api, held: &mut Held) -> Result<Bytes, ApiError> {
-    let bytes_max = api.config().loki_push_decoded_bytes_max;
+pub(super) fn decompress(
+    encoding: &str,
+    body: Bytes,
+    form: Form,
+    bytes_max: usize,
+    held: &mut Held,
+) -> Result<Bytes, ApiError> {
     let body = match encoding {
         "" | "snappy" => body,
         "gzip" => decode_all(flate2::read::MultiGzDecoder::new(&*body), bytes_max, held)?,

@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 
 use trine_query::logql::metadata_name;
 
+use super::collect::Collect;
 use crate::dotted;
 use crate::error::ApiError;
 use crate::json_body;
 use crate::json_body::raw::{Raw, document};
 use crate::log_entries::selector::{is_label_name, parse_labels};
-use crate::log_entries::{Collector, Stream, bytes_of};
+use crate::log_entries::{Collector, bytes_of};
 use crate::time::rfc3339_time_ns;
 use crate::utf8::lossy;
 use crate::wire::{Field, WireError, fields};
@@ -22,6 +23,21 @@ const LABELS_BYTES_MAX: usize = 16 << 20;
 
 /// Names and values of structured metadata.
 type Metadata<'a> = Vec<(Cow<'a, str>, Cow<'a, str>)>;
+
+/// [`read_protobuf`] for a node.
+pub(crate) fn decode_protobuf(body: &[u8], collector: &mut Collector<'_>) -> Result<(), ApiError> {
+    read_protobuf(body, collector)
+}
+
+/// [`read_json`] for a node.
+pub(crate) fn decode_json(body: &[u8], collector: &mut Collector<'_>) -> Result<(), ApiError> {
+    read_json(body, collector)
+}
+
+/// [`read_legacy_json`] for a node.
+pub(crate) fn decode_legacy_json(body: &[u8], collector: &mut Collector<'_>) -> Result<(), ApiError> {
+    read_legacy_json(body, collector)
+}
 
 /// `Err`: the request is too large. `Ok(Err)`: these labels cannot be read, and says why. No text stands for no labels.
 fn labels_of(text: &str) -> Result<Result<Vec<(String, String)>, String>, ApiError> {
@@ -38,7 +54,7 @@ fn labels_of(text: &str) -> Result<Result<Vec<(String, String)>, String>, ApiErr
 }
 
 /// `logproto.PushRequest`.
-pub(crate) fn decode_protobuf(body: &[u8], collector: &mut Collector<'_>) -> Result<(), ApiError> {
+pub(super) fn read_protobuf<C: Collect>(body: &[u8], collector: &mut C) -> Result<(), ApiError> {
     let mut request = fields(body, "PushRequest");
     while let Some((number, field)) = request.next_field()? {
         if let (1, Field::Bytes(stream)) = (number, field) {
@@ -48,7 +64,7 @@ pub(crate) fn decode_protobuf(body: &[u8], collector: &mut Collector<'_>) -> Res
     Ok(())
 }
 
-fn decode_stream(bytes: &[u8], collector: &mut Collector<'_>) -> Result<(), ApiError> {
+fn decode_stream<C: Collect>(bytes: &[u8], collector: &mut C) -> Result<(), ApiError> {
     // The labels may come after the entries: the first walk finds them.
     let (mut labels, mut entries) = (&b""[..], 0);
     let mut walk = fields(bytes, "StreamAdapter");
@@ -74,11 +90,11 @@ fn decode_stream(bytes: &[u8], collector: &mut Collector<'_>) -> Result<(), ApiE
 }
 
 /// The stream for `entries` entries, which is `None` if it is refused with them. `None` if there is nothing to read.
-fn open_stream(
+fn open_stream<C: Collect>(
     labels: Result<Vec<(String, String)>, String>,
     entries: u64,
-    collector: &mut Collector<'_>,
-) -> Option<Option<Stream>> {
+    collector: &mut C,
+) -> Option<Option<C::Stream>> {
     if entries == 0 {
         collector.empty_stream();
         return None;
@@ -93,12 +109,12 @@ fn open_stream(
 }
 
 /// Adds an entry to its stream, or only counts it if the stream is refused.
-fn add_entry(
+fn add_entry<C: Collect>(
     time_ns: i64,
     line: &str,
     metadata: &Metadata<'_>,
-    stream: Option<&Stream>,
-    collector: &mut Collector<'_>,
+    stream: Option<&C::Stream>,
+    collector: &mut C,
 ) {
     collector.received(1, line.len() + bytes_of(metadata));
     if let Some(stream) = stream {
@@ -224,11 +240,11 @@ fn streams_of(body: &[u8]) -> Result<impl Iterator<Item = Raw<'_>>, ApiError> {
 }
 
 /// Reads the entries of a stream, which `list` has. `null` is none, both for the list and for an entry.
-fn decode_entries<'a>(
+fn decode_entries<'a, C: Collect>(
     labels: Result<Vec<(String, String)>, String>,
     list: Option<Raw<'a>>,
     read: fn(Raw<'a>) -> Result<Entry<'a>, BadEntry<'a>>,
-    collector: &mut Collector<'_>,
+    collector: &mut C,
 ) {
     let entries = || list.and_then(Raw::elements).into_iter().flatten().filter(|entry| !entry.is_null());
     let Some(stream) = open_stream(labels, entries().count() as u64, collector) else { return };
@@ -244,12 +260,12 @@ fn decode_entries<'a>(
 }
 
 /// `{"streams":[{"stream":{…},"values":[[…]]}]}`.
-pub(crate) fn decode_json(body: &[u8], collector: &mut Collector<'_>) -> Result<(), ApiError> {
+pub(super) fn read_json<C: Collect>(body: &[u8], collector: &mut C) -> Result<(), ApiError> {
     streams_of(body)?.for_each(|stream| decode_json_stream(stream, collector));
     Ok(())
 }
 
-fn decode_json_stream(stream: Raw<'_>, collector: &mut Collector<'_>) {
+fn decode_json_stream<C: Collect>(stream: Raw<'_>, collector: &mut C) {
     let Some(members) = stream.members() else {
         return collector.no_stream(&format!("expected a stream as an object, got {}", stream.text()));
     };
@@ -277,7 +293,7 @@ fn labels_of_object(labels: Option<Raw<'_>>) -> Result<Vec<(String, String)>, St
 
 /// `{"streams":[{"labels":"{…}","entries":[{"ts":…,"line":…}]}]}`. Streams in the newer form are read, too: Loki accepts
 /// them here and loses their lines.
-pub(crate) fn decode_legacy_json(body: &[u8], collector: &mut Collector<'_>) -> Result<(), ApiError> {
+pub(super) fn read_legacy_json<C: Collect>(body: &[u8], collector: &mut C) -> Result<(), ApiError> {
     for stream in streams_of(body)? {
         let labels = match stream.member("labels") {
             None if stream.member("values").is_some() => {

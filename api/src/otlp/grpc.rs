@@ -76,7 +76,12 @@ pub(crate) fn accept(call: Call, signal: Signal) -> Result<(Api, Arc<str>, Bytes
 }
 
 /// Takes the frame off a body with a single message, and its compression.
-fn message_of(headers: &HeaderMap, mut body: Bytes, bytes_max: usize, held: &mut Held) -> Result<Bytes, ApiError> {
+pub(super) fn message_of(
+    headers: &HeaderMap,
+    mut body: Bytes,
+    bytes_max: usize,
+    held: &mut Held,
+) -> Result<Bytes, ApiError> {
     let header = |name: &str| headers.get(name).and_then(|v| v.to_str().ok()).unwrap_or_default();
     let content_type = header("content-type").split(';').next().unwrap_or_default().trim();
     if !matches!(content_type, "application/grpc" | "application/grpc+proto") {
@@ -108,7 +113,7 @@ fn unknown(encoding: &str) -> ApiError {
     ApiError::Unimplemented(format!("grpc-encoding {encoding:?} is not supported, supported: {ACCEPTED_ENCODINGS}"))
 }
 
-fn exported(partial: Partial) -> Outcome {
+pub(super) fn exported(partial: Partial) -> Outcome {
     answer(&ExportResponse::new(Some(partial)))
 }
 

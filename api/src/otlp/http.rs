@@ -30,7 +30,7 @@ pub(crate) fn media_type(headers: &HeaderMap) -> &str {
 }
 
 /// Whether the body is JSON, or else protobuf. `None` for other media types. Their case is ignored (RFC 9110, 8.3.1).
-fn is_json(headers: &HeaderMap) -> Option<bool> {
+pub(super) fn is_json(headers: &HeaderMap) -> Option<bool> {
     let is = |known: &str| media_type(headers).eq_ignore_ascii_case(known);
     if is(JSON) { Some(true) } else { is(PROTOBUF).then_some(false) }
 }

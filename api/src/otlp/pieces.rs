@@ -48,11 +48,21 @@ pub(super) struct Pieces {
 impl Pieces {
     /// Finds the cuts. `held` is charged for the list of them.
     pub(super) fn new(body: Bytes, held: &mut Held) -> Result<Self, ApiError> {
+        Self::with_sizes(body, WHOLE_BYTES_MAX, PIECE_BYTES, held)
+    }
+
+    /// [`Self::new`] with other sizes than [`WHOLE_BYTES_MAX`] and [`PIECE_BYTES`].
+    pub(super) fn with_sizes(
+        body: Bytes,
+        whole_bytes_max: usize,
+        piece_bytes_max: usize,
+        held: &mut Held,
+    ) -> Result<Self, ApiError> {
         let mut pieces = Self { body: body.clone(), ends: Vec::new(), runs: Vec::new() };
-        if body.len() <= WHOLE_BYTES_MAX {
+        if body.len() <= whole_bytes_max {
             return Ok(pieces);
         }
-        let mut cutter = Cutter { pieces: &mut pieces, held, piece_bytes: 0, has_records: false };
+        let mut cutter = Cutter { pieces: &mut pieces, held, piece_bytes: 0, piece_bytes_max, has_records: false };
         let mut request = fields(&body, "ExportServiceRequest");
         while let Some((number, field)) = request.next_field()? {
             if let (RESOURCES, Field::Bytes(resource)) = (number, field) {
@@ -119,6 +129,7 @@ struct Cutter<'a> {
     pieces: &'a mut Pieces,
     held: &'a mut Held,
     piece_bytes: usize,
+    piece_bytes_max: usize,
     /// Whether the piece has a record.
     has_records: bool,
 }
@@ -146,7 +157,7 @@ impl Cutter<'_> {
             let start = offset + scope.len() - walk.left();
             let Some((number, _)) = walk.next_field()? else { break };
             let end = offset + scope.len() - walk.left();
-            let is_full = self.has_records && self.piece_bytes + (end - start) > PIECE_BYTES;
+            let is_full = self.has_records && self.piece_bytes + (end - start) > self.piece_bytes_max;
             if number != LIST || is_full {
                 self.push(resource, &own, run.take())?;
             }

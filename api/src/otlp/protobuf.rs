@@ -28,6 +28,25 @@ pub(crate) fn decode<M: Export>(body: &[u8], held: &mut Held) -> Result<M, ApiEr
     })
 }
 
+/// Number of the messages within a request, at any depth. Only those that can hold a text count.
+pub(super) fn count_messages<M: Export>(body: &[u8]) -> Result<usize, ApiError> {
+    Ok(count(body, &M::TEXTS, 0)?)
+}
+
+fn count(message: &[u8], texts: &Fields, depth: usize) -> Result<usize, WireError> {
+    if depth > DEPTH_MAX {
+        return Err(WireError { message: "a message that is nested too deeply" });
+    }
+    let mut walk = fields(message, "ExportServiceRequest");
+    let mut messages = 0;
+    while let Some((number, field)) = walk.next_field()? {
+        if let (Some(Kind::Message(texts)), Field::Bytes(inner)) = (texts.kind_of(number), field) {
+            messages += 1 + count(inner, texts, depth + 1)?;
+        }
+    }
+    Ok(messages)
+}
+
 /// Appends `message` to `out` with valid texts only.
 fn mend(message: &[u8], texts: &Fields, depth: usize, out: &mut Vec<u8>) -> Result<(), WireError> {
     if depth > DEPTH_MAX {

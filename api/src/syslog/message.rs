@@ -113,7 +113,7 @@ impl<'a> Message<'a> {
 }
 
 /// The number of `<N>`, and the rest.
-fn priority(text: &str) -> Option<(usize, &str)> {
+pub fn priority(text: &str) -> Option<(usize, &str)> {
     let (digits, rest) = text.strip_prefix('<')?.split_once('>')?;
     let is_number = digits.len() <= 3 && digits.bytes().all(|b| b.is_ascii_digit());
     digits
