@@ -20,6 +20,7 @@ use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 pub use self::counters::{Counter, counters};
+pub use self::kubernetes::pod_watch::{NoNamespace, PodChange, PodWatch, PodWatchState};
 use super::config::discovery::StaticConfig;
 use super::config::{self, Duration as Interval};
 

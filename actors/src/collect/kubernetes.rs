@@ -5,6 +5,7 @@ mod access;
 mod api;
 pub(crate) mod counters;
 pub(crate) mod decode;
+mod departed;
 mod kubeconfig;
 #[cfg(test)]
 pub(crate) mod mock;

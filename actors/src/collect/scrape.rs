@@ -112,6 +112,12 @@ impl<G: Ground> Scraper<G> {
         }
     }
 
+    /// Names the setting that messages about missing memory advise to raise.
+    pub fn with_memory_setting(mut self, setting: &'static str) -> Self {
+        self.memory.setting = setting;
+        self
+    }
+
     pub fn ground(&self) -> &G {
         &self.ground
     }
@@ -198,7 +204,8 @@ impl<G: Ground> Scraper<G> {
         }
         if pool.refused > refused_before {
             let (job, targets) = (&pool.job.config.job_name, pool.refused);
-            warn!(job, targets, "targets are not scraped for want of memory; raise `node.memory_bytes` or add nodes");
+            let setting = self.memory.setting;
+            warn!(job, targets, "targets are not scraped for want of memory; raise `{setting}` or add nodes");
         }
         // A source that has not answered yet may still have the targets of the job's earlier version.
         let may_return = |Running { owned, .. }: &Running| {

@@ -38,7 +38,8 @@ impl AlertmanagerConfig {
 }
 
 impl Discovery {
-    fn set_directory(&mut self, directory: &Path) {
+    /// Joins the relative paths with the directory of the file that names them.
+    pub fn set_directory(&mut self, directory: &Path) {
         let sources = &mut self.supported;
         let files = sources.file_sd_configs.iter_mut().flat_map(|source| &mut source.files);
         files.for_each(|path| join(directory, path));
@@ -51,7 +52,8 @@ impl Discovery {
 }
 
 impl HttpClientConfig {
-    fn set_directory(&mut self, directory: &Path) {
+    /// Joins the relative paths with the directory of the file that names them.
+    pub fn set_directory(&mut self, directory: &Path) {
         join(directory, &mut self.bearer_token_file);
         if let Some(basic) = &mut self.basic_auth {
             join(directory, &mut basic.username_file);

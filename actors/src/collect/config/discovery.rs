@@ -80,7 +80,7 @@ impl Discovery {
     }
 
     /// Gives a kubeconfig to the Kubernetes sources that name no cluster.
-    pub(crate) fn name_cluster(&mut self, kubeconfig_file: Option<&std::path::Path>) {
+    pub fn name_cluster(&mut self, kubeconfig_file: Option<&std::path::Path>) {
         let Some(path) = kubeconfig_file else { return };
         for source in &mut self.supported.kubernetes_sd_configs {
             if source.api_server.is_empty() && source.kubeconfig_file.is_empty() {

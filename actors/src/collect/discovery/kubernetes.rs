@@ -9,6 +9,7 @@ pub(crate) mod kubelet;
 pub(crate) mod labels;
 mod node;
 mod pod;
+pub(super) mod pod_watch;
 mod service;
 #[cfg(test)]
 mod tests;

@@ -35,7 +35,7 @@ impl Watch {
         let is_same =
             |shared: &Arc<Shared>| shared.runtime == runtime && shared.query == query && shared.access == *access;
         let shared = running.iter().filter_map(Weak::upgrade).find(is_same).unwrap_or_else(|| {
-            let (sender, store) = watch::channel(Store::default());
+            let (sender, store) = watch::channel(Store::new(&query));
             let mut task = JoinSet::new();
             task.spawn(reflector::run(access.clone(), query.clone(), sender));
             let shared = Arc::new(Shared { runtime, access: access.clone(), query, store, _task: task });

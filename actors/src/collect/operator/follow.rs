@@ -63,7 +63,7 @@ struct Follower<'f> {
 impl Follower<'_> {
     /// Translates the objects as they are now, once all lists have arrived.
     async fn look(&mut self) -> Result<Update, Invalid> {
-        let Store { objects, is_listed, error } = self.server.read();
+        let Store { objects, is_listed, error, .. } = self.server.read();
         let Some(server) = objects.values().next() else {
             return if is_listed && error.is_none() {
                 Err("it does not exist".into())

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Clone, Debug)]
 pub struct Memory {
     bytes_max: u64,
+    /// Setting that gives the account more bytes.
+    pub(super) setting: &'static str,
     held: Arc<AtomicU64>,
 }
 
@@ -18,16 +20,18 @@ pub struct Held {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the scrape does not fit into the {} MiB that this node has for scraping; raise `node.memory_bytes` or drop series",
-    .bytes_max >> 20
+    "the scrape does not fit into the {} MiB that this node has for scraping; raise `{}` or drop series",
+    .bytes_max >> 20,
+    .setting
 )]
 pub struct NoMemory {
     bytes_max: u64,
+    setting: &'static str,
 }
 
 impl Memory {
     pub fn new(bytes_max: u64) -> Self {
-        Self { bytes_max, held: Arc::default() }
+        Self { bytes_max, setting: "node.memory_bytes", held: Arc::default() }
     }
 
     pub fn bytes_max(&self) -> u64 {
@@ -57,11 +61,11 @@ impl Held {
     /// Changes the number of bytes. A holder leaves at least as much free as it has, so that a huge page never takes the
     /// room of small ones.
     pub fn set(&mut self, bytes: u64) -> Result<(), NoMemory> {
-        let Memory { bytes_max, held } = &self.memory;
+        let Memory { bytes_max, setting, held } = &self.memory;
         let fits = |all: &u64| bytes <= self.bytes || all.saturating_add(bytes) <= *bytes_max;
         let change = |all: u64| Some((all - self.bytes).saturating_add(bytes)).filter(fits);
         held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, change)
-            .map_err(|_| NoMemory { bytes_max: *bytes_max })?;
+            .map_err(|_| NoMemory { bytes_max: *bytes_max, setting })?;
         self.bytes = bytes;
         Ok(())
     }

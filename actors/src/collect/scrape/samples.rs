@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use trine_query::targets::MetricFamily;
-use trine_store::model::Labels;
+use trine_store::model::{Labels, STALE_NAN_BITS};
 use trine_store::part::SampleKind;
 
 use super::job::Families;
@@ -37,6 +37,16 @@ impl Samples {
     pub(super) fn new(target: Labels, held: Held) -> Self {
         let (lines, floats, blobs, others, families, refused) = Default::default();
         Self { target, lines, floats, blobs, others, families, refused, held }
+    }
+
+    /// Labels of the target.
+    pub fn target(&self) -> &Labels {
+        &self.target
+    }
+
+    /// Unix ms of the scrape. `None` for the stale markers of a target that is gone.
+    pub fn scraped_ms(&self) -> Option<i64> {
+        self.others.last().filter(|(_, _, bits)| *bits != STALE_NAN_BITS).map(|(_, time_ms, _)| *time_ms)
     }
 
     /// Number of the floats and histograms.

@@ -54,7 +54,7 @@ impl<G: Ground> Scraper<G> {
                 );
                 out.dropped_counts.insert(name.clone(), listing.dropped_count());
             }
-            out.warnings.extend(troubles(name, &listing, refused));
+            out.warnings.extend(troubles(name, &listing, refused, self.memory.setting));
         }
         out.active.sort_by(|a, b| (&a.pool, &a.url, a.id, &b.owner).cmp(&(&b.pool, &b.url, b.id, &a.owner)));
         out.active.dedup_by_key(|target| target.id);
@@ -73,7 +73,10 @@ impl<G: Ground> Scraper<G> {
     /// Reasons why jobs may lack targets on this node.
     pub fn troubles(&self) -> Vec<String> {
         let listings = self.listings(None).into_iter();
-        listings.flat_map(|(job, listing, refused)| troubles(&job.config.job_name, &listing, refused)).collect()
+        let setting = self.memory.setting;
+        listings
+            .flat_map(|(job, listing, refused)| troubles(&job.config.job_name, &listing, refused, setting))
+            .collect()
     }
 
     /// The effect of each rule of a job on the labels of a target. `None` if no such job runs.
@@ -126,11 +129,10 @@ fn dropped(job: &Job, listing: &Listing) -> impl Iterator<Item = DroppedTarget> 
     })
 }
 
-fn troubles(job: &str, listing: &Listing, refused: usize) -> Vec<String> {
+fn troubles(job: &str, listing: &Listing, refused: usize, setting: &str) -> Vec<String> {
     let failed =
         listing.found.errors().map(|error| format!("the discovery of job {job:?} keeps its last targets: {error}"));
-    let full =
-        format!("{refused} targets of job {job:?} are not scraped for want of memory; raise `node.memory_bytes`");
+    let full = format!("{refused} targets of job {job:?} are not scraped for want of memory; raise `{setting}`");
     failed.chain((refused > 0).then_some(full)).collect()
 }
 

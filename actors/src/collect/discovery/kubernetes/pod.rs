@@ -6,9 +6,14 @@ use crate::collect::kubernetes::Kind;
 use crate::collect::kubernetes::object::{Container, Object, Pod, Port, key};
 
 pub(super) fn group(object: &Object, pod: &Pod, view: &mut View<'_>) -> TargetGroup {
+    if pod.status.pod_ip.is_empty() { TargetGroup::default() } else { group_of_any(object, pod, view) }
+}
+
+/// The same, also for a pod without an IP address.
+pub(super) fn group_of_any(object: &Object, pod: &Pod, view: &mut View<'_>) -> TargetGroup {
     let mut labels = view.common_labels("pod", object);
     // A pod on an unknown node has no targets, so that a selector of nodes also selects pods.
-    if pod.status.pod_ip.is_empty() || !view.attach_node(&pod.spec.node_name, &mut labels) {
+    if !view.attach_node(&pod.spec.node_name, &mut labels) {
         return TargetGroup::default();
     }
     add_pod(&mut labels, object, pod, view);
@@ -18,7 +23,7 @@ pub(super) fn group(object: &Object, pod: &Pod, view: &mut View<'_>) -> TargetGr
         let status = statuses.iter().find(|status| status.name == container.name);
         let no_port = container.ports.is_empty().then(Port::default);
         for port in container.ports.iter().chain(&no_port) {
-            let mut target = target(&pod.status.pod_ip, port.port);
+            let mut target = target(&pod.status.pod_ip, port.port.filter(|_| !pod.status.pod_ip.is_empty()));
             add_container(&mut target, container, is_init, port);
             target.meta("pod_container_id", status.map_or("", |status| &status.container_id));
             targets.push(target);
