@@ -11,3 +11,4 @@
 //! ```
 pub mod board;
 pub mod line;
+pub mod targets;

@@ -10,6 +10,7 @@ use tokio::io::unix::AsyncFd;
 pub(super) struct FolderWatch(AsyncFd<OwnedFd>);
 
 impl FolderWatch {
+    #[expect(deprecated, reason = "the successor is unsafe; an `OwnedFd` keeps its descriptor, as both demand")]
     pub(super) fn new(folder: &Path) -> io::Result<Self> {
         let events = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
         inotify::add_watch(&events, folder, WatchFlags::CREATE | WatchFlags::DELETE | WatchFlags::MOVED_TO)?;
