@@ -11,4 +11,5 @@
 //! ```
 pub mod board;
 pub mod line;
+pub mod stage;
 pub mod targets;

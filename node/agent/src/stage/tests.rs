@@ -1,0 +1,1 @@
+//! Stages as users write them, with lines of our own.
