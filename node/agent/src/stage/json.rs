@@ -52,7 +52,9 @@ impl Json {
             let node = jmespath::parse(&expression);
             let node = node.map_err(|fault| Reason::Expression { expression, message: fault.to_string() })?;
             match node.as_path().as_deref() {
-                Some([PathPart::Key(key), rest @ ..]) => paths.push(Path { name, key: key.clone(), rest: rest.to_vec() }),
+                Some([PathPart::Key(key), rest @ ..]) => {
+                    paths.push(Path { name, key: key.clone(), rest: rest.to_vec() })
+                }
                 _ => others.push((name, node)),
             }
         }

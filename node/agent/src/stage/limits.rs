@@ -29,7 +29,7 @@ pub struct Limits {
     pub readline_burst: u32,
     /// Drops the lines above the rate. Otherwise the sources wait.
     pub readline_rate_drop: bool,
-    /// Streams that may have lines within one second.
+    /// Streams that may have lines within one second. From a line of one more on, that second's lines are dropped.
     pub max_streams: usize,
     pub max_line_size: Size,
     /// Cuts longer lines. Otherwise they are dropped.
@@ -116,9 +116,10 @@ impl Limiter {
             *start_ns = now_ns;
             streams.clear();
         }
-        if streams.len() < max_streams {
+        // As in Promtail, a stream too many also stops the lines of the others. Here that ends with the window.
+        if streams.len() <= max_streams {
             streams.insert(entry.labels.key());
         }
-        self.too_many_streams.drop_if(!streams.contains(&entry.labels.key()))
+        self.too_many_streams.drop_if(streams.len() > max_streams)
     }
 }

@@ -77,7 +77,8 @@ enum Amount {
 
 impl Metrics {
     pub(super) fn new(config: &Config, registry: &Registry) -> Result<Self, Reason> {
-        let meters: Vec<_> = config.0.iter().map(|(name, config)| Meter::new(name, config)).collect::<Result<_, _>>()?;
+        let meters: Vec<_> =
+            config.0.iter().map(|(name, config)| Meter::new(name, config)).collect::<Result<_, _>>()?;
         meters.iter().for_each(|meter| registry.show(&meter.family));
         // Further lanes would only count the same lines again, for nobody to see.
         Ok(Self(if registry.is_silent() { Vec::new() } else { meters }))
@@ -170,7 +171,8 @@ impl Counting {
     /// Upper bounds of the buckets, of which the last is infinite.
     fn bounds(&self) -> Result<Vec<f64>, Reason> {
         let given = if self.buckets.is_empty() { &BUCKETS[..] } else { &self.buckets };
-        let bounds: Vec<f64> = given.iter().copied().filter(|bound| *bound != f64::INFINITY).chain([f64::INFINITY]).collect();
+        let bounds: Vec<f64> =
+            given.iter().copied().filter(|bound| *bound != f64::INFINITY).chain([f64::INFINITY]).collect();
         if !bounds.is_sorted_by(|lower, upper| lower < upper) {
             return Err(Reason::invalid("buckets", format!("{given:?}"), "a list of rising numbers"));
         }

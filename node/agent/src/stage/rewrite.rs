@@ -56,7 +56,11 @@ enum Pattern {
 impl Pattern {
     fn parse(text: &Option<String>) -> Result<Self, Reason> {
         let text = text.clone().unwrap_or_default();
-        Ok(if text.contains("{{") { Self::Template(Box::new(StageTemplate::parse(&text)?)) } else { Self::Constant(text) })
+        Ok(if text.contains("{{") {
+            Self::Template(Box::new(StageTemplate::parse(&text)?))
+        } else {
+            Self::Constant(text)
+        })
     }
 
     fn render(&self, fields: &Fields<'_>, now_ns: i64) -> Result<Cow<'_, str>, TemplateError> {
@@ -93,7 +97,8 @@ impl Stage for Template {
             return Verdict::Keep;
         }
         let line = as_text(&entry.text);
-        let fields = Fields { extracted: &entry.extracted, value: entry.extracted.get(&self.source), line: Some(&line) };
+        let fields =
+            Fields { extracted: &entry.extracted, value: entry.extracted.get(&self.source), line: Some(&line) };
         match self.pattern.render(&fields, context.now_ns) {
             Ok(text) if text.is_empty() => entry.extracted.remove(&self.source),
             Ok(text) => entry.extracted.set(&self.source, &text),

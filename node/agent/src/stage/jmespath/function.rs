@@ -100,7 +100,9 @@ impl Function {
             (Self::Sum, [Value::Array(items)]) => sum(items)?.into(),
             // The average of no numbers is no number, which becomes null.
             (Self::Average, [Value::Array(items)]) => (sum(items)? / items.len() as f64).into(),
-            (Self::Contains, [Value::String(text), part]) => part.as_str().is_some_and(|part| text.contains(part)).into(),
+            (Self::Contains, [Value::String(text), part]) => {
+                part.as_str().is_some_and(|part| text.contains(part)).into()
+            }
             (Self::Contains, [Value::Array(items), wanted]) => items.iter().any(|item| is_equal(item, wanted)).into(),
             (Self::StartsWith, [text, part]) => text.as_str()?.starts_with(part.as_str()?).into(),
             (Self::EndsWith, [text, part]) => text.as_str()?.ends_with(part.as_str()?).into(),
@@ -113,7 +115,8 @@ impl Function {
             (Self::Length, [Value::Array(items)]) => items.len().into(),
             (Self::Length, [Value::Object(members)]) => members.len().into(),
             (Self::Merge, objects) => {
-                let objects: Vec<_> = objects.iter().map(|object| object.as_object().cloned()).collect::<Option<_>>()?;
+                let objects: Vec<_> =
+                    objects.iter().map(|object| object.as_object().cloned()).collect::<Option<_>>()?;
                 objects.into_iter().flatten().collect()
             }
             (Self::NotNull, values) => values.iter().find(|value| !value.is_null()).map(|&value| value.clone()).into(),

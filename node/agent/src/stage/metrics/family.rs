@@ -68,7 +68,8 @@ impl Family {
             return false;
         }
         let series = table.series.entry(key).or_insert_with(|| {
-            let mut series = Series { labels: Pairs::default(), value: 0.0, counts: vec![0; self.bounds.len()], used_ns: 0 };
+            let mut series =
+                Series { labels: Pairs::default(), value: 0.0, counts: vec![0; self.bounds.len()], used_ns: 0 };
             let present = labels.public().filter(|(_, value)| !value.is_empty());
             present.for_each(|(name, value)| series.labels.push(name, value));
             table.bytes += series.bytes();

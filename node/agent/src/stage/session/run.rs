@@ -88,9 +88,9 @@ impl Run<'_> {
         // The check stands behind the stages, because the pieces of a line may begin or end inside a character.
         self.note_odd_bytes(entry);
         let metadata: SmallVec<[(&str, &str); 8]> = entry.metadata.iter().collect();
-        let key = metadata.iter().fold(entry.labels.key(), |key, (name, value)| {
-            key.wrapping_add(pairs::hash(name, value).rotate_left(17))
-        });
+        let key = metadata
+            .iter()
+            .fold(entry.labels.key(), |key, (name, value)| key.wrapping_add(pairs::hash(name, value).rotate_left(17)));
         let time_ns = self.state.repeats.place(entry.time_ns, (xxh3_64(&entry.text) ^ key) as u32);
         let mut labels: SmallVec<[(&str, &str); 32]> = SmallVec::new();
         let mut tenant = None;
