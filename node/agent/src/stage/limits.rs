@@ -69,7 +69,8 @@ impl Limiter {
         if let Some(limiter) = newest.upgrade().filter(|limiter| limiter.limits == *limits) {
             return limiter;
         }
-        let counter = |is_used: bool, reason| is_used.then(|| registry.drop_counter(reason)).unwrap_or_default();
+        let counter =
+            |is_used: bool, reason| if is_used { registry.drop_counter(reason) } else { DropCounter::default() };
         let limiter = Arc::new(Self {
             limits: limits.clone(),
             bucket: Mutex::default(),
