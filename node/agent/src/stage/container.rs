@@ -141,6 +141,12 @@ fn open_docker(entry: &mut Entry, context: &mut Context<'_>) -> Option<Opened> {
     opened
 }
 
+/// Puts a joined text in the place of its last piece among the extracted values. Only `cri` extracts flags.
+pub(super) fn extract_joined(entry: &mut Entry) {
+    let name = if entry.extracted.get("flags").is_some() { "content" } else { "output" };
+    entry.extracted.set(name, &as_text(&entry.text));
+}
+
 fn set_time(entry: &mut Entry, read_ns: Option<i64>, context: &mut Context<'_>) {
     entry.time_ns = context.memos.time_or_next(context.step, entry.labels.key(), read_ns).unwrap_or(entry.time_ns);
 }

@@ -83,12 +83,12 @@ impl Pairs {
     }
 
     fn position(&self, name: &str) -> Option<usize> {
-        // Stages mostly ask for the names that came last.
+        // Stages mostly ask for the names that came last. Length and first byte spare most calls of `memcmp`.
         let text = self.text.as_bytes();
         self.spans.iter().rposition(|span| {
             let start = span.start as usize;
             span.name_bytes as usize == name.len()
-                && text.get(start) == name.as_bytes().first().or(text.get(start))
+                && name.as_bytes().first().is_none_or(|first| text[start] == *first)
                 && &text[start..start + name.len()] == name.as_bytes()
         })
     }

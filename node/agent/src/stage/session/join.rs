@@ -1,8 +1,8 @@
 //! Joins the pieces of a container's line, and the lines of a block. A bound splits a line, and never drops it.
 use super::run::Run;
-use crate::stage::container::{Container, Opened};
+use crate::stage::container::{Container, Opened, extract_joined};
 use crate::stage::entry::{Entry, as_text, truncate};
-use crate::stage::inspect::Outcome;
+use crate::stage::inspect::{self, Outcome};
 use crate::stage::limits::Limiter;
 use crate::stage::pipeline::{Action, Multiline};
 use crate::stage::registry::Trouble;
@@ -56,8 +56,7 @@ impl Run<'_> {
         }
         if opened == Opened::End {
             if is_joined {
-                let name = if entry.extracted.get("flags").is_some() { "content" } else { "output" };
-                entry.extracted.set(name, &as_text(&entry.text));
+                extract_joined(entry);
             }
             return Outcome::Passed;
         }
@@ -171,8 +170,11 @@ impl Run<'_> {
         if let Some(Action::Container(Container { cut_bytes: Some(bytes_max), .. })) = step.map(|step| &step.action) {
             truncate(&mut held.entry.text, *bytes_max);
         }
+        if held.lines == 0 {
+            extract_joined(&mut held.entry);
+        }
         if let (Some(step), Some(out)) = (step, &mut self.state.inspection) {
-            crate::stage::inspect::describe_release(step, &held.entry, out);
+            inspect::describe_release(step, &held.entry, out);
         }
         self.go_on(held.next, &mut held.entry);
     }

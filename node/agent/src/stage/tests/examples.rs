@@ -116,6 +116,7 @@ fn timestamps_are_read_by_name_layout_zone_and_fallback() {
         ("format: 'Jan 2 15:04:05'", "Jan  3 15:04:05", DAY_NS),
         // A line of December that is read in January belongs to the year before.
         ("format: 'Jan _2 15:04:05'", "Dec 31 15:04:05", -2 * DAY_NS),
+        ("format: '2006-01-02 15:04:05'", "2026-01-03  0:04:05,25", 9 * 3600 * SECOND_NS + SECOND_NS / 4),
         ("format: Unix", "99999999999999", 0),
     ] {
         let mut bench =

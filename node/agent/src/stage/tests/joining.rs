@@ -22,6 +22,12 @@ fn pieces_are_joined_within_their_stream_before_later_stages_see_them() {
 }
 
 #[test]
+fn the_extracted_text_of_an_unfinished_line_has_all_its_pieces() {
+    let mut bench = Bench::new("[cri: , output: {source: content}]");
+    assert_eq!(bench.feed([cri("stdout", 'P', "a"), cri("stdout", 'P', "b")]).finish().texts(), ["ab"]);
+}
+
+#[test]
 fn a_piece_of_one_stream_too_many_releases_the_other() {
     let mut bench = Bench::new("[cri: {max_partial_lines: 1}]");
     bench.feed([cri("stdout", 'P', "a"), cri("stdout", 'P', "b"), cri("stderr", 'P', "c")]);
