@@ -11,5 +11,6 @@
 //! ```
 pub mod board;
 pub mod line;
+pub mod outbox;
 pub mod stage;
 pub mod targets;

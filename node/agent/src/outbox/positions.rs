@@ -1,0 +1,101 @@
+//! The acknowledged checkpoints, and the progress of each queue. See docs/formats/agent-outbox.md.
+//!
+//! ```text
+//! positions.a and positions.b, version 1, little-endian
+//!   0   4  magic "TRAP"
+//!   4   1  version
+//!   5   3  zero
+//!   8   4  crc32 of the bytes 0 to 7
+//!  12   4  length of the fields
+//!  16   4  crc32 of the fields
+//!  20  ..  fields: generation (8), durable_end (8), folded_end (8),
+//!                  count (varint) of: protocol (1), tenant (bytes), first waiting record (8),
+//!                  count (varint) of: key (bytes), state (bytes)
+//!      ..  padding of any content
+//! ```
+use std::collections::BTreeMap;
+
+use trine_store::codec::{self, Reader, put_bytes, put_uvarint};
+
+use super::backlog::QueueKey;
+use super::protocol::Protocol;
+use super::record::Checkpoints;
+use super::segment::{self, UnknownVersion};
+
+/// The two generations. One is written only after the other is synced, so a power cut tears at most one.
+pub(super) const NAMES: [&str; 2] = ["positions.a", "positions.b"];
+const MAGIC: &[u8; 4] = b"TRAP";
+const VERSION: u8 = 1;
+
+/// Content of a positions file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Positions {
+    /// Rises with each write.
+    pub(super) generation: u64,
+    /// All appends below this number were on disk.
+    pub(super) durable_end: u64,
+    /// The checkpoints are those of all appends below this number, and all of these are acknowledged.
+    pub(super) folded_end: u64,
+    /// The first record with an unacknowledged request, for each queue that had one.
+    pub(super) waiting: BTreeMap<QueueKey, u64>,
+    pub(super) checkpoints: Checkpoints,
+}
+
+impl Positions {
+    /// Whether the requests of a queue in this record need not be sent again.
+    pub(super) fn is_acknowledged(&self, queue: &QueueKey, record: u64) -> bool {
+        record < self.waiting.get(queue).copied().unwrap_or(self.durable_end)
+    }
+
+    /// All appends below this number were acknowledged.
+    pub(super) fn acknowledged_end(&self) -> u64 {
+        self.waiting.values().copied().min().unwrap_or(self.durable_end)
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut fields = [self.generation, self.durable_end, self.folded_end].map(u64::to_le_bytes).concat();
+        put_uvarint(&mut fields, self.waiting.len() as u64);
+        for (queue, record) in &self.waiting {
+            fields.push(queue.protocol as u8);
+            put_bytes(&mut fields, queue.tenant.as_bytes());
+            fields.extend(record.to_le_bytes());
+        }
+        put_uvarint(&mut fields, self.checkpoints.len() as u64);
+        for (key, state) in &self.checkpoints {
+            put_bytes(&mut fields, key.as_bytes());
+            put_bytes(&mut fields, state);
+        }
+        let frame = [fields.len() as u32, crc32fast::hash(&fields)].map(u32::to_le_bytes).concat();
+        [segment::file_header(MAGIC, VERSION), frame, fields].concat()
+    }
+
+    /// Returns `None` for a torn, zeroed or damaged file.
+    pub(super) fn decode(bytes: &[u8]) -> Result<Option<Self>, UnknownVersion> {
+        let fields = || {
+            let mut reader = Reader::new(&bytes[segment::HEADER_BYTES..]);
+            let length = reader.u32("length").ok()? as usize;
+            let checksum = reader.u32("checksum").ok()?;
+            let fields = reader.take(length, "fields").ok().filter(|fields| crc32fast::hash(fields) == checksum)?;
+            Self::decode_fields(fields).ok()
+        };
+        Ok(segment::has_header(bytes, MAGIC, VERSION)?.then(fields).flatten())
+    }
+
+    pub(super) fn decode_fields(bytes: &[u8]) -> Result<Self, codec::Error> {
+        let mut reader = Reader::new(bytes);
+        let generation = reader.u64("generation")?;
+        let durable_end = reader.u64("durable end")?;
+        let folded_end = reader.u64("folded end")?;
+        let mut positions = Self { generation, durable_end, folded_end, ..Self::default() };
+        for _ in 0..reader.count(10, "queues")? {
+            let invalid = codec::Error::Invalid { what: "protocol", at: reader.position() };
+            let protocol = Protocol::from_number(reader.u8("protocol")?).ok_or(invalid)?;
+            let queue = QueueKey { protocol, tenant: reader.str("tenant")?.into() };
+            positions.waiting.insert(queue, reader.u64("record")?);
+        }
+        for _ in 0..reader.count(2, "checkpoints")? {
+            positions.checkpoints.insert(reader.str("key")?.into(), reader.bytes("state")?.into());
+        }
+        Ok(positions)
+    }
+}

@@ -1,0 +1,215 @@
+//! The state that sources, writer and sender share, and the waits for its changes.
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::pin;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+
+use super::Bounds;
+use super::backlog::Backlog;
+use super::batch::Content;
+use super::config::ClientConfig;
+use super::folder::{Folder, is_in_memory};
+use super::protocol::Protocol;
+use super::record::{self, Checkpoints};
+
+/// Most bytes of batches that wait for the disk. More would not make the writer faster.
+const PENDING_BYTES_MAX: usize = 6 << 20;
+/// Least memory of the index, so that a small budget still spans an outage.
+const INDEX_BYTES_MIN: usize = 1 << 20;
+
+/// One outbox as all its threads see it.
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) name: String,
+    /// Without credentials.
+    pub(super) url: String,
+    pub(super) folder: Folder,
+    pub(super) is_in_memory: bool,
+    pub(super) batch_bytes: usize,
+    pub(super) bounds: Bounds,
+    pub(super) opened: Instant,
+    /// Readers of a segment hold it from the look-up of an offset to the read. Compaction holds it to swap the file.
+    pub(super) offsets: RwLock<()>,
+    /// Tells the sender of new requests.
+    pub(super) written: Notify,
+    state: Mutex<State>,
+    work: Condvar,
+    changed: Condvar,
+    changed_for_tasks: Notify,
+}
+
+/// Appends are numbered without a gap. An `_end` is the number behind the last append that it covers.
+#[derive(Debug)]
+pub(super) struct State {
+    bounds: Bounds,
+    /// Batches that the writer has not taken yet.
+    pub(super) pending: VecDeque<Content>,
+    /// Bytes of all batches that are not durable, also those that the writer holds.
+    pub(super) pending_bytes: usize,
+    /// The newest appended ones.
+    pub(super) checkpoints: Checkpoints,
+    pub(super) appended_end: u64,
+    pub(super) durable_end: u64,
+    /// A source waits for the fsync of the appends below this number.
+    pub(super) awaited_end: u64,
+    pub(super) backlog: Backlog,
+    /// Header and snapshot of the open segment. They stay outside the bound, because no acknowledgement frees them.
+    pub(super) snapshot_bytes: u64,
+    /// Whether the positions files are behind.
+    pub(super) is_unsaved: bool,
+    /// Only the last batches of sources are taken, and the writer does not wait for more.
+    pub(super) is_stopping: bool,
+    /// The writer is to do its last work.
+    pub(super) is_ending: bool,
+    /// The writer has ended.
+    pub(super) is_closed: bool,
+    pub(super) write_error: Option<String>,
+    pub(super) upkeep_error: Option<String>,
+    /// The newest failure of a queue that has not succeeded since.
+    pub(super) send_error: Option<String>,
+    pub(super) counts: Counts,
+}
+
+/// Totals since the start.
+#[derive(Debug, Default)]
+pub(super) struct Counts {
+    /// Acknowledged lines, samples, data points or spans.
+    pub(super) items: BTreeMap<Protocol, u64>,
+    pub(super) sent_bytes: u64,
+    pub(super) retries: u64,
+    /// By protocol, if it is known, and reason.
+    pub(super) losses: BTreeMap<(Option<Protocol>, &'static str), Lost>,
+    /// Damage of files that has cost nothing.
+    pub(super) repairs: Vec<String>,
+}
+
+/// Data that will never be stored, for one reason.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Lost {
+    pub(super) items: u64,
+    pub(super) bytes: u64,
+    /// Words about the newest case.
+    pub(super) detail: String,
+}
+
+impl Shared {
+    pub(super) fn new(folder: Folder, config: &ClientConfig, url: String, bounds: Bounds) -> Self {
+        let state = State {
+            bounds,
+            pending: VecDeque::new(),
+            pending_bytes: 0,
+            checkpoints: Checkpoints::new(),
+            appended_end: 0,
+            durable_end: 0,
+            awaited_end: 0,
+            backlog: Backlog::default(),
+            snapshot_bytes: 0,
+            is_unsaved: false,
+            is_stopping: false,
+            is_ending: false,
+            is_closed: false,
+            write_error: None,
+            upkeep_error: None,
+            send_error: None,
+            counts: Counts::default(),
+        };
+        Self {
+            name: config.name(),
+            url,
+            is_in_memory: is_in_memory(folder.path()),
+            folder,
+            batch_bytes: config.batch_bytes(),
+            bounds,
+            opened: Instant::now(),
+            offsets: RwLock::default(),
+            written: Notify::new(),
+            state: Mutex::new(state),
+            work: Condvar::new(),
+            changed: Condvar::new(),
+            changed_for_tasks: Notify::new(),
+        }
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn wake_writer(&self) {
+        self.work.notify_one();
+    }
+
+    /// Lets the writer sleep until it is woken, or until the deadline.
+    pub(super) fn sleep<'a>(&self, state: MutexGuard<'a, State>, deadline: Option<Instant>) -> MutexGuard<'a, State> {
+        match deadline.map(|deadline| deadline.saturating_duration_since(Instant::now())) {
+            Some(time) => self.work.wait_timeout(state, time).unwrap_or_else(PoisonError::into_inner).0,
+            None => self.work.wait(state).unwrap_or_else(PoisonError::into_inner),
+        }
+    }
+
+    /// Wakes all that wait for room, an fsync or an acknowledgement.
+    pub(super) fn announce(&self) {
+        self.changed.notify_all();
+        self.changed_for_tasks.notify_waiters();
+    }
+
+    /// Blocks until the condition holds, or for `timeout`. Returns whether it holds.
+    pub(super) fn wait(&self, timeout: Duration, holds: impl Fn(&State) -> bool) -> bool {
+        let waited = self.changed.wait_timeout_while(self.lock(), timeout, |state| !holds(state));
+        holds(&waited.unwrap_or_else(PoisonError::into_inner).0)
+    }
+
+    /// Waits until the condition holds. It is cancel-safe.
+    pub(super) async fn until(&self, holds: impl Fn(&State) -> bool) {
+        loop {
+            let mut changed = pin!(self.changed_for_tasks.notified());
+            changed.as_mut().enable();
+            if holds(&self.lock()) {
+                return;
+            }
+            changed.await;
+        }
+    }
+}
+
+impl State {
+    /// Bytes that count against the bound on disk.
+    pub(super) fn used_bytes(&self) -> u64 {
+        self.backlog.disk_bytes().saturating_sub(self.snapshot_bytes)
+    }
+
+    pub(super) fn has_room(&self, reserve_bytes: u64) -> bool {
+        let Bounds { disk_bytes, memory_bytes } = self.bounds;
+        let pending_bytes = self.pending_bytes as u64;
+        // Half of the memory is for batches, a quarter for the index, and a quarter for requests on their way.
+        let fits = pending_bytes < (memory_bytes / 2).clamp(1, PENDING_BYTES_MAX) as u64 + reserve_bytes
+            && self.used_bytes() + pending_bytes < disk_bytes.max(1).saturating_add(reserve_bytes);
+        let is_well = !self.is_stopping
+            && self.write_error.is_none()
+            && self.backlog.memory_bytes() < (memory_bytes / 4).max(INDEX_BYTES_MIN);
+        fits && !self.is_ending && !self.is_closed && (is_well || reserve_bytes > 0)
+    }
+
+    /// Returns the end of the appends with this one.
+    pub(super) fn append(&mut self, content: Content) -> u64 {
+        record::apply(&content.marks, &mut self.checkpoints);
+        self.pending_bytes += content.bytes();
+        self.pending.push_back(content);
+        self.appended_end += 1;
+        self.appended_end
+    }
+
+    pub(super) fn acknowledged_end(&self) -> u64 {
+        self.backlog.oldest().map_or(self.durable_end, |slot| slot.record)
+    }
+}
+
+impl Counts {
+    pub(super) fn lose(&mut self, protocol: Option<Protocol>, reason: &'static str, lost: Lost) {
+        let total = self.losses.entry((protocol, reason)).or_default();
+        total.items = total.items.saturating_add(lost.items);
+        total.bytes = total.bytes.saturating_add(lost.bytes);
+        total.detail = lost.detail;
+    }
+}
