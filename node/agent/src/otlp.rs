@@ -9,6 +9,7 @@ mod tests;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use http::{Method, Request};
 use hyper::body::Incoming;
@@ -28,6 +29,10 @@ use crate::intake::running::Running;
 use crate::line::now_ns;
 use crate::outbox::Outbox;
 use crate::targets::Pods;
+
+/// Time after the start in which requests wait for the first list of pods, and the interval at which they look for it.
+const PODS_TIMEOUT: Duration = Duration::from_secs(5);
+const PODS_LOOK: Duration = Duration::from_millis(50);
 
 /// Addresses of the listeners. `None` leaves one out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -49,6 +54,7 @@ struct Server {
     gate: Arc<Gate>,
     batcher: Batcher,
     pods: Pods,
+    started: Instant,
     report: Arc<Report>,
 }
 
@@ -80,7 +86,8 @@ impl Otlp {
             let scheme = if transport == Transport::Grpc { "grpc" } else { "http" };
             let report = Report::new("otlp", "otlp", format!("{scheme}://{address}"), None, board);
             let (gate, batcher, pods) = (gate.clone(), batcher.clone(), pods.clone());
-            let server = Arc::new(Server { transport, gate, batcher, pods, report: report.clone() });
+            let server =
+                Arc::new(Server { transport, gate, batcher, pods, started: Instant::now(), report: report.clone() });
             let answer = move |request, from| server.clone().answer(request, from);
             running.spawn(serve(listener, None, report, stop.clone(), answer));
         }
@@ -133,6 +140,10 @@ impl Server {
         from: IpAddr,
     ) -> Result<Response, ApiError> {
         let mut admitted = self.gate.admit(request).await?;
+        // Data without the attributes of their pod would begin other streams and series.
+        while !self.pods.is_listed() && self.started.elapsed() < PODS_TIMEOUT {
+            tokio::time::sleep(PODS_LOOK).await;
+        }
         let server = self.clone();
         let decode = move || {
             let mut parts = Parts::new(from, now_ns(), server.gate.bytes_max);

@@ -90,6 +90,7 @@ impl Merge {
             self.horizon = horizon;
             self.scan(tell);
         }
+        self.position.forget_absent(|series| self.members.iter().any(|member| member.header.series == *series));
         self.check_cursors(tell);
         for index in 0..self.members.len() {
             self.look(index, tell);

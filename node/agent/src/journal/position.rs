@@ -4,7 +4,9 @@ use super::cursor::{Cursor, Id};
 const MAGIC: &[u8; 4] = b"TRAJ";
 const VERSION: u8 = 1;
 /// Most series that a position names. A host has one for each user with a journal, and one for the system.
-pub(super) const SERIES_MAX: usize = 4096;
+const SERIES_MAX: usize = 4096;
+/// Cursors that are kept although their files are gone, because a folder may be away for a while.
+const ABSENT_SERIES_MAX: usize = 32;
 
 /// One cursor is not enough: entries of different series have no common order, and may become visible late.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,6 +32,16 @@ impl Position {
         self.cursors.retain(|other| other.series != cursor.series);
         self.cursors.insert(0, cursor);
         self.cursors.truncate(SERIES_MAX);
+    }
+
+    /// Forgets old series without files. A journal in memory has a new series after each boot.
+    pub(super) fn forget_absent(&mut self, is_present: impl Fn(&Id) -> bool) {
+        let mut absent = 0;
+        self.cursors.retain(|cursor| {
+            let is_present = is_present(&cursor.series);
+            absent += usize::from(!is_present);
+            is_present || absent <= ABSENT_SERIES_MAX
+        });
     }
 
     /// Appends the position. The caller appends the state of the stages. See `docs/formats/agent-journal.md`.
@@ -71,6 +83,14 @@ impl Position {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_oldest_series_without_files_are_forgotten() {
+        let mut position = Position::default();
+        (0..100).for_each(|series| position.advance(Cursor { series: [series; 16], ..Cursor::default() }));
+        position.forget_absent(|series| series[0] == 3);
+        assert!(position.cursors.iter().map(|cursor| cursor.series[0]).eq((68..100).rev().chain([3])));
+    }
 
     #[test]
     fn a_checkpoint_of_version_1_keeps_its_bytes() {

@@ -2,10 +2,11 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
+use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::runtime::Runtime;
 
@@ -46,13 +47,14 @@ impl Waker {
         has_new
     }
 
-    fn add(&mut self, folder: &PathBuf) -> io::Result<i32> {
+    fn add(&mut self, folder: &Path) -> io::Result<i32> {
         let inotify = match &mut self.inotify {
             Some(inotify) => inotify,
             none => {
                 let _inside = self.runtime.enter();
+                let inotify = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
                 #[expect(deprecated, reason = "an `OwnedFd` keeps its descriptor, and the other constructor is unsafe")]
-                let inotify = AsyncFd::new(inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?)?;
+                let inotify = AsyncFd::with_interest(inotify, Interest::READABLE)?;
                 none.insert(inotify)
             }
         };

@@ -72,7 +72,7 @@ fn rsyslog_sends_over_tls_and_a_sender_without_a_certificate_is_refused() {
     let (input, config) = (folder.join("input.log"), folder.join("rsyslog.conf"));
     std::fs::write(&input, "sent in secret\n").unwrap();
     let text = format!(
-        r#"global(workDirectory={folder:?} DefaultNetstreamDriverCAFile={authority:?}
+        r#"global(workDirectory={folder:?} processInternalMessages="on" DefaultNetstreamDriverCAFile={authority:?}
             DefaultNetstreamDriverCertFile={certificate:?} DefaultNetstreamDriverKeyFile={key:?})
         module(load="imfile")
         ruleset(name="forward") {{
