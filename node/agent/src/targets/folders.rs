@@ -92,8 +92,10 @@ impl Folders {
         let Ok(Listing { reported, unreported }) = listing else { return };
         self.reported = reported;
         let mut before = std::mem::take(&mut self.unreported);
-        for (name, content) in unreported {
+        for (name, mut content) in unreported {
             let known = before.remove(&name);
+            // The kubelet removes the files before their folder, and a look may fall between the two.
+            content.bytes = content.bytes.max(known.as_ref().map_or(0, |known| known.content.bytes));
             let since = known.as_ref().map_or(now, |known| known.since);
             let same = known.filter(|known| known.content.containers == content.containers);
             let targets = same.and_then(|known| known.targets).or_else(|| {
