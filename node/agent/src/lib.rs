@@ -17,6 +17,7 @@ pub mod line;
 pub mod otlp;
 pub mod outbox;
 pub mod push_api;
+pub mod scrape;
 pub mod stage;
 pub mod syslog;
 pub mod targets;

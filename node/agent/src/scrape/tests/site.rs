@@ -1,0 +1,215 @@
+//! Servers on loopback: targets with pages, and a receiver of remote write.
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use prost::Message;
+use rustls::pki_types::PrivatePkcs8KeyDer;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
+use trine_query::promql::histogram::wire::HistogramMessage;
+
+use crate::line::Labels;
+use crate::targets::tests::eventually;
+
+pub(super) const TEXT: &str = "text/plain; version=0.0.4";
+
+pub(super) struct Request {
+    head: String,
+    body: Vec<u8>,
+}
+
+/// Status, content type and body.
+type Answer = (u16, &'static str, String);
+
+impl Request {
+    pub(super) fn path(&self) -> &str {
+        self.head.split(' ').nth(1).unwrap()
+    }
+
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
+        let mut headers = self.head.lines().filter_map(|line| line.split_once(": "));
+        headers.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+    }
+}
+
+/// A server that ends when it is dropped.
+pub(super) struct Site {
+    pub(super) port: u16,
+    _task: JoinSet<()>,
+}
+
+impl Site {
+    pub(super) async fn plain(answer: impl Fn(&Request) -> Answer + Send + Sync + 'static) -> Self {
+        Self::start(None, Arc::new(answer)).await
+    }
+
+    /// A server with a certificate that it has signed itself, as a kubelet's is.
+    pub(super) async fn secure(answer: impl Fn(&Request) -> Answer + Send + Sync + 'static) -> Self {
+        let identity = rcgen::generate_simple_self_signed(["kubelet".to_owned()]).unwrap();
+        let key = PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
+        #[allow(deprecated, reason = "a test needs no keys that outlast quantum computers")]
+        let tls = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+        let tls = tls.with_single_cert(vec![identity.cert.der().clone()], key.into()).unwrap();
+        Self::start(Some(TlsAcceptor::from(Arc::new(tls))), Arc::new(answer)).await
+    }
+
+    async fn start(tls: Option<TlsAcceptor>, answer: Arc<dyn Fn(&Request) -> Answer + Send + Sync>) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            let mut connections = JoinSet::new();
+            while let Ok((stream, _)) = listener.accept().await {
+                let (tls, answer) = (tls.clone(), answer.clone());
+                connections.spawn(async move {
+                    match tls {
+                        Some(tls) => serve(tls.accept(stream).await?, &*answer).await,
+                        None => serve(stream, &*answer).await,
+                    }
+                });
+            }
+        });
+        Self { port, _task: task }
+    }
+}
+
+async fn serve(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    answer: &(dyn Fn(&Request) -> Answer + Send + Sync),
+) -> std::io::Result<()> {
+    let mut stream = BufReader::new(stream);
+    loop {
+        let mut request = Request { head: String::new(), body: Vec::new() };
+        while !request.head.ends_with("\r\n\r\n") {
+            if stream.read_line(&mut request.head).await? == 0 {
+                return Ok(());
+            }
+        }
+        request.body = vec![0; request.header("content-length").map_or(0, |length| length.parse().unwrap())];
+        stream.read_exact(&mut request.body).await?;
+        let (status, kind, body) = answer(&request);
+        let head = format!("HTTP/1.1 {status} \r\ncontent-type: {kind}\r\ncontent-length: {}", body.len());
+        stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await?;
+        stream.flush().await?;
+    }
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct WriteRequest {
+    #[prost(message, repeated, tag = "1")]
+    series: Vec<Series>,
+    #[prost(message, repeated, tag = "3")]
+    metadata: Vec<Metadata>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Series {
+    #[prost(message, repeated, tag = "1")]
+    pairs: Vec<Label>,
+    #[prost(message, repeated, tag = "2")]
+    pub(super) samples: Vec<Sample>,
+    #[prost(message, repeated, tag = "3")]
+    pub(super) exemplars: Vec<Exemplar>,
+    #[prost(message, repeated, tag = "4")]
+    pub(super) histograms: Vec<HistogramMessage>,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(super) struct Label {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(string, tag = "2")]
+    pub(super) value: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(super) struct Sample {
+    #[prost(double, tag = "1")]
+    pub(super) value: f64,
+    #[prost(int64, tag = "2")]
+    pub(super) time_ms: i64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Exemplar {
+    #[prost(message, repeated, tag = "1")]
+    pub(super) labels: Vec<Label>,
+    #[prost(double, tag = "2")]
+    pub(super) value: f64,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(super) struct Metadata {
+    #[prost(int32, tag = "1")]
+    pub(super) kind: i32,
+    #[prost(string, tag = "2")]
+    pub(super) name: String,
+    #[prost(string, tag = "4")]
+    pub(super) help: String,
+    #[prost(string, tag = "5")]
+    pub(super) unit: String,
+}
+
+impl Series {
+    pub(super) fn labels(&self) -> Labels {
+        self.pairs.iter().map(|label| (label.name.clone(), label.value.clone())).collect()
+    }
+
+    pub(super) fn has(&self, name: &str, value: &str) -> bool {
+        self.pairs.iter().any(|label| label.name == name && label.value == value)
+    }
+
+    pub(super) fn is(&self, name: &str, value: f64) -> bool {
+        self.has("__name__", name) && self.samples.iter().any(|sample| sample.value.to_bits() == value.to_bits())
+    }
+}
+
+/// Everything that a receiver has taken.
+#[derive(Default)]
+pub(super) struct Received {
+    /// Each with the tenant of its request.
+    pub(super) series: Vec<(Option<String>, Series)>,
+    pub(super) metadata: Vec<Metadata>,
+    pub(super) request_bytes_max: usize,
+}
+
+pub(super) struct Receiver {
+    pub(super) site: Site,
+    pub(super) received: Arc<Mutex<Received>>,
+    pub(super) is_away: Arc<AtomicBool>,
+}
+
+impl Receiver {
+    pub(super) async fn start() -> Self {
+        let (received, is_away) = (Arc::<Mutex<Received>>::default(), Arc::<AtomicBool>::default());
+        let (all, refuses) = (received.clone(), is_away.clone());
+        let site = Site::plain(move |request| {
+            if refuses.load(Ordering::Relaxed) {
+                return (503, TEXT, String::new());
+            }
+            assert_eq!(request.path(), "/api/v1/write");
+            let body = snap::raw::Decoder::new().decompress_vec(&request.body).unwrap();
+            let WriteRequest { series, metadata } = WriteRequest::decode(&*body).unwrap();
+            assert!(series.iter().all(|series| series.pairs.is_sorted_by(|a, b| a.name < b.name)));
+            let (mut all, tenant) = (all.lock().unwrap(), request.header("x-scope-orgid").map(str::to_owned));
+            all.series.extend(series.into_iter().map(|series| (tenant.clone(), series)));
+            all.metadata.extend(metadata);
+            all.request_bytes_max = all.request_bytes_max.max(body.len());
+            (200, TEXT, String::new())
+        });
+        Self { site: site.await, received, is_away }
+    }
+
+    pub(super) fn all(&self, matches: impl Fn(&Series) -> bool) -> Vec<Series> {
+        let received = self.received.lock().unwrap();
+        received.series.iter().map(|(_, series)| series).filter(|series| matches(series)).cloned().collect()
+    }
+
+    /// Waits for a series that matches.
+    pub(super) async fn first(&self, what: &str, matches: impl Fn(&Series) -> bool) -> Series {
+        eventually(what, || self.all(&matches).into_iter().next()).await
+    }
+}
