@@ -11,6 +11,7 @@
 //! line board                                    a finished line; the state of every part
 //! ```
 pub mod board;
+pub mod files;
 pub mod intake;
 pub mod journal;
 pub mod line;

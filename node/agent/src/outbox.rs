@@ -116,6 +116,11 @@ impl Outbox {
         &self.shared.name
     }
 
+    /// The bound of all segments.
+    pub fn disk_bytes_max(&self) -> u64 {
+        self.shared.bounds.disk_bytes
+    }
+
     /// The newest appended state of each key that begins with `prefix`, by key. The keys are whole.
     pub fn checkpoints(&self, prefix: &str) -> Vec<(String, Vec<u8>)> {
         let state = self.shared.lock();

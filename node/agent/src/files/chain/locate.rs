@@ -1,0 +1,333 @@
+//! Brings a chain up to date with its folder: follows renamed files, adds new ones, and lets go of those that are read.
+use std::time::Instant;
+
+use super::candidates::{self, Candidate, Stop, failed};
+use super::search::{Fit, Place};
+use super::{Chain, Start, start};
+use crate::files::claims::{Claims, Owner};
+use crate::files::format::Packing;
+use crate::files::former::Position;
+use crate::files::generation::Generation;
+use crate::files::handle::{Handle, Stat, Tally};
+use crate::files::names::{Listing, Suffix};
+use crate::files::record::{self, Record};
+use crate::files::trouble::{Findings, Lost, Reason, Trouble};
+
+/// The surroundings of one look.
+pub(in crate::files) struct Context<'a> {
+    pub(in crate::files) owner: Owner,
+    pub(in crate::files) claims: &'a mut Claims,
+    /// A listing that is younger than the `live` of the call.
+    pub(in crate::files) listing: &'a mut Listing,
+    pub(in crate::files) descriptors: &'a Tally,
+    pub(in crate::files) buffer: &'a mut [u8],
+    /// The packing of the job's live files.
+    pub(in crate::files) packing: Option<Packing>,
+    pub(in crate::files) start: Start,
+    pub(in crate::files) former: Option<Position>,
+    /// Whether the host has booted since the chain was saved.
+    pub(in crate::files) is_rebooted: bool,
+    pub(in crate::files) now: Instant,
+    pub(in crate::files) now_ns: i64,
+    pub(in crate::files) findings: &'a mut Findings,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::files) enum Outcome {
+    Done,
+    /// Files were renamed during the look. Nothing has changed, and the next look should follow at once.
+    Raced,
+    /// The live file belongs to another log for now, or a file cannot be opened.
+    Later,
+}
+
+/// The files that a look adds.
+#[derive(Default)]
+struct Additions {
+    generations: Vec<Generation>,
+    settled: Vec<u64>,
+    findings: Findings,
+    is_incomplete: bool,
+}
+
+impl Chain {
+    /// Looks at the folder. `live` is the file that had the log's name before the listing was made.
+    pub(in crate::files) fn locate(&mut self, live: Option<Stat>, context: &mut Context<'_>) -> Outcome {
+        let outcome = self.look(live, context).unwrap_or_else(|stop| match stop {
+            Stop::Raced => Outcome::Raced,
+            Stop::Failed(path, error) => {
+                context.findings.troubles.push(Trouble::Unreadable { path, error });
+                Outcome::Later
+            }
+        });
+        context.claims.set(context.owner, self.claimed());
+        outcome
+    }
+
+    fn look(&mut self, live: Option<Stat>, context: &mut Context<'_>) -> Result<Outcome, Stop> {
+        self.refresh(context.now).map_err(failed(&self.real))?;
+        if self.is_unchanged(live, context)? {
+            return Ok(Outcome::Done);
+        }
+
+        // Decide everything before changing anything, because a rotation in the middle makes the listing worthless.
+        let (candidates, stamps) = self.candidates(live, context)?;
+        let mut places = self.search(&candidates, context)?;
+        // An empty file has left no trace by which copies of it could be recognised, so it counts as a new file.
+        let is_traceless = self.generations.last().is_some_and(|last| last.record.is_blank() && last.is_live)
+            && places.pop_if(|place| place.as_ref().is_some_and(|place| place.index.is_some())).is_some();
+        let additions = self.additions(&candidates, &places, context)?;
+        if Stat::find(&self.real).map_err(failed(&self.real))?.map(|stat| stat.identity)
+            != live.map(|stat| stat.identity)
+        {
+            return Err(Stop::Raced);
+        }
+        context.findings.troubles.extend(additions.findings.troubles);
+        if additions.is_incomplete && !self.is_started {
+            return Ok(Outcome::Later);
+        }
+
+        self.generations.truncate(self.generations.len() - usize::from(is_traceless));
+        let has_unseen = additions.generations.iter().any(|generation| !generation.is_live);
+        self.follow(places, live, has_unseen, context);
+        self.take_spares(candidates.iter().any(|file| file.suffix.is_some()), context);
+        self.generations.extend(additions.generations);
+        self.generations.sort_by_key(|generation| generation.is_live);
+        context.findings.losses.extend(additions.findings.losses);
+        self.settled.retain(|stamp| stamps.contains(stamp));
+        self.settled.extend(additions.settled);
+        if !std::mem::replace(&mut self.is_started, true) {
+            self.floor_ns = context.start.since_ns;
+        }
+        self.has_names = !candidates.is_empty() || !stamps.is_empty();
+        self.retire(context);
+        Ok(if additions.is_incomplete { Outcome::Later } else { Outcome::Done })
+    }
+
+    /// Whether the live file is the known one, so that no listing is needed. Opens it again if it was closed.
+    fn is_unchanged(&mut self, live: Option<Stat>, context: &mut Context<'_>) -> Result<bool, Stop> {
+        let are_open = self.followed().all(|generation| generation.is_live || generation.handle.is_some());
+        let is_calm = are_open && !self.has_finished(context.now);
+        let (Some(stat), Some(last)) = (live, self.generations.last_mut()) else { return Ok(false) };
+        let is_known = last.is_live && last.deleted.is_none() && last.record.identity == stat.identity;
+        if !is_calm || !is_known || last.record.is_blank() {
+            return Ok(false);
+        }
+        if last.handle.is_none() {
+            let file = Candidate { path: self.real.clone(), suffix: None, packing: last.record.packing, stat };
+            let (handle, stat) = file.open(context.descriptors)?;
+            let is_foreign = context.claims.is_foreign(context.owner, stat.identity);
+            let is_same =
+                if file.packing.is_some() { last.record.has_head(&handle) } else { last.record.has_content(&handle) };
+            if is_foreign || !is_same.map_err(failed(&file.path))? {
+                return Ok(false);
+            }
+            last.attach(handle, &stat, context.now, context.findings);
+        }
+        Ok(true)
+    }
+
+    /// Opens the candidates that are newer than all known files.
+    fn additions(
+        &self,
+        candidates: &[Candidate],
+        places: &[Option<Place>],
+        context: &mut Context<'_>,
+    ) -> Result<Additions, Stop> {
+        let mut additions = Additions::default();
+        let taken: Vec<usize> = places.iter().flatten().filter_map(|place| place.index).collect();
+        let (first, former) = if self.is_started { (0, None) } else { start::first(candidates, context)? };
+        let newest_known = taken.iter().max().copied();
+        for (index, file) in candidates.iter().enumerate().filter(|(index, _)| !taken.contains(index)) {
+            let is_new = match (&file.suffix, newest_known) {
+                _ if !self.is_started => index >= first,
+                (None | Some(Suffix::Kubelet(_)), _) => true,
+                (_, Some(known)) => index > known,
+                (_, None) => file.stat.modified_ns >= self.floor_ns,
+            };
+            let is_border = index + 1 == first;
+            if let (false, Some(Suffix::Kubelet(stamp))) = (is_new, &file.suffix) {
+                additions.settled.push(*stamp);
+            } else if is_new && context.claims.is_foreign(context.owner, file.stat.identity) {
+                additions.is_incomplete |= file.suffix.is_none();
+            } else if is_new || is_border {
+                let former = former.filter(|_| index == first);
+                match self.open_new(file, is_new, former, &mut additions.findings, context) {
+                    Ok(Some(generation)) => additions.generations.push(generation),
+                    Ok(None) => additions.is_incomplete = true,
+                    Err(Stop::Failed(path, error)) if error.kind() == std::io::ErrorKind::PermissionDenied => {
+                        additions.findings.troubles.extend(is_new.then_some(Trouble::Unreadable { path, error }));
+                        additions.is_incomplete |= file.suffix.is_none();
+                    }
+                    Err(stop) => return Err(stop),
+                }
+            }
+        }
+        if let (false, Some(position), None, false) = (self.is_started, context.former, former, candidates.is_empty()) {
+            additions.findings.troubles.push(Trouble::FormerPosition { offset: position.offset });
+        }
+        Ok(additions)
+    }
+
+    /// Opens a file that the chain does not know, and chooses its offset. `None` says that it may be another log's.
+    fn open_new(
+        &self,
+        file: &Candidate,
+        is_new: bool,
+        former: Option<u64>,
+        findings: &mut Findings,
+        context: &mut Context<'_>,
+    ) -> Result<Option<Generation>, Stop> {
+        let (handle, stat) = file.open(context.descriptors)?;
+        let mut record = Record::new(file.path.clone(), &handle, &stat);
+        if !is_new {
+            return Ok(Some(Generation::new(border(record, &handle).map_err(failed(&file.path))?, context.now)));
+        }
+        let left = context.claims.left(context.owner.job, stat.identity).filter(|left| left.packing == file.packing);
+        let is_blind =
+            !self.is_started && context.former.is_none() && context.start.is_blind_for(&stat, context.now_ns);
+        if let Some(left) = left.filter(|left| left.has_content(&handle).unwrap_or(false)) {
+            record = Record { identity: stat.identity, path: file.path.clone(), size: record.size, ..left.clone() };
+        } else if let Some(offset) = former {
+            record.seek(&handle, offset).map_err(failed(&file.path))?;
+        } else if is_blind && stat.bytes > 0 {
+            let bytes = record.size;
+            if file.packing.is_some() {
+                (record.finished_bytes, record.size) = (stat.bytes, 0);
+            } else {
+                let offset = record::line_start(&handle, stat.bytes, context.buffer).map_err(failed(&file.path))?;
+                record.seek(&handle, offset).map_err(failed(&file.path))?;
+            }
+            findings.troubles.push(Trouble::PositionLost { offset: bytes - record.unread_bytes() });
+            findings.losses.push(Lost { reason: Reason::PositionLost, bytes: 0, is_exact: false });
+        } else if file.suffix.is_none() && candidates::is_copy(&file.path, &handle, &stat, context.descriptors) {
+            return Ok(None);
+        }
+        let mut generation = Generation::new(record, context.now);
+        generation.is_live = file.suffix.is_none();
+        generation.attach(handle, &stat, context.now, findings);
+        Ok(Some(generation))
+    }
+
+    /// Moves each known file to its place, and counts what has vanished.
+    fn follow(&mut self, places: Vec<Option<Place>>, live: Option<Stat>, has_unseen: bool, context: &mut Context<'_>) {
+        for (mut generation, place) in std::mem::take(&mut self.generations).into_iter().zip(places) {
+            let was_live = generation.is_live;
+            generation.is_live = place.as_ref().is_some_and(|place| place.file.path == self.real);
+            if was_live && !generation.is_live {
+                generation.changed = context.now;
+            }
+            let is_truncated = live.is_some_and(|live| live.identity.fits(generation.record.identity));
+            if was_live
+                && is_truncated
+                && !generation.is_live
+                && !place.as_ref().is_some_and(|place| place.file.is_kubelets())
+            {
+                context.findings.troubles.push(Trouble::Truncated);
+            }
+            match place {
+                Some(place) => settle_at(&mut generation, place, context),
+                None if generation.handle.is_some() => {}
+                None if generation.record.is_released => continue,
+                None => {
+                    let reason = if is_truncated && !has_unseen { Reason::Truncated } else { Reason::Vanished };
+                    lose(&generation, reason, has_unseen && was_live, context);
+                    continue;
+                }
+            }
+            self.generations.push(generation);
+        }
+    }
+
+    /// Adds the files that were deleted while they waited for their target. A rotated one is read from its `.gz`.
+    fn take_spares(&mut self, has_rotated: bool, context: &mut Context<'_>) {
+        for handle in std::mem::take(&mut self.spares).into_iter().filter(|_| !has_rotated) {
+            match handle.stat() {
+                Ok(stat) if stat.is_deleted => {
+                    let mut generation = Generation::new(Record::new(self.real.clone(), &handle, &stat), context.now);
+                    generation.attach(handle, &stat, context.now, context.findings);
+                    self.generations.push(generation);
+                }
+                Ok(_) => {}
+                Err(error) => context.findings.troubles.push(Trouble::Unreadable { path: self.real.clone(), error }),
+            }
+        }
+    }
+
+    /// Lets go of the files that are read. The newest rotated one stays as the border, unless its name says enough.
+    fn retire(&mut self, context: &mut Context<'_>) {
+        for index in (0..self.generations.len()).rev() {
+            if !self.is_finished(index, context.now) {
+                continue;
+            }
+            let mut generation = self.generations.remove(index);
+            if generation.deleted.is_none() {
+                context.claims.leave(context.owner.job, &generation.record);
+            }
+            match self.suffix(&generation.record) {
+                Some(Suffix::Kubelet(stamp)) => self.settled.push(stamp),
+                Some(_) => {
+                    generation.close();
+                    generation.record.is_released = true;
+                    self.generations.insert(index, generation);
+                }
+                None => {}
+            }
+        }
+        if let Some(border) = self.generations.iter().rposition(|generation| generation.record.is_released) {
+            self.floor_ns = self.generations[border].record.modified_ns;
+            self.generations.extract_if(..border, |generation| generation.record.is_released).for_each(drop);
+        }
+    }
+}
+
+/// The record of a rotated file that is not read.
+fn border(mut record: Record, handle: &Handle) -> std::io::Result<Record> {
+    if handle.packing.is_none() {
+        record.seek(handle, record.size)?;
+    }
+    Ok(Record { is_released: true, ..record })
+}
+
+fn settle_at(generation: &mut Generation, place: Place, context: &mut Context<'_>) {
+    let Place { file, opened, fit, .. } = place;
+    if fit == Fit::ShorterCopy {
+        lose(generation, Reason::Truncated, false, context);
+    }
+    let record = &mut generation.record;
+    (record.identity, record.path, record.packing) = (file.stat.identity, file.path, file.packing);
+    record.is_released &= !generation.is_live;
+    let Some((handle, stat)) = opened else { return };
+    let result = match fit {
+        Fit::Same => Ok(()),
+        Fit::ShorterCopy => border(Record::new(record.path.clone(), &handle, &stat), &handle).map(|copy| {
+            context.claims.leave(context.owner.job, &copy);
+            *record = copy;
+        }),
+        Fit::Rolledback => {
+            record::line_start(&handle, record.offset.min(stat.bytes), context.buffer).and_then(|offset| {
+                context.findings.troubles.push(Trouble::Reboot { offset });
+                record.size = stat.bytes;
+                record.seek(&handle, offset)
+            })
+        }
+    };
+    if let Err(error) = result {
+        context.findings.troubles.push(Trouble::Unreadable { path: record.path.clone(), error });
+    } else if !record.is_released && generation.handle.is_none() {
+        generation.attach(handle, &stat, context.now, context.findings);
+    }
+}
+
+/// Counts the unread bytes of a file that cannot be found. `has_grown` says that it was filled and rotated unseen.
+fn lose(generation: &Generation, reason: Reason, has_grown: bool, context: &mut Context<'_>) {
+    let record = &generation.record;
+    let bytes = generation.unread_bytes();
+    if bytes > 0 || has_grown {
+        let is_exact = record.is_size_final || record.packing.is_some();
+        context.findings.losses.push(Lost { reason, bytes, is_exact });
+    }
+    if reason == Reason::Vanished && !record.is_size_final {
+        context.claims.leave(context.owner.job, record);
+    }
+}
