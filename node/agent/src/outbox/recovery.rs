@@ -2,6 +2,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use rustix::io::Errno;
@@ -61,13 +62,22 @@ struct Recovery<'a> {
     has_base: bool,
     /// Whether the folder shows that something was appended.
     has_past: bool,
+    /// Number behind the last append that the segments account for, whole or damaged.
+    found_end: u64,
 }
 
 pub(super) fn recover(shared: &Shared) -> Result<Recovered, Error> {
     let state = &mut *shared.lock();
     let now_s = line::now_ns() as f64 / 1e9;
-    let mut recovery =
-        Recovery { shared, state, positions: Positions::default(), now_s, has_base: false, has_past: false };
+    let mut recovery = Recovery {
+        shared,
+        state,
+        positions: Positions::default(),
+        now_s,
+        has_base: false,
+        has_past: false,
+        found_end: 0,
+    };
     shared.folder.remove(COMPACTING)?;
     let spare = recovery.read_positions()?;
     let numbers = segment_numbers(shared.folder.path())?;
@@ -76,6 +86,7 @@ pub(super) fn recover(shared: &Shared) -> Result<Recovered, Error> {
         open = recovery.read_segment(*number, numbers.last() == Some(number))?;
     }
     shared.folder.sync()?;
+    recovery.note_missing_end();
     let Recovery { state, positions, has_base, has_past, .. } = recovery;
     let history = match (has_past, has_base) {
         (false, _) => History::New,
@@ -182,6 +193,7 @@ impl Recovery<'_> {
         }
         self.has_base |= header.is_snapshot;
         self.has_past |= header.end > 0;
+        self.found_end = self.found_end.max(header.end);
         self.state.durable_end = self.state.durable_end.max(header.end);
         let written_s = (f64::from(header.written_s) - self.now_s).min(0.0) as f32;
         let is_waiting = |queue: &_| !self.positions.is_acknowledged(queue, header.number);
@@ -191,12 +203,23 @@ impl Recovery<'_> {
     /// Names damaged bytes. They held appends below `end`.
     fn note_damage(&mut self, path: &Path, place: Range<usize>, end: u64) {
         self.has_past = true;
+        self.found_end = self.found_end.max(end);
         let detail = format!("bytes {} to {} of {} are damaged", place.start, place.end, path.display());
         if end > 0 && end <= self.positions.acknowledged_end() || place == (0..segment::HEADER_BYTES) {
             return self.note_repair(format!("{detail}, but held nothing that was still to be sent"));
         }
         warn!(client = self.shared.name, detail, "requests in the outbox are lost; check the disk");
         self.state.counts.lose(None, DAMAGED, Lost { items: 0, bytes: place.len() as u64, detail });
+    }
+
+    /// Names requests that the positions wait for, and whose segment was removed or shortened.
+    fn note_missing_end(&mut self) {
+        if self.found_end.max(self.positions.acknowledged_end()) < self.positions.durable_end {
+            let folder = self.shared.folder.path().display();
+            let detail = format!("the newest records in {folder} are missing; files and journal are read again");
+            warn!(client = self.shared.name, detail, "requests in the outbox are lost");
+            self.state.counts.lose(None, DAMAGED, Lost { items: 0, bytes: 0, detail });
+        }
     }
 
     fn note_repair(&mut self, detail: String) {
@@ -225,7 +248,6 @@ fn read(path: &Path) -> Result<Option<Vec<u8>>, Error> {
 
 /// Reads a file piece by piece, with zeros for the pieces that the device refuses.
 fn read_sectors(path: &Path) -> Result<Vec<u8>, Error> {
-    use std::os::unix::fs::FileExt;
     const PIECE_BYTES: usize = 4 << 10;
     let file = File::open(path).map_err(Error::file("open", path))?;
     let mut bytes = vec![0; file.metadata().map_err(Error::file("read", path))?.len() as usize];

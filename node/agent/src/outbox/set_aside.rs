@@ -14,7 +14,7 @@ use trine_store::error_chain;
 use super::answer::summary;
 use super::backlog::QueueKey;
 use super::error::Error;
-use super::push::Stream;
+use super::push::{Entry, Stream};
 use super::shared::{Lost, Shared};
 use crate::line;
 
@@ -45,34 +45,16 @@ pub(super) struct Case<'a> {
 impl SetAside {
     /// Sets aside each line that has a reason, and returns their number.
     pub(super) fn lines(&self, case: Case<'_>, streams: &[Stream<'_>], reasons: &[Option<&'static str>]) -> u64 {
-        let file_bytes = case.file_bytes();
         let lines = streams.iter().flat_map(|stream| stream.entries.iter().map(move |entry| (stream, entry)));
+        let refused = lines.zip(reasons).filter_map(|((stream, entry), reason)| Some((stream, entry, (*reason)?)));
         let mut losses = BTreeMap::<_, Lost>::new();
-        let mut rows = Vec::new();
-        let mut rows_bytes = 0;
-        for ((stream, entry), reason) in lines.zip(reasons).filter_map(|(line, reason)| Some((line, (*reason)?))) {
+        for (_, entry, reason) in refused.clone() {
             let lost = losses.entry(reason).or_default();
             lost.items += 1;
             lost.bytes += entry.line.len() as u64;
-            if rows_bytes >= file_bytes {
-                continue;
-            }
-            let text = String::from_utf8_lossy;
-            let mut row = case.row(reason);
-            row["labels"] = stream.labels.iter().map(|(name, value)| (name.clone(), json!(value))).collect();
-            row["time"] = json!(rfc3339(entry.time_ns));
-            // JSON needs up to six bytes for one, and a row must fit into the file.
-            row["line"] = json!(text(&entry.line[..entry.line.len().min(file_bytes / 8)]));
-            row["line_bytes"] = json!(entry.line.len());
-            if !entry.metadata.is_empty() {
-                row["metadata"] = entry.metadata.iter().map(|(name, value)| (text(name), json!(text(value)))).collect();
-            }
-            let row = format!("{row}\n");
-            rows_bytes += row.len();
-            rows.push(row);
         }
         let count = losses.values().map(|lost| lost.items).sum();
-        self.keep(case, losses, &rows);
+        self.keep(case, losses, refused.map(|(stream, entry, reason)| case.line_row(reason, stream, entry)));
         count
     }
 
@@ -84,10 +66,10 @@ impl SetAside {
             row["body_base64"] = json!(BASE64_STANDARD.encode(body));
         }
         let lost = Lost { items, bytes: body.map_or(0, |body| body.len() as u64), detail: String::new() };
-        self.keep(case, [(reason, lost)].into(), &[format!("{row}\n")]);
+        self.keep(case, [(reason, lost)].into(), [row].into_iter());
     }
 
-    fn keep(&self, case: Case<'_>, losses: BTreeMap<&'static str, Lost>, rows: &[String]) {
+    fn keep(&self, case: Case<'_>, losses: BTreeMap<&'static str, Lost>, rows: impl Iterator<Item = Value>) {
         let Case { shared, queue, answer } = case;
         let mut warned_at = self.warned_at.lock().unwrap_or_else(PoisonError::into_inner);
         // A disk that refuses this file must not hold up the good lines behind the bad ones.
@@ -111,6 +93,20 @@ impl Case<'_> {
         (self.shared.bounds.disk_bytes / 16).clamp(FILE_BYTES_MIN, FILE_BYTES_MAX) as usize
     }
 
+    fn line_row(&self, reason: &str, stream: &Stream<'_>, entry: &Entry<'_>) -> Value {
+        let text = String::from_utf8_lossy;
+        let mut row = self.row(reason);
+        row["labels"] = stream.labels.iter().map(|(name, value)| (name.clone(), json!(value))).collect();
+        row["time"] = json!(rfc3339(entry.time_ns));
+        // JSON needs up to six bytes for one, and a row must fit into the file.
+        row["line"] = json!(text(&entry.line[..entry.line.len().min(self.file_bytes() / 8)]));
+        row["line_bytes"] = json!(entry.line.len());
+        if !entry.metadata.is_empty() {
+            row["metadata"] = entry.metadata.iter().map(|(name, value)| (text(name), json!(text(value)))).collect();
+        }
+        row
+    }
+
     fn row(&self, reason: &str) -> Value {
         let QueueKey { protocol, tenant } = self.queue;
         let (refused_at, answer) = (rfc3339(line::now_ns()), summary(self.answer));
@@ -124,12 +120,18 @@ impl Case<'_> {
 }
 
 /// Adds rows. A file without room for the next row becomes the former one.
-fn append(case: Case<'_>, rows: &[String]) -> Result<(), Error> {
+fn append(case: Case<'_>, rows: impl Iterator<Item = Value>) -> Result<(), Error> {
     let folder = &case.shared.folder;
     let failed = |action| Error::file(action, folder.join(NAME));
     let mut file = folder.open(NAME)?;
     let mut size = file.metadata().map_err(failed("read"))?.len();
-    for row in rows.iter().filter(|row| row.len() <= case.file_bytes()) {
+    let mut added_bytes = 0;
+    for row in rows.map(|row| format!("{row}\n")).filter(|row| row.len() <= case.file_bytes()) {
+        // Further rows would only push out those of this same refusal.
+        added_bytes += row.len();
+        if added_bytes > case.file_bytes() {
+            break;
+        }
         if size + row.len() as u64 > case.file_bytes() as u64 {
             fs::rename(folder.join(NAME), folder.join(FORMER_NAME)).map_err(failed("rename"))?;
             file = folder.open(NAME)?;

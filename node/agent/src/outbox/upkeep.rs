@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 use tracing::warn;
 use trine_store::error_chain;
 
+use super::backlog::Usage;
 use super::error::Error;
 use super::positions;
-use super::record::{Checkpoints, Header, RecordBuilder};
+use super::record::{self, Checkpoints, Header, RecordBuilder};
 use super::recovery::COMPACTING;
 use super::segment::{self, Stretch};
 use super::shared::State;
@@ -47,10 +48,18 @@ impl Writer {
 
     /// Whether the open segment holds space that the outbox lacks. Only a closed segment can be freed.
     fn must_close(&self, state: &State) -> bool {
-        let Some(open) = self.open.as_ref().filter(|open| open.bytes > open.snapshot_bytes) else { return false };
-        let Some(usage) = state.backlog.segments().get(&open.number) else { return false };
-        let is_full = state.used_bytes() >= self.shared.bounds.disk_bytes || state.write_error.is_some();
-        is_full && (usage.waiting_count == 0 || usage.is_sparse() && state.send_error.is_some())
+        let segments = state.backlog.segments();
+        let is_idle = |usage: &Usage| usage.waiting_count == 0 || usage.is_sparse() && state.send_error.is_some();
+        self.lacks_space(state)
+            && match &self.open {
+                Some(open) => open.bytes > open.snapshot_bytes && segments.get(&open.number).is_some_and(is_idle),
+                // No append will come to start a segment, and the closed ones wait for its snapshot.
+                None => !segments.is_empty(),
+            }
+    }
+
+    fn lacks_space(&self, state: &State) -> bool {
+        state.used_bytes() >= self.shared.bounds.disk_bytes || state.write_error.is_some()
     }
 
     fn close_segment(&mut self) -> Result<(), Error> {
@@ -69,16 +78,19 @@ impl Writer {
         // Without a later snapshot the positions files are the only copy. They can hold all once nothing waits.
         let end = match &self.open {
             Some(open) => open.number,
-            None if state.backlog.queues().is_empty() && state.write_error.is_some() => u64::MAX,
+            None if state.backlog.queues().is_empty() && self.lacks_space(state) => u64::MAX,
             None => 0,
         };
         state.backlog.segments().range(..end).filter(|(_, usage)| usage.waiting_count == 0).map(|(number, _)| *number)
     }
 
     fn remove_spent(&mut self) -> Result<(), Error> {
-        let state = self.shared.lock();
-        let is_safe = self.open.is_some() || self.saved_end == state.durable_end;
-        let spent: Vec<u64> = self.spent(&state).filter(|_| is_safe).collect();
+        let mut state = self.shared.lock();
+        let spent: Vec<u64> = self.spent(&state).collect();
+        if !spent.is_empty() && self.open.is_none() && self.saved_end < state.durable_end {
+            state.is_unsaved = true;
+            return Ok(());
+        }
         drop(state);
         for number in spent {
             self.shared.folder.remove(&segment::name(number))?;
@@ -112,7 +124,7 @@ impl Writer {
             for (_, slot) in requests {
                 let request = old.get(slot.offset as usize..).and_then(|rest| rest.get(..slot.bytes as usize));
                 // The sender finds and counts a damaged request. In the copy it would spoil its neighbours.
-                let request = request.filter(|request| super::record::decode_request(request).is_some());
+                let request = request.filter(|request| record::decode_request(request).is_some());
                 slot.offset = request.map_or(u32::MAX, |request| (new.len() + record.copy(request)) as u32);
             }
             let written_s = (opened_s + f64::from(first.written_s)) as u32;
