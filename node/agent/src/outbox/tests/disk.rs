@@ -246,8 +246,15 @@ fn a_folder_has_one_agent_and_files_of_a_later_release_are_refused() {
 /// Later releases must read these bytes, too.
 #[test]
 fn files_of_version_1_are_read() {
-    const SEGMENT: &str = "@SEGMENT@";
-    const POSITIONS: &str = "@POSITIONS@";
+    const SEGMENT: &str = "\
+        5452414f01000000ffab1fa6545241520100000000000000000000009406306b010000008def02d22423375100545241520001000000\
+        000000000000009406306b36000000012f01db7b943b2c010466696c6501036f6e65230000002bc038ee01ffffffff01001a640a180a\
+        097b6170703d2261227d120b0a040800100112036f6e65545241520001000001000000000000009406306b3600000012d151f3f773f8\
+        fc010466696c65010374776f23000000bccc9e8501ffffffff01001a640a180a097b6170703d2261227d120b0a040800100112037477\
+        6f";
+    const POSITIONS: &str = "\
+        5452415001000000acabaf442d00000036635cf502000000000000000200000000000000010000000000000001010001000000000000\
+        00010466696c65036f6e65";
     let world = World::new();
     fs::write(world.dir.path().join(segment::name(0)), hex::decode(SEGMENT).unwrap()).unwrap();
     fs::write(world.dir.path().join(NAMES[0]), hex::decode(POSITIONS).unwrap()).unwrap();
@@ -255,23 +262,4 @@ fn files_of_version_1_are_read() {
     let outbox = world.drain();
     assert_eq!((world.mock.texts(), checkpoint(&outbox)), (vec!["two".into()], Some("two".into())));
     assert_eq!((world.losses(), world.status().problems), (vec![], vec![]));
-}
-
-#[test]
-fn gen_fixture() {
-    let world = World::new();
-    let outbox = world.open();
-    acknowledged(&append_line(&outbox, "one"));
-    world.mock.answer(503);
-    append_line(&outbox, "two");
-    drop(outbox);
-    fs::write(
-        "/tmp/ag/outbox-fixture",
-        format!(
-            "{}\n{}\n",
-            hex::encode(fs::read(&world.segments()[0]).unwrap()),
-            hex::encode(world.positions().unwrap().encode())
-        ),
-    )
-    .unwrap();
 }

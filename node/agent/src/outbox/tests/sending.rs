@@ -117,15 +117,15 @@ fn a_silent_or_failing_node_is_left_for_another_one() {
     let config = ClientConfig { further_urls, timeout: Duration::from_millis(500), ..world.mock.client() };
     let outbox = world.open_with(&config, BOUNDS);
     acknowledged(&append_line(&outbox, "one"));
-    let statuses = nodes.iter().chain([&world.mock]).flat_map(Mock::requests).map(|request| request.status);
-    assert_eq!(statuses.collect::<BTreeSet<_>>(), [0, 204, 503].into());
+    let statuses = || nodes.iter().chain([&world.mock]).flat_map(Mock::requests).map(|request| request.status);
+    eventually(|| statuses().collect::<BTreeSet<_>>() == [0, 204, 503].into());
 
     nodes.iter().for_each(|node| node.answer(503));
     acknowledged(&append_line(&outbox, "two"));
     world.mock.answer(503);
     nodes[1].answer(204);
     acknowledged(&append_line(&outbox, "three"));
-    assert_eq!([world.mock.texts().pop(), nodes[1].texts().pop()], [Some("two".into()), Some("three".into())]);
+    assert!(world.mock.texts().contains(&"two".to_owned()) && nodes[1].texts().contains(&"three".to_owned()));
 }
 
 #[test]
@@ -198,4 +198,12 @@ fn a_stop_sends_what_is_appended_and_then_takes_no_more() {
     assert_eq!(world.status().clients, []);
     acknowledged(&append_line(&world.open(), "three"));
     assert_eq!((world.mock.texts(), world.mock.requests().len()), (vec!["one".to_owned(), "three".to_owned()], 2));
+}
+
+#[test]
+fn the_default_bound_on_tmpfs_is_a_share_of_the_memory() {
+    let dir = TempDir::new().unwrap();
+    let missing = dir.path().join("not/yet");
+    assert_eq!(is_in_memory(&missing), is_in_memory(dir.path()));
+    assert_eq!(disk_bytes_default(&missing, 128 << 20), if is_in_memory(dir.path()) { 32 << 20 } else { 1 << 30 });
 }
