@@ -28,8 +28,10 @@ pub(crate) struct Mock {
     runtime: Option<Runtime>,
 }
 
+type Answering = Box<dyn FnMut(&Request) -> Reply + Send>;
+
 struct Inner {
-    answer: Mutex<Box<dyn FnMut(&Request) -> Reply + Send>>,
+    answer: Mutex<Answering>,
     requests: Mutex<Vec<Request>>,
     arrived: Condvar,
 }

@@ -14,7 +14,8 @@ fn all_keys_of_promtail_are_read() {
          basic_auth: {username: u, password_file: /p}\nproxy_url: http://proxy:8080\nfollow_redirects: true\n\
          enable_http2: false\ntls_config: {server_name: loki, insecure_skip_verify: true}\n\
          backoff_config: {min_period: 500ms, max_period: 1m30s, max_retries: 10}\ntenant_id: 42\n\
-         external_labels: {zone: 1, eu: true}\ntimeout: 3s\ndrop_rate_limited_batches: true\nstream_lag_labels: filename",
+         external_labels: {zone: 1, eu: true}\ntimeout: 3s\ndrop_rate_limited_batches: true\n\
+         stream_lag_labels: filename",
     );
     config.check().unwrap();
     assert_eq!((config.name(), config.tenant_id.as_str(), config.batchsize), ("main".to_owned(), "42", 102_400));

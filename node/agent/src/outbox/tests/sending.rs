@@ -202,8 +202,7 @@ fn a_stop_sends_what_is_appended_and_then_takes_no_more() {
 
 #[test]
 fn the_default_bound_on_tmpfs_is_a_share_of_the_memory() {
-    let dir = TempDir::new().unwrap();
-    let missing = dir.path().join("not/yet");
-    assert_eq!(is_in_memory(&missing), is_in_memory(dir.path()));
-    assert_eq!(disk_bytes_default(&missing, 128 << 20), if is_in_memory(dir.path()) { 32 << 20 } else { 1 << 30 });
+    // Only the kind of the file system is asked for, and no file is made.
+    let bytes = |dir| disk_bytes_default(Path::new(dir), 128 << 20);
+    assert_eq!([bytes("/dev/shm/not/yet"), bytes("/proc/not/yet")], [32 << 20, 1 << 30]);
 }
