@@ -22,8 +22,9 @@ import sys
 from typing import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-RIDDLES_MAX = {"store": 9.7, "raft": 13.6, "query": 13.6, "actors": 4.0, "api": 6.7, "node": 10.3, "chaos-tests": 17.4}
-UNTYPED_MAX = {"actors": 0}
+RIDDLES_MAX = {"store": 9.7, "raft": 13.6, "query": 13.6, "actors": 4.0, "api": 6.7, "node": 10.3, "node/agent": 0,
+               "chaos-tests": 17.4}
+UNTYPED_MAX = {"actors": 0, "node/agent": 0}
 RIDDLE = re.compile(r"(what|who|whose|whom|whoever|whatever|which|whichever|how|why|where|when|of|as)\b", re.IGNORECASE)
 
 Path = tuple[str, ...]

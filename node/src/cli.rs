@@ -77,6 +77,7 @@ const EXAMPLES: &str = "Examples:
   trine dev --demo                            the same with the data of a simulated shop
   trine node --config /etc/trine/trine.toml   one node of a cluster
   trine node --node-name n1 --bootstrap-expect 1 --data-dir /var/lib/trine
+  trine agent --url http://trine:9090         send the logs of this host, or of its pods
   trine admin status --watch                  nodes, shards, leaders, lag and disk
   trine admin flush                           write all data in memory to block files now
   trine admin healing                         damage that was found, and the state of its repair
@@ -102,6 +103,8 @@ const EXAMPLES: &str = "Examples:
 pub(crate) enum Command {
     /// Run one node of a cluster.
     Node(Box<NodeFlags>),
+    /// Collect the logs, metrics and traces of this host, and send them exactly once.
+    Agent(Box<trine_agent::Flags>),
     /// Run three nodes on this machine, to try Trine out.
     Dev(DevFlags),
     /// Send the metrics, logs and traces of a simulated shop to a cluster.

@@ -3,7 +3,6 @@ pub(crate) mod admin;
 pub(crate) mod bench;
 pub(crate) mod check;
 mod client;
-mod columns;
 pub(crate) mod completions;
 pub(crate) mod demo;
 pub(crate) mod dev;
@@ -23,3 +22,5 @@ pub(crate) mod targets;
 mod transfer;
 mod url;
 mod words;
+
+use trine_agent::columns;

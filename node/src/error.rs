@@ -21,6 +21,8 @@ pub(crate) enum Error {
     Io { what: String, source: std::io::Error },
     #[error("the node failed")]
     Start(#[from] trine_actors::Error),
+    #[error(transparent)]
+    Agent(trine_agent::Error),
     /// An admin call did not work; the text says what to do next.
     #[error("{0}")]
     Admin(String),

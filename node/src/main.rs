@@ -1,7 +1,7 @@
 //! The `trine` binary: configuration, boot and stop order, telemetry of itself, command line.
 //!
-//! Start at [`run`] for how a node boots and stops. Only this crate reads files, flags and the environment; it composes the
-//! settings of the other crates, validates them once, and passes plain values down.
+//! Start at [`run`] for how a node boots and stops. Only this crate and the agent read files, flags and the
+//! environment. It composes the settings of the other crates, validates them once, and passes plain values down.
 mod address;
 mod allocator;
 mod audit;
@@ -36,11 +36,15 @@ fn main() -> std::process::ExitCode {
     #[expect(deprecated, reason = "servers of every age must agree on an exchange of keys")]
     let provider = rustls::crypto::ring::default_provider();
     drop(provider.install_default());
-    let cli = Cli::read(&std::env::args_os().collect::<Vec<_>>()).unwrap_or_else(|error| error.exit());
+    let cli = Cli::read(&trine_agent::arguments(std::env::args_os().collect())).unwrap_or_else(|error| error.exit());
     let result = match cli.command {
         Command::Node(flags) => {
             allocator::settle();
             command::node::run(&flags)
+        }
+        Command::Agent(flags) => {
+            allocator::settle();
+            trine_agent::main(*flags).map_err(Error::Agent)
         }
         Command::Dev(flags) => command::dev::run(flags),
         Command::Demo(flags) => command::demo::run(&flags),
@@ -62,7 +66,7 @@ fn main() -> std::process::ExitCode {
     };
     match result {
         Ok(()) => std::process::ExitCode::SUCCESS,
-        Err(Error::ReaderGone) => READER_GONE.into(),
+        Err(Error::ReaderGone | Error::Agent(trine_agent::Error::ReaderGone)) => READER_GONE.into(),
         Err(error) => {
             // Nowhere is left to say so if this fails too.
             drop(writeln!(std::io::stderr(), "error: {}", error::chain(&error)));

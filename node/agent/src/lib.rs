@@ -4,14 +4,24 @@
 //!
 //! ```text
 //! command run                                   flags, start, reload, stop
+//! error                                         errors that end the command
 //! config server                                 Promtail's file; /ready, /metrics and /status
 //! files journal syslog push_api otlp scrape     sources
 //! intake                                        parts that the journal and the listeners share
 //! targets stage outbox                          paths with labels, pipelines, the way to a receiver
 //! line board                                    a finished line; the state of every part
+//! columns memory size                           tables, the cgroup's limit and byte counts, for the node, too
 //! ```
 pub mod board;
 pub mod files;
+pub mod columns;
+mod command;
+pub mod config;
+mod error;
+pub mod memory;
+pub mod run;
+pub mod server;
+pub mod size;
 pub mod intake;
 pub mod journal;
 pub mod line;
@@ -22,3 +32,6 @@ pub mod scrape;
 pub mod stage;
 pub mod syslog;
 pub mod targets;
+
+pub use self::command::{Flags, arguments, main};
+pub use self::error::Error;

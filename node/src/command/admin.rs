@@ -33,6 +33,7 @@ use reqwest::header::RETRY_AFTER;
 use trine_api::admin_model::{AdminCluster, AdminNode, AdminOperations, AdminShard, FlushReport, NodeState};
 
 pub(super) use operations::backfill_details;
+pub(super) use trine_agent::size::short as bytes;
 
 use super::columns::printable;
 use super::out;
@@ -325,17 +326,6 @@ pub(super) async fn unless_interrupted<T>(
     }
 }
 
-/// A byte count in three digits and a binary unit.
-pub(super) fn bytes(count: u64) -> String {
-    const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
-    let (mut value, mut unit) = (count as f64, 0);
-    while value >= 1000.0 && unit < UNITS.len() - 1 {
-        value /= 1024.0;
-        unit += 1;
-    }
-    if unit == 0 { format!("{count} B") } else { format!("{value:.1} {}", UNITS[unit]) }
-}
-
 async fn flush(client: &Client) -> Result<(), Error> {
     let spinner = ProgressBar::new_spinner();
     if let Ok(style) = ProgressStyle::with_template("{spinner} writing data in memory to blocks {elapsed}") {
@@ -360,11 +350,6 @@ async fn flush(client: &Client) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn byte_counts_are_short() {
-        assert_eq!([bytes(5), bytes(1536), bytes(3 << 30)], ["5 B", "1.5 KiB", "3.0 GiB"]);
-    }
 
     #[test]
     fn the_table_names_what_is_wrong() {

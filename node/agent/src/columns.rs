@@ -4,7 +4,7 @@
 const GAP: &str = "  ";
 
 /// The text as it may go to a terminal: control characters, which labels may have, are escaped.
-pub(crate) fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         if c.is_control() { out.extend(c.escape_default()) } else { out.push(c) }
@@ -13,12 +13,12 @@ pub(crate) fn printable(text: &str) -> String {
 }
 
 /// Rows with a head. Columns are as wide as their widest cell; the last one, and those of numbers, are to the right.
-pub(crate) fn aligned(rows: &[Vec<String>]) -> String {
+pub fn aligned(rows: &[Vec<String>]) -> String {
     columns(rows, true)
 }
 
 /// The same with a text in the last column, which is to the left.
-pub(crate) fn listed(rows: &[Vec<String>]) -> String {
+pub fn listed(rows: &[Vec<String>]) -> String {
     columns(rows, false)
 }
 

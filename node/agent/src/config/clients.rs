@@ -1,0 +1,75 @@
+//! The clients of the file and of `--url`, each with the name of its folder.
+use trine_actors::collect::config::http::TlsConfig;
+use trine_query::yaml;
+use trine_store::error_chain;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::error::Error;
+use super::options::{Label, Options};
+use crate::outbox::ClientConfig;
+
+/// Characters of a client's name in the name of its folder.
+const NAME_CHARS_MAX: usize = 64;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Client {
+    /// Name of the folder of its outbox. It depends neither on the other clients nor on a password.
+    pub folder: String,
+    pub config: ClientConfig,
+}
+
+/// Errors of the clients of a file.
+pub(super) fn check(clients: &[ClientConfig]) -> Vec<yaml::Error> {
+    let error = |client: &ClientConfig| {
+        Some(yaml::Error::new((client.place.line, client.place.column), error_chain(&client.check().err()?)))
+    };
+    clients.iter().filter_map(error).collect()
+}
+
+pub(super) fn from_flags(options: &Options) -> Result<Option<ClientConfig>, Error> {
+    let mut urls = options.url.iter().map(|url| url.trim().to_owned()).filter(|url| !url.is_empty());
+    let Some(first) = urls.next() else { return Ok(None) };
+    let text = |path: &std::path::PathBuf| path.to_string_lossy().into_owned();
+    let mut client = ClientConfig::new(first);
+    client.further_urls = urls.collect();
+    client.tenant_id = options.tenant.clone().unwrap_or_default();
+    client.http.bearer_token_file = options.token_file.as_ref().map(text).unwrap_or_default();
+    client.http.tls_config =
+        options.ca_file.as_ref().map(|file| TlsConfig { ca_file: text(file), ..TlsConfig::default() });
+    client.check().map_err(|error| Error::Url(Box::new(error)))?;
+    Ok(Some(client))
+}
+
+/// Gives each client its folder, a name of its own, and the labels of the command line.
+pub(super) fn identify(configs: Vec<ClientConfig>, labels: &[Label]) -> Result<Vec<Client>, Error> {
+    let mut clients: Vec<Client> = Vec::new();
+    for mut config in configs {
+        let folder = folder(&config);
+        if clients.iter().any(|client| client.folder == folder) {
+            return Err(Error::SameClient { name: config.name() });
+        }
+        if clients.iter().any(|client| client.config.name() == config.name()) {
+            config.name.clone_from(&folder);
+        }
+        for Label(name, value) in labels {
+            config.external_labels.entry(name.clone()).or_insert_with(|| value.clone());
+        }
+        clients.push(Client { folder, config });
+    }
+    Ok(clients)
+}
+
+fn folder(config: &ClientConfig) -> String {
+    let name = config.name();
+    let mut identity = name.clone();
+    // Two accounts of a hosted Loki differ only in their user.
+    if config.name.is_empty() {
+        let behind_scheme = config.url.split_once("://").map_or("", |(_, rest)| rest);
+        let (authority, path) = behind_scheme.split_once('/').unwrap_or((behind_scheme, ""));
+        let in_url = authority.rsplit_once('@').and_then(|(credentials, _)| credentials.split(':').next());
+        let user = in_url.or(config.http.basic_auth.as_ref().map(|basic| basic.username.as_str()));
+        identity.extend(["\n", user.unwrap_or_default(), "\n", path.split('?').next().unwrap_or_default()]);
+    }
+    let plain = name.chars().take(NAME_CHARS_MAX).map(|c| if c.is_ascii_alphanumeric() { c } else { '-' });
+    format!("{}-{:08x}", plain.collect::<String>(), xxh3_64(identity.as_bytes()) >> 32)
+}
