@@ -1,7 +1,7 @@
 # Scrape jobs for `trine agent --scrape-config-file` in a DaemonSet. docs/agent/metrics.md describes them.
 #
-# The agent keeps the roles `node` and `pod` to its own node. Its service account must list and watch pods and nodes,
-# and get nodes/metrics. Remove the same targets from the cluster's own jobs, or each is scraped twice.
+# The agent keeps the role `pod` to its own node. Its service account must list and watch pods, and get nodes/metrics.
+# Remove the same targets from the cluster's own jobs, or each is scraped twice.
 global:
   scrape_interval: 30s
 
@@ -16,11 +16,25 @@ scrape_configs:
       # A kubelet signs its own certificate unless it has `serverTLSBootstrap`. Remove this line if yours have it.
       insecure_skip_verify: true
     kubernetes_sd_configs:
-      - role: node
+      - role: pod
+    # Each pod knows the address of its node, so all pods lead to one target. The agent needs no right to read nodes.
     relabel_configs: &kubelet_labels
+      - source_labels: [__meta_kubernetes_pod_host_ip]
+        regex: .+
+        action: keep
+      - source_labels: [__meta_kubernetes_pod_host_ip]
+        regex: ([0-9.]+)
+        replacement: $1:10250
+        target_label: __address__
+      - source_labels: [__meta_kubernetes_pod_host_ip]
+        regex: (.*:.*)
+        replacement: "[$1]:10250"
+        target_label: __address__
       - target_label: job
         replacement: kubelet
-      - source_labels: [__meta_kubernetes_node_name]
+      - source_labels: [__meta_kubernetes_pod_node_name]
+        target_label: instance
+      - source_labels: [__meta_kubernetes_pod_node_name]
         target_label: node
       - source_labels: [__metrics_path__]
         target_label: metrics_path
@@ -33,7 +47,7 @@ scrape_configs:
     authorization: *token
     tls_config: *kubelet_tls
     kubernetes_sd_configs:
-      - role: node
+      - role: pod
     relabel_configs: *kubelet_labels
 
   - job_name: probes
@@ -42,7 +56,7 @@ scrape_configs:
     authorization: *token
     tls_config: *kubelet_tls
     kubernetes_sd_configs:
-      - role: node
+      - role: pod
     relabel_configs: *kubelet_labels
 
   # The node exporter's pod, as its Helm chart labels it. A node without one has no such target.

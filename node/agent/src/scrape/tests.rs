@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use trine_actors::collect::scrape::Ground;
 use trine_store::error_chain;
 use trine_store::model::STALE_NAN_BITS;
 
@@ -122,10 +123,8 @@ async fn series_and_targets_that_end_get_stale_markers_unless_another_target_goe
     let moved = receiver.first("the moved target", |series| series.is("first", 4.0)).await;
 
     let target = trine_store::model::Labels::from_pairs([("instance", "moves"), ("job", "j")]).unwrap();
-    let newer = |from_ms| {
-        let (ground, target) = (scrapes.report.scraper.ground(), &target);
-        async move { trine_actors::collect::scrape::Ground::series(ground, &"".into(), target, (from_ms, i64::MAX)).await }
-    };
+    let (ground, tenant) = (scrapes.report.scraper.ground(), Arc::from(""));
+    let newer = |from_ms| ground.series(&tenant, &target, (from_ms, i64::MAX));
     assert_eq!(newer(moved.samples[0].time_ms - 1).await, None, "the scraper marks nothing without an answer");
     assert_eq!(newer(i64::MAX).await, Some(Vec::new()));
 }

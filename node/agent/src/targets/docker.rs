@@ -1,4 +1,4 @@
-//! Targets from Docker's containers. Their names come from `config.v2.json` beside each log, never from Docker's socket.
+//! Targets from Docker's containers. Names come from `config.v2.json` beside each log, never from Docker's socket.
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use tokio::time::Instant;
-use tracing::debug;
 use trine_store::error_chain;
 
 use super::findings::{FileTarget, Finding, Publisher};
@@ -83,12 +82,11 @@ struct Containers {
 
 pub(super) async fn run(folder: PathBuf, host: Host, publisher: Publisher) {
     let mut containers = Containers { folder, removed: Table::new(host.linger), host, living: BTreeMap::new() };
-    let mut watch = None;
+    let mut watch = FolderWatch::default();
     loop {
         let look = tokio::task::spawn_blocking(move || {
             let root = containers.root();
-            // The watch comes first, so that it reports whatever the look misses.
-            let watch = watch.or_else(|| FolderWatch::new(&root).inspect_err(polls).ok());
+            watch.ensure(&root);
             (containers.look(&root, Instant::now()), containers, watch)
         });
         // The task only ends early when the runtime stops.
@@ -97,20 +95,11 @@ pub(super) async fn run(folder: PathBuf, host: Host, publisher: Publisher) {
         publisher.publish(finding);
         let is_new = |container: &Container| container.target.is_none() && container.since.elapsed() < LOOK_EVERY;
         let pause = if containers.living.values().any(is_new) { LOOK_SOON } else { LOOK_EVERY };
-        match &watch {
-            Some(events) => {
-                if let Ok(Err(error)) = tokio::time::timeout(pause, events.changed()).await {
-                    polls(&error);
-                    watch = None;
-                }
-            }
-            None => tokio::time::sleep(pause).await,
+        tokio::select! {
+            () = watch.changed() => {}
+            () = tokio::time::sleep(pause) => {}
         }
     }
-}
-
-fn polls(error: &io::Error) {
-    debug!(%error, "inotify does not watch Docker's folder, so the agent polls it");
 }
 
 impl Containers {

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 use tracing::warn;
 
-use crate::board::{Kind, Loss, Metric, Part, Status};
+use crate::board::{Kind, Metric, Part, Status};
 use crate::line::Labels;
 
 const TARGETS: Metric =
@@ -15,12 +15,7 @@ const WAITING: Metric = Metric {
     kind: Kind::Gauge,
     help: "Pods and containers whose logs wait for their labels.",
 };
-const VANISHED: Metric = Metric {
-    name: "trine_agent_targets_vanished_bytes_total",
-    kind: Kind::Counter,
-    help: "Bytes of logs that were removed while they waited for their labels.",
-};
-pub const METRICS: &[Metric] = &[TARGETS, WAITING, VANISHED];
+pub const METRICS: &[Metric] = &[TARGETS, WAITING];
 
 /// Log files with common labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -53,8 +48,6 @@ pub(super) struct Finding {
     pub(super) problems: Vec<String>,
     /// Pods and containers whose logs wait for their labels.
     pub(super) waiting: usize,
-    pub(super) losses: Vec<Loss>,
-    pub(super) vanished_bytes: u64,
 }
 
 #[derive(Debug)]
@@ -114,9 +107,7 @@ impl Part for Findings {
         status.measure(&TARGETS, &job, self.targets.borrow().len() as f64);
         for source in self.sources().iter() {
             status.measure(&WAITING, &job, source.waiting as f64);
-            status.measure(&VANISHED, &job, source.vanished_bytes as f64);
             status.problems.extend(source.problems.iter().map(|problem| format!("job {:?}: {problem}", self.job)));
-            status.losses.extend(source.losses.iter().cloned());
         }
     }
 }

@@ -1,45 +1,40 @@
 //! Folders of pods that the API has not reported. Their logs wait, and then get the labels that their paths give.
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use tracing::warn;
 use trine_actors::collect::discovery::TargetGroup;
 
 use super::findings::{FileTarget, Finding};
 use super::host::Host;
 use super::relabelling::{CONTAINER, NAMESPACE, NODE_NAME, POD_NAME, POD_UID, Relabelling};
-use crate::board::Loss;
 use crate::line::Labels;
 
 /// Time between two looks at the folder of all pods.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Folders of pods that are looked at. A node has a few hundred.
-const FOLDERS_MAX: usize = 10_000;
-/// Folders of containers in one pod's folder, and files in one container's, that are looked at.
-const ENTRIES_MAX: usize = 64;
-/// Losses that are listed. The counter has all.
-const LOSSES_MAX: usize = 100;
+/// The same after a change, and while an unreported folder is new. The folders of its containers come a moment later.
+const LOOK_SOON: Duration = Duration::from_millis(25);
+/// Folders of pods that are looked at, and removed ones that are remembered. A node has a few hundred.
+const FOLDERS_MAX: usize = 2500;
+/// Containers of one pod that are looked at.
+const CONTAINERS_MAX: usize = 64;
 
 /// The folders of all pods at one moment.
 #[derive(Debug, Default)]
 pub(super) struct Listing {
     reported: BTreeSet<String>,
-    unreported: BTreeMap<String, Content>,
-}
-
-#[derive(Debug, Default)]
-struct Content {
-    containers: BTreeSet<String>,
-    bytes: u64,
+    /// Each with the names of its containers.
+    unreported: BTreeMap<String, BTreeSet<String>>,
 }
 
 struct Unreported {
-    content: Content,
+    containers: BTreeSet<String>,
     since: Instant,
+    /// Time of the last look that found the folder.
+    seen: Instant,
     /// `None` while the logs wait.
     targets: Option<Vec<Arc<FileTarget>>>,
 }
@@ -50,8 +45,7 @@ pub(super) struct Folders {
     reported: BTreeSet<String>,
     unreported: BTreeMap<String, Unreported>,
     error: Option<String>,
-    losses: VecDeque<Loss>,
-    vanished_bytes: u64,
+    last_look: Instant,
     pub(super) next_look: Instant,
 }
 
@@ -62,8 +56,7 @@ impl Folders {
             reported: BTreeSet::new(),
             unreported: BTreeMap::new(),
             error: None,
-            losses: VecDeque::new(),
-            vanished_bytes: 0,
+            last_look: Instant::now(),
             next_look: Instant::now(),
         }
     }
@@ -84,28 +77,41 @@ impl Folders {
         }
     }
 
+    /// Moves the next look forward, because a folder has come or gone.
+    pub(super) fn look_soon(&mut self) {
+        self.next_look = self.next_look.min(self.last_look + LOOK_SOON);
+    }
+
     /// Takes the outcome of a look. After an error the folders stay as they were.
     pub(super) fn update(&mut self, listing: io::Result<Listing>, relabelling: &Relabelling, now: Instant) {
-        self.next_look = now + LOOK_EVERY.min(self.host.label_wait).max(Duration::from_millis(10));
-        let root = self.host.pods_dir.display();
+        let Host { pods_dir, label_wait, linger, .. } = &self.host;
+        (self.last_look, self.next_look) = (now, now + LOOK_EVERY);
+        let root = pods_dir.display();
         self.error = listing.as_ref().err().map(|error| format!("list {root}: {error}; mount it or set --pods-dir"));
         let Ok(Listing { reported, unreported }) = listing else { return };
         self.reported = reported;
-        let mut before = std::mem::take(&mut self.unreported);
-        for (name, mut content) in unreported {
-            let known = before.remove(&name);
-            // The kubelet removes the files before their folder, and a look may fall between the two.
-            content.bytes = content.bytes.max(known.as_ref().map_or(0, |known| known.content.bytes));
-            let since = known.as_ref().map_or(now, |known| known.since);
-            let same = known.filter(|known| known.content.containers == content.containers);
-            let targets = same.and_then(|known| known.targets).or_else(|| {
-                let has_waited = now.duration_since(since) >= self.host.label_wait;
-                has_waited.then(|| relabelling.group(&self.group(&name, &content)).targets)
-            });
-            self.unreported.insert(name, Unreported { content, since, targets });
+        for (name, containers) in unreported {
+            let new = || Unreported { containers: BTreeSet::new(), since: now, seen: now, targets: None };
+            let folder = self.unreported.entry(name).or_insert_with(new);
+            folder.seen = now;
+            if !containers.is_subset(&folder.containers) && folder.containers.len() < CONTAINERS_MAX {
+                folder.containers.extend(containers);
+                folder.targets = None;
+            }
         }
-        for (name, gone) in before.into_iter().filter(|(_, gone)| gone.targets.is_none() && gone.content.bytes > 0) {
-            self.count_loss(&name, gone.content.bytes);
+        // A removed folder still gets its targets, because the reader holds its files open until they have labels.
+        let mut room = FOLDERS_MAX;
+        self.unreported.retain(|_, folder| {
+            let lingers = folder.targets.is_none() || now < folder.seen.max(folder.since + *label_wait) + *linger;
+            folder.seen == now || lingers && room.checked_sub(1).inspect(|left| room = *left).is_some()
+        });
+        for (name, folder) in self.unreported.iter_mut().filter(|(_, folder)| folder.targets.is_none()) {
+            if now >= folder.since + *label_wait {
+                folder.targets = Some(relabelling.group(&group(name, &folder.containers, &self.host)).targets);
+            }
+        }
+        if self.unreported.values().any(|folder| folder.seen == now && now < folder.since + LOOK_EVERY) {
+            self.look_soon();
         }
     }
 
@@ -117,43 +123,24 @@ impl Folders {
         finding.problems.extend(self.error.clone());
         if let Some((first, _)) = labelled().next() {
             finding.problems.push(format!(
-                "the API does not report the pods of {} folders, such as {first}, so their logs have only the labels of \
-                 their paths; check that this node is called {:?} (--node-name)",
+                "the API does not report the pods of {} folders, such as {first}, so their logs have only the labels \
+                 of their paths; check that this node is called {:?} (--node-name)",
                 labelled().count(),
                 self.host.node_name
             ));
         }
-        finding.losses = self.losses.iter().cloned().collect();
-        finding.vanished_bytes = self.vanished_bytes;
     }
+}
 
-    /// The labels that discovery would give, as far as the path tells them.
-    fn group(&self, folder: &str, content: &Content) -> TargetGroup {
-        let [namespace, name, uid] = split_name(folder).unwrap_or_default();
-        let labels = [(NAMESPACE, namespace), (POD_NAME, name), (POD_UID, uid), (NODE_NAME, &self.host.node_name)];
-        let target = |container: &String| Labels::from([(CONTAINER.to_owned(), container.clone())]);
-        TargetGroup {
-            source: folder.to_owned(),
-            targets: content.containers.iter().map(target).collect(),
-            labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
-        }
-    }
-
-    fn count_loss(&mut self, folder: &str, bytes: u64) {
-        let source = self.host.pods_dir.join(folder).display().to_string();
-        warn!(folder = source, bytes, "the logs of a pod were removed while they waited for its labels");
-        self.vanished_bytes += bytes;
-        if self.losses.len() == LOSSES_MAX {
-            self.losses.pop_front();
-        }
-        self.losses.push_back(Loss {
-            source,
-            pod: split_name(folder).map(|[namespace, name, _]| format!("{namespace}/{name}")),
-            reason: "vanished_without_labels".to_owned(),
-            bytes,
-            lines: None,
-            detail: Some("the folder was removed before the API reported its pod".to_owned()),
-        });
+/// The labels that discovery would give, as far as the path tells them.
+fn group(folder: &str, containers: &BTreeSet<String>, host: &Host) -> TargetGroup {
+    let [namespace, name, uid] = split_name(folder).unwrap_or_default();
+    let labels = [(NAMESPACE, namespace), (POD_NAME, name), (POD_UID, uid), (NODE_NAME, &host.node_name)];
+    let target = |container: &String| Labels::from([(CONTAINER.to_owned(), container.clone())]);
+    TargetGroup {
+        source: folder.to_owned(),
+        targets: containers.iter().map(target).collect(),
+        labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
     }
 }
 
@@ -171,21 +158,46 @@ pub(super) fn list(root: &Path, reported: &BTreeSet<String>) -> io::Result<Listi
         if reported.contains(&name) {
             listing.reported.insert(name);
         } else if split_name(&name).is_some() {
-            let content = content(&root.join(&name));
-            listing.unreported.insert(name, content);
+            let containers = containers(&root.join(&name));
+            listing.unreported.insert(name, containers);
         }
     }
     Ok(listing)
 }
 
-/// The kubelet may remove any part meanwhile. A part that cannot be read counts as empty until the next look.
-fn content(folder: &Path) -> Content {
-    let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().flatten().take(ENTRIES_MAX);
-    let mut content = Content::default();
-    for container in entries(folder).filter(|entry| entry.path().is_dir()) {
-        let sizes = entries(&container.path()).filter_map(|file| Some(std::fs::metadata(file.path()).ok()?.len()));
-        content.bytes += sizes.sum::<u64>();
-        content.containers.extend(container.file_name().into_string());
+/// The kubelet may remove the folder meanwhile. One that cannot be read counts as empty until the next look.
+fn containers(folder: &Path) -> BTreeSet<String> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten().take(CONTAINERS_MAX);
+    entries.filter(|entry| entry.path().is_dir()).filter_map(|entry| entry.file_name().into_string().ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::default_job::rules;
+    use super::*;
+
+    #[test]
+    fn a_folder_that_is_removed_while_it_waits_still_gets_its_targets() {
+        let dir = tempfile::tempdir().unwrap();
+        let host = Host { pods_dir: dir.path().to_owned(), ..Host::default() };
+        let relabelling = Relabelling::new(&rules(dir.path()), &host);
+        let (mut folders, start) = (Folders::new(&host), Instant::now());
+        let mut look = |after: Duration| {
+            let mut finding = Finding::default();
+            folders.update(list(dir.path(), &BTreeSet::new()), &relabelling, start + after);
+            folders.report(&mut finding);
+            let containers = finding.targets.iter().map(|target| &*target.labels["container"]);
+            (finding.waiting, containers.collect::<Vec<_>>().join(" "))
+        };
+        let make = |path: &str| std::fs::create_dir_all(dir.path().join(path)).unwrap();
+        make("shop_brief_1/brief");
+        make("shop_stays_2/first");
+        assert_eq!(look(Duration::ZERO), (2, String::new()));
+        std::fs::remove_dir_all(dir.path().join("shop_brief_1")).unwrap();
+        assert_eq!(look(host.label_wait / 2), (2, String::new()));
+        assert_eq!(look(host.label_wait), (0, "brief first".to_owned()));
+        make("shop_stays_2/second");
+        assert_eq!(look(host.label_wait + host.linger / 2), (0, "brief first second".to_owned()));
+        assert_eq!(look(host.label_wait + host.linger), (0, "first second".to_owned()));
     }
-    content
 }

@@ -1,4 +1,4 @@
-//! Targets from the sources that Prometheus' discovery serves as it is: static lists, files, and roles other than `pod`.
+//! Targets from static lists, from files, and from roles other than `pod`. Prometheus' discovery serves them as it is.
 use std::sync::Arc;
 
 use trine_actors::collect::config::Discovery;

@@ -11,6 +11,7 @@ use trine_store::error_chain;
 
 use super::default_job::folder_name;
 use super::findings::{Finding, Publisher};
+use super::folder_watch::FolderWatch;
 use super::folders::{self, Folders};
 use super::host::Host;
 use super::relabelling::{Relabelled, Relabelling, lacks_path};
@@ -50,18 +51,20 @@ impl PodSource {
             self.publisher.publish(Finding { problems: vec![problem], ..Finding::default() });
         })
         .await;
+        let mut entries = FolderWatch::default();
         loop {
             let now = Instant::now();
             let state = watch.read(|change| self.apply(change, now));
             // The look comes behind the publication, so that a slow disk does not hold up a new pod.
             self.publish(state.error.as_deref(), now);
-            if self.look(now).await {
+            if self.look(&mut entries, now).await {
                 self.publish(state.error.as_deref(), now);
             }
             tokio::time::sleep(PAUSE).await;
             let next_look = self.folders.as_ref().map(|folders| folders.next_look);
             tokio::select! {
                 () = watch.changed() => {}
+                () = entries.changed() => self.folders.iter_mut().for_each(Folders::look_soon),
                 () = reach(self.pods.next_expiry(now).into_iter().chain(next_look).min()) => {}
             }
         }
@@ -79,10 +82,11 @@ impl PodSource {
     }
 
     /// Looks at the folders if that is due, and returns whether it was.
-    async fn look(&mut self, now: Instant) -> bool {
+    async fn look(&mut self, entries: &mut FolderWatch, now: Instant) -> bool {
         let Some(folders) = self.folders.as_mut().filter(|folders| folders.next_look <= now) else { return false };
         let reported: BTreeSet<String> = self.pods.all().filter_map(|pod| pod.folder.clone()).collect();
         let root = folders.root();
+        entries.ensure(&root);
         let listing = tokio::task::spawn_blocking(move || folders::list(&root, &reported)).await;
         folders.update(listing.unwrap_or_else(|error| Err(io::Error::other(error))), &self.relabelling, now);
         true

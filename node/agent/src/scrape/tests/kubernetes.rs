@@ -35,8 +35,12 @@ async fn the_ready_jobs_scrape_the_kubelet_the_exporter_and_the_annotated_pods_o
         Some(_) => panic!("a pod has got the agent's token"),
     })
     .await;
+    let pod = |name: &str, uid: &str, node: &str| {
+        let mut pod = pod(name, uid, node);
+        pod["status"]["hostIP"] = json!("127.0.0.1");
+        pod
+    };
     for name in [NODE, "node-2"] {
-        server.apply(node(name, kubelet.port));
         let mut annotated = pod(&format!("web-on-{name}"), &format!("web-{name}"), name);
         annotated["metadata"]["labels"] = json!({"app": "web", "job": "own", "instance": "own"});
         annotated["metadata"]["annotations"] = json!({
@@ -55,7 +59,8 @@ async fn the_ready_jobs_scrape_the_kubelet_the_exporter_and_the_annotated_pods_o
     server.write_account(dir.path(), "monitoring");
     std::fs::write(dir.path().join("token"), "expired").unwrap();
     let file = READY_JOBS.replace("/var/run/secrets/kubernetes.io/serviceaccount", dir.path().to_str().unwrap());
-    let file = file.replace("scrape_interval: 30s", "scrape_interval: 1s");
+    let file =
+        file.replace("scrape_interval: 30s", "scrape_interval: 1s").replace(":10250", &format!(":{}", kubelet.port));
     let (_scrapes, receiver) = start_one(dir.path(), &file, &host_in(dir.path(), &server), &board).await;
 
     let (secure, plain) = (format!("https://127.0.0.1:{}", kubelet.port), format!("127.0.0.1:{}", site.port));
@@ -84,16 +89,16 @@ async fn the_ready_jobs_scrape_the_kubelet_the_exporter_and_the_annotated_pods_o
         let expected = labels(&[&own[..], &[("__name__", "page"), ("node", NODE)]].concat());
         receiver.first(&format!("{expected:?}"), |series| series.labels() == expected).await;
     }
-    let is_restricted =
-        |path: &String| path.contains("spec.nodeName%3Dnode-1") || path.contains("metadata.name%3Dnode-1");
+    let is_restricted = |path: &String| path.starts_with("/api/v1/pods?fieldSelector=spec.nodeName%3Dnode-1");
     assert!(server.requests().iter().all(is_restricted), "{:?}", server.requests());
 }
 
 #[tokio::test]
-async fn only_the_endpoints_on_this_node_are_scraped() {
+async fn only_this_node_and_the_endpoints_on_it_are_scraped() {
     let (dir, server, board) = (tempfile::tempdir().unwrap(), ApiServer::start().await, Board::default());
     let site = Site::plain(|_| (200, TEXT, String::new())).await;
     let port = json!([{"port": site.port}]);
+    [NODE, "node-2"].into_iter().for_each(|name| server.apply(node(name, site.port)));
     for (name, node_name, behind) in [
         ("here", NODE, json!({})),
         ("there", "node-10", json!({"kind": "Pod", "name": NODE})),
@@ -113,14 +118,18 @@ async fn only_the_endpoints_on_this_node_are_scraped() {
         "scrape_configs:
 - job_name: j
   static_configs: [{{targets: ['127.0.0.1:{}']}}]
-  kubernetes_sd_configs: [{{role: endpoints}}, {{role: endpointslice}}]
+  kubernetes_sd_configs: [{{role: endpoints}}, {{role: endpointslice}}, {{role: node}}]
   relabel_configs:
   - source_labels: [__meta_kubernetes_endpoints_name, __meta_kubernetes_endpointslice_name]
     separator: _
-    target_label: __metrics_path__",
+    target_label: __metrics_path__
+  - {{source_labels: [__meta_kubernetes_node_name], regex: (.+), target_label: __metrics_path__}}",
         site.port
     );
     let _running = start_one(dir.path(), &file, &host_in(dir.path(), &server), &board).await;
-    let expected = ["_", "_here", "_kubelet-here", "here_", "kubelet-here_"];
-    assert_eq!(targets(&board, 5).await, expected.map(|path| format!("j http://127.0.0.1:{}/{path}", site.port)));
+    let expected = ["_", "_here", "_kubelet-here", "here_", "kubelet-here_", NODE];
+    assert_eq!(
+        targets(&board, expected.len()).await,
+        expected.map(|path| format!("j http://127.0.0.1:{}/{path}", site.port))
+    );
 }

@@ -65,11 +65,3 @@ async fn a_missing_folder_is_named() {
     let _targets = Targets::docker(&dir.path().join("none"), &Host::new(NODE), &board);
     assert!(problem_with(&board, "--docker-dir").await.contains("none: No such file"));
 }
-
-#[tokio::test]
-async fn inotify_reports_a_new_container() {
-    let dir = tempfile::tempdir().unwrap();
-    let watch = FolderWatch::new(dir.path()).unwrap();
-    std::fs::create_dir(dir.path().join(ID)).unwrap();
-    tokio::time::timeout(super::super::tests::PATIENCE, watch.changed()).await.unwrap().unwrap();
-}

@@ -9,13 +9,8 @@ use super::*;
 
 const OWN_NODE: &str = "fieldSelector=spec.nodeName%3Dnode-1";
 
-fn write_log(host: &Host, folder: &str, text: &str) {
-    let container = host.pods_dir.join(folder).join("main");
-    // The folder appears whole, so that a look never sees it without its bytes.
-    let draft = host.pods_dir.with_file_name("draft");
-    std::fs::create_dir_all(draft.join("main")).unwrap();
-    std::fs::write(draft.join("main/0.log"), text).unwrap();
-    std::fs::rename(draft, container.parent().unwrap()).unwrap();
+fn make_folder(host: &Host, name: &str) {
+    std::fs::create_dir_all(host.pods_dir.join(name).join("main")).unwrap();
 }
 
 #[tokio::test]
@@ -164,21 +159,18 @@ async fn a_pod_waits_for_its_address_only_if_the_rules_use_it() {
 }
 
 #[tokio::test]
-async fn a_folder_waits_for_its_pod_and_its_loss_is_counted() {
+async fn a_folder_waits_for_its_pod() {
     let (dir, server) = (tempfile::tempdir().unwrap(), ApiServer::start().await);
     let (host, board) = (Host { label_wait: 10 * PATIENCE, ..host_in(dir.path(), &server) }, Board::default());
-    write_log(&host, "shop_late_1", "one\n");
-    write_log(&host, "shop_never_2", "three\n");
     let targets = default_pod_job(&host, &board);
+    server.watches_are(1).await;
+    make_folder(&host, "shop_late_1");
     let waiting = || measured(&board.status(), "trine_agent_targets_waiting");
-    eventually("two waiting pods", || (waiting() == 2.0).then_some(())).await;
+    eventually("a waiting pod", || (waiting() == 1.0).then_some(())).await;
     assert_eq!(**targets.subscribe().borrow(), []);
-    std::fs::rename(host.pods_dir.join("shop_never_2"), dir.path().join("removed")).unwrap();
     server.apply(pod("late", "1", NODE));
     assert_eq!(until(&targets, |all| !all.is_empty()).await[0].pod.as_deref(), Some("shop/late"));
-    let loss = eventually("the loss", || board.status().losses.pop()).await;
-    assert_eq!((loss.pod.as_deref(), loss.bytes, &*loss.reason), (Some("shop/never"), 6, "vanished_without_labels"));
-    assert_eq!((waiting(), board.status().losses.len()), (0.0, 1));
+    assert_eq!((waiting(), board.status().problems), (0.0, vec![]));
 }
 
 #[tokio::test]
@@ -187,8 +179,8 @@ async fn an_unreported_folder_gets_the_labels_of_its_path_until_the_api_knows_be
     let host = Host { label_wait: Duration::from_millis(20), linger: Duration::ZERO, ..host_in(dir.path(), &server) };
     let board = Board::default();
     server.refuse("Pod", Some(500));
-    write_log(&host, "shop_a_1", "one\n");
-    write_log(&host, "no-pod", "two\n");
+    make_folder(&host, "shop_a_1");
+    make_folder(&host, "no-pod");
     let targets = default_pod_job(&host, &board);
     let found = until(&targets, |all| !all.is_empty()).await;
     let own = [("namespace", "shop"), ("pod", "a"), ("container", "main"), ("node_name", NODE)];
