@@ -13,22 +13,22 @@
 //! columns memory size                           tables, the cgroup's limit and byte counts, for the node, too
 //! ```
 pub mod board;
-pub mod files;
 pub mod columns;
 mod command;
 pub mod config;
 mod error;
-pub mod memory;
-pub mod run;
-pub mod server;
-pub mod size;
+pub mod files;
 pub mod intake;
 pub mod journal;
 pub mod line;
+pub mod memory;
 pub mod otlp;
 pub mod outbox;
 pub mod push_api;
+pub mod run;
 pub mod scrape;
+pub mod server;
+pub mod size;
 pub mod stage;
 pub mod syslog;
 pub mod targets;

@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use trine_actors::collect::config::HttpClientConfig;
+use trine_actors::collect::http::{HttpClient, HttpLimits};
 use trine_agent::board::{SourceState, Status};
 use trine_agent::config::{Options, Plan};
 use trine_agent::line::now_ns;
@@ -66,8 +68,16 @@ pub(crate) async fn run(case: Value) {
 
     let read = start_ns..=now_ns();
     let shown = |(key, entries): (Key, Vec<Entry>)| (key, entries.iter().map(|entry| recorded(entry, &read)).collect());
-    let found: BTreeMap<Key, Vec<Value>> = receiver.streams().into_iter().map(shown).collect();
-    assert_eq!(found, streams(expected, start_ns));
+    let mut found: BTreeMap<Key, Vec<Value>> = receiver.streams().into_iter().map(shown).collect();
+    let mut wanted = streams(expected, start_ns);
+    // An empty label is the same as none. Streams that differ only in one are joined, and have no common order.
+    if wanted.len() < list(&expected["streams"]).len() {
+        found
+            .values_mut()
+            .chain(wanted.values_mut())
+            .for_each(|entries| entries.sort_by_key(|entry| entry["line"].to_string()));
+    }
+    assert_eq!(found, wanted);
 }
 
 /// Appends to a file, or renames it.
@@ -105,9 +115,11 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
 
 async fn compare_metrics(agent: &Agent, expected: &Value) {
     let Some(samples) = expected["metrics"].as_array() else { return };
-    let client = reqwest::Client::builder().no_proxy().tls_certs_only([]).build().expect("a client");
-    let url = format!("http://{}/metrics", agent.address().expect("a server"));
-    let page = client.get(url).send().await.expect("an answer").text().await.expect("a text");
+    let client = HttpClient::new(&HttpClientConfig::default()).expect("a client");
+    let request = http::Request::get(format!("http://{}/metrics", agent.address().expect("a server")));
+    let limits = HttpLimits { timeout: PATIENCE, answer_bytes_max: 1 << 20 };
+    let answer = client.send(request.body(Default::default()).expect("a URL"), limits).await.expect("an answer");
+    let page = String::from_utf8_lossy(answer.body());
     for sample in samples.iter().map(string) {
         assert!(page.lines().any(|line| line == sample), "no {sample} in:\n{page}");
     }

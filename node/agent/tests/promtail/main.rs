@@ -12,7 +12,6 @@ const CASES_AT_ONCE: usize = 20;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_agent_sends_what_promtail_sent() {
     let Some(path) = trine_samples::outside("conformance/promtail/cases.jsonl", "left out") else { return };
-    drop(rustls::crypto::ring::default_provider().install_default());
     let text = std::fs::read_to_string(path).unwrap();
     let mut cases: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(cases.len() >= 200, "{} cases", cases.len());
