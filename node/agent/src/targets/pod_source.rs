@@ -17,8 +17,10 @@ use super::host::Host;
 use super::relabelling::{Relabelled, Relabelling, lacks_path};
 use super::table::{Table, reach};
 
-/// Shortest time between two lists of targets. It is short, because a reader must open a file before it is removed.
-const PAUSE: Duration = Duration::from_millis(5);
+/// Pause behind a list of targets, for each pod in it. A reader compares whole lists, and needs its time to open the
+/// files of short-lived pods. The first change after a quiet time is published at once.
+const PAUSE_PER_POD: Duration = Duration::from_micros(100);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
 /// Time between two tries to learn the namespace of the agent's own pod.
 const RETRY_EVERY: Duration = Duration::from_secs(10);
 
@@ -60,7 +62,7 @@ impl PodSource {
             if self.look(&mut entries, now).await {
                 self.publish(state.error.as_deref(), now);
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(PAUSE_PER_POD.mul_f64(self.pods.all().count() as f64).min(PAUSE_MAX)).await;
             let next_look = self.folders.as_ref().map(|folders| folders.next_look);
             tokio::select! {
                 () = watch.changed() => {}
