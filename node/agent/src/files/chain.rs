@@ -37,6 +37,8 @@ pub(super) struct Chain {
     pub(super) is_started: bool,
     /// Whether the last look found the log's name or a rotated file.
     has_names: bool,
+    /// Whether events have reported all changes of the folder since the last listing.
+    is_watched: bool,
     /// Files that were opened under the log's name before its target was known.
     pub(super) spares: Vec<Handle>,
 }
@@ -52,7 +54,7 @@ pub(super) struct Next {
 impl Chain {
     pub(super) fn new(real: PathBuf) -> Self {
         let (generations, settled, spares) = Default::default();
-        Self { real, generations, settled, floor_ns: 0, is_started: false, has_names: true, spares }
+        Self { real, generations, settled, floor_ns: 0, is_started: false, has_names: true, is_watched: false, spares }
     }
 
     pub(super) fn restore(real: PathBuf, records: Vec<Record>, settled: Vec<u64>, floor_ns: i64, now: Instant) -> Self {
@@ -61,6 +63,12 @@ impl Chain {
             last.is_live = last.record.path == real;
         }
         Self { generations, settled, floor_ns, is_started: true, ..Self::new(real) }
+    }
+
+    /// Closes all files of a log that hears of no more events.
+    pub(super) fn close(&mut self) {
+        self.generations.iter_mut().for_each(Generation::close);
+        self.is_watched = false;
     }
 
     /// The files that are still followed.

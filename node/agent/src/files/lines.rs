@@ -8,6 +8,8 @@ const HOLE_BYTES_MIN: usize = 16;
 const SAMPLE_BYTES: usize = 4096;
 /// Text has a few kinds of control characters at most, such as a separator of fields.
 const CONTROL_KINDS_MIN: u32 = 6;
+/// A file that begins with so many bytes of text is a log, such as that of a container which prints a binary.
+const PREFIX_BYTES: usize = 24;
 const MAGICS: [&[u8]; 9] = [
     b"\x1f\x8b",
     b"\x28\xb5\x2f\xfd",
@@ -64,8 +66,9 @@ pub(super) fn is_binary(start: &[u8]) -> bool {
     let controls = || sample.iter().filter(|byte| matches!(byte, 1..=6 | 14..=26 | 28..=31));
     let kinds = controls().fold(0_u32, |kinds, byte| kinds | 1 << byte).count_ones();
     let filled = sample.iter().filter(|&&byte| byte != 0).count();
+    let begins_as_text = sample.iter().take(PREFIX_BYTES).all(|byte| matches!(byte, b' '..=b'~' | b'\n'));
     MAGICS.iter().any(|magic| sample.starts_with(magic))
-        || kinds >= CONTROL_KINDS_MIN && controls().count() * 25 > filled
+        || !begins_as_text && kinds >= CONTROL_KINDS_MIN && controls().count() * 25 > filled
 }
 
 #[cfg(test)]
@@ -103,6 +106,7 @@ mod tests {
     fn only_binaries_are_binary() {
         assert!(is_binary(b"\x7fELF\x02"));
         assert!(is_binary(&(0..=255).collect::<Vec<u8>>()));
+        assert!(!is_binary(&b"2026-01-02T15:04:05Z stdout F ".iter().copied().chain(0..=255).collect::<Vec<u8>>()));
         assert!(!is_binary(&b"8=FIX.4.2\x019=65\x01\x1b[0m\xff\n".repeat(100)));
         assert!(!is_binary(&[&b"a\n"[..], &[0; 4000]].concat()));
     }

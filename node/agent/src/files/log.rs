@@ -43,7 +43,9 @@ pub(super) struct Log {
     pub(super) timer: Option<Instant>,
     /// Time of the next try after a look at the folder that has failed.
     pub(super) retry: Option<Instant>,
+    pub(super) has_failed: bool,
     pub(super) not_before: Option<Instant>,
+    /// Time of the last look or read.
     pub(super) used: Instant,
     pub(super) is_queued: bool,
     /// Memory of the session that the reader has counted.
@@ -96,6 +98,7 @@ impl Log {
             is_rebooted: false,
             timer: None,
             retry: None,
+            has_failed: false,
             not_before: None,
             used: now,
             is_queued: false,
@@ -125,7 +128,7 @@ impl Log {
             session.save(&mut saved);
             self.session = Err(saved);
         }
-        self.chain.generations.iter_mut().for_each(|generation| generation.close());
+        self.chain.close();
         (self.retry, self.not_before) = (None, None);
     }
 

@@ -10,6 +10,8 @@ use rustix::io::Errno;
 
 /// Rotated files of one log that are looked at. The newest count.
 const ROTATED_MAX: usize = 256;
+/// Names in a listing. As many more are kept if they look like those of rotated files.
+const ENTRIES_MAX: usize = 131_072;
 /// Links in a row that Linux follows.
 const LINKS_MAX: usize = 40;
 /// A longer number is a date.
@@ -81,7 +83,12 @@ impl Listing {
             Ok(entries) => {
                 for entry in entries {
                     let entry = entry?;
-                    self.entries.push((entry.file_name().into(), entry.ino()));
+                    let name = entry.file_name();
+                    if self.entries.len() < ENTRIES_MAX
+                        || self.entries.len() < 2 * ENTRIES_MAX && bases(&name).next().is_some()
+                    {
+                        self.entries.push((name.into(), entry.ino()));
+                    }
                 }
             }
             // A folder that may only be passed through has readable files, but no rotated ones that can be found.

@@ -40,8 +40,13 @@ const RESERVE_BYTES_MAX: usize = 2 << 20;
 const POLL_EVERY: Duration = Duration::from_millis(250);
 /// Time between two looks at everything. They find what gives no event, such as a new mount.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
+/// Shortest time between two such looks after events were lost.
+const SWEEP_PAUSE: Duration = Duration::from_secs(1);
 /// Time between two checks of the bounds while the reader has work.
 const UPKEEP_EVERY: Duration = Duration::from_millis(500);
+
+/// A step back of the host's clock that counts as a jump.
+const JUMP_NS: i64 = 10_000_000_000;
 
 /// The settings of a job, without its targets.
 pub(super) struct JobSettings {
@@ -111,6 +116,8 @@ pub(super) struct Reader<O> {
     next_poll: Instant,
     next_sweep: Instant,
     swept: Instant,
+    /// The clock of the host at the last step.
+    wall_ns: i64,
     next_upkeep: Option<Instant>,
 }
 
@@ -118,6 +125,7 @@ impl<O: Output> Reader<O> {
     /// Takes in the events, reads one buffer, and returns the time at which the next step is due.
     pub(super) fn step(&mut self, events: Events, time: Time) -> Instant {
         let now = time.steady;
+        self.follow_clock(time);
         self.listen(events, time);
         self.take_news(time);
         while let Some(&(_, id)) = self.timers.first().filter(|(due, _)| *due <= now) {
@@ -154,13 +162,23 @@ impl<O: Output> Reader<O> {
         self.blocked_since.is_some()
     }
 
+    /// Starts all sessions anew after the clock has jumped back, because a rate limit would wait for the old time.
+    fn follow_clock(&mut self, time: Time) {
+        if std::mem::replace(&mut self.wall_ns, time.wall_ns).saturating_sub(time.wall_ns) > JUMP_NS {
+            for (id, log) in self.logs.iter_mut().filter(|(id, _)| !self.dormant.contains(id)) {
+                log.job.into_iter().for_each(|job| log.resume(&self.jobs[job].settings.pipeline));
+                self.to_locate.insert(*id);
+            }
+        }
+    }
+
     fn listen(&mut self, events: Events, time: Time) {
         let now = time.steady;
         if events.is_deaf {
             self.walker.folders.deafen();
         }
         if events.is_overflowed || events.is_deaf {
-            self.next_sweep = self.next_sweep.min(self.swept + FLUSH_EVERY);
+            self.next_sweep = self.next_sweep.min(self.swept + SWEEP_PAUSE);
         }
         self.walker.handle(events.changes);
         if self.next_poll <= now && self.walker.folders.polled_count() > 0 {

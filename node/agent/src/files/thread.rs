@@ -98,15 +98,16 @@ impl Work {
             }
             let events = inbox.take(wait);
             let time = Time::now();
-            if events.is_stopped {
-                break;
-            }
+            let is_stopped = events.is_stopped;
             for (job, change) in changes.iter_mut().enumerate().filter(|_| events.has_targets) {
                 if let Some(targets) = newest(change, &waker) {
                     reader.set_targets(job, &targets, time);
                 }
             }
             due = reader.step(events, time);
+            if is_stopped {
+                break;
+            }
         }
 
         let end = Instant::now() + RESCUE;

@@ -72,10 +72,13 @@ impl Chain {
 
         // Decide everything before changing anything, because a rotation in the middle makes the listing worthless.
         let (candidates, stamps) = self.candidates(live, context)?;
+        // An open file that the listing shows only as a `.gz` must be known as deleted, or that `.gz` would look new.
+        self.refresh(context.now).map_err(failed(&self.real))?;
         let mut places = self.search(&candidates, context)?;
         // An empty file has left no trace by which copies of it could be recognised, so it counts as a new file.
-        let is_traceless = self.generations.last().is_some_and(|last| last.record.is_blank() && last.is_live)
-            && places.pop_if(|place| place.as_ref().is_some_and(|place| place.index.is_some())).is_some();
+        let is_traceless =
+            self.generations.last().is_some_and(|last| last.record.is_blank() && last.is_live && last.disk_bytes == 0)
+                && places.pop_if(|place| place.as_ref().is_some_and(|place| place.index.is_some())).is_some();
         let additions = self.additions(&candidates, &places, context)?;
         if Stat::find(&self.real).map_err(failed(&self.real))?.map(|stat| stat.identity)
             != live.map(|stat| stat.identity)
@@ -90,7 +93,7 @@ impl Chain {
         self.generations.truncate(self.generations.len() - usize::from(is_traceless));
         let has_unseen = additions.generations.iter().any(|generation| !generation.is_live);
         self.follow(places, live, has_unseen, context);
-        self.take_spares(candidates.iter().any(|file| file.suffix.is_some()), context);
+        self.take_spares(&candidates, context);
         self.generations.extend(additions.generations);
         self.generations.sort_by_key(|generation| generation.is_live);
         context.findings.losses.extend(additions.findings.losses);
@@ -100,6 +103,7 @@ impl Chain {
             self.floor_ns = context.start.since_ns;
         }
         self.has_names = !candidates.is_empty() || !stamps.is_empty();
+        self.is_watched = true;
         self.retire(context);
         Ok(if additions.is_incomplete { Outcome::Later } else { Outcome::Done })
     }
@@ -107,7 +111,7 @@ impl Chain {
     /// Whether the live file is the known one, so that no listing is needed. Opens it again if it was closed.
     fn is_unchanged(&mut self, live: Option<Stat>, context: &mut Context<'_>) -> Result<bool, Stop> {
         let are_open = self.followed().all(|generation| generation.is_live || generation.handle.is_some());
-        let is_calm = are_open && !self.has_finished(context.now);
+        let is_calm = self.is_watched && are_open && !self.has_finished(context.now);
         let (Some(stat), Some(last)) = (live, self.generations.last_mut()) else { return Ok(false) };
         let is_known = last.is_live && last.deleted.is_none() && last.record.identity == stat.identity;
         if !is_calm || !is_known || last.record.is_blank() {
@@ -240,10 +244,11 @@ impl Chain {
     }
 
     /// Adds the files that were deleted while they waited for their target. A rotated one is read from its `.gz`.
-    fn take_spares(&mut self, has_rotated: bool, context: &mut Context<'_>) {
+    fn take_spares(&mut self, candidates: &[Candidate], context: &mut Context<'_>) {
+        let has_rotated = candidates.iter().any(|file| file.suffix.is_some());
         for handle in std::mem::take(&mut self.spares).into_iter().filter(|_| !has_rotated) {
             match handle.stat() {
-                Ok(stat) if stat.is_deleted => {
+                Ok(stat) if stat.is_deleted && candidates.iter().all(|file| file.stat.identity != stat.identity) => {
                     let mut generation = Generation::new(Record::new(self.real.clone(), &handle, &stat), context.now);
                     generation.attach(handle, &stat, context.now, context.findings);
                     self.generations.push(generation);

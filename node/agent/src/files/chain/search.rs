@@ -41,7 +41,8 @@ impl Chain {
         }
         let rotated = candidates.iter().filter(|candidate| candidate.suffix.is_some()).count();
         for (number, generation) in self.generations.iter().enumerate() {
-            if places[number].is_some() || generation.handle.is_some() && generation.deleted.is_none() {
+            let is_open = generation.handle.is_some();
+            if is_open && (generation.deleted.is_none() || places[number].is_some()) {
                 continue;
             }
             // Older files stand before this one and newer files behind it, unless the kubelet's clock has jumped.
@@ -51,8 +52,15 @@ impl Chain {
             };
             let first = indexes(&places[..number]).into_iter().max().map_or(0, |index| index + 1);
             let end = indexes(&places[number..]).into_iter().min().unwrap_or(rotated).min(rotated);
-            let free = |index: &usize| !is_taken(&places, *index);
-            places[number] = self.by_content(generation, candidates, first..end, &free, context)?;
+            // A new file may have got the inode and the first bytes of a compressed one. That older `.gz` then counts.
+            let found = places[number].as_ref().map(|place| place.index.unwrap_or(0));
+            let is_before =
+                |index: usize| found.is_none_or(|found| index < found && candidates[index].packing.is_some());
+            let free = |index: &usize| is_before(*index) && !is_taken(&places, *index);
+            if found.is_none() || !generation.record.is_released && generation.record.packing.is_none() {
+                let older = self.by_content(generation, candidates, first..end, &free, context)?;
+                places[number] = older.or(places[number].take());
+            }
         }
         Ok(places)
     }
@@ -68,7 +76,7 @@ impl Chain {
         // A compressed file is compared only by its first bytes here, so its name must vouch for it.
         let name =
             self.suffix(record).filter(|suffix| record.packing.is_some() && !matches!(suffix, Suffix::Number(_)));
-        if is_open && generation.deleted.is_some() || name.is_some() {
+        if if is_open { generation.deleted.is_some() } else { name.is_some() } {
             return Ok(None);
         }
         let fits = |file: &Candidate| file.stat.identity.fits(record.identity) && file.packing == record.packing;

@@ -80,6 +80,7 @@ impl<O: Output> Reader<O> {
             next_poll: now,
             next_sweep: now + SWEEP_EVERY,
             swept: now,
+            wall_ns: time.wall_ns,
             next_upkeep: None,
         };
         let (logs, is_whole) = reader.decode(saved);

@@ -125,7 +125,7 @@ impl<O: Output> Reader<O> {
             self.shed_descriptors(id);
         }
         if std::mem::take(&mut self.claims.has_news) {
-            let is_waiting = |log: &Log| log.retry.is_some_and(|retry| retry > time.steady + RACE_PAUSE);
+            let is_waiting = |log: &Log| log.has_failed;
             let timers = self.timers.iter().map(|(_, id)| *id);
             self.to_locate.extend(timers.filter(|id| self.logs.get(id).is_some_and(is_waiting)));
         }
@@ -154,7 +154,7 @@ impl<O: Output> Reader<O> {
             context.findings.troubles.push(Trouble::Unreadable { path: log.name.real.clone(), error });
             Outcome::Later
         });
-        let had_failed = log.retry.is_some_and(|retry| retry >= log.used + RETRY_PAUSE);
+        log.has_failed |= outcome == Outcome::Later;
         log.used = time.steady;
         log.retry = match outcome {
             Outcome::Done => None,
@@ -163,7 +163,9 @@ impl<O: Output> Reader<O> {
         };
         if outcome == Outcome::Done {
             log.is_rebooted = false;
-            if had_failed && let Some(source) = self.report.lock().sources.get_mut(&id) {
+            if std::mem::take(&mut log.has_failed)
+                && let Some(source) = self.report.lock().sources.get_mut(&id)
+            {
                 source.error = None;
             }
         }
@@ -193,7 +195,7 @@ impl<O: Output> Reader<O> {
         let Some((job, log)) = self.logs.get_mut(&id).and_then(|log| Some((log.job?, log))) else { return };
         let next = log.chain.next(now);
         if let Some(next) = next.filter(|_| log.paused_until(time).is_none()) {
-            log.used = if log.retry.is_none() { now } else { log.used };
+            log.used = now;
             self.changed.insert(id);
             if let Err(error) = log.read(next, self.jobs[job].settings.encoding, &mut self.desk, &mut self.output, time)
             {
@@ -204,12 +206,10 @@ impl<O: Output> Reader<O> {
             if log.chain.generations[next.index].handle.is_none() && log.retry.is_none() {
                 self.to_locate.insert(id);
             }
-        } else if let Some(session) = log.session() {
+        } else if let Some(session) = log.session().filter(|_| next.is_none()) {
             // A block is cut only when its file has nothing more, so that a busy agent cuts no more than an idle one.
             let held_bytes = session.held_bytes();
-            if next.is_none() || session.pause_until_ns().is_some() {
-                session.expire(time.wall_ns, &mut self.output);
-            }
+            session.expire(time.wall_ns, &mut self.output);
             self.changed.extend((session.held_bytes() != held_bytes).then_some(id));
         }
         self.settle(id, 1, time);
@@ -228,10 +228,11 @@ impl<O: Output> Reader<O> {
         self.publish(id, time);
         self.count_held_bytes(id);
         self.next_upkeep.get_or_insert(now + super::UPKEEP_EVERY);
-        match self.next_mode(id, time) {
-            Some(Mode::Dormant) if self.logs.get(&id).is_some_and(|log| log.chain.is_gone()) => return self.remove(id),
-            Some(mode) => self.set_mode(id, mode),
-            None => {}
+        while let Some(mode) = self.next_mode(id, time) {
+            if mode == Mode::Dormant && self.logs.get(&id).is_some_and(|log| log.chain.is_gone()) {
+                return self.remove(id);
+            }
+            self.set_mode(id, mode);
         }
         let Some(log) = self.logs.get_mut(&id).filter(|log| log.mode != Mode::Dormant) else { return };
         let has_others = log.chain.followed().any(|generation| !generation.is_live);
@@ -265,7 +266,7 @@ impl<O: Output> Reader<O> {
             Mode::Waiting(until) if time.steady < until && (has_live || log.retry.is_some()) => None,
             // Other targets are there at once, so the configuration has dropped this one.
             Mode::Waiting(_) if !is_pod && has_live => Some(Mode::Dormant),
-            Mode::Waiting(_) if chain.is_gone() => Some(Mode::Dormant),
+
             Mode::Waiting(_) => Some(Mode::Draining),
             // The saved labels are the best ones while Kubernetes does not answer.
             Mode::Draining if is_pod && has_live && !self.jobs[log.job?].has_had_targets => None,
