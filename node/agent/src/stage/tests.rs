@@ -1,7 +1,6 @@
 //! Stages as users write them, with lines of our own.
 mod bad_lines;
 mod configuration;
-mod corpus;
 mod examples;
 mod geoip;
 mod joining;
