@@ -18,6 +18,11 @@ pub fn path() -> Result<PathBuf> {
     BUILT.get_or_init(|| build("", &[])).clone().map_err(|reason| Error::Build { reason })
 }
 
+/// `TRINE_AGENT_BIN`, or the binary of the nodes.
+pub fn agent() -> Result<PathBuf> {
+    std::env::var_os("TRINE_AGENT_BIN").map_or_else(path, |given| Ok(PathBuf::from(given)))
+}
+
 /// `TRINE_FAULTS_BIN`, or a debug build with the feature `fault-injection`, in a target directory of its own so that no
 /// ordinary build ever has it.
 pub fn with_faults() -> Result<PathBuf> {

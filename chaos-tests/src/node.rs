@@ -214,7 +214,7 @@ impl Node {
 }
 
 /// The standard hook writes "thread 'x' (7) panicked at file:line:column:" and then the message.
-fn panics_in(log: &str) -> Vec<String> {
+pub(crate) fn panics_in(log: &str) -> Vec<String> {
     let mut lines = log.lines().peekable();
     let mut found = Vec::new();
     while let Some(line) = lines.next() {

@@ -1,4 +1,5 @@
 //! What is done to clusters. Each scenario starts its own, and ends with a report or with what it found wrong.
+mod agent;
 mod alerts;
 mod back_to_one;
 mod backup;
@@ -40,6 +41,7 @@ use crate::error::Result;
 use crate::report::Report;
 use crate::settings::Settings;
 
+pub use agent::{agent, agent_power_cut, agent_short_lives, agent_small_outbox};
 pub use alerts::alerts;
 pub use back_to_one::back_to_one;
 pub use backup::backup;
@@ -121,6 +123,10 @@ pub const ALL: &[Scenario] = scenarios![
     counting,
     alerts,
     scraping,
+    agent,
+    agent_small_outbox,
+    agent_power_cut,
+    agent_short_lives,
     wrong_clock,
     backup,
     restore,

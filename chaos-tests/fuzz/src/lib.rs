@@ -1,6 +1,7 @@
 //! Fuzz targets: every decoder of bytes from outside or from disk, as a function that must not panic.
 //!
 //! `fuzz` runs them under libFuzzer; a test runs each over its seeds and the committed corpus.
+mod agent;
 mod apply;
 mod cluster;
 mod engine;
@@ -26,7 +27,8 @@ pub struct Target {
 
 /// All targets, by name.
 pub fn targets() -> Vec<Target> {
-    let lists: [&[Decoder]; 9] = [
+    let lists: [&[Decoder]; 10] = [
+        &agent::TARGETS,
         &store::TARGETS,
         &apply::TARGETS,
         &query::TARGETS,

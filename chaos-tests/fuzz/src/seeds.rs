@@ -19,7 +19,7 @@ use trine_store::shard::{BlockEntry, LogPosition, Manifest, ProposerTable};
 use trine_store::wal::{Mark, Wal, WalConfig};
 
 use crate::cluster::Here;
-use crate::{engine, sample, split};
+use crate::{agent, engine, sample, split};
 
 /// The seeds of a target.
 pub fn of(target: &str) -> Vec<Vec<u8>> {
@@ -70,11 +70,11 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "otlp_traces" => api::otlp_protobuf(target, OTLP_TRACES.as_bytes()).into_iter().collect(),
         "otlp_logs" => api::otlp_protobuf(target, OTLP_LOGS.as_bytes()).into_iter().collect(),
         "otlp_metrics" => api::otlp_protobuf(target, OTLP_METRICS.as_bytes()).into_iter().collect(),
-        other => [actors::seeds(other), raft::seeds(other), api::seeds(other)].concat(),
+        other => [actors::seeds(other), agent::seeds(other), raft::seeds(other), api::seeds(other)].concat(),
     }
 }
 
-fn texts(texts: &[&str]) -> Vec<Vec<u8>> {
+pub(crate) fn texts(texts: &[&str]) -> Vec<Vec<u8>> {
     texts.iter().map(|t| t.as_bytes().to_vec()).collect()
 }
 

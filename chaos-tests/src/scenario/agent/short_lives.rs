@@ -1,0 +1,143 @@
+//! Pods that live for a moment keep all their lines and labels, and their deleted files do not stay open.
+use std::collections::{BTreeSet, VecDeque};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use rand::Rng;
+use rand::rngs::StdRng;
+
+use super::api::Api;
+use super::pod::{Format, Phase, Pod};
+use super::process::Agent;
+use super::stage::check_ledger;
+use super::stored::{self, Verdict};
+use super::{PATIENCE, one_node};
+use crate::client::Client;
+use crate::cluster::Cluster;
+use crate::error::{Error, Result, io};
+use crate::report::Report;
+use crate::scenario::check::require;
+use crate::settings::Settings;
+use crate::wait;
+
+const PODS: usize = 1000;
+const LINES: u64 = 3;
+const LIFE: Duration = Duration::from_millis(200);
+/// Pods that begin together.
+const WAVE_PODS: usize = 10;
+const WAVE_PAUSE: Duration = Duration::from_millis(50);
+
+/// Lets 1,000 pods live for 200 ms each, under an agent without a configuration file.
+///
+/// Kubernetes deletes each pod on time. Its folder goes at the same moment, unless the agent has had no CPU time to open
+/// the file. The report counts these pods.
+pub async fn agent_short_lives(settings: Settings) -> Result<Report> {
+    let mut report = Report::new("agent_short_lives", settings);
+    let cluster = Cluster::start(one_node()).await?;
+    let api = Api::start().await?;
+    let mut agent = Agent::new(&cluster)?;
+    agent.add_file("--kubeconfig", &api.kubeconfig())?;
+    agent.start().await?;
+    let watches = || std::future::ready(if api.is_watched() { Ok(()) } else { Err("no watch".to_owned()) });
+    wait::until("the agent watches the pods", PATIENCE, watches).await?;
+
+    let pods: Vec<Pod> = (0..PODS).map(|index| Pod::new(&agent.pods_dir(), index, Format::Cri, 40)).collect();
+    let mut node = Kubelet { api: &api, agent: &agent, rng: settings.rng(), opened: BTreeSet::new(), late_count: 0 };
+    node.run(&pods).await?;
+    report.note("folders that waited for the agent", format!("{} of {PODS}", node.late_count));
+
+    check_lines(&cluster, &pods).await?;
+    wait::until("the agent closes the deleted files", PATIENCE, || async {
+        let open = agent.open_logs().map_err(|error| error.to_string())?;
+        open.first().map_or(Ok(()), |path| Err(format!("{} files, such as {}", open.len(), path.display())))
+    })
+    .await?;
+    let losses = agent.status().await?.losses;
+    require(losses.is_empty(), "the agent reports no loss where there is none", losses)?;
+    check_ledger(&cluster, PODS as u64 * LINES, &mut report).await?;
+    agent.end()?;
+    cluster.end()?;
+    Ok(report)
+}
+
+/// The part of Kubernetes that starts and removes pods.
+struct Kubelet<'a> {
+    api: &'a Api,
+    agent: &'a Agent,
+    rng: StdRng,
+    /// Files that the agent was seen to hold open.
+    opened: BTreeSet<PathBuf>,
+    /// Pods whose folders stayed longer than they did.
+    late_count: usize,
+}
+
+impl Kubelet<'_> {
+    async fn run(&mut self, pods: &[Pod]) -> Result<()> {
+        let mut waves = pods.chunks(WAVE_PODS);
+        let mut living: VecDeque<(Instant, &[Pod])> = VecDeque::new();
+        loop {
+            if let Some(wave) = waves.next() {
+                living.push_back((Instant::now(), wave));
+                self.begin(wave).await?;
+            } else if living.is_empty() {
+                return Ok(());
+            } else {
+                tokio::time::sleep(WAVE_PAUSE).await;
+            }
+            self.opened.extend(self.agent.open_logs()?);
+            while let Some((_, wave)) = living.pop_front_if(|(begun, _)| begun.elapsed() >= LIFE) {
+                self.end(wave).await?;
+            }
+        }
+    }
+
+    /// Writes the lines of new pods. The seed decides whether the API reports a pod before or after that.
+    async fn begin(&mut self, wave: &[Pod]) -> Result<()> {
+        for pod in wave {
+            if self.rng.random_bool(0.5) {
+                self.api.put(pod, Phase::Pending);
+            }
+            let lines: String = (0..LINES).map(|number| pod.written(number)).collect();
+            let written =
+                std::fs::create_dir_all(pod.container_dir()).and_then(|()| std::fs::write(&pod.log_path, lines));
+            written.map_err(io(format!("write {}", pod.log_path.display())))?;
+        }
+        tokio::time::sleep(WAVE_PAUSE).await;
+        wave.iter().for_each(|pod| self.api.put(pod, Phase::Running));
+        Ok(())
+    }
+
+    async fn end(&mut self, wave: &[Pod]) -> Result<()> {
+        wave.iter().for_each(|pod| self.api.delete(pod));
+        self.late_count += wave.iter().filter(|pod| !self.opened.contains(&pod.log_path)).count();
+        for pod in wave {
+            wait::until("the agent opens the file of a pod", PATIENCE, || {
+                if !self.opened.contains(&pod.log_path) {
+                    self.opened.extend(self.agent.open_logs().unwrap_or_default());
+                }
+                let is_open = self.opened.contains(&pod.log_path);
+                std::future::ready(if is_open { Ok(()) } else { Err(format!("{} is not open", pod.name)) })
+            })
+            .await?;
+            std::fs::remove_dir_all(pod.dir()).map_err(io(format!("remove {}", pod.dir().display())))?;
+        }
+        Ok(())
+    }
+}
+
+/// Waits for the lines of all pods, and compares their texts, times and labels.
+async fn check_lines(cluster: &Cluster, pods: &[Pod]) -> Result<()> {
+    let client = Client::new();
+    let read = || stored::read(&client, cluster.http(0), ".+");
+    let arrived = wait::until("the lines of all pods are stored", PATIENCE, || async {
+        let count: usize = read().await.map_err(|error: Error| error.to_string())?.values().map(Vec::len).sum();
+        if count as u64 >= pods.len() as u64 * LINES { Ok(()) } else { Err(format!("{count} lines")) }
+    });
+    // The verdicts come before a timeout, because they name the missing lines.
+    let arrived = arrived.await;
+    let mut entries = read().await?;
+    for pod in pods {
+        Verdict::new(pod, LINES, &entries.remove(&pod.name).unwrap_or_default()).require_sound(pod)?;
+    }
+    arrived
+}
