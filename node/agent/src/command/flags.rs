@@ -20,6 +20,7 @@ const STATUS_EXAMPLES: &str = "Examples:
   trine agent status --address 127.0.0.1:3101       the port of Promtail's Helm chart
   trine agent status --json | jq .losses";
 
+/// Collect the logs, metrics and traces of this host, and send them exactly once.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct Flags {
