@@ -56,8 +56,8 @@ async fn dispatch(flags: Flags) -> Result<(), Error> {
     raise_open_files();
     match (flags.stdin, flags.dry_run) {
         (true, true) => stdin::show(&plan, flags.inspect),
-        (true, false) => stdin::send(plan, stop_signal()?).await,
-        (false, true) => dry_run::run(plan, stop_signal()?).await,
+        (true, false) => stdin::send(plan, io::stdin(), stop_signal()?).await,
+        (false, true) => dry_run::run(plan, print, stop_signal()?).await,
         (false, false) => serve(plan).await,
     }
 }

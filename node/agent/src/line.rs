@@ -30,6 +30,7 @@ impl<F: FnMut(Line<'_>)> Sink for F {
 }
 
 /// The clock of the host in Unix ns. It may jump.
+#[expect(clippy::disallowed_methods, reason = "this function owns the clock of the crate")]
 pub fn now_ns() -> i64 {
     i64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap_or(i64::MAX)
 }

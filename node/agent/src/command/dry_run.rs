@@ -17,7 +17,6 @@ use trine_api::loki::relay::{Entries, read_push};
 use trine_api::relay::{self, Memory};
 
 use super::lines::shown;
-use super::print;
 use super::scratch::Scratch;
 use crate::config::{Client, Plan};
 use crate::error::Error;
@@ -29,7 +28,11 @@ use crate::run::Agent;
 const MEMORY_BYTES: usize = 32 << 20;
 
 /// Prints the lines of all files from their beginning, and those of the other sources, until `stop` ends.
-pub(super) async fn run(mut plan: Plan, stop: impl Future<Output = ()>) -> Result<(), Error> {
+pub(super) async fn run(
+    mut plan: Plan,
+    mut print: impl FnMut(&str) -> Result<(), Error>,
+    stop: impl Future<Output = ()>,
+) -> Result<(), Error> {
     let failed = || Error::io("open a port for the dry run");
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(failed())?;
     let mut config = ClientConfig::new(format!("http://{}", listener.local_addr().map_err(failed())?));
@@ -110,5 +113,37 @@ impl Entries for Page {
         let line =
             Line { labels: &[], tenant: self.tenant.as_deref(), time_ns, text: line.as_bytes(), metadata: &metadata };
         self.text += &shown(line, &self.labels);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Options;
+    use crate::outbox::mock::{Mock, PATIENCE};
+
+    #[tokio::test]
+    async fn a_dry_run_prints_the_lines_of_files_and_neither_sends_nor_keeps_anything() {
+        let (dir, receiver) = (tempfile::tempdir().unwrap(), Mock::start());
+        let (file, log, state) = (dir.path().join("config.yml"), dir.path().join("a.log"), dir.path().join("state"));
+        std::fs::write(&log, "one\n").unwrap();
+        let job = format!("{{job_name: a, static_configs: [{{labels: {{__path__: '{}'}}}}]}}", log.display());
+        std::fs::write(&file, format!("scrape_configs: [{job}]")).unwrap();
+        let options = Options {
+            url: vec![receiver.url()],
+            tenant: Some("team".into()),
+            config_file: Some(file),
+            state_dir: Some(state.clone()),
+            ..Options::default()
+        };
+        let mut printed = String::new();
+        let print_once = |text: &str| {
+            printed += text;
+            Err(Error::ReaderGone)
+        };
+        let result = run(Plan::load(&options).unwrap(), print_once, tokio::time::sleep(PATIENCE)).await;
+        assert!(matches!(result, Err(Error::ReaderGone)), "{result:?}");
+        assert!(printed.ends_with(&format!("\t{{filename={log:?}}}\tone\ttenant team\n")), "{printed}");
+        assert!(receiver.requests().is_empty() && !state.exists());
     }
 }

@@ -11,7 +11,7 @@ use super::scratch::Scratch;
 use crate::board::Board;
 use crate::config::{Job, Plan};
 use crate::error::Error;
-use crate::line::{Labels, Line, now_ns};
+use crate::line::{Labels, Line, Sink, now_ns};
 use crate::outbox::{Batch, Outbox, Receipt};
 use crate::run::Agent;
 use crate::stage::{Registry, Session};
@@ -45,14 +45,18 @@ fn show_lines(plan: &Plan, inspects: bool, mut input: impl BufRead, mut output: 
 }
 
 /// Sends the input to all clients, and returns once they have acknowledged all of it.
-pub(super) async fn send(mut plan: Plan, stop: impl Future<Output = ()>) -> Result<(), Error> {
+pub(super) async fn send(
+    mut plan: Plan,
+    input: impl Read + Send + 'static,
+    stop: impl Future<Output = ()>,
+) -> Result<(), Error> {
     let session = session(&plan)?;
     plan.jobs.clear();
     let _scratch = Scratch::isolate(&mut plan)?;
     let agent = Agent::start(plan).await?;
     let outboxes = agent.outboxes();
     let sent = async {
-        let reader = tokio::task::spawn_blocking(move || append_lines(session, io::stdin().lock(), &outboxes));
+        let reader = tokio::task::spawn_blocking(move || append_lines(session, io::BufReader::new(input), &outboxes));
         let receipts = reader.await.map_err(Error::part("the reader of the standard input"))??;
         let answers = join_all(receipts.iter().map(Receipt::acknowledged)).await;
         if answers.contains(&false) { Err(Error::Unacknowledged) } else { Ok(()) }
@@ -71,7 +75,7 @@ fn append_lines(mut session: Session, mut input: impl BufRead, outboxes: &[Outbo
     let mut text = Vec::new();
     loop {
         let has_more = read_line(&mut input, &mut text)?;
-        let mut push = |line: Line<'_>| batches.iter_mut().for_each(|batch| crate::line::Sink::push(batch, line));
+        let mut push = |line: Line<'_>| batches.iter_mut().for_each(|batch| batch.push(line));
         step(&mut session, has_more.then_some(&text), &mut push);
         let receipts = outboxes.iter().zip(&mut batches).map(|(outbox, batch)| append(outbox, batch)).collect();
         if !has_more {
@@ -133,6 +137,7 @@ fn session(plan: &Plan) -> Result<Session, Error> {
 mod tests {
     use super::*;
     use crate::config::Options;
+    use crate::outbox::mock::{Mock, PATIENCE};
 
     const CONFIG: &str = "
 scrape_configs:
@@ -144,6 +149,15 @@ scrape_configs:
       - labels: {level: }
       - drop: {source: level, value: debug}
 ";
+
+    #[tokio::test]
+    async fn the_input_is_acknowledged_before_the_command_ends() {
+        let receiver = Mock::start();
+        let options = Options { url: vec![receiver.url()], node_name: Some("host".into()), ..Options::default() };
+        send(Plan::load(&options).unwrap(), &b"same\nsame\nlast"[..], tokio::time::sleep(PATIENCE)).await.unwrap();
+        assert_eq!(receiver.texts(), ["same", "same", "last"]);
+        assert_eq!(receiver.lines()[0].labels.values().collect::<Vec<_>>(), ["host", "stdin"]);
+    }
 
     #[test]
     fn a_dry_run_shows_each_stage_and_the_finished_line() {

@@ -43,7 +43,7 @@ pub(crate) struct Request {
     pub(crate) protocol: Protocol,
     pub(crate) tenant: Option<String>,
     pub(crate) headers: HeaderMap,
-    /// As it was sent.
+    /// The bytes that were sent.
     pub(crate) body: Bytes,
     /// The protobuf message, without compression.
     pub(crate) message: Vec<u8>,
