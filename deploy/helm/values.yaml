@@ -126,6 +126,58 @@ rbac:
   # Lets the pods find scrape targets and monitors in all namespaces: see docs/operations/kubernetes-monitors.md.
   monitors: false
 
+# An agent on each machine, which sends the logs of its pods and its metrics to the nodes: see docs/agent/deployment.md.
+# The namespace must allow hostPath. Of the values for pods outside this section, the agents take only those of the image.
+agent:
+  enabled: false
+  # Empty: the tenant `default`, or that of the token.
+  tenant: ""
+  # Secret whose entry `token` has the scope write, once clients need a token.
+  existingSecret: ""
+  # Promtail's configuration file, as text. It needs no `clients`. Empty: all pods, with the labels of Promtail's chart.
+  config: ""
+  metrics:
+    # Scrapes the targets on the agent's machine.
+    enabled: true
+    # Jobs in Prometheus' format, as text. Empty: those of agent/node-jobs.yml.
+    config: ""
+  otlp:
+    # Receives OTLP from the pods of the machine, behind the Service NAME-agent. It asks for no token.
+    enabled: false
+  # Folder on each machine for the outbox and the positions. Empty: /var/lib/NAME-agent.
+  stateDir: ""
+  # Space in that folder for data that the nodes have not acknowledged.
+  outboxSize: 1GiB
+  # The agent takes its budget from the memory limit.
+  resources:
+    requests:
+      cpu: 100m
+      memory: 128Mi
+    limits:
+      memory: 128Mi
+  nodeSelector:
+    kubernetes.io/os: linux
+  tolerations:
+    - operator: Exists
+  priorityClassName: ""
+  podAnnotations: {}
+  podLabels: {}
+  # The log files belong to root. Their owner needs no capability to read them.
+  podSecurityContext:
+    runAsUser: 0
+    runAsGroup: 0
+    seccompProfile:
+      type: RuntimeDefault
+  securityContext:
+    allowPrivilegeEscalation: false
+    readOnlyRootFilesystem: true
+    capabilities:
+      drop: [ALL]
+  extraArgs: []
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+
 # ConfigMaps for the sidecar of Grafana's chart.
 grafana:
   # Empty: the namespace of the release.

@@ -1,4 +1,7 @@
-"""Writes the generated files of the chart: its schema, and its copies from deploy/grafana. `.ci/fix` runs it."""
+"""Writes the generated files of deploy/: the chart's schema, and copies from deploy/grafana and deploy/agents.
+
+`.ci/fix` runs it.
+"""
 
 import json
 import pathlib
@@ -59,6 +62,13 @@ FORMS: dict[str, Object] = {
         | {"required": ["name"]}
     ),
     "extraObjects": items({"type": ["object", "string"]}),
+    "agent.stateDir": text("|/.+"),
+    "agent.outboxSize": text("[0-9]+[KMGT]i?B"),
+}
+# These values of the agent have the forms of the nodes' values.
+FORMS |= {
+    f"agent.{name}": FORMS[name]
+    for name in ["resources", "nodeSelector", "podSecurityContext", "securityContext", "extraArgs", "extraEnv"]
 }
 
 
@@ -116,9 +126,11 @@ def files() -> dict[pathlib.Path, str]:
     provisioning = DEPLOY / "grafana/provisioning"
     copies = {"datasources.yaml": provisioning / "datasources/trine.yaml"}
     copies |= {f"dashboards/{path.name}": path for path in provisioning.glob("dashboards/trine/*.json")}
-    return {CHART / "values.schema.json": json.dumps(schema, indent=2) + "\n"} | {
-        CHART / "grafana" / name: source.read_text() for name, source in copies.items()
-    }
+    contents = {CHART / "grafana" / name: source.read_text() for name, source in copies.items()}
+    # Neither Helm nor Kustomize reads a file outside its own folder.
+    jobs = (DEPLOY / "agents/node-jobs.yml").read_text()
+    contents |= {folder / "agent/node-jobs.yml": jobs for folder in [CHART, DEPLOY / "kubernetes"]}
+    return contents | {CHART / "values.schema.json": json.dumps(schema, indent=2) + "\n"}
 
 
 if __name__ == "__main__":

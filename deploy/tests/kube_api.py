@@ -13,11 +13,11 @@ from helm import NAMESPACE
 
 KINDS = {
     "v1": ["ConfigMap", "PersistentVolumeClaim", "Secret", "Service", "ServiceAccount"],
-    "apps/v1": ["StatefulSet"],
+    "apps/v1": ["DaemonSet", "StatefulSet"],
     "batch/v1": ["Job"],
     "networking.k8s.io/v1": ["Ingress", "NetworkPolicy"],
     "policy/v1": ["PodDisruptionBudget"],
-    "rbac.authorization.k8s.io/v1": ["Role", "RoleBinding"],
+    "rbac.authorization.k8s.io/v1": ["ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"],
 }
 
 

@@ -1,5 +1,6 @@
 """Makes containers out of rendered pods, with the variables, files and names that Kubernetes gives them."""
 
+import pathlib
 import re
 
 from common import Object, named
@@ -8,6 +9,7 @@ from runtime import Container, dns
 
 DOMAIN = f"{NAMESPACE}.svc.cluster.local"
 SEARCH = f"{DOMAIN} svc.cluster.local cluster.local"
+NODE = "worker-1"
 Secrets = dict[str, dict[str, str]]
 
 
@@ -17,6 +19,7 @@ def expanded(text: str, variables: dict[str, str]) -> str:
 
 def environment(container: Object, name: str, secrets: Secrets) -> dict[str, str]:
     fields = {"metadata.name": name, "metadata.namespace": NAMESPACE, "metadata.labels['topology.kubernetes.io/zone']": name[-1]}
+    fields["spec.nodeName"] = NODE
     variables: dict[str, str] = {}
     for entry in container["env"]:
         source = entry.get("valueFrom", {})
@@ -29,23 +32,35 @@ def environment(container: Object, name: str, secrets: Secrets) -> dict[str, str
     return variables
 
 
-def create(pod: Object, name: str, objects: list[Object], secrets: Secrets) -> tuple[Container, list[str]]:
-    """Returns the container of a pod, and its arguments."""
+def create(
+    pod: Object, name: str, objects: list[Object], secrets: Secrets, host: pathlib.Path | None = None
+) -> tuple[Container, list[str]]:
+    """Returns the container of a pod, and its arguments. The folder `host` stands for the root of the machine."""
     [spec] = pod["containers"]
     volumes = {volume["name"]: volume for volume in pod.get("volumes", [])}
     files: dict[str, str] = {}
     claim = ""
+    host_mounts: list[tuple[pathlib.Path, Object]] = []
     for mount in spec.get("volumeMounts", []):
         match volumes.get(mount["name"]):
             case {"configMap": source}:
                 entries = named(objects, "ConfigMap", source["name"])["data"]
             case {"secret": source}:
                 entries = secrets[source["secretName"]]
+            case {"hostPath": source}:
+                assert host is not None, f"{name} needs a folder that stands for its machine"
+                entries = {}
+                host_mounts.append((host / source["path"].lstrip("/"), mount))
             case _:
                 entries, claim = {}, mount["mountPath"]
         files |= {f"{mount['mountPath']}/{key}": text for key, text in entries.items()}
     variables = environment(spec, name, secrets)
-    return Container(variables, files, claim, SEARCH), [expanded(argument, variables) for argument in spec["args"]]
+    container = Container(variables, files, claim, SEARCH)
+    container.is_root = pod["securityContext"]["runAsUser"] == 0
+    for folder, mount in host_mounts:
+        folder.mkdir(parents=True, exist_ok=True)
+        container.mount(folder, mount["mountPath"], mount.get("readOnly", False))
+    return container, [expanded(argument, variables) for argument in spec["args"]]
 
 
 def start_nodes(objects: list[Object], secrets: Secrets) -> list[Container]:

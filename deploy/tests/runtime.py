@@ -78,6 +78,7 @@ class Container:
         self, environment: dict[str, str], files: dict[str, str], volume: str = "", search: str = "test", is_bare: bool = False
     ) -> None:
         dns()
+        self.is_root = False
         source, self.settings = image()
         number = next(NUMBERS)
         self.address = f"10.77.0.{number}"
@@ -96,6 +97,9 @@ class Container:
         data = self.root / volume.lstrip("/")
         for point in [data, self.root / "proc", self.root / "dev"]:
             point.mkdir(parents=True, exist_ok=True)
+        self.writable_root = folder / "writable"
+        self.writable_root.mkdir()
+        run("mount", "--bind", self.root, self.writable_root)
         run("mount", "--bind", "-o", "ro", self.root, self.root)
         if not is_bare:
             mount_system(self.root)
@@ -108,10 +112,18 @@ class Container:
         inside = f"link set lo up\naddress add {self.address}/24 dev eth0\nlink set eth0 up\n"
         run("ip", "-netns", self.network, "-batch", "-", input=inside)
 
+    def mount(self, source: pathlib.Path, path: str, is_read_only: bool) -> None:
+        """Shows a folder of the host under a path in the container."""
+        (self.writable_root / path.lstrip("/")).mkdir(parents=True, exist_ok=True)
+        run("mount", "--bind", "-o", "ro" if is_read_only else "rw", source, self.root / path.lstrip("/"))
+
     def entered(self, command: list[str]) -> list[str]:
         user, group = self.settings["User"].split(":")
         network = [str(shutil.which("nsenter")), f"--net=/run/netns/{self.network}"]
         root = [str(shutil.which("unshare")), f"--root={self.root}", f"--wd={self.settings['WorkingDir']}"]
+        if self.is_root:
+            # Root loses all capabilities but the one by which it enters the image. That one opens no file.
+            return [*network, str(shutil.which("setpriv")), "--bounding-set=-all,+sys_chroot", "--inh-caps=-all", *root, *command]
         return [*network, *root, f"--setgid={group}", f"--setuid={user}", *command]
 
     def start(self, arguments: list[str] | None = None) -> None:

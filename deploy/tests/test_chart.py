@@ -50,7 +50,7 @@ def normal(value: Any, key: str = "") -> Any:
         items = [normal(item) for item in value]
         return sorted(items, key=lambda item: json.dumps(item, sort_keys=True)) if key in ("ports", "volumes") else items
     # Kustomize puts a hash behind the name of the ConfigMap. The chart has it in an annotation.
-    return re.sub(r"^trine-config-\w+$", "trine-config", value) if isinstance(value, str) else value
+    return re.sub(r"^(trine(-agent)?-config)-\w+$", r"\1", value) if isinstance(value, str) else value
 
 
 class Chart(unittest.TestCase):
@@ -64,8 +64,10 @@ class Chart(unittest.TestCase):
 
     def test_versions_equal_that_of_the_binary(self) -> None:
         chart = load(CHART / "Chart.yaml")
-        [image] = load(DEPLOY / "kubernetes/kustomization.yaml")["images"]
-        self.assertEqual({chart["version"], chart["appVersion"], image["newTag"]}, {VERSION})
+        [image], [agent] = (
+            load(DEPLOY / folder / "kustomization.yaml")["images"] for folder in ["kubernetes", "kubernetes/agent"]
+        )
+        self.assertEqual({chart["version"], chart["appVersion"], image["newTag"], agent["newTag"]}, {VERSION})
 
     def test_both_versions_lint_and_render_the_same_each_time(self) -> None:
         def check(name: str, version: int) -> None:
@@ -80,7 +82,9 @@ class Chart(unittest.TestCase):
     def test_objects_are_valid_from_kubernetes_1_30_on(self) -> None:
         versions = sorted({kubernetes.major_minor(v) for v in kubernetes.all_versions() if int(v.split(".")[1]) >= 30})
         self.assertEqual(versions[0], "1.30")
-        objects = [o for name in matrix() for o in rendered(name)] + manifests.kustomized("monitors")
+        objects = (
+            [o for name in matrix() for o in rendered(name)] + manifests.kustomized("monitors") + manifests.kustomized("agent")
+        )
         # Kubernetes has no schema of the operator's kind. The test of the monitor reads its fields.
         for text in {json.dumps(o) for o in objects if o["kind"] != "ServiceMonitor"}:
             for version in versions:
@@ -198,6 +202,8 @@ class Chart(unittest.TestCase):
             ({"config": {"node": {"name": "a"}}}, ["config.node.name", "Remove the value"]),
             ({"access": {"mode": "required"}}, ["access.mode", "access.existingSecret"]),
             (WITH_KEY | {"access": {"mode": "required"}, "serviceMonitor": {"enabled": True}}, ["serviceMonitor.existingSecret"]),
+            (WITH_KEY | {"access": {"mode": "required"}, "agent": {"enabled": True}}, ["agent.existingSecret"]),
+            ({"agent": {"outboxSize": "1Gi"}}, ["outboxSize", "[KMGT]i?B"]),
         ]
         for values, parts in cases:
             for version in VERSIONS:

@@ -54,6 +54,12 @@ class Install(unittest.TestCase):
         self.assertIn("tls.allowPlain=false", unprotected(matrix()["minimal"])[9090, "TCP"])
         self.assertEqual(unprotected(matrix()["protected"]), {})
 
+    def test_notes_name_the_label_for_agents_and_their_open_ports(self) -> None:
+        with Api([]) as api:
+            notes = install(api, {"agent": {"enabled": True, "otlp": {"enabled": True}}}, "--dry-run=server")
+        self.assertIn("namespace monitoring pod-security.kubernetes.io/enforce=privileged", notes)
+        self.assertRegex(notes, "trine-agent.monitoring.svc, on the ports 4317 and 4318, without a token")
+
     def test_take_ownership_adopts_the_manifests(self) -> None:
         existing = manifests.kustomized("kubernetes")
         adopted = {("PATCH", path_of(o)) for o in existing if o["kind"] != "ConfigMap"}

@@ -19,6 +19,9 @@
   {{- if and .Values.serviceMonitor.enabled (not .Values.serviceMonitor.existingSecret) (not (.Values.config.access | default dict).open_metrics) -}}
     {{- fail "serviceMonitor.enabled: with access.mode \"required\", scrapes need a token. Set serviceMonitor.existingSecret, or config.access.open_metrics=true." -}}
   {{- end -}}
+  {{- if and .Values.agent.enabled (not .Values.agent.existingSecret) -}}
+    {{- fail "agent.enabled: with access.mode \"required\", the agents need a token. Set agent.existingSecret." -}}
+  {{- end -}}
 {{- end -}}
 {{- end }}
 

@@ -2,7 +2,7 @@
 
 {{- define "trine.name" -}}
 {{- $own := ternary .Release.Name (printf "%s-trine" .Release.Name) (contains "trine" .Release.Name) -}}
-{{- /* The longest suffix has 12 characters, and a pod's revision label has 11 more than its StatefulSet's name. */ -}}
+{{- /* The longest suffix has 13 characters, and a pod's revision label has 11 more than its StatefulSet's name. */ -}}
 {{- .Values.fullnameOverride | default $own | replace "." "-" | trunc 50 | trimSuffix "-" -}}
 {{- end }}
 

@@ -22,8 +22,8 @@ spec:
         {{- end }}
       {{- with .Values.networkPolicy.ingressFrom }}
       from:
-        # Hooks and the Job are clients, too.
-        {{- range list "" "-settings" }}
+        # Hooks, the Job and the agents are clients, too.
+        {{- range concat (list "" "-settings") (ternary (list "-agent") list $.Values.agent.enabled) }}
         - podSelector:
             matchLabels:
               app.kubernetes.io/name: {{ printf "%s%s" (include "trine.name" $) . | quote }}

@@ -35,6 +35,29 @@ networkPolicy: {ingressFrom: [{podSelector: {matchLabels: {app: agent}}}]}
 podDisruptionBudget: {maxUnavailable: 20%}
 serviceAccount: {name: reader, annotations: {e: f}}
 rbac: {monitors: true}
+agent:
+  enabled: true
+  tenant: team-a
+  existingSecret: writer
+  config: |
+    # {{ not a template }}
+    scrape_configs: [{job_name: system, static_configs: [{labels: {job: system, __path__: /var/log/*.log}}]}]
+  metrics: {config: "scrape_configs: []"}
+  otlp: {enabled: true}
+  stateDir: /mnt/agent
+  outboxSize: 256MiB
+  resources: {limits: {cpu: 200m}}
+  nodeSelector: {pool: work}
+  tolerations: [{key: gpu, operator: Exists}]
+  priorityClassName: system-node-critical
+  podAnnotations: {prometheus.io/scrape: "false"}
+  podLabels: {team: "2"}
+  podSecurityContext: {seLinuxOptions: {type: spc_t}}
+  securityContext: {runAsGroup: 4}
+  extraArgs: [--config-expand-env]
+  extraEnv: [{name: TRINE_AGENT_LOG_LEVEL, value: debug}]
+  extraVolumes: [{name: system, hostPath: {path: /var/log}}]
+  extraVolumeMounts: [{name: system, mountPath: /var/log, readOnly: true}]
 grafana:
   namespace: grafana
   datasources: {labels: {grafana_datasource: "yes"}}

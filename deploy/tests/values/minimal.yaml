@@ -1,4 +1,4 @@
-# One node, with each optional object turned off.
+# One node and agents for logs, with each optional object turned off.
 replicaCount: 1
 persistence: {storageClassName: "-"}
 tls: {existingSecret: clients, allowPlain: true}
@@ -6,4 +6,5 @@ networkPolicy: {enabled: false}
 podDisruptionBudget: {enabled: false}
 serviceAccount: {create: false}
 rbac: {create: false}
+agent: {enabled: true, metrics: {enabled: false}}
 grafana: {datasources: {enabled: false}, dashboards: {enabled: false}}
