@@ -57,7 +57,7 @@ pub struct Options {
     /// Memory for the whole process, such as 128MiB [default: the limit of its cgroup, and at most 256MiB].
     #[arg(long, env = "TRINE_AGENT_MEMORY", value_name = "BYTES", value_parser = size::parse)]
     pub memory: Option<u64>,
-    /// Address of /ready, /metrics and /status, or `off` [default: as in the file's `server`, or else 127.0.0.1:9080].
+    /// Address of /ready, /metrics and /status, or `off` [default: the file's `server`, or else 127.0.0.1:9080].
     #[arg(long, env = "TRINE_AGENT_LISTEN", value_name = "ADDRESS")]
     pub listen: Option<Listen>,
     /// Let a request to /reload read the files again, as SIGHUP does.
