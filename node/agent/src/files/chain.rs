@@ -38,7 +38,9 @@ pub(super) struct Chain {
     /// Whether the last look found the log's name or a rotated file.
     has_names: bool,
     /// Whether events have reported all changes of the folder since the last listing.
-    is_watched: bool,
+    pub(super) is_watched: bool,
+    /// Whether the records were compared with the folder since they were restored or dormant.
+    is_seen: bool,
     /// Files that were opened under the log's name before its target was known.
     pub(super) spares: Vec<Handle>,
 }
@@ -54,7 +56,17 @@ pub(super) struct Next {
 impl Chain {
     pub(super) fn new(real: PathBuf) -> Self {
         let (generations, settled, spares) = Default::default();
-        Self { real, generations, settled, floor_ns: 0, is_started: false, has_names: true, is_watched: false, spares }
+        Self {
+            real,
+            generations,
+            settled,
+            floor_ns: 0,
+            is_started: false,
+            has_names: true,
+            is_watched: false,
+            is_seen: false,
+            spares,
+        }
     }
 
     pub(super) fn restore(real: PathBuf, records: Vec<Record>, settled: Vec<u64>, floor_ns: i64, now: Instant) -> Self {
@@ -68,7 +80,7 @@ impl Chain {
     /// Closes all files of a log that hears of no more events.
     pub(super) fn close(&mut self) {
         self.generations.iter_mut().for_each(Generation::close);
-        self.is_watched = false;
+        (self.is_watched, self.is_seen) = (false, false);
     }
 
     /// The files that are still followed.

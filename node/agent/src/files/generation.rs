@@ -55,6 +55,11 @@ impl Generation {
         record.is_released || self.is_binary || if self.is_packed() { is_finished } else { is_at_end }
     }
 
+    /// Whether the file is plain text of which no line has been read.
+    pub(super) fn is_untouched(&self) -> bool {
+        self.record.offset == 0 && !self.is_packed() && !self.is_binary
+    }
+
     pub(super) fn is_stalled(&self) -> bool {
         self.stalled_bytes == Some(self.disk_bytes)
     }

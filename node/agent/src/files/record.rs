@@ -72,11 +72,6 @@ impl Record {
         record
     }
 
-    /// Whether nothing is known of the content.
-    pub(super) fn is_blank(&self) -> bool {
-        self.head.bytes == 0
-    }
-
     pub(super) fn unread_bytes(&self) -> u64 {
         if self.is_released { 0 } else { self.size.saturating_sub(self.offset) }
     }
@@ -104,6 +99,12 @@ impl Record {
     /// Whether a file begins like this one, and has the same bytes before the offset.
     pub(super) fn has_content(&self, handle: &Handle) -> io::Result<bool> {
         Ok(self.has_head(handle)? && self.has_tail(handle)?)
+    }
+
+    /// Whether a file can be read as far as the comparisons go, so that its equality is more than a guess.
+    pub(super) fn can_compare(&self, handle: &Handle) -> bool {
+        let end = self.size.max(self.head.bytes as u64).min(INFLATED_BYTES_MAX);
+        handle.peek(end, &mut []).is_ok()
     }
 
     pub(super) fn has_tail(&self, handle: &Handle) -> io::Result<bool> {

@@ -84,16 +84,19 @@ impl Chain {
     }
 }
 
-/// Whether a file has a rotated name, and so far holds nothing but the start of the log that it is named after.
-///
-/// Such a copy is made just before that log is truncated. It belongs to that log, although a pattern may match it.
+/// Whether a file is named after a log, and is a copy of it. It then belongs to that log, although a pattern matches it.
 pub(super) fn is_copy(path: &Path, handle: &Handle, stat: &Stat, descriptors: &Tally) -> bool {
-    let is_copy_of = |base: PathBuf| -> io::Result<bool> {
-        let Some((original, _)) = Handle::open(&base, None, descriptors)? else { return Ok(false) };
-        let has_head = Record::new(base, handle, stat).has_head(&original)?;
-        Ok(has_head && record::ends_alike(&original, handle, stat.bytes)?)
+    names::bases(names::name_of(path)).any(|base| is_copy_of(&path.with_file_name(base), handle, stat, descriptors))
+}
+
+/// Whether a plain file holds nothing but the start of an older one. It is made just before that one is truncated.
+pub(super) fn is_copy_of(original: &Path, handle: &Handle, stat: &Stat, descriptors: &Tally) -> bool {
+    let compare = || -> io::Result<bool> {
+        let Some((original, found)) = Handle::open(original, None, descriptors)? else { return Ok(false) };
+        Ok(found.identity.born_ns <= stat.identity.born_ns
+            && Record::new(PathBuf::new(), handle, stat).has_head(&original)?
+            && record::ends_alike(&original, handle, stat.bytes)?)
     };
     // An original that cannot be read has no lines that could come twice.
-    let mut bases = names::bases(names::name_of(path));
-    handle.packing.is_none() && bases.any(|base| is_copy_of(path.with_file_name(base)).unwrap_or(false))
+    handle.packing.is_none() && compare().unwrap_or(false)
 }

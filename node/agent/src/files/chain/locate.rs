@@ -60,7 +60,9 @@ impl Chain {
                 Outcome::Later
             }
         });
-        context.claims.set(context.owner, self.claimed());
+        if self.is_seen {
+            context.claims.set(context.owner, self.claimed());
+        }
         outcome
     }
 
@@ -75,10 +77,9 @@ impl Chain {
         // An open file that the listing shows only as a `.gz` must be known as deleted, or that `.gz` would look new.
         self.refresh(context.now).map_err(failed(&self.real))?;
         let mut places = self.search(&candidates, context)?;
-        // An empty file has left no trace by which copies of it could be recognised, so it counts as a new file.
-        let is_traceless =
-            self.generations.last().is_some_and(|last| last.record.is_blank() && last.is_live && last.disk_bytes == 0)
-                && places.pop_if(|place| place.as_ref().is_some_and(|place| place.index.is_some())).is_some();
+        // A live file counts as new until it is read, because it may have been copied and truncated without a trace.
+        let is_traceless = self.live().is_some_and(Generation::is_untouched)
+            && places.pop_if(|place| place.as_ref().is_some_and(|place| place.file.path == self.real)).is_some();
         let additions = self.additions(&candidates, &places, context)?;
         if Stat::find(&self.real).map_err(failed(&self.real))?.map(|stat| stat.identity)
             != live.map(|stat| stat.identity)
@@ -103,7 +104,7 @@ impl Chain {
             self.floor_ns = context.start.since_ns;
         }
         self.has_names = !candidates.is_empty() || !stamps.is_empty();
-        self.is_watched = true;
+        (self.is_watched, self.is_seen) = (true, true);
         self.retire(context);
         Ok(if additions.is_incomplete { Outcome::Later } else { Outcome::Done })
     }
@@ -114,7 +115,7 @@ impl Chain {
         let is_calm = self.is_watched && are_open && !self.has_finished(context.now);
         let (Some(stat), Some(last)) = (live, self.generations.last_mut()) else { return Ok(false) };
         let is_known = last.is_live && last.deleted.is_none() && last.record.identity == stat.identity;
-        if !is_calm || !is_known || last.record.is_blank() {
+        if !is_calm || !is_known || last.is_untouched() {
             return Ok(false);
         }
         if last.handle.is_none() {
@@ -158,7 +159,7 @@ impl Chain {
                 let former = former.filter(|_| index == first);
                 match self.open_new(file, is_new, former, &mut additions.findings, context) {
                     Ok(Some(generation)) => additions.generations.push(generation),
-                    Ok(None) => additions.is_incomplete = true,
+                    Ok(None) => additions.is_incomplete |= file.suffix.is_none(),
                     Err(Stop::Failed(path, error)) if error.kind() == std::io::ErrorKind::PermissionDenied => {
                         additions.findings.troubles.extend(is_new.then_some(Trouble::Unreadable { path, error }));
                         additions.is_incomplete |= file.suffix.is_none();
@@ -173,7 +174,7 @@ impl Chain {
         Ok(additions)
     }
 
-    /// Opens a file that the chain does not know, and chooses its offset. `None` says that it may be another log's.
+    /// Opens a file that the chain does not know, and chooses its offset. `None` stands for a copy of a live file.
     fn open_new(
         &self,
         file: &Candidate,
@@ -187,7 +188,7 @@ impl Chain {
         if !is_new {
             return Ok(Some(Generation::new(border(record, &handle).map_err(failed(&file.path))?, context.now)));
         }
-        let left = context.claims.left(context.owner.job, stat.identity).filter(|left| left.packing == file.packing);
+        let left = context.claims.left(context.owner, stat.identity).filter(|left| left.packing == file.packing);
         let is_blind =
             !self.is_started && context.former.is_none() && context.start.is_blind_for(&stat, context.now_ns);
         if let Some(left) = left.filter(|left| left.has_content(&handle).unwrap_or(false)) {
@@ -204,7 +205,10 @@ impl Chain {
             }
             findings.troubles.push(Trouble::PositionLost { offset: bytes - record.unread_bytes() });
             findings.losses.push(Lost { reason: Reason::PositionLost, bytes: 0, is_exact: false });
-        } else if file.suffix.is_none() && candidates::is_copy(&file.path, &handle, &stat, context.descriptors) {
+        } else if match file.suffix {
+            None => candidates::is_copy(&file.path, &handle, &stat, context.descriptors),
+            Some(_) => !file.is_kubelets() && candidates::is_copy_of(&self.real, &handle, &stat, context.descriptors),
+        } {
             return Ok(None);
         }
         let mut generation = Generation::new(record, context.now);
@@ -267,7 +271,7 @@ impl Chain {
             }
             let mut generation = self.generations.remove(index);
             if generation.deleted.is_none() {
-                context.claims.leave(context.owner.job, &generation.record);
+                context.claims.leave(context.owner, &generation.record);
             }
             match self.suffix(&generation.record) {
                 Some(Suffix::Kubelet(stamp)) => self.settled.push(stamp),
@@ -299,14 +303,21 @@ fn settle_at(generation: &mut Generation, place: Place, context: &mut Context<'_
     if fit == Fit::ShorterCopy {
         lose(generation, Reason::Truncated, false, context);
     }
+    if opened.is_some() && generation.deleted.is_none() {
+        generation.close();
+    }
     let record = &mut generation.record;
     (record.identity, record.path, record.packing) = (file.stat.identity, file.path, file.packing);
     record.is_released &= !generation.is_live;
     let Some((handle, stat)) = opened else { return };
     let result = match fit {
         Fit::Same => Ok(()),
+        Fit::Earlier => {
+            record.size = record.offset;
+            Ok(())
+        }
         Fit::ShorterCopy => border(Record::new(record.path.clone(), &handle, &stat), &handle).map(|copy| {
-            context.claims.leave(context.owner.job, &copy);
+            context.claims.leave(context.owner, &copy);
             *record = copy;
         }),
         Fit::Rolledback => {
@@ -333,6 +344,6 @@ fn lose(generation: &Generation, reason: Reason, has_grown: bool, context: &mut 
         context.findings.losses.push(Lost { reason, bytes, is_exact });
     }
     if reason == Reason::Vanished && !record.is_size_final {
-        context.claims.leave(context.owner.job, record);
+        context.claims.leave(context.owner, record);
     }
 }

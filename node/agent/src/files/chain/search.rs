@@ -1,8 +1,9 @@
 //! Finds each known file of a chain again: by its inode, by its rotated name, or by its content. It changes nothing.
+use std::io;
 use std::ops::Range;
 
 use super::Chain;
-use super::candidates::{Candidate, Stop, failed};
+use super::candidates::{self, Candidate, Stop, failed};
 use super::locate::Context;
 use crate::files::generation::Generation;
 use crate::files::handle::{Handle, Stat};
@@ -22,6 +23,8 @@ pub(super) struct Place {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fit {
     Same,
+    /// A copy of a file whose inode has the same bytes again, so that the known size may be that of the new content.
+    Earlier,
     /// A copy that ends before the offset, because the agent read on between the copy and the truncation.
     ShorterCopy,
     /// The file itself, whose last writes a power cut has undone.
@@ -39,28 +42,27 @@ impl Chain {
             let place = self.by_inode(generation, candidates, context)?;
             places[number] = place.filter(|place| !place.index.is_some_and(|index| is_taken(&places, index)));
         }
-        let rotated = candidates.iter().filter(|candidate| candidate.suffix.is_some()).count();
         for (number, generation) in self.generations.iter().enumerate() {
-            let is_open = generation.handle.is_some();
-            if is_open && (generation.deleted.is_none() || places[number].is_some()) {
+            let found = places[number].as_ref().map(|place| place.index.unwrap_or(0));
+            let is_at_live = places[number].as_ref().is_some_and(|place| place.file.path == self.real);
+            let is_doubtful = match (&generation.handle, found) {
+                _ if is_at_live && generation.is_live && generation.is_untouched() => false,
+                (_, Some(_)) if generation.record.is_released || generation.record.packing.is_some() => false,
+                (Some(_), Some(_)) => is_at_live,
+                (Some(_), None) => generation.deleted.is_some(),
+                (None, _) => true,
+            };
+            if !is_doubtful {
                 continue;
             }
             // Older files stand before this one and newer files behind it, unless the kubelet's clock has jumped.
-            let indexes = |places: &[Option<Place>]| -> Vec<usize> {
-                let indexes = places.iter().flatten().filter(|place| !place.file.is_kubelets());
-                indexes.filter_map(|place| place.index).collect()
-            };
-            let first = indexes(&places[..number]).into_iter().max().map_or(0, |index| index + 1);
-            let end = indexes(&places[number..]).into_iter().min().unwrap_or(rotated).min(rotated);
-            // A new file may have got the inode and the first bytes of a compressed one. That older `.gz` then counts.
-            let found = places[number].as_ref().map(|place| place.index.unwrap_or(0));
-            let is_before =
-                |index: usize| found.is_none_or(|found| index < found && candidates[index].packing.is_some());
-            let free = |index: &usize| is_before(*index) && !is_taken(&places, *index);
-            if found.is_none() || !generation.record.is_released && generation.record.packing.is_none() {
-                let older = self.by_content(generation, candidates, first..end, &free, context)?;
-                places[number] = older.or(places[number].take());
-            }
+            let first = indexes(&places[..number]).max().map_or(0, |index| index + 1);
+            let end = indexes(&places[number..]).min().unwrap_or(candidates.len());
+            // An inode can have the old first bytes and yet other lines, after its reuse or after a truncation. An older
+            // file with the known content then counts.
+            let is_free = |index: usize| found.is_none_or(|found| index < found) && !is_taken(&places, index);
+            let older = self.by_content(generation, candidates, first..end, &is_free, found.is_some(), context)?;
+            places[number] = older.or(places[number].take());
         }
         Ok(places)
     }
@@ -95,11 +97,13 @@ impl Chain {
             return Ok(None);
         }
         let (handle, stat) = file.open(context.descriptors)?;
+        // An inode with its time of birth spares the inflating.
+        let is_sure = record.packing.is_some() && record.identity.born_ns != 0;
         let fit = if !record.has_head(&handle).map_err(failed(&file.path))? {
             return Ok(None);
-        } else if record.packing.is_some() || record.has_tail(&handle).map_err(failed(&file.path))? {
+        } else if is_sure || record.has_tail(&handle).map_err(failed(&file.path))? {
             Fit::Same
-        } else if context.is_rebooted && !generation.record.is_released {
+        } else if context.is_rebooted && !record.is_released && record.packing.is_none() {
             Fit::Rolledback
         } else {
             return Ok(None);
@@ -110,6 +114,10 @@ impl Chain {
     /// The file under a name that is not the log's.
     fn elsewhere(&self, generation: &Generation, context: &Context<'_>) -> Result<Option<Candidate>, Stop> {
         let record = &generation.record;
+        // Any new file could have this inode and pass for the empty one.
+        if generation.handle.is_none() && record.head.bytes == 0 && record.identity.born_ns == 0 {
+            return Ok(None);
+        }
         let listed = context.listing.name_of_inode(record.identity.inode);
         let listed = listed.map(|name| names::folder_of(&self.real).join(name));
         let paths = [Some(record.path.clone()), listed, generation.handle.as_ref().and_then(Handle::path)];
@@ -128,57 +136,73 @@ impl Chain {
     }
 
     /// Finds the `.gz` that has replaced a file, or the copy that was made before it was truncated.
+    ///
+    /// `has_rival` says that a file with the inode and the content is there, too.
     fn by_content(
         &self,
         generation: &Generation,
         candidates: &[Candidate],
         range: Range<usize>,
-        is_free: &dyn Fn(&usize) -> bool,
+        is_free: &dyn Fn(usize) -> bool,
+        has_rival: bool,
         context: &Context<'_>,
     ) -> Result<Option<Place>, Stop> {
         let record = &generation.record;
         let name = self.suffix(record).filter(|suffix| !matches!(suffix, Suffix::Number(_)));
-        let is_truncated =
-            candidates.last().is_some_and(|live| live.suffix.is_none() && live.stat.identity.fits(record.identity));
-        let has_older = range.start > 0;
-        let mut may_be_shorter = is_truncated;
-        for index in if name.is_some() { 0..candidates.len() } else { range }.filter(is_free) {
-            let file = &candidates[index];
-            let is_copy = is_truncated && !file.is_kubelets();
-            let is_new =
-                has_older || record.is_released || file.is_kubelets() || file.stat.modified_ns >= self.floor_ns;
-            if if name.is_some() { file.suffix != name } else { !is_new || file.packing.is_none() && !is_copy } {
-                continue;
+        let live = candidates.last().filter(|live| live.suffix.is_none() && live.stat.identity.fits(record.identity));
+        let is_copy = |file: &Candidate| live.is_some() && !file.is_kubelets();
+        let may_be_old = range.start > 0 || record.is_released;
+        let is_eligible = |file: &Candidate| match name {
+            Some(_) => file.suffix == name,
+            None => {
+                let is_new = may_be_old || file.is_kubelets() || file.stat.modified_ns >= self.floor_ns;
+                file.suffix.is_some() && is_new && (file.packing.is_some() || is_copy(file))
             }
+        };
+        let range = if name.is_some() { 0..candidates.len() } else { range };
+        for (rank, index) in range.filter(|&index| is_free(index) && is_eligible(&candidates[index])).enumerate() {
+            let file = &candidates[index];
             let (handle, stat) = match file.open(context.descriptors) {
-                Err(Stop::Failed(_, error)) if error.kind() == std::io::ErrorKind::PermissionDenied => continue,
+                Err(Stop::Failed(_, error)) if error.kind() == io::ErrorKind::PermissionDenied => continue,
                 opened => opened?,
             };
+            // Only the oldest file can be the known one without proof.
+            let is_likely = rank == 0 && !has_rival;
             let size = handle.content_bytes(&stat);
-            let is_same = is_same(generation, &handle, size, name.is_some()).map_err(failed(&file.path))?;
-            let has_head = || Ok(size < record.head.bytes as u64 || record.has_head(&handle)?);
-            let fit = if is_same {
-                Fit::Same
-            } else if may_be_shorter && is_copy && size < record.offset && has_head().map_err(failed(&file.path))? {
-                Fit::ShorterCopy
-            } else {
-                may_be_shorter = false;
-                continue;
+            let fit = || -> io::Result<Option<Fit>> {
+                if has_rival && candidates::is_copy_of(&self.real, &handle, &stat, context.descriptors) {
+                    return Ok(None);
+                }
+                if is_same(generation, &handle, size, name.is_some())? && (is_likely || record.can_compare(&handle)) {
+                    return Ok(Some(if has_rival && !record.is_size_final { Fit::Earlier } else { Fit::Same }));
+                }
+                let is_shorter = is_likely && is_copy(file) && !record.is_released && size < record.offset;
+                Ok((is_shorter && (size < record.head.bytes as u64 || record.has_head(&handle)?))
+                    .then_some(Fit::ShorterCopy))
             };
-            return Ok(Some(Place { index: Some(index), file: file.clone(), opened: Some((handle, stat)), fit }));
+            if let Some(fit) = fit().map_err(failed(&file.path))? {
+                return Ok(Some(Place { index: Some(index), file: file.clone(), opened: Some((handle, stat)), fit }));
+            }
         }
         Ok(None)
     }
 }
 
-/// Whether a file with another inode has the generation's content.
-fn is_same(generation: &Generation, other: &Handle, size: u64, has_its_name: bool) -> std::io::Result<bool> {
+/// The indexes of places whose order can be trusted.
+fn indexes(places: &[Option<Place>]) -> impl Iterator<Item = usize> {
+    places.iter().flatten().filter(|place| !place.file.is_kubelets()).filter_map(|place| place.index)
+}
+
+/// Whether a file with another inode has the generation's content. `size` is the length of its content.
+fn is_same(generation: &Generation, other: &Handle, size: u64, has_its_name: bool) -> io::Result<bool> {
     let record = &generation.record;
     match &generation.handle {
         _ if !record.has_head(other)? => Ok(false),
         _ if has_its_name && other.packing.is_some() => Ok(true),
-        Some(own) if own.packing.is_none() => record::ends_alike(own, other, record.size),
-        _ if record.is_released && record.is_blank() => Ok(size == 0),
+        Some(own) if own.packing.is_none() && generation.deleted.is_some() => {
+            record::ends_alike(own, other, record.size)
+        }
+        _ if record.is_released && record.offset == 0 => Ok(size == record.size),
         _ => record.has_tail(other),
     }
 }

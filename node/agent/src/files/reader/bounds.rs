@@ -139,7 +139,8 @@ impl<O: Output> Reader<O> {
         ids.sort_by_key(|id| self.logs.get(id).map(|log| names::folder_of(&log.name.real)));
         let mut listing = Listing::default();
         for id in ids {
-            let Some(log) = self.logs.get(&id) else { continue };
+            let Some(log) = self.logs.get_mut(&id) else { continue };
+            log.chain.is_watched = false;
             let has_moved = || names::resolve(&log.name.path).is_ok_and(|real| real != log.name.real);
             match log.mode {
                 Mode::Following(_) if log.name.path.exists() && has_moved() => self.set_mode(id, Mode::Draining),

@@ -165,10 +165,9 @@ impl<O: Output> Reader<O> {
         log.is_rebooted = job.map_or(rebooted.contains(&true), |job| rebooted[job]);
         let id = self.insert(log);
         let (Some(job), Some(log)) = (job, self.logs.get(&id)) else { return };
-        if place.is_dormant {
-            log.chain.followed().for_each(|generation| self.claims.leave(job, &generation.record));
-        } else {
-            self.claims.set(Owner { job, log: id }, log.chain.claimed());
+        // A file may have moved to a name whose log looks at its folder first.
+        log.chain.followed().for_each(|generation| self.claims.leave(Owner { job, log: id }, &generation.record));
+        if !place.is_dormant {
             self.set_mode(id, Mode::Waiting(time.steady + TARGET_WAIT));
         }
     }

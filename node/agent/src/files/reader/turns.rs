@@ -72,7 +72,7 @@ impl<O: Output> Reader<O> {
             self.to_locate.insert(id);
         } else if mode == Mode::Dormant {
             log.suspend(&mut self.output);
-            log.chain.followed().for_each(|generation| self.claims.leave(job, &generation.record));
+            log.chain.followed().for_each(|generation| self.claims.leave(Owner { job, log: id }, &generation.record));
             self.claims.set(Owner { job, log: id }, std::iter::empty());
             self.held_bytes -= std::mem::take(&mut log.counted_bytes);
             self.dormant.insert(id);

@@ -1,0 +1,232 @@
+//! The places at which logs begin: first starts, former agents, lost positions, power cuts and late targets.
+use std::fs;
+
+use super::rig::{Rig, gzip};
+use crate::files::handle::Stat;
+use crate::files::pattern::{self, Pattern};
+use crate::files::{Encoding, Packing};
+
+fn born_ns(rig: &Rig, name: &str) -> i64 {
+    Stat::find(&rig.path(name)).unwrap().unwrap().identity.born_ns
+}
+
+/// Creates a file that was born after the given time, which takes one tick of the kernel's clock.
+fn write_after(rig: &Rig, time_ns: i64, name: &str, text: &str) {
+    rig.write(name, text);
+    while (1..=time_ns).contains(&born_ns(rig, name)) {
+        std::thread::yield_now();
+        rig.remove(name);
+        rig.write(name, text);
+    }
+}
+
+fn write_positions(rig: &Rig, name: &str, offset: u64) {
+    rig.write("positions.yaml", format!("positions:\n  {}: \"{offset}\"\n", rig.path(name).display()));
+}
+
+#[test]
+fn only_files_that_were_rotated_after_the_first_start_are_read() {
+    let mut rig = Rig::new("*/*.log");
+    rig.write_old("a/0.log.20260102-150405.gz", gzip(b"old\n"));
+    rig.write_old("a/0.log.20260102-150406", "old\n");
+    rig.write_old("a/0.log", "1\n");
+    rig.write_old("b/b.log.2.gz", gzip(b"older\n"));
+    rig.write_old("b/b.log.1", "old\n");
+    rig.write_old("b/b.log", "2\n");
+    rig.start();
+    rig.kill();
+    rig.compress("a/0.log.20260102-150406");
+    rig.rename("b/b.log.2.gz", "b/b.log.3.gz");
+    rig.rename("b/b.log.1", "b/b.log.2");
+    rig.compress("b/b.log.2");
+    rig.rename("b/b.log", "b/b.log.1");
+    rig.write("b/b.log", "3\n");
+    rig.write("c/0.log.20260102-150407.gz", gzip(b"4\n"));
+    rig.write("c/0.log", "5\n");
+    rig.start();
+    assert_eq!(rig.take(), "1 2 3 4 5");
+}
+
+#[test]
+fn promtails_position_is_taken_over_once() {
+    let mut rig = Rig::new("*.log");
+    rig.write("a.log.20260102-150405", "0\n");
+    rig.write("a.log", "1\n2\n");
+    rig.write("b.log", "3\n");
+    write_positions(&rig, "a.log", 2);
+    rig.start();
+    rig.kill();
+    rig.write("a.log", "4\n");
+    rig.start();
+    assert_eq!(rig.take(), "2 3 4");
+}
+
+#[test]
+fn promtails_position_follows_a_file_that_was_rotated_during_the_change() {
+    let mut rig = Rig::new("*.log");
+    rig.write("0.log.20260102-150405", "1\n2\n");
+    write_positions(&rig, "0.log", 2);
+    let saved_ns = Stat::find(&rig.path("positions.yaml")).unwrap().unwrap().modified_ns;
+    // Without times of birth, only the ends of lines tell the files apart.
+    let text = if born_ns(&rig, "positions.yaml") == 0 { "three\n" } else { "3\n" };
+    write_after(&rig, saved_ns, "0.log", text);
+    rig.start();
+    assert_eq!(rig.take(), format!("2 {}", text.trim()));
+}
+
+#[test]
+fn a_position_that_fits_no_file_is_named() {
+    let mut rig = Rig::new("*.log");
+    rig.write("a.log", "1\n");
+    write_positions(&rig, "a.log", 500);
+    rig.start();
+    assert_eq!(rig.take(), "1");
+    rig.assert_error("a.log", "position 500 fits no file");
+}
+
+#[test]
+fn lost_positions_cause_no_start_from_the_beginning() {
+    let damages: [fn(&mut Rig); 3] = [
+        |rig| rig.saved.is_damaged = true,
+        |rig| drop(rig.saved.checkpoints.insert("files/place/1".to_owned(), vec![0; 9])),
+        |rig| rig.write("positions.yaml", [0; 100]),
+    ];
+    for damage in damages {
+        let mut rig = Rig::new("*.log");
+        rig.write("a.log", "1\n2\nhal");
+        damage(&mut rig);
+        rig.time.wall_ns = crate::line::now_ns();
+        let blind_ns = rig.time.wall_ns;
+        // The loss is remembered, although the target comes only after another start.
+        let targets = std::mem::take(&mut rig.targets);
+        rig.start();
+        rig.kill();
+        (rig.saved.is_damaged, rig.targets) = (false, targets);
+        rig.start();
+        rig.write("a.log", "f\n");
+        write_after(&rig, blind_ns, "b.log", "3\n");
+        rig.run_after(200);
+        assert_eq!(rig.take(), "half 3");
+        assert_eq!(rig.losses(), [("position_lost".to_owned(), 0, false)]);
+    }
+}
+
+#[test]
+fn a_file_whose_end_a_power_cut_has_undone_is_not_read_again() {
+    let mut rig = Rig::new("*.log");
+    rig.write("a.log", "line\n".repeat(1000));
+    rig.start();
+    rig.kill();
+    rig.take();
+    rig.truncate("a.log", 2500);
+    rig.boot += 1;
+    rig.start();
+    rig.write("a.log", "new\n");
+    rig.run();
+    assert_eq!(rig.take(), "new");
+    rig.assert_error("a.log", "at byte 2500");
+}
+
+#[test]
+fn a_pod_that_is_deleted_before_its_target_comes_keeps_its_lines() {
+    for is_told in [true, false] {
+        let mut rig = Rig::new("pods/*other/main/*.log");
+        if is_told {
+            rig.holding = vec![Pattern::below(pattern::literal(&rig.path("pods")), 2, ".log")];
+            rig.targets.clear();
+        }
+        rig.start();
+        rig.write("pods/space_b_uid/main/0.log", "1\n2");
+        rig.write("pods/space_dropped_x/main/0.log", "unwanted\n");
+        rig.run();
+        fs::remove_dir_all(rig.path("pods")).unwrap();
+        rig.run_after(30);
+        rig.set_targets(vec![rig.target("pods/*uid/main/*.log", "b")]);
+        rig.run();
+        assert_eq!((rig.take_with("app").as_str(), rig.open_files()), ("b:1 b:2", 1));
+        rig.run_after(60);
+        assert_eq!((rig.open_files(), rig.losses(), rig.saved.checkpoints.len()), (0, vec![], 1));
+    }
+}
+
+#[test]
+fn a_target_that_has_gone_keeps_its_labels_until_its_files_are_read() {
+    let mut rig = Rig::new("*.log");
+    rig.write("a.log", "1\n");
+    rig.start();
+    rig.block(true);
+    rig.write("a.log", "2\n");
+    rig.set_targets(vec![rig.target("other", "other")]);
+    rig.run();
+    rig.kill();
+    rig.start();
+    rig.run_after(10);
+    assert_eq!((rig.take_with("app").as_str(), rig.open_files()), ("a:1 a:2", 0));
+    rig.write("a.log", "3\n");
+    rig.run_after(100);
+    assert_eq!(rig.take(), "");
+    rig.set_targets(vec![rig.target("*.log", "b")]);
+    rig.run();
+    assert_eq!(rig.take_with("app"), "b:3");
+}
+
+#[test]
+fn saved_labels_serve_while_kubernetes_does_not_answer() {
+    let mut rig = Rig::new("*.log");
+    rig.write("a.log", "1\n");
+    rig.start();
+    rig.kill();
+    rig.targets.clear();
+    rig.start();
+    rig.run_after(100);
+    rig.write("a.log", "2\n");
+    rig.run();
+    assert_eq!(rig.take_with("app"), "a:1 a:2");
+}
+
+#[test]
+fn a_renamed_job_keeps_its_positions_and_an_excluded_file_stops() {
+    let mut rig = Rig::new("*.log");
+    rig.targets[0].pod = None;
+    rig.write("a.log", "1\n");
+    rig.start();
+    rig.kill();
+    rig.job = "renamed".to_owned();
+    rig.write("a.log", "2\n");
+    rig.start();
+    rig.kill();
+    rig.targets[0].exclude = Some(format!("{}/{{a,b}}.*", rig.root.display()));
+    rig.write("a.log", "3\n");
+    rig.start();
+    rig.run_after(100);
+    assert_eq!((rig.take().as_str(), rig.open_files(), rig.saved.checkpoints.len()), ("1 2", 0, 3));
+}
+
+#[test]
+fn a_compressed_job_waits_for_its_delay_and_goes_on_behind_promtails_lines() {
+    let mut rig = Rig::new("*.gz");
+    rig.decompression.packing = Some(Packing::Gzip);
+    rig.decompression.initial_delay = std::time::Duration::from_secs(5);
+    rig.write("a.gz", gzip(b"one\ntwo\nthree"));
+    write_positions(&rig, "a.gz", 1);
+    rig.start();
+    assert_eq!(rig.take(), "");
+    rig.run_after(5);
+    rig.kill();
+    rig.write("a.gz", gzip(b"four\n"));
+    rig.start();
+    assert_eq!(rig.take(), "two three four");
+}
+
+#[test]
+fn utf16_keeps_its_byte_order_across_a_restart() {
+    let wide = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
+    let mut rig = Rig::new("*.log");
+    rig.encoding = Encoding::from_name("UTF-16").unwrap();
+    rig.write("a.log", wide("\u{feff}grüße\nzw"));
+    rig.start();
+    rig.kill();
+    rig.write("a.log", wide("ei\n"));
+    rig.start();
+    assert_eq!(rig.take(), "grüße zwei");
+}
