@@ -2,6 +2,7 @@
 //!
 //! A chain never relies on having seen an event. [`Chain::locate`] compares its records with the folder, so a rotation
 //! is handled alike whether the agent was running, busy or dead.
+mod additions;
 mod candidates;
 mod locate;
 mod search;

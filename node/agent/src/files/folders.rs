@@ -100,7 +100,8 @@ impl Folders {
             self.folders.get(path).map_or((None, false), |folder| (folder.watch, !folder.logs.is_empty()));
         let new = self.notifier.as_ref().map(|notifier| notifier.watch(path, has_logs));
         if new == Some(Err(Errno::NOSPC)) && !std::mem::replace(&mut self.is_exhausted, true) {
-            warn!(folder = %path.display(), "inotify has no more watches, polling instead; raise fs.inotify.max_user_watches");
+            let folder = path.display();
+            warn!(%folder, "inotify has no more watches, polling instead; raise fs.inotify.max_user_watches");
         }
         let new = new.and_then(Result::ok);
         if new != old || new.is_none() {

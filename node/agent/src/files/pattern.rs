@@ -1,4 +1,4 @@
-//! Patterns of paths in Promtail's spelling: `*`, `?`, `[a-z]`, `[^a]`, `{a,b}`, `**` and `\`. Nothing here touches a disk.
+//! Patterns of paths in Promtail's spelling: `*`, `?`, `[a-z]`, `[^a]`, `{a,b}`, `**` and `\`.
 use std::ffi::OsStr;
 use std::path::{Component, Path};
 

@@ -152,7 +152,7 @@ impl Walker {
         self.renew(path, |walker| walker.descend(path, &cursors));
     }
 
-    /// Forgets which patterns have reached a tree, lets `walk` find that out again, and drops the folders it has missed.
+    /// Forgets which patterns have reached a tree, lets `walk` find that out again, and drops the unused folders.
     fn renew(&mut self, root: &Path, walk: impl FnOnce(&mut Self)) {
         let mut known = Vec::new();
         for (path, folder) in self.folders.tree(root) {

@@ -84,7 +84,7 @@ impl Chain {
     }
 }
 
-/// Whether a file is named after a log, and is a copy of it. It then belongs to that log, although a pattern matches it.
+/// Whether a file is a copy of the log that it is named after. It then belongs to that log, whatever matches it.
 pub(super) fn is_copy(path: &Path, handle: &Handle, stat: &Stat, descriptors: &Tally) -> bool {
     names::bases(names::name_of(path)).any(|base| is_copy_of(&path.with_file_name(base), handle, stat, descriptors))
 }

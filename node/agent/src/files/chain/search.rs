@@ -58,8 +58,8 @@ impl Chain {
             // Older files stand before this one and newer files behind it, unless the kubelet's clock has jumped.
             let first = indexes(&places[..number]).max().map_or(0, |index| index + 1);
             let end = indexes(&places[number..]).min().unwrap_or(candidates.len());
-            // An inode can have the old first bytes and yet other lines, after its reuse or after a truncation. An older
-            // file with the known content then counts.
+            // An inode can have the old first bytes and yet other lines, after its reuse or after a truncation.
+            // An older file with the known content then counts.
             let is_free = |index: usize| found.is_none_or(|found| index < found) && !is_taken(&places, index);
             let older = self.by_content(generation, candidates, first..end, &is_free, found.is_some(), context)?;
             places[number] = older.or(places[number].take());

@@ -147,8 +147,8 @@ impl<O: Output> Reader<O> {
     fn note_crowded(&self, walk: &Walk, now: Instant) {
         let (pattern, all) = (&walk.target.pattern, self.bounds.logs);
         let problem = format!(
-            "the pattern {pattern} matches too many files, and some are not read: the memory is enough for {all} files, \
-             and one pattern gets half of them; narrow the pattern or raise --memory"
+            "the pattern {pattern} matches too many files, and some are not read: the memory is enough for \
+             {all} files, and one pattern gets half of them; narrow the pattern or raise --memory"
         );
         self.report.note(problem, now);
     }
