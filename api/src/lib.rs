@@ -46,6 +46,7 @@ mod parts;
 pub mod prom;
 pub mod receivers;
 mod refusals;
+pub mod relay;
 mod reply;
 mod ruler;
 mod series_cache;
@@ -65,7 +66,7 @@ mod ui;
 mod units;
 mod utf8;
 mod websocket;
-mod wire;
+pub mod wire;
 mod write_limits;
 mod writer;
 
