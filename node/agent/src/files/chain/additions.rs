@@ -79,7 +79,8 @@ impl Chain {
         let left = context.claims.left(context.owner, stat.identity).filter(|left| left.packing == file.packing);
         let is_blind =
             !self.is_started && context.former.is_none() && context.start.is_blind_for(&stat, context.now_ns);
-        if let Some(left) = left.filter(|left| left.has_content(&handle).unwrap_or(false)) {
+        if let Some(left) = left.filter(|left| left.has_content(&handle).unwrap_or(false) && left.can_compare(&handle))
+        {
             record = Record { identity: stat.identity, path: file.path.clone(), size: record.size, ..left.clone() };
         } else if let Some(offset) = former {
             record.seek(&handle, offset).map_err(failed(&file.path))?;

@@ -8,7 +8,7 @@ use super::locate::Context;
 use crate::files::generation::Generation;
 use crate::files::handle::{Handle, Stat};
 use crate::files::names::{self, Suffix};
-use crate::files::record;
+use crate::files::record::{self, Record};
 
 /// The present place of a known file.
 pub(super) struct Place {
@@ -176,9 +176,8 @@ impl Chain {
                 if is_same(generation, &handle, size, name.is_some())? && (is_likely || record.can_compare(&handle)) {
                     return Ok(Some(if has_rival && !record.is_size_final { Fit::Earlier } else { Fit::Same }));
                 }
-                let is_shorter = is_likely && is_copy(file) && !record.is_released && size < record.offset;
-                Ok((is_shorter && (size < record.head.bytes as u64 || record.has_head(&handle)?))
-                    .then_some(Fit::ShorterCopy))
+                let may_be_copy = is_likely && is_copy(file) && !record.is_released;
+                Ok((may_be_copy && is_shorter_copy(record, &handle, &stat, size)?).then_some(Fit::ShorterCopy))
             };
             if let Some(fit) = fit().map_err(failed(&file.path))? {
                 return Ok(Some(Place { index: Some(index), file: file.clone(), opened: Some((handle, stat)), fit }));
@@ -205,4 +204,15 @@ fn is_same(generation: &Generation, other: &Handle, size: u64, has_its_name: boo
         _ if record.is_released && record.offset == 0 => Ok(size == record.size),
         _ => record.has_tail(other),
     }
+}
+
+/// Whether a file is a copy that was made before the last lines that were read. `size` is the length of its content.
+fn is_shorter_copy(record: &Record, other: &Handle, stat: &Stat, size: u64) -> io::Result<bool> {
+    let can_compare = size >= record.head.bytes as u64;
+    if size >= record.offset || can_compare && !record.has_head(other)? {
+        return Ok(false);
+    }
+    // Without a time of birth, a reused inode looks like a truncation, and only its age shows that a file is a copy.
+    let is_truncated = record.identity.born_ns != 0;
+    Ok(stat.modified_ns < record.modified_ns || is_truncated && (can_compare || stat.modified_ns == record.modified_ns))
 }

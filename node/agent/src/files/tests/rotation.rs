@@ -120,6 +120,19 @@ fn lines_that_were_read_after_the_copy_do_not_come_again() {
 }
 
 #[test]
+fn a_short_file_is_no_copy_because_the_live_file_has_the_old_inode() {
+    let mut rig = Rig::new("*.log");
+    rig.write_old("a.log", "a long line\n");
+    rig.start();
+    rig.kill();
+    rig.forget_births();
+    rig.write("a.log.1", "1\n");
+    fs::write(rig.path("a.log"), "2\n").unwrap();
+    rig.start();
+    assert_eq!(rig.take(), "a long line 1 2");
+}
+
+#[test]
 fn files_with_equal_first_bytes_are_told_apart() {
     let banner = "#".repeat(2000) + "\n";
     let mut rig = Rig::new("*.log");
