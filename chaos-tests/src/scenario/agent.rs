@@ -31,8 +31,8 @@ const NODES: [usize; 3] = [0, 1, 2];
 /// Rotations of every file during the outage, at least. The kubelet keeps five files.
 const OUTAGE_ROTATIONS: u64 = 15;
 /// Small files give the short form as many rotations as the long one has.
-const SHORT: Load = Load { pods_count: 30, file_bytes: 4 << 10, noise_bytes: 100 };
-const LONG: Load = Load { pods_count: 30, file_bytes: 1 << 20, noise_bytes: 2000 };
+const SHORT: Load = Load { pods_count: 30, file_bytes: 2 << 10, noise_bytes: 200 };
+const LONG: Load = Load { pods_count: 30, file_bytes: 1 << 20, noise_bytes: 2500 };
 
 /// The processes that get SIGKILL in a round.
 #[derive(Clone, Copy, Debug)]
@@ -58,7 +58,7 @@ pub async fn agent(settings: Settings) -> Result<Report> {
 
     stage.writers.start();
     for (round, victim) in victims.into_iter().enumerate() {
-        stage.pass(rng.random_range(1..50)).await?;
+        stage.pass(rng.random_range(1..20)).await?;
         let began = Instant::now();
         strike(&mut stage, victim, &mut rng).await?;
         stage.pass(1).await?;

@@ -36,7 +36,7 @@ pub async fn agent_power_cut(settings: Settings) -> Result<Report> {
 
     stage.writers.start();
     for (damage, files_count) in cases.concat().repeat(settings.pick(1, settings.rounds as usize)) {
-        stage.pass(rng.random_range(1..30)).await?;
+        stage.pass(rng.random_range(1..20)).await?;
         let find = || std::future::ready(find_generations(&stage.agent.state_dir()));
         let mut files = wait::until("the agent stores its positions", PATIENCE, find).await?;
         stage.agent.kill()?;

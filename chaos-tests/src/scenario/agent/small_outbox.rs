@@ -12,7 +12,7 @@ use crate::scenario::check::require;
 use crate::settings::Settings;
 use crate::wait;
 
-const LOAD: Load = Load { pods_count: 6, file_bytes: 16 << 10, noise_bytes: 1000 };
+const LOAD: Load = Load { pods_count: 6, file_bytes: 16 << 10, noise_bytes: 2000 };
 const OUTBOX: &str = "256KiB";
 /// Bound for the steps of the outage. Each step writes more than the outbox holds.
 const STEPS_MAX: usize = 30;

@@ -20,7 +20,7 @@ use crate::{audit, wait};
 /// The job of the pods. `@API@` and `@PODS@` stand for the address of Kubernetes and the folder of the logs.
 const CONFIG: &str = include_str!("promtail.yaml");
 /// Pause between two counts of the stored lines. It keeps the counts from taking the nodes' time.
-const COUNT_PAUSE: std::time::Duration = std::time::Duration::from_millis(300);
+const COUNT_PAUSE: std::time::Duration = std::time::Duration::from_millis(500);
 
 /// Sizes of a run.
 #[derive(Clone, Copy, Debug)]

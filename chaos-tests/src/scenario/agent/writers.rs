@@ -12,7 +12,7 @@ use super::pod::Pod;
 use crate::error::{Result, io};
 
 /// Pause between two lines of a writer.
-const PAUSE: Duration = Duration::from_millis(20);
+const PAUSE: Duration = Duration::from_millis(40);
 
 pub(super) struct Writers {
     files: Arc<Mutex<Vec<LogFile>>>,
