@@ -347,6 +347,12 @@ impl Cluster {
         self.services.room.from_ms(signal)
     }
 
+    /// Time in ms before which a replica on this node hides the tenant's facts. A longer retention does not move it back.
+    pub fn expired_before_ms(&self, tenant: &str, signal: Signal) -> i64 {
+        let handles = self.context.handles();
+        handles.values().map(|handle| handle.expired_before_ms(tenant, signal)).max().unwrap_or(i64::MIN)
+    }
+
     /// Compactions that replicas of this node have noted and not carried out.
     pub fn compactions_pending(&self) -> usize {
         self.context.handles().values().map(|handle| handle.observed().pending.load().len()).sum()

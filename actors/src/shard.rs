@@ -3,6 +3,7 @@
 mod actor;
 mod arbiters;
 mod compactor;
+mod cutoffs;
 mod error;
 mod expiry;
 mod failure;

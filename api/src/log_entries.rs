@@ -57,7 +57,7 @@ impl EntryLimits {
         let expired = expired_before_ms(api.retention_ms(tenant, Signal::Logs), api.now_ms());
         let own = api.limits_of(tenant);
         let too_old = expired_before_ms(i64::try_from(own.line_age_ms).unwrap_or(i64::MAX), api.now_ms());
-        let oldest_ms = expired.max(too_old).max(api.ingest().room_from_ms(Signal::Logs));
+        let oldest_ms = expired.max(too_old).max(api.ingest().kept_from_ms(tenant, Signal::Logs));
         let limits = Self::new(&api.config_of(tenant), api.now_ns(), api.ingest().spreads());
         let newest_ns = match own.line_future_ms {
             0 => limits.newest_ns,

@@ -29,7 +29,7 @@ impl WriteLimits {
     pub(crate) fn of_tenant(api: &Api, tenant: &str) -> Self {
         let (config, now_ms) = (api.config(), api.now_ms());
         let expired = expired_before_ms(api.retention_ms(tenant, Signal::Metrics), now_ms);
-        let oldest_ms = expired.max(api.ingest().room_from_ms(Signal::Metrics));
+        let oldest_ms = expired.max(api.ingest().kept_from_ms(tenant, Signal::Metrics));
         Self { oldest_ms, demotions: api.ingest().demotions(tenant), ..Self::of(config, now_ms) }
     }
 

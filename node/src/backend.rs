@@ -110,6 +110,10 @@ impl Ingest for ClusterBackend {
         self.cluster.room_from_ms(signal)
     }
 
+    fn expired_before_ms(&self, tenant: &str, signal: Signal) -> i64 {
+        self.cluster.expired_before_ms(tenant, signal)
+    }
+
     async fn settle(&self, time_ns: i64) -> Result<(), WriteError> {
         let settled = self.cluster.settle(time_ns).await;
         settled.map_err(|e| WriteError::Unavailable { reason: chain(&e), retry_after: Duration::from_secs(1) })

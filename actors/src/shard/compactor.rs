@@ -11,6 +11,7 @@ use trine_store::limits::Cutoffs;
 use trine_store::model::Signal;
 use trine_store::shard::{self, BlockEntry, CompactionPolicy, ShardView, expiry, plan};
 
+use super::cutoffs::{cutoffs_of, needed};
 use super::expiry::Expiry;
 use super::handle::{ShardHandle, SubmitError};
 use super::room::{Room, unit_of};
@@ -91,7 +92,11 @@ async fn look(handle: &ShardHandle, config: &CompactorConfig, searched: &mut Sea
     let now_ms = agreed.as_ref().map_or_else(unix_ms, |(_, now_ms)| *now_ms);
     for signal in Signal::ALL {
         // This node's own settings or clock may be wrong, and what it expired here would be gone on every node.
-        let mut wanted = agreed.as_ref().map_or_else(Cutoffs::default, |(ages, now_ms)| ages.cutoffs(signal, *now_ms));
+        let wanted = agreed.as_ref().map_or_else(Cutoffs::default, |(ages, now_ms)| ages.cutoffs(signal, *now_ms));
+        let looked_at = view.clone();
+        let Ok(mut wanted) = tokio::task::spawn_blocking(move || needed(&looked_at, signal, wanted)).await else {
+            continue;
+        };
         let (now, room) = (cutoffs_of(&view, signal), config.room.cutoffs(signal));
         let for_age = agreed.as_ref().is_some_and(|(ages, _)| is_behind(&now, &wanted, signal, ages.step_ms()));
         // By size they move a block at a time.
@@ -135,14 +140,6 @@ async fn look(handle: &ShardHandle, config: &CompactorConfig, searched: &mut Sea
         debug!(shard = handle.shard, signal = signal.as_str(), blocks, window_ms, "compaction proposed");
     }
     Ok(())
-}
-
-fn cutoffs_of(view: &ShardView, signal: Signal) -> Arc<Cutoffs> {
-    match signal {
-        Signal::Metrics => view.metrics.limits.cutoffs.clone(),
-        Signal::Logs => view.logs.cutoffs.clone(),
-        Signal::Traces => view.traces.cutoffs.clone(),
-    }
 }
 
 /// Whether cut-offs have to move, by a step at least.

@@ -28,6 +28,16 @@ pub trait Ingest: Send + Sync + 'static {
     /// `i64::MIN` while there is room for everything.
     fn room_from_ms(&self, signal: Signal) -> i64;
 
+    /// Returns the time in ms before which facts of the tenant have expired already. It stays when the retention grows.
+    fn expired_before_ms(&self, _tenant: &str, _signal: Signal) -> i64 {
+        i64::MIN
+    }
+
+    /// Returns the oldest time in ms at which a new fact would be seen, apart from the retention.
+    fn kept_from_ms(&self, tenant: &str, signal: Signal) -> i64 {
+        self.room_from_ms(signal).max(self.expired_before_ms(tenant, signal))
+    }
+
     /// Returns the limits that an operator has set for a tenant.
     fn limits(&self, _tenant: &str) -> TenantLimits {
         TenantLimits::default()

@@ -44,7 +44,7 @@ pub(crate) async fn traces(
     let decoded = decode_off_thread(bytes_len, move || {
         let shard_of = |slot: Slot| decoder.shard_of(slot);
         let expired = expired_before_ms(decoder.retention_ms(&tenant, Signal::Traces), decoder.now_ms());
-        let oldest_ms = expired.max(decoder.ingest().room_from_ms(Signal::Traces));
+        let oldest_ms = expired.max(decoder.ingest().kept_from_ms(&tenant, Signal::Traces));
         let limits = trace::SpanLimits {
             attribute_bytes: decoder.config().span_attribute_bytes_max,
             oldest_ns: oldest_ms.saturating_mul(1_000_000),

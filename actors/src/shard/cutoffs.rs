@@ -1,0 +1,77 @@
+//! The cut-offs of a shard: those that it has, and those that are worth an entry.
+//!
+//! A cut-off never moves back. A tenant therefore gets one only once it has facts to expire. Until then, a longer retention
+//! makes room for older data, such as the history of a Prometheus.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use trine_store::limits::Cutoffs;
+use trine_store::model::Signal;
+use trine_store::rows::{RowScan, RowsView};
+use trine_store::shard::ShardView;
+use trine_store::tsdb::MetricsView;
+
+use super::handle::ShardHandle;
+use super::room::unit_of;
+
+/// Tenants that an entry names. Beyond that, it moves the cut-off of all tenants.
+const TENANTS_MAX: usize = 1_000;
+
+pub(super) fn cutoffs_of(view: &ShardView, signal: Signal) -> Arc<Cutoffs> {
+    match signal {
+        Signal::Metrics => view.metrics.limits.cutoffs.clone(),
+        Signal::Logs => view.logs.cutoffs.clone(),
+        Signal::Traces => view.traces.cutoffs.clone(),
+    }
+}
+
+impl ShardHandle {
+    /// Unix ms before which this replica hides a tenant's facts, whatever the retention is now.
+    pub(crate) fn expired_before_ms(&self, tenant: &str, signal: Signal) -> i64 {
+        match cutoffs_of(&self.view(), signal).of(tenant) {
+            i64::MIN => i64::MIN,
+            cutoff => cutoff.saturating_add(unit_of(signal) - 1) / unit_of(signal),
+        }
+    }
+}
+
+/// Leaves out the cut-offs of tenants that have nothing before them. It may read heads, so it blocks.
+pub(super) fn needed(view: &ShardView, signal: Signal, wanted: Cutoffs) -> Cutoffs {
+    let tenants = match signal {
+        Signal::Metrics => with_old_samples(&view.metrics, &wanted),
+        Signal::Logs => with_old_rows(&view.logs, &wanted),
+        Signal::Traces => with_old_rows(&view.traces, &wanted),
+    };
+    match tenants.filter(|tenants| tenants.len() <= TENANTS_MAX) {
+        Some(tenants) => Cutoffs::new(i64::MIN, tenants.iter().map(|tenant| (&**tenant, wanted.of(tenant)))),
+        None => wanted,
+    }
+}
+
+/// `None` if the tenants cannot be read.
+fn with_old_samples(view: &MetricsView, wanted: &Cutoffs) -> Option<BTreeSet<Arc<str>>> {
+    let mut tenants = begin_before(view.blocks.iter().flat_map(|block| block.tenant_times()), wanted);
+    // A head knows only the oldest sample of all its tenants.
+    for head in view.heads.iter().filter(|head| head.stats().facts > 0 && head.stats().min_time < wanted.greatest()) {
+        let alone = MetricsView { heads: vec![head.clone()], ..MetricsView::default() };
+        tenants.extend(alone.tenants().ok()?.into_iter().filter(|tenant| head.stats().min_time < wanted.of(tenant)));
+    }
+    Some(tenants)
+}
+
+fn with_old_rows(view: &RowsView, wanted: &Cutoffs) -> Option<BTreeSet<Arc<str>>> {
+    let mut tenants = begin_before(view.blocks.iter().flat_map(|block| block.tenant_times()), wanted);
+    let heads = RowsView { blocks: Vec::new(), ..view.clone() };
+    for tenant in heads.tenants().into_iter().filter(|tenant| wanted.of(tenant) > heads.cutoffs.of(tenant)) {
+        let scan = RowScan { batch_rows_max: 1, ..RowScan::new(&tenant, i64::MIN, wanted.of(&tenant)) };
+        if !tenants.contains(&tenant) && heads.scan(&scan).ok()?.next_batch().ok()?.is_some() {
+            tenants.insert(tenant);
+        }
+    }
+    Some(tenants)
+}
+
+fn begin_before<'t>(times: impl Iterator<Item = (&'t str, i64, i64)>, wanted: &Cutoffs) -> BTreeSet<Arc<str>> {
+    times.filter(|(tenant, min, _)| *min < wanted.of(tenant)).map(|(tenant, ..)| tenant.into()).collect()
+}
