@@ -198,7 +198,7 @@ async fn enter_cluster(
     let identity = if identity.cluster.is_empty() {
         find_cluster(context, &identity.rejoin, found).await?
     } else {
-        match refuse_the_past(context).await? {
+        match refuse_the_past(context, &found).await? {
             Standing::Member => identity,
             Standing::NeedsMetadata => join_anew(context, &identity).await?,
         }
@@ -208,14 +208,13 @@ async fn enter_cluster(
 
 /// Ends the process if the cluster has replaced or removed this node, before anything it has takes part in anything.
 /// Where nobody answers, as when a whole cluster starts, raft alone keeps what is of the past from doing harm.
-async fn refuse_the_past(context: &NodeContext) -> Result<Standing, Error> {
+async fn refuse_the_past(context: &NodeContext, seeds: &Seeds) -> Result<Standing, Error> {
     let dir = context.config.data_dir.join("meta");
     let export = crate::meta::read_export(&dir).map_err(io_error("read the metadata in", &dir))?;
     let mut nodes: Vec<NodeRecord> = export.map(|e| e.state.nodes.into_values().collect()).unwrap_or_default();
     if nodes.len() < 2 {
         // A short log was never exported: gossip knows them too, a moment later.
-        tokio::time::sleep(Duration::from_millis(600)).await;
-        nodes = context.live().into_values().map(|p| p.node).collect();
+        nodes = first_peers(context, seeds).await;
     }
     match context.standing(&nodes).await {
         Some(Err(refusal)) => {
@@ -226,6 +225,24 @@ async fn refuse_the_past(context: &NodeContext) -> Result<Standing, Error> {
         Some(Ok(standing)) => Ok(standing),
         None => Ok(Standing::Member),
     }
+}
+
+/// Time in which gossip mostly finds the nodes that run, and the time that a node waits for a member among them.
+const GOSSIP_PATIENCE: (Duration, Duration) = (Duration::from_millis(600), Duration::from_millis(2400));
+
+/// The nodes that gossip shows once it has found a member of the cluster, or as many nodes as there are seeds.
+async fn first_peers(context: &NodeContext, seeds: &Seeds) -> Vec<NodeRecord> {
+    tokio::time::sleep(GOSSIP_PATIENCE.0).await;
+    if let Some(gossip) = context.gossip.get() {
+        let (cluster, me, mut live) = (context.cluster_id(), context.node_id(), gossip.live());
+        let seeds_count = seeds.borrow().as_ref().map_or(0, |seeds| seeds.len());
+        let found = live.wait_for(|peers| {
+            peers.len() >= seeds_count || peers.values().any(|peer| peer.cluster == cluster && peer.node.id != me)
+        });
+        // The other nodes may all be down.
+        drop(tokio::time::timeout(GOSSIP_PATIENCE.1, found).await);
+    }
+    context.live().into_values().map(|peer| peer.node).collect()
 }
 
 /// A shard may have gone on without this node's replica, which then has facts that no member has.

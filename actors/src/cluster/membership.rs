@@ -204,8 +204,14 @@ impl NodeContext {
         }
         let answers = peers.iter().map(|peer| self.standing(std::slice::from_ref(peer)));
         for answer in futures::future::join_all(answers).await {
-            if let Some(Err(refusal)) = answer {
-                self.hand_over_and_end(&refusal).await;
+            match answer {
+                Some(Err(refusal)) => self.hand_over_and_end(&refusal).await,
+                Some(Ok(Standing::NeedsMetadata)) if self.ready().is_err() => {
+                    warn!(
+                        "the metadata was recovered without this node's copy; restart this node to give it a new one"
+                    );
+                }
+                Some(Ok(_)) | None => {}
             }
         }
         self.clocks.decide(meta.nodes.len());

@@ -7,12 +7,15 @@ use tracing::warn;
 use super::{Cluster, OperationError};
 use crate::error::PeerError;
 use crate::majority::Statuses;
-use crate::meta::{Command, MetaState, Recovery, Source};
+use crate::meta::{self, Command, MetaState, Recovery, Source};
 use crate::rpc::proto::ReplicaStatus;
 use crate::status::statuses;
+use crate::words::Refusal;
 
 /// Time limit for the recovered shards to have leaders. Their logs are applied first.
 const OPEN_PATIENCE: Duration = Duration::from_secs(60);
+/// Time for which a shard is planned again while its replicas change.
+const REPLAN_PATIENCE: Duration = Duration::from_secs(10);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// Refusal of a recovery. Nothing was changed, but for [`Self::NotOpenYet`].
@@ -94,15 +97,8 @@ impl Cluster {
             return Err(RecoveryError::NothingLost.into());
         }
         let mut opening = Vec::new();
-        for RecoveryPlan { shard, survivors, missing_from_ms, generation, .. } in &plans {
-            let node = survivors.first().map_or(self.context.node_id(), |best| best.node);
-            // A disk that comes back may have the facts of a block that the survivor has lost.
-            let survivor =
-                survivors.first().map(|best| (best.replica, if best.blocks_lost > 0 { 0 } else { best.applied_index }));
-            let recovery = Recovery { shard: *shard, generation: *generation, node, survivor };
-            self.context.meta_command(&Command::RecoverShard(recovery)).await?;
-            warn!(shard, missing_from_ms, "a shard without a majority goes on from one replica, on request");
-            opening.push((*shard, node));
+        for plan in &plans {
+            opening.push((plan.shard, self.recover(plan.clone()).await?));
         }
         let deadline = Instant::now() + OPEN_PATIENCE;
         while let Some((shard, node)) = opening.first().copied() {
@@ -114,6 +110,38 @@ impl Cluster {
             opening.retain(|(shard, _)| !replicas(&statuses, *shard).any(|(_, held)| held.leads));
         }
         Ok(plans)
+    }
+
+    /// Returns the node from which the shard goes on.
+    async fn recover(&self, mut plan: RecoveryPlan) -> Result<u64, OperationError> {
+        let deadline = Instant::now() + REPLAN_PATIENCE;
+        loop {
+            let RecoveryPlan { shard, ref survivors, missing_from_ms, generation, .. } = plan;
+            let node = survivors.first().map_or(self.context.node_id(), |best| best.node);
+            // A disk that comes back may have the facts of a block that the survivor has lost.
+            let survivor =
+                survivors.first().map(|best| (best.replica, if best.blocks_lost > 0 { 0 } else { best.applied_index }));
+            match self
+                .context
+                .meta_command(&Command::RecoverShard(Recovery { shard, generation, node, survivor }))
+                .await
+            {
+                Ok(_) => {
+                    warn!(shard, missing_from_ms, "a shard without a majority goes on from one replica, on request");
+                    return Ok(node);
+                }
+                // Empty nodes under the names of the lost ones take their places as soon as the first shards are recovered.
+                Err(meta::Error::Refused(Refusal::LayoutChanged)) if Instant::now() < deadline => {
+                    tokio::time::sleep(LOOK_EVERY).await;
+                    let again = self.plan_recovery(&[shard]).await;
+                    if let Some(again) = again.ok().and_then(|mut plans| plans.pop()) {
+                        // The operator has confirmed the loss of the first plan, and no greater one.
+                        plan = if again.missing_from_ms >= missing_from_ms { again } else { plan };
+                    }
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
     }
 }
 
