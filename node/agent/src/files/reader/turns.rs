@@ -288,6 +288,11 @@ impl<O: Output> Reader<O> {
                 warn!(job = log.name.job, path = %log.name.path.display(), "{trouble}");
             }
         }
+        // A partial line or a block must not be joined with the lines behind a gap.
+        if let Some(session) = log.session().filter(|_| findings.losses.iter().any(|lost| lost.bytes > 0)) {
+            session.finish(&mut self.output);
+            self.changed.insert(id);
+        }
         let Name { job, path, pod, .. } = &log.name;
         for lost in &findings.losses {
             let (reason, bytes, exact) = (lost.reason.word(), lost.bytes, lost.is_exact);

@@ -150,3 +150,16 @@ fn a_limit_slows_a_file_down_and_survives_a_clock_that_jumps_back() {
     (0..10).for_each(|_| rig.run_after(1));
     assert_eq!(rig.stored.len(), 6);
 }
+
+#[test]
+fn a_partial_line_is_not_joined_with_a_line_behind_a_gap() {
+    let mut rig = Rig::new("*.log");
+    rig.stages = "[{cri: {}}]";
+    rig.write("0.log", "2026-01-02T15:04:05Z stdout P first\n2026-01-02T15:04:05Z stdout F ");
+    rig.start();
+    rig.kill();
+    rig.remove("0.log");
+    rig.write("0.log", "2026-01-02T15:04:06Z stdout F other\n");
+    rig.start();
+    assert_eq!((rig.take().as_str(), rig.losses().len()), ("first other", 1));
+}
