@@ -45,12 +45,17 @@ pub(crate) async fn run(case: Value) {
     let lines: usize = list(&expected["streams"]).iter().map(|stream| list(&stream["entries"]).len()).sum();
     let is_read = || has_read_all(&agent.board().status(), lines > 0);
     let has_lines = |count| receiver.streams().values().map(Vec::len).sum::<usize>() >= count;
+    let has_timeout = string(&case["config"]).contains("max_wait_time");
+    let mut pauses = 0;
     for step in after {
         match step["wait"].as_f64() {
             // The pause is a part of the input. It begins when the agent has the lines before it.
             Some(seconds) => {
                 until("the end of the files", is_read).await;
                 tokio::time::sleep(Duration::from_secs_f64(seconds)).await;
+                // Each pause cuts a block. A reader that got no CPU would join it with the next lines.
+                pauses += 1;
+                until("the block before the pause", || !has_timeout || has_lines(pauses)).await;
             }
             None => change(&dir, step),
         }

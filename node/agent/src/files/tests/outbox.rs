@@ -143,10 +143,12 @@ fn short_pods_keep_their_lines_and_labels_and_free_their_space() {
     agent.targets.send_replace(Arc::default());
     agent.start();
     (0..PODS).for_each(|pod| append(&agent.logs.join(format!("space_{pod}_uid/main/0.log")), b"1\n2\n3\n"));
-    let is_log = |entry: &fs::DirEntry| {
-        fs::read_link(entry.path()).is_ok_and(|path| path.starts_with(&agent.logs) && path.ends_with("0.log"))
-    };
-    agent.wait(|_| fs::read_dir("/proc/self/fd").unwrap().flatten().filter(is_log).count() >= PODS);
+    // A file is open twice for a moment when it is found twice, so the paths count and not the descriptors.
+    agent.wait(|_| {
+        let open = fs::read_dir("/proc/self/fd").unwrap().filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
+        let logs = open.filter(|path| path.starts_with(&agent.logs) && path.ends_with("0.log"));
+        logs.collect::<BTreeSet<_>>().len() == PODS
+    });
     fs::remove_dir_all(&agent.logs).unwrap();
     let targets = (0..PODS).map(|pod| agent.target(&format!("space_{pod}_uid/main/*.log"), &pod.to_string()));
     agent.targets.send_replace(Arc::new(targets.collect()));

@@ -11,8 +11,10 @@ impl World {
         drop(self.open());
         let paths = NAMES.map(|name| self.dir.path().join(name));
         let before = fs::read(&paths[0]).unwrap();
-        self.mock.answer(503);
-        let outbox = self.open();
+        // A request that is still on its way must not reach the test's receiver when that takes requests again.
+        let away = Mock::start();
+        away.answer(503);
+        let outbox = self.open_with(&away.client(), BOUNDS);
         texts.iter().for_each(|text| drop(append_line(&outbox, text)));
         drop(outbox);
         paths.iter().for_each(|path| fs::write(path, &before).unwrap());

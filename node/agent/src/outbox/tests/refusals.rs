@@ -91,12 +91,14 @@ fn the_search_for_refused_lines_is_bounded() {
 #[test]
 fn a_400_for_any_request_is_no_refusal_of_the_content() {
     let world = World::new();
-    world.mock.answer_with(|_| Reply::new(400, "Client sent an HTTP request to an HTTPS server."));
+    let refusal = || Reply::new(400, "Client sent an HTTP request to an HTTPS server.");
+    world.mock.answer_with(move |_| refusal());
     let outbox = world.open();
     let receipt = append_line(&outbox, "one");
     world.mock.wait_for(|requests| requests.len() >= 4);
     assert!(world.status().clients[0].last_error.as_ref().unwrap().ends_with("to an HTTPS server."));
-    world.mock.answer_with(|_| Reply::new(204, ""));
+    // The receiver recovers at a push, and not between a push and the empty request that follows its refusal.
+    world.mock.answer_with(move |request| if request.message.is_empty() { refusal() } else { Reply::new(204, "") });
     acknowledged(&receipt);
     assert_eq!((world.mock.texts(), world.losses()), (vec!["one".to_owned()], vec![]));
 }
