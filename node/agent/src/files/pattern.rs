@@ -86,6 +86,12 @@ impl Pattern {
         if segments.is_empty() || text.is_empty() { Err(PatternError::Empty) } else { Ok(Self(segments)) }
     }
 
+    /// Whether the path matches the first segments or all of them. `**` stands for exactly one name here.
+    pub(super) fn leads_through(&self, path: &Path) -> bool {
+        let mut segments = self.0.iter();
+        names(path).all(|name| segments.next().is_some_and(|segment| segment.matches(&name.to_string_lossy())))
+    }
+
     pub(super) fn matches(&self, path: &Path) -> bool {
         let names: Vec<&OsStr> = names(path).collect();
         let is_star = |segment: &Segment| *segment == Segment::Folders;

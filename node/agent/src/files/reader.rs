@@ -4,6 +4,7 @@
 //! is appended only together with the checkpoints of all logs that have added lines to it.
 mod bounds;
 mod found;
+mod missed;
 mod restore;
 mod turns;
 
@@ -15,6 +16,7 @@ use std::time::{Duration, Instant};
 use smallvec::SmallVec;
 
 use self::found::Held;
+use self::missed::Missed;
 pub(super) use self::restore::{Saved, Setup};
 use super::chain::Start;
 use super::checkpoint;
@@ -94,6 +96,7 @@ pub(super) struct Reader<O> {
     /// Files without a target, oldest first, and the patterns that find them.
     held: VecDeque<Held>,
     holding: Vec<Pattern>,
+    missed: Missed,
     descriptors: Tally,
     held_bytes: usize,
     desk: Desk,
@@ -133,6 +136,7 @@ impl<O: Output> Reader<O> {
         }
         let to_locate = std::mem::take(&mut self.to_locate);
         self.locate_all(to_locate, time);
+        self.judge_missed(time);
 
         let has_room = self.output.has_room();
         if has_room && !self.output.is_full() {
@@ -206,7 +210,7 @@ impl<O: Output> Reader<O> {
     }
 
     fn has_unsaved(&self) -> bool {
-        !self.changed.is_empty() || !self.forgotten.is_empty() || self.output.bytes() > 0
+        !self.changed.is_empty() || !self.forgotten.is_empty() || self.is_ledger_changed || self.output.bytes() > 0
     }
 
     /// `None` if no flush is wanted, and `Some(None)` if it is wanted at once.

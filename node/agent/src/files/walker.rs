@@ -54,6 +54,8 @@ pub(super) struct News {
     /// Logs whose files may have been renamed, replaced or removed.
     pub(super) moved: Vec<LogId>,
     pub(super) written: Vec<LogId>,
+    /// Files and folders that have come, and were gone before the look.
+    pub(super) missed: Vec<PathBuf>,
     pub(super) unlisted: Vec<(PathBuf, io::Error)>,
     /// Walks that have matched more files than they may report.
     pub(super) crowded: BTreeSet<WalkId>,
@@ -70,6 +72,12 @@ pub(super) struct Walker {
 impl Walk {
     pub(super) fn matches(&self, path: &Path) -> bool {
         self.patterns.iter().any(|pattern| pattern.matches(path)) && !self.excludes(path)
+    }
+
+    /// Whether the target is a pod's, and its files are this path or lie below it.
+    pub(super) fn is_pod_behind(&self, path: &Path) -> bool {
+        let leads_through = || self.patterns.iter().any(|pattern| pattern.leads_through(path));
+        self.target.pod.is_some() && leads_through() && !self.excludes(path)
     }
 
     fn excludes(&self, path: &Path) -> bool {
@@ -135,6 +143,9 @@ impl Walker {
         // A file that is gone again may have left a rotated one.
         let has_come = flags.intersects(ReadFlags::CREATE | ReadFlags::MOVED_TO);
         self.renew(&path, |walker| walker.visit_path(&path, has_come));
+        if has_come && Entry::look(&path) == Entry::Missing {
+            self.news.missed.push(path);
+        }
     }
 
     pub(super) fn poll(&mut self) {

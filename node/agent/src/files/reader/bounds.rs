@@ -32,6 +32,7 @@ impl<O: Output> Reader<O> {
         }
         self.queues.iter_mut().for_each(|queue| queue.retain(|id| self.logs.contains_key(id)));
         self.held.retain(|held| now < held.since + HOLD);
+        self.missed.retain(|since| now < since + HOLD);
         let deleted_bytes = self.shed_deleted(now);
         let polled = self.walker.folders.polled_count();
         if self.walker.folders.is_exhausted && polled > 0 {

@@ -56,6 +56,7 @@ impl<O: Output> Reader<O> {
         // New walks come first, so that a folder which both need keeps its watch.
         self.walker.add(&added);
         for walk in &added {
+            self.missed.add_walk(walk);
             let held = self.held.iter().filter(|held| walk.matches(&held.path));
             self.walker.news.found.extend(held.map(|held| (walk.clone(), held.path.clone())));
         }
@@ -64,6 +65,7 @@ impl<O: Output> Reader<O> {
             return;
         }
         self.walker.remove(&gone);
+        self.missed.accounted.retain(|walk| !gone.contains(walk));
         self.walker.news.found.retain(|(walk, _)| !gone.contains(&walk.id));
         let is_orphan = |log: &Log| match log.mode {
             Mode::Following(walk) => gone.contains(&walk),
@@ -129,6 +131,7 @@ impl<O: Output> Reader<O> {
         if !taken.is_empty() {
             self.held.retain(|held| !taken.contains(&held.real));
         }
+        news.missed.into_iter().for_each(|path| self.miss(path, now));
         for walk in news.crowded {
             let walks = self.jobs.iter().flat_map(|job| job.walks.values().flatten());
             walks.filter(|other| other.id == walk).for_each(|walk| self.note_crowded(walk, now));
@@ -214,14 +217,20 @@ impl<O: Output> Reader<O> {
 
     /// Opens a file that has no log. One that cannot be opened is left to its target, which names the error.
     fn hold(&mut self, path: PathBuf, now: Instant) {
-        let Ok(Some(real)) = inspect(&path) else { return };
+        let Ok(real) = inspect(&path) else { return };
+        let Some(real) = real else { return self.miss(path, now) };
         if self.by_real.contains_key(&real) {
             return;
         }
-        let Ok(Some((handle, stat))) = Handle::open(&real, None, &self.descriptors) else { return };
+        let Ok(opened) = Handle::open(&real, None, &self.descriptors) else { return };
+        let Some((handle, stat)) = opened else { return self.miss(path, now) };
         if self.held.iter().all(|held| held.identity != stat.identity) {
             self.held.push_back(Held { path, real, identity: stat.identity, handle, since: now });
-            self.held.drain(..self.held.len().saturating_sub(self.bounds.open_files / 2));
+            if self.held.len() > self.bounds.open_files / 2
+                && let Some(oldest) = self.held.pop_front()
+            {
+                self.miss(oldest.path, now);
+            }
             self.next_upkeep.get_or_insert(now);
         }
     }

@@ -63,6 +63,7 @@ impl<O: Output> Reader<O> {
             claims: Claims::default(),
             held: VecDeque::new(),
             holding: Vec::new(),
+            missed: super::Missed::default(),
             descriptors: Tally::default(),
             held_bytes: 0,
             desk: Desk::new(),

@@ -155,6 +155,9 @@ impl<O: Output> Reader<O> {
             Outcome::Later
         });
         log.has_failed |= outcome == Outcome::Later;
+        if let (Mode::Following(walk), false) = (log.mode, log.chain.generations.is_empty()) {
+            self.missed.accounted.insert(walk);
+        }
         log.used = time.steady;
         log.retry = match outcome {
             Outcome::Done => None,

@@ -10,7 +10,7 @@ use crate::board::{Part, SourceState, Status};
 use crate::files::chain::Chain;
 use crate::files::checkpoint::{self, Name, Place};
 use crate::files::folders::Folders;
-use crate::files::inbox::Events;
+use crate::files::inbox::{Events, Inbox, Notifier};
 use crate::files::output::{Output, Time};
 use crate::files::pattern::Pattern;
 use crate::files::reader::{Bounds, JobSettings, Reader, Saved, Setup};
@@ -91,6 +91,8 @@ pub(super) struct Rig {
     pub(super) bounds: Bounds,
     pub(super) batch_bytes: usize,
     pub(super) holding: Vec<Pattern>,
+    /// With an inbox, the reader has inotify, and the test hands the events over.
+    pub(super) inbox: Option<Arc<Inbox>>,
     pub(super) boot: u64,
     pub(super) saved: Saved,
     /// The lines that are durable.
@@ -116,6 +118,7 @@ impl Rig {
             bounds: Bounds { logs: 64, open_files: 64, held_bytes: 1 << 20, outbox_bytes: 1 << 30 },
             batch_bytes: 1 << 20,
             holding: Vec::new(),
+            inbox: None,
             boot: 1,
             saved: Saved { checkpoints: BTreeMap::new(), is_damaged: false },
             stored: Vec::new(),
@@ -179,7 +182,7 @@ impl Rig {
             holding: self.holding.clone(),
             folder: self.root.clone(),
             boot: self.boot,
-            folders: Folders::new(None),
+            folders: Folders::new(self.inbox.clone().map(|inbox| Notifier::start(inbox).unwrap())),
         };
         self.report = Arc::new(Report::new("test"));
         let output = Memory { full_bytes: self.batch_bytes, ..Memory::default() };

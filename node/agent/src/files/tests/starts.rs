@@ -1,10 +1,13 @@
 //! The places at which logs begin: first starts, former agents, lost positions, power cuts and late targets.
 use std::fs;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use super::rig::{Rig, gzip};
 use crate::files::handle::Stat;
 use crate::files::pattern::{self, Pattern};
 use crate::files::{Encoding, Packing};
+use crate::outbox::mock::PATIENCE;
 
 fn born_ns(rig: &Rig, name: &str) -> i64 {
     Stat::find(&rig.path(name)).unwrap().unwrap().identity.born_ns
@@ -149,6 +152,53 @@ fn a_pod_that_is_deleted_before_its_target_comes_keeps_its_lines() {
     }
 }
 
+fn lost_pods(rig: &Rig) -> Vec<String> {
+    rig.status().losses.into_iter().filter_map(|loss| loss.pod).collect()
+}
+
+#[test]
+fn a_pod_that_is_removed_before_any_look_is_named_as_lost() {
+    let mut rig = Rig::new("pods/*known/main/*.log");
+    let inbox = rig.inbox.insert(Arc::default()).clone();
+    rig.targets.push(rig.target("pods/*read/main/*.log", "read"));
+    fs::create_dir(rig.path("pods")).unwrap();
+    rig.start();
+    // This pod is read without its events, which come when it is gone.
+    rig.write("pods/space_read/main/0.log", "1\n");
+    rig.run();
+    for pod in ["read", "dropped", "late", "known"] {
+        rig.write(&format!("pods/space_{pod}/main/0.log"), "");
+        fs::remove_dir_all(rig.path(&format!("pods/space_{pod}"))).unwrap();
+    }
+    rig.run();
+    let deadline = Instant::now() + PATIENCE;
+    while rig.losses().is_empty() {
+        assert!(Instant::now() < deadline, "no loss is named");
+        rig.reader.as_mut().unwrap().step(inbox.take(Duration::from_millis(20)), rig.time);
+    }
+    let more = [rig.target("pods/*late/main/*.log", "late"), rig.target("pods/*pending/main/*.log", "pending")];
+    rig.set_targets([&rig.targets[..], &more].concat());
+    rig.run();
+    rig.kill();
+    rig.start();
+    assert_eq!((rig.take().as_str(), lost_pods(&rig)), ("1", vec!["space/a".to_owned(), "space/late".to_owned()]));
+    assert_eq!(rig.losses(), vec![("vanished_unread".to_owned(), 0, false); 2]);
+}
+
+#[test]
+fn a_pod_whose_file_could_not_be_kept_open_for_its_target_is_named_if_it_is_lost() {
+    let mut rig = Rig::new("pods/*other/main/*.log");
+    rig.bounds.open_files = 8;
+    rig.boot();
+    (0..6).for_each(|pod| rig.write(&format!("pods/space_{pod}/main/0.log"), format!("{pod}\n")));
+    rig.run();
+    // The first two are closed again, and only the second of them is removed.
+    (1..6).for_each(|pod| fs::remove_dir_all(rig.path(&format!("pods/space_{pod}"))).unwrap());
+    rig.set_targets((0..3).map(|pod| rig.target(&format!("pods/*_{pod}/main/*.log"), &pod.to_string())).collect());
+    rig.run();
+    assert_eq!((rig.take().as_str(), lost_pods(&rig)), ("0 2", vec!["space/1".to_owned()]));
+}
+
 #[test]
 fn a_target_that_has_gone_keeps_its_labels_until_its_files_are_read() {
     let mut rig = Rig::new("*.log");
@@ -206,7 +256,7 @@ fn a_renamed_job_keeps_its_positions_and_an_excluded_file_stops() {
 fn a_compressed_job_waits_for_its_delay_and_goes_on_behind_promtails_lines() {
     let mut rig = Rig::new("*.gz");
     rig.decompression.packing = Some(Packing::Gzip);
-    rig.decompression.initial_delay = std::time::Duration::from_secs(5);
+    rig.decompression.initial_delay = Duration::from_secs(5);
     rig.write("a.gz", gzip(b"one\ntwo\nthree"));
     write_positions(&rig, "a.gz", 1);
     rig.start();
