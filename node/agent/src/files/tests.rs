@@ -1,6 +1,7 @@
 //! Tests of the reader. Most run it step by step on real files, with an outbox in memory and a clock of their own.
 mod bad_input;
 mod bounds;
+mod disk;
 mod kubelet;
 mod model;
 mod outbox;

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::rig::Rig;
 
@@ -19,12 +19,22 @@ pub(super) struct Disk {
     /// It lies in the future, so a file with an earlier time has been written since the last look.
     first_time: SystemTime,
     writes: u64,
+    /// Files in checkpoints that have met a reuse of their inode.
+    pub(super) reused_count: usize,
 }
 
 impl Disk {
     pub(super) fn new() -> Self {
         let (kept, present, freed, reuses) = Default::default();
-        Self { kept, present, freed, reuses, first_time: SystemTime::now() + Duration::from_hours(24), writes: 0 }
+        Self {
+            kept,
+            present,
+            freed,
+            reuses,
+            first_time: UNIX_EPOCH + Duration::from_nanos(crate::line::now_ns() as u64) + Duration::from_hours(24),
+            writes: 0,
+            reused_count: 0,
+        }
     }
 
     /// Takes in the last change of the files in the rig's folders.
@@ -54,6 +64,7 @@ impl Disk {
             rig.change_identities(|identity| {
                 if identity.inode == old {
                     (identity.inode, identity.born_ns) = (new, identity.born_ns.min(1));
+                    self.reused_count += 1;
                 }
             });
         }

@@ -4,6 +4,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+use super::disk::Disk;
 use super::kubelet::{Style, Writer};
 use super::rig::Rig;
 
@@ -11,7 +12,8 @@ const WRITERS: usize = 2;
 
 fn check(style: Style) {
     let seeds = std::env::var("TRINE_FILES_SEEDS").map_or(8, |count| count.parse().unwrap());
-    (0..seeds).for_each(|seed| round(style, seed));
+    let reused_count: usize = (0..seeds).map(|seed| round(style, seed)).sum();
+    assert!(reused_count > 0, "no round has reused the inode of a known file");
 }
 
 #[test]
@@ -37,7 +39,8 @@ fn stored<'a>(rig: &'a Rig, writer: &Writer) -> impl Iterator<Item = &'a str> {
     lines.map(|(_, text)| text.as_str())
 }
 
-fn round(style: Style, seed: u64) {
+/// Returns the number of known files whose inode was reused.
+fn round(style: Style, seed: u64) -> usize {
     let mut random = StdRng::seed_from_u64(seed);
     let mut rig = Rig::new("*/*.log");
     rig.stages = "[{cri: {}}]";
@@ -50,17 +53,25 @@ fn round(style: Style, seed: u64) {
     };
     let mut writers: Vec<Writer> = (0..WRITERS).map(writer).collect();
     let mut is_blocked = false;
+    let mut disk = Disk::new();
+    disk.look(&rig);
     for _ in 0..700 {
         let writer = &mut writers[random.random_range(0..WRITERS)];
         match (random.random_range(0..100), rig.reader.is_some()) {
-            (0..25, _) => writer.write(random.random_ratio(1, 4)),
+            (0..25, _) => {
+                writer.write(random.random_ratio(1, 4));
+                disk.look(&rig);
+            }
             (25..65, _) if stored(&rig, writer).count() >= writer.lines_at_risk() => {
                 if !writer.is_rotating() {
                     writer.write(false);
+                    disk.look(&rig);
                 }
                 writer.rotate();
+                disk.look(&rig);
             }
             (65..68, false) => {
+                disk.reuse_inodes(&mut rig);
                 if seed % 4 > 1 {
                     rig.forget_births();
                 }
@@ -85,8 +96,16 @@ fn round(style: Style, seed: u64) {
             _ => {}
         }
     }
-    writers.iter_mut().for_each(Writer::finish);
     rig.kill();
+    for writer in &mut writers {
+        while writer.is_rotating() {
+            writer.rotate();
+            disk.look(&rig);
+        }
+        writer.finish();
+        disk.look(&rig);
+    }
+    disk.reuse_inodes(&mut rig);
     rig.start();
     for writer in &writers {
         let expected: Vec<String> = (0..writer.lines).map(Writer::text).collect();
@@ -98,4 +117,5 @@ fn round(style: Style, seed: u64) {
     let files: usize = writers.iter().map(|writer| writer.rotations + 1).sum();
     assert_eq!(banners, if has_banner { files } else { 0 }, "{style:?}, seed {seed}");
     assert_eq!(rig.losses(), [], "{style:?}, seed {seed}");
+    disk.reused_count
 }

@@ -10,6 +10,7 @@ use crate::board::{Part, SourceState, Status};
 use crate::files::chain::Chain;
 use crate::files::checkpoint::{self, Name, Place};
 use crate::files::folders::Folders;
+use crate::files::handle::Identity;
 use crate::files::inbox::{Events, Inbox, Notifier};
 use crate::files::output::{Output, Time};
 use crate::files::pattern::Pattern;
@@ -251,12 +252,17 @@ impl Rig {
 
     /// Changes the checkpoints into those of a file system without times of birth.
     pub(super) fn forget_births(&mut self) {
+        self.change_identities(|identity| identity.born_ns = 0);
+    }
+
+    /// Changes each file in the durable checkpoints.
+    pub(super) fn change_identities(&mut self, mut change: impl FnMut(&mut Identity)) {
         for (key, name) in self.saved.checkpoints.clone() {
             let Some(hash) = key.strip_prefix(checkpoint::NAME) else { continue };
             let real = Name::read(&name).unwrap().real;
             let state = self.saved.checkpoints.get_mut(&format!("{}{hash}", checkpoint::PLACE)).unwrap();
             let mut place = Place::read(state, &real).unwrap();
-            place.records.iter_mut().for_each(|record| record.identity.born_ns = 0);
+            place.records.iter_mut().for_each(|record| change(&mut record.identity));
             state.clear();
             let chain = Chain::restore(real, place.records, place.settled, place.floor_ns, self.time.steady);
             Place::write(&chain, place.is_dormant, state);
