@@ -10,7 +10,8 @@ use crate::board::{Part, SourceState, Status};
 use crate::files::chain::Chain;
 use crate::files::checkpoint::{self, Name, Place};
 use crate::files::folders::Folders;
-use crate::files::inbox::Events;
+use crate::files::handle::Identity;
+use crate::files::inbox::{Events, Inbox, Notifier};
 use crate::files::output::{Output, Time};
 use crate::files::pattern::Pattern;
 use crate::files::reader::{Bounds, JobSettings, Reader, Saved, Setup};
@@ -91,6 +92,8 @@ pub(super) struct Rig {
     pub(super) bounds: Bounds,
     pub(super) batch_bytes: usize,
     pub(super) holding: Vec<Pattern>,
+    /// With an inbox, the reader has inotify, and the test hands the events over.
+    pub(super) inbox: Option<Arc<Inbox>>,
     pub(super) boot: u64,
     pub(super) saved: Saved,
     /// The lines that are durable.
@@ -116,6 +119,7 @@ impl Rig {
             bounds: Bounds { logs: 64, open_files: 64, held_bytes: 1 << 20, outbox_bytes: 1 << 30 },
             batch_bytes: 1 << 20,
             holding: Vec::new(),
+            inbox: None,
             boot: 1,
             saved: Saved { checkpoints: BTreeMap::new(), is_damaged: false },
             stored: Vec::new(),
@@ -179,7 +183,7 @@ impl Rig {
             holding: self.holding.clone(),
             folder: self.root.clone(),
             boot: self.boot,
-            folders: Folders::new(None),
+            folders: Folders::new(self.inbox.clone().map(|inbox| Notifier::start(inbox).unwrap())),
         };
         self.report = Arc::new(Report::new("test"));
         let output = Memory { full_bytes: self.batch_bytes, ..Memory::default() };
@@ -248,12 +252,17 @@ impl Rig {
 
     /// Changes the checkpoints into those of a file system without times of birth.
     pub(super) fn forget_births(&mut self) {
+        self.change_identities(|identity| identity.born_ns = 0);
+    }
+
+    /// Changes each file in the durable checkpoints.
+    pub(super) fn change_identities(&mut self, mut change: impl FnMut(&mut Identity)) {
         for (key, name) in self.saved.checkpoints.clone() {
             let Some(hash) = key.strip_prefix(checkpoint::NAME) else { continue };
             let real = Name::read(&name).unwrap().real;
             let state = self.saved.checkpoints.get_mut(&format!("{}{hash}", checkpoint::PLACE)).unwrap();
             let mut place = Place::read(state, &real).unwrap();
-            place.records.iter_mut().for_each(|record| record.identity.born_ns = 0);
+            place.records.iter_mut().for_each(|record| change(&mut record.identity));
             state.clear();
             let chain = Chain::restore(real, place.records, place.settled, place.floor_ns, self.time.steady);
             Place::write(&chain, place.is_dormant, state);
