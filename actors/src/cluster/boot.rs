@@ -212,11 +212,16 @@ async fn refuse_the_past(context: &NodeContext, seeds: &Seeds) -> Result<Standin
     let dir = context.config.data_dir.join("meta");
     let export = crate::meta::read_export(&dir).map_err(io_error("read the metadata in", &dir))?;
     let mut nodes: Vec<NodeRecord> = export.map(|e| e.state.nodes.into_values().collect()).unwrap_or_default();
-    if nodes.len() < 2 {
-        // A short log was never exported: gossip knows them too, a moment later.
-        nodes = first_peers(context, seeds).await;
+    let began = tokio::time::Instant::now();
+    let mut standing = context.standing(&nodes).await;
+    if standing.is_none() {
+        // The export may be older than some members, or missing. Gossip knows them too, a moment later.
+        let mut others = first_peers(context, seeds, began).await;
+        others.retain(|other| !nodes.contains(other));
+        standing = context.standing(&others).await;
+        nodes.extend(others);
     }
-    match context.standing(&nodes).await {
+    match standing {
         Some(Err(refusal)) => {
             hand_over_former(context, nodes).await;
             context.end_as_gone(&refusal);
@@ -228,11 +233,11 @@ async fn refuse_the_past(context: &NodeContext, seeds: &Seeds) -> Result<Standin
 }
 
 /// Time in which gossip mostly finds the nodes that run, and the time that a node waits for a member among them.
-const GOSSIP_PATIENCE: (Duration, Duration) = (Duration::from_millis(600), Duration::from_millis(2400));
+const GOSSIP_PATIENCE: (Duration, Duration) = (Duration::from_millis(600), Duration::from_secs(2));
 
 /// The nodes that gossip shows once it has found a member of the cluster, or as many nodes as there are seeds.
-async fn first_peers(context: &NodeContext, seeds: &Seeds) -> Vec<NodeRecord> {
-    tokio::time::sleep(GOSSIP_PATIENCE.0).await;
+async fn first_peers(context: &NodeContext, seeds: &Seeds, began: tokio::time::Instant) -> Vec<NodeRecord> {
+    tokio::time::sleep_until(began + GOSSIP_PATIENCE.0).await;
     if let Some(gossip) = context.gossip.get() {
         let (cluster, me, mut live) = (context.cluster_id(), context.node_id(), gossip.live());
         let seeds_count = seeds.borrow().as_ref().map_or(0, |seeds| seeds.len());
@@ -240,7 +245,7 @@ async fn first_peers(context: &NodeContext, seeds: &Seeds) -> Vec<NodeRecord> {
             peers.len() >= seeds_count || peers.values().any(|peer| peer.cluster == cluster && peer.node.id != me)
         });
         // The other nodes may all be down.
-        drop(tokio::time::timeout(GOSSIP_PATIENCE.1, found).await);
+        drop(tokio::time::timeout_at(began + GOSSIP_PATIENCE.1, found).await);
     }
     context.live().into_values().map(|peer| peer.node).collect()
 }
