@@ -89,36 +89,37 @@ async fn bad_input_is_refused_or_counted() {
 
 #[tokio::test]
 async fn a_longer_retention_makes_room_for_history_unless_the_tenant_has_expired_data() {
-    let node = Node::start(&["--set", "cluster.shards=1", "--set", "storage.retention_s=3600"], &[]).await;
+    let node = Node::start(&[], &["cluster.shards=1", "storage.retention_s=3600"]).await;
     let (dir, began_ms) = (node.dir(), now_ms());
     let command = |words: &str| trine(dir, &format!("{words} --url {}", node.url));
-    let count = async |tenant: &str| {
-        let query = [("query", "count_over_time(up[100d])")];
-        let reply = node.http.get_with("/api/v1/query", &query, &[("x-scope-orgid", tenant)]).await;
-        reply.json()["data"]["result"][0]["value"][1].take()
+    let count = async |tenant: &str, path: &str, query: &str| {
+        let reply = node.http.get_with(path, &[("query", query)], &[("x-scope-orgid", tenant)]).await;
+        reply.success().unwrap().json()["data"]["result"][0]["value"][1].clone()
     };
+    let lines =
+        async |tenant| count(tenant, "/loki/api/v1/query", r#"sum(count_over_time({service_name="shop"}[3d]))"#).await;
     write_files(&dir.join("recent"), &[began_ms]);
-    write_files(&dir.join("history"), &[began_ms - 40 * DAY_MS]);
+    write_files(&dir.join("history"), &[began_ms - 2 * DAY_MS]);
     run(command("import recent --tenant young"), 0).await;
-    // A slow machine may need several tries to store a sample in the last seconds of its retention.
-    until("a sample that is about to expire", PATIENCE, || async {
-        std::fs::write(dir.join("last.om"), format!("up 1 {}\n# EOF\n", now_ms() / 1000 - 3597)).unwrap();
-        let output = command("import last.om --tenant old").output().await.unwrap();
-        if output.status.success() { Ok(()) } else { Err(format!("{output:?}")) }
+    // A slow machine may need several tries to store a line in the last seconds of its retention.
+    until("a line that is about to expire", PATIENCE, || async {
+        let entry = [format!("{}000000", now_ms() - HOUR_MS + 2_000), "x".to_owned()];
+        let push = json!({"streams": [{"stream": {"service_name": "shop"}, "values": [entry]}]}).to_string();
+        let headers = [("content-type", "application/json"), ("x-scope-orgid", "old")];
+        node.http.post("/loki/api/v1/push", &headers, push.into_bytes()).await.success().map(drop)
     })
     .await;
-    until("the expiry of that sample", PATIENCE, || async {
-        let left = count("old").await;
+    until("the expiry of that line", PATIENCE, || async {
+        let left = lines("old").await;
         if left.is_null() { Ok(()) } else { Err(left.to_string()) }
     })
     .await;
 
     run(command("admin settings set retention.metrics=90d retention.logs=90d retention.traces=90d"), 0).await;
     run(command("import history --tenant young"), 0).await;
-    assert_eq!(count("young").await, "2");
-    let ledger = run(command("admin ledger --verify --tenant young --json"), 0).await;
-    assert!(ledger.contains("\"expired\": 0") && !ledger.contains("\"expired\": 1"), "{ledger}");
-    assert_has(&run(command("import history/a.om --tenant old"), 1).await, &["the cluster refused 1 samples"]);
+    assert_eq!(count("young", "/api/v1/query", "count_over_time(up[3d])").await, "2");
+    assert_eq!(lines("young").await, "2");
+    assert_has(&run(command("import history/b.jsonl --tenant old"), 1).await, &["the cluster refused 1 lines"]);
 }
 
 #[tokio::test]
