@@ -21,8 +21,13 @@ pub(crate) async fn receive(dir: &Path, url: &str, source: Asked<'_>) {
         // Loki's queries ask its ingesters only for the last three hours.
         http.post("/flush", &[], Vec::new()).await.success().unwrap();
         let query = [("query", "{pod=\"1\"}"), ("limit", "5000")];
-        let expected = source.json("/loki/api/v1/query_range", &query).await;
-        assert_eq!(Asked { http: &http, ..source }.json("/loki/api/v1/query_range", &query).await, expected);
+        // The order of the streams means nothing.
+        let streams = async |asked: Asked<'_>| {
+            let mut found = asked.json("/loki/api/v1/query_range", &query).await;
+            found.as_array_mut().unwrap().sort_by_key(|stream| stream["stream"]["user"].to_string());
+            found
+        };
+        assert_eq!(streams(Asked { http: &http, ..source }).await, streams(source).await);
     }
     if let Ok(program) = std::env::var("TRINE_TEMPO") {
         let tempo = Tempo::start(&program, dir);
