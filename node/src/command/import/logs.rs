@@ -23,10 +23,15 @@ struct Entry {
 
 #[derive(Debug, thiserror::Error)]
 enum Fault {
-    #[error("{0}")]
+    #[error("the JSON is no log line of an export: {}", in_line(.0))]
     Json(#[from] serde_json::Error),
     #[error("the timestamp is no RFC 3339 time with a zone between 1970 and 2262, such as 2026-11-21T10:00:00.5Z")]
     Time,
+}
+
+/// The error without its line, which is always 1. The caller names the line of the file.
+fn in_line(error: &serde_json::Error) -> String {
+    error.to_string().replace(" at line 1 column ", " at column ")
 }
 
 /// Whether the text is a log line of an export.

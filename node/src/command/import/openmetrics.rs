@@ -93,7 +93,7 @@ impl Reader {
 
 #[cfg(test)]
 mod tests {
-    use super::super::mutation::{mutate_file, of_bytes};
+    use super::super::mutation::{mutate_file, of_bytes, of_path};
     use super::*;
 
     const TEXT: &str = "# TYPE a counter\n# HELP a Some \\\"help\\\"\na_total{b=\"ä\\n\"} 1 1.001 # {id=\"1\"} 2 1\n\
@@ -108,6 +108,8 @@ mod tests {
         assert_eq!((seen.facts, tally.missing["damaged lines"], tally.missing[BROKEN_FILES]), (1, 1, 1));
         let joined = of_bytes(TEXT.repeat(2).trim_end().as_bytes()).unwrap();
         assert_eq!((joined.0.facts, joined.1.missing.len()), (10, 0));
+        let emptied = tempfile::Builder::new().suffix(".om").tempfile().unwrap();
+        assert_eq!(of_path(emptied.path()).unwrap().1.missing[BROKEN_FILES], 1);
     }
 
     #[test]
