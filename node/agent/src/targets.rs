@@ -31,6 +31,7 @@ pub use self::default_job::DEFAULT_POD_JOB;
 pub use self::docker::DOCKER_JOB;
 use self::findings::Findings;
 pub use self::findings::{FileTarget, METRICS};
+pub(crate) use self::folders::split_name;
 pub use self::host::Host;
 use self::pod_source::PodSource;
 pub use self::pods::{Pod, Pods};
@@ -97,5 +98,5 @@ pub fn default_pod_job(host: &Host, board: &Board) -> Targets {
 #[doc(hidden)]
 pub fn fuzz(bytes: &[u8]) {
     drop(docker::labels(bytes));
-    std::hint::black_box(folders::split_name(&String::from_utf8_lossy(bytes)));
+    std::hint::black_box(split_name(&String::from_utf8_lossy(bytes)));
 }

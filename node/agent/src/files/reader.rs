@@ -4,6 +4,7 @@
 //! is appended only together with the checkpoints of all logs that have added lines to it.
 mod bounds;
 mod found;
+mod held;
 mod missed;
 mod restore;
 mod turns;
@@ -15,7 +16,8 @@ use std::time::{Duration, Instant};
 
 use smallvec::SmallVec;
 
-use self::found::Held;
+use self::held::Held;
+pub(super) use self::held::REPORT_DELAY;
 use self::missed::Missed;
 pub(super) use self::restore::{Saved, Setup};
 use super::chain::Start;
@@ -262,6 +264,7 @@ impl<O: Output> Reader<O> {
     pub(super) fn stop(&mut self, time: Time) -> bool {
         let active = self.logs.keys().filter(|id| !self.dormant.contains(id)).copied().collect();
         self.locate_all(active, time);
+        self.release_held(time);
         self.flush(time.steady)
     }
 }

@@ -12,7 +12,7 @@ use super::folders::Folders;
 use super::inbox::{Inbox, Notifier};
 use super::output::{Lane, Time};
 use super::pattern::{self, Pattern};
-use super::reader::{Bounds, JobSettings, Reader, Saved, Setup};
+use super::reader::{Bounds, JobSettings, REPORT_DELAY, Reader, Saved, Setup};
 use super::report::Report;
 use super::{FileJob, Settings, checkpoint};
 use crate::outbox::{History, Outbox};
@@ -91,6 +91,7 @@ impl Work {
         let mut changes: Vec<Option<Change>> = targets.into_iter().map(first).collect();
         waker.wake_by_ref();
         let mut due = started.steady;
+        let mut stop_due = None;
         loop {
             let mut wait = due.saturating_duration_since(Instant::now());
             if reader.is_blocked() {
@@ -98,15 +99,17 @@ impl Work {
             }
             let events = inbox.take(wait);
             let time = Time::now();
-            let is_stopped = events.is_stopped;
+            stop_due = stop_due.or(events.is_stopped.then_some(time.steady + REPORT_DELAY));
             for (job, change) in changes.iter_mut().enumerate().filter(|_| events.has_targets) {
                 if let Some(targets) = newest(change, &waker) {
                     reader.set_targets(job, &targets, time);
                 }
             }
             due = reader.step(events, time);
-            if is_stopped {
-                break;
+            match stop_due {
+                Some(end) if time.steady < end && reader.expects_target(time.steady) => due = due.min(end),
+                Some(_) => break,
+                None => {}
             }
         }
 

@@ -145,7 +145,7 @@ fn group(folder: &str, containers: &BTreeSet<String>, host: &Host) -> TargetGrou
 }
 
 /// Namespace, name and uid of the pod that a folder is named after.
-pub(super) fn split_name(folder: &str) -> Option<[&str; 3]> {
+pub(crate) fn split_name(folder: &str) -> Option<[&str; 3]> {
     let parts: Vec<&str> = folder.split('_').collect();
     <[&str; 3]>::try_from(parts).ok().filter(|parts| parts.iter().all(|part| !part.is_empty()))
 }

@@ -68,13 +68,20 @@ fn take_over(
     let Some(newest) = candidates.len().checked_sub(1) else { return Ok(None) };
     // A former agent that was behind may have been reading the file before that one.
     let older = (0..=newest).rev().filter(|&index| born_ns(candidates, index) <= position.saved_ns).take(2);
-    for index in older {
+    for index in copy(candidates, position.saved_ns).into_iter().chain(older) {
         if let Some(found) = fit(index)? {
             return Ok(Some(found));
         }
     }
     let latest_ns = position.saved_ns.saturating_add(SLACK_NS).min(context.start.since_ns);
     if born_ns(candidates, newest) <= latest_ns { fit(newest) } else { Ok(None) }
+}
+
+/// The first copy that was made after this time of a file that has kept its inode, as by copy and truncate.
+fn copy(candidates: &[Candidate], saved_ns: i64) -> Option<usize> {
+    candidates.last().filter(|live| live.suffix.is_none() && live.stat.identity.born_ns <= saved_ns)?;
+    // The `.gz` of an older file is born later, too, but logrotate gives it the time of that file's last write.
+    candidates.iter().position(|file| file.stat.identity.born_ns.min(file.stat.modified_ns) > saved_ns)
 }
 
 /// The time at which a file got the log's name, or an earlier one. A `.gz` is born later than its content.

@@ -10,7 +10,6 @@ use super::Reader;
 use crate::files::chain::Chain;
 use crate::files::checkpoint::Name;
 use crate::files::claims::LogId;
-use crate::files::handle::{Handle, Identity};
 use crate::files::log::{Log, Mode};
 use crate::files::names;
 use crate::files::output::{Output, Time};
@@ -23,15 +22,6 @@ use crate::targets::FileTarget;
 const HOLDING_MAX: usize = 8;
 /// A target with fewer files may use the last quarter of the table, so that greedy patterns cannot shut out a pod.
 const FEW_FILES: usize = 16;
-
-/// A file that is open, so that its lines survive a deletion until its target is known.
-pub(super) struct Held {
-    path: PathBuf,
-    real: PathBuf,
-    identity: Identity,
-    handle: Handle,
-    pub(super) since: Instant,
-}
 
 impl<O: Output> Reader<O> {
     /// Replaces the targets of a job.
@@ -214,30 +204,10 @@ impl<O: Output> Reader<O> {
         log.not_before = now.checked_add(self.jobs[job].settings.decompression.initial_delay);
         Some(self.insert(log))
     }
-
-    /// Opens a file that has no log. One that cannot be opened is left to its target, which names the error.
-    fn hold(&mut self, path: PathBuf, now: Instant) {
-        let Ok(real) = inspect(&path) else { return };
-        let Some(real) = real else { return self.miss(path, now) };
-        if self.by_real.contains_key(&real) {
-            return;
-        }
-        let Ok(opened) = Handle::open(&real, None, &self.descriptors) else { return };
-        let Some((handle, stat)) = opened else { return self.miss(path, now) };
-        if self.held.iter().all(|held| held.identity != stat.identity) {
-            self.held.push_back(Held { path, real, identity: stat.identity, handle, since: now });
-            if self.held.len() > self.bounds.open_files / 2
-                && let Some(oldest) = self.held.pop_front()
-            {
-                self.miss(oldest.path, now);
-            }
-            self.next_upkeep.get_or_insert(now);
-        }
-    }
 }
 
 /// The path without links, or `None` if its folder is gone. The file may be missing, but it may not be anything else.
-fn inspect(path: &Path) -> Result<Option<PathBuf>, Trouble> {
+pub(super) fn inspect(path: &Path) -> Result<Option<PathBuf>, Trouble> {
     let unreadable = |error: io::Error| Trouble::Unreadable { path: path.to_owned(), error };
     let real = match names::resolve(path) {
         Err(error) if names::is_missing(&error) => return Ok(None),

@@ -78,6 +78,23 @@ fn promtails_position_follows_a_file_that_was_rotated_during_the_change() {
 }
 
 #[test]
+fn promtails_position_follows_the_copy_of_a_file_that_was_truncated_during_the_change() {
+    // The position is the end of a line in the first text, and lies behind the end of the second.
+    for (text, expected) in [("4\n5\n6\n", "3 4 5 6"), ("4\n", "3 4")] {
+        let mut rig = Rig::new("*.log");
+        rig.write("a.log", "1\n2\n3\n");
+        write_positions(&rig, "a.log", 4);
+        let saved_ns = Stat::find(&rig.path("positions.yaml")).unwrap().unwrap().modified_ns;
+        write_after(&rig, saved_ns, "a.log.1", "1\n2\n3\n");
+        rig.truncate("a.log", 0);
+        rig.write("a.log", text);
+        rig.start();
+        // Without times of birth, nothing tells a copy from an older file.
+        assert!(rig.take() == expected || born_ns(&rig, "a.log") == 0, "{text:?}");
+    }
+}
+
+#[test]
 fn a_position_that_fits_no_file_is_named() {
     let mut rig = Rig::new("*.log");
     rig.write("a.log", "1\n");
@@ -150,6 +167,28 @@ fn a_pod_that_is_deleted_before_its_target_comes_keeps_its_lines() {
         rig.run_after(60);
         assert_eq!((rig.open_files(), rig.losses(), rig.saved.checkpoints.len()), (0, vec![], 1));
     }
+}
+
+#[test]
+fn a_stop_counts_the_deleted_files_that_still_wait_for_their_targets() {
+    let mut rig = Rig::new("pods/*other/main/*.log");
+    rig.start();
+    rig.write("pods/space_gone_1/main/0.log", "1\n2\n");
+    rig.write("pods/space_living_2/main/0.log", "3\n");
+    rig.run();
+    let expects_target = |rig: &Rig| rig.reader.as_ref().unwrap().expects_target(rig.time.steady);
+    assert!(!expects_target(&rig));
+    fs::remove_dir_all(rig.path("pods/space_gone_1")).unwrap();
+    assert!(expects_target(&rig));
+    rig.run_after(2);
+    assert!(!expects_target(&rig));
+
+    assert!(rig.reader.as_mut().unwrap().stop(rig.time));
+    rig.sync(usize::MAX);
+    rig.targets = vec![rig.target("pods/*/main/*.log", "b")];
+    rig.start();
+    assert_eq!((rig.take().as_str(), rig.losses()), ("3", vec![("vanished_unread".to_owned(), 4, true)]));
+    assert_eq!(lost_pods(&rig), ["space/gone"]);
 }
 
 fn lost_pods(rig: &Rig) -> Vec<String> {
