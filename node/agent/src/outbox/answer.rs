@@ -45,6 +45,11 @@ impl Answer {
         }
     }
 
+    /// Whether the receiver does not serve the path of the request.
+    pub(super) fn lacks_path(&self) -> bool {
+        matches!(self.status, StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED)
+    }
+
     /// The receiver's words. OTLP wraps them in a `google.rpc.Status`, but a proxy in front of it does not.
     pub(super) fn text(&self, protocol: Protocol) -> String {
         let wrapped = || first_two(&self.body).ok()?[1]?.bytes();

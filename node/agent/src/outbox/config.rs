@@ -85,8 +85,8 @@ impl ClientConfig {
         if !self.name.is_empty() {
             return self.name.clone();
         }
-        let (url, _) = without_credentials(&self.url);
-        let host = url.split("://").last().and_then(|rest| rest.split(['/', '?']).next()).unwrap_or_default();
+        let behind_credentials = self.url.rsplit('@').next().and_then(|rest| rest.split("://").last());
+        let host = behind_credentials.and_then(|rest| rest.split(['/', '?']).next()).unwrap_or_default();
         if self.tenant_id.is_empty() { host.to_owned() } else { format!("{host}-{}", self.tenant_id) }
     }
 

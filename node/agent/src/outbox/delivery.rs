@@ -189,6 +189,10 @@ impl Courier {
             {
                 Objection::Whole("invalid_tenant")
             }
+            // Loki has no path for metrics and traces. They would fill the outbox, and stop the logs for good.
+            Verdict::Retry if !is_push && answer.lacks_path() && self.shared.lock().is_half_full() => {
+                Objection::Whole("no_such_path")
+            }
             Verdict::RateLimited | Verdict::Retry => return Err(Failure::status(&answer, protocol)),
             Verdict::TooLarge => Objection::TooLarge,
             Verdict::Refused => {

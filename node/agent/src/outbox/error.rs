@@ -34,6 +34,10 @@ pub enum ConfigError {
     /// The URL is without its credentials.
     #[error("{url:?} is not a URL that begins with http:// or https://")]
     Url { url: String },
+    #[error(
+        "the URL has an @ behind a /, ? or #: write these signs in a password as %2F, %3F and %23, or use basic_auth"
+    )]
+    Credentials,
     #[error("the header {name:?} has a name or a value that HTTP does not allow")]
     Header { name: String },
     #[error("the tenant {tenant:?} cannot be sent in a header")]

@@ -105,6 +105,10 @@ impl Nodes {
 impl Node {
     fn new(url: &str, http: &HttpClientConfig, headers: &HeaderMap) -> Result<Self, ConfigError> {
         let (url, credentials) = without_credentials(url.trim());
+        // The start of such a password would count as a host, and all of it would be shown.
+        if url.contains('@') {
+            return Err(ConfigError::Credentials);
+        }
         let urls = Protocol::ALL.iter().map(|protocol| derive(&url, *protocol)).collect::<Option<_>>();
         let urls = urls.ok_or_else(|| ConfigError::Url { url: url.clone() })?;
         let mut http = http.clone();

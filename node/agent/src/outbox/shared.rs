@@ -179,15 +179,23 @@ impl State {
         self.backlog.disk_bytes().saturating_sub(self.snapshot_bytes)
     }
 
+    /// Whether the requests take half of the bound on disk, or their index half of its memory.
+    pub(super) fn is_half_full(&self) -> bool {
+        self.used_bytes() >= self.bounds.disk_bytes / 2 || self.backlog.memory_bytes() >= self.index_bytes_max() / 2
+    }
+
+    fn index_bytes_max(&self) -> usize {
+        (self.bounds.memory_bytes / 4).max(INDEX_BYTES_MIN)
+    }
+
     pub(super) fn has_room(&self, reserve_bytes: u64) -> bool {
         let Bounds { disk_bytes, memory_bytes } = self.bounds;
         let pending_bytes = self.pending_bytes as u64;
         // Half of the memory is for batches, a quarter for the index, and a quarter for requests on their way.
         let fits = pending_bytes < (memory_bytes / 2).clamp(1, PENDING_BYTES_MAX) as u64 + reserve_bytes
             && self.used_bytes() + pending_bytes < disk_bytes.max(1).saturating_add(reserve_bytes);
-        let is_well = !self.is_stopping
-            && self.write_error.is_none()
-            && self.backlog.memory_bytes() < (memory_bytes / 4).max(INDEX_BYTES_MIN);
+        let is_well =
+            !self.is_stopping && self.write_error.is_none() && self.backlog.memory_bytes() < self.index_bytes_max();
         fits && !self.is_ending && !self.is_closed && (is_well || reserve_bytes > 0)
     }
 

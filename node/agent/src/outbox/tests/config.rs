@@ -52,6 +52,7 @@ fn a_client_that_cannot_work_is_refused_without_its_secrets() {
     for (text, words) in [
         ("name: a", "has no url"),
         ("url: ftp://user:secret@a/push", "\"ftp://a/push\" is not a URL"),
+        ("url: https://user:secret/secret@a/push", "%2F"),
         ("{url: 'http://a', bearer_token: secret, basic_auth: {username: u}}", "at most one of"),
         ("{url: 'http://a', headers: {'a b': secret}}", "the header \"a b\""),
         ("{url: 'http://a', tenant_id: \"a\\nb\"}", "the tenant"),

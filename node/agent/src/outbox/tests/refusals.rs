@@ -196,3 +196,23 @@ fn rate_limited_lines_are_dropped_on_request_and_their_file_is_bounded() {
         assert!(std::fs::metadata(world.dir.path().join(name)).unwrap().len() <= 64 << 10);
     }
 }
+
+#[test]
+fn samples_for_a_receiver_of_logs_never_stop_the_logs() {
+    let world = World::new();
+    world.mock.answer_with(|request| Reply::new(if request.protocol == Protocol::LokiPush { 204 } else { 404 }, ""));
+    let outbox = world.open_with(&world.mock.client(), Bounds { disk_bytes: 64 << 10, ..BOUNDS });
+    for number in 0..40 {
+        append(&outbox, |batch| {
+            batch.add_request(Protocol::RemoteWrite1, None, noise(number, 4000).as_bytes(), 1);
+            batch.push(line(number.to_string().as_bytes()));
+        });
+        if number == 0 {
+            // A wrong route may be corrected, so the samples wait while there is room.
+            eventually(|| world.status().clients[0].last_error.is_some());
+            assert_eq!(world.losses(), []);
+        }
+    }
+    world.mock.wait_for_lines(40);
+    assert!(matches!(&world.losses()[..], [(reason, Some(20..))] if reason == "no_such_path"), "{:?}", world.losses());
+}
