@@ -8,10 +8,11 @@ mod tests;
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
 use http::{Method, Request, StatusCode};
 use hyper::body::Incoming;
+use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 use trine_actors::collect::relabel::Rule;
 use trine_api::relay::{self, Memory, Response};
@@ -53,6 +54,8 @@ struct Server {
     gate: Gate,
     report: Arc<Report>,
     stop: Stop,
+    /// Time until which a rate limit that waits wants no more lines.
+    pause_end: watch::Sender<Instant>,
 }
 
 impl PushApi {
@@ -72,6 +75,7 @@ impl PushApi {
             gate: Gate::new(outboxes, memory_bytes, copies),
             report: report.clone(),
             stop: stop.clone(),
+            pause_end: watch::Sender::new(Instant::now()),
         });
         running.spawn(serve(listener, tls, report, stop, move |request, from| server.clone().answer(request, from)));
         Ok(Self { address, running })
@@ -115,17 +119,13 @@ impl Server {
         body: Body,
         from: IpAddr,
     ) -> Result<Response, ApiError> {
+        self.wait_for_rate_limit().await?;
         let mut admitted = self.gate.admit(request).await?;
         let server = self.clone();
         let decode = move || Ok((server.job.read(&mut admitted, body, &server.gate, &server.report)?, admitted));
         let (read, _memory) = self.gate.decode(decode).await?;
-        // A stage `limit` that waits slows the sender down by a later answer.
-        if let Some(pause) = read.pause_until_ns.map(time_until).filter(|pause| *pause > Duration::ZERO) {
-            tokio::select! {
-                () = tokio::time::sleep(pause) => {}
-                () = self.stop.due() => return Err(Unsafe::Stopping.into()),
-            }
-        }
+        let pause_end = read.pause_until_ns.and_then(|until_ns| Instant::now().checked_add(time_until(until_ns)));
+        self.pause_end.send_modify(|end| *end = pause_end.map_or(*end, |own| own.max(*end)));
         read.batches.make_durable(&self.stop).await?;
         self.report.received(read.lines + read.relayed.refused);
         if let Some(reason) = &read.relayed.reason {
@@ -133,9 +133,24 @@ impl Server {
         }
         Ok(read.relayed.answer)
     }
+
+    /// Waits off the debt that earlier requests have made. A sender that gives up meanwhile has added nothing to it.
+    async fn wait_for_rate_limit(&self) -> Result<(), Unsafe> {
+        loop {
+            let end = *self.pause_end.borrow();
+            if end <= Instant::now() {
+                return Ok(());
+            }
+            tokio::select! {
+                () = tokio::time::sleep_until(end) => {}
+                () = self.stop.due() => return Err(Unsafe::Stopping),
+            }
+        }
+    }
 }
 
-async fn acceptor(config: &PushTls) -> Result<Option<TlsAcceptor>, Error> {
+/// Reads the certificates of a listener. `None` if it has no encryption.
+pub(crate) async fn acceptor(config: &PushTls) -> Result<Option<TlsAcceptor>, Error> {
     if *config == PushTls::default() {
         return Ok(None);
     }

@@ -102,7 +102,8 @@ impl Syslog {
     }
 }
 
-async fn acceptor(config: &TlsConfig) -> Result<Option<TlsAcceptor>, crate::intake::Error> {
+/// Reads the certificates of a listener. `None` if it has no encryption.
+pub(crate) async fn acceptor(config: &TlsConfig) -> Result<Option<TlsAcceptor>, crate::intake::Error> {
     let is_set = |file: &str, text: &str| !file.is_empty() || !text.is_empty();
     let has_authority = is_set(&config.ca_file, &config.ca);
     if !is_set(&config.cert_file, &config.cert) && !is_set(&config.key_file, config.key.expose()) && !has_authority {

@@ -49,8 +49,8 @@ impl Lines {
         }
         let (text, is_cut) = match message {
             _ if self.config.json => {
-                write_json(entry, &mut self.json);
-                (&self.json[..], entry.is_cut)
+                let is_whole = write_json(entry, &mut self.json);
+                (&self.json[..], entry.is_cut || !is_whole)
             }
             Some(message) => (message, entry.is_message_cut),
             None => return report.filtered("no_message"),
@@ -91,7 +91,20 @@ impl Lines {
 }
 
 /// Writes all fields as an object, sorted by name. The last value of a name counts.
-pub(super) fn write_json(entry: &Entry, out: &mut Vec<u8>) {
+///
+/// Returns `false` if values were cut, so that a node takes the line.
+pub(super) fn write_json(entry: &Entry, out: &mut Vec<u8>) -> bool {
+    let mut value_bytes_max = VALUE_BYTES_MAX;
+    loop {
+        write_object(entry, value_bytes_max, out);
+        if out.len() <= VALUE_BYTES_MAX || value_bytes_max == 0 {
+            return value_bytes_max == VALUE_BYTES_MAX;
+        }
+        value_bytes_max /= 4;
+    }
+}
+
+fn write_object(entry: &Entry, value_bytes_max: usize, out: &mut Vec<u8>) {
     out.clear();
     out.shrink_to(VALUE_BYTES_MAX);
     out.push(b'{');
@@ -101,7 +114,7 @@ pub(super) fn write_json(entry: &Entry, out: &mut Vec<u8>) {
         }
         write_string(name, out);
         out.push(b':');
-        write_string(&String::from_utf8_lossy(value), out);
+        write_string(&String::from_utf8_lossy(&value[..value.len().min(value_bytes_max)]), out);
     }
     out.push(b'}');
 }

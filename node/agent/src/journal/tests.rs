@@ -94,6 +94,16 @@ fn json_has_all_fields_and_max_age_leaves_old_entries_out() {
 }
 
 #[test]
+fn json_with_a_core_dump_keeps_its_message_and_fits_a_line() {
+    let lane = Lane::new();
+    let now_us = crate::line::now_ns() as u64 / 1000;
+    write(&file(&lane), &entry_at(now_us, BOOT, &[("MESSAGE", b"crashed"), ("COREDUMP", &vec![1; 100 << 10])]));
+    run(job("{json: true, labels: {job: j}}"), &lane, 1);
+    let line = lane.mock.texts().remove(0);
+    assert!(line.len() <= 256 << 10 && line.contains(r#""MESSAGE":"crashed""#), "{} bytes", line.len());
+}
+
+#[test]
 fn an_online_file_is_followed_and_a_restart_repeats_nothing() {
     let mut lane = Lane::new();
     let journal = start(job(ALL), &lane);

@@ -123,3 +123,16 @@ fn tls_serves_requests_and_a_stop_ends_idle_connections() {
     assert_eq!(lane.mock.wait_for_lines(1)[0].text, b"one");
     assert_eq!(lane.board.status().sources, []);
 }
+
+#[test]
+fn a_rate_limit_that_waits_stores_a_large_request_and_delays_the_next() {
+    let lane = Lane::new();
+    let pipeline = pipeline("[limit: {rate: 0.001, burst: 1}]");
+    let api = start(PushJob { pipeline, ..job("", "") }, MEMORY_BYTES, &[&lane]);
+    assert_eq!(post(&lane, &api, "/promtail/api/v1/raw", &[], b"1\n2\n3\n").0, 204);
+    let next = client().build().unwrap().post(format!("http://{}{PUSH}", api.address())).header(JSON.0, JSON.1);
+    let impatient = async { next.body(ONE).timeout(std::time::Duration::from_millis(200)).send().await };
+    assert!(lane.mock.runtime().block_on(impatient).unwrap_err().is_timeout());
+    lane.settle();
+    assert_eq!(lane.mock.texts(), ["1", "2", "3"]);
+}

@@ -78,7 +78,8 @@ impl Sockets {
             }
             let patience = match closed {
                 Some(_) => SILENCE,
-                None if pending.is_empty() => self.idle_timeout,
+                // The rest of a message with a length must not be taken for the start of a line.
+                None if pending.first().is_none_or(u8::is_ascii_digit) => self.idle_timeout,
                 None => UNFINISHED_TIMEOUT,
             };
             let read = tokio::select! {

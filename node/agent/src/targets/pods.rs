@@ -71,9 +71,11 @@ impl Pods {
         self.find(|pod| pod.uid == uid)
     }
 
-    /// The pod that has this address now, or else one that had it.
+    /// The pod that has this address now, or else one that was just deleted with it.
+    ///
+    /// A finished pod does not count. It may stay in the API for days, while a new pod has its address.
     pub fn by_ip(&self, ip: IpAddr) -> Option<Arc<Pod>> {
-        self.find(|pod| pod.ip == Some(ip.to_canonical()))
+        self.find(|pod| pod.ip == Some(ip.to_canonical()) && !pod.is_finished)
     }
 
     pub fn by_name(&self, namespace: &str, name: &str) -> Option<Arc<Pod>> {

@@ -226,6 +226,8 @@ async fn an_address_leads_to_the_pod_that_runs_with_it() {
     ];
     assert_eq!(found.attributes().collect::<Vec<_>>(), attributes);
     assert_eq!(pods.by_ip("127.0.0.2".parse().unwrap()), None, "the host's address belongs to no single pod");
+    let only_finished = Pods::from_iter([(*pods.by_uid("1").unwrap()).clone()]);
+    assert_eq!(only_finished.by_ip("127.0.0.1".parse().unwrap()), None, "a new pod may have this address");
 
     server.delete("Pod", "shop", "c");
     server.apply(pod("c", "4", NODE));
