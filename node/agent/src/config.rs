@@ -68,6 +68,7 @@ impl Plan {
             None => defaults::file(has_kubernetes),
         }
         .map_err(in_file)?;
+        let from_flags = clients::from_flags(options, || file.take_older_client())?;
         let mut clients = file.take_clients();
         let mut jobs = file.scrape_configs.take().unwrap_or_default();
         let mut errors = [clients::check(&clients), job::settle(&mut jobs)].concat();
@@ -75,7 +76,7 @@ impl Plan {
             errors.sort_by_key(|error| error.line);
             return Err(in_file(errors));
         }
-        clients.extend(clients::from_flags(options)?);
+        clients.extend(from_flags);
         let (state_dir, former_positions) = folders(options, file.positions_file());
         let plan = Self {
             options: options.clone(),

@@ -17,6 +17,8 @@ pub enum Error {
     Io { action: &'static str, source: io::Error },
     #[error("cannot use {} for outboxes and positions; set --state-dir to a folder that the agent may write", dir.display())]
     StateDir { dir: PathBuf, source: io::Error },
+    #[error("{} belongs to another user, who could read and change the outbox; set --state-dir", dir.display())]
+    StateForeign { dir: PathBuf },
     #[error("another agent uses {}; stop it, or give this one another --state-dir", dir.display())]
     StateInUse { dir: PathBuf },
     #[error("cannot serve /ready and /metrics; set --listen to a free address, or to off")]
@@ -31,6 +33,8 @@ pub enum Error {
     NoAgent { address: String },
     #[error("stopped before all lines of the standard input were acknowledged")]
     Unacknowledged,
+    #[error("the receiver refused {lines} lines of the standard input, and the others are stored: {detail}")]
+    Refused { lines: u64, detail: String },
     /// The reader of the output has closed it. Never printed.
     #[error("the reader closed the output")]
     ReaderGone,

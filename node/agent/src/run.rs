@@ -167,7 +167,12 @@ impl Agent {
     }
 
     async fn reload(&mut self) -> Result<Reloaded, Error> {
-        let refusal = match self.next_plan() {
+        let plan = self.next_plan();
+        let checked = async {
+            let plan = plan?;
+            Sources::check(&plan).await.map(|()| plan)
+        };
+        let refusal = match checked.await {
             Err(error) => Some(error),
             Ok(plan) => match self.put_in_force(plan).await {
                 Ok(()) => None,

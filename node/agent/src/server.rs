@@ -88,7 +88,8 @@ impl Pages {
         let path = path.strip_prefix(&self.prefix).filter(|rest| rest.starts_with('/')).unwrap_or(path);
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         match path {
-            "/reload" if request.method() == Method::POST => self.reload().await,
+            // The reloader in Promtail's chart sends GET.
+            "/reload" if matches!(*request.method(), Method::POST | Method::GET) => self.reload().await,
             "/reload" => reply(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use POST\n"),
             "/ready" | "/metrics" | "/status" if !is_read => reply(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n"),
             "/ready" if self.is_ready.load(Ordering::Relaxed) => reply(StatusCode::OK, TEXT, "Ready\n"),

@@ -65,8 +65,15 @@ pub(super) async fn send(
         result = sent => result,
         () = stop => Err(Error::Unacknowledged),
     };
+    let losses = agent.board().status().losses;
     agent.stop().await;
-    result
+    result?;
+    // The file of refused lines goes with the temporary folder, so the caller must keep the input.
+    let lines = losses.iter().filter_map(|loss| loss.lines).sum();
+    losses
+        .into_iter()
+        .next()
+        .map_or(Ok(()), |loss| Err(Error::Refused { lines, detail: loss.detail.unwrap_or(loss.reason) }))
 }
 
 /// Appends each line at once, because the next may be long in coming. Returns the last receipt of each outbox.
@@ -137,7 +144,7 @@ fn session(plan: &Plan) -> Result<Session, Error> {
 mod tests {
     use super::*;
     use crate::config::Options;
-    use crate::outbox::mock::{Mock, PATIENCE};
+    use crate::outbox::mock::{Mock, PATIENCE, Reply};
 
     const CONFIG: &str = "
 scrape_configs:
@@ -157,6 +164,15 @@ scrape_configs:
         send(Plan::load(&options).unwrap(), &b"same\nsame\nlast"[..], tokio::time::sleep(PATIENCE)).await.unwrap();
         assert_eq!(receiver.texts(), ["same", "same", "last"]);
         assert_eq!(receiver.lines()[0].labels.values().collect::<Vec<_>>(), ["host", "stdin"]);
+    }
+
+    #[tokio::test]
+    async fn refused_lines_make_the_command_fail() {
+        let receiver = Mock::start();
+        receiver.answer_with(|_| Reply::new(400, "Max entry size '1' bytes exceeded for stream '{}'"));
+        let plan = Plan::load(&Options { url: vec![receiver.url()], ..Options::default() }).unwrap();
+        let result = send(plan, &b"one\ntwo\n"[..], tokio::time::sleep(PATIENCE)).await;
+        assert!(matches!(result, Err(Error::Refused { lines: 2, .. })), "{result:?}");
     }
 
     #[test]

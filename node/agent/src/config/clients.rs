@@ -1,5 +1,4 @@
 //! The clients of the file and of `--url`, each with the name of its folder.
-use trine_actors::collect::config::http::TlsConfig;
 use trine_query::yaml;
 use trine_store::error_chain;
 use xxhash_rust::xxh3::xxh3_64;
@@ -26,16 +25,21 @@ pub(super) fn check(clients: &[ClientConfig]) -> Vec<yaml::Error> {
     clients.iter().filter_map(error).collect()
 }
 
-pub(super) fn from_flags(options: &Options) -> Result<Option<ClientConfig>, Error> {
+/// The client of `--url`. Its other settings are those of `base`, unless a flag replaces them.
+pub(super) fn from_flags(
+    options: &Options,
+    base: impl FnOnce() -> Option<ClientConfig>,
+) -> Result<Option<ClientConfig>, Error> {
     let mut urls = options.url.iter().map(|url| url.trim().to_owned()).filter(|url| !url.is_empty());
-    let Some(first) = urls.next() else { return Ok(None) };
-    let text = |path: &std::path::PathBuf| path.to_string_lossy().into_owned();
-    let mut client = ClientConfig::new(first);
-    client.further_urls = urls.collect();
-    client.tenant_id = options.tenant.clone().unwrap_or_default();
-    client.http.bearer_token_file = options.token_file.as_ref().map(text).unwrap_or_default();
-    client.http.tls_config =
-        options.ca_file.as_ref().map(|file| TlsConfig { ca_file: text(file), ..TlsConfig::default() });
+    let Some(url) = urls.next() else { return Ok(None) };
+    let mut client = ClientConfig { url, further_urls: urls.collect(), ..base().unwrap_or_default() };
+    client.tenant_id = options.tenant.clone().unwrap_or(client.tenant_id);
+    if let Some(file) = &options.token_file {
+        client.http.bearer_token_file = file.to_string_lossy().into_owned();
+    }
+    if let Some(file) = &options.ca_file {
+        client.http.tls_config.get_or_insert_default().ca_file = file.to_string_lossy().into_owned();
+    }
     client.check().map_err(|error| Error::Url(Box::new(error)))?;
     Ok(Some(client))
 }

@@ -88,9 +88,14 @@ impl File {
         }
     }
 
+    /// The section `client`. Promtail's flags `-client.*` change this client.
+    pub(super) fn take_older_client(&mut self) -> Option<ClientConfig> {
+        self.client.take()
+    }
+
     pub(super) fn take_clients(&mut self) -> Vec<ClientConfig> {
         // Promtail passes over a `client` without a URL, too.
-        let older = self.client.take().filter(|client| !client.url.is_empty());
+        let older = self.take_older_client().filter(|client| !client.url.is_empty());
         self.clients.take().into_iter().flatten().chain(older).collect()
     }
 

@@ -104,6 +104,14 @@ fn variables_and_labels_of_the_command_line_reach_the_clients() {
 }
 
 #[test]
+fn the_url_of_the_command_line_goes_to_the_section_client() {
+    let text = b"client: {url: 'http://127.0.0.1:1', tenant_id: team, external_labels: {zone: a}}";
+    let plan = load_bytes(text, Options { url: vec!["http://127.0.0.1:2".into()], ..Options::default() }).unwrap();
+    let [Client { config, .. }] = &plan.clients[..] else { panic!("{:?}", plan.clients) };
+    assert_eq!((&*config.url, &*config.tenant_id, config.external_labels.len()), ("http://127.0.0.1:2", "team", 1));
+}
+
+#[test]
 fn a_client_keeps_its_folder_when_its_password_or_its_neighbours_change() {
     let clients = |urls: &[&str]| {
         let items: String = urls.iter().map(|url| format!("- url: http://{url}/push\n")).collect();

@@ -12,10 +12,10 @@ use crate::files::{self, FileJob, Files};
 use crate::journal::{self, Journal, JournalJob};
 use crate::otlp::{Otlp, OtlpConfig};
 use crate::outbox::Outbox;
-use crate::push_api::{PushApi, PushJob};
+use crate::push_api::{self, PushApi, PushJob};
 use crate::scrape::Scrapes;
 use crate::stage::{Pipeline, Registry};
-use crate::syslog::{Syslog, SyslogJob};
+use crate::syslog::{self, Syslog, SyslogJob};
 use crate::targets::{Pods, Targets, default_pod_job};
 
 const DOCKER_DIR: &str = "/var/lib/docker/containers";
@@ -33,6 +33,22 @@ pub(super) struct Sources {
 }
 
 impl Sources {
+    /// Reads the files of stages and listeners, and starts nothing.
+    ///
+    /// A reload must find their errors while the former sources run, because those could not start again either.
+    pub(super) async fn check(plan: &Plan) -> Result<(), Error> {
+        pipelines(plan, &Registry::silent())?;
+        for job in &plan.jobs {
+            if let Some(config) = &job.syslog {
+                syslog::acceptor(&config.tls_config).await.map_err(failed(job))?;
+            }
+            if let Some(config) = &job.push {
+                push_api::acceptor(&config.server.tls).await.map_err(failed(job))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Starts the sources of a plan. After an error, [`Self::stop`] ends those that have started.
     pub(super) async fn start(
         &mut self,

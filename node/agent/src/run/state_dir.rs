@@ -6,12 +6,16 @@
 //! ```
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
+use rustix::process::geteuid;
 use tracing::info;
 
 use crate::error::Error;
+
+/// Mode of a folder that all users share: sticky, and writable by others.
+const SHARED: u32 = 0o1002;
 
 /// The folder, locked until this is dropped or the process ends.
 #[derive(Debug)]
@@ -23,6 +27,10 @@ pub(super) struct StateDir {
 impl StateDir {
     pub(super) fn lock(path: &Path) -> Result<Self, Error> {
         let failed = |source| Error::StateDir { dir: path.to_owned(), source };
+        make(path).map_err(failed)?;
+        if is_planted(path, geteuid().as_raw()).map_err(failed)? {
+            return Err(Error::StateForeign { dir: path.to_owned() });
+        }
         let lock = make(&path.join("clients")).and_then(|()| File::open(path)).map_err(failed)?;
         // The outboxes sync their own folders, which a power cut must not take away as a whole.
         for dir in std::path::absolute(path).map_err(failed)?.ancestors().take(2) {
@@ -69,6 +77,15 @@ impl StateDir {
     }
 }
 
+/// Whether another user has made the path in a folder that all may write, such as `/tmp`.
+///
+/// That user could read the outbox, and lead the agent's writes to any file by links.
+fn is_planted(path: &Path, user: u32) -> io::Result<bool> {
+    let path: PathBuf = std::path::absolute(path)?.components().collect();
+    let above = fs::metadata(path.parent().unwrap_or(&path))?;
+    Ok(above.mode() & SHARED == SHARED && ![0, user].contains(&fs::symlink_metadata(&path)?.uid()))
+}
+
 /// Makes a folder that only its owner can read, because an outbox holds log lines.
 fn make(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
@@ -107,6 +124,20 @@ mod tests {
         check(&["trine", "other"], &["trine", "other"], &["loki"]);
         check(&["loki", "trine"], &["typo", "trine"], &["other"]);
         check(&["a", "b"], &["a", "b"], &["loki", "other", "trine"]);
+    }
+
+    #[test]
+    fn a_folder_of_another_user_counts_as_planted_only_in_a_shared_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let state = dir.path().join("state");
+        fs::create_dir(&state).unwrap();
+        if geteuid().is_root() {
+            std::os::unix::fs::chown(&state, Some(1000), None).unwrap();
+        }
+        let owner = fs::metadata(&state).unwrap().uid();
+        assert!(!is_planted(&state, owner + 1).unwrap());
+        fs::set_permissions(dir.path(), std::os::unix::fs::PermissionsExt::from_mode(0o1777)).unwrap();
+        assert!(is_planted(&state, owner + 1).unwrap() && !is_planted(&state, owner).unwrap());
     }
 
     #[test]

@@ -11,6 +11,7 @@ use trine_actors::collect::http::{HttpClient, HttpLimits};
 use super::*;
 use crate::board::Status;
 use crate::config::Options;
+use crate::intake::testing::Certificates;
 use crate::outbox::mock::{Mock, PATIENCE, Received};
 
 /// A folder with the configuration, the state and one log file.
@@ -116,7 +117,7 @@ async fn a_reload_changes_the_jobs_and_a_bad_file_changes_nothing() {
     receiver.until_lines(3).await;
 
     site.configure(&[&receiver], 4, "");
-    assert_eq!(agent.ask("POST", "/reload").await.0, 200);
+    assert_eq!(agent.ask("GET", "/reload").await.0, 200);
     assert!(!agent.problems().await.contains("reload"));
     site.log("four");
     receiver.until_lines(4).await;
@@ -177,10 +178,25 @@ async fn without_a_file_the_agent_reads_dockers_containers_and_takes_no_reload_b
 
     let agent = Running::run(agent);
     for (method, path, status) in
-        [("POST", "/reload", 403), ("GET", "/reload", 405), ("PUT", "/ready", 405), ("GET", "/", 404)]
+        [("POST", "/reload", 403), ("PUT", "/reload", 405), ("PUT", "/ready", 405), ("GET", "/", 404)]
     {
         assert_eq!(agent.ask(method, path).await.0, status, "{method} {path}");
     }
+    agent.stop().await;
+}
+
+#[tokio::test]
+async fn a_reload_during_the_renewal_of_a_certificate_leaves_the_agent_running() {
+    let (site, receiver) = (Site::new(), Mock::start());
+    let Certificates { certificate, key, .. } = Certificates::write(site.0.path());
+    let tls = format!("{{cert_file: {certificate:?}, key_file: {key:?}}}");
+    site.configure(&[&receiver], 1, &format!("  syslog: {{listen_address: '127.0.0.1:0', tls_config: {tls}}}\n"));
+    let agent = Running::start(&site.options()).await;
+    std::fs::write(key, "").unwrap();
+    let (status, text) = agent.ask("POST", "/reload").await;
+    assert!(status == 500 && text.contains("the key"), "{status} {text}");
+    site.log("one");
+    receiver.until_lines(1).await;
     agent.stop().await;
 }
 
