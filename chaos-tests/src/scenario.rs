@@ -41,7 +41,7 @@ use crate::error::Result;
 use crate::report::Report;
 use crate::settings::Settings;
 
-pub use agent::{agent, agent_power_cut, agent_short_lives, agent_small_outbox};
+pub use agent::{agent, agent_full_disk, agent_power_cut, agent_short_lives, agent_small_outbox};
 pub use alerts::alerts;
 pub use back_to_one::back_to_one;
 pub use backup::backup;
@@ -126,6 +126,7 @@ pub const ALL: &[Scenario] = scenarios![
     agent,
     agent_small_outbox,
     agent_power_cut,
+    agent_full_disk,
     agent_short_lives,
     wrong_clock,
     backup,

@@ -59,6 +59,7 @@ tests![
     agent,
     agent_small_outbox,
     agent_power_cut,
+    agent_full_disk,
     agent_short_lives,
     wrong_clock,
     backup,

@@ -1,5 +1,6 @@
 //! Every line of every pod is stored once, whichever process is killed and however long the cluster is away.
 mod api;
+mod full_disk;
 mod log_file;
 mod pod;
 mod power_cut;
@@ -20,6 +21,7 @@ use crate::cluster::Options;
 use crate::error::Result;
 use crate::report::Report;
 use crate::settings::Settings;
+pub use full_disk::agent_full_disk;
 pub use power_cut::agent_power_cut;
 pub use short_lives::agent_short_lives;
 pub use small_outbox::agent_small_outbox;

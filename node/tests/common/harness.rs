@@ -2,6 +2,7 @@
 //!
 //! Everything listens on free loopback ports and keeps its files in a temporary directory. A [`Cluster`] or a
 //! [`Program`] that is dropped ends its processes; while a test panics it first prints the end of their logs.
+mod agent;
 mod cluster;
 mod compare;
 mod http;
@@ -15,6 +16,7 @@ mod python;
 pub(crate) mod remote;
 mod until;
 
+pub(crate) use agent::Agent;
 pub(crate) use cluster::Cluster;
 pub(crate) use compare::assert_vectors_agree;
 pub(crate) use http::Http;

@@ -1,5 +1,6 @@
 //! One node beside agents, proxies and limits as they really are.
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
+mod agent;
 mod crowd;
 #[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
 #[path = "../common/harness.rs"]

@@ -1,4 +1,4 @@
-//! Prometheus and OpenTelemetry's SDK write over TLS to a cluster that requires credentials, while its secrets change.
+//! Prometheus, OpenTelemetry's SDK and the agent write over TLS to a cluster that requires credentials.
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::PATIENCE;
-use crate::harness::{Cluster, Http, Program, free_tcp_ports, installed, output_of, sdk_python, until};
+use crate::harness::{Agent, Cluster, Http, Program, free_tcp_ports, installed, output_of, sdk_python, until};
 use crate::no_drop::{metric, scrapes};
 use crate::tls::{Authority, publish};
 
@@ -163,4 +163,19 @@ async fn the_sdk_exports_over_grpc_and_http_with_tls_and_a_token() {
     output_of(&mut exporter);
     let names = secured.get("/api/search/tag/name/values", &[]).await.unwrap();
     assert_eq!(names["tagValues"], json!(["grpc", "http"]));
+}
+
+#[tokio::test]
+async fn an_agent_keeps_its_lines_until_its_token_is_right() {
+    let (secured, agent) = (Secured::start().await, Agent::new());
+    agent.write("config.yml", &crate::agent::files_config("secured", "[]"));
+    agent.write("app.log", "sent in secret\n");
+    agent.write("token", "a wrong token");
+    agent.write("ca.pem", &secured.authority.pem);
+    let _program = agent.start(&["--url", &secured.url, "--ca-file", "ca.pem", "--token-file", "token"]).await;
+    agent.status("a refusal", |status| status["clients"][0]["last_error"].to_string().contains("401")).await;
+    agent.write("token", &format!("{}\n", secured.token("agent").await));
+    agent.status("an acknowledged line", |status| status["clients"][0]["acknowledged_lines"] == 1).await;
+    let answer = secured.get("/loki/api/v1/query_range", &[("query", r#"{job="secured"}"#)]).await.unwrap();
+    assert_eq!(answer["data"]["result"][0]["values"][0][1], "sent in secret", "{answer}");
 }

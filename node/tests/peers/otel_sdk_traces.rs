@@ -8,7 +8,9 @@ use prost::Message;
 use serde_json::{Value, json};
 
 use crate::harness::remote::{Count, LabelMatcher, Query, ReadRequest, ReadResponse};
-use crate::harness::{Cluster, Http, Ids, Spans, json_of, now_ms, now_ns, output_of, sdk_python, spans_of};
+use crate::harness::{
+    Agent, Cluster, Http, Ids, Spans, free_tcp_ports, json_of, now_ms, now_ns, output_of, sdk_python, spans_of,
+};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/peers/otel_sdk.py");
 
@@ -28,6 +30,26 @@ async fn what_the_sdk_exports_comes_back_from_every_node() {
     everything_comes_back(&cluster, &sent).await;
     cluster.flush().await;
     everything_comes_back(&cluster, &sent).await;
+}
+
+#[tokio::test]
+async fn exports_that_an_agent_has_accepted_survive_its_crash_during_an_outage() {
+    let (python, agent) = (sdk_python(), Agent::new());
+    let addresses: Vec<String> = free_tcp_ports(2).iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    let mut cluster = Cluster::start_with(&["cluster.shards=2"]).await;
+    let url = cluster.first().url.clone();
+    let arguments = ["--url", &url, "--otlp-grpc", &addresses[0], "--otlp-http", &addresses[1]];
+    let mut said = String::new();
+    let export_and_crash = async {
+        let _program = agent.start(&arguments).await;
+        said = output_of(Command::new(python).args([SCRIPT, &addresses[0], &format!("http://{}", addresses[1])]));
+    };
+    cluster.crash_one(0, export_and_crash).await;
+
+    let _program = agent.start(&arguments).await;
+    let status = agent.status("an empty outbox", |status| status["clients"][0]["waiting_bytes"] == 0).await;
+    assert_eq!(status["losses"], json!([]));
+    everything_comes_back(&cluster, &serde_json::from_str(&said).expect("the script prints JSON")).await;
 }
 
 async fn everything_comes_back(cluster: &Cluster, sent: &Value) {

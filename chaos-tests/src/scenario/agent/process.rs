@@ -45,6 +45,7 @@ pub(super) struct Source {
 #[derive(Debug, Deserialize)]
 pub(super) struct Outbox {
     pub(super) waiting_bytes: u64,
+    pub(super) last_error: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -68,6 +69,10 @@ impl Agent {
             command.arg(format!("--{name}-dir")).arg(dir.join(name));
         }
         Ok(Self { dir, at, command, child: None, client: Client::new(), has_passed: false })
+    }
+
+    pub(super) fn dir(&self) -> &Path {
+        &self.dir
     }
 
     pub(super) fn pods_dir(&self) -> PathBuf {

@@ -29,8 +29,8 @@ const WAVE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Lets 1,000 pods live for 200 ms each, under an agent without a configuration file.
 ///
-/// Kubernetes deletes each pod on time. Its folder goes at the same moment, unless the agent has had no CPU time to open
-/// the file. The report counts these pods.
+/// Kubernetes deletes each pod on time, and the long form removes its folder at the same moment. The short form shares
+/// its cores with other work, so a folder stays there until the agent has had the CPU time to open its file.
 pub async fn agent_short_lives(settings: Settings) -> Result<Report> {
     let mut report = Report::new("agent_short_lives", settings);
     let cluster = Cluster::start(one_node()).await?;
@@ -42,7 +42,8 @@ pub async fn agent_short_lives(settings: Settings) -> Result<Report> {
     wait::until("the agent watches the pods", PATIENCE, watches).await?;
 
     let pods: Vec<Pod> = (0..PODS).map(|index| Pod::new(&agent.pods_dir(), index, Format::Cri, 40)).collect();
-    let mut node = Kubelet { api: &api, agent: &agent, rng: settings.rng(), opened: BTreeSet::new(), late_count: 0 };
+    let opened = settings.pick(Some(BTreeSet::new()), None);
+    let mut node = Kubelet { api: &api, agent: &agent, rng: settings.rng(), opened, late_count: 0 };
     node.run(&pods).await?;
     report.note("folders that waited for the agent", format!("{} of {PODS}", node.late_count));
 
@@ -65,8 +66,8 @@ struct Kubelet<'a> {
     api: &'a Api,
     agent: &'a Agent,
     rng: StdRng,
-    /// Files that the agent was seen to hold open.
-    opened: BTreeSet<PathBuf>,
+    /// Files that the agent was seen to hold open. `None` if folders do not wait for that.
+    opened: Option<BTreeSet<PathBuf>>,
     /// Pods whose folders stayed longer than they did.
     late_count: usize,
 }
@@ -84,7 +85,9 @@ impl Kubelet<'_> {
             } else {
                 tokio::time::sleep(WAVE_PAUSE).await;
             }
-            self.opened.extend(self.agent.open_logs()?);
+            if let Some(opened) = &mut self.opened {
+                opened.extend(self.agent.open_logs()?);
+            }
             while let Some((_, wave)) = living.pop_front_if(|(begun, _)| begun.elapsed() >= LIFE) {
                 self.end(wave).await?;
             }
@@ -109,19 +112,21 @@ impl Kubelet<'_> {
 
     async fn end(&mut self, wave: &[Pod]) -> Result<()> {
         wave.iter().for_each(|pod| self.api.delete(pod));
-        self.late_count += wave.iter().filter(|pod| !self.opened.contains(&pod.log_path)).count();
-        for pod in wave {
-            wait::until("the agent opens the file of a pod", PATIENCE, || {
-                if !self.opened.contains(&pod.log_path) {
-                    self.opened.extend(self.agent.open_logs().unwrap_or_default());
-                }
-                let is_open = self.opened.contains(&pod.log_path);
-                std::future::ready(if is_open { Ok(()) } else { Err(format!("{} is not open", pod.name)) })
-            })
-            .await?;
-            std::fs::remove_dir_all(pod.dir()).map_err(io(format!("remove {}", pod.dir().display())))?;
-        }
-        Ok(())
+        self.wait_opened(wave).await?;
+        let remove =
+            |pod: &Pod| std::fs::remove_dir_all(pod.dir()).map_err(io(format!("remove {}", pod.dir().display())));
+        wave.iter().try_for_each(remove)
+    }
+
+    async fn wait_opened(&mut self, wave: &[Pod]) -> Result<()> {
+        let Some(opened) = &mut self.opened else { return Ok(()) };
+        self.late_count += wave.iter().filter(|pod| !opened.contains(&pod.log_path)).count();
+        wait::until("the agent opens the files of new pods", PATIENCE, || {
+            opened.extend(self.agent.open_logs().unwrap_or_default());
+            let closed = wave.iter().find(|pod| !opened.contains(&pod.log_path));
+            std::future::ready(closed.map_or(Ok(()), |pod| Err(format!("{} is not open", pod.name))))
+        })
+        .await
     }
 }
 
