@@ -121,7 +121,8 @@ async fn scrapes_of_the_time_without_a_node_are_stored_later() {
     // The node refuses every request below this path, so the samples stay in the outbox.
     let nowhere = format!("{}/nowhere/loki/api/v1/push", node.url);
     let mut program = agent.start(&["--url", &nowhere, "--scrape-config-file", "jobs.yml"]).await;
-    agent.status("a scrape", |status| status["clients"][0]["last_error"].to_string().contains("404")).await;
+    let is_refused = |status: &Value| status["clients"][0]["last_error"].to_string().contains("404");
+    agent.status("a scrape", |status| is_refused(status) && status["sources"][0]["last_error"].is_null()).await;
     stop(&mut program).await;
 
     let _program = agent.start(&["--url", &node.url]).await;
