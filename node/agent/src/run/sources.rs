@@ -33,11 +33,10 @@ pub(super) struct Sources {
 }
 
 impl Sources {
-    /// Reads the files of stages and listeners, and starts nothing.
+    /// Reads the certificates of the listeners, and starts nothing.
     ///
     /// A reload must find their errors while the former sources run, because those could not start again either.
     pub(super) async fn check(plan: &Plan) -> Result<(), Error> {
-        pipelines(plan, &Registry::silent())?;
         for job in &plan.jobs {
             if let Some(config) = &job.syslog {
                 syslog::acceptor(&config.tls_config).await.map_err(failed(job))?;
