@@ -1,0 +1,20 @@
+//! Tests of the `trine` binary as its users run it, beside real peers. Each module is one topic.
+//!
+//! The tests install nothing. `.ci/setup system` installs the programs and the Python environments that they need.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+mod backup;
+mod cli;
+mod differential;
+mod differential_logs;
+mod differential_traces;
+mod disk;
+mod edges;
+mod harness;
+mod logqltest;
+mod moving;
+mod one_answer;
+mod peers;
+mod promqltest;
+mod releases;
+mod rules;
+mod tools;
