@@ -1,0 +1,7 @@
+//! Tests of the engines through the crate's public interface.
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
+mod ledger;
+mod log_block;
+mod rows_block;
+mod rows_model;
+mod span_block;
