@@ -10,7 +10,7 @@ const MARK: &str = "+level.";
 /// File that the first release creates when it starts. It ends if it cannot.
 const PROBE_OF_FIRST_RELEASE: &str = "write.probe";
 
-/// The version that a node of this release announces, such as `0.2.0+level.2`.
+/// The version that a node of this release announces, such as `0.3.0+level.3`.
 pub fn announced(release: &str) -> String {
     format!("{release}{MARK}{}", Level::NEWEST.number())
 }
@@ -56,7 +56,7 @@ mod tests {
     fn a_version_has_a_level() {
         let versions = [("0.1.0", 1), ("0.2.0+level.2", 2), ("0.3.0-rc.1+level.12", 12), ("", 1), ("x+level.y", 1)];
         versions.into_iter().for_each(|(version, level)| assert_eq!(number_of(version), level, "{version}"));
-        assert_eq!(number_of(&announced("0.2.0")), Level::NEWEST.number());
+        assert_eq!(number_of(&announced("0.3.0")), Level::NEWEST.number());
     }
 
     #[test]

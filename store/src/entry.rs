@@ -504,7 +504,8 @@ mod tests {
             (hex(&bytes).as_str(), Entry::decode(&bytes)),
             ("010602", Ok(Entry::Raise { level: Level::SECOND }))
         );
-        assert!(Entry::decode(&[1, 6, 0]).is_err() && Entry::decode(&[1, 6, 3]).is_err());
+        assert_eq!(Entry::decode(&[1, 6, 3]), Ok(Entry::Raise { level: Level::THIRD }));
+        assert!(Entry::decode(&[1, 6, 0]).is_err() && Entry::decode(&[1, 6, 4]).is_err());
     }
 
     /// Kind 7, which the next release writes for the first time.

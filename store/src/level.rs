@@ -10,8 +10,10 @@ impl Level {
     /// Log records without a time of their own repeat each other for some minutes only. A series has one sample at a time, be
     /// it a float or a histogram.
     pub const SECOND: Self = Self(2);
-    /// Highest level that this release knows.
-    pub const NEWEST: Self = Self::SECOND;
+    /// Level of the third release. It adds nothing to the second yet.
+    pub const THIRD: Self = Self(3);
+    /// Highest level that this release knows. A feature names the level that brought it, never this one.
+    pub const NEWEST: Self = Self::THIRD;
 
     /// `None` for a level that this release does not know.
     pub fn new(number: u32) -> Option<Self> {

@@ -14,6 +14,7 @@ pub struct Catalogue {
     pub id: String,
     /// Time of the cut.
     pub time_ms: u64,
+    /// Feature level that a cluster needs to restore it.
     pub level: u32,
     pub(crate) marks: Vec<Mark>,
     /// Bytes of all its blocks.
@@ -159,6 +160,8 @@ impl Directory {
         let mut logs = Some(Vec::new());
         for mark in &backup.marks {
             let manifest = self.read_manifest(&backup.id, mark.shard)?;
+            // A shard may have risen before this node's metadata.
+            backup.level = backup.level.max(manifest.level.number());
             for block in &manifest.blocks {
                 super::directory::open(&self.block(block))?;
                 backup.bytes += block.bytes;
@@ -175,7 +178,7 @@ impl Directory {
             backup.tables.retain(|time_ms| (previous.time_ms..backup.time_ms).contains(time_ms));
             (backup.previous, backup.logs) = (Some(previous.id), logs);
         }
-        write_document(&self.catalogue(&backup.id), &backup)?;
+        write_document(&self.catalogue(&backup.id), backup.level, &backup)?;
         Ok(backup)
     }
 

@@ -108,12 +108,12 @@ impl Directory {
         }
     }
 
-    /// Makes it this cluster's backup directory.
-    pub(crate) fn claim(&self, cluster: &str) -> Result<(), BackupError> {
+    /// Makes it the backup directory of a cluster of this level. The marker keeps that level, so older backups stay readable.
+    pub(crate) fn claim(&self, cluster: &str, level: Level) -> Result<(), BackupError> {
         if self.check_for(cluster)? {
             return Ok(());
         }
-        write_document(&self.root.join(MARKER), &Marker { cluster: cluster.to_owned() })
+        write_document(&self.root.join(MARKER), level.number(), &Marker { cluster: cluster.to_owned() })
     }
 
     /// Free bytes of the file system; `None` if it does not tell.
@@ -199,10 +199,10 @@ pub(super) fn read_export(path: &Path) -> Result<Export, BackupError> {
     decode_export(&read(path)?).map_err(|error| BackupError::damaged(path, error))
 }
 
-/// Three lines: the level, JSON, and the crc32 of both.
-pub(super) fn write_document(path: &Path, value: &impl Serialize) -> Result<(), BackupError> {
+/// Three lines: the level that a reader must know, JSON, and the crc32 of both.
+pub(super) fn write_document(path: &Path, level: u32, value: &impl Serialize) -> Result<(), BackupError> {
     let json = serde_json::to_string(value).map_err(|error| BackupError::io("write", path)(error.into()))?;
-    let body = format!("{HEAD}{}\n{json}\n", Level::NEWEST.number());
+    let body = format!("{HEAD}{level}\n{json}\n");
     Directory::write(path, format!("{body}{:08x}\n", crc32fast::hash(body.as_bytes())).as_bytes())
 }
 

@@ -28,6 +28,11 @@ pub enum BackupError {
     Full { directory: String, node: String, missing_bytes: u64 },
     #[error("{path} is of feature level {level}, and this release knows levels up to {}; use a later release", Level::NEWEST.number())]
     NewerLevel { path: String, level: u32 },
+    #[error(
+        "finish the upgrade first: backup {backup} needs feature level {level}, and this cluster has level {}; see `trine admin upgrade`",
+        cluster.number()
+    )]
+    AboveCluster { backup: String, level: u32, cluster: Level },
     #[error("{path} is damaged: {reason}")]
     Damaged { path: String, reason: String },
     #[error("{directory} has no backup {name:?}; it has {available}")]

@@ -12,6 +12,7 @@ use super::directory::{Directory, read_export};
 use super::error::BackupError;
 use super::verify::{Meter, Verification};
 use crate::error::chain;
+use crate::level::Level;
 use crate::meta::{Export, MetaState};
 
 /// Bytes that are read back before a restore begins. Damage in the rest shows while the cluster fills up.
@@ -53,6 +54,14 @@ impl Point {
                 let (time, available) = (time_text(wanted_ms), listing.available());
                 Err(BackupError::OutsideTimes { directory: directory.name(), time, available })
             }
+        }
+    }
+
+    /// Fails if the restore would bring files or tables of a higher level into a cluster.
+    pub(crate) fn check_level(&self, cluster: Level) -> Result<(), BackupError> {
+        match std::iter::once(&self.base).chain(&self.next).find(|backup| backup.level > cluster.number()) {
+            Some(above) => Err(BackupError::AboveCluster { backup: above.id.clone(), level: above.level, cluster }),
+            None => Ok(()),
         }
     }
 

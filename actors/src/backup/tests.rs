@@ -8,10 +8,16 @@ use trine_store::shard::{ArchivedLog, BlockEntry, LogPosition, Manifest};
 
 use super::catalogue::LogFile;
 use super::*;
+use crate::level::Level;
 use crate::meta::{Export, encode_export};
 
 /// Makes a backup of one shard at a log index, with one block of its own and one that all backups have.
 fn back_up(directory: &Directory, time_ms: u64, index: u64) {
+    back_up_at(Level::SECOND, directory, time_ms, index);
+}
+
+/// The same for a shard of some level, in a cluster that was at level 2 when it began the backup.
+fn back_up_at(level: Level, directory: &Directory, time_ms: u64, index: u64) {
     let block = |digest: u128| {
         let (content, file) = (digest.to_le_bytes(), format!("{digest}.trnb"));
         let (bytes, crc) = (16, crc32fast::hash(&content));
@@ -33,12 +39,11 @@ fn back_up(directory: &Directory, time_ms: u64, index: u64) {
         entry
     };
     let (id, position) = (id_of(time_ms), LogPosition { index, ..LogPosition::default() });
-    let manifest = Manifest { position, blocks: vec![block(0), block(index.into())], ..Manifest::default() };
+    let manifest = Manifest { level, position, blocks: vec![block(0), block(index.into())], ..Manifest::default() };
     Directory::write(&directory.manifest(&id, 0), &manifest.encode()).unwrap();
     Directory::write(&directory.metadata(&id), &encode_export(&Export::default())).unwrap();
-    directory
-        .complete(Catalogue { id, time_ms, marks: vec![Mark { shard: 0, index }], ..Catalogue::default() })
-        .unwrap();
+    let marks = vec![Mark { shard: 0, index }];
+    directory.complete(Catalogue { id, time_ms, level: 2, marks, ..Catalogue::default() }).unwrap();
 }
 
 fn archive(directory: &Directory, indexes: std::ops::Range<u64>) {
@@ -51,7 +56,7 @@ fn archive(directory: &Directory, indexes: std::ops::Range<u64>) {
 fn three_backups() -> (tempfile::TempDir, Directory) {
     let root = tempfile::tempdir().unwrap();
     let directory = Directory::new(root.path().to_str().unwrap()).unwrap();
-    directory.claim("c").unwrap();
+    directory.claim("c", Level::SECOND).unwrap();
     back_up(&directory, 1_000, 10);
     [9..15, 13..21, 25..35].into_iter().for_each(|indexes| archive(&directory, indexes));
     back_up(&directory, 2_000, 20);
@@ -87,7 +92,7 @@ fn only_times_with_whole_logs_can_be_restored() {
 fn the_archive_of_a_shard_goes_on_behind_its_files_or_its_mark() {
     let root = tempfile::tempdir().unwrap();
     let directory = Directory::new(root.path().to_str().unwrap()).unwrap();
-    directory.claim("c").unwrap();
+    directory.claim("c", Level::SECOND).unwrap();
     let first = |shard| directory.first_unarchived(shard, 99).unwrap();
     assert_eq!(first(0), 100);
     back_up(&directory, 1_000, 10);
@@ -131,6 +136,21 @@ fn expiry_keeps_the_newest_backup_its_blocks_and_the_log_behind_it() {
     assert_eq!(files(&directory.blocks()).len(), 2);
     assert_eq!(directory.log_files(0).unwrap(), [LogFile { shard: 0, first: 25, end: 35 }]);
     assert_eq!(directory::names(&directory.backups()).unwrap(), [id_of(3_000)]);
+}
+
+#[test]
+fn a_backup_has_the_level_of_its_data_and_no_lower_cluster_restores_it() {
+    let (root, directory) = three_backups();
+    archive(&directory, 35..41);
+    directory.claim("c", Level::THIRD).unwrap();
+    back_up_at(Level::THIRD, &directory, 4_000, 40);
+    let head = |path: PathBuf| fs::read_to_string(path).unwrap().lines().next().unwrap().to_owned();
+    assert_eq!(head(root.path().join("trine-backup")), "trine-backup level 2");
+    assert_eq!(head(directory.catalogue(&id_of(3_000))), "trine-backup level 2");
+    assert_eq!(head(directory.catalogue(&id_of(4_000))), "trine-backup level 3");
+    let fits = |at_ms, level| Point::find(&directory, Some(at_ms)).unwrap().check_level(level).is_ok();
+    assert_eq!([3_000, 3_500, 4_000].map(|at_ms| fits(at_ms, Level::SECOND)), [true, false, false]);
+    assert_eq!([3_000, 3_500, 4_000].map(|at_ms| fits(at_ms, Level::THIRD)), [true; 3]);
 }
 
 #[test]

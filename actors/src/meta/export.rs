@@ -331,6 +331,20 @@ mod tests {
         assert_eq!(decode_export(&bytes).unwrap(), export);
     }
 
+    #[test]
+    fn level_3_differs_from_level_2_only_in_its_number() {
+        let mut export = sample();
+        let before = hex(&encode_export(&export));
+        export.state.level = Level::THIRD;
+        let bytes = encode_export(&export);
+        let state = &before["54524e5806".len()..before.len() - 64];
+        assert_eq!(
+            hex(&bytes[..bytes.len() - 32]),
+            format!("54524e5807{state}030000{NO_BALANCE}{NO_RULES}{NO_TOKENS}0000")
+        );
+        assert_eq!(decode_export(&bytes).unwrap(), export);
+    }
+
     /// One request (id, tenant, query, start, end, time of the request, end of its window, state), one change.
     const LINE_DELETES: &str = "010101740171040604050001";
     /// No tokens, no changes.

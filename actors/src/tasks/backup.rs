@@ -64,7 +64,9 @@ async fn try_once(context: &NodeContext, operation: &str, directory: &Directory)
 
     let mut marks: Vec<_> = marks.into_values().flatten().collect();
     marks.sort_unstable_by_key(|mark| mark.shard);
-    let backup = Catalogue { id, time_ms, level: state.level.number(), marks, copied_bytes, ..Catalogue::default() };
+    // The level may have risen since the cut was asked for, and the archived tables with it.
+    let level = context.meta().level.number();
+    let backup = Catalogue { id, time_ms, level, marks, copied_bytes, ..Catalogue::default() };
     let directory = directory.clone();
     blocking(move || {
         Directory::write(&directory.metadata(&backup.id), &encode_export(&Export { state, ..Export::default() }))?;

@@ -65,13 +65,13 @@ pub(crate) async fn plan_backup(
     });
     let is_new = is_new.await.map_err(|error| error.on_node(&to, &node))?;
     let shared = check_shared(context, &directory).await;
-    let name = node.clone();
+    let (name, level) = (node.clone(), meta.level);
     let claimed = blocking(move || {
         let checked = shared.and_then(|()| {
             let needed = bytes.saturating_sub(Stored::list(&directory)?.bytes());
             match needed.saturating_sub(directory.free_bytes().unwrap_or(u64::MAX)) {
                 0 if is_dry_run => Ok(()),
-                0 => directory.claim(&cluster),
+                0 => directory.claim(&cluster, level),
                 missing_bytes => Err(BackupError::Full { directory: directory.name(), node: name, missing_bytes }),
             }
         });
@@ -143,9 +143,10 @@ pub(crate) async fn plan_restore(
             return Err(BackupError::HasData { cluster: meta.cluster.clone(), tenant: row.tenant.clone() });
         }
     }
-    let read = directory.clone();
+    let (read, level) = (directory.clone(), meta.level);
     let (point, tables) = blocking(move || {
         let point = Point::find(&read, at_ms)?;
+        point.check_level(level)?;
         point.check()?;
         point.tables().map(|tables| (point, tables))
     })

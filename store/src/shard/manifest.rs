@@ -415,6 +415,14 @@ mod tests {
         assert_eq!((back.level, &back.registers, back.encode()), (Level::SECOND, &m.registers, bytes));
     }
 
+    #[test]
+    fn level_3_differs_from_level_2_only_in_its_number() {
+        let [second, third] = [Level::SECOND, Level::THIRD].map(|level| Manifest { level, ..full() }.encode());
+        assert_eq!(third[..6], bytes_of("54524e460403"));
+        assert_eq!(third[6..third.len() - 4], second[6..second.len() - 4]);
+        assert_eq!(Manifest::decode(&third).unwrap().level, Level::THIRD);
+    }
+
     /// The hidden lines of the shard, and those of each noted compaction, follow all else.
     #[test]
     fn hidden_lines_are_fixed() {

@@ -169,6 +169,14 @@ fn the_level_rises_once_all_nodes_know_it_and_then_older_ones_are_refused() {
     assert!(matches!(m.apply(of(2, "0.1.0")), Reply::Refused(Refusal::BelowLevel { .. })));
     assert!(matches!(m.apply(of(4, "0.1.0")), Reply::Refused(Refusal::BelowLevel { .. })));
     assert!(matches!(m.apply(Command::RaiseLevel { level: 3 }), Reply::Refused(_)));
+    for id in [1, 2] {
+        assert_eq!(m.apply(of(id, "0.3.0+level.3")), Reply::Done);
+    }
+    assert_eq!(m.apply(of(2, "0.2.0+level.2")), Reply::Done, "a node can return until the level rises");
+    assert_eq!(m.apply(of(2, "0.3.0+level.3")), Reply::Done);
+    assert_eq!((m.apply(Command::RaiseLevel { level: 3 }), m.level), (Reply::Done, Level::THIRD));
+    assert_eq!((m.apply(raise()), m.level), (Reply::Done, Level::THIRD), "the level never falls");
+    assert!(matches!(m.apply(of(4, "0.2.0+level.2")), Reply::Refused(Refusal::BelowLevel { level: 3, .. })));
 }
 
 #[test]
