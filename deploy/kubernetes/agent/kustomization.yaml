@@ -16,4 +16,4 @@ configMapGenerator:
 images:
   - name: trine
     newName: trine
-    newTag: 0.2.0
+    newTag: 0.3.0
