@@ -2,60 +2,60 @@
 //! not repeated by its test.
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Label {
+pub struct Label {
     #[prost(string, tag = "1")]
-    pub(crate) name: String,
+    pub name: String,
     #[prost(string, tag = "2")]
-    pub(crate) value: String,
+    pub value: String,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Sample {
+pub struct Sample {
     #[prost(double, tag = "1")]
-    pub(crate) value: f64,
+    pub value: f64,
     #[prost(int64, tag = "2")]
-    pub(crate) timestamp: i64,
+    pub timestamp: i64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Span {
+pub struct Span {
     #[prost(sint32, tag = "1")]
-    pub(crate) offset: i32,
+    pub offset: i32,
     #[prost(uint32, tag = "2")]
-    pub(crate) length: u32,
+    pub length: u32,
 }
 
 /// `prometheus.Histogram`; either the integer or the float fields.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Histogram {
+pub struct Histogram {
     #[prost(oneof = "Count", tags = "1, 2")]
-    pub(crate) count: Option<Count>,
+    pub count: Option<Count>,
     #[prost(double, tag = "3")]
-    pub(crate) sum: f64,
+    pub sum: f64,
     #[prost(sint32, tag = "4")]
-    pub(crate) schema: i32,
+    pub schema: i32,
     #[prost(double, tag = "5")]
-    pub(crate) zero_threshold: f64,
+    pub zero_threshold: f64,
     #[prost(oneof = "ZeroCount", tags = "6, 7")]
-    pub(crate) zero_count: Option<ZeroCount>,
+    pub zero_count: Option<ZeroCount>,
     #[prost(message, repeated, tag = "8")]
-    pub(crate) negative_spans: Vec<Span>,
+    pub negative_spans: Vec<Span>,
     #[prost(sint64, repeated, tag = "9")]
-    pub(crate) negative_deltas: Vec<i64>,
+    pub negative_deltas: Vec<i64>,
     #[prost(message, repeated, tag = "11")]
-    pub(crate) positive_spans: Vec<Span>,
+    pub positive_spans: Vec<Span>,
     #[prost(sint64, repeated, tag = "12")]
-    pub(crate) positive_deltas: Vec<i64>,
+    pub positive_deltas: Vec<i64>,
     #[prost(double, repeated, tag = "13")]
-    pub(crate) positive_counts: Vec<f64>,
+    pub positive_counts: Vec<f64>,
     #[prost(int64, tag = "15")]
-    pub(crate) timestamp: i64,
+    pub timestamp: i64,
     #[prost(double, repeated, tag = "16")]
-    pub(crate) custom_values: Vec<f64>,
+    pub custom_values: Vec<f64>,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Oneof)]
-pub(crate) enum Count {
+pub enum Count {
     #[prost(uint64, tag = "1")]
     Int(u64),
     #[prost(double, tag = "2")]
@@ -63,7 +63,7 @@ pub(crate) enum Count {
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Oneof)]
-pub(crate) enum ZeroCount {
+pub enum ZeroCount {
     #[prost(uint64, tag = "6")]
     Int(u64),
     #[prost(double, tag = "7")]
@@ -71,85 +71,85 @@ pub(crate) enum ZeroCount {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct TimeSeries {
+pub struct TimeSeries {
     #[prost(message, repeated, tag = "1")]
-    pub(crate) labels: Vec<Label>,
+    pub labels: Vec<Label>,
     #[prost(message, repeated, tag = "2")]
-    pub(crate) samples: Vec<Sample>,
+    pub samples: Vec<Sample>,
     #[prost(message, repeated, tag = "4")]
-    pub(crate) histograms: Vec<Histogram>,
+    pub histograms: Vec<Histogram>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct WriteRequest {
+pub struct WriteRequest {
     #[prost(message, repeated, tag = "1")]
-    pub(crate) timeseries: Vec<TimeSeries>,
+    pub timeseries: Vec<TimeSeries>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct LabelMatcher {
+pub struct LabelMatcher {
     #[prost(int32, tag = "1")]
-    pub(crate) kind: i32,
+    pub kind: i32,
     #[prost(string, tag = "2")]
-    pub(crate) name: String,
+    pub name: String,
     #[prost(string, tag = "3")]
-    pub(crate) value: String,
+    pub value: String,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Query {
+pub struct Query {
     #[prost(int64, tag = "1")]
-    pub(crate) start_timestamp_ms: i64,
+    pub start_timestamp_ms: i64,
     #[prost(int64, tag = "2")]
-    pub(crate) end_timestamp_ms: i64,
+    pub end_timestamp_ms: i64,
     #[prost(message, repeated, tag = "3")]
-    pub(crate) matchers: Vec<LabelMatcher>,
+    pub matchers: Vec<LabelMatcher>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct ReadRequest {
+pub struct ReadRequest {
     #[prost(message, repeated, tag = "1")]
-    pub(crate) queries: Vec<Query>,
+    pub queries: Vec<Query>,
     #[prost(int32, repeated, tag = "2")]
-    pub(crate) accepted_response_types: Vec<i32>,
+    pub accepted_response_types: Vec<i32>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct QueryResult {
+pub struct QueryResult {
     #[prost(message, repeated, tag = "1")]
-    pub(crate) timeseries: Vec<TimeSeries>,
+    pub timeseries: Vec<TimeSeries>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct ReadResponse {
+pub struct ReadResponse {
     #[prost(message, repeated, tag = "1")]
-    pub(crate) results: Vec<QueryResult>,
+    pub results: Vec<QueryResult>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Chunk {
+pub struct Chunk {
     #[prost(int64, tag = "1")]
-    pub(crate) min_time_ms: i64,
+    pub min_time_ms: i64,
     #[prost(int64, tag = "2")]
-    pub(crate) max_time_ms: i64,
+    pub max_time_ms: i64,
     #[prost(int32, tag = "3")]
-    pub(crate) encoding: i32,
+    pub encoding: i32,
     #[prost(bytes = "vec", tag = "4")]
-    pub(crate) data: Vec<u8>,
+    pub data: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct ChunkedSeries {
+pub struct ChunkedSeries {
     #[prost(message, repeated, tag = "1")]
-    pub(crate) labels: Vec<Label>,
+    pub labels: Vec<Label>,
     #[prost(message, repeated, tag = "2")]
-    pub(crate) chunks: Vec<Chunk>,
+    pub chunks: Vec<Chunk>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct ChunkedReadResponse {
+pub struct ChunkedReadResponse {
     #[prost(message, repeated, tag = "1")]
-    pub(crate) chunked_series: Vec<ChunkedSeries>,
+    pub chunked_series: Vec<ChunkedSeries>,
     #[prost(int64, tag = "2")]
-    pub(crate) query_index: i64,
+    pub query_index: i64,
 }
