@@ -5,10 +5,12 @@ mod otlp;
 mod otlp_json;
 mod protobuf;
 mod python;
+mod variables;
 
 pub(crate) use agent::Agent;
 pub(crate) use compare::assert_vectors_agree;
 pub(crate) use otlp::{Ids, Spans, spans_of};
 pub(crate) use otlp_json::json_of;
 pub(crate) use protobuf::{LokiEntry, LokiLabel, LokiPush, LokiStream, LokiTime};
-pub(crate) use python::{old_python, sdk_python};
+pub(crate) use python::{node_modules, old_python, sdk_python};
+pub(crate) use variables::{optional_program, setting};

@@ -5,15 +5,11 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tempfile::TempDir;
+use trine_test_kit::{Http, Program, binary, output_of, own_address, until};
 
-use super::http::Http;
-use super::ports::free_tcp_ports;
-use super::process::{Program, output_of};
-use super::until::until;
+const TIMEOUT: Duration = Duration::from_secs(90);
 
-const PATIENCE: Duration = Duration::from_secs(90);
-
-/// The folder and the port of an agent. They outlast its processes.
+/// The folder and the address of an agent. They outlast its processes.
 #[derive(Debug)]
 pub(crate) struct Agent {
     address: String,
@@ -24,7 +20,7 @@ impl Agent {
     /// An agent with an empty configuration file, which has no jobs.
     pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory can be made");
-        let agent = Self { address: format!("127.0.0.1:{}", free_tcp_ports(1)[0]), dir };
+        let agent = Self { address: own_address().to_string(), dir };
         agent.write("config.yml", "");
         agent
     }
@@ -38,7 +34,7 @@ impl Agent {
 
     /// The command with `config.yml`. Relative paths lead into the agent's folder.
     pub(crate) fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
+        let mut command = Command::new(binary());
         command.env_clear().current_dir(self.dir.path());
         command.args(["agent", "--config-file", "config.yml", "--state-dir", "state", "--listen", &self.address]);
         command.args(arguments);
@@ -49,7 +45,7 @@ impl Agent {
     pub(crate) async fn start(&self, arguments: &[&str]) -> Program {
         let mut program = Program::start("agent", &mut self.command(arguments), self.dir.path());
         let http = self.http();
-        until("the agent is ready", PATIENCE, || {
+        until("the agent is ready", TIMEOUT, || {
             let ended = program.ended();
             assert!(ended.is_none(), "{ended:?}");
             async { http.try_get("/ready", &[]).await?.success().map(drop) }
@@ -60,7 +56,7 @@ impl Agent {
 
     /// Waits for a status that passes a test.
     pub(crate) async fn status(&self, what: &str, test: impl Fn(&Value) -> bool) -> Value {
-        until(what, PATIENCE, || async {
+        until(what, TIMEOUT, || async {
             let status = self.http().json("/status", &[]).await;
             if test(&status) { Ok(status) } else { Err(status.to_string()) }
         })
@@ -69,7 +65,7 @@ impl Agent {
 
     /// The output of `trine agent status`.
     pub(crate) fn tables(&self) -> String {
-        output_of(Command::new(env!("CARGO_BIN_EXE_trine")).args(["agent", "status", "--address", &self.address]))
+        output_of(Command::new(binary()).args(["agent", "status", "--address", &self.address]))
     }
 
     fn http(&self) -> Http {

@@ -1,18 +1,15 @@
 //! Tokens are introduced while Debian's Prometheus writes: it loses no sample, and every node refuses others in the end.
-use std::process::Command;
-use std::time::Duration;
+use std::net::SocketAddr;
 
 use serde_json::{Value, json};
+use trine_test_kit::{Http, output_of, own_address, until};
 
-use crate::harness::{Cluster, Http, Program, free_tcp_ports, installed, output_of, until};
+use super::{TIMEOUT, admin, prometheus, settled_cluster, spread_timeout, trine, until_settings};
 
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Time after which every node must know a change of tokens.
-const KNOWN_AFTER: Duration = Duration::from_secs(5);
 const KEY: &str = "a key of tests";
 
 /// Configuration of a Prometheus that scrapes itself, with more lines for its remote write.
-fn configuration(at: &str, url: &str, more: &str) -> String {
+fn configuration(at: SocketAddr, url: &str, more: &str) -> String {
     format!(
         "global: {{scrape_interval: 1s}}
 scrape_configs: [{{job_name: p, static_configs: [{{targets: ['{at}']}}]}}]
@@ -29,27 +26,14 @@ async fn metric(of: &Http, name: &str) -> f64 {
     values.filter_map(|value| value.parse::<f64>().ok()).sum()
 }
 
-/// Calls the admin API with a token.
-pub(crate) async fn admin(of: &Http, token: &str, method: reqwest::Method, path: &str, body: Value) -> Value {
-    let request = reqwest::Client::new().request(method, format!("{}{path}", of.base())).bearer_auth(token);
-    let reply = request.json(&body).send().await.expect("the node answers");
-    let (status, text) = (reply.status(), reply.text().await.expect("a body"));
-    assert!(status.is_success(), "{path}: {status} {text}");
-    serde_json::from_str(&text).expect("JSON")
-}
-
 #[tokio::test]
 async fn tokens_are_introduced_without_a_lost_sample() {
-    let cluster = Cluster::start_with(&[&format!("cluster.key={KEY:?}")]).await;
-    let (first, last) = (&cluster.first().http, &cluster.nodes[2].http);
-    let at = format!("127.0.0.1:{}", free_tcp_ports(1)[0]);
+    let cluster = settled_cluster(&[&format!("cluster.key={KEY:?}")]).await;
+    let (first, last) = (&cluster.http, &cluster.nodes[2].http);
+    let at = own_address();
     let file = cluster.dir().join("prometheus.yml");
-    std::fs::write(&file, configuration(&at, &cluster.first().url, "")).unwrap();
-    let mut command = Command::new(installed("prometheus", "prometheus"));
-    command.arg(format!("--config.file={}", file.display())).arg(format!("--web.listen-address={at}"));
-    command.arg(format!("--storage.tsdb.path={}", cluster.dir().join("prometheus").display()));
-    command.arg("--web.enable-lifecycle");
-    let _program = Program::start("prometheus", &mut command, cluster.dir());
+    std::fs::write(&file, configuration(at, &cluster.url, "")).unwrap();
+    let _program = prometheus::start(&file, at, cluster.dir(), &["--web.enable-lifecycle"]);
     let prometheus = Http::new(&format!("http://{at}"));
     let stored = async |token: &str| -> Result<usize, String> {
         let headers = [("authorization", format!("Bearer {token}"))];
@@ -57,19 +41,16 @@ async fn tokens_are_introduced_without_a_lost_sample() {
         let answer = first.get_with("/api/v1/query", &[("query", "up[10m]")], &headers).await.success()?.json();
         Ok(answer["data"]["result"][0]["values"].as_array().map_or(0, Vec::len))
     };
-    until("samples without a token", PATIENCE, || async {
+    until("samples without a token", TIMEOUT, || async {
         if stored("").await? > 2 { Ok(()) } else { Err("few".to_owned()) }
     })
     .await;
 
     let set = |mode: &str| json!({"settings": {"access.mode": mode}});
-    until("settings of the new cluster", PATIENCE, || async {
-        last.try_get("/admin/v1/settings", &[]).await?.success()
-    })
-    .await;
+    until_settings(&cluster).await;
     let (post, patch) = (reqwest::Method::POST, reqwest::Method::PATCH);
     admin(first, "", patch.clone(), "/admin/v1/settings", set("observe")).await;
-    until("the writer in the list", PATIENCE, || async {
+    until("the writer in the list", TIMEOUT, || async {
         let access = last.try_get("/admin/v1/access", &[]).await?.success()?.json();
         let kinds = access["refused"].as_array().cloned().unwrap_or_default();
         let is_listed = kinds.iter().any(|kind| kind["path"] == "/api/v1/write" && kind["from"] == "127.0.0.1");
@@ -88,9 +69,9 @@ async fn tokens_are_introduced_without_a_lost_sample() {
     let secret = cluster.dir().join("token");
     std::fs::write(&secret, &writer).unwrap();
     let more = format!("  authorization: {{credentials_file: {}}}\n", secret.display());
-    std::fs::write(&file, configuration(&at, &cluster.first().url, &more)).unwrap();
+    std::fs::write(&file, configuration(at, &cluster.url, &more)).unwrap();
     assert_eq!(prometheus.post("/-/reload", &[], Vec::new()).await.status, 200);
-    until("the token in use", PATIENCE, || async {
+    until("the token in use", TIMEOUT, || async {
         let tokens = last.try_get("/admin/v1/tokens", &[]).await?.success()?.json();
         let agents = tokens.as_array().into_iter().flatten().find(|token| token["name"] == "agents").cloned();
         let used = agents.unwrap_or_default()["values"][0]["last_used_from"].clone();
@@ -100,14 +81,14 @@ async fn tokens_are_introduced_without_a_lost_sample() {
 
     admin(first, "", patch.clone(), "/admin/v1/settings", set("required")).await;
     for node in &cluster.nodes {
-        until("refusals on every node", KNOWN_AFTER, || async {
+        until("refusals on every node", spread_timeout(), || async {
             let status = node.http.try_get("/api/v1/query", &[("query", "1")]).await?.status;
             if status == 401 { Ok(()) } else { Err(status.to_string()) }
         })
         .await;
     }
     let before = stored(&reader).await.unwrap();
-    until("more samples with the token", PATIENCE, || async {
+    until("more samples with the token", TIMEOUT, || async {
         if stored(&reader).await? > before + 2 { Ok(()) } else { Err("few".to_owned()) }
     })
     .await;
@@ -119,9 +100,9 @@ async fn tokens_are_introduced_without_a_lost_sample() {
     let password = cluster.dir().join("password");
     std::fs::write(&password, rotated["token"].as_str().unwrap()).unwrap();
     let more = format!("  basic_auth: {{username: any, password_file: {}}}\n", password.display());
-    std::fs::write(&file, configuration(&at, &cluster.first().url, &more)).unwrap();
+    std::fs::write(&file, configuration(at, &cluster.url, &more)).unwrap();
     assert_eq!(prometheus.post("/-/reload", &[], Vec::new()).await.status, 200);
-    until("the new value in use", PATIENCE, || async {
+    until("the new value in use", TIMEOUT, || async {
         let tokens = admin(first, &operator, reqwest::Method::GET, "/admin/v1/tokens", json!(null)).await;
         let agents = tokens.as_array().into_iter().flatten().find(|token| token["name"] == "agents").cloned();
         let values = agents.unwrap_or_default()["values"].as_array().cloned().unwrap_or_default();
@@ -130,7 +111,7 @@ async fn tokens_are_introduced_without_a_lost_sample() {
     })
     .await;
     let before = stored(&reader).await.unwrap();
-    until("more samples with the new value", PATIENCE, || async {
+    until("more samples with the new value", TIMEOUT, || async {
         if stored(&reader).await? > before + 2 { Ok(()) } else { Err("few".to_owned()) }
     })
     .await;
@@ -139,17 +120,14 @@ async fn tokens_are_introduced_without_a_lost_sample() {
         assert_eq!(metric(&prometheus, counter).await, 0.0, "{counter}");
     }
 
-    // Who has lost all tokens has the cluster's key.
+    // An operator who has lost all tokens still has the cluster's key.
     let key = cluster.dir().join("key");
     std::fs::write(&key, KEY).unwrap();
-    let mut revoke = Command::new(env!("CARGO_BIN_EXE_trine"));
-    revoke
-        .args(["admin", "token", "revoke", "people", "--url", &cluster.first().url])
-        .arg("--cluster-key-file")
-        .arg(&key);
+    let mut revoke = trine(cluster.first(), &["admin", "token", "revoke", "people"]);
+    revoke.arg("--cluster-key-file").arg(&key);
     assert!(output_of(&mut revoke).starts_with("revoked people"));
     for node in &cluster.nodes {
-        until("a revoked token refused on every node", KNOWN_AFTER, || async {
+        until("a revoked token refused on every node", spread_timeout(), || async {
             let headers = [("authorization", format!("Bearer {reader}"))];
             let headers: Vec<(&str, &str)> = headers.iter().map(|(name, value)| (*name, value.as_str())).collect();
             let status = node.http.get_with("/api/v1/query", &[("query", "1")], &headers).await.status;
@@ -157,10 +135,8 @@ async fn tokens_are_introduced_without_a_lost_sample() {
         })
         .await;
     }
-    until("the revocation in the audit trail", PATIENCE, || async {
-        let mut audit = Command::new(env!("CARGO_BIN_EXE_trine"));
-        audit.args(["admin", "audit", "--url", &cluster.nodes[1].url]).arg("--cluster-key-file").arg(&key);
-        let text = output_of(&mut audit);
+    until("the revocation in the audit trail", TIMEOUT, || async {
+        let text = output_of(trine(&cluster.nodes[1], &["admin", "audit", "--cluster-key-file"]).arg(&key));
         let is_there =
             text.lines().any(|line| line.contains("(cluster key)") && line.contains("DELETE /admin/v1/tokens/people"));
         if is_there { Ok(()) } else { Err(text) }

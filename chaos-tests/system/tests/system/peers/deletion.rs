@@ -1,14 +1,13 @@
-//! Loki's delete API and retention by selector on three nodes: lines vanish from every answer at once, and later from disk.
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
+//! Loki's delete API and retention by selector: lines vanish from every answer at once, and later from disk.
 use std::time::Duration;
 
 use reqwest::Method;
 use serde_json::{Value, json};
+use trine_test_kit::{Cluster, Http, now_ns, until};
 
-use crate::harness::{Cluster, Http, now_ns, until};
-use crate::limits::set;
+use super::{admin, protocol_cluster, request, set, settled_cluster};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 const DELETE: &str = "/loki/api/v1/delete";
 const ALL: &str = r#"{app=~".+"}"#;
 const SECOND_NS: i64 = 1_000_000_000;
@@ -55,8 +54,7 @@ async fn assert_seen(cluster: &Cluster, tenant: &str, lines: u64, apps: &[&str])
 
 /// The status, and the id of a new request or else the text of the answer.
 async fn send(http: &Http, method: Method, tenant: &str, pairs: &[(&str, &str)]) -> (u16, String) {
-    let url = reqwest::Url::parse_with_params(&format!("{}{DELETE}", http.base()), pairs).unwrap();
-    let answer = reqwest::Client::new().request(method, url).header("X-Scope-OrgID", tenant).send().await.unwrap();
+    let answer = request(http, method, DELETE).query(pairs).header("X-Scope-OrgID", tenant).send().await.unwrap();
     let id = answer.headers().get("x-delete-request-id").map(|id| id.to_str().unwrap().to_owned());
     (answer.status().as_u16(), id.unwrap_or(answer.text().await.unwrap()))
 }
@@ -64,7 +62,7 @@ async fn send(http: &Http, method: Method, tenant: &str, pairs: &[(&str, &str)])
 async fn delete(http: &Http, query: &str, (start_s, end_s): (i64, i64)) -> String {
     let pairs = [("query", query), ("start", &start_s.to_string()), ("end", &end_s.to_string())];
     // A node takes no request before it knows the clocks of the others.
-    until("a delete request", PATIENCE, || async {
+    until("a delete request", TIMEOUT, || async {
         let (status, id) = send(http, Method::POST, "a", &pairs).await;
         if status == 204 { Ok(id) } else { Err(id) }
     })
@@ -77,8 +75,8 @@ async fn list(http: &Http, tenant: &str) -> Value {
 
 /// Waits until the blocks of a tenant have this many lines.
 async fn wait_stored(cluster: &Cluster, tenant: &str, lines: u64) {
-    until("rewritten blocks", PATIENCE, || async {
-        let ledger = cluster.first().http.json("/admin/v1/ledger", &[]).await;
+    until("rewritten blocks", TIMEOUT, || async {
+        let ledger = cluster.http.json("/admin/v1/ledger", &[]).await;
         let is_own = |row: &&Value| row["tenant"] == tenant && row["signal"] == "logs";
         let row = ledger["facts"].as_array().unwrap().iter().find(is_own).unwrap();
         if row["sealed"] == lines { Ok(()) } else { Err(row.to_string()) }
@@ -88,14 +86,14 @@ async fn wait_stored(cluster: &Cluster, tenant: &str, lines: u64) {
 
 #[tokio::test]
 async fn deleted_lines_vanish_at_once_come_back_by_a_cancellation_and_leave_the_disk() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = settled_cluster(&[]).await;
     let start_s = now_ns() / SECOND_NS - 600;
     set(&cluster, "b", json!({"logs.delete_request_cancel_period": "2d"})).await;
     for tenant in ["a", "b"] {
-        push(&cluster.first().http, tenant, start_s).await;
+        push(&cluster.http, tenant, start_s).await;
     }
     cluster.flush().await;
-    push(&cluster.first().http, "a", start_s + 10).await;
+    push(&cluster.http, "a", start_s + 10).await;
     assert_seen(&cluster, "a", 120, &["secret", "shop"]).await;
 
     let by_field = r#"{app="shop"} | json | user="u1""#;
@@ -106,7 +104,7 @@ async fn deleted_lines_vanish_at_once_come_back_by_a_cancellation_and_leave_the_
     cluster.crash().await;
     assert_seen(&cluster, "a", 50, &["shop"]).await;
     assert_seen(&cluster, "b", 60, &["secret", "shop"]).await;
-    let http = &cluster.first().http;
+    let http = &cluster.http;
     let listed = list(http, "a").await;
     let row = json!({"request_id": first, "start_time": start_s + 5, "end_time": start_s + 14, "query": by_field,
         "status": "received", "created_at": listed[0]["created_at"], "user_id": ""});
@@ -114,7 +112,7 @@ async fn deleted_lines_vanish_at_once_come_back_by_a_cancellation_and_leave_the_
 
     for id in [&first, &second] {
         let cancel = async |tenant: &str| send(http, Method::DELETE, tenant, &[("request_id", id)]).await;
-        until("a cancellation", PATIENCE, || async { (cancel("b").await.0 == 404).then_some(()).ok_or(String::new()) })
+        until("a cancellation", TIMEOUT, || async { (cancel("b").await.0 == 404).then_some(()).ok_or(String::new()) })
             .await;
         assert_eq!(cancel("a").await.0, 204);
     }
@@ -126,7 +124,7 @@ async fn deleted_lines_vanish_at_once_come_back_by_a_cancellation_and_leave_the_
     delete(http, r#"{app="secret"}"#, (start_s, start_s + 60)).await;
     let (status, text) = send(http, Method::DELETE, "a", &[("request_id", &id)]).await;
     assert!(status == 400 && text.contains("force=true"), "{status} {text}");
-    until("processed requests", PATIENCE, || async {
+    until("processed requests", TIMEOUT, || async {
         let listed = list(http, "a").await;
         let is_done = listed.as_array().unwrap().iter().all(|row| row["status"] == "processed");
         if is_done { Ok(()) } else { Err(listed.to_string()) }
@@ -140,15 +138,15 @@ async fn deleted_lines_vanish_at_once_come_back_by_a_cancellation_and_leave_the_
 
 #[tokio::test]
 async fn streams_expire_by_the_rule_with_the_highest_priority() {
-    let cluster = Cluster::start().await;
-    let (http, now_s) = (&cluster.first().http, now_ns() / SECOND_NS);
+    let cluster = protocol_cluster(&[]).await;
+    let (http, now_s) = (&cluster.http, now_ns() / SECOND_NS);
     for (tenant, start_s) in [("a", now_s - 3000), ("a", now_s - 1200), ("b", now_s - 3000)] {
         push(http, tenant, start_s).await;
     }
     cluster.flush().await;
     set(&cluster, "a", json!({"retention.logs": "forever"})).await;
     let no_delay = json!({"settings": {"retention.delay": "0s"}});
-    crate::access::admin(http, "", Method::PATCH, "/admin/v1/settings", no_delay).await;
+    admin(http, "", Method::PATCH, "/admin/v1/settings", no_delay).await;
     let rules = r#"[{selector: '{app=~"s.*"}', period: 10m}, {selector: '{app="shop"}', priority: 1, period: 30m}]"#;
     set(&cluster, "a", json!({"retention.logs": "1m", "logs.retention_stream": rules})).await;
     wait_stored(&cluster, "a", 30).await;

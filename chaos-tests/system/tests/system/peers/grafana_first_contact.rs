@@ -6,8 +6,7 @@ mod metrics;
 mod traces;
 
 use serde_json::{Value, json};
-
-use crate::harness::{Cluster, Http, now_ns};
+use trine_test_kit::{Cluster, Http, now_ns};
 
 /// Id of the seeded trace; its leading zero is left out of search results and has to be accepted back.
 const TRACE_ID: &str = "0af7651916cd43dd8448eb211c80319c";
@@ -30,7 +29,7 @@ impl Seeded {
 
 #[tokio::test]
 async fn the_data_sources_first_requests_are_answered_as_grafana_reads_them() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::three(&[]).await;
     // Trace searches leave out the last half minute.
     let seeded = Seeded { at_ns: now_ns() / 1_000_000_000 * 1_000_000_000 - 60_000_000_000 };
     let otlp = Http::new(&cluster.otlp_http);
@@ -41,7 +40,7 @@ async fn the_data_sources_first_requests_are_answered_as_grafana_reads_them() {
         assert_eq!(reply.status, 200, "{path}: {}", reply.text());
     }
     let body = logs::request(seeded.at_ns).to_string().into_bytes();
-    let first = &cluster.first().http;
+    let first = &cluster.http;
     // Agents send a charset; the push has to accept it.
     let reply = first.post("/loki/api/v1/push", &[("Content-Type", "application/json; charset=utf-8")], body).await;
     assert_eq!(reply.status, 204, "{}", reply.text());

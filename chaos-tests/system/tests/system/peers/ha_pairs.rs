@@ -1,12 +1,10 @@
 //! Two replicas of an agent send the same to different nodes: one is stored, and the other once it has been silent.
-use std::time::Duration;
 
 use prost::Message;
+use trine_test_kit::remote::{Label, Sample, TimeSeries, WriteRequest};
+use trine_test_kit::{Http, now_ms, until};
 
-use crate::harness::remote::{Label, Sample, TimeSeries, WriteRequest};
-use crate::harness::{Cluster, Http, now_ms, until};
-
-const PATIENCE: Duration = Duration::from_secs(60);
+use super::{TIMEOUT, settled_cluster};
 
 /// One sample of a replica; the answer's status.
 async fn send(to: &Http, replica: &str, time_ms: i64, value: f64) -> u16 {
@@ -21,11 +19,11 @@ async fn send(to: &Http, replica: &str, time_ms: i64, value: f64) -> u16 {
 
 #[tokio::test]
 async fn the_other_replica_takes_over_on_any_node() {
-    let cluster = Cluster::start_with(&["ha.enabled=true", "ha.failover_s=3", "ha.renew_s=1"]).await;
+    let cluster = settled_cluster(&["ha.enabled=true", "ha.failover_s=3", "ha.renew_s=1"]).await;
     let [one, two, three] = [0, 1, 2].map(|n| &cluster.nodes[n].http);
     let start_ms = now_ms();
     // The group that elects may have no leader yet.
-    until("an election", PATIENCE, || async {
+    until("an election", TIMEOUT, || async {
         match send(one, "a", start_ms, 1.0).await {
             200 => Ok(()),
             status => Err(format!("status {status}")),
@@ -34,7 +32,7 @@ async fn the_other_replica_takes_over_on_any_node() {
     .await;
     assert_eq!(send(two, "b", start_ms + 1, 2.0).await, 202);
     assert_eq!(send(three, "a", start_ms + 2, 3.0).await, 200);
-    until("a failover", PATIENCE, || async {
+    until("a failover", TIMEOUT, || async {
         match send(three, "b", now_ms(), 4.0).await {
             200 => Ok(()),
             status => Err(format!("status {status}")),

@@ -1,29 +1,15 @@
 //! Limits of a tenant hold for the whole cluster while its clients change from node to node, and clients that repeat lose nothing.
 use std::collections::BTreeSet;
-use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use prost::Message;
 use serde_json::{Value, json};
+use trine_test_kit::remote::{Label, Sample, TimeSeries, WriteRequest};
+use trine_test_kit::{now_ms, now_ns, output_of, until};
 
-use crate::access::admin;
-use crate::harness::remote::{Label, Sample, TimeSeries, WriteRequest};
-use crate::harness::{Cluster, now_ms, now_ns, output_of, until};
-
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Time after which a change of a setting is in force on every node.
-const KNOWN_AFTER: Duration = Duration::from_secs(5);
-
-pub(crate) async fn set(cluster: &Cluster, tenant: &str, settings: Value) {
-    until("settings of the new cluster", PATIENCE, || async {
-        cluster.nodes[2].http.try_get("/admin/v1/settings", &[]).await?.success()
-    })
-    .await;
-    let request = json!({"tenant": tenant, "settings": settings});
-    admin(&cluster.first().http, "", reqwest::Method::PATCH, "/admin/v1/settings", request).await;
-}
+use super::{TIMEOUT, last, set, settled_cluster, spread_timeout, trine};
 
 /// A push of `lines` lines of 1,000 bytes, none of which another push has.
 fn push(client: usize, round: usize, lines: usize) -> Vec<u8> {
@@ -39,12 +25,12 @@ fn push(client: usize, round: usize, lines: usize) -> Vec<u8> {
 async fn a_rate_holds_over_all_nodes_and_no_line_is_lost() {
     const BYTES_PER_SECOND: f64 = 200_000.0;
     const LINES: usize = 20;
-    let cluster = Cluster::start().await;
+    let cluster = settled_cluster(&[]).await;
     set(&cluster, "busy", json!({"logs.ingestion_rate_mb": (BYTES_PER_SECOND / f64::from(1 << 20)).to_string()})).await;
     let [busy, calm] = ["busy", "calm"].map(|tenant| [("x-scope-orgid", tenant), ("content-type", "application/json")]);
     let path = "/loki/api/v1/push";
     // The limit is in force once a node refuses what is far beyond it.
-    until("the limit in force", PATIENCE, || async {
+    until("the limit in force", TIMEOUT, || async {
         let statuses = join_all(cluster.nodes.iter().map(|node| async {
             let replies = join_all((0..3).map(|n| node.http.post(path, &busy, push(99, n, 300)))).await;
             replies.into_iter().map(|reply| reply.status).max()
@@ -53,8 +39,8 @@ async fn a_rate_holds_over_all_nodes_and_no_line_is_lost() {
         if statuses.iter().all(|status| *status == Some(429)) { Ok(()) } else { Err(format!("{statuses:?}")) }
     })
     .await;
-    until("room again", PATIENCE, || async {
-        let status = cluster.first().http.post(path, &busy, push(98, 0, 1)).await.status;
+    until("room again", TIMEOUT, || async {
+        let status = cluster.http.post(path, &busy, push(98, 0, 1)).await.status;
         if status == 204 { Ok(()) } else { Err(status.to_string()) }
     })
     .await;
@@ -97,7 +83,7 @@ async fn a_rate_holds_over_all_nodes_and_no_line_is_lost() {
     let answer =
         cluster.nodes[1].http.get_with("/loki/api/v1/query", &query, &[("x-scope-orgid", "busy")]).await.json();
     assert_eq!(answer["data"]["result"][0]["value"][1], lines.to_string(), "{answer}");
-    let other = cluster.first().http.post(path, &calm, push(7, 0, 300)).await;
+    let other = cluster.http.post(path, &calm, push(7, 0, 300)).await;
     assert_eq!(other.status, 204, "another tenant has its own rate: {}", other.text());
 }
 
@@ -116,10 +102,10 @@ fn samples(series: impl Iterator<Item = usize>) -> Vec<u8> {
 #[tokio::test]
 async fn new_series_beyond_the_limit_are_refused_by_name_and_the_others_are_stored() {
     const LIMIT: usize = 200;
-    let cluster = Cluster::start().await;
+    let cluster = settled_cluster(&[]).await;
     set(&cluster, "team", json!({"metrics.max_global_series_per_user": LIMIT.to_string()})).await;
     for node in &cluster.nodes {
-        until("the limit on every node", KNOWN_AFTER, || async {
+        until("the limit on every node", spread_timeout(), || async {
             let limits = node.http.try_get("/admin/v1/limits", &[("tenant", "team")]).await?.success()?.json();
             let is_set = limits["limits"].as_array().into_iter().flatten().any(|limit| limit["used"] == 0.0);
             if is_set { Ok(()) } else { Err(limits.to_string()) }
@@ -132,7 +118,7 @@ async fn new_series_beyond_the_limit_are_refused_by_name_and_the_others_are_stor
     };
     let count = async || -> usize {
         let query = [("query", "count(up)")];
-        let answer = cluster.first().http.get_with("/api/v1/query", &query, &headers[..1]).await.json();
+        let answer = cluster.http.get_with("/api/v1/query", &query, &headers[..1]).await.json();
         answer["data"]["result"][0]["value"][1].as_str().map_or(0, |count| count.parse().unwrap())
     };
     let mut statuses = BTreeSet::new();
@@ -147,7 +133,7 @@ async fn new_series_beyond_the_limit_are_refused_by_name_and_the_others_are_stor
     // A 429 would keep Prometheus from sending anything else.
     assert_eq!(statuses, [204, 400].into());
     // Shards that have just got another leader may be counted twice for a moment, so senders fill the room in a few tries.
-    until("as many series as the limit allows", PATIENCE, || async {
+    until("as many series as the limit allows", TIMEOUT, || async {
         for n in 0..8 {
             write(n % 3, n * 50..n * 50 + 50).await;
         }
@@ -159,14 +145,13 @@ async fn new_series_beyond_the_limit_are_refused_by_name_and_the_others_are_stor
     let again = write(1, 0..50).await;
     assert_eq!(again.status, 204, "series that exist go on: {}", again.text());
 
-    let mut show = Command::new(env!("CARGO_BIN_EXE_trine"));
-    show.args(["admin", "limits", "show", "--tenant", "team", "--url", &cluster.nodes[2].url]);
+    let mut show = trine(last(&cluster), &["admin", "limits", "show", "--tenant", "team"]);
     let mut used = || -> usize {
         let text = output_of(&mut show);
         let row = text.lines().find(|line| line.contains("max_global_series_per_user")).unwrap();
         row.split_whitespace().last().unwrap().parse().unwrap()
     };
-    until("the use of the limit", PATIENCE, || {
+    until("the use of the limit", TIMEOUT, || {
         let used = used();
         let is_right = (LIMIT * 95 / 100..=LIMIT * 105 / 100).contains(&used);
         async move { if is_right { Ok(()) } else { Err(format!("{used} series")) } }
@@ -179,11 +164,9 @@ async fn new_series_beyond_the_limit_are_refused_by_name_and_the_others_are_stor
         "overrides:\n  team:\n    max_global_series_per_user: 0\n    ruler_max_rule_groups_per_tenant: 7\n",
     )
     .unwrap();
-    let mut import = Command::new(env!("CARGO_BIN_EXE_trine"));
-    import.args(["admin", "limits", "import", "--url", &cluster.nodes[2].url]).arg(&file);
-    let text = output_of(&mut import);
+    let text = output_of(trine(last(&cluster), &["admin", "limits", "import"]).arg(&file));
     assert!(text.contains("ruler_max_rule_groups_per_tenant") && text.contains("in force"), "{text}");
-    until("all series without the limit", PATIENCE, || async {
+    until("all series without the limit", TIMEOUT, || async {
         let reply = write(0, 0..400).await;
         if reply.status == 204 { Ok(()) } else { Err(reply.text()) }
     })

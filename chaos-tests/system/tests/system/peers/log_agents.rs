@@ -1,12 +1,12 @@
 //! Pushes in the forms of Alloy, Promtail, Docker's logging driver, Fluent Bit and Vector: their paths, headers, encodings
 //! and habits. Every line must come back once, with its time, its labels and its metadata.
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
 use std::io::Write;
 
 use prost::Message;
 use serde_json::{Value, json};
+use trine_test_kit::{Cluster, Http, now_ns};
 
-use crate::harness::{Cluster, Http, LokiEntry, LokiLabel, LokiPush, LokiStream, LokiTime, now_ns};
+use crate::harness::{LokiEntry, LokiLabel, LokiPush, LokiStream, LokiTime};
 
 const PUSH: &str = "/loki/api/v1/push";
 const PROTOBUF: Header = ("Content-Type", "application/x-protobuf");
@@ -212,12 +212,12 @@ fn pushes() -> Vec<Push> {
 
 #[tokio::test]
 async fn lines_of_agents_arrive_once_with_their_labels_and_metadata() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::three(&[]).await;
     // Vector's health check takes no other status, and follows no redirect.
-    assert_eq!(cluster.first().http.get_with("/ready", &[], &[BASIC]).await.status, 200);
+    assert_eq!(cluster.http.get_with("/ready", &[], &[BASIC]).await.status, 200);
     let pushes = pushes();
     for push in &pushes {
-        push.send(&cluster.first().http).await;
+        push.send(&cluster.http).await;
         // An agent that missed the answer sends the batch again, and a load balancer may choose another node.
         push.send(&cluster.nodes[1].http).await;
         push.check(&cluster.nodes[2].http).await;

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use serde_json::{Value, json};
+use trine_test_kit::{Http, now_ns};
 
-use crate::harness::{Cluster, Http, LokiEntry, LokiLabel, LokiPush, LokiStream, LokiTime, now_ns};
+use super::protocol_cluster;
+use crate::harness::{LokiEntry, LokiLabel, LokiPush, LokiStream, LokiTime};
 
 /// Lines in one answer; the contract's largest.
 const PAGE: usize = 5000;
@@ -92,9 +94,9 @@ fn protobuf<'a>(labels: &BTreeMap<&str, &str>, entries: impl Iterator<Item = (i6
 
 #[tokio::test]
 async fn every_line_comes_back_and_is_counted_from_heads_and_blocks() {
-    let cluster = Cluster::start().await;
+    let cluster = protocol_cluster(&[]).await;
     let corpus = Corpus::read();
-    let first = &cluster.first().http;
+    let first = &cluster.http;
     for (k, (file, entries)) in corpus.files().into_iter().enumerate() {
         let entries: Vec<(i64, &str)> = entries.iter().map(|e| (e.time_ns, e.line.as_str())).collect();
         push(first, &[("file", file), ("job", "loghub")].into(), &entries, k % 2 == 0).await;

@@ -1,19 +1,17 @@
-//! Three nodes run the monitors and rules of kube-prometheus from a mock API server, beside monitors with errors.
+//! Nodes run the monitors and rules of kube-prometheus from a mock API server, beside monitors with errors.
 mod kubernetes;
 mod servers;
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use trine_test_kit::{Http, now_ms, output_of, until};
 
 use self::kubernetes::{ALERTMANAGERS, Endpoint, Kubernetes, NODE};
-use crate::harness::{Cluster, Http, now_ms, output_of, until};
+use super::{TIMEOUT, data, items, protocol_cluster, text, trine};
 
-/// Time limit of each wait. A debug build on two busy cores is slow.
-const PATIENCE: Duration = Duration::from_secs(60);
 /// Pause between two requests to a node. The lists of targets and rules are large, and the nodes need the cores.
 const PAUSE: Duration = Duration::from_millis(500);
 /// Path that only the monitors with errors name.
@@ -53,8 +51,8 @@ async fn kube_prometheus_runs_without_the_operator_and_monitors_with_errors_are_
     let kubeconfig_file = format!("prometheus.kubeconfig_file={:?}", kubernetes.api.write_kubeconfig(dir.path()));
     // Each query of a rule asks all shards, so the usual number of shards would overload a debug build.
     let settings = ["prometheus.object=\"monitoring/k8s\"", &kubeconfig_file, "cluster.shards=3"];
-    let cluster = Cluster::start_with(&settings).await;
-    let first = &cluster.first().http;
+    let cluster = protocol_cluster(&settings).await;
+    let first = &cluster.http;
 
     let targets = expected_targets(&kubernetes);
     for node in &cluster.nodes {
@@ -68,7 +66,7 @@ async fn kube_prometheus_runs_without_the_operator_and_monitors_with_errors_are_
     let scraped_ms = now_ms();
 
     for node in &cluster.nodes {
-        let shown = output_of(Command::new(env!("CARGO_BIN_EXE_trine")).args(["targets", "--url", &node.url]));
+        let shown = output_of(&mut trine(node, &["targets"]));
         let warnings: Vec<&str> = shown.lines().filter(|line| line.contains("does not run")).collect();
         assert_eq!(warnings.len(), refusals.len(), "{shown}");
         for (object, reason) in &refusals {
@@ -217,7 +215,7 @@ async fn until_watchdog_arrives(kubernetes: &Kubernetes) {
     let watchdog = json!({"alertname": "Watchdog", "severity": "none", "prometheus": "monitoring/k8s"});
     let expected: BTreeSet<_> = kubernetes.endpoints(ALERTMANAGERS, "web").iter().map(|at| at.address).collect();
     assert_eq!(expected.len(), 2);
-    until("the alert Watchdog", PATIENCE, || async {
+    until("the alert Watchdog", TIMEOUT, || async {
         let mut requests = kubernetes.servers.requests();
         requests.retain(|request| request.path == ALERTS_PATH);
         let reached = requests.iter().filter(|request| items(&request.body).iter().any(|a| a["labels"] == watchdog));
@@ -229,7 +227,7 @@ async fn until_watchdog_arrives(kubernetes: &Kubernetes) {
 
 /// Like [`until`], with [`PAUSE`] after each failure.
 async fn until_seldom<P: Future<Output = Result<(), String>>>(what: &str, probe: impl Fn() -> P) {
-    until(what, PATIENCE, || async {
+    until(what, TIMEOUT, || async {
         let outcome = probe().await;
         if outcome.is_err() {
             tokio::time::sleep(PAUSE).await;
@@ -237,17 +235,4 @@ async fn until_seldom<P: Future<Output = Result<(), String>>>(what: &str, probe:
         outcome
     })
     .await;
-}
-
-/// The field `data` of an answer.
-async fn data(node: &Http, path: &str, query: &[(&str, &str)]) -> Result<Value, String> {
-    Ok(node.try_get(path, query).await?.success()?.json()["data"].take())
-}
-
-fn items(array: &Value) -> &[Value] {
-    array.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }

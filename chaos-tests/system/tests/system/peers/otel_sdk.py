@@ -10,6 +10,8 @@ import logging
 import math
 import sys
 import time
+from collections.abc import Mapping
+from typing import Any
 
 import grpc
 from opentelemetry import trace
@@ -28,16 +30,18 @@ from opentelemetry.sdk.metrics import MeterProvider
 from opentelemetry.sdk.metrics.export import PeriodicExportingMetricReader
 from opentelemetry.sdk.metrics.view import ExponentialBucketHistogramAggregation, View
 from opentelemetry.sdk.resources import Resource
-from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.sdk.trace import ReadableSpan, TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor, SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from opentelemetry.trace import Link, SpanContext, SpanKind, Status, StatusCode, TraceFlags, TraceState
+
+Json = dict[str, Any]
 
 # Searches leave out the last half minute.
 AGE_NS = 90_000_000_000
 
 EVERY_TYPE = {
-    "string": "grün \u2028 \"quoted\"",
+    "string": 'grün \u2028 "quoted"',
     "string.empty": "",
     "bool.true": True,
     "bool.false": False,
@@ -64,7 +68,7 @@ EVERY_TYPE = {
 SPELLED = {"nan": "NaN", "inf": "Infinity", "-inf": "-Infinity"}
 
 
-def any_value(value):
+def any_value(value: Any) -> Json:
     """One attribute value as OTLP/JSON."""
     if value is None:
         return {}
@@ -79,16 +83,16 @@ def any_value(value):
     return {"arrayValue": {"values": [any_value(v) for v in value]}}
 
 
-def attributes(of):
+def attributes(of: Mapping[str, Any] | None) -> list[Json]:
     return [{"key": k, "value": any_value(v)} for k, v in (of or {}).items()]
 
 
-def flags(context):
+def flags(context: SpanContext | None) -> int:
     """Bit 8: whether the context is remote is known; bit 9: it is."""
     return 0x100 | (0x200 if context is not None and context.is_remote else 0)
 
 
-def span_json(span):
+def span_json(span: ReadableSpan) -> Json:
     return {
         "traceId": f"{span.context.trace_id:032x}",
         "spanId": f"{span.context.span_id:016x}",
@@ -101,8 +105,7 @@ def span_json(span):
         "endTimeUnixNano": str(span.end_time),
         "attributes": attributes(span.attributes),
         "events": [
-            {"timeUnixNano": str(e.timestamp), "name": e.name, "attributes": attributes(e.attributes)}
-            for e in span.events
+            {"timeUnixNano": str(e.timestamp), "name": e.name, "attributes": attributes(e.attributes)} for e in span.events
         ],
         "links": [
             {
@@ -118,7 +121,7 @@ def span_json(span):
     }
 
 
-def export_spans(resource, exporter):
+def export_spans(resource: Resource, exporter: GrpcSpans | HttpSpans) -> list[Json]:
     """A trace with each kind, status and attribute type, and one whose parent is elsewhere."""
     memory = InMemorySpanExporter()
     provider = TracerProvider(resource=resource)
@@ -151,7 +154,7 @@ def export_spans(resource, exporter):
     return [{"resource": {"attributes": attributes(resource.attributes)}, "scopeSpans": [scoped]}]
 
 
-def export_logs(resource, exporter):
+def export_logs(resource: Resource, exporter: GrpcLogs | HttpLogs) -> list[Json]:
     provider = LoggerProvider(resource=resource)
     provider.add_log_record_processor(BatchLogRecordProcessor(exporter))
     logger = provider.get_logger("otel_sdk.logs", "4.5.6")
@@ -159,7 +162,7 @@ def export_logs(resource, exporter):
     severities = [SeverityNumber.INFO, SeverityNumber.ERROR, SeverityNumber.WARN, SeverityNumber.DEBUG]
     bodies = ["plain text", "grün\nand a second line", {"order": 7, "items": ["a", "b"]}, "last"]
     sent = []
-    for n, (severity, body) in enumerate(zip(severities, bodies)):
+    for n, (severity, body) in enumerate(zip(severities, bodies, strict=True)):
         context = SpanContext(0xABC0 + n, 0xDEF0 + n, False, TraceFlags(1))
         record = LogRecord(
             timestamp=start + 1_000_001 * n,
@@ -188,7 +191,7 @@ def export_logs(resource, exporter):
     return sent
 
 
-def export_metrics(resource, exporter):
+def export_metrics(resource: Resource, exporter: GrpcMetrics | HttpMetrics) -> None:
     reader = PeriodicExportingMetricReader(exporter, export_interval_millis=3_600_000)
     exponential = View(instrument_name="sdk.sizes", aggregation=ExponentialBucketHistogramAggregation())
     provider = MeterProvider(resource=resource, metric_readers=[reader], views=[exponential])
@@ -206,13 +209,13 @@ def export_metrics(resource, exporter):
     provider.shutdown()
 
 
-def main(grpc_at, http_at):
+def main(grpc_at: str, http_at: str) -> None:
     # A refused export is only logged by the SDK: make it visible to whoever reads the test's output.
     logging.basicConfig(stream=sys.stderr, level=logging.WARNING)
     plain = {"endpoint": grpc_at, "insecure": True}
     packed = {**plain, "compression": grpc.Compression.Gzip}
 
-    def over_http(signal):
+    def over_http(signal: str) -> dict[str, Any]:
         return {"endpoint": f"{http_at}/v1/{signal}", "compression": Compression.Gzip}
 
     exporters = {

@@ -1,18 +1,15 @@
 //! OpenTelemetry's Python SDK exports spans, logs and metrics over gRPC and HTTP. Every node gives back each span with
 //! every attribute, the logs by Loki's API, and the metrics by Prometheus'.
 use std::collections::BTreeMap;
-use std::process::Command;
 
 use opentelemetry_proto::tonic::trace::v1::TracesData;
 use prost::Message;
 use serde_json::{Value, json};
+use trine_test_kit::remote::{Count, LabelMatcher, Query, ReadRequest, ReadResponse};
+use trine_test_kit::{Cluster, Http, now_ms, now_ns, output_of, own_address};
 
-use crate::harness::remote::{Count, LabelMatcher, Query, ReadRequest, ReadResponse};
-use crate::harness::{
-    Agent, Cluster, Http, Ids, Spans, free_tcp_ports, json_of, now_ms, now_ns, output_of, sdk_python, spans_of,
-};
-
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/peers/otel_sdk.py");
+use super::{SCRIPTS, client, protocol_cluster};
+use crate::harness::{Agent, Ids, Spans, json_of, sdk_python, spans_of};
 
 /// `tempopb.TraceByIDResponse`.
 #[derive(Clone, PartialEq, Message)]
@@ -22,10 +19,11 @@ struct TraceAnswer {
 }
 
 #[tokio::test]
-async fn what_the_sdk_exports_comes_back_from_every_node() {
+async fn what_the_sdk_exports_comes_back() {
     let python = sdk_python();
-    let cluster = Cluster::start().await;
-    let said = output_of(Command::new(python).args([SCRIPT, &cluster.otlp_grpc, &cluster.otlp_http]));
+    let cluster = protocol_cluster(&[]).await;
+    let said =
+        output_of(client(python).arg(format!("{SCRIPTS}/otel_sdk.py")).args([&cluster.otlp_grpc, &cluster.otlp_http]));
     let sent: Value = serde_json::from_str(&said).expect("the script prints JSON");
     everything_comes_back(&cluster, &sent).await;
     cluster.flush().await;
@@ -35,14 +33,18 @@ async fn what_the_sdk_exports_comes_back_from_every_node() {
 #[tokio::test]
 async fn exports_that_an_agent_has_accepted_survive_its_crash_during_an_outage() {
     let (python, agent) = (sdk_python(), Agent::new());
-    let addresses: Vec<String> = free_tcp_ports(2).iter().map(|port| format!("127.0.0.1:{port}")).collect();
-    let mut cluster = Cluster::start_with(&["cluster.shards=2"]).await;
-    let url = cluster.first().url.clone();
+    let addresses = [(); 2].map(|()| own_address().to_string());
+    let mut cluster = protocol_cluster(&["cluster.shards=2"]).await;
+    let url = cluster.url.clone();
     let arguments = ["--url", &url, "--otlp-grpc", &addresses[0], "--otlp-http", &addresses[1]];
     let mut said = String::new();
     let export_and_crash = async {
         let _program = agent.start(&arguments).await;
-        said = output_of(Command::new(python).args([SCRIPT, &addresses[0], &format!("http://{}", addresses[1])]));
+        said = output_of(
+            client(python)
+                .arg(format!("{SCRIPTS}/otel_sdk.py"))
+                .args([&addresses[0], &format!("http://{}", addresses[1])]),
+        );
     };
     cluster.crash_one(0, export_and_crash).await;
 

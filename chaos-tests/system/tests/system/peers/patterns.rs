@@ -2,8 +2,9 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use trine_test_kit::now_ns;
 
-use crate::harness::{Cluster, now_ns};
+use super::protocol_cluster;
 
 /// Lines of each file, and patterns of each file that are checked.
 const LINES: usize = 600;
@@ -11,7 +12,7 @@ const CHECKED: usize = 12;
 
 #[tokio::test]
 async fn a_pattern_finds_the_lines_that_it_was_counted_for() {
-    let cluster = Cluster::start().await;
+    let cluster = protocol_cluster(&[]).await;
     let start_ns = now_ns() - 120_000_000_000;
     for (n, (file, text)) in trine_samples::logs().into_iter().enumerate() {
         let text = String::from_utf8(text).unwrap();
@@ -21,13 +22,12 @@ async fn a_pattern_finds_the_lines_that_it_was_counted_for() {
             json!({"stream": {"file": file, "pod": pod.to_string()}, "values": lines.iter().zip(0..).map(entry).collect::<Vec<_>>()})
         };
         let body = json!({"streams": lines.chunks(200).enumerate().map(stream).collect::<Vec<_>>()}).to_string();
-        let pushed =
-            cluster.first().http.post("/loki/api/v1/push", &[("Content-Type", "application/json")], body.into());
+        let pushed = cluster.http.post("/loki/api/v1/push", &[("Content-Type", "application/json")], body.into());
         assert_eq!(pushed.await.status, 204);
         if n == 1 {
             cluster.flush().await;
         }
-        let (node, selector) = (&cluster.nodes[n % 3].http, format!("{{file={}}}", json!(file)));
+        let (node, selector) = (&cluster.nodes[n % cluster.nodes.len()].http, format!("{{file={}}}", json!(file)));
         let answer = node.json("/loki/api/v1/patterns", &[("query", &selector), ("step", "1")]).await;
         let mut counted: BTreeMap<&str, u64> = BTreeMap::new();
         for series in answer["data"].as_array().unwrap() {

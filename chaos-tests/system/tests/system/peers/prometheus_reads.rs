@@ -2,22 +2,21 @@
 //! questions: the same requests are written to both, and answers are compared to the byte where the format has one form.
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 
 use prost::Message;
 use serde_json::Value;
-
-use crate::harness::remote::{
+use trine_test_kit::remote::{
     Chunk, ChunkedReadResponse, Count, Histogram, Label, LabelMatcher, Query, ReadRequest, ReadResponse, Sample, Span,
     TimeSeries, WriteRequest, ZeroCount,
 };
-use crate::harness::{Cluster, Http, Program, assert_vectors_agree, free_tcp_ports, installed, now_ms, until};
+use trine_test_kit::{Http, Program, now_ms, own_address, until};
+
+use super::{TIMEOUT, last, prometheus, protocol_cluster};
+use crate::harness::assert_vectors_agree;
 
 const STEP_MS: i64 = 15_000;
 /// Samples of a series: fewer than a chunk of Prometheus has, so that where a chunk ends is the same.
 const SAMPLES: i64 = 40;
-const PATIENCE: Duration = Duration::from_secs(60);
 
 fn labels(pairs: &[(&str, &str)]) -> Vec<Label> {
     pairs.iter().map(|(name, value)| Label { name: (*name).to_owned(), value: (*value).to_owned() }).collect()
@@ -95,17 +94,11 @@ fn between_even_hours_ms() -> i64 {
     if now_ms - span_ms < even_hour_ms { even_hour_ms - span_ms } else { now_ms - span_ms }
 }
 
-fn start_prometheus(name: &str, dir: &Path, config: &str) -> (Http, Program) {
-    let at = format!("127.0.0.1:{}", free_tcp_ports(1)[0]);
-    let path = dir.join(format!("{name}.yml"));
-    std::fs::write(&path, config).expect("the configuration can be written");
-    let mut prometheus = Command::new(installed("prometheus", "prometheus"));
-    prometheus
-        .arg(format!("--config.file={}", path.display()))
-        .arg(format!("--storage.tsdb.path={}", dir.join(name).display()))
-        .arg(format!("--web.listen-address={at}"))
-        .args(["--web.enable-remote-write-receiver", "--enable-feature=native-histograms"]);
-    (Http::new(&format!("http://{at}")), Program::start(name, &mut prometheus, dir))
+fn start_prometheus(dir: &Path, config: &str) -> (Http, Program) {
+    let (at, file) = (own_address(), dir.join("prometheus.yml"));
+    std::fs::write(&file, config).expect("the configuration can be written");
+    let flags = ["--web.enable-remote-write-receiver", "--enable-feature=native-histograms"];
+    (Http::new(&format!("http://{at}")), prometheus::start(&file, at, dir, &flags))
 }
 
 const PROTOBUF: [(&str, &str); 2] = [("Content-Type", "application/x-protobuf"), ("Content-Encoding", "snappy")];
@@ -148,12 +141,12 @@ fn lines_of(page: &str) -> BTreeMap<&str, &str> {
 
 #[tokio::test]
 async fn reads_are_answered_as_prometheus_answers_them() {
-    let cluster = Cluster::start().await;
-    let (theirs, _prometheus) = start_prometheus("receiver", cluster.dir(), "global: {}\n");
-    until("Prometheus", PATIENCE, || async { theirs.try_get("/-/ready", &[]).await?.success().map(drop) }).await;
+    let cluster = protocol_cluster(&[]).await;
+    let (theirs, _prometheus) = start_prometheus(cluster.dir(), "global: {}\n");
+    until("Prometheus", TIMEOUT, || async { theirs.try_get("/-/ready", &[]).await?.success().map(drop) }).await;
     let start_ms = between_even_hours_ms();
     let request = block(&written(start_ms));
-    for of in [&cluster.first().http, &theirs] {
+    for of in [&cluster.http, &theirs] {
         let reply = of.post("/api/v1/write", &PROTOBUF, request.clone()).await;
         assert_eq!(reply.status, 204, "{}", reply.text());
     }
@@ -218,12 +211,12 @@ async fn statistics_agree(ours: &Http, theirs: &Http) {
 
 #[tokio::test]
 async fn prometheus_reads_and_federates_a_node() {
-    let cluster = Cluster::start().await;
+    let cluster = protocol_cluster(&[]).await;
     let start_ms = now_ms() / 1000 * 1000 - STEP_MS * SAMPLES;
-    let reply = cluster.first().http.post("/api/v1/write", &PROTOBUF, block(&written(start_ms))).await;
+    let reply = cluster.http.post("/api/v1/write", &PROTOBUF, block(&written(start_ms))).await;
     assert_eq!(reply.status, 204, "{}", reply.text());
-    let from = &cluster.nodes[1];
-    let target = from.url.trim_start_matches("http://");
+    let from = last(&cluster);
+    let target = from.address;
     let config = format!(
         "global: {{scrape_interval: 1s, scrape_timeout: 1s}}
 scrape_configs:
@@ -233,14 +226,14 @@ remote_read:
 ",
         from.url
     );
-    let (reader, _prometheus) = start_prometheus("reader", cluster.dir(), &config);
+    let (reader, _prometheus) = start_prometheus(cluster.dir(), &config);
     // Between the samples, where 2.42 and 3.x mean the same range.
     let at = (start_ms + STEP_MS * (SAMPLES - 10) + 5000) / 1000;
     let (at, expression) = (at.to_string(), "sum by (kind) (rate(probe{kind!=\"odd\"}[2m]))");
     let query = [("query", expression), ("time", at.as_str())];
     let ours = from.http.json("/api/v1/query", &query).await;
     assert_eq!(ours["data"]["result"].as_array().map(Vec::len), Some(3), "{ours}");
-    let theirs = until("remote read", PATIENCE, || async {
+    let theirs = until("remote read", TIMEOUT, || async {
         let answer = reader.try_get("/api/v1/query", &query).await?.success()?.json();
         if answer["data"]["result"].as_array().is_some_and(|r| !r.is_empty()) {
             Ok(answer)
@@ -251,7 +244,7 @@ remote_read:
     .await;
     assert_vectors_agree(expression, &ours, &theirs);
     // Its own storage has what it federated: with the labels of the source, none of its own.
-    let up = until("federation", PATIENCE, || async {
+    let up = until("federation", TIMEOUT, || async {
         let query = [("query", "scrape_samples_scraped{job=\"federate\"}")];
         let answer = reader.try_get("/api/v1/query", &query).await?.success()?.json();
         match answer["data"]["result"][0]["value"][1].as_str() {

@@ -5,19 +5,20 @@
 //! for times that fall between scrapes.
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
+use trine_test_kit::{Cluster, Http, Program, own_address, until};
 
-use crate::harness::{Cluster, Http, Program, assert_vectors_agree, free_tcp_ports, installed, until};
+use super::{prometheus, protocol_cluster};
+use crate::harness::assert_vectors_agree;
 
 /// Scrapes of each target before the comparison: two more than the longest range of any step of the range queries, as
 /// 2.42 also extrapolates differently to the beginning of a series.
 const SCRAPES: usize = 20;
 /// How far range queries reach back from the time of the comparison.
 const STEPS_MS: i64 = 5000;
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Instant and range expressions that both must agree on.
 const EXPRESSIONS: [&str; 12] = [
@@ -42,8 +43,7 @@ struct Source {
 }
 
 fn start_source(write_url: &str, dir: &Path) -> Source {
-    let ports = free_tcp_ports(2);
-    let (prometheus_at, exporter_at) = (format!("127.0.0.1:{}", ports[0]), format!("127.0.0.1:{}", ports[1]));
+    let [prometheus_at, exporter_at] = [(); 2].map(|()| own_address());
     let config = format!(
         "global: {{scrape_interval: 1s, scrape_timeout: 1s}}
 scrape_configs:
@@ -57,16 +57,8 @@ remote_write:
     );
     let config_path = dir.join("prometheus.yml");
     std::fs::write(&config_path, config).expect("the configuration can be written");
-    let mut exporter = Command::new(installed("prometheus-node-exporter", "prometheus-node-exporter"));
-    exporter.arg(format!("--web.listen-address={exporter_at}"));
-    let mut prometheus = Command::new(installed("prometheus", "prometheus"));
-    prometheus
-        .arg(format!("--config.file={}", config_path.display()))
-        .arg(format!("--storage.tsdb.path={}", dir.join("prometheus").display()))
-        .arg(format!("--web.listen-address={prometheus_at}"))
-        .arg("--log.level=info");
     let programs =
-        [Program::start("node-exporter", &mut exporter, dir), Program::start("prometheus", &mut prometheus, dir)];
+        [prometheus::start_exporter(exporter_at, dir, &[]), prometheus::start(&config_path, prometheus_at, dir, &[])];
     Source { prometheus: Http::new(&format!("http://{prometheus_at}")), _programs: programs }
 }
 
@@ -108,11 +100,11 @@ fn size_of(answer: &Value) -> (usize, usize) {
 }
 
 #[tokio::test]
-async fn every_node_answers_as_the_prometheus_that_writes_to_it() {
-    let cluster = Cluster::start().await;
-    let source = start_source(&format!("{}/api/v1/write", cluster.first().url), cluster.dir());
-    let first = &cluster.first().http;
-    let (node, own) = until("scrapes that reach Trine", PATIENCE, || async {
+async fn a_node_answers_as_the_prometheus_that_writes_to_it() {
+    let cluster = protocol_cluster(&[]).await;
+    let source = start_source(&format!("{}/api/v1/write", cluster.url), cluster.dir());
+    let first = &cluster.http;
+    let (node, own) = until("scrapes that reach Trine", TIMEOUT, || async {
         let (node, own) = (scrapes(first, "node").await?, scrapes(first, "prometheus").await?);
         let few = node.len() < SCRAPES || own.len() < SCRAPES;
         if few { Err(format!("{} and {} scrapes", node.len(), own.len())) } else { Ok((node, own)) }
@@ -121,7 +113,7 @@ async fn every_node_answers_as_the_prometheus_that_writes_to_it() {
     let at_ms = between_scrapes(&node, &own);
     let at = seconds(at_ms);
     // Its queue has several senders, so the newest scrape does not mean that every series has come so far.
-    let expected = until("as many samples as Prometheus has", PATIENCE, || async {
+    let expected = until("as many samples as Prometheus has", TIMEOUT, || async {
         let (ours, theirs) = (samples(first, &at).await?, samples(&source.prometheus, &at).await?);
         let sizes = (size_of(&ours), size_of(&theirs));
         if sizes.0 == sizes.1 { Ok(theirs) } else { Err(format!("(series, samples): {sizes:?}")) }
@@ -178,7 +170,7 @@ async fn metadata_agrees(ours: &Http, theirs: &Http) {
     let about = [("metric", "node_cpu_seconds_total")];
     let expected = theirs.json("/api/v1/metadata", &about).await;
     assert_eq!(expected["data"]["node_cpu_seconds_total"][0]["type"], "counter");
-    until("metadata", PATIENCE, || async {
+    until("metadata", TIMEOUT, || async {
         let got = ours.try_get("/api/v1/metadata", &about).await?.success()?.json();
         if got == expected { Ok(()) } else { Err(format!("{got}, Prometheus says {expected}")) }
     })

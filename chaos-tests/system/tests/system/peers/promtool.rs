@@ -1,9 +1,9 @@
-//! Debian's `promtool query` against a node that was not written to.
-use std::process::Command;
+//! Debian's `promtool query` against a node.
 
 use serde_json::{Value, json};
+use trine_test_kit::{Http, installed, now_ms, output_of};
 
-use crate::harness::{Cluster, Http, installed, now_ms, output_of};
+use super::{client, last, protocol_cluster};
 
 /// A gauge that is 1, 2, 3 … at 15 s intervals for two routes, as OTLP/JSON.
 fn request(start_ms: i64) -> Value {
@@ -20,7 +20,7 @@ fn request(start_ms: i64) -> Value {
 #[tokio::test]
 async fn promtool_reads_a_node() {
     let promtool = installed("promtool", "prometheus");
-    let cluster = Cluster::start().await;
+    let cluster = protocol_cluster(&[]).await;
     let start_ms = now_ms() / 1000 * 1000 - 120_000;
     let body = request(start_ms).to_string().into_bytes();
     let json_type = [("Content-Type", "application/json")];
@@ -29,8 +29,8 @@ async fn promtool_reads_a_node() {
     let (start, end) = (start_ms / 1000, start_ms / 1000 + 60);
     let (from, to) = (format!("--start={start}"), format!("--end={end}"));
     let ask = |command: &str, flags: &[&str], argument: &[&str]| {
-        let url = &cluster.nodes[1].url;
-        output_of(Command::new(&promtool).args(["query", command]).args(flags).arg(url).args(argument))
+        let url = &last(&cluster).url;
+        output_of(client(&promtool).args(["query", command]).args(flags).arg(url).args(argument))
     };
     let at = format!("--time={end}");
     let vector = ask("instant", &[&at], &["sum by (route) (steps)"]);

@@ -8,7 +8,8 @@ Every span is called `work`, has the kind `server` and the tag `n`, and every th
 
 import sys
 import time
-from typing import Callable
+from collections.abc import Callable, Sequence
+from typing import Any
 
 
 def with_opentelemetry(exporter: object, service: str, count: int) -> None:
@@ -54,11 +55,11 @@ def jaeger_binary_udp(host: str, port: int, service: str, count: int) -> None:
 class Paced:
     """Waits after each packet, because the kernel drops a burst that exceeds the buffer of the receiving socket."""
 
-    def __init__(self, exporter) -> None:
+    def __init__(self, exporter: Any) -> None:
         self.exporter = exporter
         self.shutdown = exporter.shutdown
 
-    def export(self, spans):
+    def export(self, spans: Sequence[Any]) -> Any:
         time.sleep(0.1)
         return self.exporter.export(spans)
 
@@ -86,7 +87,7 @@ def otlp_json(host: str, port: int, service: str, count: int) -> None:
     from opentelemetry.sdk.trace.export import SpanExporter, SpanExportResult
 
     class Exporter(SpanExporter):
-        def export(self, spans):
+        def export(self, spans: Sequence[Any]) -> SpanExportResult:
             text = MessageToJson(encode_spans(spans), use_integers_for_enums=True)
             text = re.sub(r'(?<=Id": ")[^"]+', lambda found: base64.b64decode(found[0]).hex(), text)
             request = Request(f"http://{host}:{port}/v1/traces", text.encode(), {"Content-Type": "application/json"})
@@ -147,7 +148,7 @@ def jaeger_client(host: str, port: int, service: str, count: int) -> None:
 def py_zipkin(encoding: str) -> Callable[[str, int, str, int], None]:
     def send(host: str, port: int, service: str, count: int) -> None:
         import requests
-        from py_zipkin import Encoding, Kind
+        from py_zipkin import Encoding
         from py_zipkin.zipkin import zipkin_client_span, zipkin_server_span
 
         media = {"V1_THRIFT": "application/x-thrift", "V2_PROTO3": "application/x-protobuf"}
@@ -160,7 +161,10 @@ def py_zipkin(encoding: str) -> Callable[[str, int, str, int], None]:
         shared = {"service_name": service, "span_name": "work"}
         for n in range(count // 10):
             with zipkin_server_span(
-                **shared, transport_handler=transport, sample_rate=100.0, encoding=getattr(Encoding, encoding),
+                **shared,
+                transport_handler=transport,
+                sample_rate=100.0,
+                encoding=getattr(Encoding, encoding),
                 binary_annotations={"n": str(10 * n), **({"error": "true"} if 10 * n % 3 == 0 else {})},
             ) as root:
                 root.add_annotation("begun")

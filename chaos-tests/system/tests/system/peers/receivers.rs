@@ -1,14 +1,12 @@
 //! Clients of Jaeger, Zipkin and OpenTelemetry in every encoding send a thousand spans each. Every node finds all of them.
 use std::net::UdpSocket;
-use std::process::Command;
-use std::time::Duration;
 
 use serde_json::{Value, json};
+use trine_test_kit::{Cluster, Http, now_ns, output_of, until};
 
-use crate::harness::{Cluster, Http, now_ns, old_python, output_of, sdk_python, until};
+use super::{SCRIPTS, TIMEOUT, last, protocol_cluster};
+use crate::harness::{old_python, sdk_python};
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/peers/receivers.py");
-const PATIENCE: Duration = Duration::from_secs(60);
 /// Each client with the listener that it sends to.
 const CLIENTS: [(&str, &str); 14] = [
     ("otlp-grpc", "otlp_grpc"),
@@ -45,18 +43,19 @@ async fn count(node: &Http, spans: &str) -> f64 {
 }
 
 #[tokio::test]
-async fn spans_of_jaegers_and_zipkins_clients_are_found_on_every_node() {
-    let cluster = Cluster::start().await;
+async fn spans_of_jaegers_and_zipkins_clients_are_found() {
+    let cluster = protocol_cluster(&[]).await;
     bad_input_is_counted_or_refused(&cluster).await;
     a_shared_id_is_two_spans(&cluster).await;
     let (old, new) = (old_python(), sdk_python());
     for (client, listener) in CLIENTS {
         let python = if client.starts_with("otlp") { &new } else { &old };
-        let port = cluster.receivers[listener].to_string();
-        output_of(Command::new(python).args([SCRIPT, client, "127.0.0.1", &port, "1000"]));
+        let to = cluster.receivers[listener];
+        let (host, port) = (to.ip().to_string(), to.port().to_string());
+        output_of(super::client(python).arg(format!("{SCRIPTS}/receivers.py")).args([client, &host, &port, "1000"]));
         let service = format!("resource.service.name = \"client-{client}\"");
         for node in &cluster.nodes {
-            until(&format!("all spans of {client}"), PATIENCE, || async {
+            until(&format!("all spans of {client}"), TIMEOUT, || async {
                 // Packets over UDP have no answer.
                 match count(&node.http, &service).await {
                     1000.0 => Ok(()),
@@ -84,7 +83,7 @@ async fn spans_are_as_sent(node: &Http, client: &str, service: &str) {
 }
 
 fn listener(cluster: &Cluster, name: &str) -> Http {
-    Http::new(&format!("http://127.0.0.1:{}", cluster.receivers[name]))
+    Http::new(&format!("http://{}", cluster.receivers[name]))
 }
 
 async fn bad_input_is_counted_or_refused(cluster: &Cluster) {
@@ -99,10 +98,10 @@ async fn bad_input_is_counted_or_refused(cluster: &Cluster) {
         ("jaeger_binary", "truncated", binary(b"\x0b\x00\x01\x7f\xff\xff\xff")),
         ("jaeger_binary", "too_deep", binary(&b"\x0c\x00\x01".repeat(1000))),
     ] {
-        socket.send_to(&packet, ("127.0.0.1", cluster.receivers[listener])).expect("the packet is sent");
+        socket.send_to(&packet, cluster.receivers[listener]).expect("the packet is sent");
         let line = format!("trine_api_dropped_packets_total{{listener=\"{listener}\",reason=\"{reason}\"}} 1\n");
-        until(&line, PATIENCE, || async {
-            let page = cluster.first().http.get("/metrics", &[]).await.text();
+        until(&line, TIMEOUT, || async {
+            let page = cluster.http.get("/metrics", &[]).await.text();
             page.contains(&line).then_some(()).ok_or_else(|| "not counted".to_owned())
         })
         .await;
@@ -134,7 +133,7 @@ async fn a_shared_id_is_two_spans(cluster: &Cluster) {
     let reply = listener(cluster, "zipkin").post("/api/v2/spans", &headers, spans.to_string().into_bytes()).await;
     assert_eq!(reply.status, 202, "{}", reply.text());
     for from in ["heads", "blocks"] {
-        let node = &cluster.nodes[1].http;
+        let node = &last(cluster).http;
         assert_eq!(count(node, "name = \"shared\"").await, 4.0, "{from}");
         let chain = ["edge", "callee", "below"].map(|name| format!("{{ resource.service.name = \"{name}\" }}"));
         for (query, matched) in

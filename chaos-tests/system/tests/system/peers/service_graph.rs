@@ -2,12 +2,12 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use trine_test_kit::{Http, now_ms, until};
 
-use crate::harness::{Cluster, Http, now_ms, until};
-use crate::limits::set;
+use super::{last, protocol_cluster, set};
 
-const PATIENCE: Duration = Duration::from_secs(90);
-const DATA_SOURCES: &str = include_str!("../../../deploy/grafana/provisioning/datasources/trine.yaml");
+const TIMEOUT: Duration = Duration::from_secs(90);
+const DATA_SOURCES: &str = include_str!("../../../../../deploy/grafana/provisioning/datasources/trine.yaml");
 const TRACES: usize = 8;
 const EDGES: [&str; 4] = ["cart database redis", "cart messaging_system mail", "shop cart", "user virtual_node shop"];
 
@@ -49,7 +49,7 @@ impl Source<'_> {
 
     /// Waits until a query has these series, each as its values of labels in the order of their names.
     async fn shows(&self, query: &str, expected: &[&str]) {
-        until(query, PATIENCE, || async {
+        until(query, TIMEOUT, || async {
             let answer = self.ask("/api/v1/query", &[("query", query)]).await;
             let line = |series: &Value| {
                 let labels = series["metric"].as_object().expect("a series has labels");
@@ -67,9 +67,9 @@ impl Source<'_> {
 
 #[tokio::test]
 async fn the_service_graph_and_the_links_to_metrics_have_no_empty_panel() {
-    let cluster = Cluster::start_with(&["cluster.shards=4"]).await;
+    let cluster = protocol_cluster(&[]).await;
     // The first spans of a new cluster count without any setting.
-    Source(&cluster.first().http, "plain").send().await;
+    Source(&cluster.http, "plain").send().await;
     let settings = json!({
         "metrics_generator.generate_native_histograms": "native",
         "metrics_generator.processor.service_graphs.dimensions": "service.namespace",
@@ -77,16 +77,16 @@ async fn the_service_graph_and_the_links_to_metrics_have_no_empty_panel() {
     });
     set(&cluster, "native", settings.clone()).await;
     for node in &cluster.nodes {
-        until("the settings on every node", PATIENCE, || async {
+        until("the settings on every node", TIMEOUT, || async {
             let own = node.http.get("/admin/v1/settings", &[]).await.success()?.json()["tenants"]["native"].take();
             if own == settings { Ok(()) } else { Err(own.to_string()) }
         })
         .await;
     }
-    let native = Source(&cluster.nodes[2].http, "native");
+    let native = Source(&last(&cluster).http, "native");
     native.send().await;
 
-    let plain = Source(&cluster.nodes[1].http, "plain");
+    let plain = Source(&cluster.nodes[1 % cluster.nodes.len()].http, "plain");
     for (source, bucket) in [(&plain, "_bucket"), (&native, "")] {
         check_graph(source, bucket).await;
         check_table(source, bucket).await;

@@ -3,8 +3,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::StreamExt as _;
 use serde_json::Value;
+use trine_test_kit::{Http, now_ns};
 
-use crate::harness::{Cluster, Http, Ids, Spans, now_ns, spans_of};
+use super::protocol_cluster;
+use crate::harness::{Ids, Spans, spans_of};
 
 /// Requests in flight while traces are read.
 const READERS: usize = 4;
@@ -42,8 +44,8 @@ fn times(value: &mut Value, visit: &mut impl FnMut(&mut i64)) {
 }
 
 #[tokio::test]
-async fn every_recorded_trace_comes_back_whole_from_every_node() {
-    let cluster = Cluster::start().await;
+async fn every_recorded_trace_comes_back_whole() {
+    let cluster = protocol_cluster(&[]).await;
     let otlp = Http::new(&cluster.otlp_http);
     let mut sent: BTreeMap<String, Spans> = BTreeMap::new();
     for request in recorded() {

@@ -1,21 +1,18 @@
 //! Syslog of `logger` and `rsyslogd`, broken messages, and the settings of the tenant.
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
 use std::collections::BTreeMap;
 use std::io::Write;
+use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::{Value, json};
+use trine_test_kit::{Cluster, Program, installed, output_of, own_address, until};
 
-use crate::harness::{Cluster, Program, free_tcp_ports, installed, output_of, until};
-
-const PATIENCE: Duration = Duration::from_secs(60);
+use super::{TIMEOUT, last, protocol_cluster, set, trine};
 
 /// Waits for so many lines of a query, and returns the labels of each text.
-pub(crate) async fn lines(cluster: &Cluster, query: &str, count: usize) -> BTreeMap<String, Value> {
-    until(query, PATIENCE, || async {
-        let answer =
-            cluster.nodes[2].http.json("/loki/api/v1/query_range", &[("query", query), ("limit", "1000")]).await;
+pub(super) async fn lines(cluster: &Cluster, query: &str, count: usize) -> BTreeMap<String, Value> {
+    until(query, TIMEOUT, || async {
+        let answer = last(cluster).http.json("/loki/api/v1/query_range", &[("query", query), ("limit", "1000")]).await;
         let mut found = Vec::new();
         for stream in answer["data"]["result"].as_array().unwrap() {
             let text = |entry: &Value| (entry[1].as_str().unwrap().to_owned(), stream["stream"].clone());
@@ -26,14 +23,14 @@ pub(crate) async fn lines(cluster: &Cluster, query: &str, count: usize) -> BTree
     .await
 }
 
-fn logger(port: u16, args: &[&str]) {
+fn logger(to: SocketAddr, args: &[&str]) {
     let mut command = Command::new(installed("logger", "bsdutils"));
-    output_of(command.args(["--server", "127.0.0.1", "--port", &port.to_string()]).args(args));
+    output_of(command.args(["--server", &to.ip().to_string(), "--port", &to.port().to_string()]).args(args));
 }
 
 #[tokio::test]
 async fn messages_of_real_senders_and_broken_ones_become_lines() {
-    let cluster = Cluster::start().await;
+    let cluster = protocol_cluster(&[]).await;
     let (tcp, udp) = (cluster.receivers["syslog_tcp"], cluster.receivers["syslog_udp"]);
     logger(tcp, &["--tcp", "--octet-count", "-t", "shop", "-p", "local3.err", "--msgid", "M1", "two\nlines"]);
     logger(tcp, &["--tcp", "--rfc3164", "-t", "shop", "--id=7", "-p", "mail.warning", "old form"]);
@@ -50,7 +47,7 @@ async fn messages_of_real_senders_and_broken_ones_become_lines() {
         assert_eq!(found[text][label], value, "{found:?}");
     }
 
-    let mut sender = std::net::TcpStream::connect(("127.0.0.1", tcp)).unwrap();
+    let mut sender = TcpStream::connect(tcp).unwrap();
     sender.write_all(b"no priority\nno priority\n<13>1 noon h p - - - x\n3 <13>long\n\xff\n").unwrap();
     let broken = lines(&cluster, r#"{host="127.0.0.1"}"#, 5).await;
     assert_eq!(broken.keys().collect::<Vec<_>>(), ["3 <13>long", "<13>1 noon h p - - - x", "no priority", "\u{fffd}"]);
@@ -58,12 +55,13 @@ async fn messages_of_real_senders_and_broken_ones_become_lines() {
     lines(&cluster, r#"{program="clock"}"#, 1).await;
 
     // rsyslog forwards each message in four ways.
-    let (input, dir) = (free_tcp_ports(1)[0], cluster.dir());
-    let forward =
-        |port: u16, rest: &str| format!("action(type=\"omfwd\" target=\"127.0.0.1\" port=\"{port}\" {rest})\n");
+    let (input, dir) = (own_address(), cluster.dir());
+    let forward = |to: SocketAddr, rest: &str| {
+        format!("action(type=\"omfwd\" target=\"{}\" port=\"{}\" {rest})\n", to.ip(), to.port())
+    };
     let config = [
         format!("global(workDirectory=\"{}\")\nmodule(load=\"imtcp\")\n", dir.display()),
-        format!("input(type=\"imtcp\" address=\"127.0.0.1\" port=\"{input}\")\n"),
+        format!("input(type=\"imtcp\" address=\"{}\" port=\"{}\")\n", input.ip(), input.port()),
         forward(tcp, r#"protocol="tcp""#),
         forward(tcp, r#"protocol="tcp" TCP_Framing="octet-counted" template="RSYSLOG_SyslogProtocol23Format""#),
         forward(udp, r#"protocol="udp""#),
@@ -73,32 +71,28 @@ async fn messages_of_real_senders_and_broken_ones_become_lines() {
     let mut command = Command::new(installed("rsyslogd", "rsyslog"));
     command.arg("-n").arg("-f").arg(dir.join("rsyslog.conf")).arg("-i").arg(dir.join("rsyslog.pid"));
     let _rsyslog = Program::start("rsyslog", &mut command, dir);
-    let listens = || std::future::ready(std::net::TcpStream::connect(("127.0.0.1", input)).map_err(|e| e.to_string()));
-    drop(until("rsyslog's port", PATIENCE, listens).await);
+    let listens = || std::future::ready(TcpStream::connect(input).map_err(|e| e.to_string()));
+    drop(until("rsyslog's port", TIMEOUT, listens).await);
     logger(input, &["--tcp", "-t", "relayed", "--id=7", "--msgid", "M2", "through rsyslog"]);
     assert_eq!(lines(&cluster, r#"{program="relayed"}"#, 4).await.keys().collect::<Vec<_>>(), ["through rsyslog"]);
 }
 
 #[tokio::test]
 async fn imported_settings_place_fields_cut_lines_and_block_queries() {
-    let cluster = Cluster::start().await;
+    let cluster = protocol_cluster(&[]).await;
     let rules = "[{action: index_label, attributes: [level]}, {attributes: [host]}, {action: drop, regex: 'order_.*|facility'}]";
-    crate::limits::set(&cluster, "default", json!({"logs.syslog_config": rules})).await;
+    set(&cluster, "default", json!({"logs.syslog_config": rules})).await;
     let file = cluster.dir().join("overrides.yaml");
     let overrides = "overrides:\n  default:\n    max_line_size: 10\n    max_line_size_truncate: true\n    \
         reject_old_samples: false\n    reject_old_samples_max_age: 1h\n    \
         blocked_queries:\n    - {pattern: secret, regex: true}\n";
     std::fs::write(&file, overrides).unwrap();
-    let limits = || {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
-        command.args(["admin", "limits"]).env("TRINE_URL", &cluster.nodes[2].url);
-        command
-    };
+    let limits = || trine(last(&cluster), &["admin", "limits"]);
     assert!(!output_of(limits().arg("import").arg(&file)).contains("not used"));
     let shown = output_of(limits().args(["show", "--tenant", "default"]));
     assert!(shown.contains(r#"[{"pattern":"secret","regex":true}]"#), "{shown}");
     for node in &cluster.nodes {
-        let in_force = until("the settings on every node", PATIENCE, || async {
+        let in_force = until("the settings on every node", TIMEOUT, || async {
             let text = node.http.get("/config/tenant/v1/limits", &[]).await.text();
             if text.contains("max_line_size_truncate: true") { Ok(text) } else { Err(text) }
         });
@@ -106,7 +100,7 @@ async fn imported_settings_place_fields_cut_lines_and_block_queries() {
         let blocked = node.http.get("/loki/api/v1/query_range", &[("query", r#"{a="b"} |= "secret""#)]).await;
         assert_eq!((blocked.status, blocked.text().trim()), (400, "query blocked by policy"));
     }
-    let mut sender = std::net::TcpStream::connect(("127.0.0.1", cluster.receivers["syslog_tcp"])).unwrap();
+    let mut sender = TcpStream::connect(cluster.receivers["syslog_tcp"]).unwrap();
     sender.write_all(b"<11>1 - web shop 7 - [order id=\"42\"] a line that is too long\n").unwrap();
     let found = lines(&cluster, r#"{level="error"}"#, 1).await;
     let labels = json!({"level": "error", "program": "shop", "service_name": "shop", "detected_level": "error",

@@ -1,14 +1,13 @@
 //! `trine tail` while nodes die, return and seal, and while shards move: each acknowledged line comes once.
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use reqwest::Method;
 use serde_json::{Value, json};
+use trine_test_kit::{Cluster, Http, Program, now_ns, output_of, until};
 
-use crate::access::admin;
-use crate::harness::{Cluster, Http, Program, now_ns, output_of, until};
+use super::{admin, settled_cluster, trine, until_settings};
 
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 const STREAMS: usize = 40;
 
 /// Pushes one line into each stream until that is acknowledged.
@@ -17,14 +16,8 @@ async fn push(http: &Http, round: usize) {
     let stream = |n| json!({"stream": {"app": "shop", "pod": format!("p{n}")}, "values": [[time, format!("line {}", round * STREAMS + n)]]});
     let body = json!({"streams": (0..STREAMS).map(stream).collect::<Vec<Value>>()}).to_string().into_bytes();
     let headers = [("Content-Type", "application/json")];
-    until("a push", PATIENCE, || async { http.try_post("/loki/api/v1/push", &headers, body.clone()).await?.success() })
+    until("a push", TIMEOUT, || async { http.try_post("/loki/api/v1/push", &headers, body.clone()).await?.success() })
         .await;
-}
-
-fn trine(cluster: &Cluster, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
-    command.args(args).env("TRINE_URL", &cluster.first().url);
-    command
 }
 
 fn numbers(output: &str) -> Vec<usize> {
@@ -39,16 +32,19 @@ async fn seen(cluster: &Cluster, rounds: usize) -> String {
         let output = std::fs::read_to_string(cluster.dir().join("tail.log")).unwrap_or_default();
         std::future::ready(if numbers(&output).len() >= rounds * STREAMS { Ok(output) } else { Err(output) })
     };
-    until("the lines in the tail", PATIENCE, look).await
+    until("the lines in the tail", TIMEOUT, look).await
 }
 
 #[tokio::test]
 async fn each_line_comes_once_while_nodes_die() {
-    let mut cluster = Cluster::start().await;
-    let http = cluster.first().http.clone();
+    let mut cluster = settled_cluster(&[]).await;
+    let http = cluster.http.clone();
     push(&http, 0).await;
-    let _tail =
-        Program::start("tail", &mut trine(&cluster, &["tail", r#"{app="shop"}"#, "--limit", "100"]), cluster.dir());
+    let _tail = Program::start(
+        "tail",
+        &mut trine(cluster.first(), &["tail", r#"{app="shop"}"#, "--limit", "100"]),
+        cluster.dir(),
+    );
     seen(&cluster, 1).await;
     for victim in [1, 2] {
         let first = 3 * victim - 2;
@@ -60,7 +56,7 @@ async fn each_line_comes_once_while_nodes_die() {
     let (output, all) = (seen(&cluster, 7).await, (0..7 * STREAMS).collect::<Vec<_>>());
     assert_eq!((numbers(&output), output.lines().count()), (all.clone(), all.len()), "{output}");
 
-    let logql = |args: &[&str]| output_of(trine(&cluster, &["query", "logql"]).args(args));
+    let logql = |args: &[&str]| output_of(trine(cluster.first(), &["query", "logql"]).args(args));
     assert_eq!(numbers(&logql(&[r#"{app="shop"}"#, "--limit", "1000"])), all);
     assert!(logql(&[r#"{app="shop"}"#, "--format", "plot"]).contains("unknown"));
     assert!(logql(&[r#"sum(count_over_time({app="shop"}[1h]))"#, "--format", "csv"]).contains(",280"));
@@ -68,12 +64,9 @@ async fn each_line_comes_once_while_nodes_die() {
 
 #[tokio::test]
 async fn each_line_comes_once_while_its_only_replica_moves() {
-    let cluster = Cluster::start().await;
-    let http = &cluster.first().http;
-    until("settings of the new cluster", PATIENCE, || async {
-        http.try_get("/admin/v1/settings", &[]).await?.success()
-    })
-    .await;
+    let cluster = settled_cluster(&[]).await;
+    let http = &cluster.http;
+    until_settings(&cluster).await;
     for settings in [
         json!({"retention.delay": "0s", "balance.settle": "0s", "balance.disk": "95%"}),
         json!({"replication_factor": "1"}),
@@ -88,21 +81,24 @@ async fn each_line_comes_once_while_its_only_replica_moves() {
             shards.as_array().unwrap().len(),
         )
     };
-    until("one replica of each shard", PATIENCE, || async {
+    until("one replica of each shard", TIMEOUT, || async {
         let (replicas, shards) = on_node(None).await;
         if replicas == shards { Ok(()) } else { Err(format!("{replicas} replicas")) }
     })
     .await;
     push(http, 0).await;
-    let _tail =
-        Program::start("tail", &mut trine(&cluster, &["tail", r#"{app="shop"}"#, "--limit", "100"]), cluster.dir());
+    let _tail = Program::start(
+        "tail",
+        &mut trine(cluster.first(), &["tail", r#"{app="shop"}"#, "--limit", "100"]),
+        cluster.dir(),
+    );
     seen(&cluster, 1).await;
     let shards = http.json("/admin/v1/shards", &[]).await;
     let drained = shards[0]["leader"].as_str().unwrap();
     admin(http, "", Method::POST, "/admin/v1/operations", json!({"kind": "drain", "nodes": [drained]})).await;
     let (started, mut rounds) = (Instant::now(), 1);
     while rounds < 3 || on_node(Some(drained)).await.0 > 0 {
-        assert!(started.elapsed() < PATIENCE, "{drained} still has replicas");
+        assert!(started.elapsed() < TIMEOUT, "{drained} still has replicas");
         push(http, rounds).await;
         rounds += 1;
         seen(&cluster, rounds).await;

@@ -1,14 +1,14 @@
-//! TraceQL through three nodes: Tempo's verdicts on queries, the requests of Traces Drilldown, streams, and bad input.
+//! TraceQL through the API: Tempo's verdicts on queries, the requests of Traces Drilldown, streams, and bad input.
 mod drilldown;
 mod odd;
 mod streaming;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde_json::{Value, json};
+use trine_test_kit::{Cluster, Http, now_ms, until};
 
-use crate::harness::{Cluster, Http, now_ms, until};
+use super::{TIMEOUT, items, last, protocol_cluster};
 
 const NS: i64 = 1_000_000_000;
 /// One trace a minute. Every fifth has failed.
@@ -38,10 +38,6 @@ impl Hour<'_> {
     }
 }
 
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
 /// A server span of 50 ms. The parent 0 is none.
 fn span(trace: i64, id: u8, parent: u8, name: &str, start_s: i64) -> Value {
     json!({"traceId": format!("{trace:032x}"), "spanId": format!("{id:016x}"), "parentSpanId": format!("{parent:016x}"),
@@ -52,10 +48,9 @@ async fn push(cluster: &Cluster, service: &str, spans: Vec<Value>) -> Value {
     let resource = json!({"attributes": [{"key": "service.name", "value": {"stringValue": service}}]});
     let request = json!({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]});
     let headers = [("Content-Type", "application/json")];
-    let post = || async {
-        cluster.first().http.try_post("/v1/traces", &headers, request.to_string().into_bytes()).await?.success()
-    };
-    until("the acknowledgement", Duration::from_secs(60), post).await.json()
+    let post =
+        || async { cluster.http.try_post("/v1/traces", &headers, request.to_string().into_bytes()).await?.success() };
+    until("the acknowledgement", TIMEOUT, post).await.json()
 }
 
 async fn push_shop(cluster: &Cluster, start_s: i64) {
@@ -75,13 +70,13 @@ async fn push_shop(cluster: &Cluster, start_s: i64) {
 }
 
 #[tokio::test]
-async fn every_node_answers_traceql_as_grafana_expects() {
-    let cluster = Cluster::start_with(&["limits.slow_query_ms=1"]).await;
+async fn traceql_is_answered_as_grafana_expects() {
+    let cluster = protocol_cluster(&["limits.slow_query_ms=1"]).await;
     let end_s = now_ms() / 3_600_000 * 3600;
     let start_s = end_s - 3600;
     push_shop(&cluster, start_s).await;
     let hours: Vec<Hour<'_>> = cluster.nodes.iter().map(|node| Hour { node: &node.http, start_s, end_s }).collect();
-    let odd_hour = Hour { node: hours[1].node, start_s: start_s - 7200, end_s: start_s - 3600 };
+    let odd_hour = Hour { node: &last(&cluster).http, start_s: start_s - 7200, end_s: start_s - 3600 };
     odd::push_spans(&cluster, odd_hour.start_s + 60).await;
     for _from in ["heads", "blocks"] {
         for hour in &hours {
@@ -93,7 +88,8 @@ async fn every_node_answers_traceql_as_grafana_expects() {
     }
     odd::parameters_are_refused(&hours[0]).await;
     verdicts_are_those_of_tempo(&hours).await;
-    let log = std::fs::read_to_string(cluster.dir().join("node-2.log")).expect("the node has a log");
+    let log =
+        std::fs::read_to_string(cluster.dir().join(format!("node-{}.log", hours.len()))).expect("the node has a log");
     for part in ["rate()", "select("] {
         let is_logged = |line: &str| ["slow query", "inspected_spans", part].iter().all(|word| line.contains(word));
         assert!(log.lines().any(is_logged), "no slow query with {part}");

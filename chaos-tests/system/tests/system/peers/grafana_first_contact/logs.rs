@@ -1,8 +1,8 @@
 //! The Loki data source and Logs Drilldown.
 use serde_json::{Value, json};
+use trine_test_kit::Http;
 
 use super::{Seeded, assert_order, strings};
-use crate::harness::Http;
 
 const CATEGORIES: [(&str, &str); 1] = [("X-Loki-Response-Encoding-Flags", "categorize-labels")];
 

@@ -1,8 +1,8 @@
 //! The Prometheus data source.
 use serde_json::{Value, json};
+use trine_test_kit::Http;
 
 use super::{Seeded, assert_order, resource, strings};
-use crate::harness::Http;
 
 /// One counter with two points, one gauge.
 pub(super) fn request(at_ns: i64) -> Value {

@@ -4,9 +4,9 @@ use prost::Message;
 use serde_json::{Value, json};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic_prost::ProstCodec;
+use trine_test_kit::Http;
 
 use super::{Seeded, TRACE_ID, resource, strings};
-use crate::harness::Http;
 
 /// `tempopb.TraceByIDResponse`.
 #[derive(Clone, PartialEq, Message)]

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::servers::{Servers, TOKEN};
 use super::{items, text};
-use crate::mock::ApiServer;
+use crate::peers::mock::ApiServer;
 
 /// Name of the only node.
 pub(super) const NODE: &str = "worker";

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
+use trine_test_kit::own_ip;
 
 /// Token that a client must send over TLS.
 pub(super) const TOKEN: &str = "token-of-the-monitors";
@@ -55,11 +56,10 @@ impl Servers {
         self.listen((Ipv4Addr::LOCALHOST, 0).into()).await.expect("a port on loopback is free")
     }
 
-    /// Starts a kubelet, and returns its address for metrics. Its ports are fixed, so it takes a random address of
-    /// loopback, and several runs of the test can share a machine.
+    /// Starts a kubelet, and returns its address for metrics. Its ports are fixed, so it has an IP address of its own.
     pub(super) async fn start_kubelet(&mut self) -> SocketAddr {
-        let [b, c, d] = [(); 3].map(|()| rand::random_range(1..255));
-        let addresses = KUBELET_PORTS.map(|port| SocketAddr::from(([127, b, c, d], port)));
+        let ip = own_ip();
+        let addresses = KUBELET_PORTS.map(|port| SocketAddr::from((ip, port)));
         for address in addresses {
             self.listen(address).await.unwrap_or_else(|e| panic!("listen on {address}: {e}"));
         }

@@ -3,10 +3,11 @@ use std::process::Command;
 
 use prost::Message;
 use serde_json::json;
+use trine_test_kit::mock::{Request, Response, reply};
+use trine_test_kit::{Http, Mock, binary, now_ms, until};
 
-use super::site::{Answer, Request, Site, TEXT};
-use super::{GLOBAL, PATIENCE, cluster_with, data, ensure, items, query, trine_targets, until_series, until_up, write};
-use crate::harness::{Http, now_ms, until};
+use super::{GLOBAL, config_file, ensure, page, query, trine_targets, until_series, until_up, write};
+use crate::peers::{TIMEOUT, data, items, last, protocol_cluster, settled_cluster};
 
 const PROTOBUF: &str = "application/vnd.google.protobuf";
 /// The user `scraper` with the password `open sesame`.
@@ -27,30 +28,29 @@ fn config(address: &str) -> String {
     )
 }
 
-fn answer(request: &Request, native: &[u8]) -> Answer {
-    match request.path() {
-        "/private" if request.header("authorization") != CREDENTIALS => Answer::whole("401 Unauthorized", TEXT, b""),
+fn answer(request: &Request, native: &[u8]) -> Response {
+    match request.path.as_str() {
+        "/private" if request.header("authorization") != CREDENTIALS => reply(401, &[], ""),
         "/native" if request.header("accept").starts_with(PROTOBUF) => {
-            let header =
-                format!("content-type: {PROTOBUF}; proto=io.prometheus.client.MetricFamily; encoding=delimited");
-            Answer::whole("200 OK", &header, native)
+            let media = format!("{PROTOBUF}; proto=io.prometheus.client.MetricFamily; encoding=delimited");
+            reply(200, &[("content-type", &media)], native.to_vec())
         }
-        _ => Answer::page("queue_length 7\n"),
+        _ => page("queue_length 7\n"),
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[tokio::test]
 async fn each_job_runs_with_its_own_settings() {
     let native = native_page();
-    let site = Site::start([127, 0, 0, 1], move |request| answer(request, &native)).await;
+    let site = Mock::start(move |request| answer(request, &native));
     let dir = tempfile::tempdir().unwrap();
     let [file, list, password] = ["prometheus.yml", "targets.json", "password"].map(|name| dir.path().join(name));
     let group = |name: &str| json!({"targets": [site.address], "labels": {"name": name}});
     write(&list, &json!([group("stays"), group("leaves")]).to_string());
     write(&password, "open sesame\n");
     write(&file, &config(&site.address.to_string()));
-    let cluster = cluster_with(&file, &[]).await;
-    let node = &cluster.nodes[1].http;
+    let cluster = protocol_cluster(&[&config_file(&file)]).await;
+    let node = &last(&cluster).http;
 
     until_series(node, "queue_length{job='known'} == 7", 1).await;
     until_series(node, "up{job='stranger'} == 0", 1).await;
@@ -76,7 +76,7 @@ async fn each_job_runs_with_its_own_settings() {
         "{shown}"
     );
     assert!(shown.contains("  team-a  ") && shown.contains("HTTP status 401"), "{shown}");
-    let check = Command::new(env!("CARGO_BIN_EXE_trine")).args(["check", "config"]).arg(&file).output().unwrap();
+    let check = Command::new(binary()).args(["check", "config"]).arg(&file).output().unwrap();
     assert!(!check.status.success() && String::from_utf8_lossy(&check.stderr).contains(UNSUPPORTED), "{check:?}");
 }
 
@@ -84,7 +84,7 @@ async fn native_histogram_is_stored(node: &Http) {
     until_series(node, "histogram_count(request_seconds) == 5 and histogram_sum(request_seconds) == 6.5", 1).await;
     let found = query(node, "request_seconds").await.expect("the node answers");
     assert_eq!(found[0]["histogram"][1]["buckets"], json!([[0, "0.5", "1", "2"], [0, "1", "2", "3"]]));
-    until("the exemplar, once", PATIENCE, || async {
+    until("the exemplar, once", TIMEOUT, || async {
         let found = data(node, "/api/v1/query_exemplars", &[("query", "request_seconds")]).await?;
         let exemplars = items(&found[0]["exemplars"]);
         ensure(matches!(exemplars, [e] if e["labels"] == json!({"trace_id": "abc"}) && e["value"] == "1.5"), exemplars)
@@ -93,7 +93,7 @@ async fn native_histogram_is_stored(node: &Http) {
 }
 
 async fn tenant_has_its_samples(node: &Http) {
-    until("the samples of team-a", PATIENCE, || async {
+    until("the samples of team-a", TIMEOUT, || async {
         let reply = node.get_with("/api/v1/query", &[("query", "queue_length")], &[("x-scope-orgid", "team-a")]).await;
         let answer = reply.success()?.json();
         let found = items(&answer["data"]["result"]);
@@ -180,18 +180,18 @@ struct Timestamp {
     seconds: i64,
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[tokio::test]
 async fn a_node_that_has_started_with_a_bad_file_leaves_its_targets_to_the_others() {
     const TARGETS: usize = 24;
-    let site = Site::start([127, 0, 0, 1], |_| Answer::page("orders_total 3\n")).await;
+    let site = Mock::start(|_| page("orders_total 3\n"));
     let dir = tempfile::tempdir().unwrap();
     let [bad, good] = ["bad.yml", "good.yml"].map(|name| dir.path().join(name));
     let group = |n| json!({"targets": [site.address], "labels": {"__param_n": format!("{n}"), "n": format!("{n}")}});
     let groups: serde_json::Value = (0..TARGETS).map(group).collect();
     write(&bad, "scrape_confgs: []");
     write(&good, &format!("{GLOBAL}scrape_configs: [{{job_name: shop, static_configs: {groups}}}]"));
-    let mut cluster = cluster_with(&bad, &["node.stop_delay_s=0"]).await;
-    cluster.set(&[&format!("prometheus.config_file={good:?}")]);
+    let mut cluster = settled_cluster(&[&config_file(&bad)]).await;
+    cluster.set(&[&config_file(&good)]);
     cluster.restart(1).await;
     until_up(&cluster.nodes[1].http, TARGETS).await;
 }

@@ -7,11 +7,11 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use serde_json::{Value, json};
+use trine_test_kit::{Http, Mock, own_address, until};
 
-use super::site::{Answer, Site};
-use super::{GLOBAL, PATIENCE, cluster_with, data, ensure, items, start_prometheus, text, until_series, write};
-use crate::harness::{Http, free_tcp_ports, until};
-use crate::mock::{ApiServer, Fault};
+use super::{GLOBAL, config_file, ensure, page, start_prometheus, until_series, write};
+use crate::peers::mock::{ApiServer, Fault};
+use crate::peers::{TIMEOUT, data, items, protocol_cluster, text};
 
 /// The discovery of the job. Prometheus gets files in its place.
 const DISCOVERY: &str = "  kubernetes_sd_configs:\n    - role: pod\n";
@@ -33,8 +33,8 @@ async fn the_job_kubernetes_pods_has_the_targets_of_prometheus_while_pods_change
     let Some(seed) = trine_samples::outside("data/seeds/prometheus.yml", "left out") else { return };
     let job = std::fs::read_to_string(&seed).unwrap();
     assert!(job.contains(DISCOVERY), "{job}");
-    let site = |last| Site::start([127, 0, 0, last], |_| Answer::page("orders_total 3\n"));
-    let sites = [site(2).await, site(3).await, site(4).await];
+    let site = |n| Mock::start_at(([127, 0, 0, n], 0).into(), |_| async { page("orders_total 3\n") });
+    let sites = [2, 3, 4].map(site);
     let [a, b, c] = sites.each_ref().map(|site| site.address);
     let [b_port, c_port] = [b, c].map(|address| address.port().to_string());
     let scrape = ("scrape", "true");
@@ -48,8 +48,8 @@ async fn the_job_kubernetes_pods_has_the_targets_of_prometheus_while_pods_change
     api.apply(pod("two-ports", b, &[b.port(), b.port() - 1], &[scrape, ("port", &b_port), ("path", "/stats")]));
     api.apply(pod("no-port", c, &[], &[scrape, ("port", &c_port)]));
     api.apply(pod("unwatched", c, &[c.port()], &[]));
-    let cluster = cluster_with(&file, &[&kubeconfig]).await;
-    let node = &cluster.first().http;
+    let cluster = protocol_cluster(&[&config_file(&file), &kubeconfig]).await;
+    let node = &cluster.http;
     let mut stages = vec![until_urls(node, &[(a, "/metrics"), (b, "/stats"), (c, "/metrics")], 1).await];
     until_series(node, "orders_total{job='kubernetes-pods'}", 3).await;
 
@@ -70,7 +70,7 @@ async fn the_job_kubernetes_pods_has_the_targets_of_prometheus_while_pods_change
 /// Waits until exactly these URLs are up. Returns the field `data` of `/api/v1/targets`.
 async fn until_urls(node: &Http, urls: &[(SocketAddr, &str)], dropped_count: usize) -> Value {
     let urls: Vec<String> = urls.iter().map(|(address, path)| format!("http://{address}{path}")).collect();
-    until(&format!("the targets {urls:?}"), PATIENCE, || async {
+    until(&format!("the targets {urls:?}"), TIMEOUT, || async {
         let targets = data(node, "/api/v1/targets", &[]).await?;
         let [active, dropped] = ["activeTargets", "droppedTargets"].map(|kind| items(&targets[kind]));
         ensure(active.iter().map(|target| text(&target["scrapeUrl"])).eq(&urls), active)?;
@@ -95,14 +95,14 @@ async fn prometheus_agrees(job: &str, stages: &[Value], dir: &Path) {
     }
     let file = dir.join("prometheus.yml");
     write(&file, &config);
-    let address = format!("127.0.0.1:{}", free_tcp_ports(1)[0]);
-    let _program = start_prometheus(&file, &address, dir);
+    let address = own_address();
+    let _program = start_prometheus(&file, address, dir);
     let prometheus = Http::new(&format!("http://{address}"));
     let scraped = |targets: &Value| -> BTreeSet<String> {
         items(&targets["activeTargets"]).iter().map(|t| format!("{} {}", t["scrapeUrl"], t["labels"])).collect()
     };
     for (n, stage) in stages.iter().enumerate() {
-        until(&format!("the targets of stage {n} in Prometheus"), PATIENCE, || async {
+        until(&format!("the targets of stage {n} in Prometheus"), TIMEOUT, || async {
             let expected =
                 scraped(&data(&prometheus, "/api/v1/targets", &[("scrapePool", &format!("stage-{n}"))]).await?);
             if scraped(stage) == expected { Ok(()) } else { Err(format!("{:?}, not {expected:?}", scraped(stage))) }

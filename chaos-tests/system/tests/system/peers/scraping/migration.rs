@@ -2,18 +2,21 @@
 //!
 //! The test takes every block of the page in order. It moves `/etc` into its own directory, and stands in for systemd.
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, Mutex};
 
 use rustix::process::Signal;
 use serde_json::Value;
+use tokio::sync::watch;
+use trine_test_kit::{
+    Cluster, Http, Mock, Program, binary, installed, judges_time, now_ms, output_of, own_address, until,
+};
 
-use super::site::{Answer, Site};
-use super::{PATIENCE, data, ensure, items, query, start_prometheus, text, until_series, until_up, write};
-use crate::harness::{Cluster, Http, Program, free_tcp_ports, installed, now_ms, output_of, until};
+use super::{ensure, page, query, start_prometheus, until_series, until_up, write};
+use crate::peers::{TIMEOUT, client, data, items, settled_cluster, text};
 
-const PAGE: &str = include_str!("../../../../docs/operations/from-prometheus.md");
+const PAGE: &str = include_str!("../../../../../../docs/operations/from-prometheus.md");
 /// The addresses on the page: that of the node on which a command runs, and that of any node.
 const URLS: [&str; 2] = ["http://localhost:9090", "http://trine-0:9090"];
 /// A restart of a node takes about a second, so shorter intervals would judge the machine.
@@ -26,7 +29,7 @@ const RULES: &str = "groups:
   - {alert: Trouble, expr: 'max by (stage) (trouble) == 1'}
 ";
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_migration_and_the_way_back_leave_no_gap_and_notify_once() {
     let mut team = Team::start().await;
     let node = team.cluster.nodes[2].http.clone();
@@ -49,7 +52,7 @@ async fn a_migration_and_the_way_back_leave_no_gap_and_notify_once() {
     team.run("Run both side by side").await;
     team.raise("side-by-side").await;
     let comparison = team.block("Run both side by side", "promql");
-    until("the same answer from both", PATIENCE, || async {
+    until("the same answer from both", TIMEOUT, || async {
         let [ours, theirs] = [query(&node, &comparison).await?, query(&team.prometheus, &comparison).await?];
         ensure(matches!((&ours[..], &theirs[..]), ([a], [b]) if a["value"][1] == b["value"][1]), &ours)
     })
@@ -71,10 +74,10 @@ async fn a_migration_and_the_way_back_leave_no_gap_and_notify_once() {
     // Stale markers come two intervals after a target has gone, so the check must reach beyond that.
     no_series_has_a_gap(&node, back_ms + 4 * INTERVAL_MS).await;
     let expected = ["before", "side-by-side", "switched", "back"].map(|stage| format!("{stage} firing"));
-    assert_eq!(team.inbox.all(), expected);
+    assert_eq!(team.inbox(), expected);
 }
 
-/// Checks that every series goes on until `end_ms`, with at most two intervals between its samples.
+/// Checks that every series goes on until `end_ms`. A run that judges time allows at most two intervals between samples.
 async fn no_series_has_a_gap(node: &Http, end_ms: i64) {
     let times_ms = |series: &Value| -> Vec<i64> {
         items(&series["values"])
@@ -83,7 +86,7 @@ async fn no_series_has_a_gap(node: &Http, end_ms: i64) {
             .map(|s| (s * 1000.0).round() as i64)
             .collect()
     };
-    let all = until("samples of all series after the way back", PATIENCE, || async {
+    let all = until("samples of all series after the way back", TIMEOUT, || async {
         let all = query(node, "{__name__=~'.+'}[10m]").await?;
         let ended: Vec<Value> = all.iter().filter(|series| times_ms(series).last() < Some(&end_ms)).cloned().collect();
         ensure(ended.is_empty(), &ended).map(|()| all)
@@ -91,6 +94,9 @@ async fn no_series_has_a_gap(node: &Http, end_ms: i64) {
     .await;
     // Each target has five series of the scrape, its orders and four troubles. The rules add a sum and four alerts.
     assert!(all.len() >= 10 * TARGETS + 5, "{} series", all.len());
+    if !judges_time() {
+        return;
+    }
     let gaps = |series: &Value| -> Vec<String> {
         let times_ms = times_ms(series);
         let long = times_ms.windows(2).filter(|pair| pair[1] - pair[0] > 2 * INTERVAL_MS);
@@ -98,20 +104,6 @@ async fn no_series_has_a_gap(node: &Http, end_ms: i64) {
     };
     let gaps: String = all.iter().flat_map(gaps).collect();
     assert!(gaps.is_empty(), "{gaps}failed scrapes: {:?}", query(node, "min_over_time(up[10m]) == 0").await);
-}
-
-/// A list that a server and the test share.
-#[derive(Clone, Default)]
-struct Lines(Arc<Mutex<Vec<String>>>);
-
-impl Lines {
-    fn push(&self, line: String) {
-        self.0.lock().expect("no holder has panicked").push(line);
-    }
-
-    fn all(&self) -> Vec<String> {
-        self.0.lock().expect("no holder has panicked").clone()
-    }
 }
 
 /// A block of the page: the heading above it, its language and its text.
@@ -137,34 +129,25 @@ struct Team {
     /// Blocks of the page that the test has not followed yet.
     blocks: VecDeque<Block>,
     prometheus: Http,
+    prometheus_at: SocketAddr,
     /// Prometheus, while it runs.
     program: Option<Program>,
     /// Lines that the page of each target has besides its orders.
-    troubles: Lines,
-    /// Stage and status of each notification.
-    inbox: Lines,
+    troubles: watch::Sender<String>,
+    /// The receiver of notifications.
+    webhook: Mock,
     _alertmanager: Program,
-    _sites: [Site; 2],
+    _shop: Mock,
     cluster: Cluster,
 }
 
 impl Team {
     async fn start() -> Self {
-        let cluster = Cluster::start_with(&["node.stop_delay_s=0"]).await;
-        let [troubles, inbox] = [(); 2].map(|()| Lines::default());
-        let [shown, received] = [&troubles, &inbox].map(Lines::clone);
-        let shop =
-            Site::start([127, 0, 0, 1], move |_| Answer::page(&format!("orders_total 3\n{}", shown.all().concat())));
-        let webhook = Site::start([127, 0, 0, 1], move |request| {
-            let body: Value = serde_json::from_slice(&request.body).unwrap_or_default();
-            for alert in items(&body["alerts"]) {
-                received.push(format!("{} {}", text(&alert["labels"]["stage"]), text(&alert["status"])));
-            }
-            Answer::page("")
-        });
-        let [shop, webhook] = [shop.await, webhook.await];
-        let ports = free_tcp_ports(2);
-        let [prometheus_at, alertmanager_at] = [0, 1].map(|n| format!("127.0.0.1:{}", ports[n]));
+        let cluster = settled_cluster(&[]).await;
+        let (troubles, shown) = watch::channel(String::new());
+        let shop = Mock::start(move |_| page(&format!("orders_total 3\n{}", *shown.borrow())));
+        let webhook = Mock::start(|_| page(""));
+        let [prometheus_at, alertmanager_at] = [(); 2].map(|()| own_address());
         let group = |n| format!("  - {{targets: ['{}'], labels: {{__param_n: '{n}', n: '{n}'}}}}\n", shop.address);
         let config = format!(
             "global: {{scrape_interval: {INTERVAL_MS}ms, evaluation_interval: {INTERVAL_MS}ms}}
@@ -183,11 +166,12 @@ scrape_configs:
         let mut team = Self {
             blocks: blocks(),
             prometheus: Http::new(&format!("http://{prometheus_at}")),
+            prometheus_at,
             program: None,
             troubles,
-            inbox,
-            _alertmanager: start_alertmanager(&alertmanager_at, &webhook, cluster.dir()),
-            _sites: [shop, webhook],
+            _alertmanager: start_alertmanager(alertmanager_at, &webhook, cluster.dir()),
+            webhook,
+            _shop: shop,
             cluster,
         };
         std::fs::create_dir_all(team.etc().join("prometheus")).expect("the directory can be made");
@@ -195,6 +179,13 @@ scrape_configs:
         write(&team.file(), &config);
         team.systemctl("start prometheus").await;
         team
+    }
+
+    /// Returns the stage and the status of each notification.
+    fn inbox(&self) -> Vec<String> {
+        let bodies: Vec<Value> = self.webhook.requests().iter().map(|request| request.json()).collect();
+        let alerts = bodies.iter().flat_map(|body| items(&body["alerts"]));
+        alerts.map(|alert| format!("{} {}", text(&alert["labels"]["stage"]), text(&alert["status"]))).collect()
     }
 
     fn etc(&self) -> PathBuf {
@@ -232,7 +223,7 @@ scrape_configs:
             assert!(!line.replace(URLS[0], "").contains("://"), "the test does not own the address in: {line}");
             let nodes = if line.contains(URLS[0]) { &self.cluster.nodes[..] } else { &self.cluster.nodes[..1] };
             for node in nodes {
-                output += &tokio::task::block_in_place(|| shell(&line.replace(URLS[0], &node.url), &node.url));
+                output += &shell(&line.replace(URLS[0], &node.url), &node.url);
             }
         }
         output
@@ -244,16 +235,14 @@ scrape_configs:
                 for n in 0..self.cluster.nodes.len() {
                     self.cluster.restart(n).await;
                 }
+                self.cluster.settle().await;
             }
             ("start prometheus", None) => {
-                let address = self.prometheus.base().trim_start_matches("http://");
-                self.program = Some(start_prometheus(&self.file(), address, self.cluster.dir()));
+                self.program = Some(start_prometheus(&self.file(), self.prometheus_at, self.cluster.dir()));
             }
             ("reload prometheus", Some(program)) => program.signal(Signal::HUP),
             ("stop prometheus", Some(program)) => {
-                program.signal(Signal::TERM);
-                let ended = || std::future::ready(program.ended().ok_or_else(|| "it runs".to_owned()));
-                until("the end of Prometheus", PATIENCE, ended).await;
+                program.stop().await;
                 self.program = None;
             }
             _ => panic!("the test cannot do `systemctl {arguments}` now"),
@@ -264,15 +253,15 @@ scrape_configs:
     async fn raise(&self, stage: &str) {
         // Prometheus drops alerts while it knows no Alertmanager, and sends them again only after a minute.
         if self.program.is_some() {
-            until("the Alertmanager of Prometheus", PATIENCE, || async {
+            until("the Alertmanager of Prometheus", TIMEOUT, || async {
                 let known = data(&self.prometheus, "/api/v1/alertmanagers", &[]).await?;
                 ensure(!items(&known["activeAlertmanagers"]).is_empty(), &[])
             })
             .await;
         }
-        self.troubles.push(format!("trouble{{stage=\"{stage}\"}} 1\n"));
-        until(&format!("the notification of {stage}"), PATIENCE, || async {
-            let inbox = self.inbox.all();
+        self.troubles.send_modify(|lines| lines.push_str(&format!("trouble{{stage=\"{stage}\"}} 1\n")));
+        until(&format!("the notification of {stage}"), TIMEOUT, || async {
+            let inbox = self.inbox();
             if inbox.contains(&format!("{stage} firing")) { Ok(()) } else { Err(format!("{inbox:?}")) }
         })
         .await;
@@ -281,13 +270,12 @@ scrape_configs:
 
 /// Runs a line in a shell whose `trine` is the program under test and asks the node at `url`.
 fn shell(line: &str, url: &str) -> String {
-    let own = Path::new(env!("CARGO_BIN_EXE_trine")).parent().expect("a program lies in a directory");
-    let path = format!("{}:{}", own.display(), std::env::var("PATH").unwrap_or_default());
-    output_of(Command::new("sh").args(["-c", line]).envs([("PATH", &*path), ("TRINE_URL", url), ("no_proxy", "*")]))
+    let script = format!("trine() {{ \"$TRINE_BIN\" \"$@\"; }}; {line}");
+    output_of(client("sh").args(["-c", &script]).env("TRINE_BIN", binary()).env("TRINE_URL", url))
 }
 
 /// Starts Debian's Alertmanager. Each alert is a group of its own, and no notification is repeated.
-fn start_alertmanager(address: &str, webhook: &Site, dir: &Path) -> Program {
+fn start_alertmanager(address: SocketAddr, webhook: &Mock, dir: &Path) -> Program {
     let config = format!(
         "route: {{receiver: webhook, group_by: ['...'], group_wait: 0s, group_interval: 1s, repeat_interval: 24h}}
 receivers: [{{name: webhook, webhook_configs: [{{url: 'http://{}/', send_resolved: true}}]}}]

@@ -1,14 +1,12 @@
 //! Three nodes and Debian's Prometheus scrape the node exporter and Prometheus itself with the same file.
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
-use std::process::Command;
+use std::net::SocketAddr;
 
 use serde_json::{Value, json};
+use trine_test_kit::{Http, own_address, until};
 
-use super::{
-    GLOBAL, PATIENCE, cluster_with, data, items, query, start_prometheus, text, trine_targets, until_up, write,
-};
-use crate::harness::{Http, Program, free_tcp_ports, installed, until};
+use super::{GLOBAL, config_file, query, start_prometheus, trine_targets, until_up, write};
+use crate::peers::{TIMEOUT, data, items, prometheus, settled_cluster, text};
 
 /// Collectors that read only the kernel's files, and whose series stay while other tests run.
 const COLLECTORS: [&str; 10] =
@@ -23,9 +21,8 @@ async fn every_node_has_the_series_and_targets_of_a_prometheus_with_the_same_fil
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("prometheus.yml");
     write(&file, "");
-    let cluster = cluster_with(&file, &[]).await;
-    let ports = free_tcp_ports(2);
-    let [exporter_at, prometheus_at] = [0, 1].map(|n| format!("127.0.0.1:{}", ports[n]));
+    let cluster = settled_cluster(&[&config_file(&file)]).await;
+    let [exporter_at, prometheus_at] = [(); 2].map(|()| own_address());
     let jobs = format!(
         "scrape_configs:
 - job_name: node
@@ -37,9 +34,11 @@ async fn every_node_has_the_series_and_targets_of_a_prometheus_with_the_same_fil
 - {{job_name: prometheus, static_configs: [{{targets: ['{prometheus_at}']}}]}}
 "
     );
-    let _exporter = start_exporter(&exporter_at, dir.path());
+    let mut flags = vec!["--collector.disable-defaults".to_owned()];
+    flags.extend(COLLECTORS.map(|name| format!("--collector.{name}")));
+    let _exporter = prometheus::start_exporter(exporter_at, dir.path(), &flags);
     write(&file, &format!("{GLOBAL}{jobs}"));
-    let _prometheus = start_prometheus(&file, &prometheus_at, dir.path());
+    let _prometheus = start_prometheus(&file, prometheus_at, dir.path());
     let prometheus = Http::new(&format!("http://{prometheus_at}"));
     let expected = until_up(&prometheus, 2).await;
     let mut owners = BTreeSet::new();
@@ -49,17 +48,10 @@ async fn every_node_has_the_series_and_targets_of_a_prometheus_with_the_same_fil
         targets_agree(&targets, &expected);
         metadata_agrees(&node.http, &prometheus).await;
         pools_are_listed(&node.http).await;
-        command_lists(&node.http, &exporter_at);
+        command_lists(&node.http, exporter_at);
         owners.extend(items(&targets["activeTargets"]).iter().map(|target| text(&target["owner"]).to_owned()));
     }
     assert!(owners.iter().all(|owner| owner.starts_with("node-")), "{owners:?}");
-}
-
-fn start_exporter(address: &str, dir: &Path) -> Program {
-    let mut command = Command::new(installed("prometheus-node-exporter", "prometheus-node-exporter"));
-    command.arg(format!("--web.listen-address={address}")).arg("--collector.disable-defaults");
-    command.args(COLLECTORS.map(|name| format!("--collector.{name}")));
-    Program::start("node-exporter", &mut command, dir)
 }
 
 /// Applies the differences of Prometheus 3 to a series of Prometheus 2.42. There is one: the bounds of histograms and
@@ -80,7 +72,7 @@ async fn series(server: &Http) -> Result<BTreeSet<Series>, String> {
 
 /// Each new kind of request adds series to Prometheus' own page, so both need a scrape after the first comparison.
 async fn series_agree(node: &Http, prometheus: &Http) {
-    let all = until("the series of Prometheus", PATIENCE, || async {
+    let all = until("the series of Prometheus", TIMEOUT, || async {
         let expected: BTreeSet<Series> = series(prometheus).await?.into_iter().map(as_in_version_3).collect();
         let got = series(node).await?;
         let missing: Vec<_> = expected.difference(&got).take(10).collect();
@@ -109,7 +101,7 @@ async fn metadata_agrees(node: &Http, prometheus: &Http) {
     for path in ["/api/v1/metadata", "/api/v1/targets/metadata"] {
         let expected = prometheus.json(path, &about).await["data"].take();
         assert!(expected.to_string().contains("\"counter\""), "{path} compares nothing: {expected}");
-        until(path, PATIENCE, || async {
+        until(path, TIMEOUT, || async {
             let got = data(node, path, &about).await?;
             if got == expected { Ok(()) } else { Err(format!("{got}, Prometheus says {expected}")) }
         })
@@ -129,7 +121,7 @@ async fn pools_are_listed(node: &Http) {
     assert_eq!(counts, [1, 0], "{active}");
 }
 
-fn command_lists(node: &Http, exporter_at: &str) {
+fn command_lists(node: &Http, exporter_at: SocketAddr) {
     let shown = trine_targets(node, &[]);
     let line = shown.lines().find(|line| line.contains(&format!("http://{exporter_at}/metrics")));
     assert!(line.is_some_and(|line| line.starts_with("node ") && line.contains(" node-")), "{shown}");

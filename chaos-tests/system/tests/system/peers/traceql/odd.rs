@@ -1,8 +1,8 @@
 //! Odd spans are found or refused by name, and harm no other span. Wrong parameters are refused in Tempo's words.
 use serde_json::{Value, json};
+use trine_test_kit::Cluster;
 
 use super::{Hour, NS, items, push, span};
-use crate::harness::Cluster;
 
 const TRACE: i64 = 0xbad;
 const YEAR_2100_S: i64 = 4_102_444_800;
