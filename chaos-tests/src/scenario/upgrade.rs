@@ -1,5 +1,7 @@
 //! P5 between releases: nodes move to a new release, back, and forward again, one at a time.
-use std::path::Path;
+use std::fs::{File, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rand::Rng;
@@ -9,7 +11,7 @@ use super::check::{check_everything, no_misses, sound_answers};
 use crate::binary;
 use crate::client::Client;
 use crate::cluster::{Cluster, Options};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, io};
 use crate::fact::Run;
 use crate::readers::Readers;
 use crate::report::Report;
@@ -20,53 +22,85 @@ use crate::writers::{Ledger, Writers};
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Acknowledged requests of every writer in each stage.
 const REQUESTS: u64 = 10;
+/// Folders of the earlier releases among the outside corpora.
+const FIRST_RELEASE: &str = "compat/42cce53";
+const SECOND_RELEASE: &str = "compat/cb88b90";
 
-/// From the first release to this one. Clients of the nodes that stay notice nothing, and every fact is there once.
+/// From release 0.2.0 to this one. Clients of the nodes that stay notice nothing, and every fact is there once.
 pub async fn upgrade(settings: Settings) -> Result<Report> {
-    let mut report = Report::new("upgrade", settings);
-    let dir = tempfile::tempdir().map_err(crate::error::io("create a directory"))?;
-    let Some(old) = binary::first_release(dir.path())? else {
-        report.note("left out", "the binary of the first release is not there");
+    // With and without encryption, by the seed.
+    through("upgrade", settings, &[SECOND_RELEASE], settings.seed.is_multiple_of(2)).await
+}
+
+/// The same from release 0.1.0 to 0.2.0, which is finalised, and on to this one.
+pub async fn upgrade_from_first(settings: Settings) -> Result<Report> {
+    through("upgrade_from_first", settings, &[FIRST_RELEASE, SECOND_RELEASE], !settings.seed.is_multiple_of(2)).await
+}
+
+/// Founds a cluster with the first of the `earlier` releases, and upgrades it through the others to this one.
+async fn through(name: &'static str, settings: Settings, earlier: &[&str], is_open: bool) -> Result<Report> {
+    let mut report = Report::new(name, settings);
+    let dir = tempfile::tempdir().map_err(io("create a directory"))?;
+    let unpacked = earlier.iter().map(|release| unpack(release, dir.path()));
+    let Some(mut binaries) = unpacked.collect::<Result<Option<Vec<_>>>>()? else {
+        report.note("left out", "the binaries of earlier releases are not there");
         return Ok(report);
     };
-    let new = binary::path()?;
+    binaries.push(binary::path()?);
     let mut options = Options::nodes(settings.pick(3, 5));
-    options.surroundings.binary = Some(old.clone());
-    // With and without encryption, by the seed.
-    options.surroundings.is_open = settings.seed.is_multiple_of(2);
-    report.note("nodes have a key", !options.surroundings.is_open);
+    options.surroundings.binary = Some(binaries[0].clone());
+    options.surroundings.is_open = is_open;
+    report.note("nodes have a key", !is_open);
     let mut cluster = Cluster::start(options).await?;
     let (client, ledger, mut rng) = (Client::new(), Ledger::new(Run::new("upgrade")), settings.rng());
-    let mut order: Vec<usize> = (0..cluster.len()).collect();
-    order.shuffle(&mut rng);
-    let killed = rng.random_range(0..order.len());
-    // In the short form, one node tries the new release and goes back, before all move on.
-    let back = &order[..settings.pick(1, order.len())];
-    let steps = (back.iter().map(|n| (*n, &new))).chain(back.iter().map(|n| (*n, &old)));
-    let steps: Vec<_> = steps.chain(order.iter().map(|n| (*n, &new))).collect();
-    let first_of_last = steps.len() - order.len();
-    for (at, (node, release)) in steps.into_iter().enumerate() {
-        if at > first_of_last {
-            refused_too_early(&cluster, order[0]).await?;
-        }
-        let is_killed = at == first_of_last + killed;
-        move_node(&mut cluster, &client, &ledger, node, release, is_killed).await?;
-        report.note(format!("step {}, {}", at + 1, cluster.name(node)), if is_killed { "killed" } else { "stopped" });
-    }
     let all: Vec<usize> = (0..cluster.len()).collect();
-    check_everything(&cluster, &client, &ledger, &all).await?;
-    // A node announces its release a moment after its start.
-    wait::until("the end of the upgrade", PATIENCE, || async {
-        cluster.admin(order[0]).finalize_upgrade().await.map_err(|error| error.to_string())
-    })
-    .await?;
-    let writing = Writers::start(&ledger, &client, &cluster.https(&all), &[]);
-    writing.progress(REQUESTS, PATIENCE).await?;
-    no_misses("P5 (no write fails after an upgrade)", &writing.finish().await?)?;
-    check_everything(&cluster, &client, &ledger, &all).await?;
+    for (number, (old, new)) in (1..).zip(binaries.iter().zip(&binaries[1..])) {
+        let mut order = all.clone();
+        order.shuffle(&mut rng);
+        let killed = rng.random_range(0..order.len());
+        // In the short form, one node tries the new release and goes back, before all move on.
+        let back = &order[..settings.pick(1, order.len())];
+        let steps = (back.iter().map(|n| (*n, new))).chain(back.iter().map(|n| (*n, old)));
+        let steps: Vec<_> = steps.chain(order.iter().map(|n| (*n, new))).collect();
+        let first_of_last = steps.len() - order.len();
+        for (at, (node, release)) in steps.into_iter().enumerate() {
+            if at > first_of_last {
+                refused_too_early(&cluster, order[0]).await?;
+            }
+            let is_killed = at == first_of_last + killed;
+            move_node(&mut cluster, &client, &ledger, node, release, is_killed).await?;
+            let step = format!("upgrade {number}, step {}, {}", at + 1, cluster.name(node));
+            report.note(step, if is_killed { "killed" } else { "stopped" });
+        }
+        check_everything(&cluster, &client, &ledger, &all).await?;
+        // A node announces its release a moment after its start.
+        wait::until("the end of the upgrade", PATIENCE, || async {
+            cluster.admin(order[0]).finalize_upgrade().await.map_err(|error| error.to_string())
+        })
+        .await?;
+        let writing = Writers::start(&ledger, &client, &cluster.https(&all), &[]);
+        writing.progress(REQUESTS, PATIENCE).await?;
+        no_misses("P5 (no write fails after an upgrade)", &writing.finish().await?)?;
+        check_everything(&cluster, &client, &ledger, &all).await?;
+    }
     report.note_tallies(&ledger);
     cluster.end()?;
     Ok(report)
+}
+
+/// Unpacks the binary of a release into `dir`; `None` where the outside corpora are missing.
+fn unpack(release: &str, dir: &Path) -> Result<Option<PathBuf>> {
+    let Some(folder) = trine_samples::outside(release, "left out upgrades from earlier releases") else {
+        return Ok(None);
+    };
+    let binary = dir.join(release.replace('/', "-"));
+    let write = || -> std::io::Result<()> {
+        let mut file = File::create(&binary)?;
+        zstd::stream::copy_decode(File::open(folder.join("trine.zst"))?, &mut file)?;
+        file.set_permissions(Permissions::from_mode(0o755))
+    };
+    write().map_err(io(format!("unpack the binary in {}", folder.display())))?;
+    Ok(Some(binary))
 }
 
 /// Restarts a node with a binary beside writers and readers of the others.

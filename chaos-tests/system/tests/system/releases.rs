@@ -1,73 +1,92 @@
-//! Data and nodes of the first release: today's build opens the data whole, and works in one cluster with that release.
+//! Earlier releases: today's build opens their data whole, keeps their interfaces, and can be taken back to the last one.
 //!
-//! The data, the old binary and the expected answers lie outside of the repository, in `compat`.
-#![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../common/http.rs"]
-mod http;
-mod kept;
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../common/ports.rs"]
-mod ports;
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../common/process.rs"]
-mod process;
+//! The data, the old binaries and the expected answers lie outside of the repository, in `compat`.
+mod back;
+pub(crate) mod kept;
 mod refused;
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../../../api/tests/common/remote.rs"]
-mod remote;
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../common/until.rs"]
-mod until;
 mod upgrade;
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
-use kept::{Kept, Nodes};
-use until::until;
+use trine_test_kit::{Turn, binary, output_of, until_blocking};
 
-const PATIENCE: Duration = Duration::from_secs(90);
+use self::kept::{Kept, Nodes};
 
-fn today() -> &'static Path {
-    Path::new(env!("CARGO_BIN_EXE_trine"))
+const TIMEOUT: Duration = Duration::from_secs(90);
+/// A time between the two kept backups.
+const RESTORE_AT: &str = "2026-12-04T12:38:31Z";
+
+/// Returns the nodes, which keep the level of their data.
+async fn open_whole(kept: &Kept, archive: &str) -> Nodes {
+    let nodes = Nodes::start(kept, archive, &binary());
+    kept.check(&nodes);
+    nodes.wait_level(kept.level).await;
+    nodes
 }
 
-#[tokio::test]
-async fn data_of_one_node_opens_whole() {
-    let Some(kept) = Kept::of_first_release() else { return };
-    let nodes = Nodes::start(&kept, "one-node", today());
+/// The data is also whole once the cluster has risen to today's level and has sealed it.
+async fn open_whole_and_rise(kept: &Kept) {
+    let mut nodes = open_whole(kept, "one-node").await;
+    nodes.finalize(1).await;
+    nodes.flush().await;
+    nodes.restart(1).await;
     kept.check(&nodes);
 }
 
 #[tokio::test]
-async fn data_of_three_nodes_opens_whole() {
+async fn data_of_one_node_of_the_first_release_opens_whole() {
     let Some(kept) = Kept::of_first_release() else { return };
-    let nodes = Nodes::start(&kept, "three-nodes", today());
+    open_whole_and_rise(&kept).await;
+}
+
+#[tokio::test]
+async fn data_of_one_node_of_the_second_release_opens_whole() {
+    let Some(kept) = Kept::of_second_release() else { return };
+    open_whole_and_rise(&kept).await;
+}
+
+#[tokio::test]
+async fn data_of_three_nodes_of_the_first_release_opens_whole() {
+    let Some(kept) = Kept::of_first_release() else { return };
+    open_whole(&kept, "three-nodes").await;
+}
+
+#[tokio::test]
+async fn data_of_three_nodes_of_the_second_release_opens_whole() {
+    let Some(kept) = Kept::of_second_release() else { return };
+    open_whole(&kept, "three-nodes").await;
+}
+
+#[test]
+fn a_backup_of_the_second_release_is_restored() {
+    let Some(kept) = Kept::of_second_release() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    kept.unpack("backup", dir.path());
+    let (nodes, from) = (Nodes::found(&[&binary()]), dir.path().join("backup"));
+    nodes.run(&format!("backup verify --from {}", from.display())).unwrap();
+    nodes.run(&format!("backup restore --from {} --at {RESTORE_AT}", from.display())).unwrap();
+    nodes.run("backup confirm").unwrap();
+    // Restored settings and tokens are in force a moment later.
+    until_blocking("the answers of the restored time", TIMEOUT, || kept.ask(&nodes, "backup-answers.jsonl"));
     kept.check(&nodes);
 }
 
-/// Every node refuses a request with the same status, whichever release it runs and whichever the leader of the metadata.
-#[tokio::test]
-async fn both_releases_work_in_one_cluster() {
-    let Some(kept) = Kept::of_first_release() else { return };
-    let nodes = Nodes::start(&kept, "three-nodes", &kept.old_binary());
-    nodes.replace(2, today()).await;
-    kept.check(&nodes);
+#[test]
+fn the_agent_takes_over_the_state_of_the_second_release() {
+    let Some(kept) = Kept::of_second_release() else { return };
+    let _turn = Turn::take_blocking(1);
+    output_of(Command::new(kept.script("agent.py")).arg(binary()).arg(&kept.folder));
+}
 
-    let mut statuses = BTreeSet::new();
-    let mut led = BTreeSet::new();
-    // A node that restarts loses the lead, so that sooner or later each release has had it.
-    loop {
-        let leader = until("a leader of the metadata", PATIENCE, || nodes.metadata_leader()).await;
-        if led.insert(nodes.runs(leader, today())) {
-            statuses.extend(refused::statuses(&nodes).await);
-        }
-        if led.len() == 2 {
-            break;
-        }
-        nodes.restart(leader).await;
-    }
-    assert_eq!(statuses.len(), 1, "{statuses:#?}");
+#[test]
+fn no_interface_of_an_earlier_release_is_missing() {
+    let (Some(first), Some(second)) = (Kept::of_first_release(), Kept::of_second_release()) else { return };
+    let lists = [&first, &second].map(|kept| std::fs::read_to_string(kept.folder.join("interfaces.txt")).unwrap());
+    let all: BTreeSet<&str> = lists.iter().flat_map(|list| list.lines()).collect();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, Vec::from_iter(all).join("\n")).unwrap();
+    let _turn = Turn::take_blocking(1);
+    output_of(Command::new(second.script("interfaces.py")).arg(binary()).arg(file.path()));
 }

@@ -1,24 +1,23 @@
 //! Requests that the metadata refuses. The reason travels between nodes, which may be of different releases.
 use prost::Message;
+use trine_test_kit::remote::{Label, Sample, TimeSeries, WriteRequest};
+use trine_test_kit::{Http, Pairs, now_ms};
 
-use crate::http::Http;
-use crate::kept::Nodes;
-use crate::remote::{Label, Sample, TimeSeries, WriteRequest};
-use crate::until::now_ms;
+use super::kept::Nodes;
 
 /// Pairs of replicas that a tenant may have.
 const PAIRS_MAX: usize = 100;
 
 /// Returns each node's status of each refused request, with the request's name.
-pub(crate) async fn statuses(nodes: &Nodes) -> Vec<Vec<(&'static str, u16)>> {
-    let first = nodes.http().next().unwrap();
+pub(super) async fn statuses(nodes: &Nodes) -> Vec<Vec<(&'static str, u16)>> {
+    let first = nodes.http(1);
     for n in 0..PAIRS_MAX {
         // Some pairs are in the kept data, so that the last ones may be refused already.
         let status = claim(&first, &format!("pair-{n}"), "a").await;
         assert!([200, 400].contains(&status), "pair {n}: {status}");
     }
     let mut all = Vec::new();
-    for http in nodes.http() {
+    for http in nodes.all_http() {
         let stream = r#"{"stream": "{app=\"none\"}", "slots": 60000}"#;
         let early = r#"{"stream": "{app=\"none\"}", "slots": 2, "from_unix_ms": 1000}"#;
         let label = r#"{"metric": "none", "label": "none"}"#;
@@ -42,12 +41,16 @@ async fn admin(http: &Http, path: &str, body: &str) -> u16 {
 
 /// Writes a sample as one replica of a pair.
 async fn claim(http: &Http, pair: &str, replica: &str) -> u16 {
-    let label = |name: &str, value: &str| Label { name: name.to_owned(), value: value.to_owned() };
-    let labels = vec![label("__name__", "claimed"), label("__replica__", replica), label("cluster", pair)];
+    let labels = [("__name__", "claimed"), ("__replica__", replica), ("cluster", pair)];
+    write_sample(http, &[("X-Scope-OrgID", "pairs")], &labels).await
+}
+
+/// Writes a sample of now by remote write, and returns the status.
+pub(super) async fn write_sample(http: &Http, headers: &Pairs<'_>, labels: &Pairs<'_>) -> u16 {
+    let labels = labels.iter().map(|&(name, value)| Label { name: name.to_owned(), value: value.to_owned() }).collect();
     let samples = vec![Sample { value: 1.0, timestamp: now_ms() }];
     let request = WriteRequest { timeseries: vec![TimeSeries { labels, samples, histograms: Vec::new() }] };
     let body = snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).unwrap();
-    let headers =
-        [("Content-Type", "application/x-protobuf"), ("Content-Encoding", "snappy"), ("X-Scope-OrgID", "pairs")];
+    let headers = [&[("Content-Type", "application/x-protobuf"), ("Content-Encoding", "snappy")], headers].concat();
     http.post("/api/v1/push", &headers, body).await.status
 }

@@ -1,18 +1,35 @@
-//! From the first release to today's: each node can go back until the upgrade is finalised.
+//! Clusters with nodes of release 0.2.0 and of today's: each node can go back until the upgrade is finalised.
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use serde_json::json;
+use trine_store::level::Level;
+use trine_test_kit::{binary, until, until_blocking};
 
-use crate::http::Reply;
-use crate::kept::{Kept, Nodes};
-use crate::until::until;
-use crate::{PATIENCE, today};
+use super::kept::{Kept, Nodes};
+use super::{TIMEOUT, refused};
 
-async fn finalize(nodes: &Nodes, node: usize) -> Reply {
-    let http = nodes.http().nth(node - 1).unwrap();
-    http.post("/admin/v1/upgrade/finalize", &[], Vec::new()).await
+const LAST_OLD_NODE: &str = "upgrade first: node-3 runs 0.2.0";
+
+/// Settings belong to level 2. The new nodes refuse them alike, whichever release leads the metadata.
+async fn settings_are_refused(nodes: &Nodes) {
+    until("refusals of both new nodes that name the last old one", TIMEOUT, || async {
+        for http in nodes.all_http().take(2) {
+            let undo = http.post("/admin/v1/settings/changes/1/undo", &[], Vec::new()).await;
+            for refused in [http.get("/admin/v1/settings", &[]).await, undo] {
+                assert_eq!(refused.status, 409, "{}", refused.text());
+                if !refused.text().contains(LAST_OLD_NODE) {
+                    return Err(refused.text());
+                }
+            }
+        }
+        Ok(())
+    })
+    .await;
 }
 
 async fn backups_recoveries_and_splits_are_refused(nodes: &Nodes) {
-    let http = nodes.http().next().unwrap();
+    let http = nodes.http(1);
     let dir = tempfile::tempdir().unwrap();
     let cluster = http.json("/admin/v1/cluster", &[]).await["id"].take();
     let mut requests = vec![("restore/confirm", json!({})), ("recovery", json!({"confirm_cluster": cluster}))];
@@ -32,68 +49,105 @@ async fn backups_recoveries_and_splits_are_refused(nodes: &Nodes) {
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "a refused backup has written");
 }
 
-#[tokio::test]
-async fn an_upgrade_can_be_taken_back_until_it_is_finalised() {
-    let Some(kept) = Kept::of_first_release() else { return };
-    let old = kept.old_binary();
-    let nodes = Nodes::start(&kept, "three-nodes", &old);
+/// Nodes of both releases copy their shards into one backup, and the old one reads it.
+fn a_backup_is_made_together(nodes: &Nodes, old: &Path) {
+    let dir = tempfile::tempdir().unwrap();
+    nodes.run(&format!("backup create --to {}", dir.path().display())).unwrap();
+    let verifying = Nodes::found(&[old]);
+    verifying.run(&format!("backup verify --from {}", dir.path().display())).unwrap();
+}
+
+/// Moves the three nodes of `kept` from release 0.2.0 to today's, with one step back.
+async fn upgrade(kept: &Kept, second: &Kept) {
+    let (old, today) = (second.binary(), binary());
+    let mut nodes = Nodes::start(kept, "three-nodes", &old);
     for node in [1, 2] {
-        nodes.replace(node, today()).await;
+        nodes.replace(node, &today).await;
     }
     // A node announces its release a moment after its start.
-    until("the refusal that names the last old node", PATIENCE, || async {
-        let refused = finalize(&nodes, 1).await;
+    until("the refusal that names the last old node", TIMEOUT, || async {
+        let refused = nodes.try_finalize(1).await;
         assert_eq!(refused.status, 409, "{}", refused.text());
-        if refused.text().contains("upgrade first: node-3 runs 0.1.0") { Ok(()) } else { Err(refused.text()) }
+        if refused.text().contains(LAST_OLD_NODE) { Ok(()) } else { Err(refused.text()) }
     })
     .await;
-    // Settings belong to the new level. The new nodes refuse them alike, whichever release leads the metadata.
-    until("refusals of both new nodes that name the last old one", PATIENCE, || async {
-        for http in nodes.http().take(2) {
-            let undo = http.post("/admin/v1/settings/changes/1/undo", &[], Vec::new()).await;
-            for refused in [http.get("/admin/v1/settings", &[]).await, undo] {
-                assert_eq!(refused.status, 409, "{}", refused.text());
-                if !refused.text().contains("upgrade first: node-3 runs 0.1.0") {
-                    return Err(refused.text());
-                }
-            }
-        }
-        Ok(())
-    })
-    .await;
-    backups_recoveries_and_splits_are_refused(&nodes).await;
+    if kept.level == Level::FIRST {
+        settings_are_refused(&nodes).await;
+        backups_recoveries_and_splits_are_refused(&nodes).await;
+    } else {
+        a_backup_is_made_together(&nodes, &old);
+    }
     nodes.replace(1, &old).await;
     kept.check(&nodes);
     for node in [3, 1] {
-        nodes.replace(node, today()).await;
+        nodes.replace(node, &today).await;
     }
     kept.check(&nodes);
-    until("the end of the upgrade", PATIENCE, || async {
-        let reply = finalize(&nodes, 2).await;
-        if reply.status == 200 { Ok(()) } else { Err(reply.text()) }
-    })
-    .await;
-    until("the new level on every node", PATIENCE, || async {
-        for http in nodes.http() {
-            let cluster = http.try_get("/admin/v1/cluster", &[]).await?.success()?.json();
-            if cluster["feature_level"] != 2 {
-                return Err(cluster.to_string());
-            }
-        }
-        Ok(())
-    })
-    .await;
+    nodes.finalize(2).await;
     kept.check(&nodes);
-    until("settings on every node", PATIENCE, || async {
-        for http in nodes.http() {
-            let settings = http.try_get("/admin/v1/settings", &[]).await?.success()?.json();
-            assert_eq!(settings["cluster"]["replication_factor"], "3", "{settings}");
-        }
-        Ok(())
-    })
-    .await;
-    // The first release ends at once and changes nothing.
+    for http in nodes.all_http() {
+        let settings = until("settings on every node", TIMEOUT, || http.try_json("/admin/v1/settings", &[])).await;
+        assert_eq!(settings["cluster"]["replication_factor"], "3", "{settings}");
+    }
+    // An earlier release ends at once and changes nothing.
+    if kept.level == Level::FIRST {
+        nodes.fail(1, &kept.binary()).await;
+    }
     nodes.fail(1, &old).await;
-    nodes.replace(1, today()).await;
+    nodes.replace(1, &today).await;
     kept.check(&nodes);
+}
+
+#[tokio::test]
+async fn an_upgrade_can_be_taken_back_until_it_is_finalised() {
+    let Some(kept) = Kept::of_second_release() else { return };
+    upgrade(&kept, &kept).await;
+}
+
+#[tokio::test]
+async fn a_cluster_at_level_1_refuses_later_features_until_it_is_finalised() {
+    let (Some(first), Some(second)) = (Kept::of_first_release(), Kept::of_second_release()) else { return };
+    upgrade(&first, &second).await;
+}
+
+/// Every node refuses a request with the same status, whichever release it runs and whichever the leader of the metadata.
+#[tokio::test]
+async fn both_releases_work_in_one_cluster() {
+    let Some(kept) = Kept::of_second_release() else { return };
+    let today = binary();
+    let mut nodes = Nodes::start(&kept, "three-nodes", &kept.binary());
+    nodes.replace(2, &today).await;
+    kept.check(&nodes);
+
+    let mut statuses = BTreeSet::new();
+    let mut led = BTreeSet::new();
+    // A node that restarts loses the lead, so that sooner or later each release has had it.
+    loop {
+        let leader = until("a leader of the metadata", TIMEOUT, || nodes.metadata_leader()).await;
+        if led.insert(nodes.runs(leader, &today)) {
+            statuses.extend(refused::statuses(&nodes).await);
+        }
+        if led.len() == 2 {
+            break;
+        }
+        nodes.restart(leader).await;
+    }
+    assert_eq!(statuses.len(), 1, "{statuses:#?}");
+}
+
+#[tokio::test]
+async fn founders_of_both_releases_begin_at_level_2_and_level_3_refuses_an_old_node() {
+    let Some(kept) = Kept::of_second_release() else { return };
+    let (old, today) = (kept.binary(), binary());
+    let mut nodes = Nodes::found(&[&today, &today, &old]);
+    nodes.wait_level(Level::SECOND).await;
+    nodes.replace(3, &today).await;
+    nodes.finalize(1).await;
+    let newcomer = nodes.spawn_newcomer(&old);
+    until_blocking("the reason in the old node's log", TIMEOUT, || {
+        let log = newcomer.log();
+        if log.contains("does not know feature level 3") { Ok(()) } else { Err(log) }
+    });
+    let listed = nodes.http(1).json("/admin/v1/upgrade", &[]).await;
+    assert_eq!(listed["nodes"].as_array().unwrap().len(), 3, "{listed}");
 }
