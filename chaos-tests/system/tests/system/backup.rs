@@ -1,44 +1,19 @@
 //! `trine backup`, `trine admin split` and `recover-shard` against single nodes: the drill of the manual, and its refusals.
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../common/http.rs"]
-mod http;
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../edges/node.rs"]
-mod node;
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../common/ports.rs"]
-mod ports;
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../common/process.rs"]
-mod process;
-#[path = "../common/until.rs"]
-mod until;
-
-/// The names under which the shared files know their helpers.
-mod harness {
-    pub(crate) use crate::http::Http;
-    pub(crate) use crate::ports::{free_tcp_ports, free_udp_ports};
-    pub(crate) use crate::process::{Program, installed};
-    pub(crate) use crate::until::until;
-}
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::process::Command;
-
-use crate::node::Node;
-use crate::until::{now_ms, now_ns, until};
+use trine_test_kit::{Cluster, binary, now_ms, now_ns, until};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Streams of each push. They reach all shards.
 const STREAMS: usize = 20;
 
 /// Runs a command that must end with `status` and print all `parts`. Returns its standard output.
-async fn trine(node: &Node, line: &str, status: i32, parts: &[&str]) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
+async fn trine(node: &Cluster, line: &str, status: i32, parts: &[&str]) -> String {
+    let mut command = Command::new(binary());
     command.args(line.split(' ')).env("TRINE_URL", &node.url).kill_on_drop(true);
     let done = tokio::time::timeout(PATIENCE, command.output()).await.expect(line).unwrap();
     let printed = String::from_utf8_lossy(&done.stdout).into_owned();
@@ -50,18 +25,18 @@ async fn trine(node: &Node, line: &str, status: i32, parts: &[&str]) -> String {
     printed
 }
 
-async fn document(node: &Node, line: &str) -> Value {
+async fn document(node: &Cluster, line: &str) -> Value {
     serde_json::from_str(&trine(node, &format!("{line} --json"), 0, &[]).await).unwrap()
 }
 
-async fn push(node: &Node, line: &str) {
+async fn push(node: &Cluster, line: &str) {
     let stream = |n: usize| json!({"stream": {"app": format!("a{n}")}, "values": [[now_ns().to_string(), line]]});
     let body = json!({"streams": (0..STREAMS).map(stream).collect::<Vec<_>>()}).to_string();
     node.http.post("/loki/api/v1/push", &[("content-type", "application/json")], body.into()).await.success().unwrap();
 }
 
 /// Numbers of the stored lines of the first and of the second push.
-async fn lines(node: &Node) -> [usize; 2] {
+async fn lines(node: &Cluster) -> [usize; 2] {
     let query = [("query", r#"{app=~"a.+"}"#)];
     let answer = node.http.get_with("/loki/api/v1/query_range", &query, &[("x-trine-strict", "true")]).await.json();
     let streams = answer["data"]["result"].as_array().unwrap();
@@ -75,7 +50,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// Makes two backups with a push before each. Returns a time between the pushes, in Unix ms.
-async fn back_up(node: &Node, dir: &str) -> i64 {
+async fn back_up(node: &Cluster, dir: &str) -> i64 {
     push(node, "first").await;
     trine(node, &format!("backup create --to {dir} --dry-run"), 0, &["planned"]).await;
     assert_eq!(files(Path::new(dir)), Vec::<PathBuf>::new(), "a dry run has written");
@@ -98,7 +73,7 @@ async fn back_up(node: &Node, dir: &str) -> i64 {
     between_ms
 }
 
-async fn damage_is_named(node: &Node, dir: &Path) {
+async fn damage_is_named(node: &Cluster, dir: &Path) {
     let is_block = |path: &PathBuf| path.strip_prefix(dir).unwrap().to_string_lossy().contains("block");
     let block = files(dir).into_iter().find(is_block).unwrap();
     let sound = std::fs::read(&block).unwrap();
@@ -113,7 +88,7 @@ async fn damage_is_named(node: &Node, dir: &Path) {
 async fn a_backup_is_restored_to_a_time_and_its_shards_are_split() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path().to_str().unwrap();
-    let old = Node::start(&[], &["cluster.shards=2"]).await;
+    let old = Cluster::one(&["cluster.shards=2"]).await;
     trine(&old, "admin token create agents --scope write --tenant a", 0, &[]).await;
     let between_ms = back_up(&old, dir).await;
     damage_is_named(&old, temporary.path()).await;
@@ -126,7 +101,7 @@ async fn a_backup_is_restored_to_a_time_and_its_shards_are_split() {
     assert_eq!(lines(&old).await, [STREAMS, STREAMS]);
     drop(old);
 
-    let new = Node::start(&[], &["cluster.shards=1"]).await;
+    let new = Cluster::one(&["cluster.shards=1"]).await;
     let elsewhere = new.dir().to_str().unwrap();
     trine(&new, &format!("backup restore --from {elsewhere}"), 1, &[elsewhere]).await;
     let at = jiff::Timestamp::from_millisecond(between_ms).unwrap();

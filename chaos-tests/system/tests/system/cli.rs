@@ -1,45 +1,48 @@
 //! The binary at a terminal: what it leaves behind, and what it says when something is not as it should be.
 //!
 //! Everything listens on loopback and keeps its files in a temporary directory; a test that ends takes its processes along.
-use std::net::{TcpListener, UdpSocket};
+use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+use trine_test_kit::{Addresses, NodeCommand, Program, Turn, binary, own_address, until_blocking};
 
 /// A debug build on busy cores is slow.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn trine() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
+    let mut command = Command::new(binary());
     command.stdin(Stdio::null());
     command
 }
 
-/// Asks `probe` until it gives something; panics with `what` once the patience is over.
-fn until<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(found) = probe() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+/// Waits until `probe` gives something.
+fn wait_for<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
+    until_blocking(what, PATIENCE, || probe().ok_or_else(|| "not yet".to_owned()))
 }
 
-/// A directory, and every process that has its path among its arguments: killed when dropped.
-struct Home(TempDir);
+/// The directory and the turn of a test. Dropping it kills the nodes that keep their data there.
+struct Home {
+    dir: TempDir,
+    _turn: Turn,
+}
 
 impl Home {
-    fn new() -> Self {
-        Self(tempfile::tempdir().expect("a temporary directory can be made"))
+    fn new(nodes_count: usize) -> Self {
+        let turn = Turn::take_blocking(nodes_count);
+        Self { dir: tempfile::tempdir().expect("a temporary directory can be made"), _turn: turn }
+    }
+
+    /// Describes a node with its data here.
+    fn node(&self, name: &str) -> NodeCommand {
+        NodeCommand::new(binary(), name, self.path().join(name))
     }
 
     fn path(&self) -> &Path {
-        self.0.path()
+        self.dir.path()
     }
 
     /// Nodes that keep their data here.
@@ -66,13 +69,11 @@ impl Drop for Home {
 }
 
 /// A port from which `trine dev` can count up, and down to its node-to-node ports.
-fn dev_port() -> u16 {
-    dev_port_from(20_000)
-}
-
-/// The same at `least` or above it.
-fn dev_port_from(least: u16) -> u16 {
-    let first = least + 50 * u16::try_from(std::process::id() % 200).expect("below 200");
+///
+/// The command listens on 127.0.0.1 alone. So each test has its own range, from 2020 below `least` to 4000 above it.
+/// These ports are below those of the kit and of outgoing connections, so nothing takes one before the node listens.
+fn dev_port(least: u16) -> u16 {
+    let first = least + 50 * u16::try_from(std::process::id() % 40).expect("below 40");
     let free = |port: u16| {
         (0..3).all(|n| {
             let (http, rpc) = (port + n, port - 2020 + 10 * n);
@@ -87,21 +88,21 @@ fn dev_port_from(least: u16) -> u16 {
 /// A `trine dev` that has just started its last node.
 fn dev(home: &Home, nodes: usize) -> Child {
     let mut command = trine();
-    command.args(["dev", "--port", &dev_port().to_string(), "--nodes", &nodes.to_string(), "--data-dir"]);
+    command.args(["dev", "--port", &dev_port(12_100).to_string(), "--nodes", &nodes.to_string(), "--data-dir"]);
     let child = command.arg(home.path()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("trine starts");
-    until("dev starts its nodes", || (home.nodes().len() == nodes).then_some(()));
+    wait_for("dev starts its nodes", || (home.nodes().len() == nodes).then_some(()));
     child
 }
 
 #[test]
 fn dev_takes_its_nodes_along_however_it_ends() {
     for signal in [Signal::TERM, Signal::INT, Signal::KILL] {
-        let home = Home::new();
+        let home = Home::new(3);
         let mut child = dev(&home, 3);
         kill_process(Pid::from_child(&child), signal).unwrap();
-        let status = until("dev ends", || child.try_wait().unwrap());
+        let status = wait_for("dev ends", || child.try_wait().unwrap());
         if signal == Signal::KILL {
-            until("the nodes end", || home.nodes().is_empty().then_some(()));
+            wait_for("the nodes end", || home.nodes().is_empty().then_some(()));
         } else {
             assert!(status.success(), "{signal:?}: {status}");
             assert_eq!(home.nodes(), [], "{signal:?}");
@@ -111,15 +112,14 @@ fn dev_takes_its_nodes_along_however_it_ends() {
 
 #[test]
 fn dev_with_the_demo_prints_one_address_and_keeps_the_shop_running() {
-    let home = Home::new();
-    // Another test counts up from the first free port at the same time.
-    let port = dev_port_from(14_000);
+    let home = Home::new(1);
+    let port = dev_port(18_200);
     let (url, log) = (format!("http://127.0.0.1:{port}"), home.path().join("out"));
     let mut command = trine();
     command.args(["dev", "--demo", "--nodes", "1", "--port", &port.to_string(), "--data-dir"]).arg(home.path());
     command.env("TRINE__CLUSTER__SHARDS", "2").stdout(std::fs::File::create(&log).unwrap());
     let mut child = command.spawn().unwrap();
-    let banner = until("the banner", || std::fs::read_to_string(&log).ok().filter(|text| text.contains("Ctrl-C")));
+    let banner = wait_for("the banner", || std::fs::read_to_string(&log).ok().filter(|text| text.contains("Ctrl-C")));
     assert!(banner.contains("\nHealthy: 1 of 1") && banner.contains(&format!("Open {url}\n")), "{banner}");
     assert!(banner.matches("://").count() == 1 && banner.contains("tenant `demo`"), "{banner}");
     let query =
@@ -127,43 +127,22 @@ fn dev_with_the_demo_prints_one_address_and_keeps_the_shop_running() {
     let newest = || query(&["logql", "{service_name=\"frontend\"}", "--tenant", "demo", "--limit", "1"]);
     let of_history = newest();
     assert!(!of_history.is_empty());
-    until("a new line", || (newest() != of_history).then_some(()));
+    wait_for("a new line", || (newest() != of_history).then_some(()));
     let curve = ["promql", "count_over_time(trine_node_memory_bytes[1m]) > 1", "--tenant", "trine"];
-    until("a curve of the node", || (!query(&curve).is_empty()).then_some(()));
+    wait_for("a curve of the node", || (!query(&curve).is_empty()).then_some(()));
     kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
     assert!(child.wait().unwrap().success());
 }
 
-/// Addresses for HTTP, for other nodes and for gossip.
-fn addresses() -> [String; 3] {
-    let (any, free) = (("127.0.0.1", 0), "loopback has a free port");
-    let held = [TcpListener::bind(any).expect(free), TcpListener::bind(any).expect(free)];
-    let [http, rpc] = held.map(|l| l.local_addr().expect(free).to_string());
-    [http, rpc, UdpSocket::bind(any).and_then(|s| s.local_addr()).expect(free).to_string()]
+/// Starts a node that waits for two others, and so is in no cluster.
+fn lonely_node(home: &Home) -> (Program, NodeCommand) {
+    let node = home.node("node-1");
+    let node = node.clone().join(&[node.addresses.gossip], 3);
+    (node.spawn(home.path()), node)
 }
 
-/// A node in no cluster: it waits for two others. Its HTTP API is at the returned URL.
-fn lonely_node(home: &Home) -> (Child, String) {
-    let [http, rpc, gossip] = addresses();
-    let child = node(&home.path().join("node-1"), &http, &rpc, &gossip)
-        .args(["--bootstrap-expect", "3", "--join", &gossip])
-        .stderr(Stdio::null())
-        .spawn();
-    (child.expect("trine starts"), format!("http://{http}"))
-}
-
-fn node(data_dir: &Path, http: &str, rpc: &str, gossip: &str) -> Command {
-    named_node("n1", data_dir, http, rpc, gossip)
-}
-
-fn named_node(name: &str, data_dir: &Path, http: &str, rpc: &str, gossip: &str) -> Command {
-    let mut command = trine();
-    command.args(["node", "--node-name", name, "--advertise", "127.0.0.1", "--data-dir"]).arg(data_dir);
-    command.args(["--http", http, "--rpc", rpc, "--gossip", gossip]);
-    for listener in ["loki", "tempo", "mimir", "otlp_grpc", "otlp_http"] {
-        command.args(["--set", &format!("listen.{listener}=\"\"")]);
-    }
-    command
+fn admin(node: &NodeCommand, arguments: &[&str]) -> Output {
+    trine().args(["admin", "--url", &node.url()]).args(arguments).output().expect("trine starts")
 }
 
 fn said(output: &Output) -> String {
@@ -172,87 +151,73 @@ fn said(output: &Output) -> String {
 
 #[test]
 fn admin_says_what_a_node_without_a_cluster_waits_for() {
-    let home = Home::new();
-    let (mut child, url) = lonely_node(&home);
-    let admin = |arguments: &[&str]| trine().args(["admin", "--url", &url]).args(arguments).output().unwrap();
-    let status = until("the node sees itself", || {
+    let home = Home::new(1);
+    let (_program, node) = lonely_node(&home);
+    let admin = |arguments: &[&str]| admin(&node, arguments);
+    let status = wait_for("the node sees itself", || {
         let status = admin(&["status"]);
         said(&status).contains("1 live node").then_some(status)
     });
     for output in [status, admin(&["flush"])] {
         let text = said(&output);
         assert!(!output.status.success(), "{text}");
-        for part in ["not in a cluster yet", "cluster.bootstrap_expect", "(3)", "n1"] {
+        for part in ["not in a cluster yet", "cluster.bootstrap_expect", "(3)", "node-1"] {
             assert!(text.contains(part), "{text}");
         }
         assert!(!text.contains("every shard") && !text.contains("0 shards"), "{text}");
     }
     assert!(admin(&["status", "--json"]).status.success());
-    child.kill().and_then(|()| child.wait()).unwrap();
 }
 
 /// The output of `trine admin status --json` for a node, once it has this text.
-fn status_with(http: &str, text: &str) -> String {
-    let arguments = ["admin", "--url", &format!("http://{http}"), "status", "--json"];
-    let status = || said(&trine().args(arguments).output().expect("trine starts"));
-    until(text, || Some(status()).filter(|status| status.contains(text)))
+fn status_with(node: &NodeCommand, text: &str) -> String {
+    wait_for(text, || Some(said(&admin(node, &["status", "--json"]))).filter(|status| status.contains(text)))
 }
 
 #[test]
 fn a_second_node_on_the_same_data_is_refused() {
-    let home = Home::new();
-    let (mut first, url) = lonely_node(&home);
-    status_with(url.trim_start_matches("http://"), "{");
-    let [http, rpc, gossip] = addresses();
-    let second = node(&home.path().join("node-1"), &http, &rpc, &gossip).output().unwrap();
+    let home = Home::new(1);
+    let (_program, first) = lonely_node(&home);
+    status_with(&first, "{");
+    let second = home.node("node-1").command().output().unwrap();
     assert!(!second.status.success() && said(&second).contains("another node uses the data directory"), "{second:?}");
-    first.kill().and_then(|()| first.wait()).unwrap();
 }
 
 #[test]
 fn a_new_node_at_an_old_address_stays_out_of_the_old_cluster() {
-    let home = Home::new();
-    let log = home.path().join("log");
-    let start = |name: &str, [http, rpc, gossip]: &[String; 3], arguments: &[&str]| {
-        let mut command = named_node(name, &home.path().join(name), http, rpc, gossip);
-        command.args(["--set", "cluster.shards=1"]).args(arguments);
-        command.stderr(std::fs::File::options().create(true).append(true).open(&log).unwrap()).spawn().unwrap()
-    };
-    let founder = addresses();
-    let mut nodes = vec![start("node-1", &founder, &[])];
-    status_with(&founder[0], "node-1");
-    let reused = addresses();
-    let mut old = start("node-2", &reused, &["--join", &founder[2], "--bootstrap-expect", "0"]);
-    status_with(&founder[0], "node-2");
-    old.kill().and_then(|()| old.wait()).unwrap();
+    let home = Home::new(2);
+    let node = |name: &str| home.node(name).settings(&["cluster.shards=1"]);
+    let founder = node("node-1");
+    let _founder = founder.spawn(home.path());
+    status_with(&founder, "node-1");
+    let old = node("node-2").join(&[founder.addresses.gossip], 0);
+    let program = old.spawn(home.path());
+    status_with(&founder, "node-2");
+    drop(program);
 
-    let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
-    nodes.push(start("node-3", &reused, &["--join", &silent.local_addr().unwrap().to_string()]));
-    let is_told = || std::fs::read_to_string(&log).unwrap().contains("cluster.join leads to no node of that cluster");
-    until("the new node hears of the old cluster", || is_told().then_some(()));
-    assert!(!status_with(&founder[0], "node-1").contains("node-3"));
-    for mut node in nodes {
-        node.kill().and_then(|()| node.wait()).unwrap();
-    }
+    let silent = UdpSocket::bind(own_address()).unwrap();
+    let new = node("node-3").at(old.addresses).args(&["--join", &silent.local_addr().unwrap().to_string()]);
+    let program = new.spawn(home.path());
+    let is_told = || program.log().contains("cluster.join leads to no node of that cluster");
+    wait_for("the new node hears of the old cluster", || is_told().then_some(()));
+    assert!(!status_with(&founder, "node-1").contains("node-3"));
 }
 
 #[test]
 fn a_taken_port_names_its_key_and_what_to_do() {
-    let home = Home::new();
+    let home = Home::new(1);
+    let is_refused = |key: &str, address: SocketAddr, addresses: Addresses| {
+        let output = home.node("node-1").at(addresses).command().output().unwrap();
+        let (text, advice) = (said(&output), format!("sport = :{}", address.port()));
+        assert!(!output.status.success() && text.contains(key) && text.contains(&advice), "{text}");
+    };
     let (tcp, udp) = (TcpListener::bind("127.0.0.1:0").unwrap(), UdpSocket::bind("127.0.0.1:0").unwrap());
-    let (tcp, udp) = (tcp.local_addr().map(|at| (tcp, at)).unwrap(), udp.local_addr().map(|at| (udp, at)).unwrap());
-    let (taken, taken_udp, any) = (tcp.1.to_string(), udp.1.to_string(), "127.0.0.1:0");
-    for (http, rpc, gossip, key, port) in [
-        (taken.as_str(), any, any, "listen.http", tcp.1.port()),
-        (any, taken.as_str(), any, "listen.rpc", tcp.1.port()),
-        (any, any, taken_udp.as_str(), "listen.gossip", udp.1.port()),
-    ] {
-        let output = node(&home.path().join("node-1"), http, rpc, gossip).output().unwrap();
-        let text = said(&output);
-        assert!(!output.status.success() && text.contains(key) && text.contains(&format!("sport = :{port}")), "{text}");
-    }
+    let (taken, taken_udp) = (tcp.local_addr().unwrap(), udp.local_addr().unwrap());
+    is_refused("listen.http", taken, Addresses { http: taken, ..Addresses::localhost() });
+    is_refused("listen.rpc", taken, Addresses { rpc: taken, ..Addresses::localhost() });
+    is_refused("listen.gossip", taken_udp, Addresses { gossip: taken_udp, ..Addresses::localhost() });
     let dev =
-        trine().args(["dev", "--port", &tcp.1.port().to_string(), "--data-dir"]).arg(home.path()).output().unwrap();
+        trine().args(["dev", "--port", &taken.port().to_string(), "--data-dir"]).arg(home.path()).output().unwrap();
     let text = said(&dev);
     assert!(!dev.status.success() && text.contains("ss -lntup"), "{text}");
     let advised = text.lines().find(|line| line.starts_with("  trine dev --port ")).expect(&text);
@@ -261,27 +226,23 @@ fn a_taken_port_names_its_key_and_what_to_do() {
 
 #[test]
 fn a_stop_keeps_the_last_records_of_the_audit_trail() {
-    let home = Home::new();
-    let [http, rpc, gossip] = addresses();
-    let start = || {
-        let mut command = node(&home.path().join("node-1"), &http, &rpc, &gossip);
-        command.stderr(Stdio::null()).spawn().expect("trine starts")
-    };
-    let url = format!("http://{http}");
-    let admin = |arguments: &[&str]| trine().args(["admin", "--url", &url]).args(arguments).output().unwrap();
-    let mut first = start();
-    until("the node takes changes", || admin(&["flush"]).status.success().then_some(()));
+    let home = Home::new(1);
+    let node = home.node("node-1").settings(&["node.stop_delay_s=5"]);
+    let admin = |arguments: &[&str]| admin(&node, arguments);
+    let mut first = node.spawn(home.path());
+    wait_for("the node takes changes", || admin(&["flush"]).status.success().then_some(()));
     for (command, change) in [("settings", "access.mode=observe"), ("limits", "metrics.max_label_names_per_series=77")]
     {
         let changed = admin(&[command, "set", change]);
         assert!(changed.status.success(), "{}", said(&changed));
-        until("the node lists requests without tokens", || said(&admin(&["access"])).contains("observe").then_some(()));
+        wait_for("the node lists requests without tokens", || {
+            said(&admin(&["access"])).contains("observe").then_some(())
+        });
     }
-    kill_process(Pid::from_child(&first), Signal::TERM).unwrap();
-    assert!(first.wait().unwrap().success());
-    let mut second = start();
-    until("the change in the audit trail", || said(&admin(&["audit"])).contains("PATCH /admin/v1/").then_some(()));
-    second.kill().and_then(|()| second.wait()).unwrap();
+    first.signal(Signal::TERM);
+    assert!(wait_for("the end of the node", || first.status().unwrap()).success());
+    let _second = node.spawn(home.path());
+    wait_for("the change in the audit trail", || said(&admin(&["audit"])).contains("PATCH /admin/v1/").then_some(()));
 }
 
 /// Every file of the corpus ends as its README says.

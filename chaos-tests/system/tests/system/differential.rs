@@ -1,16 +1,12 @@
 //! The same data in Trine and in Debian's Prometheus 2.42, the same questions to both, made up at random: the answers agree.
 //!
-//! Three nodes are asked in turn, the second half of the questions after everything was sealed into blocks. The seed is new in
-//! every run and printed first; `TRINE_DIFFERENTIAL_SEED` repeats one, `TRINE_DIFFERENTIAL_QUESTIONS` asks more. Where
+//! Three nodes are asked in turn, the second half of the questions after everything was sealed into blocks. The seed is fixed and
+//! printed first; `TRINE_DIFFERENTIAL_SEED` gives another, `TRINE_DIFFERENTIAL_QUESTIONS` asks more. Where
 //! Prometheus 3 differs from 2.42 is a table: [`rules`]. In a second run Trine gets the data by `trine import` of a snapshot.
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
 mod answer;
 mod data;
 mod expression;
 mod generate;
-#[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
-#[path = "../common/harness.rs"]
-mod harness;
 mod rules;
 
 use std::collections::BTreeMap;
@@ -22,13 +18,14 @@ use std::time::Duration;
 use prost::Message;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
+use trine_test_kit::remote::WriteRequest;
+use trine_test_kit::{Cluster, Http, Program, binary, installed, now_ms, output_of, own_address, seed, until};
 
-use answer::Answer;
-use expression::{Dialect, Expr};
-use generate::{Generator, Order, Question, When};
-use harness::remote::WriteRequest;
-use harness::{Cluster, Http, Program, free_tcp_ports, installed, now_ms, output_of, until};
-use rules::{Verdict, judge};
+use self::answer::Answer;
+use self::expression::{Dialect, Expr};
+use self::generate::{Generator, Order, Question, When};
+use self::rules::{Verdict, judge};
+use crate::harness::setting;
 
 const QUESTIONS: usize = 700;
 const QUESTIONS_AFTER_IMPORT: usize = 1_000;
@@ -58,7 +55,8 @@ struct Servers {
 
 impl Servers {
     async fn start(seed: u64, start_ms: i64, way: Way) -> Self {
-        let cluster = Cluster::start().await;
+        let cluster = Cluster::three(&[]).await;
+        cluster.settle().await;
         let (theirs, prometheus) = start_prometheus(cluster.dir());
         until("Prometheus", PATIENCE, || async { theirs.try_get("/-/ready", &[]).await?.success().map(drop) }).await;
         let all = data::generate(start_ms, &mut StdRng::seed_from_u64(seed));
@@ -66,7 +64,7 @@ impl Servers {
         for timeseries in data::slices(&all, start_ms, REQUESTS) {
             let body = WriteRequest { timeseries }.encode_to_vec();
             let body = snap::raw::Encoder::new().compress_vec(&body).unwrap();
-            let to = [Some(&theirs), (way == Way::RemoteWrite).then_some(&cluster.first().http)];
+            let to = [Some(&theirs), (way == Way::RemoteWrite).then_some(&cluster.http)];
             let to = to.into_iter().flatten().map(|http| http.post("/api/v1/write", &headers, body.clone()));
             for reply in futures::future::join_all(to).await {
                 assert_eq!(reply.status, 204, "{}", reply.text());
@@ -144,13 +142,13 @@ impl Servers {
 async fn import_snapshot(theirs: &Http, cluster: &Cluster) {
     let taken = theirs.post("/api/v1/admin/tsdb/snapshot", &[], Vec::new()).await.json();
     let snapshot = cluster.dir().join("prometheus/snapshots").join(taken["data"]["name"].as_str().unwrap());
-    let mut import = Command::new(env!("CARGO_BIN_EXE_trine"));
-    import.args(["import", "--url", &cluster.first().url]).arg(snapshot).env("XDG_STATE_HOME", cluster.dir());
+    let mut import = Command::new(binary());
+    import.args(["import", "--url", &cluster.url]).arg(snapshot).env("XDG_STATE_HOME", cluster.dir());
     print!("{}", output_of(&mut import));
 }
 
 fn start_prometheus(dir: &Path) -> (Http, Program) {
-    let at = format!("127.0.0.1:{}", free_tcp_ports(1)[0]);
+    let at = own_address().to_string();
     let config = dir.join("prometheus.yml");
     std::fs::write(&config, "global: {}\n").unwrap();
     let mut command = Command::new(installed("prometheus", "prometheus"));
@@ -161,11 +159,6 @@ fn start_prometheus(dir: &Path) -> (Http, Program) {
         .args(["--web.enable-remote-write-receiver", "--web.enable-admin-api"])
         .args(rules::FLAGS);
     (Http::new(&format!("http://{at}")), Program::start("prometheus", &mut command, dir))
-}
-
-fn setting<T: std::str::FromStr>(name: &str) -> Option<T> {
-    let text = std::env::var(name).ok()?;
-    Some(text.parse().ok().unwrap_or_else(|| panic!("{name}={text} is no number")))
 }
 
 #[tokio::test]
@@ -179,7 +172,7 @@ async fn answers_after_an_import_are_those_of_prometheus() {
 }
 
 async fn compare(way: Way, usual_count: usize) {
-    let seed: u64 = setting("TRINE_DIFFERENTIAL_SEED").unwrap_or_else(rand::random);
+    let seed: u64 = setting("TRINE_DIFFERENTIAL_SEED").unwrap_or_else(seed);
     let count: usize = setting("TRINE_DIFFERENTIAL_QUESTIONS").unwrap_or(usual_count);
     // A whole hour: every grid of the questions is the same in a repeated run.
     let start_ms = now_ms() / HOUR_MS * HOUR_MS - 3 * HOUR_MS;

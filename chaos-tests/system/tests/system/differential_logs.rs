@@ -1,19 +1,15 @@
 //! The same logs in Trine and in a real Loki, and the same random questions to both: the answers agree.
 //!
-//! `TRINE_LOKI=/path/to/loki cargo test --test differential_logs` starts three nodes of Trine and that Loki. Nodes take the
+//! `TRINE_LOKI=/path/to/loki cargo test -p trine-system differential_logs` starts three nodes and that Loki. Nodes take the
 //! pushes and the questions in turn, and the second half of the questions comes after everything was sealed into blocks. Some
 //! lines are deleted first, and questions about fields and volumes come last. The
-//! seed is new in each run and printed first. `TRINE_DIFFERENTIAL_SEED` repeats a run, `TRINE_DIFFERENTIAL_QUESTIONS` sets the
+//! seed is fixed and printed first. `TRINE_DIFFERENTIAL_SEED` gives another, `TRINE_DIFFERENTIAL_QUESTIONS` sets the
 //! number of questions, and `TRINE_RECORD=1` writes the sample anew. Without a Loki, the test replays that sample.
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
 mod answer;
 mod data;
 mod deletes;
 mod generate;
-#[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
-#[path = "../common/harness.rs"]
-mod harness;
-mod peer;
+pub(crate) mod peer;
 mod push;
 mod query;
 mod request;
@@ -26,14 +22,15 @@ use std::fmt::Write;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use trine_test_kit::{Cluster, Http, now_ns, seed};
 
-use answer::Answer;
-use data::{Batch, SPAN_NS};
-use generate::{Generator, Question};
-use harness::{Cluster, Http, now_ns};
-use request::Request;
-use rules::{Verdict, judge};
-use sample::Sample;
+use self::answer::Answer;
+use self::data::{Batch, SPAN_NS};
+use self::generate::{Generator, Question};
+use self::request::Request;
+use self::rules::{Verdict, judge};
+use self::sample::Sample;
+use crate::harness::{optional_program, setting};
 
 const QUESTIONS: usize = 1000;
 const HOUR_NS: i64 = 3_600_000_000_000;
@@ -125,19 +122,19 @@ async fn explain(question: &Question, ours: &Http, loki: &Http) -> String {
 }
 
 async fn compare_with(program: &str) {
-    let set = |name: &str| std::env::var(name).ok().map(|text| text.parse().unwrap());
-    let seed: u64 = set("TRINE_DIFFERENTIAL_SEED").unwrap_or_else(rand::random);
-    let count = set("TRINE_DIFFERENTIAL_QUESTIONS").map_or(QUESTIONS, |n| n as usize);
+    let seed: u64 = setting("TRINE_DIFFERENTIAL_SEED").unwrap_or_else(seed);
+    let count = setting("TRINE_DIFFERENTIAL_QUESTIONS").unwrap_or(QUESTIONS);
     let start_ns = now_ns() / 60_000_000_000 * 60_000_000_000 - SPAN_NS - HOUR_NS / 12;
     println!("TRINE_DIFFERENTIAL_SEED={seed}, {count} questions about data from {start_ns} ns on");
-    let cluster = Cluster::start_with(&SETTINGS).await;
+    let cluster = Cluster::three(&SETTINGS).await;
+    cluster.settle().await;
     let (loki, _process) = peer::start(program, cluster.dir()).await;
     let mut rng = StdRng::seed_from_u64(seed);
     let batches = data::generate(start_ns, &mut rng);
     push_all(&batches, &cluster, Some(&loki), &mut rng).await;
     // Loki's queriers read the requests once, at the first query.
     let deletes = deletes::generate(start_ns, &mut rng);
-    deletes::send(&deletes, &cluster.first().http).await;
+    deletes::send(&deletes, &cluster.http).await;
     deletes::send(&deletes, &loki).await;
     let questions = Generator::new(start_ns, &mut rng).questions(count);
     let (mut tally, mut different, mut recorded) = (Tally::default(), Vec::new(), Vec::new());
@@ -180,9 +177,10 @@ async fn compare_with(program: &str) {
 
 async fn replay() {
     let sample = Sample::read();
-    let cluster = Cluster::start_with(&SETTINGS).await;
+    let cluster = Cluster::three(&SETTINGS).await;
+    cluster.settle().await;
     push_all(&sample.batches, &cluster, None, &mut StdRng::seed_from_u64(1)).await;
-    deletes::send(&sample.deletes, &cluster.first().http).await;
+    deletes::send(&sample.deletes, &cluster.http).await;
     let (mut tally, mut shown) = (Tally::default(), String::new());
     for (n, (request, theirs)) in sample.questions.iter().enumerate() {
         if n == sample.questions.len() / 2 {
@@ -199,8 +197,8 @@ async fn replay() {
 
 #[tokio::test]
 async fn answers_are_those_of_loki() {
-    match std::env::var(peer::PROGRAM) {
-        Ok(program) => compare_with(&program).await,
-        Err(_) => replay().await,
+    match optional_program(peer::PROGRAM, "new questions to a real Loki") {
+        Some(program) => compare_with(&program).await,
+        None => replay().await,
     }
 }

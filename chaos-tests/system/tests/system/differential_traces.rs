@@ -1,21 +1,17 @@
 //! The same spans in Trine and in a Tempo, and the same queries of both, made up at random: the answers agree.
 //!
 //! `TRINE_TEMPO` names Tempo's program. Without it, the test sends and asks what a recorded run did, and compares with what
-//! Tempo answered then. `TRINE_TEMPO_RECORD=N` records a run of N queries. The seed is new in every run and printed first;
-//! `TRINE_DIFFERENTIAL_SEED` repeats one, `TRINE_DIFFERENTIAL_QUESTIONS` asks more. Where Trine differs from Tempo on purpose
+//! Tempo answered then. `TRINE_TEMPO_RECORD=N` records a run of N queries. The seed is fixed and printed first;
+//! `TRINE_DIFFERENTIAL_SEED` gives another, `TRINE_DIFFERENTIAL_QUESTIONS` asks more. Where Trine differs from Tempo on purpose
 //! is a list: [`rules`] and [`series`].
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
 mod answer;
-#[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
-#[path = "../common/harness.rs"]
-mod harness;
 mod metrics;
 mod questions;
 mod rules;
 mod sample;
 mod series;
 mod spans;
-mod tempo;
+pub(crate) mod tempo;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -24,13 +20,14 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::Value;
+use trine_test_kit::{Cluster, Http, now_ms, seed, until};
 
-use answer::Answer;
-use harness::{Cluster, Http, now_ms, until};
-use questions::{Generator, Question};
-use rules::{Verdict, judge};
-use sample::Sample;
-use tempo::Tempo;
+use self::answer::Answer;
+use self::questions::{Generator, Question};
+use self::rules::{Verdict, judge};
+use self::sample::Sample;
+use self::tempo::Tempo;
+use crate::harness::{optional_program, setting};
 
 const QUERIES: usize = 1000;
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -43,11 +40,6 @@ const SETTINGS: [&str; 1] = ["storage.retention_s=3153600000"];
 const EMPTY_MAX: f64 = 0.4;
 /// Differences that are shown.
 const SHOWN: usize = 12;
-
-fn setting<T: std::str::FromStr>(name: &str) -> Option<T> {
-    let text = std::env::var(name).ok()?;
-    Some(text.parse().ok().unwrap_or_else(|| panic!("{name}={text} is no number")))
-}
 
 async fn ask(http: &Http, question: &Question) -> Result<Answer, String> {
     let parameters: Vec<(&str, &str)> = question.parameters.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
@@ -147,15 +139,16 @@ async fn metrics_agree_with_tempo() {
 }
 
 async fn run(kind: Kind) {
-    let seed: u64 = setting("TRINE_DIFFERENTIAL_SEED").unwrap_or_else(rand::random);
+    let seed: u64 = setting("TRINE_DIFFERENTIAL_SEED").unwrap_or_else(seed);
     let recorded: Option<usize> = setting("TRINE_TEMPO_RECORD");
     let count = recorded.or_else(|| setting("TRINE_DIFFERENTIAL_QUESTIONS")).unwrap_or(QUERIES);
     println!("TRINE_DIFFERENTIAL_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
-    let cluster = Cluster::start_with(&SETTINGS).await;
-    let sample = match std::env::var("TRINE_TEMPO") {
-        Ok(program) => record(&program, (&kind, count), &cluster, &mut rng).await,
-        Err(_) => Sample::read(kind.name),
+    let cluster = Cluster::three(&SETTINGS).await;
+    cluster.settle().await;
+    let sample = match optional_program("TRINE_TEMPO", "new questions to a real Tempo") {
+        Some(program) => record(&program, (&kind, count), &cluster, &mut rng).await,
+        None => Sample::read(kind.name),
     };
     push(&cluster, &sample.requests, &mut rng).await;
     compare(&cluster, &sample.asked, seed).await;

@@ -1,28 +1,13 @@
 //! A node on a small file system of its own that fills up and is emptied again. Needs the right to mount a tmpfs.
-#![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../common/http.rs"]
-mod http;
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../common/ports.rs"]
-mod ports;
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../common/process.rs"]
-mod process;
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../common/until.rs"]
-mod until;
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use http::Http;
-use ports::{free_tcp_ports, free_udp_ports};
-use process::{Program, output_of};
-use until::{now_ns, until};
+use trine_test_kit::{Http, NodeCommand, Program, Turn, binary, installed, now_ns, skip, until};
 
 const DISK_MIB: usize = 700;
 const RESERVE_MIB: usize = 200;
@@ -32,11 +17,13 @@ const PATIENCE: Duration = Duration::from_secs(60);
 struct Mount(PathBuf);
 
 impl Mount {
-    fn new(at: PathBuf) -> Self {
+    /// The error is the refusal of `mount`.
+    fn new(at: PathBuf) -> Result<Self, String> {
         std::fs::create_dir(&at).unwrap();
         let size = format!("size={DISK_MIB}m");
-        output_of(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(&at));
-        Self(at)
+        let mut mount = Command::new(installed("mount", "mount"));
+        let done = mount.args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(&at).output().unwrap();
+        if done.status.success() { Ok(Self(at)) } else { Err(String::from_utf8_lossy(&done.stderr).into_owned()) }
     }
 
     fn free_mib(&self) -> usize {
@@ -79,68 +66,43 @@ impl Drop for Mount {
 struct Node {
     program: Program,
     http: Http,
-    lines: usize,
+    lines: Cell<usize>,
 }
 
 impl Node {
     async fn start(dir: &Path, disk: &Mount) -> Self {
-        let (tcp, udp) = (free_tcp_ports(2), free_udp_ports(1));
-        let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
-        command.args(["node", "--node-name", "small", "--advertise", "127.0.0.1", "--bootstrap-expect", "1"]);
-        command.arg("--data-dir").arg(disk.0.join("data"));
-        for (flag, port) in [("--http", tcp[0]), ("--rpc", tcp[1]), ("--gossip", udp[0])] {
-            command.args([flag, &format!("127.0.0.1:{port}")]);
-        }
-        for listener in ["loki", "tempo", "mimir", "otlp_grpc", "otlp_http"] {
-            command.args(["--set", &format!("listen.{listener}=\"\"")]);
-        }
-        command.args(["--set", "cluster.shards=2", "--set", "node.memory_bytes=268435456"]);
-        command.args(["--set", &format!("storage.disk_reserve_bytes={}", RESERVE_MIB << 20)]);
-        let mut node = Self {
-            program: Program::start("small", &mut command, dir),
-            http: Http::new(&format!("http://127.0.0.1:{}", tcp[0])),
-            lines: 0,
-        };
-        let http = node.http.clone();
-        until("the node is ready", PATIENCE, || {
-            assert_eq!(node.program.ended(), None);
-            async { http.try_get("/ready", &[]).await.and_then(|r| r.success().map(drop)) }
-        })
-        .await;
-        node
+        let reserve = format!("storage.disk_reserve_bytes={}", RESERVE_MIB << 20);
+        let settings = ["cluster.shards=2", "node.memory_bytes=268435456", &reserve];
+        let command = NodeCommand::new(binary(), "small", disk.0.join("data")).settings(&settings);
+        Self { program: command.start(dir).await, http: command.http(), lines: Cell::new(0) }
     }
 
     /// Pushes one line; the status, the text and how long to wait.
-    async fn push(&mut self) -> (u16, String, Option<String>) {
+    async fn push(&self) -> (u16, String, Option<String>) {
         let line = serde_json::json!({ "streams": [{
             "stream": { "app": "disk" },
-            "values": [[now_ns().to_string(), format!("line {}", self.lines)]],
+            "values": [[now_ns().to_string(), format!("line {}", self.lines.get())]],
         }] });
         let headers = [("content-type", "application/json")];
         let reply = self.http.post("/loki/api/v1/push", &headers, line.to_string().into_bytes()).await;
-        self.lines += usize::from(reply.status == 204);
+        self.lines.set(self.lines.get() + usize::from(reply.status == 204));
         let retry_after = reply.headers.get("retry-after").map(|v| v.to_str().unwrap().to_owned());
         (reply.status, reply.text(), retry_after)
     }
 
-    async fn until_pushed(&mut self, status: u16) -> (u16, String, Option<String>) {
-        let since = std::time::Instant::now();
-        loop {
+    async fn until_pushed(&self, status: u16) -> (u16, String, Option<String>) {
+        until(&format!("a push with status {status}"), PATIENCE, || async {
             let pushed = self.push().await;
-            if pushed.0 == status {
-                return pushed;
-            }
-            assert!(since.elapsed() < PATIENCE, "still {pushed:?}");
-            assert_eq!(self.program.ended(), None);
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+            if pushed.0 == status { Ok(pushed) } else { Err(format!("{pushed:?}")) }
+        })
+        .await
     }
 
     /// Every line that was taken is found.
     async fn check_lines(&self) {
         let query = [("query", "sum(count_over_time({app=\"disk\"}[1h]))")];
         let answer = self.http.json("/loki/api/v1/query", &query).await;
-        assert_eq!(answer["data"]["result"][0]["value"][1], self.lines.to_string(), "{answer}");
+        assert_eq!(answer["data"]["result"][0]["value"][1], self.lines.get().to_string(), "{answer}");
     }
 
     async fn metric(&self, name: &str) -> f64 {
@@ -151,10 +113,14 @@ impl Node {
 }
 
 /// Writes are refused with the reason, queries and seals go on, and writes are taken again without a restart.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn a_full_disk_refuses_writes_and_nothing_else_until_there_is_room() {
     let dir = tempfile::tempdir().unwrap();
-    let disk = Mount::new(dir.path().join("disk"));
+    let _turn = Turn::take(1).await;
+    let disk = match Mount::new(dir.path().join("disk")) {
+        Ok(disk) => disk,
+        Err(refusal) => return skip("the test of a full disk", &refusal),
+    };
     let mut node = Node::start(dir.path(), &disk).await;
     for _ in 0..20 {
         assert_eq!(node.push().await.0, 204);

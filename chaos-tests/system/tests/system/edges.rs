@@ -1,13 +1,8 @@
 //! One node beside agents, proxies and limits as they really are.
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
 mod agent;
 mod crowd;
-#[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
-#[path = "../common/harness.rs"]
-mod harness;
 mod idle;
 mod no_drop;
-mod node;
 mod secured;
 mod syslog_tls;
 mod tls;
@@ -24,9 +19,7 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prost::Message;
-
-use harness::{Http, Program, free_tcp_ports, installed, now_ns, until};
-use node::Node;
+use trine_test_kit::{Cluster, Http, Program, installed, now_ns, own_address, until};
 
 const PATIENCE: Duration = Duration::from_secs(90);
 /// Largest batch of an OpenTelemetry collector with its defaults.
@@ -74,7 +67,7 @@ async fn stored(http: &Http, signal: &str) -> u64 {
 
 #[tokio::test]
 async fn a_small_node_takes_the_batches_of_a_collector() {
-    let node = Node::start(&[], &["node.memory_bytes=\"256MiB\""]).await;
+    let node = Cluster::one(&["node.memory_bytes=\"256MiB\"", "cluster.shards=16"]).await;
     let protobuf = [("content-type", "application/x-protobuf")];
     for (path, signal, body) in
         [("/v1/traces", "traces", spans().encode_to_vec()), ("/v1/logs", "logs", lines().encode_to_vec())]
@@ -87,13 +80,13 @@ async fn a_small_node_takes_the_batches_of_a_collector() {
 
 #[tokio::test]
 async fn queries_pass_proxies_whatever_their_length_and_characters() {
-    let node = Node::start(&[], &["cluster.shards=100"]).await;
-    let port = free_tcp_ports(1)[0];
+    let node = Cluster::one(&["cluster.shards=100"]).await;
+    let address = own_address();
     let config = format!(
         "daemon off; master_process off; pid {dir}/nginx.pid; error_log stderr; events {{}} http {{ access_log off; \
          client_body_temp_path {dir}/body; proxy_temp_path {dir}/proxy; fastcgi_temp_path {dir}/fastcgi; \
          uwsgi_temp_path {dir}/uwsgi; scgi_temp_path {dir}/scgi; \
-         server {{ listen 127.0.0.1:{port}; location / {{ proxy_pass {url}; }} }} }}",
+         server {{ listen {address}; location / {{ proxy_pass {url}; }} }} }}",
         dir = node.dir().display(),
         url = node.url,
     );
@@ -101,7 +94,7 @@ async fn queries_pass_proxies_whatever_their_length_and_characters() {
     std::fs::write(&file, config).unwrap();
     let mut nginx = Command::new(installed("nginx", "nginx-light"));
     let _nginx = Program::start("nginx", nginx.arg("-p").arg(node.dir()).arg("-c").arg(&file), node.dir());
-    let proxied = Http::new(&format!("http://127.0.0.1:{port}"));
+    let proxied = Http::new(&format!("http://{address}"));
     let reply = until("an answer through nginx", PATIENCE, || async {
         proxied.try_get("/api/v1/query", &[("query", "up")]).await?.success()
     })
@@ -119,7 +112,7 @@ async fn queries_pass_proxies_whatever_their_length_and_characters() {
 }
 
 /// Asks for a target as it is, like `curl -g`.
-async fn raw_get(node: &Node, target: &str) -> String {
+async fn raw_get(node: &Cluster, target: &str) -> String {
     let (address, request) = (node.address(), format!("GET {target} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"));
     let answer = tokio::task::spawn_blocking(move || {
         let mut stream = TcpStream::connect(address)?;

@@ -1,12 +1,8 @@
 //! The same data, asked for through every node: fresh, sealed and merged, each question has one answer.
 //!
 //! Two tenants have the same lines, spans and samples. One writes between flushes, so that its data is spread over blocks and
-//! memory from the start. The other writes everything behind them. The seed is printed first; `TRINE_ONE_ANSWER_SEED` repeats it.
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
+//! memory from the start. The other writes everything behind them. The seed is fixed; `TRINE_ONE_ANSWER_SEED` gives another.
 mod data;
-#[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
-#[path = "../common/harness.rs"]
-mod harness;
 mod questions;
 
 use std::collections::BTreeMap;
@@ -15,10 +11,11 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::Value;
+use trine_test_kit::{Cluster, Http, now_ms, seed, until};
 
-use data::Data;
-use harness::{Cluster, Http, now_ms, until};
-use questions::{Question, questions};
+use self::data::Data;
+use self::questions::{Question, questions};
+use crate::harness::setting;
 
 const TENANTS: [&str; 2] = ["between", "behind"];
 const HOUR_MS: i64 = 3_600_000;
@@ -71,10 +68,11 @@ async fn merged(http: &Http) {
 
 #[tokio::test]
 async fn fresh_sealed_and_merged_data_have_the_same_answers_through_every_node() {
-    let seed = std::env::var("TRINE_ONE_ANSWER_SEED").map_or_else(|_| rand::random(), |text| text.parse().unwrap());
+    let seed = setting("TRINE_ONE_ANSWER_SEED").unwrap_or_else(seed);
     println!("TRINE_ONE_ANSWER_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
-    let cluster = Cluster::start_with(&SETTINGS).await;
+    let cluster = Cluster::three(&SETTINGS).await;
+    cluster.settle().await;
     let start_ms = now_ms() / HOUR_MS * HOUR_MS - 2 * HOUR_MS;
     let data = Data::generate(start_ms, &mut rng);
     for requests in data.rounds() {
@@ -94,7 +92,7 @@ async fn fresh_sealed_and_merged_data_have_the_same_answers_through_every_node()
     assert!(failed.is_empty(), "{} questions have no answer:\n{failed:#?}", failed.len());
     cluster.flush().await;
     differences.extend(check(&cluster, &all, "sealed", &mut known).await);
-    merged(&cluster.first().http).await;
+    merged(&cluster.http).await;
     differences.extend(check(&cluster, &all, "merged", &mut known).await);
     let empty = known.values().filter(|answer| answer.contains("[]")).count();
     assert!(differences.is_empty(), "{} differ:\n{}", differences.len(), differences.join("\n"));

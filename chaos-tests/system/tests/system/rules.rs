@@ -1,15 +1,12 @@
 //! Rules that clients store by the rulers' APIs, over three nodes: known to each of them, evaluated once, and kept.
-#[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
-#[path = "../common/harness.rs"]
-mod harness;
 
 use std::time::Duration;
 
-use harness::{Cluster, Http, now_ns, until};
 use serde_json::{Value, json};
+use trine_test_kit::{Cluster, Http, judges_time, now_ns, until};
 
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Time within which every node lists a group that one has taken.
+/// Time within which every node lists a group that one has taken, in a run that judges time.
 const LISTED_WITHIN: Duration = Duration::from_secs(5);
 /// The rule of the shared seeds, with shorter times.
 const LOG_ALERT: &str = r#"
@@ -41,15 +38,17 @@ async fn state(http: &Http, tenant: &str) -> Option<String> {
 
 #[tokio::test]
 async fn an_alert_on_logs_that_grafana_stores_fires_on_every_node() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::three(&[]).await;
+    cluster.settle().await;
     let headers = [("x-scope-orgid", "team-a"), ("content-type", "application/yaml")];
     until("the cluster takes rules", PATIENCE, || async {
         let reply = cluster.nodes[0].http.post("/loki/api/v1/rules/ns", &headers, LOG_ALERT.into()).await;
         if reply.status == 202 { Ok(()) } else { Err(reply.text()) }
     })
     .await;
+    let timeout = if judges_time() { LISTED_WITHIN } else { PATIENCE };
     for node in &cluster.nodes {
-        until("every node lists the group", LISTED_WITHIN, || async {
+        until("every node lists the group", timeout, || async {
             state(&node.http, "team-a").await.map(drop).ok_or_else(|| "no group".to_owned())
         })
         .await;
@@ -86,7 +85,8 @@ async fn an_alert_on_logs_that_grafana_stores_fires_on_every_node() {
 
 #[tokio::test]
 async fn rules_of_fifty_tenants_keep_apart() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::three(&[]).await;
+    cluster.settle().await;
     let tenants: Vec<(usize, String)> = (0..50).map(|n| (n, format!("team-{n}"))).collect();
     for (n, tenant) in &tenants {
         let rule = "name: own\ninterval: 5s\nrules:\n- {record: own, expr: sum(secret)}\n";
@@ -105,7 +105,11 @@ async fn rules_of_fifty_tenants_keep_apart() {
     }
     for (n, tenant) in &tenants {
         let (http, headers) = (&cluster.nodes[(n + 1) % 3].http, [("x-scope-orgid", tenant.as_str())]);
-        let listed = http.get_with("/config/v1/rules", &[], &headers).await.text();
+        let listed = until("another node lists the rule", PATIENCE, || async {
+            let text = http.get_with("/config/v1/rules", &[], &headers).await.text();
+            if text.contains("expr:") { Ok(text) } else { Err(text) }
+        })
+        .await;
         assert_eq!((listed.matches("expr:").count(), listed.contains("sum(secret)")), (1, true), "{listed}");
         until("the rule has a result", PATIENCE, || async {
             let answer = http.get_with("/api/v1/query", &[("query", "own")], &headers).await.json();

@@ -1,15 +1,8 @@
-//! `trine query`, `trine inspect` and `trine export` against three nodes, and Debian's promtool on what was exported.
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
+//! `trine query`, `trine inspect` and `trine export` against one node, and Debian's promtool on what was exported.
 mod demo;
 mod grafana;
-#[allow(dead_code, unused_imports, reason = "shared with other tests, which use all of it")]
-#[path = "../common/harness.rs"]
-mod harness;
 mod logs;
-mod metrics;
-#[allow(dead_code, reason = "shared with other tests, which use all of it")]
-#[path = "../edges/node.rs"]
-mod node;
+pub(crate) mod metrics;
 mod scraping;
 mod shell;
 mod traces;
@@ -20,9 +13,8 @@ use std::process::{Command, Output};
 
 use prost::Message;
 use serde_json::Value as Json;
-
-use harness::remote::{Count, Histogram, Label, Sample, Span, TimeSeries, WriteRequest, ZeroCount};
-use harness::{Cluster, installed, now_ms, output_of};
+use trine_test_kit::remote::{Count, Histogram, Label, Sample, Span, TimeSeries, WriteRequest, ZeroCount};
+use trine_test_kit::{Cluster, binary, installed, now_ms, output_of, own_address};
 
 const STEP_MS: i64 = 15_000;
 const SAMPLES: i64 = 200;
@@ -88,14 +80,14 @@ async fn write(cluster: &Cluster, request: &WriteRequest) {
     let body = snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).unwrap();
     let headers =
         [("Content-Type", "application/x-protobuf"), ("Content-Encoding", "snappy"), ("X-Scope-OrgID", "ops")];
-    let reply = cluster.first().http.post("/api/v1/write", &headers, body).await;
+    let reply = cluster.http.post("/api/v1/write", &headers, body).await;
     assert_eq!(reply.status, 204, "{}", reply.text());
 }
 
-/// The command, at node 2, about the tenant that was written.
+/// The command, about the tenant that was written.
 fn trine(cluster: &Cluster, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
-    command.args(args).args(["--tenant", "ops"]).env("TRINE_URL", &cluster.nodes[1].url);
+    let mut command = Command::new(binary());
+    command.args(args).args(["--tenant", "ops"]).env("TRINE_URL", &cluster.url);
     command
 }
 
@@ -109,7 +101,7 @@ fn run(mut command: Command) -> Output {
 
 #[tokio::test]
 async fn tools_show_what_was_written() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::one(&[]).await;
     let start_ms = now_ms() / 60_000 * 60_000 - STEP_MS * SAMPLES;
     let request = written(start_ms);
     write(&cluster, &request).await;
@@ -144,9 +136,10 @@ fn queries(cluster: &Cluster, start_ms: i64) {
     let odd = query(&["rate(tool_load[5m])", "--time", &at]);
     assert!(odd.status.success());
     assert!(text(&odd.stderr).starts_with("info: PromQL info: metric might not be a counter"), "{}", text(&odd.stderr));
+    let silent = format!("http://{}", own_address());
     for (args, code, said) in [
         (&["sum("][..], 1, "error: bad_data: invalid parameter \"query\": 1:5: parse error"),
-        (&["up", "--url", "http://127.0.0.1:1"], 1, "use --url to give a node's address"),
+        (&["up", "--url", &silent], 1, "use --url to give a node's address"),
         (&["up", "--time", "yesterday"], 2, "is not a time"),
         (&["up", "--end", "now"], 2, "--start"),
     ] {
@@ -270,7 +263,7 @@ fn selected(cluster: &Cluster, start_ms: i64) {
     assert_eq!(wrong.status.code(), Some(1));
 }
 
-/// Every block of metrics of node 1.
+/// Collects the files below `dir` that begin with `magic`.
 fn block_files(dir: &Path, magic: &[u8], out: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
@@ -284,9 +277,9 @@ fn block_files(dir: &Path, magic: &[u8], out: &mut Vec<PathBuf>) {
 
 fn blocks(cluster: &Cluster, request: &WriteRequest) {
     let mut files = Vec::new();
-    block_files(&cluster.dir().join("node-1"), b"TRNM", &mut files);
+    block_files(cluster.data_dir(0), b"TRNM", &mut files);
     let inspect = |file: &Path, more: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
+        let mut command = Command::new(binary());
         command.args(["inspect", "block", "--verify"]).arg(file).args(more);
         run(command)
     };
@@ -371,11 +364,11 @@ async fn exemplars(cluster: &Cluster, start_ms: i64) {
     let body = snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).unwrap();
     let headers =
         [("Content-Type", "application/x-protobuf"), ("Content-Encoding", "snappy"), ("X-Scope-OrgID", "traced")];
-    let reply = cluster.first().http.post("/api/v1/write", &headers, body).await;
+    let reply = cluster.http.post("/api/v1/write", &headers, body).await;
     assert_eq!(reply.status, 204, "{}", reply.text());
-    let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
+    let mut command = Command::new(binary());
     command.args(["export", "--tenant", "traced", "--start", &(start_ms / 1000).to_string()]);
-    command.env("TRINE_URL", &cluster.nodes[1].url);
+    command.env("TRINE_URL", &cluster.url);
     let done = run(command);
     assert!(done.status.success(), "{}", text(&done.stderr));
     let second = |ms: i64| format!("{}.{:03}", ms / 1000, ms % 1000);

@@ -54,7 +54,9 @@ impl Answer {
     /// The same series with the same values; the error says what differs first.
     pub(crate) fn same_as(&self, theirs: &Self) -> Result<(), String> {
         let (ours, theirs) = match (self, theirs) {
-            (Self::Refused { .. }, Self::Refused { .. }) => return Ok(()),
+            (Self::Refused { status, .. }, Self::Refused { status: expected, .. }) if status == expected => {
+                return Ok(());
+            }
             (Self::Series(ours), Self::Series(theirs)) => (by_labels(ours)?, by_labels(theirs)?),
             (ours, theirs) => return Err(format!("{}, expected {}", ours.brief(), theirs.brief())),
         };

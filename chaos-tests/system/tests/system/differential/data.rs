@@ -1,11 +1,10 @@
 //! What both servers are told: counters that reset, gauges, histograms, series that come and go, and odd numbers.
 //!
 //! Values are multiples of 1/64, so that sums are exact in whatever order they are made. What the data must not have, because
-//! the servers rightly differ there, is in [`crate::rules`].
+//! the servers rightly differ there, is in [`super::rules`].
 use rand::Rng;
 use rand::rngs::StdRng;
-
-use crate::harness::remote::{Label, Sample, TimeSeries};
+use trine_test_kit::remote::{Label, Sample, TimeSeries};
 
 /// How long the data is, ms.
 pub(crate) const SPAN_MS: i64 = 90 * 60_000;

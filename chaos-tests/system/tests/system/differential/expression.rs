@@ -5,7 +5,7 @@
 pub(crate) enum Dialect {
     /// Prometheus 3, which Trine speaks.
     Ours,
-    /// Prometheus 2.42; see [`crate::rules`] for what is put otherwise.
+    /// Prometheus 2.42; see [`super::rules`] for what is put otherwise.
     Theirs,
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Each question has a core that is taken in turn, so that every function, aggregation and operator is asked for in every run,
 //! and chance around it. Where a tiny difference would become a large one (a comparison, `floor`, the sine of a large number),
-//! only values that are exact are put; [`crate::rules`] says what else is never asked.
+//! only values that are exact are put; [`super::rules`] says what else is never asked.
 mod leaf;
 mod wrap;
 
@@ -10,8 +10,8 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use crate::data::{Kind, SPAN_MS};
-use crate::expression::Expr;
+use super::data::{Kind, SPAN_MS};
+use super::expression::Expr;
 
 /// When a question is asked about, Unix s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -267,8 +267,8 @@ fn may_be_infinite(expr: &Expr) -> bool {
 mod tests {
     use rand::SeedableRng;
 
+    use super::expression::Dialect;
     use super::*;
-    use crate::expression::Dialect;
 
     #[test]
     fn deviations_are_asked_of_finite_numbers() {

@@ -1,10 +1,10 @@
 //! Where Prometheus 3, which Trine answers as, rightly differs from Debian's 2.42: by rule, never by query.
 //!
-//! A rule is applied in one of four places: a flag of the server, the query's text ([`crate::expression`]), what is written or
-//! asked at all ([`crate::data`], [`crate::generate`]), or the comparison (here).
-use crate::answer::Answer;
-use crate::expression::{Dialect, Expr};
-use crate::generate::{Order, Question, When};
+//! A rule is applied in one of four places: a flag of the server, the query's text ([`super::expression`]), what is written or
+//! asked at all ([`super::data`], [`super::generate`]), or the comparison (here).
+use super::answer::Answer;
+use super::expression::{Dialect, Expr};
+use super::generate::{Order, Question, When};
 
 /// Place where a rule is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,13 +127,14 @@ pub(crate) enum Verdict {
 /// Compares two answers to a question.
 pub(crate) fn judge(question: &Question, ours: &Answer, theirs: &Answer) -> Verdict {
     match (ours, theirs) {
-        (Answer::Refused { .. }, Answer::Refused { .. }) => Verdict::Same,
-        (Answer::Refused { text, .. }, _)
+        (Answer::Refused { text, .. }, Answer::Series(_))
             if text.contains("multiple matches for labels") && filters(&question.query) =>
         {
             Verdict::ByRule("unique matches")
         }
-        (_, Answer::Refused { text, .. }) if text.contains("cannot contain metrics with the same labelset") => {
+        (Answer::Series(_), Answer::Refused { text, .. })
+            if text.contains("cannot contain metrics with the same labelset") =>
+        {
             Verdict::ByRule("names")
         }
         _ => match ours.same_as(theirs) {
@@ -144,7 +145,9 @@ pub(crate) fn judge(question: &Question, ours: &Answer, theirs: &Answer) -> Verd
             Err(_) if is_atan2(&question.query) && ours.same_as(&theirs.clone().nameless()).is_ok() => {
                 Verdict::ByRule("atan2")
             }
-            Err(_) if question.order == Order::Ties && ours.values() == theirs.values() => Verdict::ByRule("ties"),
+            Err(_) if question.order == Order::Ties && ours.has_points() && ours.values() == theirs.values() => {
+                Verdict::ByRule("ties")
+            }
             Err(how) => Verdict::Different(how),
         },
     }

@@ -14,7 +14,7 @@ const PIPELINE_ERROR: &str = "pipeline error:";
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Line {
     pub(crate) time_ns: i64,
-    line: String,
+    pub(crate) line: String,
     /// Labels by their origin, as JSON; empty if the request did not ask for them.
     pub(crate) labels: String,
 }
@@ -137,7 +137,8 @@ fn first_difference<'a, T: PartialEq>(ours: &'a [T], theirs: &'a [T]) -> Option<
     Some((ours.get(place), theirs.get(place)))
 }
 
-fn same_points(ours: &Points, theirs: &Points) -> Result<(), String> {
+/// Whether two series have the same points; the error says what differs first.
+pub(crate) fn same_points(ours: &Points, theirs: &Points) -> Result<(), String> {
     let times = |points: &Points| points.iter().map(|p| p.0).collect::<Vec<_>>();
     if let Some((got, expected)) = first_difference(&times(ours), &times(theirs)) {
         return Err(format!("a point at {got:?} ms, expected {expected:?}"));

@@ -2,10 +2,10 @@
 use rand::Rng;
 use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
+use trine_test_kit::{Http, until};
 
-use crate::data::SPAN_NS;
-use crate::harness::{Http, until};
-use crate::peer::PATIENCE;
+use super::data::SPAN_NS;
+use super::peer::PATIENCE;
 
 const QUERIES: [&str; 5] = [
     r#"{app="worker"}"#,

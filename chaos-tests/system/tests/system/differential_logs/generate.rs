@@ -1,12 +1,12 @@
-//! Random questions over the data of [`crate::data`].
+//! Random questions over the data of [`super::data`].
 //!
 //! Stages and functions are taken in turn, so that every run asks for each of them.
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use crate::data::SPAN_NS;
-use crate::query::{Log, Metric, Query};
+use super::data::SPAN_NS;
+use super::query::{Log, Metric, Query};
 
 /// A query and the parameters of its request.
 #[derive(Clone, Debug)]
@@ -249,7 +249,10 @@ impl<'a> Generator<'a> {
     }
 
     pub(crate) fn questions(&mut self, count: usize) -> Vec<Question> {
-        (0..count).map(|_| self.question()).collect()
+        std::iter::repeat_with(|| self.question())
+            .filter(|question| !moves_errors(&question.query))
+            .take(count)
+            .collect()
     }
 
     fn chance(&mut self, part: f64) -> bool {
@@ -375,4 +378,12 @@ impl<'a> Generator<'a> {
         let right = by_app(self.range());
         Metric::Binary { operator: operator.to_owned(), left: Box::new(by_app(left)), right: Box::new(right) }
     }
+}
+
+/// Whether a filter on errors stands behind a `drop` of them, or before a template. Loki may test such a filter earlier
+/// or later than it is written, so its answer is no reference.
+fn moves_errors(query: &Query) -> bool {
+    let query = query.to_string();
+    let follows = |first: &str, later: &str| query.split_once(first).is_some_and(|(_, rest)| rest.contains(later));
+    follows("| drop __error__", "| __error__") || follows("| __error__", "| line_format")
 }

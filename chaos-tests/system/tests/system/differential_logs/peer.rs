@@ -3,7 +3,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::harness::{Http, Program, free_tcp_ports, until};
+use trine_test_kit::{Http, Program, localhost_ports, until};
 
 /// Names the program. Without it, the recorded sample is replayed.
 pub(crate) const PROGRAM: &str = "TRINE_LOKI";
@@ -14,7 +14,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 ///
 /// It reports to no one: `analytics.reporting_enabled` is off.
 pub(crate) async fn start(program: &str, dir: &Path) -> (Http, Program) {
-    let ports = free_tcp_ports(2);
+    let ports: [u16; 2] = localhost_ports();
     let files = dir.join("loki");
     std::fs::create_dir(&files).expect("a new directory can be made");
     let settings = format!(

@@ -1,9 +1,10 @@
 //! Pushes in both of Loki's encodings.
 use prost::Message;
 use serde_json::{Value, json};
+use trine_test_kit::Http;
 
-use crate::data::{Batch, Entry, Form, Pairs, Stream};
-use crate::harness::{Http, LokiEntry, LokiLabel, LokiPush, LokiStream, LokiTime};
+use super::data::{Batch, Entry, Form, Pairs, Stream};
+use crate::harness::{LokiEntry, LokiLabel, LokiPush, LokiStream, LokiTime};
 
 /// Sends a batch, which must be accepted.
 pub(crate) async fn push(server: &Http, batch: &Batch) {

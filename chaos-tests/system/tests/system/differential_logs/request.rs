@@ -1,11 +1,11 @@
 //! A question as an HTTP request, and its answer.
 use serde::{Deserialize, Serialize};
+use trine_test_kit::Http;
 
-use crate::answer::Answer;
-use crate::generate::Question;
-use crate::harness::Http;
-use crate::query::{Metric, Query};
-use crate::summaries;
+use super::answer::Answer;
+use super::generate::Question;
+use super::query::{Metric, Query};
+use super::summaries;
 
 /// One request, with the facts that the comparison of its answers needs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -19,8 +19,6 @@ pub(crate) struct Request {
     pub(crate) picks: bool,
     /// Whether the query renames or drops labels. Loki rewrites an average into such a query.
     pub(crate) changes_labels: bool,
-    /// Whether a filter on errors stands behind a `drop` of them, or before a template.
-    pub(crate) moves_errors: bool,
     /// Whether series are aggregated.
     pub(crate) aggregates: bool,
 }
@@ -44,7 +42,6 @@ impl Request {
         }
         parameters.push(parameter("limit", question.limit.to_string()));
         parameters.push(parameter("direction", if question.forward { "forward" } else { "backward" }.to_owned()));
-        let follows = |first: &str, later: &str| query.split_once(first).is_some_and(|(_, rest)| rest.contains(later));
         Self {
             path: path.to_owned(),
             parameters,
@@ -55,7 +52,6 @@ impl Request {
             changes_labels: ["label_format", "without", "avg by", "| drop", "| keep"]
                 .iter()
                 .any(|part| query.contains(part)),
-            moves_errors: follows("| drop __error__", "| __error__") || follows("| __error__", "| line_format"),
             aggregates: matches!(question.query, Query::Metric(Metric::Aggregate { .. } | Metric::Binary { .. })),
         }
     }

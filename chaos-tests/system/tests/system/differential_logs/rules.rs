@@ -1,8 +1,11 @@
 //! Differences that are right, by rule and never by query.
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::answer::{Answer, Line, same_value};
-use crate::request::Request;
+use super::answer::{Answer, Line, Points, same_points, same_value};
+use super::request::Request;
+
+/// Error of a line whose label is no number, duration, size or address.
+const FILTER_ERROR: &str = "LabelFilterErr";
 
 /// Outcome of a question.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,8 +27,7 @@ pub(crate) fn judge(request: &Request, ours: &Answer, theirs: &Answer) -> Verdic
     }
     let (ours, theirs) = (&sorted_within_a_time(ours), &sorted_within_a_time(theirs));
     let Err(difference) = ours.same_as(theirs) else { return Verdict::Same };
-    // Loki tests a filter on errors earlier or later than it is written, depending on the filters beside it.
-    let rules: [(&str, Rule); 12] = [
+    let rules: [(&str, Rule); 11] = [
         ("lines of one time at the limit", same_before_limit),
         ("equal values of topk", same_picked_values),
         ("details of one of several errors", same_without_details),
@@ -33,7 +35,6 @@ pub(crate) fn judge(request: &Request, ours: &Answer, theirs: &Answer) -> Verdic
         ("labels without a value", same_with_values),
         ("equal lines of one time", same_once),
         ("origin of labels that another line has from elsewhere", same_without_origins),
-        ("place of a filter on errors", |request, _, _| request.moves_errors),
         ("error of a label that is not parsed", fails_behind_filter_on_errors),
         ("filter behind an unwrap", fails_before_filter_of_unwrap),
         ("stream of a line whose labels another line has from its stream", same_without_streams),
@@ -141,17 +142,28 @@ fn same_scalar(_: &Request, ours: &Answer, theirs: &Answer) -> bool {
 }
 
 /// A metric query that renames, drops or keeps labels loses some of those without a value in Loki, and joins their series.
+/// A joined series must have the times of its parts, and all others must have their values.
 fn same_with_values(request: &Request, ours: &Answer, theirs: &Answer) -> bool {
-    let with_values = |answer: &Answer| {
-        let Answer::Series(series) = answer else { return None };
-        let labels = |(labels, _): &(String, Vec<(i64, String)>)| {
+    let (Answer::Series(ours), Answer::Series(theirs)) = (ours, theirs) else { return false };
+    let groups = |series: &[(String, Points)]| {
+        let mut groups: BTreeMap<_, BTreeMap<String, Points>> = BTreeMap::new();
+        for (labels, points) in series {
             let mut pairs: BTreeMap<String, String> = serde_json::from_str(labels).unwrap_or_default();
             pairs.retain(|_, value| !value.is_empty());
-            pairs
-        };
-        Some(series.iter().map(labels).collect::<BTreeSet<_>>())
+            groups.entry(pairs).or_default().insert(labels.clone(), points.clone());
+        }
+        groups
     };
-    request.changes_labels && with_values(ours).is_some() && with_values(ours) == with_values(theirs)
+    let times = |group: &BTreeMap<String, Points>| group.values().flatten().map(|p| p.0).collect::<BTreeSet<_>>();
+    let is_same = |(ours, theirs): (&BTreeMap<String, Points>, &BTreeMap<String, Points>)| {
+        if ours.len() == theirs.len() {
+            ours.values().zip(theirs.values()).all(|(a, b)| same_points(a, b).is_ok())
+        } else {
+            ours.len() > theirs.len() && times(ours) == times(theirs)
+        }
+    };
+    let (ours, theirs) = (groups(ours), groups(theirs));
+    request.changes_labels && ours.keys().eq(theirs.keys()) && ours.values().zip(theirs.values()).all(is_same)
 }
 
 /// Lines that have become equal, such as by `line_format`, are one in Loki if they have one time. Trine drops no line.
@@ -179,11 +191,42 @@ fn same_without_origins(request: &Request, ours: &Answer, theirs: &Answer) -> bo
 
 /// In `| logfmt | __error__="" | status > 1`, Loki tests a parsed `status` while it parses, so the filter on errors sees the
 /// failure. A `status` from metadata or from the stream fails behind that filter. Trine treats both like the parsed one.
+/// All lines without such a failure must agree.
 fn fails_behind_filter_on_errors(request: &Request, ours: &Answer, theirs: &Answer) -> bool {
-    let has_failed = |answer: &Answer| format!("{answer:?}").contains("LabelFilterErr");
+    let has_failed = |answer: &Answer| format!("{answer:?}").contains(FILTER_ERROR);
     let goes_on = |filter: &str| request.describe().contains(&format!("| {filter} | "));
-    (goes_on(r#"__error__="""#) && has_failed(theirs) && !has_failed(ours))
-        || (goes_on(r#"__error__!="""#) && has_failed(ours))
+    let (failed, other) = if goes_on(r#"__error__="""#) && has_failed(theirs) && !has_failed(ours) {
+        (theirs, ours)
+    } else if goes_on(r#"__error__!="""#) && has_failed(ours) {
+        (ours, theirs)
+    } else {
+        return false;
+    };
+    match (failed, other) {
+        // One failed line ends a metric query.
+        (Answer::Refused { .. }, Answer::Series(_)) => true,
+        (Answer::Streams(failed), Answer::Streams(other)) => same_without_failures(request, [failed, other]),
+        _ => false,
+    }
+}
+
+/// Failed lines count towards the limit, so the lines are compared up to the first time at which a limit ends an answer.
+fn same_without_failures(request: &Request, both: [&[(String, Vec<Line>)]; 2]) -> bool {
+    let place = |line: &Line| if request.forward { line.time_ns } else { -line.time_ns };
+    let end = |streams: &[(String, Vec<Line>)]| {
+        let places: Vec<i64> = streams.iter().flat_map(|(_, lines)| lines).map(place).collect();
+        places.iter().copied().max().filter(|_| places.len() == request.limit)
+    };
+    let end = both.into_iter().filter_map(end).min().unwrap_or(i64::MAX);
+    let [one, other] = both.map(|streams| {
+        let mut streams = streams.to_vec();
+        streams.retain_mut(|(labels, lines)| {
+            lines.retain(|line| place(line) < end && !line.labels.contains(FILTER_ERROR));
+            !lines.is_empty() && !labels.contains(FILTER_ERROR)
+        });
+        Answer::Streams(streams)
+    });
+    one.same_as(&other).is_ok()
 }
 
 /// In `| json | __error__="" | unwrap status | status > 1`, Loki tests the last filter while it parses, and so drops a line
@@ -219,4 +262,27 @@ fn same_without_streams(request: &Request, ours: &Answer, theirs: &Answer) -> bo
 fn is_made_of_many(request: &Request, ours: &Answer, theirs: &Answer) -> bool {
     let Answer::Refused { text, .. } = theirs else { return false };
     request.aggregates && matches!(ours, Answer::Series(_)) && text.starts_with("maximum number of series")
+}
+
+#[test]
+fn no_rule_excuses_other_lines_or_values() {
+    let query = r#"{a="b"} | drop __error__ | __error__="" | status > 1 | drop a"#;
+    let mut request = Request::plain("/", &[("query", query)]);
+    request.changes_labels = true;
+    let stream = |labels: &str, text: &str| {
+        (labels.to_owned(), vec![Line { time_ns: 1, line: text.to_owned(), labels: String::new() }])
+    };
+    let lines = |text| Answer::Streams(vec![stream("{}", text)]);
+    let with_failure = Answer::Streams(vec![stream("{}", "a"), stream(r#"{"__error__":"LabelFilterErr"}"#, "c")]);
+    let series = |labels: &str, value: &str| Answer::Series(vec![(labels.to_owned(), vec![(1, value.to_owned())])]);
+    for (ours, theirs, is_excused) in [
+        (lines("b"), lines("a"), false),
+        (lines("a"), with_failure.clone(), true),
+        (lines("b"), with_failure, false),
+        (series(r#"{"a":""}"#, "1"), series("{}", "1"), true),
+        (series(r#"{"a":""}"#, "2"), series("{}", "1"), false),
+        (series("{}", "2"), series("{}", "1"), false),
+    ] {
+        assert_eq!(matches!(judge(&request, &ours, &theirs), Verdict::ByRule(_)), is_excused, "{ours:?} {theirs:?}");
+    }
 }

@@ -3,14 +3,14 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::answer::Answer;
-use crate::data::Batch;
-use crate::deletes::Delete;
-use crate::request::Request;
+use super::answer::Answer;
+use super::data::Batch;
+use super::deletes::Delete;
+use super::request::Request;
 
 /// Says that a run with a real Loki writes the sample anew.
 pub(crate) const RECORD: &str = "TRINE_RECORD";
-const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/differential_logs/sample.json.zst");
+const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/differential_logs/sample.json.zst");
 const LEVEL: i32 = 19;
 
 #[derive(Debug, Serialize, Deserialize)]

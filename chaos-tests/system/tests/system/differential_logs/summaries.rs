@@ -1,10 +1,10 @@
 //! Questions about fields and volumes. Their answers become series, so that they are compared like the others.
 use serde_json::Value as Json;
 
-use crate::answer::{Answer, Points};
-use crate::data::SPAN_NS;
-use crate::generate::SELECTORS;
-use crate::request::Request;
+use super::answer::{Answer, Points};
+use super::data::SPAN_NS;
+use super::generate::SELECTORS;
+use super::request::Request;
 
 const FIELDS: &str = "/loki/api/v1/detected_fields";
 const VOLUME: &str = "/loki/api/v1/index/volume";

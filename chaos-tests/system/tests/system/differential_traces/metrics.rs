@@ -1,9 +1,9 @@
 //! Metrics queries at random: every function, grouping, second stage, arithmetic and hint.
 use rand::Rng;
 
-use crate::questions::{Generator, Question};
-use crate::rules::Feature;
-use crate::spans::LENGTH_S;
+use super::questions::{Generator, Question};
+use super::rules::Feature;
+use super::spans::LENGTH_S;
 
 const GROUPS: [&str; 14] = [
     "resource.service.name",

@@ -4,8 +4,8 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use serde::{Deserialize, Serialize};
 
-use crate::rules::Feature;
-use crate::spans::{EVENTS, LENGTH_S, NAMES, SCOPES, SERVICES, WORDS};
+use super::rules::Feature;
+use super::spans::{EVENTS, LENGTH_S, NAMES, SCOPES, SERVICES, WORDS};
 
 /// A request to both servers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

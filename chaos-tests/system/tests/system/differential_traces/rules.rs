@@ -1,9 +1,9 @@
 //! Differences from Tempo 3.0 that are right: by rule, never by query.
 //!
-//! Data sent to Tempo ([`crate::without_repeated`]):
+//! Data sent to Tempo ([`super::without_repeated`]):
 //! - **repeated**: Tempo's search counts a span twice that was sent twice: it gets each span once.
 //!
-//! Questions that are asked ([`crate::questions`]):
+//! Questions that are asked ([`super::questions`]):
 //! - **arrays**: Tempo's `!=` and `!~` hold for an array if one element differs: arrays are asked for equality and order.
 //! - **negation**: Tempo's search finds nothing with `!(…)`: it is not asked.
 //! - **numbers**: Tempo's search does not compare integers with floats: an attribute is asked for numbers of its type.
@@ -30,8 +30,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::answer::Answer;
-use crate::questions::Question;
+use super::answer::Answer;
+use super::questions::Question;
 
 /// Part of a query that a rule speaks of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +59,7 @@ pub(crate) enum Verdict {
 /// Compares two answers to a question.
 pub(crate) fn judge(question: &Question, ours: &Answer, theirs: &Answer) -> Verdict {
     if question.is_metrics() {
-        return crate::series::judge(question, ours, theirs);
+        return super::series::judge(question, ours, theirs);
     }
     let is_structural = question.features.contains(&Feature::Structure);
     let is_of_events = question.features.contains(&Feature::Event) && question.is_search();

@@ -2,10 +2,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::answer::Answer;
-use crate::questions::Question;
+use super::answer::Answer;
+use super::questions::Question;
 
-const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/differential_traces");
+const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/differential_traces");
 /// Most bytes of the file, so that the repository stays small.
 const BYTES_MAX: usize = 100_000;
 const LEVEL: i32 = 19;

@@ -17,11 +17,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
-use crate::answer::Answer;
-use crate::metrics::reads;
-use crate::questions::Question;
-use crate::rules::{Feature, Verdict};
-use crate::spans::SCALARS;
+use super::answer::Answer;
+use super::metrics::reads;
+use super::questions::Question;
+use super::rules::{Feature, Verdict};
+use super::spans::SCALARS;
 
 const TOLERANCE: f64 = 1e-9;
 

@@ -2,7 +2,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::harness::{Http, Program, free_tcp_ports};
+use trine_test_kit::{Http, Program, localhost_ports};
 
 /// Searches find spans by their own times, however old they are when they arrive.
 const OLD: &str = "ingestion_time_range_slack: 24h";
@@ -20,8 +20,7 @@ pub(crate) struct Tempo {
 impl Tempo {
     /// Starts `program` with its files in `dir`.
     pub(crate) fn start(program: &str, dir: &Path) -> Self {
-        let ports = free_tcp_ports(4);
-        let [http, grpc, gossip, otlp] = ports[..] else { panic!("four ports were asked for") };
+        let [http, grpc, gossip, otlp] = localhost_ports();
         let dir = dir.join("tempo");
         std::fs::create_dir_all(&dir).expect("the directory can be made");
         let config = dir.join("tempo.yaml");

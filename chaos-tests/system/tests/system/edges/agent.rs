@@ -7,10 +7,10 @@ use std::process::Command;
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use trine_test_kit::{Cluster, Http, Program, installed, now_ms, own_address, until};
 
-use crate::PATIENCE;
-use crate::harness::{Agent, Http, Program, free_tcp_ports, installed, now_ms, until};
-use crate::node::Node;
+use super::PATIENCE;
+use crate::harness::Agent;
 
 /// A job that reads `app.log` in the agent's folder. Its stages are on line 4.
 pub(crate) fn files_config(job: &str, stages: &str) -> String {
@@ -24,7 +24,7 @@ pub(crate) fn files_config(job: &str, stages: &str) -> String {
 }
 
 /// Waits until the node has exactly these lines, each as `job:text`.
-async fn wait_stored(node: &Node, expected: &[&str]) {
+async fn wait_stored(node: &Cluster, expected: &[&str]) {
     until("the lines", PATIENCE, || async {
         let answer = node.http.json("/loki/api/v1/query_range", &[("query", r#"{job=~".+"}"#)]).await;
         let mut lines = Vec::new();
@@ -45,14 +45,13 @@ fn append(path: &Path, text: &str) {
 
 /// Sends SIGTERM, and requires an end without an error.
 async fn stop(program: &mut Program) {
-    program.signal(Signal::TERM);
-    let end = until("the end", PATIENCE, || std::future::ready(program.ended().ok_or("it runs".to_owned()))).await;
-    assert!(end.ends_with("exit status: 0"), "{end}");
+    let status = program.stop().await;
+    assert!(status.success(), "{status}");
 }
 
 #[tokio::test]
 async fn signals_reload_and_stop_the_agent_without_a_gap_or_a_repeat() {
-    let (node, agent) = (Node::start(&[], &["cluster.shards=2"]).await, Agent::new());
+    let (node, agent) = (Cluster::one(&["cluster.shards=2"]).await, Agent::new());
     let log = agent.write("app.log", "1\n");
     agent.write("config.yml", &files_config("first", "[]"));
     let mut program = agent.start(&["--url", &node.url]).await;
@@ -82,7 +81,7 @@ async fn signals_reload_and_stop_the_agent_without_a_gap_or_a_repeat() {
 
 #[tokio::test]
 async fn only_the_lines_that_a_node_refuses_are_set_aside_with_their_reasons() {
-    let (node, agent) = (Node::start(&[], &["cluster.shards=2"]).await, Agent::new());
+    let (node, agent) = (Cluster::one(&["cluster.shards=2"]).await, Agent::new());
     let stages = r"[{regex: {expression: '^(?P<time>\d+) (?P<tag>\S+) (?P<text>.*)'}}, {labels: {tag: }},
         {timestamp: {source: time, format: Unix}}, {output: {source: text}}]";
     agent.write("config.yml", &files_config("app", stages));
@@ -108,8 +107,8 @@ async fn only_the_lines_that_a_node_refuses_are_set_aside_with_their_reasons() {
 
 #[tokio::test]
 async fn scrapes_of_the_time_without_a_node_are_stored_later() {
-    let (node, agent) = (Node::start(&[], &["cluster.shards=2"]).await, Agent::new());
-    let address = format!("127.0.0.1:{}", free_tcp_ports(1)[0]);
+    let (node, agent) = (Cluster::one(&["cluster.shards=2"]).await, Agent::new());
+    let address = own_address().to_string();
     let mut command = Command::new(installed("prometheus-node-exporter", "prometheus-node-exporter"));
     command.args(["--collector.disable-defaults", "--collector.loadavg", "--web.listen-address", &address]);
     let _exporter = Program::start("exporter", &mut command, node.dir());

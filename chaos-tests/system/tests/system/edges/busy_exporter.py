@@ -13,7 +13,7 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor
 
 
-def main(protocol, endpoint, trace_id):
+def main(protocol: str, endpoint: str, trace_id: str) -> None:
     exporter = Grpc(endpoint=endpoint, insecure=True) if protocol == "grpc" else Http(endpoint=f"{endpoint}/v1/traces")
     provider = TracerProvider()
     provider.add_span_processor(BatchSpanProcessor(exporter))

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use crate::node::Node;
+use trine_test_kit::Cluster;
 
 /// Clients that stop within their bodies, over and over: together they want more than the node has for requests.
 pub(crate) struct Crowd {
@@ -18,7 +18,7 @@ impl Crowd {
     const CLIENTS: usize = 24;
     const BYTES: usize = 700 << 10;
 
-    pub(crate) fn start(node: &Node) -> Self {
+    pub(crate) fn start(node: &Cluster) -> Self {
         let (is_over, address) = (Arc::new(AtomicBool::new(false)), node.address());
         let client = || {
             let is_over = Arc::clone(&is_over);

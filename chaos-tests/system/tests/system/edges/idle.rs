@@ -3,9 +3,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-
-use crate::harness::now_ns;
-use crate::node::Node;
+use trine_test_kit::{Cluster, now_ns};
 
 const CLIENTS: usize = 100;
 const PAUSE: Duration = Duration::from_secs(30);
@@ -63,7 +61,7 @@ async fn client(address: std::net::SocketAddr) -> std::io::Result<()> {
 
 #[tokio::test]
 async fn connections_outlive_pauses_of_half_a_minute() {
-    let node = Node::start(&[], &[]).await;
+    let node = Cluster::one(&[]).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let relay = tokio::spawn(relay(listener, node.address()));

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
+use trine_test_kit::{Cluster, Http, Program, installed, now_ns, own_address, until};
 
-use crate::PATIENCE;
-use crate::crowd::Crowd;
-use crate::harness::{Http, Program, free_tcp_ports, installed, now_ns, sdk_python, until};
-use crate::node::Node;
+use super::PATIENCE;
+use super::crowd::Crowd;
+use crate::harness::{sdk_python, setting};
 
 /// Time under load, as scrapes of Prometheus, one a second. `TRINE_BUSY_SECONDS` sets another.
 const SECONDS: usize = 15;
-const EXPORTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/edges/busy_exporter.py");
+const EXPORTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/edges/busy_exporter.py");
 
 /// The number of a metric in Prometheus' text, or 0.
 pub(crate) async fn metric(prometheus: &Http, name: &str) -> Result<f64, String> {
@@ -35,7 +35,7 @@ struct Exporter {
 }
 
 impl Exporter {
-    fn start(protocol: &str, node: &Node, trace_id: String) -> Self {
+    fn start(protocol: &str, node: &Cluster, trace_id: String) -> Self {
         let mut command = Command::new(sdk_python());
         command.args([EXPORTER, protocol, &node.url, &trace_id]).stdin(Stdio::piped()).stdout(Stdio::piped());
         Self { child: command.spawn().unwrap(), trace_id }
@@ -48,7 +48,7 @@ impl Exporter {
         String::from_utf8(output.stdout).unwrap().trim().parse().unwrap()
     }
 
-    async fn stored(trace_id: &str, node: &Node) -> Result<usize, String> {
+    async fn stored(trace_id: &str, node: &Cluster) -> Result<usize, String> {
         let trace = node.http.try_get(&format!("/api/v2/traces/{trace_id}"), &[]).await?.success()?.json();
         let scopes = trace["trace"]["resourceSpans"].as_array().into_iter().flatten();
         let scopes = scopes.flat_map(|resource| resource["scopeSpans"].as_array().into_iter().flatten());
@@ -56,8 +56,8 @@ impl Exporter {
     }
 }
 
-/// Pushes a line each 100 ms and repeats as Promtail does by default. Returns how many lines it made, and lost.
-fn push_lines(node: &Node, mut is_over: tokio::sync::oneshot::Receiver<()>) -> JoinHandle<(usize, usize)> {
+/// Pushes ten lines a second and repeats as Promtail does by default. Returns how many lines it made, and lost.
+fn push_lines(node: &Cluster, mut is_over: tokio::sync::oneshot::Receiver<()>) -> JoinHandle<(usize, usize)> {
     const RETRIES: u32 = 10;
     let http = Http::new(&node.url);
     tokio::spawn(async move {
@@ -89,15 +89,15 @@ fn push_lines(node: &Node, mut is_over: tokio::sync::oneshot::Receiver<()>) -> J
     })
 }
 
-async fn stored_lines(node: &Node) -> Result<usize, String> {
+async fn stored_lines(node: &Cluster) -> Result<usize, String> {
     let query = [("query", "sum(count_over_time({job=\"busy\"}[1h]))")];
     let answer = node.http.try_get("/loki/api/v1/query", &query).await?.success()?.json();
     Ok(answer["data"]["result"][0]["value"][1].as_str().and_then(|n| n.parse().ok()).unwrap_or(0))
 }
 
 /// Starts Prometheus with defaults, which scrapes itself each second and writes to the node.
-fn start_prometheus(node: &Node) -> (Http, Program) {
-    let at = format!("127.0.0.1:{}", free_tcp_ports(1)[0]);
+fn start_prometheus(node: &Cluster) -> (Http, Program) {
+    let at = own_address().to_string();
     let config = format!(
         "global: {{scrape_interval: 1s}}\nscrape_configs: [{{job_name: p, static_configs: [{{targets: [\"{at}\"]}}]}}]\n\
          remote_write: [{{url: \"{}/api/v1/write\"}}]\n",
@@ -113,8 +113,12 @@ fn start_prometheus(node: &Node) -> (Http, Program) {
 
 #[tokio::test]
 async fn agents_lose_nothing_to_a_busy_node_with_few_descriptors() {
-    let seconds = std::env::var("TRINE_BUSY_SECONDS").map_or(SECONDS, |text| text.parse().unwrap());
-    let node = Node::start(&["prlimit", "--nofile=200:200"], &["node.memory_bytes=\"128MiB\""]).await;
+    let seconds = setting("TRINE_BUSY_SECONDS").unwrap_or(SECONDS);
+    let prlimit = installed("prlimit", "util-linux");
+    // Each shard needs descriptors and memory, so the node has as many as a user's.
+    let settings = ["node.memory_bytes=\"128MiB\"", "cluster.shards=16"];
+    let node =
+        Cluster::builder(1).below(&[prlimit.to_str().unwrap(), "--nofile=200:200"]).settings(&settings).start().await;
     // Connections of clients that vanished leave room for the node's own files.
     let idle: Vec<TcpStream> = (0..250).map(|_| TcpStream::connect(node.address()).unwrap()).collect();
     drop(idle);

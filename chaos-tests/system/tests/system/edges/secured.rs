@@ -5,19 +5,20 @@ use std::process::Command;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use trine_test_kit::{Cluster, Http, Program, binary, installed, output_of, own_address, until};
 
-use crate::PATIENCE;
-use crate::harness::{Agent, Cluster, Http, Program, free_tcp_ports, installed, output_of, sdk_python, until};
-use crate::no_drop::{metric, scrapes};
-use crate::tls::{Authority, publish};
+use super::PATIENCE;
+use super::no_drop::{metric, scrapes};
+use super::tls::{Authority, publish};
+use crate::harness::{Agent, sdk_python};
 
-const EXPORTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/edges/one_span.py");
+const EXPORTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/edges/one_span.py");
 /// First token of the cluster, with all rights.
 const TOKEN: &str = "the-first-token-of-a-test-with-all-rights";
 const OLD_KEY: &str = "the old key of a test";
 const NEW_KEY: &str = "the new key of a test";
 
-/// Three nodes with a key and TLS.
+/// A cluster with a key and TLS.
 struct Secured {
     cluster: Cluster,
     authority: Authority,
@@ -27,29 +28,32 @@ struct Secured {
 }
 
 impl Secured {
-    async fn start() -> Self {
+    async fn start(nodes_count: usize) -> Self {
         let (files, authority) = (tempfile::tempdir().unwrap(), Authority::new());
         let file = |name: &str| files.path().join(name);
         publish(files.path(), 0, &authority.issue("127.0.0.1"));
         std::fs::write(file("ca.pem"), &authority.pem).unwrap();
         std::fs::write(file("token"), TOKEN).unwrap();
-        let cluster = Cluster::start_with(&[
-            &format!("tls.certificate_file={:?}", file("current/tls.crt")),
-            &format!("tls.key_file={:?}", file("current/tls.key")),
-            &format!("tls.client_authority_file={:?}", file("ca.pem")),
-            &format!("access.token_file={:?}", file("token")),
-            &format!("cluster.key={OLD_KEY:?}"),
-            "tls.allow_plain=true",
-            "cluster.shards=2",
-            "node.stop_delay_s=0",
-        ])
-        .await;
-        let url = cluster.first().url.replace("http://", "https://");
+        let cluster = Cluster::builder(nodes_count)
+            .on_localhost()
+            .settings(&[
+                &format!("tls.certificate_file={:?}", file("current/tls.crt")),
+                &format!("tls.key_file={:?}", file("current/tls.key")),
+                &format!("tls.client_authority_file={:?}", file("ca.pem")),
+                &format!("access.token_file={:?}", file("token")),
+                &format!("cluster.key={OLD_KEY:?}"),
+                "tls.allow_plain=true",
+                "cluster.shards=2",
+            ])
+            .start()
+            .await;
+        cluster.settle().await;
+        let url = cluster.url.replace("http://", "https://");
         let secured = Self { cluster, authority, url, files };
         until("settings", PATIENCE, || secured.get("/admin/v1/settings", &[])).await;
         secured.admin(&["settings", "set", "access.mode=required"]);
         until("a refusal", PATIENCE, || async {
-            let status = secured.cluster.first().http.try_get("/api/v1/labels", &[]).await?.status;
+            let status = secured.cluster.http.try_get("/api/v1/labels", &[]).await?.status;
             if status == 401 { Ok(()) } else { Err(status.to_string()) }
         })
         .await;
@@ -61,14 +65,14 @@ impl Secured {
     }
 
     fn admin(&self, arguments: &[&str]) -> String {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
+        let mut command = Command::new(binary());
         command.arg("admin").args(arguments).args(["--url", &self.url, "--ca-file"]).arg(self.file("ca.pem"));
         output_of(command.env("TRINE_TOKEN", TOKEN))
     }
 
     async fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Value, String> {
         let bearer = format!("Bearer {TOKEN}");
-        Ok(self.cluster.first().http.get_with(path, query, &[("authorization", &bearer)]).await.success()?.json())
+        Ok(self.cluster.http.get_with(path, query, &[("authorization", &bearer)]).await.success()?.json())
     }
 
     /// Makes a token for writes, and returns its value.
@@ -117,8 +121,8 @@ fn start_prometheus(dir: &Path, at: &str) -> Program {
 
 #[tokio::test]
 async fn prometheus_loses_no_sample_while_certificates_and_the_cluster_key_change() {
-    let mut secured = Secured::start().await;
-    let at = format!("127.0.0.1:{}", free_tcp_ports(1)[0]);
+    let mut secured = Secured::start(3).await;
+    let at = own_address().to_string();
     let prometheus = Http::new(&format!("http://{at}"));
     secured.configure(&at, "old").await;
     let program = start_prometheus(secured.files.path(), &at);
@@ -156,7 +160,7 @@ async fn prometheus_loses_no_sample_while_certificates_and_the_cluster_key_chang
 #[tokio::test]
 async fn the_sdk_exports_over_grpc_and_http_with_tls_and_a_token() {
     let mut exporter = Command::new(sdk_python());
-    let secured = Secured::start().await;
+    let secured = Secured::start(1).await;
     exporter.arg(EXPORTER).env_clear().env("OTEL_EXPORTER_OTLP_ENDPOINT", &secured.url);
     exporter.env("OTEL_EXPORTER_OTLP_CERTIFICATE", secured.file("ca.pem"));
     exporter.env("OTEL_EXPORTER_OTLP_HEADERS", format!("authorization=Bearer%20{}", secured.token("sdk").await));
@@ -167,8 +171,8 @@ async fn the_sdk_exports_over_grpc_and_http_with_tls_and_a_token() {
 
 #[tokio::test]
 async fn an_agent_keeps_its_lines_until_its_token_is_right() {
-    let (secured, agent) = (Secured::start().await, Agent::new());
-    agent.write("config.yml", &crate::agent::files_config("secured", "[]"));
+    let (secured, agent) = (Secured::start(1).await, Agent::new());
+    agent.write("config.yml", &super::agent::files_config("secured", "[]"));
     agent.write("app.log", "sent in secret\n");
     agent.write("token", "a wrong token");
     agent.write("ca.pem", &secured.authority.pem);

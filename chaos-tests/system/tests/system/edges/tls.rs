@@ -10,10 +10,10 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 use serde_json::json;
+use trine_test_kit::{Cluster, binary, output_of, until};
 
-use crate::PATIENCE;
-use crate::harness::{output_of, until};
-use crate::node::Node;
+use super::PATIENCE;
+use crate::harness::setting;
 
 /// Certificates in a row. `TRINE_CERTIFICATES` sets another number.
 const CERTIFICATES: usize = 4;
@@ -98,13 +98,13 @@ async fn certificates_change_under_requests_and_stand_for_tokens() {
         "tls.allow_plain=true".to_owned(),
     ];
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
-    let node = Node::start(&[], &settings).await;
+    let node = Cluster::builder(1).on_localhost().settings(&settings).start().await;
     let url = node.url.replace("http://", "https://");
 
     // One client keeps its connection, and others come anew.
     let old = authority.client(None);
     let first = shown(&old, &url).await;
-    let certificates = std::env::var("TRINE_CERTIFICATES").map_or(CERTIFICATES, |text| text.parse().unwrap());
+    let certificates = setting("TRINE_CERTIFICATES").unwrap_or(CERTIFICATES);
     let is_over = AtomicBool::new(false);
     let change = async {
         for version in 1..=certificates {
@@ -137,7 +137,7 @@ async fn certificates_change_under_requests_and_stand_for_tokens() {
     let ([certificate, _], [_, key]) = (authority.issue("127.0.0.1"), authority.issue("127.0.0.1"));
     publish(dir.path(), certificates + 1, &[certificate, key]);
     until("a warning", PATIENCE, || async {
-        let log = std::fs::read_to_string(node.dir().join("edge.log")).unwrap();
+        let log = std::fs::read_to_string(node.dir().join("node-1.log")).unwrap();
         if log.contains("the old one stays in force") { Ok(()) } else { Err("none".to_owned()) }
     })
     .await;
@@ -148,7 +148,7 @@ async fn certificates_change_under_requests_and_stand_for_tokens() {
         let token = json!({"name": name, "scopes": [scope], "tenants": [tenant]}).to_string();
         assert_eq!(node.http.post("/admin/v1/tokens", &[], token.into()).await.status, 200);
     }
-    let status = Command::new(env!("CARGO_BIN_EXE_trine"))
+    let status = Command::new(binary())
         .args(["admin", "settings", "set", "access.mode=required", "--url", &url, "--ca-file"])
         .arg(&ca)
         .output()
@@ -162,6 +162,6 @@ async fn certificates_change_under_requests_and_stand_for_tokens() {
     .await;
     assert_eq!(ask(authority.client(Some(&authority.issue("host.example")))).await, 200);
     assert_eq!(ask(authority.client(Some(&authority.issue("other.example")))).await, 401);
-    let mut help = Command::new(env!("CARGO_BIN_EXE_trine"));
+    let mut help = Command::new(binary());
     assert!(output_of(help.args(["admin", "token", "--help"])).contains("rotate"));
 }

@@ -3,10 +3,9 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
-
-use crate::harness::{Cluster, Http, now_ms};
-use crate::runner::{Answer, Engine, Refusal, Series};
-use crate::script::{Entry, Pairs, When};
+use trine_conformance::logql::runner::{Answer, Engine, Refusal, Series};
+use trine_conformance::logql::script::{Entry, Pairs, When};
+use trine_test_kit::{Cluster, Http, now_ms};
 
 const HOUR_MS: i64 = 3_600_000;
 /// The last time that a script asks for, and time for the run itself.

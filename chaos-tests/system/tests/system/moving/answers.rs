@@ -3,11 +3,11 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use serde_json::Value;
+use trine_test_kit::Http;
+use trine_test_kit::remote::{LabelMatcher, Query, ReadRequest};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::data::{HOUR_MS, HOURS, TRACES};
-use crate::http::Http;
-use crate::remote::{LabelMatcher, Query, ReadRequest};
+use super::data::{HOUR_MS, HOURS, TRACES};
 
 /// A tenant of a cluster, and the start of its data.
 #[derive(Clone, Copy)]

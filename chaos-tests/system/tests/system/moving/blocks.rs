@@ -5,14 +5,11 @@ use std::process::Command;
 
 use prost::Message;
 use serde_json::Value;
+use trine_test_kit::remote::{Histogram, Label, Sample, Span, TimeSeries, WriteRequest};
+use trine_test_kit::{Cluster, Http, Program, binary, installed, now_ms, output_of, own_address, until};
 
-use crate::data::{self, HOUR_MS, STALE};
-use crate::harness::{Http, Program, free_tcp_ports, installed, until};
-use crate::node::Node;
-use crate::process::output_of;
-use crate::remote::{Histogram, Label, Sample, Span, TimeSeries, WriteRequest};
-use crate::until::now_ms;
-use crate::{PATIENCE, assert_has, run, scale, trine};
+use super::data::{self, HOUR_MS, STALE};
+use super::{PATIENCE, assert_has, run, scale, trine};
 
 const MINUTES: i64 = 300;
 
@@ -32,7 +29,7 @@ fn old_blocks(dir: &Path, start_ms: i64) {
 }
 
 async fn start_prometheus(dir: &Path) -> (Http, Program) {
-    let address = format!("127.0.0.1:{}", free_tcp_ports(1)[0]);
+    let address = own_address().to_string();
     std::fs::write(dir.join("prometheus.yml"), "global: {}\n").unwrap();
     let mut command = Command::new(installed("prometheus", "prometheus"));
     command.current_dir(dir).args(["--config.file=prometheus.yml", "--storage.tsdb.path=prometheus"]);
@@ -89,7 +86,7 @@ async fn answer(http: &Http, query: &str, time_ms: i64) -> Value {
 
 #[tokio::test]
 async fn a_snapshot_gives_the_samples_of_its_prometheus() {
-    let node = Node::start(&[], &[]).await;
+    let node = Cluster::one(&[]).await;
     let (dir, now_ms) = (node.dir(), now_ms());
     let (old_ms, new_ms) = ((now_ms / HOUR_MS - 30) * HOUR_MS, now_ms - HOUR_MS);
     old_blocks(dir, old_ms);
@@ -106,7 +103,7 @@ async fn a_snapshot_gives_the_samples_of_its_prometheus() {
     let import = format!("import {snapshot} --url {}", node.url);
     let samples = 20 * scale() * 2 * MINUTES - 120 + 3 * 150;
     let mut limited = tokio::process::Command::new(installed("prlimit", "util-linux"));
-    limited.args(["--data=67108864", env!("CARGO_BIN_EXE_trine")]).args(import.split(' '));
+    limited.arg("--data=67108864").arg(binary()).args(import.split(' '));
     limited.current_dir(dir).env("XDG_STATE_HOME", dir.join("state"));
     assert_eq!(
         run(limited, 0).await,

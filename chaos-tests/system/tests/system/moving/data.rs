@@ -4,10 +4,10 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span as TraceSpan, TracesData, span};
 use prost::Message;
 use serde_json::{Value, json};
+use trine_test_kit::Http;
+use trine_test_kit::remote::{Count, Histogram, Span, ZeroCount};
 
-use crate::http::Http;
-use crate::remote::{Count, Histogram, Span, ZeroCount};
-use crate::scale;
+use super::scale;
 
 pub(crate) const HOUR_MS: i64 = 3_600_000;
 /// The data covers so many hours.

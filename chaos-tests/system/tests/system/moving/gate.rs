@@ -54,7 +54,7 @@ impl Gate {
     /// Runs a command to its end. Returns its output, and the number of its requests that begin with `start`.
     pub(crate) async fn count(&self, command: Command, start: &'static str) -> (String, u64) {
         *self.shared.rule.lock().unwrap() = (start, u64::MAX);
-        let text = crate::run(command, 0).await;
+        let text = super::run(command, 0).await;
         (text, u64::MAX - self.shared.rule.lock().unwrap().1)
     }
 }

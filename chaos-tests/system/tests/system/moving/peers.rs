@@ -4,18 +4,20 @@ use std::path::Path;
 
 use opentelemetry_proto::tonic::trace::v1::{Span, TracesData};
 use prost::Message;
+use trine_test_kit::until;
 
-use crate::answers::Asked;
-use crate::data::{self, TRACES};
-use crate::tempo::Tempo;
-use crate::until::until;
-use crate::{loki, run, trine};
+use super::answers::Asked;
+use super::data::{self, TRACES};
+use super::{run, trine};
+use crate::differential_logs::peer as loki;
+use crate::differential_traces::tempo::Tempo;
+use crate::harness::optional_program;
 
 pub(crate) async fn receive(dir: &Path, url: &str, source: Asked<'_>) {
     let export = |signal: &str, to: &str| {
         trine(dir, &format!("export --signal {signal} --tenant {} --start -1d --url {url} --to {to}", source.tenant))
     };
-    if let Ok(program) = std::env::var(loki::PROGRAM) {
+    if let Some(program) = optional_program(loki::PROGRAM, "the export to a real Loki") {
         let (http, _loki) = loki::start(&program, dir).await;
         run(export("logs", http.base()), 0).await;
         // Loki's queries ask its ingesters only for the last three hours.
@@ -29,7 +31,7 @@ pub(crate) async fn receive(dir: &Path, url: &str, source: Asked<'_>) {
         };
         assert_eq!(streams(Asked { http: &http, ..source }).await, streams(source).await);
     }
-    if let Ok(program) = std::env::var("TRINE_TEMPO") {
+    if let Some(program) = optional_program("TRINE_TEMPO", "the export to a real Tempo") {
         let tempo = Tempo::start(&program, dir);
         until("Tempo", loki::PATIENCE, || async { tempo.http.try_get("/ready", &[]).await?.success().map(drop) }).await;
         run(export("traces", tempo.otlp.base()), 0).await;

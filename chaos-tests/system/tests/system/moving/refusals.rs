@@ -3,13 +3,11 @@ use std::path::Path;
 
 use prost::Message;
 use serde_json::json;
+use trine_test_kit::{Cluster, Http, binary, now_ms, until};
 
-use crate::data::{self, HOUR_MS};
-use crate::harness::{Http, until};
-use crate::kept::{Kept, Nodes};
-use crate::node::Node;
-use crate::until::now_ms;
-use crate::{PATIENCE, assert_has, run, trine};
+use super::data::{self, HOUR_MS};
+use super::{PATIENCE, assert_has, run, trine};
+use crate::releases::kept::{Kept, Nodes};
 
 const DAY_MS: i64 = 24 * HOUR_MS;
 
@@ -35,7 +33,7 @@ async fn metric_names(http: &Http) -> serde_json::Value {
 
 #[tokio::test]
 async fn bad_input_is_refused_or_counted() {
-    let node = Node::start(&[], &[]).await;
+    let node = Cluster::one(&[]).await;
     let (dir, now_ms) = (node.dir(), now_ms());
     let import = |words: &str| trine(dir, &format!("import {words} --url {}", node.url));
     write_files(&dir.join("new"), &[now_ms - HOUR_MS]);
@@ -89,7 +87,7 @@ async fn bad_input_is_refused_or_counted() {
 
 #[tokio::test]
 async fn a_longer_retention_makes_room_for_history_unless_the_tenant_has_expired_data() {
-    let node = Node::start(&[], &["cluster.shards=1", "storage.retention_s=3600"]).await;
+    let node = Cluster::one(&["cluster.shards=1", "storage.retention_s=3600"]).await;
     let (dir, began_ms) = (node.dir(), now_ms());
     let command = |words: &str| trine(dir, &format!("{words} --url {}", node.url));
     let count = async |tenant: &str, path: &str, query: &str| {
@@ -125,7 +123,7 @@ async fn a_longer_retention_makes_room_for_history_unless_the_tenant_has_expired
 #[tokio::test]
 async fn both_commands_work_at_level_1() {
     let Some(kept) = Kept::of_first_release() else { return };
-    let nodes = Nodes::start(&kept, "one-node", Path::new(env!("CARGO_BIN_EXE_trine")));
+    let nodes = Nodes::start(&kept, "one-node", &binary());
     let (url, scratch) = (&nodes.urls[0], tempfile::tempdir().unwrap());
     assert_eq!(Http::new(url).get("/admin/v1/settings", &[]).await.status, 409, "the cluster is not at level 1");
     let dir = scratch.path();

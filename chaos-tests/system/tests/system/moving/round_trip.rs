@@ -2,13 +2,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::answers::Asked;
-use crate::cluster::Cluster;
-use crate::data::{self, HOUR_MS, HOURS};
-use crate::gate::Gate;
-use crate::node::Node;
-use crate::until::now_ms;
-use crate::{assert_has, peers, run, trine};
+use trine_test_kit::{Cluster, now_ms};
+
+use super::answers::Asked;
+use super::data::{self, HOUR_MS, HOURS};
+use super::gate::Gate;
+use super::{assert_has, peers, run, trine};
+use crate::tools::metrics::nodes_serve_what_the_page_lists;
 
 const SETTINGS: &[&str] = &["metrics.start_timestamps=true"];
 const READ: &str = "POST /api/v1/read";
@@ -17,10 +17,11 @@ const TRACE: &str = "GET /api/v2/traces/";
 
 #[tokio::test]
 async fn a_tenant_moves_whole_although_the_commands_are_killed() {
-    let (cluster, empty) = (Cluster::start_with(SETTINGS).await, Node::start(&[], SETTINGS).await);
+    let (cluster, empty) = (Cluster::three(SETTINGS).await, Cluster::one(SETTINGS).await);
+    cluster.settle().await;
     let start_ms = (now_ms() / HOUR_MS - HOURS - 1) * HOUR_MS;
-    data::write(&cluster.first().http, "team-a", start_ms).await;
-    let source = Asked { http: &cluster.first().http, tenant: "team-a", start_ms };
+    data::write(&cluster.http, "team-a", start_ms).await;
+    let source = Asked { http: &cluster.http, tenant: "team-a", start_ms };
     let (expected, dir) = (source.digests().await, empty.dir());
     let gate = Gate::before(&cluster.nodes[1].url).await;
     let export = format!("export --signal all --tenant team-a --start {} --url {}", start_ms / 1000 - 86_400, gate.url);
@@ -54,7 +55,8 @@ async fn a_tenant_moves_whole_although_the_commands_are_killed() {
         "the pieces have other samples"
     );
     assert_eq!(dir.join("state/trine").read_dir().unwrap().count(), 0, "finished commands leave no position behind");
-    peers::receive(dir, &cluster.first().url, source).await;
+    nodes_serve_what_the_page_lists(&cluster).await;
+    peers::receive(dir, &cluster.url, source).await;
 }
 
 fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
@@ -111,7 +113,7 @@ async fn to_receiver(dir: &Path, gate: &Gate, export: &str) {
         gate.kill_after(trine(dir, export), count, start).await;
     }
     let (text, reads) = gate.count(trine(dir, export), READ).await;
-    let samples = (40 * crate::scale() + 5) * 360 + 1;
+    let samples = (40 * super::scale() + 5) * 360 + 1;
     assert_has(
         &text,
         &[&format!("exported {samples} samples and 2 exemplars\nexported {} lines\n", data::lines_count())],

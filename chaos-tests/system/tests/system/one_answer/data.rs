@@ -3,9 +3,8 @@ use prost::Message;
 use rand::Rng;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
-
-use crate::harness::Http;
-use crate::harness::remote::{Label, Sample, TimeSeries, WriteRequest};
+use trine_test_kit::Http;
+use trine_test_kit::remote::{Label, Sample, TimeSeries, WriteRequest};
 
 /// Rounds that a tenant writes, with a flush behind each.
 const ROUNDS: usize = 3;

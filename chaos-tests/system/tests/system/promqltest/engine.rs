@@ -2,13 +2,13 @@
 use std::cell::Cell;
 
 use serde_json::Value as Json;
+use trine_conformance::promql::load::Series;
+use trine_conformance::promql::runner::{Answer, Engine, Native, Points, Shown, Value};
+use trine_conformance::promql::script::When;
 use trine_store::model::Labels;
+use trine_test_kit::{Cluster, Http};
 
-use crate::harness::{Cluster, Http};
-use crate::load::Series;
-use crate::runner::{Answer, Engine, Native, Points, Shown, Value};
-use crate::script::When;
-use crate::write;
+use super::write;
 
 /// Every `clear` begins a tenant of its own, so that the nodes run on.
 pub(crate) struct HttpEngine {
@@ -93,7 +93,7 @@ fn list(json: &Json) -> &[Json] {
 /// Values are texts.
 fn number(json: &Json) -> f64 {
     let text = json.as_str().unwrap_or_else(|| panic!("no text: {json}"));
-    crate::script::number(text).unwrap_or_else(|| panic!("no number: {text}"))
+    trine_conformance::promql::script::number(text).unwrap_or_else(|| panic!("no number: {text}"))
 }
 
 /// Times are numbers, in seconds.

@@ -1,8 +1,7 @@
 //! Remote write 2.0, written down here on its own so that a mistake in ours is not repeated by its test.
 use prost::Message;
+use trine_conformance::promql::load::Series;
 use trine_query::promql::histogram::{Buckets, Histogram};
-
-use crate::load::Series;
 
 /// `io.prometheus.write.v2.Request`.
 #[derive(Clone, PartialEq, Message)]

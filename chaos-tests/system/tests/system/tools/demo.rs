@@ -3,16 +3,15 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
+use trine_test_kit::{Cluster, binary, until};
 
-use crate::harness::until;
-use crate::node::Node;
-use crate::{grafana, shell, text};
+use super::{grafana, shell, text};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The program, with the node as its cluster.
-pub(crate) fn trine(node: &Node, arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
+pub(crate) fn trine(node: &Cluster, arguments: &[&str]) -> Command {
+    let mut command = Command::new(binary());
     command.args(arguments).env("TRINE_URL", &node.url).env_remove("GRAFANA_TOKEN").env_remove("TRINE_TOKEN");
     command
 }
@@ -26,13 +25,13 @@ pub(crate) fn ends(status: i32, command: &mut Command) -> (String, String) {
 }
 
 /// The `data` of an answer for a tenant.
-pub(crate) async fn data(node: &Node, tenant: &str, path: &str, query: &[(&str, &str)]) -> Json {
+pub(crate) async fn data(node: &Cluster, tenant: &str, path: &str, query: &[(&str, &str)]) -> Json {
     node.http.get_with(path, query, &[("X-Scope-OrgID", tenant)]).await.json()["data"].take()
 }
 
 #[tokio::test]
 async fn the_demo_feeds_the_terminal_and_grafana() {
-    let node = Node::start(&[], &["cluster.shards=2", "telemetry.ingest_own=true", "telemetry.interval_s=1"]).await;
+    let node = Cluster::one(&["cluster.shards=2", "telemetry.ingest_own=true", "telemetry.interval_s=1"]).await;
     ends(0, &mut trine(&node, &["admin", "settings", "set", "metrics_generator.collection_interval=2s"]));
     ends(0, &mut trine(&node, &["demo", "--once"]));
     a_failed_trace_is_listed_and_drawn(&node);
@@ -47,7 +46,7 @@ async fn the_demo_feeds_the_terminal_and_grafana() {
     grafana::tokens_are_references(&node).await;
 }
 
-fn a_failed_trace_is_listed_and_drawn(node: &Node) {
+fn a_failed_trace_is_listed_and_drawn(node: &Cluster) {
     let traceql =
         |status, more: &[&str]| ends(status, trine(node, &["query", "traceql", "--tenant", "demo"]).args(more));
     let (list, _) = traceql(0, &["{ status = error }", "--start", "-2m", "--limit", "2", "--waterfall"]);
@@ -61,7 +60,7 @@ fn a_failed_trace_is_listed_and_drawn(node: &Node) {
     assert!(traceql(1, &["{ status = "]).1.contains("400"));
 }
 
-async fn the_incident_shows_in_alerts_and_the_service_graph(node: &Node) {
+async fn the_incident_shows_in_alerts_and_the_service_graph(node: &Cluster) {
     let failed = "sum by (server) (increase(traces_service_graph_request_failed_total{client=\"checkout\"}[5m])) > 0";
     let edges = data(node, "demo", "/api/v1/query", &[("query", failed)]).await;
     assert_eq!(edges["result"][0]["metric"], json!({"server": "payment"}), "{edges}");
@@ -74,7 +73,7 @@ async fn the_incident_shows_in_alerts_and_the_service_graph(node: &Node) {
     .await;
 }
 
-async fn a_second_run_continues_the_history(node: &Node) {
+async fn a_second_run_continues_the_history(node: &Cluster) {
     let lines = || async {
         let query = "sum(count_over_time({service_name=~\".+\"}[1h]))";
         let answer = data(node, "demo", "/loki/api/v1/query", &[("query", query)]).await;

@@ -5,11 +5,10 @@ pub(crate) mod pods;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
+use trine_test_kit::{Cluster, until};
 
-use self::mock::{Mock, TOKEN};
-use crate::demo::{PATIENCE, data, ends, trine};
-use crate::harness::until;
-use crate::node::Node;
+use self::mock::{Grafana, TOKEN};
+use super::demo::{PATIENCE, data, ends, trine};
 
 const FILES: [&str; 4] = [
     "datasources/trine.yaml",
@@ -22,7 +21,7 @@ const DEPLOY_FLAGS: [&str; 6] =
     ["--source-url", "$TRINE_URL", "--tenant-variable", "TRINE_TENANT", "--mounted-at", "/etc/grafana/provisioning"];
 
 fn deploy() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/grafana/provisioning")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/grafana/provisioning")
 }
 
 fn read(path: PathBuf) -> String {
@@ -37,7 +36,7 @@ fn source(file: &str, uid: &str) -> Json {
 }
 
 /// Compares `deploy/grafana` with a new output, or writes it if `TRINE_FIX` is set.
-pub(crate) async fn deploy_is_the_output_for_the_demo(node: &Node) {
+pub(crate) async fn deploy_is_the_output_for_the_demo(node: &Cluster) {
     let dir = if std::env::var_os("TRINE_FIX").is_some() { deploy() } else { node.dir().join("deploy") };
     // The node's own metrics, and those of its spans, need some seconds until they have a rate.
     let report = until("the links of the tenant trine", PATIENCE, || {
@@ -68,7 +67,7 @@ pub(crate) async fn deploy_is_the_output_for_the_demo(node: &Node) {
     assert!(source(&file, "trine-traces-trine")["correlations"].is_null(), "the node is in no pod");
 }
 
-pub(crate) async fn each_panel_has_data(node: &Node) {
+pub(crate) async fn each_panel_has_data(node: &Cluster) {
     for file in &FILES[2..] {
         let dashboard: Json = serde_json::from_str(&read(deploy().join(file))).unwrap();
         assert_eq!(dashboard["templating"]["list"][0]["current"]["value"], "trine-metrics-trine");
@@ -84,7 +83,7 @@ pub(crate) async fn each_panel_has_data(node: &Node) {
     }
 }
 
-pub(crate) fn config_maps_have_the_labels_of_the_sidecar(node: &Node) {
+pub(crate) fn config_maps_have_the_labels_of_the_sidecar(node: &Cluster) {
     let (out, _) = ends(0, &mut trine(node, &["grafana", "--configmaps", "--namespace", "watch", "--tenant", "a.b"]));
     let maps: Vec<Json> = out.split("\n---\n").map(|text| serde_saphyr::from_str(text).unwrap()).collect();
     for (map, label) in maps.iter().zip(["grafana_datasource", "grafana_dashboard"]) {
@@ -98,10 +97,10 @@ pub(crate) fn config_maps_have_the_labels_of_the_sidecar(node: &Node) {
     assert_eq!(dashboard["uid"], "trine-tenants");
 }
 
-pub(crate) fn the_api_takes_everything_twice_or_names_a_permission(node: &Node) {
-    let mock = Mock::start();
+pub(crate) fn the_api_takes_everything_twice_or_names_a_permission(node: &Cluster) {
+    let mock = Grafana::start();
     let run = |status, token: &str, tenant| {
-        let mut command = trine(node, &["grafana", "--grafana-url", &mock.url, "--tenant", tenant]);
+        let mut command = trine(node, &["grafana", "--grafana-url", mock.url(), "--tenant", tenant]);
         ends(status, command.env("GRAFANA_TOKEN", token))
     };
     let own = json!({"uid": "own", "sourceUID": "trine-traces-demo", "description": "made by a user"});
@@ -127,7 +126,7 @@ pub(crate) fn the_api_takes_everything_twice_or_names_a_permission(node: &Node) 
 }
 
 /// Makes the node require tokens.
-pub(crate) async fn tokens_are_references(node: &Node) {
+pub(crate) async fn tokens_are_references(node: &Cluster) {
     let create = |more: &[&str]| {
         let (out, _) = ends(0, trine(node, &["admin", "token", "create"]).args(more));
         out.split_whitespace().find(|word| word.starts_with("trine_")).unwrap().to_owned()
@@ -146,8 +145,8 @@ pub(crate) async fn tokens_are_references(node: &Node) {
     let file = read(dir.join(FILES[0]));
     assert_eq!(source(&file, "trine-logs-pods")["secureJsonData"]["basicAuthPassword"], "$TRINE_TOKEN");
     assert!(report.contains("Tenant pods: 8 of 8") && !file.contains("demo"), "{report}");
-    let mock = Mock::start();
-    let mut through_api = trine(node, &["grafana", "--grafana-url", &mock.url]);
+    let mock = Grafana::start();
+    let mut through_api = trine(node, &["grafana", "--grafana-url", mock.url()]);
     let (_, advice) = ends(0, through_api.env("TRINE_TOKEN", &token).env("GRAFANA_TOKEN", TOKEN));
     assert!(advice.contains("as the password") && mock.state().sources["trine-logs-pods"]["basicAuth"] == true);
     for written in [&out, &report, &file, &advice, &mock.state().received] {

@@ -4,9 +4,9 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use trine_test_kit::{Cluster, binary, now_ms, until};
 
-use crate::harness::{Cluster, now_ms, until};
-use crate::{run, text};
+use super::{run, text};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const HOUR_NS: i64 = 3_600_000_000_000;
@@ -64,36 +64,33 @@ async fn limit(cluster: &Cluster) {
         "logs.discover_service_name=none",
     ];
     until("settings of the cluster", PATIENCE, || async {
-        let mut set = Command::new(env!("CARGO_BIN_EXE_trine"));
-        set.args(["admin", "limits", "set", "--url", &cluster.first().url]).args(limits);
+        let mut set = Command::new(binary());
+        set.args(["admin", "limits", "set", "--url", &cluster.url]).args(limits);
         let done = run(set);
         if done.status.success() { Ok(()) } else { Err(text(&done.stderr)) }
     })
     .await;
-    for node in &cluster.nodes {
-        until("the limits on every node", PATIENCE, || async {
-            let limits = node.http.json("/loki/api/v1/drilldown-limits", &[]).await;
-            if limits["limits"]["max_entries_limit_per_query"] == PAGE { Ok(()) } else { Err(limits.to_string()) }
-        })
-        .await;
-    }
+    until("the limits in force", PATIENCE, || async {
+        let limits = cluster.http.json("/loki/api/v1/drilldown-limits", &[]).await;
+        if limits["limits"]["max_entries_limit_per_query"] == PAGE { Ok(()) } else { Err(limits.to_string()) }
+    })
+    .await;
 }
 
 fn export(cluster: &Cluster, more: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
-    command.args(["export", "--signal", "logs", "--start", "-1d", "--url", &cluster.nodes[1].url]).args(more);
+    let mut command = Command::new(binary());
+    command.args(["export", "--signal", "logs", "--start", "-1d", "--url", &cluster.url]).args(more);
     run(command)
 }
 
 #[tokio::test]
 async fn an_export_has_each_line_once() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::one(&[]).await;
     limit(&cluster).await;
     let sent = lines((now_ms() - 10_000) * 1_000_000 + 7);
     let stream = |(time_ns, labels, metadata, text): &Line| json!({"stream": labels, "values": [[time_ns.to_string(), text, metadata]]});
     let body = json!({"streams": sent.iter().map(stream).collect::<Vec<_>>()}).to_string();
-    let pushed =
-        cluster.first().http.post("/loki/api/v1/push", &[("content-type", "application/json")], body.into()).await;
+    let pushed = cluster.http.post("/loki/api/v1/push", &[("content-type", "application/json")], body.into()).await;
     assert_eq!(pushed.status, 204, "{}", pushed.text());
     let summary = format!("exported {} lines\n", sent.len());
 
@@ -102,7 +99,7 @@ async fn an_export_has_each_line_once() {
     assert!(sorted(decoded(&std::fs::read(&file).unwrap())) == sent, "the file has other lines");
 
     cluster.flush().await;
-    let to = ["--to", &cluster.first().url, "--to-header", "X-Scope-OrgID: copy"];
+    let to = ["--to", &cluster.url, "--to-header", "X-Scope-OrgID: copy"];
     assert_eq!(text(&export(&cluster, &to).stderr), summary);
     assert!(sorted(decoded(&export(&cluster, &["--tenant", "copy"]).stdout)) == sent, "the copy has other lines");
 
@@ -116,7 +113,7 @@ async fn an_export_has_each_line_once() {
         (&["--match", "rate({a=\"b\"}[1m])"], "expected a log query"),
         (&["--match", "{a=\"b\"}", "--match", "{a=\"c\"}"], "one --match"),
         (&["--match", "{service_name=\"shop\"} | line_format \"x\""], "cannot be told apart"),
-        (&["--to", &cluster.first().url, "--to-header", "X-Scope-OrgID: a|b"], "answered 400"),
+        (&["--to", &cluster.url, "--to-header", "X-Scope-OrgID: a|b"], "answered 400"),
     ] {
         let done = export(&cluster, more);
         assert!(done.status.code() == Some(1) && text(&done.stderr).contains(part), "{part}: {}", text(&done.stderr));
@@ -125,11 +122,10 @@ async fn an_export_has_each_line_once() {
 
 #[tokio::test]
 async fn the_benchmark_times_sealed_lines_fresh_lines_and_a_tail() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::one(&[]).await;
     let flags = "bench logs --lines 40000 --streams 12 --connections 1 --queries 1 --json --url";
-    // The status is not read, because an election on a busy machine spoils a measurement.
-    let done =
-        Command::new(env!("CARGO_BIN_EXE_trine")).args(flags.split(' ')).arg(&cluster.first().url).output().unwrap();
+    // The status is not read, because a busy machine spoils a measurement.
+    let done = Command::new(binary()).args(flags.split(' ')).arg(&cluster.url).output().unwrap();
     let report: Value = serde_json::from_slice(&done.stdout).unwrap_or_else(|_| panic!("{}", text(&done.stderr)));
     let (sealed, fresh) = (&report["runs"][0], &report["runs"][0]["fresh"]);
     assert_eq!([&sealed["sent"]["facts"], &fresh["sent"]["facts"]], [40_000, 2_000]);

@@ -1,13 +1,13 @@
 //! `/metrics` of running nodes against `docs/metrics.md`, which is made from the tables in the code.
 use std::collections::BTreeMap;
 
-use crate::harness::Cluster;
+use trine_test_kit::Cluster;
 
 /// Kind, labels with their values, and meaning of a family, as the page has them.
 type Row = (String, BTreeMap<String, String>, String);
 
 fn page() -> BTreeMap<String, Row> {
-    let text = include_str!("../../../docs/metrics.md").replace("\\|", "¦");
+    let text = include_str!("../../../../../docs/metrics.md").replace("\\|", "¦");
     let rows = text.lines().filter_map(|line| line.strip_prefix("| `")?.strip_suffix(" |"));
     let row = |row: &str| {
         let [name, kind, labels, help] = row.split(" | ").collect::<Vec<_>>().try_into().expect("four cells");
@@ -51,5 +51,5 @@ pub(crate) async fn nodes_serve_what_the_page_lists(cluster: &Cluster) {
             samples += 1;
         }
     }
-    assert!(samples > 3 * page.len() / 2, "{samples} samples");
+    assert!(samples > cluster.nodes.len() * page.len() / 2, "{samples} samples");
 }

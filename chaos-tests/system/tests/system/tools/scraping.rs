@@ -2,13 +2,16 @@
 use std::process::Command;
 
 use serde_json::Value;
+use trine_test_kit::{Turn, binary};
 
-use crate::text;
+use super::text;
 
 #[test]
 fn the_benchmark_measures_a_node() {
+    // The run lasts a fixed time, so other nodes could keep it from getting any sample.
+    let _turn = Turn::take_blocking(3);
     let flags = "bench scraping --local 1 --targets 2 --fewer-targets 0 --interval 1s --duration 2s --json";
-    let mut command = Command::new(env!("CARGO_BIN_EXE_trine"));
+    let mut command = Command::new(binary());
     // The status is not read, because a busy machine spoils a measurement.
     let done = command.args(flags.split(' ')).args(["--set", "cluster.shards=2"]).output().unwrap();
     let report: Value = serde_json::from_slice(&done.stdout).unwrap_or_else(|_| panic!("{}", text(&done.stderr)));

@@ -2,10 +2,9 @@
 use std::process::Command;
 
 use serde_json::json;
+use trine_test_kit::{Cluster, binary, installed, now_ns, own_address, until};
 
-use crate::demo::{PATIENCE, ends};
-use crate::harness::{free_tcp_ports, installed, now_ns, until};
-use crate::node::Node;
+use super::demo::{PATIENCE, ends};
 
 /// Calls the script's function as bash does, and prints each candidate as bash would read it back.
 const SCRIPT: &str = r#"source <("$0" completions bash)
@@ -17,17 +16,17 @@ const ODD_TENANT: &str = "it's(*)!";
 /// Candidates for the end of `line`, which is `word` behind the open `quote`.
 fn completed(url: &str, line: &str, quote: &str, word: &str) -> Vec<String> {
     let mut bash = Command::new(installed("bash", "bash"));
-    bash.args(["-c", SCRIPT, env!("CARGO_BIN_EXE_trine"), &format!("trine {line}{quote}{word}"), word, quote]);
+    bash.args(["-c", SCRIPT]).arg(binary()).args([&format!("trine {line}{quote}{word}"), word, quote]);
     let (out, errors) = ends(0, bash.env("TRINE_URL", url));
     assert_eq!(errors, "");
     out.lines().map(str::to_owned).collect()
 }
 
-pub(crate) async fn bash_completes_names_of_the_cluster_as_text(node: &Node) {
+pub(crate) async fn bash_completes_names_of_the_cluster_as_text(node: &Cluster) {
     let push = json!({"streams": [{"stream": {"app": "a"}, "values": [[now_ns().to_string(), "a line"]]}]});
     let headers = [("Content-Type", "application/json"), ("X-Scope-OrgID", ODD_TENANT)];
     node.http.post("/loki/api/v1/push", &headers, push.to_string().into_bytes()).await.success().unwrap();
-    let silent = format!("http://127.0.0.1:{}", free_tcp_ports(1)[0]);
+    let silent = format!("http://{}", own_address());
     let named = format!("admin --url {} may-stop ", node.url);
     for (url, line, quote, word, expected) in [
         (&node.url, "query ", "", "tr", &["traceql"][..]),
@@ -37,9 +36,9 @@ pub(crate) async fn bash_completes_names_of_the_cluster_as_text(node: &Node) {
         (&node.url, "admin ledger --tenant ", "'", "it", &[ODD_TENANT]),
         (&node.url, "admin ledger --tenant ", "\"", "it", &[ODD_TENANT]),
         (&node.url, "query promql --tenant demo ", "'", "max(container_m", &["max(container_memory_working_set_bytes"]),
-        (&node.url, "admin drain ", "", "e", &["edge"]),
-        (&silent, &named, "", "e", &["edge"]),
-        (&silent, "admin may-stop ", "", "e", &[]),
+        (&node.url, "admin drain ", "", "n", &["node-1"]),
+        (&silent, &named, "", "n", &["node-1"]),
+        (&silent, "admin may-stop ", "", "n", &[]),
     ] {
         // A busy machine may miss the short time limit of a completion.
         until(line, PATIENCE, || {

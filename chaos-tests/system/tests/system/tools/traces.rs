@@ -5,9 +5,10 @@ use std::process::Command;
 use opentelemetry_proto::tonic::trace::v1::TracesData;
 use prost::Message;
 use serde_json::{Value, json};
+use trine_test_kit::{Cluster, binary, now_ms, output_of};
 
-use crate::harness::{Cluster, Ids, Spans, json_of, now_ms, output_of, spans_of};
-use crate::{block_files, run, text, trine};
+use super::{block_files, run, text, trine};
+use crate::harness::{Ids, Spans, json_of, spans_of};
 
 /// Traces that start in one second: more than a page of the export.
 const CROWD: i64 = 1_030;
@@ -36,13 +37,13 @@ fn decoded(bytes: &[u8]) -> BTreeMap<String, Spans> {
 }
 
 fn program() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_trine"))
+    Command::new(binary())
 }
 
 pub(crate) async fn check(cluster: &Cluster) {
     let request = request(now_ms() / 1000 - 10);
     let headers = [("Content-Type", "application/json"), ("X-Scope-OrgID", "ops")];
-    cluster.first().http.post("/v1/traces", &headers, request.to_string().into_bytes()).await.json();
+    cluster.http.post("/v1/traces", &headers, request.to_string().into_bytes()).await.json();
     export(cluster, spans_of(&request["resourceSpans"], Ids::Hex));
     cluster.flush().await;
     inspect(cluster);
@@ -60,7 +61,7 @@ fn export(cluster: &Cluster, mut sent: BTreeMap<String, Spans>) {
 
     let failed = ["--match", "{ status = error }", "--to", &cluster.otlp_http, "--to-header"];
     assert_eq!(export(&[&failed[..], &["X-Scope-OrgID: copy"]].concat()), "exported 30 traces with 60 spans\n");
-    let copy = program().args(words).args(["--url", &cluster.first().url, "--tenant", "copy"]).output().unwrap();
+    let copy = program().args(words).args(["--url", &cluster.url, "--tenant", "copy"]).output().unwrap();
     sent.retain(|_, spans| spans.len() == 2);
     assert_eq!(decoded(&copy.stdout), sent);
 
@@ -77,7 +78,7 @@ fn export(cluster: &Cluster, mut sent: BTreeMap<String, Spans>) {
 
 fn inspect(cluster: &Cluster) {
     let mut files = Vec::new();
-    block_files(&cluster.dir().join("node-1"), b"TRNR", &mut files);
+    block_files(cluster.data_dir(0), b"TRNR", &mut files);
     let mut longest = BTreeMap::new();
     for file in &files {
         let inspect =
@@ -100,8 +101,8 @@ fn inspect(cluster: &Cluster) {
 
 fn bench(cluster: &Cluster) {
     let flags = "bench traces --spans 4000 --connections 1 --attributes 20 --gzip --queries 1 --json --url";
-    // The status is not read, because an election on a busy machine spoils a measurement.
-    let done = program().args(flags.split(' ')).arg(&cluster.first().url).output().unwrap();
+    // The status is not read, because a busy machine spoils a measurement.
+    let done = program().args(flags.split(' ')).arg(&cluster.url).output().unwrap();
     let report: Value = serde_json::from_slice(&done.stdout).unwrap_or_else(|_| panic!("{}", text(&done.stderr)));
     assert_eq!(report["runs"][0]["sent"]["facts"], report["load"]["facts"]);
     let queries = report["runs"][0]["queries"].as_array().unwrap();

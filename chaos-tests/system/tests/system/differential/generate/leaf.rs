@@ -2,12 +2,12 @@
 use rand::Rng;
 
 use super::{Generator, Order, Vector};
-use crate::data::{FAMILIES, Family, Kind, SPAN_MS};
-use crate::expression::Expr;
+use crate::differential::data::{FAMILIES, Family, Kind, SPAN_MS};
+use crate::differential::expression::Expr;
 
 const SIMPLE: [Kind; 3] = [Kind::Counter, Kind::Gauge, Kind::Steps];
 const RANGES_MS: [i64; 7] = [60_000, 95_000, 120_000, 300_000, 300_000, 600_000, 1_020_000];
-/// For [`crate::rules`]' left edge: half a second more than a whole one, where aligned series have no sample.
+/// For [`crate::differential::rules`]' left edge: half a second more than a whole one, where aligned series have no sample.
 const HALF_MS: i64 = 500;
 
 impl Generator<'_> {

@@ -2,8 +2,8 @@
 use rand::Rng;
 
 use super::{COMPARISONS, Generator, Order, Vector};
-use crate::data::Kind;
-use crate::expression::Expr;
+use crate::differential::data::Kind;
+use crate::differential::expression::Expr;
 
 /// Where a small difference becomes a large one.
 const SHARP: [&str; 10] = ["ceil", "floor", "round", "sgn", "sin", "cos", "tan", "acos", "asin", "atanh"];

@@ -1,10 +1,10 @@
 //! A mock of Grafana's HTTP API for data sources, correlations, folders and dashboards.
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use serde_json::{Value as Json, json};
+use trine_test_kit::Mock;
+use trine_test_kit::mock::json_reply;
 
 pub(super) const TOKEN: &str = "token-of-the-service-account";
 
@@ -20,46 +20,35 @@ pub(super) struct State {
     folder: Json,
 }
 
-/// Serves until the test's process ends.
-pub(super) struct Mock {
-    pub(super) url: String,
+pub(super) struct Grafana {
+    server: Mock,
     state: Arc<Mutex<State>>,
 }
 
-impl Mock {
+impl Grafana {
     pub(super) fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mock = Self { url: format!("http://{}", listener.local_addr().unwrap()), state: Arc::default() };
-        let state = mock.state.clone();
-        std::thread::spawn(move || listener.incoming().for_each(|stream| serve(&stream.unwrap(), &state)));
-        mock
+        let state = Arc::<Mutex<State>>::default();
+        let shared = state.clone();
+        let server = Mock::start(move |request| {
+            let mut state = shared.lock().unwrap();
+            state.received.push_str(&format!("{request:?}"));
+            let (status, answer) = if request.header("authorization") == format!("Bearer {TOKEN}") {
+                state.answer(&request.method, &request.path, request.json())
+            } else {
+                (401, json!({"message": "Invalid API key"}))
+            };
+            json_reply(status, &answer)
+        });
+        Self { server, state }
+    }
+
+    pub(super) fn url(&self) -> &str {
+        &self.server.url
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap()
     }
-}
-
-fn serve(mut stream: &TcpStream, state: &Mutex<State>) {
-    let mut reader = BufReader::new(stream);
-    let head: Vec<String> = (&mut reader).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
-    let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
-    let mut body = String::new();
-    reader
-        .take(header("content-length").map_or(0, |length| length.parse().unwrap()))
-        .read_to_string(&mut body)
-        .unwrap();
-    let mut state = state.lock().unwrap();
-    state.received.push_str(&format!("{head:?}{body}"));
-    let request: Vec<&str> = head[0].split(' ').collect();
-    let (status, answer) = if header("authorization") == Some(&format!("Bearer {TOKEN}")) {
-        state.answer(request[0], request[1], serde_json::from_str(&body).unwrap_or_default())
-    } else {
-        (401, json!({"message": "Invalid API key"}))
-    };
-    let answer = answer.to_string();
-    write!(stream, "HTTP/1.1 {status} -\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{answer}", answer.len())
-        .unwrap();
 }
 
 impl State {

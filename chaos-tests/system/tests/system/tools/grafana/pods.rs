@@ -1,23 +1,22 @@
 //! Links between pod logs with Promtail's labels, scraped metrics, and traces of an SDK.
 use prost::Message;
 use serde_json::{Value as Json, json};
+use trine_test_kit::remote::{Label, Sample, TimeSeries, WriteRequest};
+use trine_test_kit::{Cluster, now_ms};
 
 use super::{FILES, read, source};
-use crate::demo::{data, ends, trine};
-use crate::harness::now_ms;
-use crate::harness::remote::{Label, Sample, TimeSeries, WriteRequest};
-use crate::node::Node;
+use crate::tools::demo::{data, ends, trine};
 
 const TENANT: &str = "pods";
 const TRACE: &str = "4d1e7a90c3b85f26a1d09e4b7c35f862";
 const POD: &str = "cart-5c6d7f-abcde";
 
-async fn post(node: &Node, path: &str, media: &str, body: Vec<u8>) {
+async fn post(node: &Cluster, path: &str, media: &str, body: Vec<u8>) {
     node.http.post(path, &[("Content-Type", media), ("X-Scope-OrgID", TENANT)], body).await.success().unwrap();
 }
 
 /// Sends data of two minutes ago, which is too old for metrics from traces.
-async fn send(node: &Node) {
+async fn send(node: &Cluster) {
     let time_ms = now_ms() - 120_000;
     let ns = |offset_ms: i64| format!("{}000000", time_ms + offset_ms);
     // The SDK has no detector for Kubernetes, so it knows its pod only as the host.
@@ -71,7 +70,7 @@ fn clicked(query: &Json, value: &str) -> String {
     variables.iter().fold(query, |query, (name, value)| query.replace(&format!("$${{{name}}}"), value))
 }
 
-pub(crate) async fn links_are_found_beside_promtail(node: &Node) {
+pub(crate) async fn links_are_found_beside_promtail(node: &Cluster) {
     send(node).await;
     let dir = node.dir().join(TENANT);
     let (_, report) = ends(0, trine(node, &["grafana", "--tenant", TENANT, "--dir"]).arg(&dir));
