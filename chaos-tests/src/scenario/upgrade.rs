@@ -47,7 +47,7 @@ async fn through(name: &'static str, settings: Settings, earlier: &[&str], is_op
         return Ok(report);
     };
     binaries.push(binary::path()?);
-    let mut options = Options::nodes(settings.pick(3, 5));
+    let mut options = Options::as_shipped(settings.pick(3, 5));
     options.surroundings.binary = Some(binaries[0].clone());
     options.surroundings.is_open = is_open;
     report.note("nodes have a key", !is_open);
