@@ -24,7 +24,7 @@ def helm(version: int, *arguments: object, values: Object | None = None, server:
         kubeconfig.write_text(json.dumps(cluster if server else {}))
         file = pathlib.Path(home, "values.json")
         file.write_text(json.dumps(values or {}, ensure_ascii=False))
-        program = ROOT / f"target/helm/helm{version}"
+        program = ROOT / f"target/tools/bin/helm{version}"
         environment = {"HOME": home, "KUBECONFIG": str(kubeconfig)}
         return run(program, *arguments, "--namespace", NAMESPACE, "--values", file, env=environment)
 
