@@ -15,15 +15,24 @@ In documents, no heading, paragraph, list item or table cell opens with a riddle
 
 -v lists every reference that ties a circle, and every riddle.
 """
+
 import collections
 import pathlib
 import re
 import sys
-from typing import Iterator
+from collections.abc import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-RIDDLES_MAX = {"store": 9.7, "raft": 13.6, "query": 13.6, "actors": 4.0, "api": 6.7, "node": 10.3, "node/agent": 0,
-               "chaos-tests": 17.4}
+RIDDLES_MAX = {
+    "store": 9.7,
+    "raft": 13.6,
+    "query": 13.6,
+    "actors": 4.0,
+    "api": 6.7,
+    "node": 10.3,
+    "node/agent": 0,
+    "chaos-tests": 17.4,
+}
 UNTYPED_MAX = {"actors": 0, "node/agent": 0}
 RIDDLE = re.compile(r"(what|who|whose|whom|whoever|whatever|which|whichever|how|why|where|when|of|as)\b", re.IGNORECASE)
 
@@ -33,13 +42,13 @@ Graph = dict[str, dict[str, set[str]]]
 
 def code_only(text: str) -> str:
     """Returns the text without comments, strings and modules of tests. Lines keep their places."""
-    blank = lambda found: "\n" * found.group().count("\n")
     literals = (
         r'//[^\n]*|/\*.*?\*/|b?r(#*)".*?"\1|b?"(?:[^"\\]|\\.)*"'
         r"|'(?:\\u\{[0-9a-fA-F]+\}|\\x..|\\.|[^'\\\n])'"
     )
-    text = re.sub(literals, blank, text, flags=re.DOTALL)
-    while found := re.search(r"#\[cfg\((?:test|all\(test[^\]]*)\)\]\s*(?:#\[[^\]]*\]\s*)*(?:pub(?:\([^)]*\))?\s+)?mod\s+\w+\s*\{", text):
+    text = re.sub(literals, lambda literal: "\n" * literal.group().count("\n"), text, flags=re.DOTALL)
+    test_module = r"#\[cfg\((?:test|all\(test[^\]]*)\)\]\s*(?:#\[[^\]]*\]\s*)*(?:pub(?:\([^)]*\))?\s+)?mod\s+\w+\s*\{"
+    while found := re.search(test_module, text):
         depth, end = 1, found.end()
         while depth and end < len(text):
             depth += {"{": 1, "}": -1}.get(text[end], 0)
@@ -53,8 +62,8 @@ def use_tree(text: str) -> Iterator[tuple[Path, str]]:
     text = text.strip()
     head, brace, rest = text.partition("{")
     if not brace:
-        path, _, alias = text.partition(" as ")
-        parts = tuple(part.strip() for part in path.split("::") if part.strip())
+        named, _, alias = text.partition(" as ")
+        parts = tuple(part.strip() for part in named.split("::") if part.strip())
         if parts:
             yield parts, alias.strip() or (parts[-2] if parts[-1] == "self" and len(parts) > 1 else parts[-1])
         return
@@ -88,8 +97,11 @@ def module_graph(crate: str) -> tuple[Graph, dict[str, int]]:
     tests = set(re.findall(r"#\[cfg\(test\)\]\s*(?:pub(?:\([^)]*\))?\s+)?mod\s+(\w+);", root_text))
     modules = set(re.findall(r"\bmod\s+(\w+);", root_text)) - tests
     # Names that the root passes on stand for the module that defines them.
-    exported = {name: path[path[0] in ("crate", "self")] for path, name in uses(root_text)
-                if len(path) > 1 and path[path[0] in ("crate", "self")] in modules}
+    exported = {
+        name: path[path[0] in ("crate", "self")]
+        for path, name in uses(root_text)
+        if len(path) > 1 and path[path[0] in ("crate", "self")] in modules
+    }
     graph: Graph = {module: collections.defaultdict(set) for module in modules}
     lines: dict[str, int] = collections.Counter()
     for file in sorted(source.rglob("*.rs")):
@@ -116,6 +128,7 @@ def module_graph(crate: str) -> tuple[Graph, dict[str, int]]:
 
 def circles(graph: Graph) -> list[set[str]]:
     """Returns the groups of modules in which each one reaches each other one."""
+
     def reached(start: str) -> set[str]:
         seen: set[str] = set()
         todo = [start]
@@ -193,8 +206,10 @@ def main() -> int:
         texts, fallible = untyped(crate)
         if texts > UNTYPED_MAX.get(crate, texts):
             findings.append(f"{crate}: {texts} functions have a String as their error; return a type")
-        print(f"structure: {crate:12} lines in circles {share:3.0f} %, doc comments with a riddle {riddle_share:4.1f} %, "
-              f"functions with a String error {texts} of {fallible}")
+        print(
+            f"structure: {crate:12} lines in circles {share:3.0f} %, doc comments with a riddle {riddle_share:4.1f} %, "
+            f"functions with a String error {texts} of {fallible}"
+        )
     for document in [ROOT / "README.md", ROOT / "CHANGELOG.md", *sorted((ROOT / "docs").rglob("*.md"))]:
         for number, text in openers(document):
             if RIDDLE.match(text.lstrip("*`_ ")):
