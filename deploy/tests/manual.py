@@ -8,6 +8,7 @@ usage: manual.py BINARY PAGE…
 
 The output is the next block of the type `text`, unless a heading or another block comes first. Then it must be empty.
 `…` stands for any text within a line, and a line with only `…` for any number of lines.
+`trine` and `cargo run … --` both run BINARY.
 """
 
 import dataclasses
@@ -20,9 +21,18 @@ import sys
 import tempfile
 import time
 
-PATIENCE_S = 180
+TIMEOUT_S = 180
 SEPARATOR = "\x1e"
 STEP = re.compile(r"^<!-- (start|run) -->\n```sh\n(.*?)^```\n(?:(?:(?!^```|^#).)*^```text\n(.*?)^```)?", re.M | re.S)
+CARGO = """#!/bin/sh
+if [ "$1" = run ]; then
+  shift
+  while [ "$1" = -q ] || [ "$1" = --quiet ] || [ "$1" = --release ] || [ "$1" = --locked ]; do shift; done
+  if [ "$1" = -- ]; then shift && exec trine "$@"; fi
+fi
+echo "error: a page may call Cargo only as: cargo run [-q] [--release] [--locked] -- ARGUMENT…" >&2
+exit 2
+"""
 
 
 @dataclasses.dataclass
@@ -61,7 +71,7 @@ def start(step: Step, folder: pathlib.Path, environment: dict[str, str]) -> subp
     log = folder.with_suffix(".log")
     with log.open("w") as file:
         process = subprocess.Popen(["bash", "-c", f"exec {step.commands}"], cwd=folder, env=environment, stdout=file, stderr=file)
-    end = time.monotonic() + PATIENCE_S
+    end = time.monotonic() + TIMEOUT_S
     while not step.shows(output := log.read_text()):
         if process.poll() is not None or time.monotonic() > end:
             raise step.mismatch(output)
@@ -72,7 +82,7 @@ def start(step: Step, folder: pathlib.Path, environment: dict[str, str]) -> subp
 def run(steps: list[Step], folder: pathlib.Path, environment: dict[str, str]) -> None:
     script = "exec 2>&1\n" + "".join(f"{step.commands}printf '{SEPARATOR}'\n" for step in steps)
     shell = ["bash", "-euo", "pipefail", "-c", script]
-    done = subprocess.run(shell, cwd=folder, env=environment, capture_output=True, text=True, timeout=PATIENCE_S)
+    done = subprocess.run(shell, cwd=folder, env=environment, capture_output=True, text=True, timeout=TIMEOUT_S)
     *outputs, rest = done.stdout.split(SEPARATOR)
     for step, output in zip(steps, outputs, strict=False):
         if not step.shows(output):
@@ -87,12 +97,14 @@ def follow(page: pathlib.Path, binary: pathlib.Path) -> None:
         home = pathlib.Path(name)
         (home / "empty").mkdir()
         (home / "trine").symlink_to(binary)
+        (home / "cargo").write_text(CARGO)
+        (home / "cargo").chmod(0o755)
         environment = {"PATH": f"{home}:{os.environ['PATH']}", "HOME": name, "LANG": "C.UTF-8"}
         started = [start(step, home / "empty", environment) for step in steps if step.keeps_running]
         run([step for step in steps if not step.keeps_running], home / "empty", environment)
         for process in started:
             process.send_signal(signal.SIGINT)
-            if process.wait(PATIENCE_S) != 0:
+            if process.wait(TIMEOUT_S) != 0:
                 raise SystemExit(f"error: {page}: Ctrl-C gives the status {process.returncode}")
     print(f"manual: {page}: {len(steps)} steps print what the page shows", flush=True)
 
