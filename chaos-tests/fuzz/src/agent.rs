@@ -22,7 +22,7 @@ pub(crate) const TARGETS: [crate::Decoder; 9] = [
 ];
 
 const CONFIGS: [&str; 2] = [
-    include_str!("../../../deploy/agents/promtail.yaml"),
+    include_str!("../inputs/promtail.yaml"),
     "server: {http_listen_port: 0}
 clients: [{url: 'http://${H:-localhost}/loki/api/v1/push', tenant_id: a, backoff_config: {min_period: 1s}}]
 scrape_configs:

@@ -1,0 +1,1 @@
+../../../deploy/agents/promtail.yaml
