@@ -1,23 +1,21 @@
 //! A cluster of real processes on loopback.
 mod surgery;
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
-use rand::Rng;
 use rustix::process::Signal as UnixSignal;
 use tempfile::TempDir;
+use trine_test_kit::{Addresses, NodeCommand, Turn, memory_dir};
 
 use crate::admin::{Admin, NodeState, Shard, caught_up, replicated};
 use crate::binary;
 use crate::clock::Clocks;
 use crate::disk::LoopDisk;
 use crate::error::{Error, Result, io};
-use crate::machine_lock::MachineLock;
 use crate::net::{Network, Pids, Realm};
-use crate::node::{Addresses, Host, Node};
+use crate::node::Node;
 use crate::wait;
 
 /// What a cluster starts as.
@@ -29,6 +27,8 @@ pub struct Options {
     pub arguments: Vec<String>,
     /// What surrounds the processes, to be broken.
     pub surroundings: Surroundings,
+    /// Whether the cluster is one of [`Options::as_shipped`].
+    pub is_as_shipped: bool,
 }
 
 /// What can be broken about a cluster besides its processes.
@@ -44,6 +44,8 @@ pub struct Surroundings {
     pub disk_bytes: Option<u64>,
     /// Each node has a wall clock of its own.
     pub clocks: bool,
+    /// Nodes obey [`Cluster::file_faults`].
+    pub file_faults: bool,
     /// Variables of every process.
     pub environment: Vec<(String, String)>,
     /// The program; [`binary::path`] without.
@@ -58,8 +60,14 @@ pub struct Surroundings {
 const KEY: &str = "the key of a test";
 
 impl Options {
+    /// Describes a small cluster: 4 shards, no stop delay, and its files on a tmpfs where one has room.
     pub fn nodes(nodes: usize) -> Self {
-        Self { nodes, arguments: Vec::new(), surroundings: Surroundings::default() }
+        Self { nodes, arguments: Vec::new(), surroundings: Surroundings::default(), is_as_shipped: false }
+    }
+
+    /// Describes a cluster with the product's defaults and its files on disk, for tests of disks, stops and placement.
+    pub fn as_shipped(nodes: usize) -> Self {
+        Self { is_as_shipped: true, ..Self::nodes(nodes) }
     }
 
     pub fn with(mut self, arguments: &[&str]) -> Self {
@@ -76,8 +84,6 @@ const REPLICATE_PATIENCE: Duration = Duration::from_secs(90);
 pub(crate) const VOTERS_MAX: usize = 3;
 /// How long a node may take to stop when asked to.
 const STOP_PATIENCE: Duration = Duration::from_secs(60);
-/// Tries to start a cluster when something else takes a port in between.
-const PORT_TRIES: usize = 3;
 /// Of each log shown on failure.
 const LOG_TAIL_BYTES: u64 = 6 << 10;
 
@@ -87,61 +93,54 @@ pub struct Cluster {
     // The processes go before what surrounds them.
     nodes: Vec<Node>,
     options: Options,
-    /// Program of each node.
-    binaries: Vec<PathBuf>,
     http: reqwest::Client,
     ended: bool,
     network: Option<Network>,
     disks: Vec<LoopDisk>,
     /// After the disks, which are mounted in it.
     dir: TempDir,
-    /// First three bytes of the nodes' addresses.
-    net: [u8; 3],
     /// Addresses in the network of nodes that have not joined yet.
     spares: Vec<Addresses>,
     clocks: Option<Clocks>,
     pids: Pids,
     /// Dropped last: until then no other cluster starts on this machine.
-    machine: Arc<MachineLock>,
+    turn: Turn,
 }
 
 impl Cluster {
     /// Starts the nodes and waits until all are ready and every shard has all its voters.
     pub async fn start(options: Options) -> Result<Self> {
-        Self::start_under(Arc::new(MachineLock::take().await?), options).await
+        // A single node takes the whole machine, too, because it may get a heavy load or more nodes.
+        Self::start_under(Turn::take(VOTERS_MAX).await, options).await
     }
 
     /// Starts a second cluster for the scenario of this one. The two know nothing of each other.
     pub async fn start_beside(&self, options: Options) -> Result<Self> {
-        Self::start_under(self.machine.clone(), options).await
+        Self::start_under(self.turn.clone(), options).await
     }
 
-    async fn start_under(machine: Arc<MachineLock>, options: Options) -> Result<Self> {
+    async fn start_under(turn: Turn, options: Options) -> Result<Self> {
         let binary = options.surroundings.binary.clone().map_or_else(binary::path, Ok)?;
-        let dir = tempfile::Builder::new().prefix("trine-chaos-").tempdir().map_err(io("create a directory"))?;
-        let mut rng = rand::rng();
-        let net = [127, rng.random_range(1..255), rng.random_range(1..255)];
-        let (nodes, count) = (Vec::new(), options.nodes);
-        let http = crate::client::http();
-        let (disks, pids) = (Vec::new(), Pids::default());
-        let (network, clocks) = (None, None);
+        let dir = if options.is_as_shipped {
+            tempfile::Builder::new().prefix("trine-chaos-").tempdir().map_err(io("create a directory"))?
+        } else {
+            memory_dir()
+        };
         let mut cluster = Self {
-            nodes,
+            nodes: Vec::new(),
             options,
-            binaries: vec![binary; count],
-            http,
+            http: crate::client::http(),
             ended: false,
             dir,
-            net,
             spares: Vec::new(),
-            network,
-            disks,
-            clocks,
-            pids,
-            machine,
+            network: None,
+            disks: Vec::new(),
+            clocks: None,
+            pids: Pids::default(),
+            turn,
         };
         cluster.surround()?;
-        cluster.boot().await?;
+        cluster.boot(&binary).await?;
         Ok(cluster)
     }
 
@@ -162,65 +161,67 @@ impl Cluster {
         Ok(())
     }
 
-    async fn boot(&mut self) -> Result<()> {
-        for attempt in 1.. {
-            let count = self.options.nodes;
-            let spares = if self.network.is_some() { self.options.surroundings.spares } else { 0 };
-            let mut all = (0..count + spares).map(|n| self.address(n)).collect::<Result<Vec<_>>>()?;
-            self.nodes.clear();
-            if let Some(network) = &mut self.network {
-                network.start(&all, self.pids.clone()).await?;
-            }
-            self.spares = all.split_off(count);
-            for (n, at) in all.iter().enumerate() {
-                self.push(n, *at, &all, count)?;
-            }
-            match self.wait_all_ready().await {
-                Err(_) if attempt < PORT_TRIES && self.nodes.iter().any(Node::lost_its_port) => {}
-                other => return other,
-            }
+    async fn boot(&mut self, binary: &Path) -> Result<()> {
+        let count = self.options.nodes;
+        let spares = if self.network.is_some() { self.options.surroundings.spares } else { 0 };
+        let mut all: Vec<Addresses> = (0..count + spares).map(|n| self.address(n)).collect();
+        if let Some(network) = &mut self.network {
+            network.start(&all, self.pids.clone()).await?;
         }
-        Ok(())
+        self.spares = all.split_off(count);
+        for (n, at) in all.iter().enumerate() {
+            self.push(self.command(n, binary, &all, count).at(*at))?;
+        }
+        self.wait_all_ready().await
     }
 
-    fn address(&self, n: usize) -> Result<Addresses> {
-        if let Some(network) = &self.network {
-            return network.address(n);
-        }
-        let last = u8::try_from(n + 1).expect("a cluster of a test has few nodes");
-        let [a, b, c] = self.net;
-        Addresses::free_on(Ipv4Addr::new(a, b, c, last))
+    fn address(&self, n: usize) -> Addresses {
+        self.network.as_ref().map_or_else(Addresses::own, |network| network.address(n))
     }
 
-    fn push(&mut self, n: usize, at: Addresses, seeds: &[Addresses], expect: usize) -> Result<()> {
+    /// Returns the addresses of all nodes so far.
+    fn seeds(&self) -> Vec<Addresses> {
+        self.nodes.iter().map(|node| node.command.addresses).collect()
+    }
+
+    fn push(&mut self, command: NodeCommand) -> Result<()> {
+        self.nodes.push(Node::new(command, self.dir.path()));
+        self.restart(self.nodes.len() - 1)
+    }
+
+    /// Describes node `n` in its surroundings. The caller gives it its addresses.
+    fn command(&self, n: usize, binary: &Path, seeds: &[Addresses], expected_count: usize) -> NodeCommand {
+        let wanted = &self.options.surroundings;
+        let name = format!("node-{}", n + 1);
+        let data_dir = self.disks.get(n).map_or_else(|| self.dir().join(&name), |disk| disk.mount().join("data"));
         let reached = |(n, s): (usize, &Addresses)| match &self.network {
             None => s.gossip,
             Some(network) => SocketAddr::from((network.advertised(n), s.gossip.port())),
         };
-        let seeds: Vec<String> = seeds.iter().enumerate().map(|s| reached(s).to_string()).collect();
-        let mut arguments = vec!["--join".into(), seeds.join(","), "--bootstrap-expect".into(), expect.to_string()];
-        if let Some(zone) = self.options.surroundings.zones.iter().cycle().nth(n) {
-            arguments.extend(["--set".into(), format!("node.zone={zone:?}")]);
+        let seeds: Vec<SocketAddr> = seeds.iter().enumerate().map(reached).collect();
+        let mut command = NodeCommand::new(binary, &name, data_dir).join(&seeds, expected_count);
+        command.has_shipped_defaults = self.options.is_as_shipped;
+        if let Some(zone) = wanted.zones.iter().cycle().nth(n) {
+            command.set(&[&format!("node.zone={zone:?}")]);
         }
-        arguments.extend(self.options.arguments.iter().cloned());
-        let node = Node::new(self.dir.path(), format!("node-{}", n + 1), at, arguments, self.host(n));
-        self.nodes.push(node);
-        self.restart(n)
-    }
-
-    fn host(&self, n: usize) -> Host {
-        let mut environment = self.options.surroundings.environment.clone();
-        environment.push(("TRINE_TEST_FILE_FAULTS".into(), self.faults_path(n).display().to_string()));
-        if !self.options.surroundings.is_open {
-            environment.push(("TRINE__CLUSTER__KEY".into(), KEY.into()));
+        command.arguments.extend(self.options.arguments.iter().cloned());
+        if let Some(network) = &self.network {
+            command.wrapper = network.prefix(n);
+            command.advertised = Some(network.advertised(n).into());
         }
-        environment.extend(self.clocks.iter().flat_map(|clocks| clocks.environment(n)));
-        Host {
-            prefix: self.network.as_ref().map(|network| network.prefix(n)).unwrap_or_default(),
-            advertised: self.network.as_ref().map(|network| network.advertised(n)),
-            environment,
-            data_dir: self.disks.get(n).map(|disk| disk.mount().join("data")),
+        if wanted.file_faults {
+            command = command.env("TRINE_TEST_FILE_FAULTS", self.faults_path(n));
         }
+        if !wanted.is_open {
+            command = command.env("TRINE__CLUSTER__KEY", KEY);
+        }
+        let of_clock = self.clocks.iter().flat_map(|clocks| clocks.environment(n));
+        wanted
+            .environment
+            .iter()
+            .cloned()
+            .chain(of_clock)
+            .fold(command, |command, (name, value)| command.env(&name, value))
     }
 
     /// The links between the nodes, if they were asked for.
@@ -238,9 +239,10 @@ impl Cluster {
         self.clocks.as_ref()
     }
 
-    /// What a node's file operations suffer from now on, in the words of `store::faults`; only a build with the
-    /// feature `fault-injection` minds.
+    /// What a node's file operations suffer from now on, in the words of `store::faults`; this needs
+    /// [`Surroundings::file_faults`] and a debug build.
     pub fn file_faults(&self, n: usize, rule: Option<&str>) -> Result<()> {
+        assert!(self.options.surroundings.file_faults, "the nodes were started without faults of files");
         let (path, new) = (self.faults_path(n), self.faults_path(n).with_extension("new"));
         let written = std::fs::write(&new, rule.unwrap_or_default()).and_then(|()| std::fs::rename(&new, &path));
         written.map_err(io(format!("write {}", path.display())))
@@ -300,10 +302,8 @@ impl Cluster {
     /// Adds a node that joins the others; returns its position at once.
     pub fn join(&mut self) -> Result<usize> {
         let n = self.nodes.len();
-        let at = if self.spares.is_empty() { self.address(n)? } else { self.spares.remove(0) };
-        let seeds: Vec<Addresses> = self.nodes.iter().map(|node| node.at).collect();
-        self.binaries.push(self.binaries[0].clone());
-        self.push(n, at, &seeds, 0)?;
+        let at = if self.spares.is_empty() { self.address(n) } else { self.spares.remove(0) };
+        self.push(self.command(n, &self.nodes[0].command.binary, &self.seeds(), 0).at(at))?;
         Ok(n)
     }
 
@@ -317,20 +317,20 @@ impl Cluster {
 
     /// Where clients reach a node.
     pub fn http(&self, n: usize) -> SocketAddr {
-        self.nodes[n].at.http
+        self.nodes[n].command.addresses.http
     }
 
     /// Where other nodes reach it: gRPC, and gossip (UDP).
     pub fn internal(&self, n: usize) -> (SocketAddr, SocketAddr) {
-        (self.nodes[n].at.rpc, self.nodes[n].at.gossip)
+        (self.nodes[n].command.addresses.rpc, self.nodes[n].command.addresses.gossip)
     }
 
     pub fn name(&self, n: usize) -> &str {
-        &self.nodes[n].name
+        self.nodes[n].name()
     }
 
     pub fn admin(&self, n: usize) -> Admin {
-        Admin::new(self.http.clone(), self.nodes[n].at.http)
+        Admin::new(self.http.clone(), self.nodes[n].command.addresses.http)
     }
 
     /// Positions of all nodes but one.
@@ -395,7 +395,7 @@ impl Cluster {
 
     /// A path beside a node's data, on the same file system.
     pub fn beside_data(&self, n: usize, what: &str) -> PathBuf {
-        self.dir.path().join(format!("{}-{what}", self.nodes[n].name))
+        self.dir.path().join(format!("{}-{what}", self.name(n)))
     }
 
     /// Gives an argument of a node's later starts another value.
@@ -420,12 +420,12 @@ impl Cluster {
 
     /// Gives a node another program for its later starts.
     pub fn set_binary(&mut self, n: usize, binary: &Path) {
-        self.binaries[n] = binary.to_owned();
+        self.nodes[n].command.binary = binary.to_owned();
     }
 
     /// Starts a node that ended, on its old data and addresses; does not wait.
     pub fn restart(&mut self, n: usize) -> Result<()> {
-        self.nodes[n].spawn(&self.binaries[n])?;
+        self.nodes[n].spawn()?;
         self.pids.set(n, self.nodes[n].pid());
         Ok(())
     }
@@ -440,7 +440,7 @@ impl Cluster {
         let node = &mut self.nodes[n];
         match node.exit_status() {
             None => Ok(()),
-            Some(status) => Err(Error::Ended { node: node.name.clone(), status }),
+            Some(status) => Err(Error::Ended { node: node.name().to_owned(), status }),
         }
     }
 
@@ -457,7 +457,7 @@ impl Cluster {
     /// Waits until a node says that it serves.
     pub async fn wait_ready(&mut self, n: usize) -> Result<()> {
         let admin = self.admin(n);
-        let what = format!("{} ready", self.nodes[n].name);
+        let what = format!("{} ready", self.name(n));
         let node = &mut self.nodes[n];
         wait::until(&what, READY_PATIENCE, || {
             let (admin, gone) = (admin.clone(), node.exit_status());
@@ -469,7 +469,7 @@ impl Cluster {
             }
         })
         .await?
-        .map_err(|status| Error::Ended { node: self.nodes[n].name.clone(), status })
+        .map_err(|status| Error::Ended { node: self.nodes[n].name().to_owned(), status })
     }
 
     /// Waits until every shard has a leader and `voters` voters, by the admin API of the first node that runs.
@@ -479,7 +479,7 @@ impl Cluster {
 
     /// Waits until a node's replicas have applied what their leaders have.
     pub async fn wait_caught_up(&self, n: usize) -> Result<()> {
-        let name = self.nodes[n].name.clone();
+        let name = self.nodes[n].name().to_owned();
         self.wait_shards(&format!("{name} without lag"), |shards| caught_up(shards, &name)).await
     }
 
@@ -521,7 +521,7 @@ impl Cluster {
     /// Positions of nodes, those that lead most shards first.
     pub async fn by_leaders(&self) -> Result<Vec<usize>> {
         let states: Vec<NodeState> = self.admin(self.some_running()).nodes().await?;
-        let leads = |n: usize| states.iter().find(|s| s.name == self.nodes[n].name).map_or(0, |s| s.leaders_count);
+        let leads = |n: usize| states.iter().find(|s| s.name == self.name(n)).map_or(0, |s| s.leaders_count);
         let mut order: Vec<usize> = (0..self.nodes.len()).collect();
         order.sort_by_key(|n| std::cmp::Reverse(leads(*n)));
         Ok(order)
@@ -548,7 +548,7 @@ impl Drop for Cluster {
             return;
         }
         for node in &self.nodes {
-            eprintln!("--- end of the log of {}\n{}", node.name, node.log_tail(LOG_TAIL_BYTES));
+            eprintln!("--- end of the log of {}\n{}", node.name(), node.log_tail(LOG_TAIL_BYTES));
         }
     }
 }

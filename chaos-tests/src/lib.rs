@@ -17,7 +17,6 @@ pub mod disk;
 mod error;
 pub mod fact;
 pub mod healing;
-mod machine_lock;
 pub mod nemesis;
 pub mod net;
 mod node;

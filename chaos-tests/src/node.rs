@@ -1,66 +1,31 @@
 //! One process of a cluster.
-use std::fs::OpenOptions;
 use std::io::{Read, Seek, SeekFrom};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal as UnixSignal, kill_process};
+use trine_test_kit::{NodeCommand, Program};
 
 use crate::error::{Error, Result, io};
 use crate::wait;
 
-/// Where a node listens: a loopback address of its own, so that no outgoing connection can take a dead node's port.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Addresses {
-    pub(crate) http: SocketAddr,
-    pub(crate) rpc: SocketAddr,
-    pub(crate) gossip: SocketAddr,
-}
-
-impl Addresses {
-    /// Ports that are free on `ip` now.
-    pub(crate) fn free_on(ip: Ipv4Addr) -> Result<Self> {
-        let bound = |e: std::io::Result<SocketAddr>| e.map_err(io(format!("find a free port on {ip}")));
-        let http = TcpListener::bind((ip, 0)).map_err(io(format!("listen on {ip}")))?;
-        let rpc = TcpListener::bind((ip, 0)).map_err(io(format!("listen on {ip}")))?;
-        let gossip = UdpSocket::bind((ip, 0)).map_err(io(format!("listen on {ip}")))?;
-        Ok(Self { http: bound(http.local_addr())?, rpc: bound(rpc.local_addr())?, gossip: bound(gossip.local_addr())? })
-    }
-}
-
 /// A process, its data and its log. Killed when dropped.
 #[derive(Debug)]
 pub(crate) struct Node {
-    pub(crate) name: String,
-    pub(crate) at: Addresses,
-    dir: PathBuf,
+    /// Changes apply from the next start on.
+    pub(crate) command: NodeCommand,
     log_path: PathBuf,
-    arguments: Vec<String>,
-    host: Host,
-    child: Option<Child>,
-}
-
-/// What surrounds a node's process.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Host {
-    /// What the process is started with, before the program: a network namespace.
-    pub(crate) prefix: Vec<String>,
-    /// What the node says that it can be reached by; its own address without.
-    pub(crate) advertised: Option<Ipv4Addr>,
-    /// Variables for the process.
-    pub(crate) environment: Vec<(String, String)>,
-    /// Where its data is; beside the log without.
-    pub(crate) data_dir: Option<PathBuf>,
+    program: Option<Program>,
 }
 
 impl Node {
     /// Nothing runs before [`Node::spawn`].
-    pub(crate) fn new(root: &Path, name: String, at: Addresses, arguments: Vec<String>, host: Host) -> Self {
-        let log_path = root.join(&name).with_extension("log");
-        let dir = host.data_dir.clone().unwrap_or_else(|| root.join(&name));
-        Self { dir, log_path, name, at, arguments, host, child: None }
+    pub(crate) fn new(command: NodeCommand, log_dir: &Path) -> Self {
+        Self { log_path: log_dir.join(&command.name).with_extension("log"), command, program: None }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.command.name
     }
 
     /// Where its standard output and error are.
@@ -70,78 +35,55 @@ impl Node {
 
     /// Where its data is.
     pub(crate) fn data_dir(&self) -> &Path {
-        &self.dir
+        &self.command.data_dir
     }
 
     /// Starts the process on the data that is there.
-    pub(crate) fn spawn(&mut self, binary: &Path) -> Result<()> {
-        std::fs::create_dir_all(&self.dir).map_err(io(format!("create {}", self.dir.display())))?;
-        let log = OpenOptions::new().create(true).append(true).open(self.log_path());
-        let log = log.map_err(io(format!("open {}", self.log_path().display())))?;
-        let out = log.try_clone().map_err(io("share the log"))?;
-        let ip = self.host.advertised.map_or_else(|| self.at.http.ip().to_string(), |ip| ip.to_string());
-        let mut command = match self.host.prefix.split_first() {
-            None => Command::new(binary),
-            Some((program, arguments)) => {
-                let mut command = Command::new(program);
-                command.args(arguments).arg(binary);
-                command
-            }
-        };
-        command.envs(self.host.environment.iter().cloned());
-        command.arg("node").args(["--node-name", &self.name, "--advertise", &ip]);
-        command.arg("--data-dir").arg(&self.dir);
-        command.args(["--http", &self.at.http.to_string(), "--rpc", &self.at.rpc.to_string()]);
-        command.args(["--gossip", &self.at.gossip.to_string()]);
-        for unused in ["loki", "tempo", "mimir", "otlp_grpc", "otlp_http"] {
-            command.args(["--set", &format!("listen.{unused}=\"\"")]);
-        }
-        command.args(&self.arguments).stdin(Stdio::null()).stdout(out).stderr(log);
-        self.child = Some(command.spawn().map_err(io(format!("start {}", binary.display())))?);
+    pub(crate) fn spawn(&mut self) -> Result<()> {
+        std::fs::create_dir_all(self.data_dir()).map_err(io(format!("create {}", self.data_dir().display())))?;
+        let started = Program::try_start(self.name(), &mut self.command.command(), &self.log_path);
+        self.program = Some(started.map_err(io(format!("start {}", self.command.binary.display())))?);
         Ok(())
     }
 
     /// The process id while it runs.
     pub(crate) fn pid(&self) -> Option<u32> {
-        self.child.as_ref().map(Child::id)
+        self.program.as_ref().map(Program::pid)
     }
 
     pub(crate) fn signal(&self, signal: UnixSignal) -> Result<()> {
         let pid = self.pid().and_then(|p| i32::try_from(p).ok()).and_then(Pid::from_raw);
         let Some(pid) = pid else {
-            return Err(Error::Ended { node: self.name.clone(), status: "not running".into() });
+            return Err(Error::Ended { node: self.name().to_owned(), status: "not running".into() });
         };
         kill_process(pid, signal).map_err(|error| match error {
             // It ended by itself, and that was noticed.
-            rustix::io::Errno::SRCH => Error::Ended { node: self.name.clone(), status: "gone".into() },
-            other => io(format!("signal {}", self.name))(other.into()),
+            rustix::io::Errno::SRCH => Error::Ended { node: self.name().to_owned(), status: "gone".into() },
+            other => io(format!("signal {}", self.name()))(other.into()),
         })
     }
 
     /// SIGKILL; returns once the process is gone.
     pub(crate) fn kill(&mut self) -> Result<()> {
-        if let Some(mut child) = self.child.take() {
-            child.kill().map_err(io(format!("kill {}", self.name)))?;
-            child.wait().map_err(io(format!("wait for {}", self.name)))?;
-        }
-        Ok(())
+        let killed = self.program.take().map_or(Ok(()), |mut program| program.kill());
+        killed.map_err(io(format!("kill {}", self.name())))
     }
 
     /// Waits for the process to end by itself after a signal.
-    pub(crate) async fn ended(&mut self, patience: Duration) -> Result<()> {
-        let what = format!("the end of {}", self.name);
-        wait::until(&what, patience, || {
-            let running = self.child.is_some() && self.exit_status().is_none();
+    pub(crate) async fn ended(&mut self, timeout: Duration) -> Result<()> {
+        let what = format!("the end of {}", self.name());
+        wait::until(&what, timeout, || {
+            let running = self.program.is_some() && self.exit_status().is_none();
             async move { if running { Err("running".to_owned()) } else { Ok(()) } }
         })
         .await?;
-        self.child = None;
+        self.program = None;
         Ok(())
     }
 
     /// How the process ended, if it did by itself.
     pub(crate) fn exit_status(&mut self) -> Option<String> {
-        match self.child.as_mut()?.try_wait() {
+        match self.program.as_mut()?.status() {
             Ok(status) => status.map(|s| s.to_string()),
             Err(error) => Some(error.to_string()),
         }
@@ -149,19 +91,19 @@ impl Node {
 
     /// Gives an argument of later starts another value.
     pub(crate) fn set_argument(&mut self, flag: &str, value: &str) {
-        if let Some(at) = self.arguments.iter().position(|a| a == flag) {
-            self.arguments[at + 1] = value.to_owned();
+        if let Some(at) = self.command.arguments.iter().position(|a| a == flag) {
+            self.command.arguments[at + 1] = value.to_owned();
         }
     }
 
     /// Starts the process through this program from now on.
     pub(crate) fn wrap(&mut self, prefix: Vec<String>) {
-        self.host.prefix.splice(..0, prefix);
+        self.command.wrapper.splice(..0, prefix);
     }
 
     /// Forgets all data of a node that does not run.
     pub(crate) fn wipe(&self) -> Result<()> {
-        std::fs::remove_dir_all(&self.dir).map_err(io(format!("remove {}", self.dir.display())))
+        std::fs::remove_dir_all(self.data_dir()).map_err(io(format!("remove {}", self.data_dir().display())))
     }
 
     /// Resident memory of the running process, in bytes.
@@ -178,11 +120,6 @@ impl Node {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid()?)).ok()?;
         let line = status.lines().find_map(|l| l.strip_prefix(key))?;
         line.trim().trim_end_matches("kB").trim().parse::<u64>().ok().map(|kib| kib * 1024)
-    }
-
-    /// Whether the log names an address that was taken between finding and using it.
-    pub(crate) fn lost_its_port(&self) -> bool {
-        self.log_tail(8192).contains("in use")
     }
 
     /// Lines of the log with this text.
@@ -223,14 +160,6 @@ pub(crate) fn panics_in(log: &str) -> Vec<String> {
         }
     }
     found
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        if let Err(error) = self.kill() {
-            eprintln!("{error}");
-        }
-    }
 }
 
 #[cfg(test)]

@@ -29,6 +29,8 @@ pub struct NodeCommand {
     pub environment: Vec<(String, OsString)>,
     /// A program with its arguments, such as `prlimit --nofile=200`, that executes the binary.
     pub wrapper: Vec<String>,
+    /// Whether the node has the product's number of shards and its stop delay, in place of the kit's.
+    pub has_shipped_defaults: bool,
 }
 
 impl NodeCommand {
@@ -43,6 +45,7 @@ impl NodeCommand {
             arguments: Vec::new(),
             environment: Vec::new(),
             wrapper: Vec::new(),
+            has_shipped_defaults: false,
         }
     }
 
@@ -110,9 +113,11 @@ impl NodeCommand {
         for listener in ["loki", "tempo", "mimir", "otlp_grpc", "otlp_http"] {
             command.args(["--set", &format!("listen.{listener}=\"\"")]);
         }
-        command.args(["--set", "cluster.shards=4"]);
-        if !self.is_first_release() {
-            command.args(["--set", "node.stop_delay_s=0"]);
+        if !self.has_shipped_defaults {
+            command.args(["--set", "cluster.shards=4"]);
+            if !self.is_first_release() {
+                command.args(["--set", "node.stop_delay_s=0"]);
+            }
         }
         command.args(&self.arguments);
         command
