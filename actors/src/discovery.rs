@@ -67,7 +67,8 @@ pub(crate) fn start(context: &Arc<NodeContext>) -> Seeds {
     found
 }
 
-async fn look_up(entries: &[String], gossip_port: u16) -> Vec<Seed> {
+/// Returns the seeds that the entries lead to now. `gossip_port` applies where a source names no port.
+pub async fn look_up(entries: &[String], gossip_port: u16) -> Vec<Seed> {
     let look = async |entry: &String| {
         let Ok(source) = Source::parse(entry) else { return Vec::new() };
         let found = tokio::time::timeout(PATIENCE, source.addresses(gossip_port)).await.unwrap_or_default();
@@ -111,45 +112,15 @@ pub(crate) async fn zone_of(entries: &[String], node_name: &str) -> Option<Strin
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use super::*;
 
-    /// Set for the copy of the test that runs in namespaces.
-    const INSIDE: &str = "TRINE_TEST_OWN_HOSTS";
-    const HOSTS: &str = "127.0.0.2 nodes.test\n127.0.0.3 nodes.test\nfd00::2 nodes.test\n127.0.0.4 other.test\n";
-
-    /// Runs a test again with a hosts file of its own, and without a network.
-    fn run_with_own_hosts(test: &str) {
-        let hosts = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(hosts.path(), HOSTS).unwrap();
-        let below = || {
-            let mut command = Command::new("unshare");
-            command.args(["--map-root-user", "--mount", "--net", "sh", "-c"]);
-            command.arg(r#"mount --bind "$0" /etc/hosts && exec "$@""#).arg(hosts.path());
-            command
-        };
-        if !below().arg("true").status().is_ok_and(|status| status.success()) {
-            return eprintln!("left out, because this machine allows no namespaces");
-        }
-        let mut command = below();
-        command.arg(std::env::current_exe().unwrap()).arg(test).env(INSIDE, "1").env("RESOLV_MULTI", "on");
-        let output = command.output().unwrap();
-        assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
-    }
-
-    #[tokio::test]
-    async fn a_name_leads_to_all_its_addresses_of_both_families() {
-        if std::env::var_os(INSIDE).is_none() {
-            return run_with_own_hosts("a_name_leads_to_all_its_addresses_of_both_families");
-        }
+    #[test]
+    fn a_seed_is_heard_with_all_its_addresses_of_one_family() {
         let set = |addresses: &[&str]| addresses.iter().map(|text| text.parse().unwrap()).collect::<BTreeSet<_>>();
-        let seeds = look_up(&["nodes.test:7071", "missing.test:7071", "other.test:7081"].map(str::to_owned), 1).await;
-        let [nodes, missing, other] = &seeds[..] else { panic!("{seeds:?}") };
-        assert_eq!(nodes.addresses, set(&["127.0.0.2:7071", "127.0.0.3:7071", "[fd00::2]:7071"]));
-        assert_eq!(other.addresses, set(&["127.0.0.4:7081"]));
+        let seed = |addresses: &[&str]| Seed { name: "nodes.test:7071".to_owned(), addresses: set(addresses) };
+        let nodes = seed(&["127.0.0.2:7071", "127.0.0.3:7071", "[fd00::2]:7071"]);
         assert!(!nodes.is_heard(&set(&["127.0.0.2:7071"])), "the other node may belong to a cluster");
         assert!(nodes.is_heard(&set(&["127.0.0.2:7071", "127.0.0.3:7071"])));
-        assert!(!missing.is_heard(&nodes.addresses));
+        assert!(!seed(&[]).is_heard(&nodes.addresses));
     }
 }

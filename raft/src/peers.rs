@@ -142,13 +142,14 @@ impl fmt::Debug for PeerBook {
 #[cfg(test)]
 mod tests {
     use tokio::net::TcpListener;
+    use trine_test_kit::own_address;
 
     use super::*;
 
     #[tokio::test]
     async fn a_node_is_reached_at_its_numeric_address_first_and_then_by_its_name() {
         let (new, old) =
-            (TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+            (TcpListener::bind(own_address()).await.unwrap(), TcpListener::bind(own_address()).await.unwrap());
         let (at, name) = (new.local_addr().unwrap(), old.local_addr().unwrap().to_string());
         let address = Address::new(&name, Some(at));
         let reached = reach(&address).await.unwrap();

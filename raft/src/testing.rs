@@ -270,7 +270,7 @@ pub(crate) struct TestNode {
     pub(crate) peers: Arc<PeerBook>,
     pub(crate) running: Option<Running>,
     /// How long silence of a leader is borne from the next start on; the default without.
-    pub(crate) election: Option<Duration>,
+    election: Option<Duration>,
 }
 
 /// What is gone after a stop.
@@ -281,9 +281,9 @@ pub(crate) struct Running {
     stop_server: oneshot::Sender<()>,
 }
 
-/// Serves `multi` on a free loopback port until the sender is dropped.
+/// Serves `multi` until the sender is dropped. No other test gets the address after that.
 pub(crate) async fn serve(multi: &Multi) -> (SocketAddr, oneshot::Sender<()>) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(trine_test_kit::own_address()).await.unwrap();
     let address = listener.local_addr().unwrap();
     let (stop, stopped) = oneshot::channel::<()>();
     let server = tonic::transport::Server::builder().add_service(multi.server());
@@ -357,8 +357,17 @@ pub(crate) fn replica(group: GroupId, node: NodeId) -> ReplicaId {
 
 /// Nodes 1..=n that know each other, without groups.
 pub(crate) async fn cluster(n: u64) -> Vec<TestNode> {
+    cluster_with(n, None).await
+}
+
+/// Like [`cluster`], but no election timeout ends within a test, so a busy machine changes no leader.
+pub(crate) async fn steady_cluster(n: u64) -> Vec<TestNode> {
+    cluster_with(n, Some(Duration::from_secs(3600))).await
+}
+
+async fn cluster_with(n: u64, election: Option<Duration>) -> Vec<TestNode> {
     let warehouse = Warehouse::default();
-    let mut nodes: Vec<TestNode> = (1..=n).map(|id| TestNode::new(id, &warehouse)).collect();
+    let mut nodes: Vec<TestNode> = (1..=n).map(|id| TestNode { election, ..TestNode::new(id, &warehouse) }).collect();
     for node in &mut nodes {
         node.start().await;
     }

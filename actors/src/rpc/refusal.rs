@@ -23,11 +23,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_is_down_is_silent_and_one_that_refuses_is_not() {
-        let nobody = tonic::transport::Endpoint::from_static("http://127.0.0.1:1").connect().await.unwrap_err();
+        let closed = trine_test_kit::own_address().to_string();
+        let nobody =
+            tonic::transport::Endpoint::from_shared(format!("http://{closed}")).unwrap().connect().await.unwrap_err();
         let error = PeerError::from(Status::from_error(Box::new(nobody)));
         assert!(matches!(error, PeerError::Silent), "{error:?}");
         let mut client = crate::rpc::Peers::new(std::sync::Arc::default())
-            .connect(&trine_raft::Address::new("127.0.0.1:1", None))
+            .connect(&trine_raft::Address::new(&closed, None))
             .unwrap();
         let status = client.status(crate::rpc::proto::StatusRequest::default()).await.unwrap_err();
         assert!(matches!(PeerError::from(status), PeerError::Silent));

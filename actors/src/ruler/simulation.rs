@@ -558,16 +558,9 @@ fn check_alerts(world: &World, expected: &Expected) -> Result<(), Broken> {
     Ok(())
 }
 
-/// A seed of this run, or the one that `TRINE_CHAOS_SEED` repeats.
-fn first_seed() -> u64 {
-    let given = std::env::var("TRINE_CHAOS_SEED").ok().and_then(|seed| seed.parse().ok());
-    given.unwrap_or_else(|| rand::random::<u32>().into())
-}
-
 #[test]
 fn rules_are_evaluated_as_if_there_were_no_faults() {
-    let first = first_seed();
-    println!("TRINE_CHAOS_SEED={first}");
+    let first = trine_test_kit::seed();
     let failures: Vec<String> =
         (first..first + SEEDS).filter_map(|seed| Some(format!("{seed}: {}", play(seed, Bug::None).err()?.0))).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));

@@ -312,5 +312,4 @@ pub(super) fn read_legacy_json<C: Collect>(body: &[u8], collector: &mut C) -> Re
 }
 
 #[cfg(test)]
-#[path = "push_decode/tests.rs"]
 mod tests;

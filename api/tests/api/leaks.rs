@@ -91,7 +91,7 @@ async fn no_answer_has_a_fact_of_another_tenant() {
     let is_read = |path: &String| rule_of(path, &Method::GET) == Rule::Read && !path.ends_with("/live");
     let paths: Vec<String> = paths().into_iter().filter(is_read).collect();
     let requests = std::env::var("TRINE_LEAK_REQUESTS").map_or(REQUESTS, |text| text.parse().unwrap());
-    let seed = rand::random();
+    let seed = trine_test_kit::seed();
     let all = [(2, "__name__", ".+")];
     let remote_read = read_request(&all, ((NOW_S - 5_000) * 1000, (NOW_S + 50) * 1000), &[], &[]);
     let (mut rng, mut found) = (StdRng::seed_from_u64(seed), 0);

@@ -27,9 +27,6 @@ mod prom_pages;
 mod prom_read;
 mod prom_search;
 mod prom_write;
-#[path = "../common/remote.rs"]
-#[allow(dead_code, reason = "shared with the tests of `node`, which use all of it")]
-mod remote;
 mod ruler;
 mod rules;
 mod sequences;

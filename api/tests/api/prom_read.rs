@@ -1,7 +1,9 @@
 //! What is read as it is stored: exemplars, remote read, federation, statistics of the TSDB.
 use crate::client::{Client, NOW_S, enc};
 use crate::prom::HEADERS;
-use crate::wire::{exemplar, histogram, label, message, sample, snappy, uvarint};
+use crate::wire::{self, exemplar, histogram, label, message, sample, snappy, uvarint};
+use prost::Message;
+use trine_test_kit::remote::ReadResponse;
 
 const T: i64 = NOW_S * 1000;
 
@@ -116,10 +118,13 @@ async fn remote_read_gives_samples_and_histograms() {
         assert_eq!((a.status.as_u16(), a.header("content-type")), (200, "application/x-protobuf"), "{}", a.text());
         assert_eq!(a.header("content-encoding"), "snappy");
         let message = snap::raw::Decoder::new().decompress_vec(&a.bytes).unwrap();
-        let response = crate::remote::ReadResponse::decode(&message);
+        let response = ReadResponse::decode(&message[..]).unwrap();
         assert_eq!(response.results.len(), 1);
-        let found: Vec<_> =
-            response.results[0].timeseries.iter().map(|s| (s.labels(), &s.samples, s.histograms.len())).collect();
+        let found: Vec<_> = response.results[0]
+            .timeseries
+            .iter()
+            .map(|s| (wire::text(&s.labels), &s.samples, s.histograms.len()))
+            .collect();
         assert_eq!(found.len(), 2);
         assert_eq!(found[0].0, r#"__name__="latency",cluster="east",job="a""#);
         assert_eq!((found[0].1.len(), found[0].2), (0, 2));
@@ -139,8 +144,8 @@ async fn remote_read_streams_chunks() {
     let request = read_request(&matchers, (T - 20_000, T), &[1, 0], &[]);
     let a = client.post("/api/v1/read", &READ_HEADERS, request).await;
     assert_eq!(a.header("content-type"), "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse");
-    let frames = crate::wire::frames(&a.bytes);
-    let series: Vec<String> = frames.iter().map(|f| f.chunked_series[0].labels()).collect();
+    let frames = wire::frames(&a.bytes);
+    let series: Vec<String> = frames.iter().map(|f| wire::text(&f.chunked_series[0].labels)).collect();
     assert_eq!(series.len(), 4);
     assert!(series.is_sorted(), "{series:?}");
     let kinds: Vec<Vec<i32>> =
@@ -158,7 +163,7 @@ async fn remote_read_looks_at_hints_and_refuses_what_it_cannot_do() {
         let request = read_request(&[(0, "__name__", "requests_total")], (T - 20_000, T), &[0], hints);
         let a = client.post("/api/v1/read", &READ_HEADERS, request).await;
         let message = snap::raw::Decoder::new().decompress_vec(&a.bytes).unwrap();
-        let series = crate::remote::ReadResponse::decode(&message).results.remove(0).timeseries;
+        let series = ReadResponse::decode(&message[..]).unwrap().results.remove(0).timeseries;
         (series.len(), series.iter().map(|s| s.samples.len()).sum::<usize>())
     };
     assert_eq!(count(&[]).await, (2, 4));

@@ -1,7 +1,6 @@
 //! Bodies of remote write, byte by byte, and answers of remote read.
 use prost::Message;
-
-use crate::remote::{ChunkedReadResponse, ChunkedSeries, Label, ReadResponse, TimeSeries};
+use trine_test_kit::remote::{ChunkedReadResponse, Label};
 
 pub(crate) fn uvarint(out: &mut Vec<u8>, v: u64) {
     trine_store::codec::put_uvarint(out, v);
@@ -48,26 +47,9 @@ pub(crate) fn histogram(time_ms: i64, count: u8) -> Vec<u8> {
     out
 }
 
-fn text(labels: &[Label]) -> String {
+/// Labels as `a="b",c="d"`.
+pub(crate) fn text(labels: &[Label]) -> String {
     labels.iter().map(|l| format!("{}={:?}", l.name, l.value)).collect::<Vec<_>>().join(",")
-}
-
-impl TimeSeries {
-    pub(crate) fn labels(&self) -> String {
-        text(&self.labels)
-    }
-}
-
-impl ChunkedSeries {
-    pub(crate) fn labels(&self) -> String {
-        text(&self.labels)
-    }
-}
-
-impl ReadResponse {
-    pub(crate) fn decode(bytes: &[u8]) -> Self {
-        <Self as Message>::decode(bytes).unwrap()
-    }
 }
 
 /// Frames of a streamed answer: a length, four bytes of checksum, the message.
@@ -77,7 +59,7 @@ pub(crate) fn frames(bytes: &[u8]) -> Vec<ChunkedReadResponse> {
     while !r.is_empty() {
         let len = r.uvarint("length").unwrap() as usize;
         r.take(4, "checksum").unwrap();
-        out.push(<ChunkedReadResponse as Message>::decode(r.take(len, "message").unwrap()).unwrap());
+        out.push(ChunkedReadResponse::decode(r.take(len, "message").unwrap()).unwrap());
     }
     out
 }

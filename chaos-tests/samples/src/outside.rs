@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 /// Names the folder with the corpora. Empty: there is none, whatever lies beside the repository.
 const FOLDER: &str = "TRINE_SHARED";
-/// Names the file that collects the notes; `.ci/test` prints it at the end.
+/// Names the file that collects the notes; `.cargo/config.toml` sets it, and the last test prints it.
 const NOTES: &str = "TRINE_LEFT_OUT";
 
 /// Returns a file or folder of the outside corpora, or `None` where the repository stands alone.
@@ -36,11 +36,14 @@ pub fn outside(path: &str, otherwise: &str) -> Option<PathBuf> {
 }
 
 fn note(line: &str) {
-    let Some(file) = std::env::var_os(NOTES) else {
+    let Some(file) = std::env::var_os(NOTES).map(PathBuf::from) else {
         eprint!("{line}");
         return;
     };
     // One short write in append mode, because tests of several processes share the file.
-    let noted = OpenOptions::new().create(true).append(true).open(&file).and_then(|mut f| f.write_all(line.as_bytes()));
-    noted.unwrap_or_else(|e| panic!("write {}: {e}", Path::new(&file).display()));
+    let append = || {
+        file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+        OpenOptions::new().create(true).append(true).open(&file)?.write_all(line.as_bytes())
+    };
+    append().unwrap_or_else(|e| panic!("write {}: {e}", file.display()));
 }

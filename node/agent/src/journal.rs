@@ -13,10 +13,10 @@ mod listing;
 mod member;
 mod merge;
 mod position;
+#[doc(hidden)]
+pub mod probe;
 mod reader;
 mod resume;
-#[cfg(test)]
-mod tests;
 mod wake;
 
 use std::path::PathBuf;

@@ -8,7 +8,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 
-use crate::testing::{cluster, introduce, leader, leader_among, open_everywhere, replica, soon, status_is};
+use crate::testing::{
+    cluster, introduce, leader, leader_among, open_everywhere, replica, soon, status_is, steady_cluster,
+};
 use crate::{
     Committed, GroupId, Machine, NodeId, Payload, ProposeError, Recovered, ReplicaId, SnapshotManifest, Stopped,
     Storage,
@@ -22,7 +24,7 @@ fn item(task: usize, nth: usize) -> Bytes {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proposals_of_one_caller_keep_their_order() {
-    let mut nodes = cluster(3).await;
+    let mut nodes = steady_cluster(3).await;
     let leads = open_everywhere(&mut nodes, GROUP).await;
     let tasks = (0..4).map(|task| {
         let group = nodes[leads].group(GROUP);
@@ -68,13 +70,7 @@ async fn survivors_go_on_and_the_dead_catches_up() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_port_is_closed_is_replaced_without_an_election_timeout() {
-    let mut nodes = cluster(3).await;
-    for node in &mut nodes {
-        node.stop().await;
-        node.election = Some(Duration::from_secs(3600));
-        node.start().await;
-    }
-    introduce(&nodes);
+    let mut nodes = steady_cluster(3).await;
     let dead = open_everywhere(&mut nodes, GROUP).await;
     soon(nodes[dead].group(GROUP).propose(item(0, 0)).unwrap()).await.unwrap();
     for node in &nodes {
@@ -112,7 +108,7 @@ async fn all_come_back_with_what_was_acknowledged() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leaders_are_handed_over() {
-    let mut nodes = cluster(3).await;
+    let mut nodes = steady_cluster(3).await;
     let groups = [GroupId(1), GroupId(2), GroupId(3)];
     for group in groups {
         open_everywhere(&mut nodes, group).await;
@@ -135,13 +131,7 @@ async fn leaders_are_handed_over() {
 /// Nobody would stand for election by itself within the test's time.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_heir_that_is_gone_is_passed_over() {
-    let mut nodes = cluster(3).await;
-    for node in &mut nodes {
-        node.stop().await;
-        node.election = Some(Duration::from_secs(3600));
-        node.start().await;
-    }
-    introduce(&nodes);
+    let mut nodes = steady_cluster(3).await;
     let leads = open_everywhere(&mut nodes, GROUP).await;
     soon(nodes[leads].group(GROUP).propose(item(0, 0)).unwrap()).await.unwrap();
     let (gone, heir) = ((leads + 1) % 3, (leads + 2) % 3);

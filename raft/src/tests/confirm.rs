@@ -8,14 +8,14 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tokio::sync::watch;
 
-use crate::testing::{cluster, introduce, leader, leader_among, open_everywhere, soon};
+use crate::testing::{cluster, introduce, leader, leader_among, open_everywhere, soon, steady_cluster};
 use crate::{GroupId, NoReadPoint};
 
 const GROUP: GroupId = GroupId(1);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_leader_gives_read_points_and_others_do_not() {
-    let mut nodes = cluster(3).await;
+    let mut nodes = steady_cluster(3).await;
     let leads = open_everywhere(&mut nodes, GROUP).await;
     let calls = (0..100).map(|_| nodes[leads].multi().confirm(&[GROUP, GroupId(77)]));
     for answer in soon(join_all(calls)).await {
@@ -30,7 +30,7 @@ async fn the_leader_gives_read_points_and_others_do_not() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_groups_are_asked_about_at_once() {
-    let mut nodes = cluster(3).await;
+    let mut nodes = steady_cluster(3).await;
     let groups: Vec<GroupId> = (1..=12).map(GroupId).collect();
     let mut leads = Vec::new();
     for group in &groups {

@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::testing::{Fetch, cluster, introduce, leader_among, open_everywhere, replica, soon, status_is};
+use crate::testing::{
+    Fetch, cluster, introduce, leader_among, open_everywhere, replica, soon, status_is, steady_cluster,
+};
 use crate::{Error, GroupId};
 
 const GROUP: GroupId = GroupId(1);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_replica_becomes_three() {
-    let mut nodes = cluster(3).await;
+    let mut nodes = steady_cluster(3).await;
     open_everywhere(&mut nodes[..1], GROUP).await;
     let group = nodes[0].group(GROUP);
     soon(group.propose(Bytes::from("before")).unwrap()).await.unwrap();

@@ -39,10 +39,14 @@ impl Kept {
 
 /// The compiled pattern; see [`Pattern::new`].
 pub(super) fn pattern(text: &str) -> Result<Arc<Pattern>, String> {
+    find_or_compile(&KEPT, text)
+}
+
+fn find_or_compile(kept: &Mutex<Kept>, text: &str) -> Result<Arc<Pattern>, String> {
     if text.len() > TEXT_BYTES_MAX {
         return Pattern::new(text).map(Arc::new);
     }
-    let kept = || KEPT.lock().unwrap_or_else(PoisonError::into_inner);
+    let kept = || kept.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(pattern) = kept().get(text) {
         return Ok(pattern);
     }
@@ -72,6 +76,8 @@ mod tests {
 
     #[test]
     fn large_programs_and_errors_are_not_kept() {
+        let kept = Mutex::default();
+        let pattern = |text| find_or_compile(&kept, text);
         assert!(Arc::ptr_eq(&pattern("a[0-9]+").unwrap(), &pattern("a[0-9]+").unwrap()));
         let large = r"(\pL{3}x){3}";
         assert!(!Arc::ptr_eq(&pattern(large).unwrap(), &pattern(large).unwrap()));

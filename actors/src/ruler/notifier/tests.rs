@@ -230,12 +230,11 @@ async fn alertmanagers_come_and_go_with_discovery() {
     let look = async |address: &str| {
         std::fs::write(&path, format!("- targets: ['{address}']\n")).unwrap();
         let url = format!("http://{address}/api/v2/alerts");
-        let is_found = async {
-            while notifier.alertmanagers().active != [url.clone()] {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        tokio::time::timeout(PATIENCE, is_found).await.unwrap();
+        trine_test_kit::until(&url, PATIENCE, || async {
+            let active = notifier.alertmanagers().active;
+            (active == [url.clone()]).then_some(()).ok_or_else(|| format!("{active:?}"))
+        })
+        .await;
     };
     look(&first.address).await;
     look(&second.address).await;

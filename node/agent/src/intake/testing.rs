@@ -1,6 +1,5 @@
 //! An outbox with its receiver, for the tests of the journal and of the listeners.
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use rand::{Rng, SeedableRng};
 use trine_actors::collect::relabel::Rule;
@@ -8,7 +7,7 @@ use trine_query::yaml;
 
 use crate::board::Board;
 use crate::line::Labels;
-use crate::outbox::mock::{BOUNDS, Mock, PATIENCE};
+use crate::outbox::mock::{BOUNDS, Mock, PATIENCE, wait_until};
 use crate::outbox::{Bounds, Outbox, Protocol};
 use crate::stage::{Pipeline, Registry, StageConfig};
 
@@ -68,15 +67,6 @@ impl Lane {
     pub(crate) fn settle(&self) {
         let receipt = self.outbox.try_append(&mut self.outbox.batch()).unwrap();
         wait_until("the acknowledgement", || receipt.is_acknowledged());
-    }
-}
-
-#[track_caller]
-pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds() {
-        assert!(Instant::now() < deadline, "waited in vain for {what}");
-        std::thread::sleep(Duration::from_millis(5));
     }
 }
 

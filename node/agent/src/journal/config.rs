@@ -60,3 +60,21 @@ impl<'de> Deserialize<'de> for Matches {
         Ok(Self(conditions))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use trine_query::yaml;
+
+    use super::*;
+
+    #[test]
+    fn a_wrong_setting_is_refused_with_its_line() {
+        for (text, word) in
+            [("matches: a + b", "FIELD=value"), ("max_ago: 1h", "max_age"), ("labels: {a-b: c}", "label name")]
+        {
+            let error = yaml::read::<JournalConfig>(&format!("json: true\n{text}\n")).unwrap_err();
+            assert!(error.line == 2 && error.message.contains(word), "{error}");
+        }
+        assert_eq!(yaml::read::<JournalConfig>("path:\nlabels:\nmatches:\n").unwrap().path, PathBuf::new());
+    }
+}

@@ -11,6 +11,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use tokio::runtime::Runtime;
+use trine_test_kit::{until, until_blocking};
 
 use super::{BackoffConfig, Bounds, ClientConfig, Outbox, Protocol, push};
 use crate::board::Board;
@@ -161,11 +162,9 @@ impl Mock {
 
     /// Waits like [`Self::wait_for`] without blocking the caller's runtime.
     pub(crate) async fn until(&self, holds: impl Fn(&[Request]) -> bool) {
-        let deadline = std::time::Instant::now() + PATIENCE;
-        while !holds(&self.inner.requests.lock().unwrap()) {
-            assert!(std::time::Instant::now() < deadline, "the receiver waited in vain, and has {:?}", self.texts());
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        let holds = || holds(&self.inner.requests.lock().unwrap()).then_some(());
+        let probe = || std::future::ready(holds().ok_or_else(|| format!("the receiver has {:?}", self.texts())));
+        until("the requests", PATIENCE, probe).await;
     }
 
     /// Waits like [`Self::wait_for_lines`] without blocking the caller's runtime.
@@ -197,6 +196,13 @@ impl Request {
         }
         lines
     }
+}
+
+/// Blocks until a condition holds. Panics after [`PATIENCE`].
+#[track_caller]
+pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    let place = std::panic::Location::caller();
+    until_blocking(what, PATIENCE, || holds().then_some(()).ok_or_else(|| format!("at {place}")));
 }
 
 fn accepted(requests: &[Request], protocol: Protocol) -> impl Iterator<Item = &Request> {

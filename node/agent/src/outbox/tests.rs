@@ -5,7 +5,6 @@ mod refusals;
 mod sending;
 
 use std::path::PathBuf;
-use std::time::Instant;
 
 use tempfile::TempDir;
 
@@ -86,11 +85,7 @@ fn checkpoint(outbox: &Outbox) -> Option<String> {
 
 #[track_caller]
 fn eventually(holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds() {
-        assert!(Instant::now() < deadline, "the condition never held");
-        std::thread::sleep(Duration::from_millis(2));
-    }
+    super::mock::wait_until("the condition", holds);
 }
 
 #[track_caller]

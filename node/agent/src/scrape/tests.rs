@@ -1,6 +1,5 @@
 //! Scrapes from targets on loopback, through real outboxes, to a receiver.
 mod kubernetes;
-mod node_exporter;
 mod site;
 
 use std::collections::BTreeSet;

@@ -1,13 +1,12 @@
-//! Messages of `logger`, of `rsyslogd` and of broken senders, from the port to the receiver.
+//! Messages of fast and of broken senders, from the port to the receiver. The system tests have `logger` and `rsyslogd`.
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, UdpSocket};
-use std::process::{Child, Command, Stdio};
 
 use trine_query::yaml;
 
 use super::*;
-use crate::intake::testing::{Certificates, Lane, MEMORY_BYTES, labels, pipeline, rules, wait_until};
-use crate::outbox::mock::PATIENCE;
+use crate::intake::testing::{Lane, MEMORY_BYTES, pipeline, rules};
+use crate::outbox::mock::{PATIENCE, wait_until};
 
 fn job(settings: &str) -> SyslogJob {
     let config = yaml::read(&format!("{{listen_address: '127.0.0.1:0', labels: {{job: s}}, {settings}}}")).unwrap();
@@ -18,85 +17,6 @@ fn job(settings: &str) -> SyslogJob {
 fn start(job: SyslogJob, memory_bytes: usize, lanes: &[&Lane]) -> Syslog {
     let outboxes = lanes.iter().map(|lane| lane.outbox.clone()).collect();
     lanes[0].mock.runtime().block_on(Syslog::start(job, memory_bytes, outboxes, &lanes[0].board)).unwrap()
-}
-
-fn logger(syslog: &Syslog, arguments: &[&str]) {
-    let mut command = Command::new("logger");
-    command.args(["--server", "127.0.0.1", "--port", &syslog.address().port().to_string()]).args(arguments);
-    assert!(command.status().expect("the package bsdutils is installed; see .ci/setup").success());
-}
-
-#[test]
-fn messages_of_logger_get_the_labels_of_promtail_in_every_outbox() {
-    let lanes = [&Lane::new(), &Lane::new()];
-    let tcp = start(job("label_structured_data: true"), MEMORY_BYTES, &lanes);
-    let udp = start(job("listen_protocol: udp"), MEMORY_BYTES, &lanes);
-    let data = ["--sd-id", "order@1", "--sd-param", "id=\"42\"", "--rfc5424=notq,nohost", "-t", "shop"];
-    logger(&tcp, &[&data[..], &["--tcp", "--octet-count", "-p", "local3.err", "--msgid", "M1", "a\nb"]].concat());
-    logger(&tcp, &["--tcp", "--rfc3164", "-t", "shop", "--id=7", "-p", "mail.info", "old"]);
-    logger(&udp, &[&data[..], &["--udp", "packet"]].concat());
-    for lane in lanes {
-        let mut lines = lane.mock.wait_for_lines(3);
-        lines.sort_by(|a, b| a.text.cmp(&b.text));
-        assert!(lines[1].labels.remove("hostname").is_some());
-        let expected = [
-            ("a\nb", "facility: local3, severity: error, msg_id: M1, sd_order_1_id: 42"),
-            ("old", "facility: mail, severity: informational, proc_id: 7"),
-            ("packet", "facility: user, severity: notice"),
-        ];
-        for (line, (text, own)) in lines.iter().zip(expected) {
-            let all = labels(&format!("{{job: s, ip_address: 127.0.0.1, app_name: shop, {own}}}"));
-            assert_eq!((&line.text[..], &line.labels), (text.as_bytes(), &all));
-        }
-    }
-}
-
-/// A program that ends with the test.
-struct Program(Child);
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
-}
-
-#[test]
-fn rsyslog_sends_over_tls_and_a_sender_without_a_certificate_is_refused() {
-    let lane = Lane::new();
-    let folder = lane.folder.path();
-    let Certificates { authority, certificate, key } = Certificates::write(folder);
-    let tls = format!("tls_config: {{cert_file: {certificate:?}, key_file: {key:?}, ca_file: {authority:?}}}");
-    let syslog = start(job(&tls), MEMORY_BYTES, &[&lane]);
-    let port = syslog.address().port();
-    let (input, config) = (folder.join("input.log"), folder.join("rsyslog.conf"));
-    std::fs::write(&input, "sent in secret\n").unwrap();
-    let text = format!(
-        r#"global(workDirectory={folder:?} processInternalMessages="on" DefaultNetstreamDriverCAFile={authority:?}
-            DefaultNetstreamDriverCertFile={certificate:?} DefaultNetstreamDriverKeyFile={key:?})
-        module(load="imfile")
-        ruleset(name="forward") {{
-            action(type="omfwd" target="127.0.0.1" port="{port}" protocol="tcp" TCP_Framing="octet-counted"
-                template="RSYSLOG_SyslogProtocol23Format" StreamDriver="ossl" StreamDriverMode="1"
-                StreamDriverAuthMode="x509/certvalid" action.resumeRetryCount="-1" action.resumeInterval="1")
-        }}
-        input(type="imfile" file={input:?} tag="shop" ruleset="forward")
-        action(type="omfile" file={:?})"#,
-        folder.join("own.log")
-    );
-    std::fs::write(&config, text).unwrap();
-    let mut command = Command::new("/usr/sbin/rsyslogd");
-    command.arg("-n").arg("-f").arg(&config).arg("-i").arg(folder.join("rsyslog.pid")).stdin(Stdio::null());
-    let _rsyslog = Program(command.spawn().expect("the package rsyslog-openssl is installed; see .ci/setup"));
-    let line = &lane.mock.wait_for_lines(1)[0];
-    assert_eq!((&line.text[..], line.labels["app_name"].as_str()), (&b"sent in secret"[..], "shop"));
-
-    let anonymous = crate::intake::testing::client().tls_danger_accept_invalid_certs(true).build().unwrap();
-    let answer =
-        lane.mock.runtime().block_on(async { anonymous.get(format!("https://127.0.0.1:{port}")).send().await });
-    assert!(answer.is_err());
-    let error = || lane.board.status().sources[0].last_error.clone().unwrap_or_default();
-    wait_until("the refusal", || error().contains("no certificates"));
 }
 
 #[test]

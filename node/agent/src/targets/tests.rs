@@ -78,14 +78,7 @@ pub(super) async fn until(targets: &Targets, holds: impl Fn(&[FileTarget]) -> bo
 
 /// Looks again and again until there is a value.
 pub(crate) async fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let began = std::time::Instant::now();
-    loop {
-        if let Some(value) = look() {
-            return value;
-        }
-        assert!(began.elapsed() < PATIENCE, "waited in vain for {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    trine_test_kit::until(what, PATIENCE, || std::future::ready(look().ok_or_else(String::new))).await
 }
 
 pub(crate) async fn problem_with(board: &Board, words: &str) -> String {

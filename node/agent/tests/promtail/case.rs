@@ -3,26 +3,24 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use trine_actors::collect::config::HttpClientConfig;
-use trine_actors::collect::http::{HttpClient, HttpLimits};
 use trine_agent::board::{SourceState, Status};
 use trine_agent::config::{Options, Plan};
 use trine_agent::line::now_ns;
 use trine_agent::run::Agent;
-
-use crate::receiver::{Entry, Key, Receiver};
+use trine_conformance::receiver::{Entry, Key, Receiver};
+use trine_test_kit::Http;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(case: Value) {
     let folder = tempfile::tempdir().expect("a folder");
     let dir = folder.path().canonicalize().expect("a folder");
-    let receiver = Receiver::start().await;
+    let receiver = Receiver::start();
     let text = case.to_string().replace("@DIR@", &dir.to_string_lossy()).replace("@URL@", &receiver.url);
     let case: Value = serde_json::from_str(&text).expect("JSON");
     let expected = &case["expected"];
@@ -44,7 +42,7 @@ pub(crate) async fn run(case: Value) {
     let agent = Agent::start(plan.expect("the file was refused")).await.expect("the agent did not start");
     let lines: usize = list(&expected["streams"]).iter().map(|stream| list(&stream["entries"]).len()).sum();
     let is_read = || has_read_all(&agent.board().status(), lines > 0);
-    let has_lines = |count| receiver.streams().values().map(Vec::len).sum::<usize>() >= count;
+    let has_lines = |count| receiver.entries().len() >= count;
     let has_timeout = string(&case["config"]).contains("max_wait_time");
     let mut pauses = 0;
     for step in after {
@@ -111,20 +109,14 @@ fn has_read_all(status: &Status, expects_lines: bool) -> bool {
 }
 
 async fn until(what: &str, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds() {
-        assert!(Instant::now() < deadline, "waited in vain for {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let probe = || std::future::ready(holds().then_some(()).ok_or_else(String::new));
+    trine_test_kit::until(what, PATIENCE, probe).await;
 }
 
 async fn compare_metrics(agent: &Agent, expected: &Value) {
     let Some(samples) = expected["metrics"].as_array() else { return };
-    let client = HttpClient::new(&HttpClientConfig::default()).expect("a client");
-    let request = http::Request::get(format!("http://{}/metrics", agent.address().expect("a server")));
-    let limits = HttpLimits { timeout: PATIENCE, answer_bytes_max: 1 << 20 };
-    let answer = client.send(request.body(Default::default()).expect("a URL"), limits).await.expect("an answer");
-    let page = String::from_utf8_lossy(answer.body());
+    let url = format!("http://{}", agent.address().expect("a server"));
+    let page = Http::new(&url).get("/metrics", &[]).await.text();
     for sample in samples.iter().map(string) {
         assert!(page.lines().any(|line| line == sample), "no {sample} in:\n{page}");
     }

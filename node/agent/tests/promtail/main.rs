@@ -1,7 +1,6 @@
 //! The recorded results of Promtail, against the whole agent: its file, its readers, its outbox and its requests.
 mod better;
 mod case;
-mod receiver;
 
 use futures::StreamExt;
 use serde_json::Value;

@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::watch;
 
@@ -64,13 +64,11 @@ impl Agent {
         append(&self.logs.join("a.log"), text.as_bytes());
     }
 
-    #[track_caller]
     fn wait(&self, holds: impl Fn(&Status) -> bool) {
-        let deadline = Instant::now() + PATIENCE / 2;
-        while !holds(&self.board.status()) {
-            assert!(Instant::now() < deadline, "{:?}", self.board.status());
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        trine_test_kit::until_blocking("the status", PATIENCE / 2, || {
+            let status = self.board.status();
+            holds(&status).then_some(()).ok_or_else(|| format!("{status:?}"))
+        });
     }
 
     /// Lets the receiver store these lines without saying so, as if its answer were lost. Then the agent stops.

@@ -3,14 +3,14 @@ mod files;
 mod real;
 
 use std::io::Write;
-use std::path::Path;
+use std::path::PathBuf;
 
+use trine_agent::journal::{Journal, JournalJob, Settings};
 use trine_query::yaml;
+use trine_test_kit::now_ns;
 
 use self::real::*;
-use super::*;
-use crate::intake::testing::{Lane, labels, pipeline, rules, wait_until};
-use crate::outbox::mock::BOUNDS;
+use super::lane::{Lane, labels, pipeline, rules};
 
 /// The section of a job that reads all entries.
 const ALL: &str = "{max_age: 50y, labels: {job: j}}";
@@ -37,7 +37,7 @@ fn file(lane: &Lane) -> PathBuf {
 /// Runs a job until it has read so many entries, and until the receiver has its lines.
 fn run(job: JournalJob, lane: &Lane, entries: u64) {
     let journal = start(job, lane);
-    wait_until("the entries", || lane.count("trine_agent_received_total") >= entries);
+    lane.wait("the entries", || lane.count("trine_agent_received_total") >= entries);
     journal.stop();
     lane.settle();
 }
@@ -70,11 +70,10 @@ fn matches_and_labels_are_those_of_promtail() {
           {source_labels: [__journal_priority_keyword], target_label: level}]",
     );
     run(JournalJob { relabel, ..job(&format!("{{max_age: 50y, labels: {{job: j}}, matches: {matches}}}")) }, &lane, 6);
-    let lines: Vec<_> =
-        lane.mock.lines().into_iter().map(|line| (line.labels, line.time_ns / 1000, line.text)).collect();
+    let lines: Vec<_> = lane.lines().into_iter().map(|line| (line.labels, line.time_us, line.text)).collect();
     let expected = [
-        (labels("{job: j, unit: a, level: error}"), START_US as i64, b"0".to_vec()),
-        (labels("{job: j, unit: b, level: error}"), START_US as i64 + 3, b"3".to_vec()),
+        (labels("{job: j, unit: a, level: error}"), START_US as i64, "0".to_owned()),
+        (labels("{job: j, unit: b, level: error}"), START_US as i64 + 3, "3".to_owned()),
     ];
     assert_eq!(lines, expected);
     assert_eq!(journalctl(lane.folder.path(), &matches.split(' ').collect::<Vec<_>>()).len(), 4);
@@ -83,12 +82,12 @@ fn matches_and_labels_are_those_of_promtail() {
 #[test]
 fn json_has_all_fields_and_max_age_leaves_old_entries_out() {
     let lane = Lane::new();
-    let now_us = crate::line::now_ns() as u64 / 1000;
+    let now_us = now_ns() as u64 / 1000;
     let new = entry_at(now_us, BOOT, &[("MESSAGE", b"\"a\" <\n\xff"), ("CODE", b"1")]);
     write(&file(&lane), &[numbered(0..3), new].concat());
     run(job("{json: true, labels: {job: j}}"), &lane, 1);
     assert_eq!(
-        lane.mock.texts(),
+        lane.texts(),
         [format!(r#"{{"CODE":"1","MESSAGE":"\"a\" \u003c\n{}","_BOOT_ID":"{BOOT}"}}"#, '\u{fffd}')]
     );
 }
@@ -96,10 +95,10 @@ fn json_has_all_fields_and_max_age_leaves_old_entries_out() {
 #[test]
 fn json_with_a_core_dump_keeps_its_message_and_fits_a_line() {
     let lane = Lane::new();
-    let now_us = crate::line::now_ns() as u64 / 1000;
+    let now_us = now_ns() as u64 / 1000;
     write(&file(&lane), &entry_at(now_us, BOOT, &[("MESSAGE", b"crashed"), ("COREDUMP", &vec![1; 100 << 10])]));
     run(job("{json: true, labels: {job: j}}"), &lane, 1);
-    let line = lane.mock.texts().remove(0);
+    let line = lane.texts().remove(0);
     assert!(line.len() <= 256 << 10 && line.contains(r#""MESSAGE":"crashed""#), "{} bytes", line.len());
 }
 
@@ -107,25 +106,24 @@ fn json_with_a_core_dump_keeps_its_message_and_fits_a_line() {
 fn an_online_file_is_followed_and_a_restart_repeats_nothing() {
     let mut lane = Lane::new();
     let journal = start(job(ALL), &lane);
-    wait_until("the hint", || lane.board.status().sources[0].last_error.is_some());
+    lane.wait("the hint", || lane.board.status().sources[0].last_error.is_some());
     let mut online = writer(&file(&lane)).spawn().unwrap();
     let mut input = online.stdin.take().unwrap();
     input.write_all(&numbered(0..3)).unwrap();
-    lane.mock.wait_for_lines(3);
+    lane.wait_for_lines(3);
     input.write_all(&[rotating(3), numbered(4..6)].concat()).unwrap();
-    lane.mock.wait_for_lines(6);
+    lane.wait_for_lines(6);
     let last = journalctl(lane.folder.path(), &[]).pop().map(|entry| entry.0);
-    wait_until("the cursor", || lane.board.status().sources[0].position == last);
+    lane.wait("the cursor", || lane.board.status().sources[0].position == last);
     journal.stop();
     input.write_all(&numbered(6..9)).unwrap();
     drop(input);
     assert!(online.wait().unwrap().success());
 
-    lane.mock.runtime().block_on(lane.outbox.stop(std::time::Duration::ZERO));
-    lane.outbox = lane.mock.outbox(&lane.folder.path().join("outbox"), BOUNDS, &lane.board);
+    lane.restart();
     // The checkpoint counts, although all entries are older than this age.
     run(job("{max_age: 1h, labels: {job: j}}"), &lane, 3);
-    assert_eq!(lane.mock.texts(), texts(0..9));
+    assert_eq!(lane.texts(), texts(0..9));
 }
 
 #[test]
@@ -137,7 +135,7 @@ fn a_block_that_is_held_at_a_stop_is_finished_after_the_start() {
     run(blocks(), &lane, 2);
     write(&file(&lane), &numbered(2..5));
     run(blocks(), &lane, 3);
-    assert_eq!(lane.mock.texts(), ["0\n1\n2\n3"]);
+    assert_eq!(lane.texts(), ["0\n1\n2\n3"]);
 }
 
 #[test]
@@ -151,7 +149,7 @@ fn the_cursor_of_a_former_agent_is_taken_over_once() {
         run(job("{labels: {job: j}}"), &lane, 3);
         write(&file(&lane), &numbered([5]));
         run(job("{labels: {job: j}}"), &lane, 1);
-        assert_eq!(lane.mock.texts(), texts(2..6), "{key}");
+        assert_eq!(lane.texts(), texts(2..6), "{key}");
     }
 }
 
@@ -160,23 +158,12 @@ fn entries_wait_in_their_file_while_the_outbox_is_full() {
     let lane = Lane::full();
     write(&file(&lane), &numbered(0..3000));
     let journal = start(job(ALL), &lane);
-    wait_until("the wait", || lane.board.status().sources[0].behind_seconds.is_some_and(|seconds| seconds > 0.0));
+    lane.wait("the wait", || lane.board.status().sources[0].behind_seconds.is_some_and(|seconds| seconds > 0.0));
     journal.stop();
     let journal = start(job(ALL), &lane);
-    lane.mock.answer(204);
-    lane.mock.wait_for_lines(3000);
+    lane.receiver.answer(204);
+    lane.wait_for_lines(3000);
     journal.stop();
     lane.settle();
-    assert_eq!(lane.mock.texts(), texts(0..3000));
-}
-
-#[test]
-fn a_wrong_setting_is_refused_with_its_line() {
-    for (text, word) in
-        [("matches: a + b", "FIELD=value"), ("max_ago: 1h", "max_age"), ("labels: {a-b: c}", "label name")]
-    {
-        let error = yaml::read::<JournalConfig>(&format!("json: true\n{text}\n")).unwrap_err();
-        assert!(error.line == 2 && error.message.contains(word), "{error}");
-    }
-    assert_eq!(yaml::read::<JournalConfig>("path:\nlabels:\nmatches:\n").unwrap().path, Path::new(""));
+    assert_eq!(lane.texts(), texts(0..3000));
 }

@@ -4,52 +4,22 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use rand::{Rng, SeedableRng};
+use trine_agent::journal::probe::{self, Found, Reading, VALUE_BYTES_MAX};
 
 use super::real::*;
-use crate::journal::cursor::Cursor;
-use crate::journal::entry::VALUE_BYTES_MAX;
-use crate::journal::file::{Chain, Header, Objects};
-use crate::journal::merge::{Merge, Trouble};
-use crate::journal::position::Position;
 
-/// A reader, and the troubles that it has told.
-struct Reading {
-    merge: Merge,
-    troubles: Vec<String>,
-}
-
-impl Reading {
-    fn new(folder: &Path, position: Position) -> Self {
-        Self { merge: Merge::new(vec![folder.to_owned()], position), troubles: Vec::new() }
-    }
-
-    /// Up to `count` of the entries that are new.
-    fn take(&mut self, count: usize) -> Vec<Found> {
-        let mut tell = |trouble: Trouble<'_>| {
-            self.troubles.push(match trouble {
-                Trouble::Unreadable { fault, .. } => format!("unreadable: {fault}"),
-                Trouble::Skipped { entries, .. } => format!("skipped {entries}"),
-                Trouble::Vanished { entries, .. } => format!("vanished {entries}"),
-                Trouble::Gap { .. } => "gap".to_owned(),
-            });
-        };
-        self.merge.refresh(&mut tell);
-        let next = || {
-            let entry = self.merge.next(&mut tell)?;
-            Some((
-                entry.cursor.to_string(),
-                entry.fields().map(|(name, value)| (name.to_owned(), value.to_vec())).collect(),
-            ))
-        };
-        std::iter::from_fn(next).take(count).collect()
-    }
-
-    fn all(&mut self) -> Vec<Found> {
-        self.take(usize::MAX)
-    }
+/// Everything that is new for a reader.
+trait Rest {
+    fn all(&mut self) -> Vec<Found>;
 
     fn numbers(&mut self) -> Vec<u64> {
         self.all().iter().map(|entry| str::from_utf8(message(entry)).unwrap().parse().unwrap()).collect()
+    }
+}
+
+impl Rest for Reading {
+    fn all(&mut self) -> Vec<Found> {
+        self.take(usize::MAX)
     }
 }
 
@@ -66,8 +36,7 @@ fn patch(file: &Path, offset: u64, bytes: &[u8]) {
 }
 
 fn entry_offset(file: &Path, index: u64) -> u64 {
-    let file = std::fs::File::open(file).unwrap();
-    Objects { storage: &file, header: &Header::read(&file).unwrap() }.entry(&mut Chain::default(), index).unwrap().1
+    probe::entry_offset(file, index).unwrap()
 }
 
 #[test]
@@ -81,7 +50,7 @@ fn regular_and_compact_files_have_the_entries_of_journalctl() {
         let entries = [numbered(0..300), entry_at(START_US + 300, BOOT, odd)].concat();
         write_with(writer(&file).env("SYSTEMD_JOURNAL_COMPACT", is_compact), &entries);
         assert_eq!(std::fs::read(&file).unwrap()[12] & 0x18, flag | 0x08, "flags of the compact form and of zstd");
-        let mut reading = Reading::new(folder.path(), Position::default());
+        let mut reading = Reading::since(folder.path(), 0);
         let found = reading.all();
         assert_eq!((found.len(), reading.troubles), (301, vec![]));
         assert_eq!(found, journalctl(folder.path(), &[]));
@@ -109,7 +78,7 @@ fn fields_in_xz_and_lz4_are_those_of_journalctl() {
         patch(&file, payload - 63, &[flag]);
         patch(&file, payload - 56, &(64 + packed.len() as u64).to_le_bytes());
         patch(&file, payload, &packed);
-        let found = Reading::new(folder.path(), Position::default()).all();
+        let found = Reading::since(folder.path(), 0).all();
         assert_eq!(message(&found[0]), text.as_bytes());
         assert_eq!(found, journalctl(folder.path(), &[]));
     }
@@ -123,7 +92,7 @@ fn a_long_field_is_cut() {
         let folder = tempfile::tempdir().unwrap();
         let entry = entry_at(START_US, BOOT, &[("MESSAGE", text.as_bytes())]);
         write_with(writer(&folder.path().join("system.journal")).arg(compress), &entry);
-        let found = Reading::new(folder.path(), Position::default()).all();
+        let found = Reading::since(folder.path(), 0).all();
         assert!(message(&found[0]) == &text.as_bytes()[..VALUE_BYTES_MAX], "{compress}");
     }
 }
@@ -138,27 +107,26 @@ fn files_are_merged_in_order_and_every_position_resumes_exactly() {
     write(&machine.join("user-1000.journal"), &numbered([1, 4, 5, 7, 10, 12]));
     assert_eq!(archived(&machine).len(), 2);
     let expected = journalctl(&machine, &[]);
-    assert_eq!(Reading::new(folder.path(), Position::default()).numbers(), all(0..14));
+    assert_eq!(Reading::since(folder.path(), 0).numbers(), all(0..14));
     for count in 0..=expected.len() {
-        let mut first = Reading::new(folder.path(), Position::default());
+        let mut first = Reading::since(folder.path(), 0);
         let mut found = first.take(count);
-        let mut second = Reading::new(folder.path(), first.merge.position().clone());
+        let mut second = first.restarted();
         found.extend(second.all());
         assert_eq!((&found, second.troubles), (&expected, vec![]), "{count}");
     }
     for (index, (cursor, _)) in expected.iter().enumerate() {
-        let found = Reading::new(folder.path(), Position::behind(Cursor::parse(cursor).unwrap())).all();
+        let found = Reading::behind(folder.path(), cursor).unwrap().all();
         assert_eq!(found, expected[index + 1..]);
     }
-    let since = Position { since_us: START_US + 7, cursors: Vec::new() };
-    assert_eq!(Reading::new(folder.path(), since).numbers(), all(7..14));
+    assert_eq!(Reading::since(folder.path(), START_US + 7).numbers(), all(7..14));
 }
 
 #[test]
 fn a_file_that_grows_and_rotates_is_followed() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("system.journal");
-    let mut reading = Reading::new(folder.path(), Position::default());
+    let mut reading = Reading::since(folder.path(), 0);
     assert_eq!(reading.numbers(), all(0..0));
     write(&file, &numbered(0..4));
     assert_eq!(reading.numbers(), all(0..4));
@@ -175,13 +143,12 @@ fn a_file_that_grows_and_rotates_is_followed() {
 fn entries_of_removed_files_are_reported() {
     let folder = tempfile::tempdir().unwrap();
     write(&folder.path().join("system.journal"), &[numbered(0..4), rotating(4), numbered([5])].concat());
-    let mut reading = Reading::new(folder.path(), Position::default());
+    let mut reading = Reading::since(folder.path(), 0);
     assert_eq!(reading.take(2).len(), 2);
-    let saved = reading.merge.position().clone();
+    let mut later = reading.restarted();
     reading.take(0);
     std::fs::remove_file(&archived(folder.path())[0]).unwrap();
     assert_eq!((reading.numbers(), reading.troubles), (vec![5], vec!["vanished 3".to_owned()]));
-    let mut later = Reading::new(folder.path(), saved);
     assert_eq!((later.numbers(), later.troubles), (vec![5], vec!["gap".to_owned()]));
 }
 
@@ -192,12 +159,12 @@ fn numbers_that_are_given_again_after_a_power_cut_hide_no_entry() {
     write(&file, &numbered(0..3));
     let on_disk = std::fs::read(&file).unwrap();
     write(&file, &numbered(3..6));
-    let mut before = Reading::new(folder.path(), Position::default());
+    let mut before = Reading::since(folder.path(), 0);
     assert_eq!(before.numbers(), all(0..6));
     for later in [10..12, 10..20] {
         std::fs::write(&file, &on_disk).unwrap();
         write(&file, &numbered(later.clone()));
-        assert_eq!(Reading::new(folder.path(), before.merge.position().clone()).numbers(), all(later));
+        assert_eq!(before.restarted().numbers(), all(later));
     }
 }
 
@@ -213,13 +180,13 @@ fn damage_costs_only_the_entries_that_it_hits() {
     std::fs::write(folder.path().join("text.journal"), "no journal").unwrap();
     std::fs::write(folder.path().join("new.journal"), "").unwrap();
     rustix::fs::mkfifoat(rustix::fs::CWD, folder.path().join("pipe.journal"), rustix::fs::Mode::RUSR).unwrap();
-    let mut reading = Reading::new(folder.path(), Position::default());
+    let mut reading = Reading::since(folder.path(), 0);
     assert_eq!(reading.numbers(), [0, 1, 3, 4, 6, 7, 8]);
     reading.troubles.retain(|trouble| trouble != "unreadable: not a journal file");
     assert_eq!(reading.troubles, ["skipped 1"; 3]);
 
     patch(&file, 13, &[1]);
-    let mut reading = Reading::new(folder.path(), Position::default());
+    let mut reading = Reading::since(folder.path(), 0);
     assert_eq!(reading.numbers(), all(0..0));
     assert!(reading.troubles.iter().any(|trouble| trouble.contains("unknown features")), "{:?}", reading.troubles);
 }
@@ -234,7 +201,7 @@ fn no_changed_bytes_make_the_reader_panic() {
     let mut random = rand::rngs::StdRng::seed_from_u64(2);
     for place in (0..256).chain(objects) {
         let old = std::mem::replace(&mut bytes[place], if random.random() { 0xff } else { random.random() });
-        crate::journal::fuzz(&bytes);
+        trine_agent::journal::fuzz(&bytes);
         bytes[place] = old;
     }
 }

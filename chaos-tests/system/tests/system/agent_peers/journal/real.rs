@@ -4,11 +4,11 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use trine_agent::journal::probe::Found;
+use trine_test_kit::installed;
+
 pub(super) const BOOT: &str = "0102030405060708090a0b0c0d0e0f10";
 pub(super) const START_US: u64 = 1_700_000_000_000_000;
-
-/// Cursor and fields of an entry.
-pub(super) type Found = (String, BTreeSet<(String, Vec<u8>)>);
 
 /// An entry in the export format.
 pub(super) fn entry_at(time_us: u64, boot: &str, fields: &[(&str, &[u8])]) -> Vec<u8> {
@@ -66,7 +66,7 @@ pub(super) fn archived(folder: &Path) -> Vec<PathBuf> {
 
 /// The entries of a folder as `journalctl` prints them.
 pub(super) fn journalctl(folder: &Path, arguments: &[&str]) -> Vec<Found> {
-    let mut command = Command::new("journalctl");
+    let mut command = Command::new(installed("journalctl", "systemd"));
     let output =
         command.arg("--directory").arg(folder).args(["--all", "--output=export"]).args(arguments).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
