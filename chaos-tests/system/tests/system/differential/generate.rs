@@ -267,8 +267,8 @@ fn may_be_infinite(expr: &Expr) -> bool {
 mod tests {
     use rand::SeedableRng;
 
-    use super::expression::Dialect;
     use super::*;
+    use crate::differential::expression::Dialect;
 
     #[test]
     fn deviations_are_asked_of_finite_numbers() {

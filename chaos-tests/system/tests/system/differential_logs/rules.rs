@@ -210,7 +210,7 @@ fn fails_behind_filter_on_errors(request: &Request, ours: &Answer, theirs: &Answ
     }
 }
 
-/// Failed lines count towards the limit, so the lines are compared up to the first time at which a limit ends an answer.
+/// Failed lines count towards the limit, so the comparison ends where a limit ends one of the answers.
 fn same_without_failures(request: &Request, both: [&[(String, Vec<Line>)]; 2]) -> bool {
     let place = |line: &Line| if request.forward { line.time_ns } else { -line.time_ns };
     let end = |streams: &[(String, Vec<Line>)]| {

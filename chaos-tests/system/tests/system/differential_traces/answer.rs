@@ -22,7 +22,7 @@ pub(crate) fn read(status: u16, body: &[u8]) -> Result<Answer, String> {
         return Ok(spans.map(|((id, _), span)| (id, span)).chain(status).collect());
     }
     if json.get("traces").is_none() && json.get("metrics").is_some() {
-        return Ok(crate::series::read(items(&json["series"])));
+        return Ok(super::series::read(items(&json["series"])));
     }
     let traces = json["traces"].as_array().ok_or_else(text)?;
     Ok(traces.iter().map(|t| (t["traceID"].as_str().unwrap_or_default().to_owned(), trace(t))).collect())
