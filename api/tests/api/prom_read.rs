@@ -1,9 +1,10 @@
 //! What is read as it is stored: exemplars, remote read, federation, statistics of the TSDB.
+use prost::Message;
+use trine_test_kit::remote::ReadResponse;
+
 use crate::client::{Client, NOW_S, enc};
 use crate::prom::HEADERS;
 use crate::wire::{self, exemplar, histogram, label, message, sample, snappy, uvarint};
-use prost::Message;
-use trine_test_kit::remote::ReadResponse;
 
 const T: i64 = NOW_S * 1000;
 

@@ -85,7 +85,7 @@ fn checkpoint(outbox: &Outbox) -> Option<String> {
 
 #[track_caller]
 fn eventually(holds: impl Fn() -> bool) {
-    super::mock::wait_until("the condition", holds);
+    mock::wait_until("the condition", holds);
 }
 
 #[track_caller]
