@@ -2,7 +2,7 @@
 mod webhook;
 
 use std::fs::OpenOptions;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -10,15 +10,12 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal as UnixSignal, kill_process};
 
 use crate::error::{Error, Result, io};
-use crate::node::Addresses;
 use crate::wait;
 
 pub use webhook::{Notification, Webhook};
 
 /// Program of Debian's package of the same name.
-const PROGRAM: &str = "prometheus-alertmanager";
-/// No outgoing connection has this address, so none can take the port while Alertmanager is away.
-const IP: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
+pub const PROGRAM: &str = "prometheus-alertmanager";
 /// Time limit for a start and for a stop.
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -33,6 +30,11 @@ pub struct Alertmanager {
 }
 
 impl Alertmanager {
+    /// Whether this machine has the program.
+    pub fn is_installed() -> bool {
+        trine_test_kit::find_program(PROGRAM).is_some()
+    }
+
     /// Starts an Alertmanager with its files in `dir`. Each alert is a group of its own, and no notification is repeated.
     pub async fn start(dir: &Path, webhook: SocketAddr) -> Result<Self> {
         let config = format!(
@@ -52,7 +54,7 @@ receivers:
         let dir = dir.join("alertmanager");
         let written = std::fs::create_dir_all(&dir).and_then(|()| std::fs::write(dir.join("alertmanager.yml"), config));
         written.map_err(io(format!("write {}", dir.display())))?;
-        let at = Addresses::free_on(IP)?.http;
+        let at = trine_test_kit::own_address();
         let mut new = Self { at, dir, http: crate::client::http(), child: None };
         new.restart().await?;
         Ok(new)
@@ -63,7 +65,7 @@ receivers:
         let log_path = self.log_path();
         let log = OpenOptions::new().create(true).append(true).open(&log_path);
         let log = log.map_err(io(format!("open {}", log_path.display())))?;
-        let mut command = Command::new(PROGRAM);
+        let mut command = Command::new(trine_test_kit::find_program(PROGRAM).unwrap_or_else(|| PROGRAM.into()));
         command.arg(format!("--config.file={}", self.dir.join("alertmanager.yml").display()));
         command.arg(format!("--storage.path={}", self.dir.join("data").display()));
         command.arg(format!("--web.listen-address={}", self.at));

@@ -12,11 +12,11 @@ mod quality;
 mod tcp;
 mod udp;
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use rand::Rng;
 use tokio::sync::watch;
+use trine_test_kit::{Addresses, own_ip, skip};
 
 pub use effects::EffectId;
 use effects::Effects;
@@ -25,7 +25,6 @@ pub use quality::Quality;
 use crate::error::Result;
 use crate::net::namespaces::Namespaces;
 use crate::net::proxy::Proxy;
-use crate::node::Addresses;
 
 /// The state of every directed link, as the proxy's tasks watch it.
 #[derive(Debug)]
@@ -56,7 +55,8 @@ pub enum Realm {
 /// The network between the nodes of a cluster. Ends with its last clone's drop.
 #[derive(Debug)]
 pub struct Network {
-    net: [u8; 3],
+    /// Addresses of each node and of its proxy.
+    ips: Vec<[Ipv4Addr; 2]>,
     nodes: usize,
     namespaces: Option<Namespaces>,
     table: Arc<Table>,
@@ -67,24 +67,30 @@ pub struct Network {
 /// Last byte of the first node's address; its proxy's is as far from [`PROXIES`].
 const NODES: u8 = 1;
 const PROXIES: u8 = 101;
-/// Ports of nodes in namespaces, where nobody else can have them.
-const PORTS: [u16; 3] = [9090, 7070, 7071];
 
 impl Network {
-    /// A network for `nodes` nodes; `realm` of `None` takes namespaces where root allows them.
+    /// A network for `nodes` nodes; `realm` of `None` takes namespaces, or reports a skip and does without.
     pub fn new(nodes: usize, realm: Option<Realm>) -> Result<Self> {
-        let mut rng = rand::rng();
-        let wanted = realm.unwrap_or(if namespaces::allowed() { Realm::Namespaces } else { Realm::Loopback });
-        // 198.18.0.0/15 is set aside for tests of networks.
-        let (net, namespaces) = match wanted {
-            Realm::Namespaces => {
-                let net = [198, rng.random_range(18..20), rng.random_range(0..255)];
-                (net, Some(Namespaces::create(net, nodes)?))
+        let realm = realm.unwrap_or_else(|| {
+            if namespaces::allowed() {
+                return Realm::Namespaces;
             }
-            Realm::Loopback => ([127, rng.random_range(1..255), rng.random_range(1..255)], None),
+            skip("network namespaces", "they need root, ip, nft and nsenter; a proxy takes their place");
+            Realm::Loopback
+        });
+        let (ips, namespaces) = match realm {
+            Realm::Namespaces => {
+                // 198.18.0.0/15 is set aside for tests of networks. Like the names, the subnet follows the process id.
+                let [.., high, low] = std::process::id().to_be_bytes();
+                let net @ [a, b, c] = [198, 18 + high % 2, low];
+                let count = u8::try_from(nodes).expect("a cluster of a test has few nodes");
+                let ips = (0..count).map(|n| [NODES, PROXIES].map(|base| Ipv4Addr::new(a, b, c, base + n)));
+                (ips.collect(), Some(Namespaces::create(net, nodes)?))
+            }
+            Realm::Loopback => ((0..nodes).map(|_| [own_ip(), own_ip()]).collect(), None),
         };
         let table = Arc::new(Table::new(nodes));
-        Ok(Self { net, nodes, namespaces, table, effects: Mutex::default(), proxy: None })
+        Ok(Self { ips, nodes, namespaces, table, effects: Mutex::default(), proxy: None })
     }
 
     /// What this network is made of.
@@ -92,27 +98,14 @@ impl Network {
         if self.namespaces.is_some() { Realm::Namespaces } else { Realm::Loopback }
     }
 
-    fn ip(&self, base: u8, n: usize) -> Ipv4Addr {
-        let last = base + u8::try_from(n).expect("a cluster of a test has few nodes");
-        let [a, b, c] = self.net;
-        Ipv4Addr::new(a, b, c, last)
-    }
-
     /// Where a node listens.
-    pub(crate) fn address(&self, n: usize) -> Result<Addresses> {
-        let ip = self.ip(NODES, n);
-        match self.namespaces {
-            None => Addresses::free_on(ip),
-            Some(_) => {
-                let [http, rpc, gossip] = PORTS.map(|port| SocketAddr::from((ip, port)));
-                Ok(Addresses { http, rpc, gossip })
-            }
-        }
+    pub(crate) fn address(&self, n: usize) -> Addresses {
+        Addresses::on(self.ips[n][0])
     }
 
     /// What a node says that it can be reached by: its proxy.
     pub(crate) fn advertised(&self, n: usize) -> Ipv4Addr {
-        self.ip(PROXIES, n)
+        self.ips[n][1]
     }
 
     /// What a node's process is started with, before the program itself.

@@ -18,7 +18,9 @@ impl Report {
     /// A report that begins with what is needed to repeat the run.
     pub fn new(scenario: &'static str, settings: Settings) -> Self {
         // Printed at once too: a scenario that fails has no report.
-        println!("{scenario}: TRINE_CHAOS_SEED={} TRINE_CHAOS_ROUNDS={}", settings.seed, settings.rounds);
+        let Settings { rounds, seed, judges_time } = settings;
+        let time = if judges_time { " TRINE_JUDGE_TIME=1" } else { "" };
+        println!("{scenario}: TRINE_CHAOS_SEED={seed} TRINE_CHAOS_ROUNDS={rounds}{time}");
         let mut report = Self { scenario, rows: Vec::new() };
         report.note("seed", settings.seed);
         report
@@ -26,6 +28,13 @@ impl Report {
 
     pub fn note(&mut self, label: impl Into<String>, value: impl fmt::Display) {
         self.rows.push((label.into(), value.to_string()));
+    }
+
+    /// Notes a part that this machine cannot run. Panics under `TRINE_NO_SKIP`.
+    #[track_caller]
+    pub fn skip(&mut self, part: &str, needs: &str) {
+        trine_test_kit::skip(&format!("{}, {part}", self.scenario), &format!("it needs {needs}"));
+        self.note(part, format!("left out, because it needs {needs}"));
     }
 
     /// Notes how many facts of each signal were written.

@@ -5,6 +5,7 @@ mod back_to_one;
 mod backup;
 mod bad_input;
 mod ballast;
+mod calm;
 mod check;
 mod counting;
 mod grow;
@@ -71,7 +72,7 @@ pub use scraping::scraping;
 pub use split::split;
 pub use stand_down::stand_down;
 pub use stop_behind::stop_behind;
-pub use upgrade::upgrade;
+pub use upgrade::{upgrade, upgrade_from_first};
 pub use visible_everywhere::visible_everywhere;
 pub use wrong_clock::wrong_clock;
 pub use zones::zones;
@@ -90,48 +91,20 @@ macro_rules! scenarios {
     ($($name:ident),*) => { &[$(Scenario { name: stringify!($name), run: |s| Box::pin($name(s)) }),*] };
 }
 
+/// Calls a macro with the names of all scenarios. [`ALL`] and the tests are both made from this list.
+#[macro_export]
+macro_rules! with_scenarios {
+    ($then:ident) => {
+        $then! {
+            visible_everywhere, kill_one, kill_all, pause_one, lose_disk, grow, resize, zones, back_to_one,
+            planned_stop, rolling_restart, stop_behind, stand_down, pods, restart_finds_data, ledger, behind_a_purge,
+            bad_input, overload, replay, corrupt_wal, corrupt_sled, wiped_first_node, old_replica_returns,
+            remove_dead_node, only_replica_lost, retry_crosses, hot_stream, counting, alerts, scraping, agent,
+            agent_small_outbox, agent_power_cut, agent_full_disk, agent_short_lives, wrong_clock, backup, restore,
+            lost_majority, split, upgrade, upgrade_from_first
+        }
+    };
+}
+
 /// All of them, in the order in which `chaos` runs them.
-pub const ALL: &[Scenario] = scenarios![
-    visible_everywhere,
-    kill_one,
-    kill_all,
-    pause_one,
-    lose_disk,
-    grow,
-    resize,
-    zones,
-    back_to_one,
-    planned_stop,
-    rolling_restart,
-    stop_behind,
-    stand_down,
-    pods,
-    restart_finds_data,
-    ledger,
-    behind_a_purge,
-    bad_input,
-    overload,
-    replay,
-    corrupt_wal,
-    corrupt_sled,
-    wiped_first_node,
-    old_replica_returns,
-    remove_dead_node,
-    only_replica_lost,
-    retry_crosses,
-    hot_stream,
-    counting,
-    alerts,
-    scraping,
-    agent,
-    agent_small_outbox,
-    agent_power_cut,
-    agent_full_disk,
-    agent_short_lives,
-    wrong_clock,
-    backup,
-    restore,
-    lost_majority,
-    split,
-    upgrade
-];
+pub const ALL: &[Scenario] = with_scenarios!(scenarios);

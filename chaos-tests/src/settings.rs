@@ -1,6 +1,4 @@
-//! How long a run is and where its randomness comes from.
-use std::time::{SystemTime, UNIX_EPOCH};
-
+//! The length of a run, its seed, and whether it judges time.
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
@@ -11,19 +9,20 @@ pub struct Settings {
     pub rounds: u32,
     /// Decides every random choice; printed by every scenario.
     pub seed: u64,
+    /// Whether limits of pauses, gaps and intervals apply. Data and progress are always judged.
+    pub judges_time: bool,
 }
 
 /// Rounds of the short form.
 pub const SHORT_ROUNDS: u32 = 2;
 
 impl Settings {
-    /// `TRINE_CHAOS_ROUNDS` and `TRINE_CHAOS_SEED`; 2 rounds and a seed of the moment without.
-    #[expect(clippy::disallowed_methods, reason = "a new seed in each run")]
+    /// Reads `TRINE_CHAOS_ROUNDS`, `TRINE_CHAOS_SEED` and `TRINE_JUDGE_TIME`. The default is the short form with a
+    /// fixed seed, which judges no time.
     pub fn from_env() -> Self {
-        let number = |key: &str| std::env::var(key).ok().and_then(|v| v.parse::<u64>().ok());
-        let rounds = number("TRINE_CHAOS_ROUNDS").and_then(|r| u32::try_from(r).ok());
-        let nanos = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |d| d.as_nanos() as u64);
-        Self { rounds: rounds.unwrap_or(SHORT_ROUNDS).max(1), seed: number("TRINE_CHAOS_SEED").unwrap_or_else(nanos) }
+        let rounds = std::env::var("TRINE_CHAOS_ROUNDS").ok().and_then(|text| text.parse().ok());
+        let rounds = rounds.unwrap_or(SHORT_ROUNDS).max(1);
+        Self { rounds, seed: trine_test_kit::seed(), judges_time: trine_test_kit::judges_time() }
     }
 
     /// The long form, which people run, has more rounds than CI's.

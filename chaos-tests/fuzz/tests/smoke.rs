@@ -2,8 +2,8 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
+use rand::SeedableRng;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
 use trine_fuzz::mutate::mutate;
 use trine_fuzz::{Target, pack, seeds, targets};
 
@@ -32,9 +32,7 @@ impl Input<'_> {
 
 #[test]
 fn no_target_fails_on_its_seeds_its_corpus_or_changes_of_them() {
-    let seed = std::env::var("TRINE_FUZZ_SEED").ok().map(|s| s.parse().expect("TRINE_FUZZ_SEED is a number"));
-    let seed: u64 = seed.unwrap_or_else(|| rand::rng().random());
-    println!("TRINE_FUZZ_SEED={seed}");
+    let seed = trine_test_kit::seed();
     for target in targets() {
         smoke(target, seed);
     }
@@ -52,10 +50,11 @@ fn smoke(target: Target, seed: u64) {
     let mut done = 0;
     while done < CHANGED_INPUTS && started.elapsed() < TARGET_TIME_MAX {
         let bytes = mutate(&inputs, &mut rng);
-        Input { target: name, what: format!("changed input {done} of TRINE_FUZZ_SEED={seed}"), bytes: &bytes }.run(run);
+        Input { target: name, what: format!("changed input {done} of TRINE_CHAOS_SEED={seed}"), bytes: &bytes }
+            .run(run);
         done += 1;
     }
-    println!("{name}: {} inputs, {done} changed ones", inputs.len());
+    println!("{name}: {} inputs, {done} changed ones in {:?}", inputs.len(), started.elapsed());
 }
 
 #[test]

@@ -1,4 +1,5 @@
 //! Operations that may be refused or fail, from their start to their end.
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use reqwest::StatusCode;
@@ -62,7 +63,8 @@ impl Admin {
 
     /// Gives a request an id of its own, so that a repetition starts nothing.
     async fn offer(&self, request: &Value) -> Result<(String, Verdict)> {
-        let id = format!("chaos-{:08x}", rand::random::<u32>());
+        static NEXT: AtomicU32 = AtomicU32::new(1);
+        let id = format!("chaos-{:08x}", NEXT.fetch_add(1, Ordering::Relaxed));
         let mut request = request.clone();
         request["id"] = id.as_str().into();
         Ok((id, self.verdict("operations", &request).await?))

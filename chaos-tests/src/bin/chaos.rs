@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
-use trine_chaos_tests::binary;
-use trine_chaos_tests::nemesis::fault::Fault;
+use trine_chaos_tests::nemesis::checker::Broken;
+use trine_chaos_tests::nemesis::fault::{Fault, missing_hooks};
 use trine_chaos_tests::nemesis::run::{Plan, run};
 use trine_chaos_tests::nemesis::soak::{Soak, passed, soak, table};
 use trine_chaos_tests::net::Realm;
@@ -71,7 +71,7 @@ struct Common {
     /// Loopback and the proxy only, even where root would allow network namespaces.
     #[arg(long)]
     loopback: bool,
-    /// Variable of every node, as NAME=value; a build with `fault-injection` puts known bugs back by TRINE_TEST_BUG.
+    /// Variable of every node, as NAME=value; a debug build puts known bugs back by TRINE_TEST_BUG.
     #[arg(long)]
     env: Vec<String>,
     /// End a run at its first violation.
@@ -83,7 +83,12 @@ impl Common {
     fn plan(&self, nodes: usize) -> Result<Plan, String> {
         let mut faults = self.faults.clone();
         if faults.is_empty() {
-            faults = Fault::all().filter(|f| f.missing().is_none()).collect();
+            for fault in Fault::all() {
+                match fault.missing() {
+                    None => faults.push(fault),
+                    Some(why) => trine_test_kit::skip(fault.name(), why),
+                }
+            }
         }
         if let Some((fault, why)) = faults.iter().find_map(|f| f.missing().map(|why| (f, why))) {
             return Err(format!("{fault}: {why}"));
@@ -91,13 +96,22 @@ impl Common {
         let pair = |text: &String| text.split_once('=').map(|(k, v)| (k.to_owned(), v.to_owned()));
         let environment: Option<Vec<_>> = self.env.iter().map(pair).collect();
         let environment = environment.ok_or("--env takes NAME=value")?;
-        let injects = !environment.is_empty() || faults.iter().any(|f| f.needs_injection());
-        let binary = if injects { Some(binary::with_faults().map_err(|e| e.to_string())?) } else { None };
+        if environment.iter().any(|(name, _)| name == "TRINE_TEST_BUG")
+            && let Some(why) = missing_hooks()
+        {
+            return Err(format!("TRINE_TEST_BUG: {why}"));
+        }
         let length = Duration::try_from_secs_f64(self.minutes * 60.0).map_err(|e| format!("--minutes: {e}"))?;
-        let seed = self.seed.unwrap_or(Settings::from_env().seed);
+        let seed = seed_or_fresh(self.seed);
         let realm = self.loopback.then_some(Realm::Loopback);
-        Ok(Plan { seed, nodes, length, faults, realm, binary, environment, first_only: self.first_only })
+        let any: fn(&Broken) -> bool = |_| true;
+        Ok(Plan { seed, nodes, length, faults, realm, environment, stop_at: self.first_only.then_some(any) })
     }
+}
+
+/// Takes the flag, then `TRINE_CHAOS_SEED`, and draws a seed without either.
+fn seed_or_fresh(flag: Option<u64>) -> u64 {
+    flag.or_else(|| std::env::var_os("TRINE_CHAOS_SEED").map(|_| trine_test_kit::seed())).unwrap_or_else(rand::random)
 }
 
 fn main() -> ExitCode {
@@ -170,7 +184,7 @@ fn scenarios(runtime: &tokio::runtime::Runtime, flags: &Flags) -> Result<bool, S
         return Err(format!("there is no scenario {name}; there are {}", known.join(", ")));
     }
     let wanted = |s: &&Scenario| flags.scenarios.is_empty() || flags.scenarios.iter().any(|n| n == s.name);
-    let settings = Settings { rounds: flags.rounds, seed: flags.seed.unwrap_or(Settings::from_env().seed) };
+    let settings = Settings { rounds: flags.rounds, seed: seed_or_fresh(flags.seed), judges_time: true };
     let (mut table, mut failures) = (String::new(), Vec::new());
     for scenario in ALL.iter().filter(wanted) {
         match runtime.block_on((scenario.run)(settings)) {

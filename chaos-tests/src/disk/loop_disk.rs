@@ -156,6 +156,7 @@ mod tests {
     #[test]
     fn a_cut_keeps_what_was_synced_and_only_that() {
         if !crate::disk::allowed() {
+            trine_test_kit::skip("a power cut", "loop devices need root");
             return;
         }
         let dir = tempfile::tempdir().unwrap();

@@ -1,11 +1,12 @@
 //! What can be done to a cluster, by name.
 use std::fmt;
 use std::str::FromStr;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use crate::cluster::Surroundings;
 use crate::disk::corrupt::Part;
-use crate::{clock, disk};
+use crate::{binary, clock, disk};
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -105,6 +106,7 @@ impl Fault {
             Self::Flapping | Self::SlowLink | Self::LossyLink => surroundings.network = true,
             Self::DiskFull | Self::PowerCut | Self::PowerCutAll => surroundings.disk_bytes = Some(DISK_BYTES),
             Self::ClockForward | Self::ClockBackward => surroundings.clocks = true,
+            Self::IoError | Self::ShortWrite => surroundings.file_faults = true,
             _ => {}
         }
     }
@@ -119,12 +121,7 @@ impl Fault {
         if needs.clocks && clock::library().is_none() {
             return Some("libfaketime is not installed");
         }
-        None
-    }
-
-    /// Needs a binary with the feature `fault-injection`.
-    pub fn needs_injection(self) -> bool {
-        matches!(self, Self::IoError | Self::ShortWrite)
+        if matches!(self, Self::IoError | Self::ShortWrite) { missing_hooks() } else { None }
     }
 
     /// Harms what a node has on its disk, or keeps the node from reading it, which is the same for as long as it lasts. P1 allows
@@ -172,6 +169,16 @@ impl Fault {
             _ => Duration::from_secs(60),
         }
     }
+}
+
+/// Says why the binary under test can neither fail its file operations nor put a known bug back.
+pub fn missing_hooks() -> Option<&'static str> {
+    // Only the hooks have this name. A binary that cannot be read is reported when its node starts.
+    static LACKS: LazyLock<bool> = LazyLock::new(|| {
+        let bytes = binary::path().ok().and_then(|path| std::fs::read(path).ok());
+        bytes.is_some_and(|bytes| memchr::memmem::find(&bytes, b"TRINE_TEST_FILE_FAULTS").is_none())
+    });
+    LACKS.then_some("the binary has no hooks for faults, because it is a release build; set TRINE_BIN to a debug build")
 }
 
 impl fmt::Display for Fault {

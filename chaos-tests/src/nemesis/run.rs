@@ -30,18 +30,16 @@ pub struct Plan {
     pub faults: Vec<Fault>,
     /// Namespaces where root allows them, without.
     pub realm: Option<Realm>,
-    /// The program; the usual one without.
-    pub binary: Option<PathBuf>,
     /// Variables of every node.
     pub environment: Vec<(String, String)>,
-    /// Ends at the first violation, as soon as it can be seen.
-    pub first_only: bool,
+    /// Ends the run as soon as a violation of this kind can be seen.
+    pub stop_at: Option<fn(&Broken) -> bool>,
 }
 
 impl Plan {
-    /// A plan for the usual program, in namespaces where root allows them.
+    /// A plan that runs to its end, in namespaces where root allows them.
     pub fn new(seed: u64, nodes: usize, length: Duration, faults: Vec<Fault>) -> Self {
-        Self { seed, nodes, length, faults, realm: None, binary: None, environment: Vec::new(), first_only: false }
+        Self { seed, nodes, length, faults, realm: None, environment: Vec::new(), stop_at: None }
     }
 }
 
@@ -80,35 +78,29 @@ const AGAIN: Duration = Duration::from_millis(300);
 /// in the verdict.
 pub async fn run(plan: &Plan) -> Result<Verdict> {
     let schedule = Schedule::draw(plan.seed, plan.nodes, plan.length, &plan.faults);
-    let mut surroundings = Surroundings { realm: plan.realm, binary: plan.binary.clone(), ..Surroundings::default() };
+    let mut surroundings = Surroundings { realm: plan.realm, ..Surroundings::default() };
     surroundings.environment = plan.environment.clone();
     plan.faults.iter().for_each(|fault| fault.needs(&mut surroundings));
-    let options = Options { surroundings, ..Options::nodes(plan.nodes).with(ARGUMENTS) };
+    let options = Options { surroundings, ..Options::as_shipped(plan.nodes).with(ARGUMENTS) };
     let cluster = Cluster::start(options).await?;
     let https = cluster.https(&(0..plan.nodes).collect::<Vec<_>>());
     let stage = Stage::new(cluster);
     let workload = Workload::start(&format!("chaos-{}", plan.seed), https, plan.seed);
     let shared = workload.shared.clone();
+    let to_the_end = async {
+        let (events, mut verdict) = under_faults(&stage, &schedule, workload).await?;
+        verdict.violations.extend(judge(&stage, plan, &events, shared.history.now()).await?);
+        Ok((events, verdict))
+    };
     let supervised = tokio::select! {
-        done = under_faults(&stage, &schedule, workload) => done,
-        found = violated(&stage, plan, &shared), if plan.first_only => found.map(|events| (events, Verdict::default())),
+        done = to_the_end => done,
+        found = violated(&stage, plan, &shared), if plan.stop_at.is_some() => found,
         failed = stage.supervise() => Err(failed.err().unwrap_or(Error::Promise {
             promise: "the harness", evidence: "nobody supervises the nodes".into(),
         })),
     };
     let (events, mut verdict) = supervised?;
-    let damage = if plan.faults.iter().any(|f| f.harms_disk()) { Vec::new() } else { stage.damage().await };
     let (mut cluster, story) = stage.into_cluster();
-    verdict.violations.extend(check(&events));
-    let now = shared.history.now();
-    let mut found = |at: Duration, node: Option<usize>, broken: Broken| {
-        verdict.violations.push(Violation { begun: at, ended: at, node, broken });
-    };
-    cluster.panics()?.into_iter().for_each(|(n, message)| found(now, Some(n), Broken::Panicked { message }));
-    damage.into_iter().for_each(|(n, what)| found(now, n, Broken::Damaged { what }));
-    if !plan.faults.iter().any(|f| f.may_end_nodes()) {
-        story.ends().into_iter().for_each(|(at, n, status)| found(at, Some(n), Broken::Ended { status }));
-    }
     verdict.violations.sort_by_key(|v| v.ended);
     sum_up(&events, &mut verdict);
     if verdict.violations.is_empty() {
@@ -121,6 +113,23 @@ pub async fn run(plan: &Plan) -> Result<Verdict> {
     }
     cluster.end()?;
     Ok(verdict)
+}
+
+/// Collects the violations in a history, and those that the processes show: panics, damage and ends without a cause.
+async fn judge(stage: &Stage, plan: &Plan, events: &[Event], now: Duration) -> Result<Vec<Violation>> {
+    let mut violations = check(events);
+    let mut found = |at: Duration, node: Option<usize>, broken: Broken| {
+        violations.push(Violation { begun: at, ended: at, node, broken });
+    };
+    let panics = stage.cluster().await.panics()?;
+    panics.into_iter().for_each(|(n, message)| found(now, Some(n), Broken::Panicked { message }));
+    if !plan.faults.iter().any(|f| f.harms_disk()) {
+        stage.damage().await.into_iter().for_each(|(n, what)| found(now, n, Broken::Damaged { what }));
+    }
+    if !plan.faults.iter().any(|f| f.may_end_nodes()) {
+        stage.story.ends().into_iter().for_each(|(at, n, status)| found(at, Some(n), Broken::Ended { status }));
+    }
+    Ok(violations)
 }
 
 /// Faults beside the workload; then everything that was open is completed and read through every node.
@@ -178,10 +187,9 @@ async fn under_faults(stage: &Stage, schedule: &Schedule, workload: Workload) ->
 /// Between two looks at whether something is violated already.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Returns with the history once it breaks a promise, or once a node panicked or lost what was on its disk. What is still on its way when the history ends
-/// has not been noted: facts of requests without a reply are taken out of it.
-async fn violated(stage: &Stage, plan: &Plan, shared: &super::workload::Shared) -> Result<Vec<Event>> {
-    let may_lose = plan.faults.iter().any(|f| f.harms_disk());
+/// Returns once there is a violation that the plan stops at. Requests that are still on their way are not in the
+/// history yet, so their facts are taken out of the answers.
+async fn violated(stage: &Stage, plan: &Plan, shared: &super::workload::Shared) -> Result<(Vec<Event>, Verdict)> {
     loop {
         tokio::time::sleep(LOOK).await;
         let mut events = events(shared)?;
@@ -191,10 +199,10 @@ async fn violated(stage: &Stage, plan: &Plan, shared: &super::workload::Shared) 
                 answer.numbers.retain(|number| sent.contains(&(*signal, *number)));
             }
         }
-        let panicked = !stage.cluster().await.panics()?.is_empty();
-        if panicked || !check(&events).is_empty() || (!may_lose && !stage.damage().await.is_empty()) {
+        let violations = judge(stage, plan, &events, shared.history.now()).await?;
+        if plan.stop_at.is_some_and(|stops| violations.iter().any(|violation| stops(&violation.broken))) {
             stage.story.tell("a promise is broken");
-            return Ok(events);
+            return Ok((events, Verdict { violations, ..Verdict::default() }));
         }
     }
 }

@@ -1,14 +1,19 @@
 //! Where nodes reach each other: listens at every node's advertised address and passes on what arrives.
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::task::JoinSet;
+use trine_test_kit::Addresses;
 
 use super::owner::Pids;
 use super::{Table, tcp, udp};
 use crate::error::{Result, io};
-use crate::node::Addresses;
+
+/// Seed of the lost packets. It need not vary, because the order of the packets does.
+const LOSS_SEED: u64 = 1;
 
 /// A node as the proxy knows it.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +31,8 @@ pub(super) struct Shared {
     /// Cuts and losses are somebody else's; only delays and rates are ours.
     pub(super) filtered_elsewhere: bool,
     pids: Pids,
+    /// Chooses the packets that are lost.
+    rng: Mutex<StdRng>,
 }
 
 impl Shared {
@@ -42,7 +49,8 @@ impl Shared {
 
     /// Whether this packet is lost.
     pub(super) fn loses(&self, quality: &super::Quality) -> bool {
-        !self.filtered_elsewhere && rand::random_range(0..100) < quality.loss_percent
+        let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
+        !self.filtered_elsewhere && rng.random_range(0..100) < quality.loss_percent
     }
 }
 
@@ -52,7 +60,8 @@ pub(super) struct Proxy(#[expect(dead_code, reason = "ends its tasks when droppe
 
 impl Proxy {
     pub(super) async fn start(ends: Vec<End>, table: Arc<Table>, filtered_elsewhere: bool, pids: Pids) -> Result<Self> {
-        let shared = Arc::new(Shared { ends, table, filtered_elsewhere, pids });
+        let rng = Mutex::new(StdRng::seed_from_u64(LOSS_SEED));
+        let shared = Arc::new(Shared { ends, table, filtered_elsewhere, pids, rng });
         let mut tasks = JoinSet::new();
         let mut gossip = Vec::new();
         for (n, end) in shared.ends.iter().enumerate() {

@@ -49,7 +49,7 @@ enum Victim {
 /// The long form has the kubelet's smallest files of 1 MiB, and an outage of 5 minutes.
 pub async fn agent(settings: Settings) -> Result<Report> {
     let mut report = Report::new("agent", settings);
-    let options = Options::nodes(NODES.len()).with(settings.pick(&["--set", "cluster.shards=4"][..], &[]));
+    let options = Options::as_shipped(NODES.len()).with(settings.pick(&["--set", "cluster.shards=4"][..], &[]));
     let mut stage = Stage::start(options, settings.pick(SHORT, LONG), &[]).await?;
     let mut rng = settings.rng();
     // The short form, too, has each kind of victim.
@@ -143,5 +143,5 @@ fn rotations(stage: &Stage) -> u64 {
 
 /// A cluster for scenarios that break only the agent.
 fn one_node() -> Options {
-    Options::nodes(1).with(&["--set", "cluster.shards=2"])
+    Options::as_shipped(1).with(&["--set", "cluster.shards=2"])
 }

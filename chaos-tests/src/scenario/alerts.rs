@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 
-use crate::alertmanager::{Alertmanager, Webhook};
+use super::calm::wait_calm;
+use crate::alertmanager::{self, Alertmanager, Webhook};
 use crate::cluster::{Cluster, Options};
 use crate::error::{Error, Result, io};
 use crate::report::Report;
@@ -49,11 +50,16 @@ type Notified = BTreeMap<String, Vec<String>>;
 /// The long form kills a node each minute for ten minutes, and Alertmanager is away for five.
 pub async fn alerts(settings: Settings) -> Result<Report> {
     let mut report = Report::new("alerts", settings);
+    if !Alertmanager::is_installed() {
+        report.skip("every notification", alertmanager::PROGRAM);
+        return Ok(report);
+    }
     let dir = tempfile::Builder::new().prefix("trine-alerts-").tempdir().map_err(io("create a directory"))?;
-    let webhook = Webhook::start().await?;
+    let webhook = Webhook::start();
     let mut alertmanager = Alertmanager::start(dir.path(), webhook.at).await?;
     let config = format!("prometheus.config_file={:?}", configure(dir.path(), &alertmanager)?);
     let cluster = Cluster::start(Options::nodes(NODES).with(&["--set", &config, "--set", SHARDS])).await?;
+    wait_calm(&cluster).await?;
     let queues = Queues::start(cluster.https(&[0, 1, 2]));
     let mut stage = Stage { cluster, http: crate::client::http(), queues, webhook, due: Notified::new(), round: 0 };
     let outcome = stage.play(&mut alertmanager, settings, &mut report).await;

@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(90);
 /// The stranded node names the nodes to start. After their drain, it takes writes and changes of the metadata alone.
 pub async fn back_to_one(settings: Settings) -> Result<Report> {
     let mut report = Report::new("back_to_one", settings);
-    let mut cluster = Cluster::start(Options::nodes(1).with(&["--set", "cluster.shards=4"])).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(1).with(&["--set", "cluster.shards=4"])).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("back_to_one")));
     let admin = cluster.admin(0);
     let joined = [cluster.join()?, cluster.join()?];

@@ -11,6 +11,7 @@ use rand::rngs::StdRng;
 use serde_json::json;
 
 use super::ballast::Ballast;
+use super::calm::wait_calm;
 use super::check::{check_everything, no_misses, require};
 use super::victim::leader_besides;
 use crate::admin::Backup;
@@ -41,7 +42,8 @@ pub async fn backup(settings: Settings) -> Result<Report> {
     let directory = Directory::create()?;
     let to = directory.backups();
     let shards = format!("cluster.shards={}", settings.pick(4, 16));
-    let mut cluster = Cluster::start(Options::nodes(3).with(&["--set", &shards])).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(3).with(&["--set", &shards])).await?;
+    wait_calm(&cluster).await?;
     let (client, ledger) = (Client::new(), Ledger::in_company(Run::new("backup")));
     let home = rng.random_range(0..cluster.len());
 
@@ -77,7 +79,7 @@ pub async fn backup(settings: Settings) -> Result<Report> {
     cluster.kill_all()?;
     let mut times = Vec::new();
     for cut in &cuts {
-        let restored = cluster.start_beside(Options::nodes(1).with(&["--set", &shards])).await?;
+        let restored = cluster.start_beside(Options::as_shipped(1).with(&["--set", &shards])).await?;
         let started = Instant::now();
         restored.admin(0).restore(&to, Some(cut.time_ms)).await?;
         times.push(started.elapsed());

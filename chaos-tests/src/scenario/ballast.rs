@@ -3,7 +3,8 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
 
-use rand::Rng;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 
 use crate::error::{Error, Result};
@@ -23,7 +24,9 @@ impl Ballast {
     /// Sends one request for each stream.
     pub(super) async fn store(&self, at: SocketAddr) -> Result<()> {
         let url = format!("http://{at}/loki/api/v1/push");
-        let (client, mut rng) = (crate::client::http(), rand::rng());
+        let client = crate::client::http();
+        // Ballast with other streams or another length has other lines.
+        let mut rng = StdRng::seed_from_u64(((self.streams.start as u64) << 32) | self.lines as u64);
         let mut line =
             || -> String { (0..self.line_bytes).map(|_| char::from(rng.random_range(b' '..b'~'))).collect() };
         // The time 0 stands for now.

@@ -18,7 +18,7 @@ const REQUESTS: u64 = 20;
 /// One node, then three; no write and no query fails. Then the first node is killed, and nothing is missing.
 pub async fn grow(settings: Settings) -> Result<Report> {
     let mut report = Report::new("grow", settings);
-    let mut cluster = Cluster::start(Options::nodes(1)).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(1)).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("grow")));
     let first = Writers::start(&ledger, &client, &cluster.https(&[0]), &[]);
     let reading = Readers::start(&ledger, &client, &cluster.https(&[0]));

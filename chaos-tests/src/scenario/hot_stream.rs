@@ -31,7 +31,7 @@ const ARGUMENTS: [&str; 8] = [
 /// after that are all read once through every node, and the books balance.
 pub async fn hot_stream(settings: Settings) -> Result<Report> {
     let mut report = Report::new("hot_stream", settings);
-    let cluster = Cluster::start(Options::nodes(3).with(&ARGUMENTS)).await?;
+    let cluster = Cluster::start(Options::as_shipped(3).with(&ARGUMENTS)).await?;
     // Spans of the present would make samples, and the ledger must have exactly those of the clients.
     cluster.change_settings(&[("metrics_generator.processors", "none")]).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::from_now("hot-stream")));

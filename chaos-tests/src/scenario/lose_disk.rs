@@ -21,7 +21,7 @@ const REQUESTS: u64 = 15;
 /// so that what was acknowledged must be on the new disk.
 pub async fn lose_disk(settings: Settings) -> Result<Report> {
     let mut report = Report::new("lose_disk", settings);
-    let mut cluster = Cluster::start(Options::nodes(3)).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(3)).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("lose-disk")));
     let lost = settings.rng().random_range(0..cluster.len());
     let present = cluster.others(lost);

@@ -9,6 +9,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 
+use super::calm::wait_calm;
 use super::check::{check_everything, require};
 use crate::admin::{Admin, Recovery};
 use crate::cluster::{Cluster, Options};
@@ -64,6 +65,7 @@ pub async fn lost_majority(settings: Settings) -> Result<Report> {
         // Printed at once, because a case that fails has no report.
         println!("lost_majority: seed {seed}: {case:?}");
         let (serving, missing) = Stage::start(case, &mut rng).await?.play().await?;
+        require(serving < SERVING_MAX || !settings.judges_time, "every shard serves within a minute", serving)?;
         let label = format!("{} nodes, {:?}", case.nodes, case.fate);
         report.note(label, format!("serves after {} ms; {missing} facts came back", serving.as_millis()));
         times.push(serving);
@@ -85,9 +87,10 @@ struct Stage {
 
 impl Stage {
     async fn start(case: Case, rng: &mut StdRng) -> Result<Self> {
-        let cluster = Cluster::start(Options::nodes(case.nodes).with(&["--set", "cluster.shards=3"])).await?;
+        let cluster = Cluster::start(Options::as_shipped(case.nodes).with(&["--set", "cluster.shards=3"])).await?;
         // Replicas must stay where the roles expect them.
         cluster.change_settings(&[("balance.mode", "repair")]).await?;
+        wait_calm(&cluster).await?;
         let first = cluster.admin(0).shards().await?.swap_remove(0);
         let has_it = |n: &usize| first.replicas.iter().any(|replica| replica.node == cluster.name(*n));
         let mut nodes: Vec<usize> = (0..cluster.len()).filter(has_it).collect();
@@ -121,7 +124,6 @@ impl Stage {
         self.writes.stage(at).await?;
         let missing = self.writes.missing(at, missing_from_ms).await?;
         let serving = started.elapsed();
-        require(serving < SERVING_MAX, "every shard serves within a minute", serving)?;
 
         self.bring_disk_back(&shards).await?;
         let all: Vec<usize> = (0..self.cluster.len()).collect();

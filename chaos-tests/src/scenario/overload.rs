@@ -44,7 +44,7 @@ const CHECK_FACTS: u64 = 2000;
 pub async fn overload(settings: Settings) -> Result<Report> {
     let mut report = Report::new("overload", settings);
     let budget = settings.pick(MEMORY_SHORT, MEMORY_LONG);
-    let options = Options::nodes(1).with(&["--memory-bytes", &budget.to_string()]);
+    let options = Options::as_shipped(1).with(&["--memory-bytes", &budget.to_string()]);
     let mut cluster = Cluster::start(options).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("overload")));
     let at = cluster.http(0);

@@ -3,6 +3,7 @@ use std::time::{Duration, Instant};
 
 use rand::seq::SliceRandom;
 
+use super::calm::wait_calm;
 use super::check::{check_everything, no_misses, sound_answers};
 use crate::client::Client;
 use crate::cluster::{Cluster, Options};
@@ -20,7 +21,8 @@ const REQUESTS: u64 = 20;
 /// SIGTERM to one node at a time, the one that leads most first; no write and no query through the others fails.
 pub async fn planned_stop(settings: Settings) -> Result<Report> {
     let mut report = Report::new("planned_stop", settings);
-    let mut cluster = Cluster::start(Options::nodes(3)).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(3)).await?;
+    wait_calm(&cluster).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("planned-stop")));
     let mut order = cluster.by_leaders().await?;
     order[1..].shuffle(&mut settings.rng());

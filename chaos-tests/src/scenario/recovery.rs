@@ -22,7 +22,7 @@ const REQUESTS: u64 = 15;
 /// writes go on and nothing is lost.
 pub async fn corrupt_wal(settings: Settings) -> Result<Report> {
     let mut report = Report::new("corrupt_wal", settings);
-    let mut cluster = Cluster::start(Options::nodes(3)).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(3)).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("corrupt-wal")));
     let hurt = settings.rng().random_range(0..cluster.len());
     let present = cluster.others(hurt);
@@ -54,7 +54,7 @@ pub async fn corrupt_wal(settings: Settings) -> Result<Report> {
 /// Damages a dead node's metadata store: it comes back as a new node in its own place, with its old data in quarantine.
 pub async fn corrupt_sled(settings: Settings) -> Result<Report> {
     let mut report = Report::new("corrupt_sled", settings);
-    let mut cluster = Cluster::start(Options::nodes(3)).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(3)).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("corrupt-sled")));
     let hurt = settings.rng().random_range(0..cluster.len());
     let present = cluster.others(hurt);
@@ -86,7 +86,7 @@ pub async fn corrupt_sled(settings: Settings) -> Result<Report> {
 /// belong to the old one, and takes its own place in it.
 pub async fn wiped_first_node(settings: Settings) -> Result<Report> {
     let mut report = Report::new("wiped_first_node", settings);
-    let mut cluster = Cluster::start(Options::nodes(3)).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(3)).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("wiped-first-node")));
     let writing = Writers::start(&ledger, &client, &cluster.https(&[0, 1, 2]), &[]);
     writing.progress(REQUESTS, PATIENCE).await?;
@@ -121,7 +121,7 @@ pub async fn wiped_first_node(settings: Settings) -> Result<Report> {
 /// Copies a node's data, wipes the node, lets it heal, and then puts the copy back: it is refused and ends by itself.
 pub async fn old_replica_returns(settings: Settings) -> Result<Report> {
     let mut report = Report::new("old_replica_returns", settings);
-    let mut cluster = Cluster::start(Options::nodes(3)).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(3)).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("old-replica-returns")));
     let n = settings.rng().random_range(0..cluster.len());
     let present = cluster.others(n);
@@ -162,7 +162,7 @@ pub async fn old_replica_returns(settings: Settings) -> Result<Report> {
 /// refused when it comes back, and joins as a new node when it starts again. A living node is not removed.
 pub async fn remove_dead_node(settings: Settings) -> Result<Report> {
     let mut report = Report::new("remove_dead_node", settings);
-    let mut cluster = Cluster::start(Options::nodes(3)).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(3)).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("remove-dead-node")));
     let n = settings.rng().random_range(0..cluster.len());
     let present = cluster.others(n);
@@ -215,12 +215,13 @@ pub async fn only_replica_lost(settings: Settings) -> Result<Report> {
     /// A request of spans is a trace, and a search shows at most 100 of one.
     const FACTS: u64 = 100;
     let mut report = Report::new("only_replica_lost", settings);
-    let mut cluster = Cluster::start(Options::nodes(1)).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(1)).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("only-replica-lost")));
     for signal in Signal::ALL {
         ledger.write(&client, cluster.http(0), signal, FACTS).await;
     }
     cluster.admin(0).flush().await?;
+    let shards_count = cluster.admin(0).shards().await?.len();
     cluster.kill(0)?;
     let (shards, away) = (cluster.data_dir(0).join("shards"), cluster.beside_data(0, "away"));
     let moved = |from: &std::path::Path, to: &std::path::Path| {
@@ -235,7 +236,7 @@ pub async fn only_replica_lost(settings: Settings) -> Result<Report> {
         async move {
             let healing = admin.healing().await.map_err(|e| e.to_string())?;
             let failed = healing.records.iter().filter(|r| r.state == "failed").count();
-            if failed == 16 { Ok(healing) } else { Err(format!("{failed} failed")) }
+            if failed == shards_count { Ok(healing) } else { Err(format!("{failed} failed")) }
         }
     })
     .await?;

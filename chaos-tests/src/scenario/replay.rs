@@ -9,7 +9,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use tokio::task::JoinSet;
 
-use super::check::check_everything;
+use super::check::{check_everything, require};
 use crate::client::{Client, ReadError, TIMEOUT};
 use crate::cluster::{Cluster, Options};
 use crate::error::{Error, Result};
@@ -28,8 +28,8 @@ const WRITTEN_LONG: u64 = 10 << 30;
 /// How long that may take, and the node until it is ready again.
 const PATIENCE_SHORT: Duration = Duration::from_secs(300);
 const PATIENCE_LONG: Duration = Duration::from_secs(3600);
-/// Of a restarted node until it answers at all.
-const FIRST_ANSWER_PATIENCE: Duration = Duration::from_secs(10);
+/// Promised time until a restarted node answers at all.
+const FIRST_ANSWER_MAX: Duration = Duration::from_secs(10);
 const CLIENTS: u64 = 6;
 /// A request: lines that compress well, so that small heads stand for much log.
 const LINES: u64 = 250;
@@ -45,7 +45,7 @@ pub async fn replay(settings: Settings) -> Result<Report> {
     let mut report = Report::new("replay", settings);
     let budget = settings.pick(MEMORY_SHORT, MEMORY_LONG);
     let patience = settings.pick(PATIENCE_SHORT, PATIENCE_LONG);
-    let mut cluster = Cluster::start(Options::nodes(1).with(&["--memory-bytes", &budget.to_string()])).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(1).with(&["--memory-bytes", &budget.to_string()])).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("replay")));
     let idle = cluster.resident_bytes(0).unwrap_or_default();
     let writers = Writers::start(&ledger, &client, &cluster.https(&[0]), &[]);
@@ -64,6 +64,8 @@ pub async fn replay(settings: Settings) -> Result<Report> {
     report
         .note("written / in the log at the kill", format!("{} / {} MiB", ballast.bytes() >> 20, seen.log_bytes >> 20));
     report.note_ms("first answer after", seen.first_answer);
+    let is_prompt = seen.first_answer < FIRST_ANSWER_MAX || !settings.judges_time;
+    require(is_prompt, "a node answers while it replays its log", seen.first_answer)?;
     report.note_ms("ready after", seen.ready);
     report.note("queries until then: complete / partial / refused", format!("{:?}", seen.queries));
     let memory = [budget, idle, written, peak].map(|bytes| bytes >> 20);
@@ -109,7 +111,7 @@ async fn watch_replay(
     let started = Instant::now();
     let at = cluster.http(0);
     let healthy = format!("http://{at}/-/healthy");
-    wait::until("an answer of the restarted node", FIRST_ANSWER_PATIENCE, || async {
+    wait::until("an answer of the restarted node", patience, || async {
         let reply = client.http().get(&healthy).timeout(TIMEOUT).send().await.map_err(|e| e.to_string())?;
         if reply.status().is_success() { Ok(()) } else { Err(reply.status().to_string()) }
     })

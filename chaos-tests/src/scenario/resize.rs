@@ -38,7 +38,8 @@ pub async fn resize(settings: Settings) -> Result<Report> {
 }
 
 async fn pass(report: &mut Report, settings: Settings, has_kills: bool) -> Result<()> {
-    let mut options = Options::nodes(1).with(&["--set", "cluster.shards=8"]);
+    // The stop delay serves load balancers, and the clients here use only the first node.
+    let mut options = Options::as_shipped(1).with(&["--set", "cluster.shards=8", "--set", "node.stop_delay_s=0"]);
     (options.surroundings.network, options.surroundings.spares) = (true, 5);
     let cluster = Cluster::start(options).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("resize")));

@@ -19,7 +19,7 @@ const ALL: [usize; 3] = [0, 1, 2];
 /// Restarts with nothing sealed, with a block and a tail, and with blocks only; alternately by SIGKILL and SIGTERM.
 pub async fn restart_finds_data(settings: Settings) -> Result<Report> {
     let mut report = Report::new("restart_finds_data", settings);
-    let mut cluster = Cluster::start(Options::nodes(3)).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(3)).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("restart")));
 
     write_some(&cluster, &client, &ledger, &ALL).await?;
@@ -42,7 +42,7 @@ pub async fn restart_finds_data(settings: Settings) -> Result<Report> {
 /// A node that was away while others wrote, sealed, purged their logs and wrote again gets a snapshot and the rest.
 pub async fn behind_a_purge(settings: Settings) -> Result<Report> {
     let mut report = Report::new("behind_a_purge", settings);
-    let mut cluster = Cluster::start(Options::nodes(3)).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(3)).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("behind")));
     write_some(&cluster, &client, &ledger, &ALL).await?;
     let away = cluster.by_leaders().await?[0];

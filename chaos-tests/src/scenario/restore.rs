@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::check::{check_everything, require};
 use crate::admin::rfc3339;
+use crate::alertmanager::{self, Alertmanager};
 use crate::client::{Client, Outcome};
 use crate::cluster::{Cluster, Options, VOTERS_MAX};
 use crate::error::{Result, io};
@@ -31,7 +32,8 @@ pub async fn restore(settings: Settings) -> Result<Report> {
     let mut rng = settings.rng();
     let dir = tempfile::Builder::new().prefix("trine-backup-").tempdir().map_err(io("create a directory"))?;
     let shards = settings.pick(2, 16);
-    let mut cluster = Cluster::start(Options::nodes(3).with(&["--set", &format!("cluster.shards={shards}")])).await?;
+    let mut cluster =
+        Cluster::start(Options::as_shipped(3).with(&["--set", &format!("cluster.shards={shards}")])).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("restore")));
     let belongings = Belongings::create(&cluster).await?;
     let points =
@@ -46,7 +48,7 @@ pub async fn restore(settings: Settings) -> Result<Report> {
         for nodes in settings.pick(vec![if n == large { 3 } else { 1 }], vec![1, 3, 5]) {
             // The new cluster is founded with fewer shards than the backup has, as many, or more.
             let shards = format!("cluster.shards={}", rng.random_range(1..=2 * shards + 1));
-            source.restore(point, Options::nodes(nodes).with(&["--set", &shards]), &mut report).await?;
+            source.restore(point, Options::as_shipped(nodes).with(&["--set", &shards]), &mut report).await?;
         }
     }
     source.cluster.end()?;
@@ -67,7 +69,14 @@ impl Source<'_> {
     async fn restore(&self, point: &Point, options: Options, report: &mut Report) -> Result<()> {
         let nodes: Vec<usize> = (0..options.nodes).collect();
         // Alerts and tokens take seconds to check, so single nodes go without.
-        let witness = if nodes.len() > 1 { Some(Witness::start().await?) } else { None };
+        let witness = match nodes.len() {
+            1 => None,
+            _ if Alertmanager::is_installed() => Some(Witness::start().await?),
+            _ => {
+                report.skip("the confirmation", alertmanager::PROGRAM);
+                None
+            }
+        };
         let options = witness.iter().fold(options, |options, witness| witness.configure(options));
         let restored = self.cluster.start_beside(options).await?;
         self.refuses_bad_requests(&restored).await?;

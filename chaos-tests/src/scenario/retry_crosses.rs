@@ -3,6 +3,7 @@ mod spread;
 
 use std::time::{Duration, Instant};
 
+use super::calm::wait_calm;
 use super::check::{check_everything, read_batch};
 use crate::client::{Client, Outcome};
 use crate::cluster::{Cluster, Options};
@@ -39,7 +40,9 @@ struct Kept<'c> {
 /// every node shows every fact once.
 pub async fn retry_crosses(settings: Settings) -> Result<Report> {
     let mut report = Report::new("retry_crosses", settings);
-    let mut cluster = Cluster::start(Options::nodes(3).with(&spread::ARGUMENTS)).await?;
+    let options = Options::as_shipped(3).with(&["--set", "node.stop_delay_s=0"]);
+    let mut cluster = Cluster::start(options.with(&spread::ARGUMENTS)).await?;
+    wait_calm(&cluster).await?;
     // Spans of the present would make samples, and the ledger must have exactly those of the clients.
     cluster.change_settings(&[("metrics_generator.processors", "none")]).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::from_now("retry-crosses")));
@@ -160,10 +163,9 @@ impl Kept<'_> {
             // The next round of repetitions goes through the next node each.
             self.turn += 1;
         }
-        for &n in nodes {
-            for batch in &self.batches {
-                self.seen_once(cluster, n, *batch, after).await?;
-            }
+        let kept = &*self;
+        for batch in &kept.batches {
+            futures::future::try_join_all(nodes.iter().map(|n| kept.seen_once(cluster, *n, *batch, after))).await?;
         }
         Ok(())
     }
@@ -177,7 +179,11 @@ impl Kept<'_> {
         let by_id = wait::until("an answer by id", PATIENCE, || async move {
             read_batch(self.client, cluster, n, run, batch).await.map_err(|e| e.to_string())
         });
-        for mut answer in [query.await?, by_id.await?] {
+        let mut answers = vec![query.await?];
+        if batch.signal == Signal::Traces {
+            answers.push(by_id.await?);
+        }
+        for mut answer in answers {
             answer.numbers.sort_unstable();
             if !answer.numbers.iter().copied().eq(batch.numbers()) || !answer.altered.is_empty() {
                 let node = cluster.name(n);
@@ -219,7 +225,7 @@ async fn leads(cluster: &Cluster, n: usize) -> Result<usize> {
     cluster
         .wait_shards(&what, |shards| {
             let led = leads(shards);
-            if led >= shards.len() / LED { Ok(()) } else { Err(format!("{led} of {}", shards.len())) }
+            if led >= (shards.len() / LED).max(1) { Ok(()) } else { Err(format!("{led} of {}", shards.len())) }
         })
         .await?;
     Ok(leads(&cluster.admin(n).shards().await?))

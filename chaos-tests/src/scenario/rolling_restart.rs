@@ -1,6 +1,7 @@
 //! P5: nodes are restarted one by one behind a load balancer that notices late, and clients without retries see no error.
 use std::time::{Duration, Instant};
 
+use super::calm::wait_calm;
 use super::check::{check_everything, no_misses, sound_answers};
 use crate::balancer::Balancer;
 use crate::client::Client;
@@ -21,9 +22,10 @@ const REQUESTS: u64 = 20;
 /// Restarts one node in each round, as `/ready` allows it. All writes and queries go through the load balancer, and none fails.
 pub async fn rolling_restart(settings: Settings) -> Result<Report> {
     let mut report = Report::new("rolling_restart", settings);
-    let mut options = Options::nodes(3).with(&["--set", "node.stop_delay_s=3"]);
+    let mut options = Options::as_shipped(3).with(&["--set", "node.stop_delay_s=3"]);
     options.surroundings.is_open = true;
     let mut cluster = Cluster::start(options).await?;
+    wait_calm(&cluster).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("rolling-restart")));
     let balancer = Balancer::start(cluster.https(&[0, 1, 2]), LATE).await?;
     let order = cluster.by_leaders().await?;

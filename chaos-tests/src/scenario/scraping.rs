@@ -6,6 +6,7 @@ mod targets;
 
 use std::time::{Duration, Instant};
 
+use super::calm::wait_calm;
 use crate::cluster::{Cluster, Options};
 use crate::error::Result;
 use crate::fact::now_ms;
@@ -22,8 +23,8 @@ const NODES: usize = 3;
 /// have scraped every target.
 pub async fn scraping(settings: Settings) -> Result<Report> {
     let mut report = Report::new("scraping", settings);
-    let job = Job::start(settings.pick(30, 300)).await?;
-    let mut options = Options::nodes(NODES).with(&["--set", &job.setting]);
+    let job = Job::start(settings.pick(30, 300), settings).await?;
+    let mut options = Options::as_shipped(NODES).with(&["--set", &job.setting]);
     if !settings.is_long() {
         options = options.with(&["--set", "cluster.shards=4", "--set", "node.stop_delay_s=1"]);
     }
@@ -46,6 +47,7 @@ struct Stage {
 impl Stage {
     async fn play(&mut self, report: &mut Report) -> Result<()> {
         // The founding of the cluster is not judged: its shards have no voters at first.
+        wait_calm(&self.cluster).await?;
         let from_ms = now_ms();
         self.job.wait_scraped(self.cluster.http(0)).await?;
 
@@ -99,6 +101,7 @@ impl Stage {
 
     async fn wait_back(&mut self, node: usize) -> Result<()> {
         self.cluster.wait_ready(node).await?;
-        self.cluster.wait_caught_up(node).await
+        self.cluster.wait_caught_up(node).await?;
+        wait_calm(&self.cluster).await
     }
 }

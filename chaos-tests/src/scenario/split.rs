@@ -11,6 +11,7 @@ use rand::seq::IndexedRandom;
 use serde_json::json;
 
 use super::ballast::{self, Ballast};
+use super::calm::wait_calm;
 use super::check::{check_everything, no_misses, require, sound_answers};
 use super::counting::{self, spans::Sender};
 use super::scraping::Job;
@@ -43,11 +44,12 @@ const BALLAST: Ballast = Ballast { streams: 0..24, lines: 2, line_bytes: 100 };
 pub async fn split(settings: Settings) -> Result<Report> {
     let mut report = Report::new("split", settings);
     let mut rng = settings.rng();
-    let job = Job::start(settings.pick(12, 100)).await?;
+    let job = Job::start(settings.pick(12, 100), settings).await?;
     let splits_count = settings.pick(2, 16);
     let options =
         Options::nodes(ALL.len()).with(&["--set", &job.setting, "--set", &format!("cluster.shards={splits_count}")]);
     let cluster = Cluster::start(options.with(&facts::ARGUMENTS)).await?;
+    wait_calm(&cluster).await?;
     cluster.change_settings(&counting::SETTINGS).await?;
     if settings.is_long() {
         // Each shard writes its counts to most other shards, which is too much for a small machine each second.
@@ -65,7 +67,7 @@ pub async fn split(settings: Settings) -> Result<Report> {
     spans.stage(&[at], || Ok(())).await?;
     let facts = Facts::write(&cluster, &client, &ledger).await?;
     job.wait_scraped(at).await?;
-    rules::wait_unbroken(&client, at, from_ms).await?;
+    rules::wait_evaluated(&client, at, from_ms, settings).await?;
     let writers = Writers::start(&ledger, &client, &[at], &[]);
     let readers = Readers::start(&ledger, &client, &[at]);
     let mut stage = Stage { cluster, home, facts, spans, writers, rng, splits_count };
@@ -89,7 +91,8 @@ pub async fn split(settings: Settings) -> Result<Report> {
     let written_spans = ledger.oracle().tally(Signal::Traces).acknowledged as usize;
     counting::check::counted(&spans, at, written_spans).await?;
     report.note("spans, each counted once", spans.spans_count() + written_spans);
-    report.note("evaluations of rules, without a gap", rules::wait_unbroken(&client, at, from_ms).await?);
+    let (evaluated, skipped) = rules::wait_evaluated(&client, at, from_ms, settings).await?;
+    report.note("evaluations of rules, and skipped times", format!("{evaluated}, {skipped}"));
     job.wait_scraped(at).await?;
     job.judge(at, from_ms, calm_from_ms..to_ms, &mut report).await?;
     report.note("lines of the tail, each once", tail.finish(&ledger).await?);

@@ -1,6 +1,7 @@
 //! P5: a node is told to stop while another one has just started and catches up slowly.
 use std::time::{Duration, Instant};
 
+use super::calm::wait_calm;
 use super::check::{check_everything, no_misses};
 use crate::client::Client;
 use crate::cluster::{Cluster, Options};
@@ -21,7 +22,8 @@ const FETCH: &str = "recovery.fetch_bytes_per_s=24000";
 pub async fn stop_behind(settings: Settings) -> Result<Report> {
     let mut report = Report::new("stop_behind", settings);
     let options = ["--set", FETCH, "--set", "node.stop_delay_s=0", "--set", "cluster.shards=2"];
-    let mut cluster = Cluster::start(Options::nodes(3).with(&options)).await?;
+    let mut cluster = Cluster::start(Options::as_shipped(3).with(&options)).await?;
+    wait_calm(&cluster).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("stop-behind")));
     let [slow, leaving, stays] = [0, 1, 2];
     let writing = Writers::start(&ledger, &client, &cluster.https(&[stays]), &[]);

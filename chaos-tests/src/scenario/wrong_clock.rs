@@ -19,6 +19,10 @@ const REQUESTS: u64 = 20;
 /// The node says so and answers 503, since it would refuse fresh data as data of the future. It serves again by itself.
 pub async fn wrong_clock(settings: Settings) -> Result<Report> {
     let mut report = Report::new("wrong_clock", settings);
+    if crate::clock::library().is_none() {
+        report.skip("a wrong clock", "libfaketime");
+        return Ok(report);
+    }
     let surroundings = Surroundings { clocks: true, ..Surroundings::default() };
     let cluster = Cluster::start(Options { surroundings, ..Options::nodes(3) }).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("wrong-clock")));

@@ -26,7 +26,7 @@ const REQUESTS: u64 = 20;
 pub async fn zones(settings: Settings) -> Result<Report> {
     let mut report = Report::new("zones", settings);
     for round in 0..settings.pick(1, 10) {
-        let mut options = Options::nodes(NODES).with(&["--set", &format!("cluster.shards={SHARDS}")]);
+        let mut options = Options::as_shipped(NODES).with(&["--set", &format!("cluster.shards={SHARDS}")]);
         options.surroundings.zones = ZONES;
         let mut cluster = Cluster::start(options).await?;
         cluster.wait_shards("replicas in all zones", |shards| shards.iter().try_for_each(is_everywhere)).await?;

@@ -1,14 +1,15 @@
-//! A hundred seeds of each simulation, other ones each time. `TRINE_CHAOS_SEED` repeats what was printed.
-use trine_chaos_tests::settings::Settings;
+//! A hundred seeds of each simulation, counted from a fixed one or from `TRINE_CHAOS_SEED`.
+use std::ops::Range;
+
 use trine_chaos_tests::sim::Subject;
 use trine_chaos_tests::sim::sweep::{Sweep, sweep, table};
 
-const SEEDS: u64 = 100;
+/// Seeds that found a bug.
+const FOUND: &[(Subject, u64)] = &[(Subject::Placement, 2020)];
 
-fn holds(subject: Subject) {
-    let first = Settings::from_env().seed;
-    println!("TRINE_CHAOS_SEED={first}");
-    let rows = sweep(&Sweep { subjects: vec![subject], first, seeds: SEEDS, jobs: 1 }, &|_, _, _| {});
+fn holds(subject: Subject, first: u64, offsets: Range<u64>) {
+    let (first, seeds) = (first.wrapping_add(offsets.start), offsets.end - offsets.start);
+    let rows = sweep(&Sweep { subjects: vec![subject], first, seeds, jobs: 1 }, &|_, _, _| {});
     print!("{}", table(&rows));
     for row in &rows {
         let told: Vec<&str> = row.failures.values().map(String::as_str).take(1).collect();
@@ -16,24 +17,27 @@ fn holds(subject: Subject) {
     }
 }
 
-#[test]
-fn placement_and_membership() {
-    holds(Subject::Placement);
+/// Makes a test for each simulation, which plays the seeds at these offsets.
+macro_rules! tests {
+    ($offsets:expr) => {
+        tests!($offsets, placement_and_membership: Placement, founding: Founding, the_log_of_a_node: Log, balancing: Balancing);
+    };
+    ($offsets:expr, $($name:ident: $subject:ident),*) => {
+        $(#[test] fn $name() { holds(Subject::$subject, trine_test_kit::seed(), $offsets) })*
+    };
+}
+
+tests!(0..20);
+
+mod more_seeds {
+    use super::{Subject, holds};
+
+    tests!(20..100);
 }
 
 #[test]
-fn founding() {
-    holds(Subject::Founding);
-}
-
-#[test]
-fn the_log_of_a_node() {
-    holds(Subject::Log);
-}
-
-#[test]
-fn balancing() {
-    holds(Subject::Balancing);
+fn seeds_that_found_a_bug() {
+    FOUND.iter().for_each(|(subject, seed)| holds(*subject, *seed, 0..1));
 }
 
 #[test]

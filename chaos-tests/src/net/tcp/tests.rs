@@ -8,7 +8,7 @@ use crate::net::{Network, Pids, Realm};
 /// Two nodes on loopback, both this process; what connects counts as node 0.
 async fn network() -> (Network, TcpListener, UdpSocket, UdpSocket) {
     let mut network = Network::new(2, Some(Realm::Loopback)).unwrap();
-    let nodes = [network.address(0).unwrap(), network.address(1).unwrap()];
+    let nodes = [network.address(0), network.address(1)];
     let listener = TcpListener::bind(nodes[1].rpc).await.unwrap();
     let gossip = [UdpSocket::bind(nodes[0].gossip).await.unwrap(), UdpSocket::bind(nodes[1].gossip).await.unwrap()];
     let pids = Pids::default();

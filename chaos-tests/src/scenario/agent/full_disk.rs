@@ -15,7 +15,7 @@ const DISK_BYTES: u64 = 32 << 20;
 pub async fn agent_full_disk(settings: Settings) -> Result<Report> {
     let mut report = Report::new("agent_full_disk", settings);
     if !disk::allowed() {
-        report.note("full disk", "left out, because it needs root");
+        report.skip("a full disk", "root");
         return Ok(report);
     }
     let mut stage = Stage::start(one_node(), LOAD, &[]).await?;

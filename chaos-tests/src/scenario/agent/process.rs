@@ -1,6 +1,6 @@
 //! The process of an agent, and its reports about itself.
 use std::fs::OpenOptions;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -11,7 +11,7 @@ use super::pod::NODE;
 use crate::client::{Client, TIMEOUT};
 use crate::cluster::Cluster;
 use crate::error::{Error, Result, io};
-use crate::node::{Addresses, panics_in};
+use crate::node::panics_in;
 use crate::{binary, wait};
 
 /// Lines of the log that a failed scenario shows.
@@ -59,7 +59,7 @@ impl Agent {
     /// Prepares an agent that sends to all nodes. It reads nothing outside the directory of the cluster.
     pub(super) fn new(cluster: &Cluster) -> Result<Self> {
         let dir = cluster.dir().join("agent");
-        let at = Addresses::free_on(Ipv4Addr::new(127, 8, rand::random_range(1..255), 1))?.http;
+        let at = trine_test_kit::own_address();
         let urls: Vec<String> = (0..cluster.len()).map(|n| format!("http://{}", cluster.http(n))).collect();
         let mut command = Command::new(binary::agent()?);
         command.env_clear().arg("agent").args(["--url", &urls.join(","), "--listen", &at.to_string()]);

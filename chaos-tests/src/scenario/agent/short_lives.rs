@@ -29,8 +29,8 @@ const WAVE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Lets 1,000 pods live for 200 ms each, under an agent without a configuration file.
 ///
-/// Kubernetes deletes each pod on time, and the long form removes its folder at the same moment. The short form shares
-/// its cores with other work, so a folder stays there until the agent has had the CPU time to open its file.
+/// Kubernetes deletes each pod on time, and a long form that judges time removes its folder at the same moment.
+/// Otherwise a folder stays until the agent has had the CPU time to open its file.
 pub async fn agent_short_lives(settings: Settings) -> Result<Report> {
     let mut report = Report::new("agent_short_lives", settings);
     let cluster = Cluster::start(one_node()).await?;
@@ -42,7 +42,7 @@ pub async fn agent_short_lives(settings: Settings) -> Result<Report> {
     wait::until("the agent watches the pods", PATIENCE, watches).await?;
 
     let pods: Vec<Pod> = (0..PODS).map(|index| Pod::new(&agent.pods_dir(), index, Format::Cri, 40)).collect();
-    let opened = settings.pick(Some(BTreeSet::new()), None);
+    let opened = if settings.is_long() && settings.judges_time { None } else { Some(BTreeSet::new()) };
     let mut node = Kubelet { api: &api, agent: &agent, rng: settings.rng(), opened, late_count: 0 };
     node.run(&pods).await?;
     report.note("folders that waited for the agent", format!("{} of {PODS}", node.late_count));

@@ -12,7 +12,6 @@ use crate::scenario::ballast::Ballast;
 use crate::scenario::check::require;
 
 const DISK_BYTES: u64 = 512 << 20;
-const LEFT_OUT: &str = "left out, because it needs root";
 
 /// A temporary directory, with a disk of its own where root allows one.
 pub(super) struct Directory {
@@ -44,7 +43,7 @@ impl Directory {
     /// Requires that a backup fails on the full disk, and that the older ones stay whole.
     pub(super) async fn refuses_when_full(&self, cluster: &Cluster, report: &mut Report) -> Result<()> {
         let Some(disk) = &self.disk else {
-            report.note("full directory", LEFT_OUT);
+            report.skip("a full directory", "root");
             return Ok(());
         };
         let (admin, to) = (cluster.admin(0), self.backups());
@@ -67,7 +66,7 @@ impl Directory {
     /// Requires that a backup into the second directory fails. The node `n` has started with its own version of it.
     pub(super) async fn refuses_unshared(&self, cluster: &Cluster, n: usize, report: &mut Report) -> Result<()> {
         if self.disk.is_none() {
-            report.note("directory that is not shared", LEFT_OUT);
+            report.skip("a directory that is not shared", "root");
             return Ok(());
         }
         let (admin, to) = (cluster.admin(cluster.others(n)[0]), self.private());

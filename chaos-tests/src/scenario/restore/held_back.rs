@@ -62,7 +62,7 @@ pub(super) struct Witness {
 impl Witness {
     pub(super) async fn start() -> Result<Self> {
         let dir = tempfile::Builder::new().prefix("trine-alerts-").tempdir().map_err(io("create a directory"))?;
-        let webhook = Webhook::start().await?;
+        let webhook = Webhook::start();
         let alertmanager = Alertmanager::start(dir.path(), webhook.at).await?;
         let config =
             format!("alerting:\n  alertmanagers:\n  - static_configs:\n    - targets: ['{}']\n", alertmanager.at);

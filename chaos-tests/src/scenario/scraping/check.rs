@@ -16,8 +16,8 @@ const PRESENT: &str = "no series vanishes";
 /// The times of a run, in Unix ms.
 pub(super) struct Limits {
     pub(super) interval_ms: i64,
-    /// Longest time between two samples of a series.
-    pub(super) gap_ms_max: i64,
+    /// Longest time between two samples of a series. Without one, missed times are only counted.
+    pub(super) gap_ms_max: Option<i64>,
     /// Beginning of the judged time.
     pub(super) from_ms: i64,
     /// End of the last fault. All later stops are planned.
@@ -120,11 +120,11 @@ fn one_series(
     }
     for (&(before_ms, before), &(time_ms, value)) in samples.iter().zip(&samples[1..]) {
         let intervals = scheduled(time_ms) - scheduled(before_ms);
-        match intervals {
-            0 => return Err((ONCE, time_ms)),
-            1 => {}
+        match (intervals, limits.gap_ms_max) {
+            (0, _) => return Err((ONCE, time_ms)),
+            (1, _) | (_, None) => {}
             _ if time_ms > limits.planned_from_ms => return Err((PLANNED, time_ms)),
-            _ if time_ms - before_ms > limits.gap_ms_max => return Err((GAP, time_ms)),
+            (_, Some(gap_ms_max)) if time_ms - before_ms > gap_ms_max => return Err((GAP, time_ms)),
             _ => {}
         }
         summary.gap_ms_max = summary.gap_ms_max.max(time_ms - before_ms);
@@ -144,7 +144,8 @@ fn one_series(
 mod tests {
     use super::*;
 
-    const LIMITS: Limits = Limits { interval_ms: 100, gap_ms_max: 205, from_ms: 0, planned_from_ms: 600, to_ms: 800 };
+    const LIMITS: Limits =
+        Limits { interval_ms: 100, gap_ms_max: Some(205), from_ms: 0, planned_from_ms: 600, to_ms: 800 };
     const SOUND: [i64; 8] = [30, 131, 290, 330, 532, 630, 730, 830];
 
     /// One target whose series have samples at these times.
@@ -172,6 +173,13 @@ mod tests {
     #[test]
     fn late_scrapes_do_not_hide_the_scheduled_times() {
         assert_eq!(samples(&target(&[20, 80, 130, 230, 330, 430, 530, 630, 730]), 1, &LIMITS).unwrap().missed, 0);
+    }
+
+    #[test]
+    fn without_a_limit_gaps_are_counted_and_a_second_scrape_is_still_found() {
+        let limits = Limits { gap_ms_max: None, ..LIMITS };
+        assert_eq!(samples(&target(&[30, 130, 430, 530, 630, 830]), 1, &limits).unwrap().missed, 3);
+        assert!(samples(&target(&[30, 130, 210, 230, 330, 430, 530, 630, 730, 830]), 1, &limits).is_err());
     }
 
     #[test]

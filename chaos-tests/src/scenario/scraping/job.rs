@@ -15,6 +15,7 @@ use crate::client::Client;
 use crate::error::{Result, io};
 use crate::fact::now_ms;
 use crate::report::Report;
+use crate::settings::Settings;
 use crate::wait;
 
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -32,15 +33,16 @@ pub(in crate::scenario) struct Job {
     pub(in crate::scenario) setting: String,
     client: Client,
     targets: Targets,
+    judges_time: bool,
     _dir: TempDir,
 }
 
 impl Job {
-    pub(in crate::scenario) async fn start(targets_count: usize) -> Result<Self> {
+    pub(in crate::scenario) async fn start(targets_count: usize, settings: Settings) -> Result<Self> {
         let dir = tempfile::Builder::new().prefix("trine-scraping-").tempdir().map_err(io("create a directory"))?;
         let targets = Targets::start(targets_count).await?;
         let setting = format!("prometheus.config_file={:?}", configure(dir.path(), &targets)?);
-        Ok(Self { setting, client: Client::new(), targets, _dir: dir })
+        Ok(Self { setting, client: Client::new(), targets, judges_time: settings.judges_time, _dir: dir })
     }
 
     /// Waits until each target has been scraped once more, and all series of its last answer have been seen stored.
@@ -68,7 +70,9 @@ impl Job {
         Stored::read(&self.client, through, now_ms() - 2 * INTERVAL_MS).await
     }
 
-    /// Judges the samples since `from_ms`. Faults may cost a scrape until `planned_ms` begins, and nothing may within it.
+    /// Judges the samples since `from_ms`.
+    ///
+    /// If time is judged, faults may cost one scrape until `planned_ms` begins, and nothing may within it.
     pub(in crate::scenario) async fn judge(
         &self,
         at: SocketAddr,
@@ -76,7 +80,7 @@ impl Job {
         planned_ms: Range<i64>,
         report: &mut Report,
     ) -> Result<()> {
-        let gap_ms_max = 2 * INTERVAL_MS + LATE_MS;
+        let gap_ms_max = self.judges_time.then_some(2 * INTERVAL_MS + LATE_MS);
         let Range { start: planned_from_ms, end: to_ms } = planned_ms;
         let limits = Limits { interval_ms: INTERVAL_MS, gap_ms_max, from_ms, planned_from_ms, to_ms };
         let stored = wait::until("all samples", PATIENCE, || Stored::read(&self.client, at, limits.from_ms)).await?;

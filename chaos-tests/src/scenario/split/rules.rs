@@ -8,11 +8,12 @@ use crate::client::{Client, TIMEOUT};
 use crate::error::Result;
 use crate::fact::now_ms;
 use crate::scenario::check::require;
+use crate::settings::Settings;
 use crate::wait;
 
 /// Number of groups. Each has its own slot, so some of them move with a split.
 const GROUPS: usize = 10;
-/// A group skips times on purpose once three evaluations in a row took longer than this. A busy machine must not cause that.
+/// A group skips times on purpose once three evaluations in a row took longer than this.
 const INTERVAL_MS: i64 = 5000;
 
 pub(super) async fn create(client: &Client, at: SocketAddr) -> Result<()> {
@@ -29,10 +30,16 @@ pub(super) async fn create(client: &Client, at: SocketAddr) -> Result<()> {
     Ok(())
 }
 
-/// Waits until each group has reached the present, and requires one result for each interval before.
+/// Waits until each group has reached the present, and requires that all results lie at scheduled times. If time is
+/// judged, each of these times must have one.
 ///
-/// Returns the number of results since `from_ms`.
-pub(super) async fn wait_unbroken(client: &Client, at: SocketAddr, from_ms: i64) -> Result<usize> {
+/// Returns the numbers of results and of skipped times since `from_ms`.
+pub(super) async fn wait_evaluated(
+    client: &Client,
+    at: SocketAddr,
+    from_ms: i64,
+    settings: Settings,
+) -> Result<(usize, i64)> {
     let present_ms = now_ms() - INTERVAL_MS;
     let groups = wait::until("present results of all rules", PATIENCE, || async {
         let query = format!("chaos_tick[{}ms]", now_ms() - from_ms);
@@ -42,11 +49,14 @@ pub(super) async fn wait_unbroken(client: &Client, at: SocketAddr, from_ms: i64)
         if present == GROUPS { Ok(groups) } else { Err(format!("{present} groups have them")) }
     });
     let groups = groups.await?;
-    for times in &groups {
-        let odd = times.windows(2).find(|pair| pair[1] - pair[0] != INTERVAL_MS);
-        require(odd.is_none(), "a rule is evaluated once at each of its times", odd)?;
+    let mut skipped = 0;
+    for pair in groups.iter().flat_map(|times| times.windows(2)) {
+        let gap_ms = pair[1] - pair[0];
+        require(gap_ms > 0 && gap_ms % INTERVAL_MS == 0, "a rule is evaluated only at its times, and once", pair)?;
+        require(gap_ms == INTERVAL_MS || !settings.judges_time, "a rule is evaluated at each of its times", pair)?;
+        skipped += gap_ms / INTERVAL_MS - 1;
     }
-    Ok(groups.iter().map(Vec::len).sum())
+    Ok((groups.iter().map(Vec::len).sum(), skipped))
 }
 
 fn times_ms(series: &Value) -> Vec<i64> {

@@ -7,7 +7,7 @@ use trine_query::memory::Account;
 use trine_query::promql::{InstantQuery, LOOKBACK_MS_DEFAULT, instant};
 use trine_query::scatter::QueryContext;
 
-use crate::cluster::{Nodes, TENANT, TIME_MS};
+use crate::healing::cluster::{Nodes, TENANT, TIME_MS};
 
 /// An empty success would say that there is nothing, and a flush that hangs would not say why.
 #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,7 @@
 use trine_actors::healing::{Kind, Reason, Record, State};
 use trine_store::shard::{BlockEntry, read_manifest, write_manifest};
 
-use crate::cluster::{Nodes, blocks, corrupt, until};
+use crate::healing::cluster::{Nodes, blocks, corrupt, until};
 
 const SERIES: usize = 40;
 

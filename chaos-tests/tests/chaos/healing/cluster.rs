@@ -1,12 +1,12 @@
 //! Clusters of nodes in this process, on loopback, with one series that can be written and asked for.
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
-use tokio::sync::{Mutex, MutexGuard};
+use trine_actors::meta::META_SHARD;
 use trine_actors::rpc::proto::ScrubReply;
 use trine_actors::{Cluster, ClusterConfig, NamedSettings, Retention, RulerConfig, WriteError};
 use trine_query::memory::Account;
@@ -16,15 +16,13 @@ use trine_store::model::Labels;
 use trine_store::model::signal::{key_hash, slot_of_hash};
 use trine_store::part::MetricsPartBuilder;
 use trine_store::shard::CompactionPolicy;
+use trine_test_kit::{Addresses, Turn};
 
 pub(crate) const TENANT: &str = "default";
 pub(crate) const TIME_MS: i64 = 1_700_000_000_000;
 const SHARDS: u32 = 2;
 /// A debug build on busy cores is slow.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-
-/// One cluster at a time: two would starve each other of the machine's cores and miss raft's timeouts.
-static TURN: Mutex<()> = Mutex::const_new(());
 
 /// Some nodes and their directory.
 pub(crate) struct Nodes {
@@ -33,32 +31,17 @@ pub(crate) struct Nodes {
     runtimes: Vec<Runtime>,
     pub(crate) configs: Vec<ClusterConfig>,
     _dir: TempDir,
-    _turn: MutexGuard<'static, ()>,
+    _turn: Turn,
 }
 
 fn runtime() -> Runtime {
     tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap()
 }
 
-/// A port that nobody listens on, below those that the system gives to connections.
-fn free_port() -> u16 {
-    loop {
-        let port = rand::random_range(10_000..32_000);
-        let at = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        if TcpListener::bind(at).is_ok() && UdpSocket::bind(at).is_ok() {
-            return port;
-        }
-    }
-}
-
 /// Waits until a node is ready, or returns why it could not start.
-async fn became_ready(node: &Cluster, since: Instant) -> Result<(), trine_actors::Error> {
-    let ready = async {
-        while let Err(reason) = node.ready() {
-            assert!(since.elapsed() < PATIENCE, "the node is not ready again: {reason}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
+async fn became_ready(node: &Cluster) -> Result<(), trine_actors::Error> {
+    let is_ready = || async { node.ready().map_err(|reason| reason.to_string()) };
+    let ready = trine_test_kit::until("the node is ready again", PATIENCE, is_ready);
     tokio::select! {
         () = ready => Ok(()),
         error = node.failed() => Err(error),
@@ -100,20 +83,19 @@ impl Nodes {
         version: &str,
         ruler: RulerConfig,
     ) -> Self {
+        let turn = Turn::take(count).await;
         let dir = tempfile::tempdir().unwrap();
-        let turn = TURN.lock().await;
-        let at = || SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
-        let ports: Vec<_> = (0..count).map(|_| (at(), at())).collect();
+        let addresses: Vec<Addresses> = (0..count).map(|_| Addresses::own()).collect();
         let configs: Vec<ClusterConfig> = (0..count)
             .map(|n| ClusterConfig {
                 data_dir: dir.path().join(format!("node-{n}")),
                 node_name: format!("node-{n}"),
                 zone: String::new(),
-                rpc_listen: ports[n].0,
-                gossip_listen: ports[n].1,
-                advertise_host: "127.0.0.1".into(),
+                rpc_listen: addresses[n].rpc,
+                gossip_listen: addresses[n].gossip,
+                advertise_host: addresses[n].rpc.ip().to_string(),
                 http_advertise: String::new(),
-                join: ports.iter().map(|p| p.1.to_string()).collect(),
+                join: addresses.iter().map(|at| at.gossip.to_string()).collect(),
                 bootstrap_expect: count,
                 cluster_keys: vec!["a key of tests".to_owned()],
                 node_certificate: None,
@@ -157,13 +139,27 @@ impl Nodes {
             let whole_count = node.own_status().replicas.iter().filter(|r| r.voters.len() == count).count();
             node.ready().is_ok() && whole_count == SHARDS as usize + 1
         };
-        let since = Instant::now();
-        while !nodes.nodes.iter().all(is_whole) {
-            let states = || nodes.nodes.iter().map(|node| (node.ready(), node.own_status())).collect::<Vec<_>>();
-            assert!(since.elapsed() < PATIENCE, "a node lacks replicas: {:#?}", states());
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        trine_test_kit::until("every node has all its replicas", PATIENCE, || async {
+            let lacking = nodes.nodes.iter().find(|node| !is_whole(node));
+            lacking.map_or(Ok(()), |node| Err(format!("{:?}, {:#?}", node.ready(), node.own_status())))
+        })
+        .await;
         nodes
+    }
+
+    /// Shards that a node leads, the metadata group left out.
+    pub(crate) fn led(&self, node: usize) -> usize {
+        self.nodes[node].own_status().replicas.iter().filter(|r| r.leads && r.shard != META_SHARD).count()
+    }
+
+    /// Waits until every shard has a leader, and the balancer has no reason to move one.
+    pub(crate) async fn wait_even_leaders(&self) {
+        until("the leaders are even", || async {
+            let led: Vec<usize> = (0..self.nodes.len()).map(|node| self.led(node)).collect();
+            let share = (SHARDS as usize).div_ceil(led.len());
+            led.iter().sum::<usize>() == SHARDS as usize && led.iter().all(|count| *count <= share)
+        })
+        .await;
     }
 
     pub(crate) fn data_dir(&self, node: usize) -> &Path {
@@ -181,7 +177,7 @@ impl Nodes {
         loop {
             let start = Cluster::start(self.configs[node].clone());
             let reason = match self.runtimes[node].spawn(start).await.unwrap() {
-                Ok(started) => match became_ready(&started, since).await {
+                Ok(started) => match became_ready(&started).await {
                     Ok(()) => return self.nodes.insert(node, started),
                     Err(failed) => failed,
                 },
@@ -309,9 +305,6 @@ pub(crate) fn corrupt(path: &Path) {
 
 /// Waits for a condition.
 pub(crate) async fn until<F: Future<Output = bool>>(what: &str, mut is_so: impl FnMut() -> F) {
-    let since = Instant::now();
-    while !is_so().await {
-        assert!(since.elapsed() < PATIENCE, "not in time: {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    trine_test_kit::until(what, PATIENCE, || is_so().map(|is| if is { Ok(()) } else { Err("not so".to_owned()) }))
+        .await;
 }

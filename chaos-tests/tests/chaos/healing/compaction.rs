@@ -5,7 +5,7 @@ use trine_store::limits::DeleteSeries;
 use trine_store::model::Signal;
 use trine_store::shard::{BlockEntry, CompactionPolicy, read_manifest};
 
-use crate::cluster::{Nodes, PATIENCE, TENANT, TIME_MS, until};
+use crate::healing::cluster::{Nodes, PATIENCE, TENANT, TIME_MS, until};
 
 const SERIES: usize = 40;
 

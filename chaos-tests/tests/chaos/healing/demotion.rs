@@ -2,7 +2,7 @@
 use trine_actors::{Refusal, meta};
 use trine_store::model::{LabelOfMetric, Labels};
 
-use crate::cluster::{Nodes, TENANT, until};
+use crate::healing::cluster::{Nodes, TENANT, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_knows_a_demotion_and_its_end() {

@@ -1,7 +1,7 @@
 //! One of three nodes runs out of room.
 use trine_actors::rpc::proto::ReplicaStatus;
 
-use crate::cluster::{Nodes, until};
+use crate::healing::cluster::{Nodes, until};
 
 const FULL: u64 = u64::MAX / 2;
 

@@ -21,7 +21,7 @@ use trine_store::model::signal::{key_hash, slot_of_hash};
 use trine_store::part::MetricsPartBuilder;
 use trine_store::shard::CompactionPolicy;
 
-use crate::cluster::{Nodes, TENANT, until};
+use crate::healing::cluster::{Nodes, TENANT, until};
 use alertmanager::Alertmanager;
 
 /// Begin of all samples.
@@ -45,7 +45,7 @@ impl Ruling {
 
     async fn start_release(count: usize, rules: &str, version: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let alertmanager = Alertmanager::start().await;
+        let alertmanager = Alertmanager::start();
         let config_file = configure(dir.path(), rules, &alertmanager);
         let (time, clock) = watch::channel(BASE_MS);
         let ruler = RulerConfig {
@@ -57,6 +57,7 @@ impl Ruling {
         };
         let policy = CompactionPolicy { windows_ms: Vec::new(), ..CompactionPolicy::default() };
         let nodes = Nodes::start_ruling(count, policy, Default::default(), version, ruler).await;
+        nodes.wait_even_leaders().await;
         Self { nodes, time, alertmanager, dir }
     }
 
@@ -111,7 +112,7 @@ fn configure(dir: &Path, rules: &str, alertmanager: &Alertmanager) -> std::path:
     let path = dir.join("prometheus.yml");
     let text = format!(
         "rule_files: [rules.yml]\nalerting:\n  alertmanagers:\n  - static_configs: [{{targets: ['{}']}}]\n",
-        alertmanager.address()
+        alertmanager.0.address
     );
     std::fs::write(&path, text).unwrap();
     path

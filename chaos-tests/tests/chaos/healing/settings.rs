@@ -1,13 +1,14 @@
 //! Retention and number of replicas: one node's file changes neither, and operators change both while the nodes run.
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use trine_actors::Retention;
 use trine_actors::cluster::{SettingsError, StandDownError};
-use trine_actors::meta::{ChangeRecord, ChangeState, META_SHARD, SettingsChange};
+use trine_actors::meta::{ChangeRecord, ChangeState, SettingsChange};
 use trine_store::model::Signal;
 use trine_store::shard::CompactionPolicy;
+use trine_test_kit::now_ms;
 
-use crate::cluster::{Nodes, PATIENCE, TENANT, until};
+use crate::healing::cluster::{Nodes, PATIENCE, TENANT, until};
 
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
@@ -20,16 +21,6 @@ fn hour() -> Retention {
 
 fn policy() -> CompactionPolicy {
     CompactionPolicy { windows_ms: Vec::new(), ..CompactionPolicy::default() }
-}
-
-#[expect(clippy::disallowed_methods, reason = "facts expire by the wall clock")]
-fn now_ms() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64
-}
-
-/// Shards that a node leads, the metadata group left out.
-fn led(nodes: &Nodes, node: usize) -> usize {
-    nodes.nodes[node].own_status().replicas.iter().filter(|r| r.leads && r.shard != META_SHARD).count()
 }
 
 /// Restarts a node with another file, and returns it once it leads a shard.
@@ -46,7 +37,7 @@ async fn restart_leader(nodes: &mut Nodes, retention: Retention, replication_fac
         maintain(Duration::from_secs(60)).await.map_or_else(|e| matches!(e, StandDownError::Level(_)), |_| true)
     })
     .await;
-    until("the restarted node leads a shard", || async { led(nodes, leader) > 0 }).await;
+    until("the restarted node leads a shard", || async { nodes.led(leader) > 0 }).await;
     drop(maintain(Duration::ZERO).await);
     leader
 }
@@ -80,7 +71,7 @@ async fn one_file_neither_deletes_data_nor_takes_replicas_away() {
         let voters: Vec<usize> = status.replicas.iter().map(|replica| replica.voters.len()).collect();
         assert_eq!(voters, [3; 3], "every group has all its voters");
     }
-    assert!(led(&nodes, other) > 0, "it still leads");
+    assert!(nodes.led(other) > 0, "it still leads");
     let change = || SettingsChange::parse(None, [("retention.logs", "1d")]).unwrap();
     for node in &nodes.nodes {
         let refused = node.change_settings(change()).await.unwrap_err();
@@ -94,16 +85,14 @@ async fn one_file_neither_deletes_data_nor_takes_replicas_away() {
 /// Changes a setting through a node, and returns the change once it is known there.
 async fn set(nodes: &Nodes, node: usize, name: &str, value: &str) -> ChangeRecord {
     let change = SettingsChange::parse(None, [(name, value)]).unwrap();
-    let since = Instant::now();
-    loop {
+    trine_test_kit::until("the change is taken", PATIENCE, || async {
         match nodes.nodes[node].change_settings(change.clone()).await {
             // A node that has just started asks the others for their clocks first.
-            Err(SettingsError::NoClock) if since.elapsed() < PATIENCE => {
-                tokio::time::sleep(Duration::from_millis(20)).await
-            }
-            taken => return taken.unwrap().record,
+            Err(error @ SettingsError::NoClock) => Err(error.to_string()),
+            taken => Ok(taken.unwrap().record),
         }
-    }
+    })
+    .await
 }
 
 /// Waits until every node keeps metrics for this time.

@@ -7,13 +7,14 @@ use trine_actors::cluster::RuleGroupError;
 use trine_actors::registers::{Register, RegisterChange, RegisterError};
 use trine_store::shard::{CompactionPolicy, read_manifest};
 
-use crate::cluster::{Nodes, TENANT, until};
+use crate::healing::cluster::{Nodes, PATIENCE, TENANT, until};
 
 const SHARD: u32 = 1;
 
 async fn start(count: usize) -> Nodes {
     let policy = CompactionPolicy { windows_ms: Vec::new(), ..CompactionPolicy::default() };
     let nodes = Nodes::start_release(count, policy, Retention::default(), "test+level.2").await;
+    nodes.wait_even_leaders().await;
     until("the shard has level 2", || async { read(&nodes, b"").await.is_some() }).await;
     nodes
 }
@@ -37,13 +38,17 @@ async fn read(nodes: &Nodes, prefix: &[u8]) -> Option<Vec<Register>> {
 
 /// Writes through the node that leads the shard.
 async fn write(nodes: &Nodes, change: &RegisterChange) -> Result<u64, RegisterError> {
-    for node in nodes.nodes.iter().cycle() {
-        match node.registers().write(SHARD, change.clone()).await {
-            Err(RegisterError::NotLeader) => tokio::time::sleep(std::time::Duration::from_millis(20)).await,
-            answer => return answer,
+    let mut turns = nodes.nodes.iter().cycle();
+    trine_test_kit::until("a leader answers", PATIENCE, || {
+        let node = turns.next().unwrap();
+        async move {
+            match node.registers().write(SHARD, change.clone()).await {
+                Err(error @ RegisterError::NotLeader) => Err(error.to_string()),
+                answer => Ok(answer),
+            }
         }
-    }
-    unreachable!("there are nodes")
+    })
+    .await
 }
 
 /// Whether a manifest below a data directory has the register.

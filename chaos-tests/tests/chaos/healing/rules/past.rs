@@ -8,7 +8,7 @@ use trine_query::rules::group::{Language, ReadOptions, read_file};
 use trine_query::rules::past::report::Report;
 
 use super::{BASE_MS, Ruling};
-use crate::cluster::{TENANT, until};
+use crate::healing::cluster::{TENANT, until};
 
 const MINUTE: i64 = 60_000;
 const HOUR: i64 = 60 * MINUTE;

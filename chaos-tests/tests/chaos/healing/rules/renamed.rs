@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use trine_query::logql::{self, Direction, LogQuery, LogValue};
 
 use super::{BASE_MS, Ruling};
-use crate::cluster::until;
+use crate::healing::cluster::until;
 
 const MINUTE: i64 = 60_000;
 const NS_PER_MS: i64 = 1_000_000;

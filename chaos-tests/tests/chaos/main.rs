@@ -1,0 +1,13 @@
+//! Tests with faults. `chaos-tests/tiers.txt` says which of them run in every gate, and which in a slice.
+#![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
+mod healing;
+mod nemesis;
+mod scenarios;
+mod simulation;
+mod tester;
+mod tiers;
+
+/// Runs a test's clients on so many threads.
+fn block_on<T>(threads: usize, test: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build().unwrap().block_on(test)
+}
