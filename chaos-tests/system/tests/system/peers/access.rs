@@ -1,7 +1,7 @@
 //! Tokens are introduced while Debian's Prometheus writes: it loses no sample, and every node refuses others in the end.
 use std::net::SocketAddr;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use trine_test_kit::{Http, output_of, own_address, until};
 
 use super::{TIMEOUT, admin, prometheus, settled_cluster, spread_timeout, trine, until_settings};

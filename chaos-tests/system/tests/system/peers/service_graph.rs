@@ -4,7 +4,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use trine_test_kit::{Http, now_ms, until};
 
-use super::{last, protocol_cluster, set};
+use super::{admin, last, protocol_cluster, set, until_settings};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 const DATA_SOURCES: &str = include_str!("../../../../../deploy/grafana/provisioning/datasources/trine.yaml");
@@ -70,6 +70,10 @@ async fn the_service_graph_and_the_links_to_metrics_have_no_empty_panel() {
     let cluster = protocol_cluster(&[]).await;
     // The first spans of a new cluster count without any setting.
     Source(&cluster.http, "plain").send().await;
+    // A rate needs two samples, which take half a minute with the default interval.
+    until_settings(&cluster).await;
+    let often = json!({"settings": {"metrics_generator.collection_interval": "1s"}});
+    admin(&cluster.http, "", reqwest::Method::PATCH, "/admin/v1/settings", often).await;
     let settings = json!({
         "metrics_generator.generate_native_histograms": "native",
         "metrics_generator.processor.service_graphs.dimensions": "service.namespace",
