@@ -1,5 +1,4 @@
-//! Known bugs put back, to test the tests: `TRINE_TEST_BUG` names one. Only in builds with the feature `fault-injection`,
-//! which no release has.
+//! Known bugs put back, to test the tests: `TRINE_TEST_BUG` names one. Only debug builds have them.
 use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -12,9 +11,6 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendEr
 use openraft::{OptionalSend, RaftNetworkV2};
 
 use crate::type_config::{TypeConfig, Vote};
-
-#[cfg(not(debug_assertions))]
-compile_error!("fault-injection is for tests: it must not be in a release build");
 
 static BUG: OnceLock<Option<String>> = OnceLock::new();
 static VOTES: Mutex<BTreeMap<u64, Vote>> = Mutex::new(BTreeMap::new());

@@ -4,7 +4,7 @@
 //! [`LogDevice`] or in a sled directory. This crate knows nothing of what is replicated, of files other than sled's, or of
 //! who runs the gRPC server it offers.
 
-#[cfg(feature = "fault-injection")]
+#[cfg(debug_assertions)]
 mod bugs;
 mod config;
 mod confirm;

@@ -44,7 +44,7 @@ impl DeviceLog {
 
 impl StoredEntries for DeviceLog {
     fn saved_vote(&self) -> io::Result<Option<Vote>> {
-        #[cfg(feature = "fault-injection")]
+        #[cfg(debug_assertions)]
         if let Some(vote) = crate::bugs::remembered_vote(self.stream) {
             return Ok(Some(vote));
         }
@@ -110,7 +110,7 @@ impl RaftLogStorage<TypeConfig> for DeviceLog {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         // First of all: from here on no read point may count on this replica under an older vote.
         self.progress.set_vote(*vote);
-        #[cfg(feature = "fault-injection")]
+        #[cfg(debug_assertions)]
         if crate::bugs::takes_vote(self.stream, vote) {
             return Ok(());
         }

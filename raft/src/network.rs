@@ -226,7 +226,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         if self.lane == Lane::Control {
             return stream_append_sequential(self, input, option);
         }
-        #[cfg(feature = "fault-injection")]
+        #[cfg(debug_assertions)]
         if crate::bugs::counts_what_was_sent() {
             return Box::pin(async move { Ok(crate::bugs::append_and_believe(self, input, option)) });
         }

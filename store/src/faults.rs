@@ -1,10 +1,8 @@
-//! Where tests make file operations fail. Does nothing without the feature `fault-injection`, which no release has.
+//! Where tests make file operations fail. Only debug builds have these hooks, and they do nothing without their
+//! variables.
 use std::io;
 
-#[cfg(all(feature = "fault-injection", not(debug_assertions)))]
-compile_error!("fault-injection is for tests: it must not be in a release build");
-
-#[cfg(feature = "fault-injection")]
+#[cfg(debug_assertions)]
 mod injected;
 
 /// What is about to be done to a file.
@@ -16,12 +14,12 @@ pub(crate) enum Operation {
 }
 
 /// `Err` if this operation is to fail.
-#[cfg_attr(not(feature = "fault-injection"), expect(clippy::unnecessary_wraps, reason = "fails in test builds"))]
+#[cfg_attr(not(debug_assertions), expect(clippy::unnecessary_wraps, reason = "fails in debug builds"))]
 #[inline]
 pub(crate) fn check(operation: Operation) -> io::Result<()> {
-    #[cfg(feature = "fault-injection")]
+    #[cfg(debug_assertions)]
     injected::check(operation)?;
-    #[cfg(not(feature = "fault-injection"))]
+    #[cfg(not(debug_assertions))]
     let (Operation::Read | Operation::Write | Operation::Sync) = operation;
     Ok(())
 }
@@ -29,9 +27,9 @@ pub(crate) fn check(operation: Operation) -> io::Result<()> {
 /// How many bytes of a write of `bytes` reach the file before it fails, if it is to stop short.
 #[inline]
 pub(crate) fn torn(bytes: usize) -> Option<usize> {
-    #[cfg(feature = "fault-injection")]
+    #[cfg(debug_assertions)]
     return injected::torn(bytes);
-    #[cfg(not(feature = "fault-injection"))]
+    #[cfg(not(debug_assertions))]
     {
         let _whole = bytes;
         None
@@ -41,9 +39,9 @@ pub(crate) fn torn(bytes: usize) -> Option<usize> {
 /// Whether a known bug is put back, to test the tests: `TRINE_TEST_BUG` names it.
 #[inline]
 pub(crate) fn has_bug(name: &str) -> bool {
-    #[cfg(feature = "fault-injection")]
+    #[cfg(debug_assertions)]
     return injected::has_bug(name);
-    #[cfg(not(feature = "fault-injection"))]
+    #[cfg(not(debug_assertions))]
     {
         let _name = name;
         false

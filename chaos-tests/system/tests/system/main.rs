@@ -2,6 +2,7 @@
 //!
 //! The tests install nothing. `.ci/setup system` installs the programs and the Python environments that they need.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
+mod agent_peers;
 mod backup;
 mod cli;
 mod differential;
@@ -10,6 +11,7 @@ mod differential_traces;
 mod disk;
 mod edges;
 mod harness;
+mod host_names;
 mod logqltest;
 mod moving;
 mod one_answer;

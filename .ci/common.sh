@@ -1,0 +1,67 @@
+# shellcheck shell=bash
+# Functions that .ci/run, .ci/tier, .ci/check and .ci/soak share. They run in the root of the repository.
+
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+export PATH="$PWD/target/tools/bin:$PATH:/usr/sbin:/sbin"
+times=''
+
+fail() {
+  echo "error: $1" >&2
+  exit 2
+}
+
+# help_if_asked ARGUMENT: prints the comment at the top of the running script.
+help_if_asked() {
+  case "${1:-}" in -h | --help) sed -n '2,/^[^#]/s/^# \?//p' ".ci/${0##*/}" && exit ;; esac
+}
+
+# step NAME BUDGET_S COMMAND…: runs the command and notes its time. A budget of 0 means none.
+step() {
+  local name=$1 budget=$2 began=$SECONDS took note=''
+  shift 2
+  echo "== $name ($(date -u +%H:%M:%S))"
+  "$@" </dev/null
+  took=$((SECONDS - began))
+  if [ "$budget" != 0 ] && [ "$took" -gt "$budget" ]; then note=", over its budget of $budget s"; fi
+  times+=$(printf '%6d s  %s%s' "$took" "$name" "$note")$'\n'
+}
+
+print_times() {
+  printf '== times\n%s%6d s  in all\n' "$times" "$SECONDS"
+}
+
+# The rows of chaos-tests/tiers.txt, without comments.
+tier_rows() {
+  sed -E '/^\s*(#|$)/d' chaos-tests/tiers.txt
+}
+
+slices() {
+  tier_rows | awk '$1 ~ /^slice-/ {print $1}' | sort -uV
+}
+
+# The slice of this commit, or the one that TRINE_SLICE names by its number.
+slice_of_commit() {
+  echo "slice-${TRINE_SLICE:-$(($(git rev-list --count HEAD) % $(slices | wc -l) + 1))}"
+}
+
+# filter_of TEST…: nextest's filter for these tests and modules.
+filter_of() {
+  local IFS='|'
+  echo "test(/^($*)(::|\$)/)"
+}
+
+# Sets TRINE_BIN to the debug binary, unless it is set. With the crate `features`, the build shares all libraries with the tests.
+need_binary() {
+  if [ -n "${TRINE_BIN:-}" ]; then return; fi
+  cargo build --locked -p trine -p trine-features
+  export TRINE_BIN="$target/debug/trine"
+}
+
+need_corpora() {
+  TRINE_SHARED=$(realpath -m "${TRINE_SHARED:-../shared}")
+  export TRINE_SHARED
+  local part
+  for part in compat conformance data; do
+    [ -d "$TRINE_SHARED/$part" ] || fail "$TRINE_SHARED/$part is missing; set TRINE_SHARED to the folder with the outside corpora"
+  done
+}

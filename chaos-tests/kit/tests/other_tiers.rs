@@ -1,0 +1,21 @@
+//! The last words of `cargo test`: the suites that lacked their corpora, and the command for the other tiers.
+//!
+//! Cargo runs tests in the order of their packages' names, and the kit is the last of the default members.
+use std::collections::BTreeSet;
+use std::fs;
+
+fn main() {
+    // A run with a filter or a flag, such as nextest's `--list`, is not the whole tier.
+    if std::env::args().len() > 1 {
+        return;
+    }
+    if let Some(file) = std::env::var_os("TRINE_LEFT_OUT")
+        && let Ok(notes) = fs::read_to_string(&file)
+    {
+        println!("These suites ran without the corpora that lie outside of the repository:");
+        notes.lines().collect::<BTreeSet<_>>().iter().for_each(|note| println!("  {note}"));
+        fs::remove_file(&file).expect("the notes of this run can be removed");
+    }
+    println!("\nThis was the unit tier. The tests with real peers and with faults need Debian and root: .ci/tier all");
+    println!("See docs/testing.md.\n");
+}
