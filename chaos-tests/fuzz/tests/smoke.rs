@@ -54,7 +54,7 @@ fn smoke(target: Target, seed: u64) {
             .run(run);
         done += 1;
     }
-    println!("{name}: {} inputs, {done} changed ones in {:?}", inputs.len(), started.elapsed());
+    println!("{name}: {} inputs, {done} changed ones", inputs.len());
 }
 
 #[test]

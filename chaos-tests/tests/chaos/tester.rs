@@ -33,6 +33,11 @@ fn is_loss(broken: &Broken) -> bool {
     matches!(broken, Broken::Lost { .. } | Broken::Vanished { .. })
 }
 
+/// Whether a node misses records of its write-ahead log. Its shards then refuse queries, so no answer shows the loss.
+fn is_lost_log(broken: &Broken) -> bool {
+    matches!(broken, Broken::Damaged { what } if what.starts_with("wal "))
+}
+
 /// Whether openraft has found a leader whose vote is older than its own log.
 fn is_older_vote(broken: &Broken) -> bool {
     matches!(broken, Broken::Panicked { message } if message.contains("must GE last_leader_log_ids"))
@@ -40,7 +45,7 @@ fn is_older_vote(broken: &Broken) -> bool {
 
 #[test]
 fn an_acknowledgement_before_the_fsync_is_caught() {
-    is_caught("ack-before-fsync", Fault::PowerCutAll, is_loss);
+    is_caught("ack-before-fsync", Fault::PowerCutAll, |broken| is_lost_log(broken) || is_loss(broken));
 }
 
 #[test]
