@@ -8,8 +8,8 @@ COPY . .
 ENV RUSTFLAGS='--cfg getrandom_backend="linux_getrandom"'
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    cargo rustc --locked --release -p trine --bin trine -- -C target-feature=+crt-static \
-    && install -D target/release/trine /image/usr/local/bin/trine \
+    cargo rustc --locked --profile shipped -p trine --bin trine -- -C target-feature=+crt-static \
+    && install -D target/shipped/trine /image/usr/local/bin/trine \
     && install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
     && install -d -o 10001 -g 10001 /image/var/lib/trine
 
