@@ -561,8 +561,10 @@ fn check_alerts(world: &World, expected: &Expected) -> Result<(), Broken> {
 #[test]
 fn rules_are_evaluated_as_if_there_were_no_faults() {
     let first = trine_test_kit::seed();
+    // The last seed has found a bug.
+    let seeds = (first..first + SEEDS).chain([1_680_005_913]);
     let failures: Vec<String> =
-        (first..first + SEEDS).filter_map(|seed| Some(format!("{seed}: {}", play(seed, Bug::None).err()?.0))).collect();
+        seeds.filter_map(|seed| Some(format!("{seed}: {}", play(seed, Bug::None).err()?.0))).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
