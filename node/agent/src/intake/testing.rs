@@ -7,7 +7,7 @@ use trine_query::yaml;
 
 use crate::board::Board;
 use crate::line::Labels;
-use crate::outbox::mock::{BOUNDS, Mock, PATIENCE, wait_until};
+use crate::outbox::mock::{BOUNDS, Mock, PATIENCE, outbox_dir, wait_until};
 use crate::outbox::{Bounds, Outbox, Protocol};
 use crate::stage::{Pipeline, Registry, StageConfig};
 
@@ -30,7 +30,7 @@ impl Lane {
     fn with(bounds: Bounds) -> Self {
         let mock = Mock::start();
         let board = Board::default();
-        let folder = tempfile::tempdir().unwrap();
+        let folder = outbox_dir();
         Self { outbox: mock.outbox(&folder.path().join("outbox"), bounds, &board), mock, board, folder }
     }
 

@@ -198,6 +198,15 @@ impl Request {
     }
 }
 
+/// Makes a temporary folder for outboxes, below `target`.
+///
+/// An outbox makes its folder again if that vanishes, and a task may hold the outbox beyond the end of its test.
+pub(crate) fn outbox_dir() -> tempfile::TempDir {
+    let parent = trine_test_kit::target_dir().join("tmp");
+    std::fs::create_dir_all(&parent).unwrap();
+    tempfile::tempdir_in(parent).unwrap()
+}
+
 /// Blocks until a condition holds. Panics after [`PATIENCE`].
 #[track_caller]
 pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {

@@ -16,6 +16,7 @@ use self::site::{Receiver, Series, Site, TEXT};
 use super::{Scrapes, check};
 use crate::board::Board;
 use crate::line::now_ns;
+use crate::outbox::mock::outbox_dir;
 use crate::outbox::{Bounds, Outbox};
 use crate::targets::Host;
 use crate::targets::tests::{NODE, eventually, labels, measured};
@@ -60,7 +61,7 @@ wait_sum 4.5
 wait_count 3
 # EOF
 "#;
-    let (dir, board) = (tempfile::tempdir().unwrap(), Board::default());
+    let (dir, board) = (outbox_dir(), Board::default());
     let site = Site::plain(|_| (200, "application/openmetrics-text; version=1.0.0", PAGE.to_owned())).await;
     let file = format!(
         "global: {{scrape_interval: 1s, external_labels: {{A: first, k: middle, zone: external, zz: last, none: ''}}}}
@@ -91,7 +92,7 @@ scrape_configs:
 
 #[tokio::test]
 async fn series_and_targets_that_end_get_stale_markers_unless_another_target_goes_on() {
-    let (dir, board) = (tempfile::tempdir().unwrap(), Board::default());
+    let (dir, board) = (outbox_dir(), Board::default());
     let has_second = Arc::new(AtomicBool::new(true));
     let shows = has_second.clone();
     let site = Site::plain(move |request| {
@@ -130,7 +131,7 @@ async fn series_and_targets_that_end_get_stale_markers_unless_another_target_goe
 
 #[tokio::test]
 async fn an_outage_of_the_receiver_leaves_no_gap() {
-    let (dir, board) = (tempfile::tempdir().unwrap(), Board::default());
+    let (dir, board) = (outbox_dir(), Board::default());
     let (site, receiver) = (Site::plain(|_| (200, TEXT, "a 1\n".to_owned())).await, Receiver::start().await);
     receiver.is_away.store(true, Ordering::Relaxed);
     let outboxes = vec![outbox(dir.path(), "one", &receiver, DISK_BYTES, &board)];
@@ -148,7 +149,7 @@ async fn an_outage_of_the_receiver_leaves_no_gap() {
 #[tokio::test]
 async fn a_full_outbox_counts_its_loss_and_holds_up_neither_another_client_nor_the_stop() {
     const SERIES: usize = 4000;
-    let (dir, board) = (tempfile::tempdir().unwrap(), Board::default());
+    let (dir, board) = (outbox_dir(), Board::default());
     let mut page = String::new();
     for number in 0..SERIES {
         let noise = [0, 1, 2, 3].map(|seed| xxhash_rust::xxh3::xxh3_64_with_seed(&number.to_le_bytes(), seed));
@@ -177,7 +178,7 @@ async fn a_full_outbox_counts_its_loss_and_holds_up_neither_another_client_nor_t
 
 #[test]
 fn a_bad_file_is_refused_by_line_and_parts_without_effect_are_named() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = outbox_dir();
     let checked = |text: &str| {
         std::fs::write(dir.path().join("jobs.yml"), text).unwrap();
         check(&dir.path().join("jobs.yml"), &Host::new(NODE))

@@ -23,7 +23,7 @@ async fn targets(board: &Board, count: usize) -> Vec<String> {
 
 #[tokio::test]
 async fn the_ready_jobs_scrape_the_kubelet_the_exporter_and_the_annotated_pods_of_this_node() {
-    let (dir, server, board) = (tempfile::tempdir().unwrap(), ApiServer::start().await, Board::default());
+    let (dir, server, board) = (outbox_dir(), ApiServer::start().await, Board::default());
     let page = |request: &site::Request| (200, TEXT, format!("page{{path=\"{}\"}} 1\n", request.path()));
     let kubelet = Site::secure(move |request| match request.header("authorization") {
         Some(given) if given == format!("Bearer {TOKEN}") => page(request),
@@ -95,7 +95,7 @@ async fn the_ready_jobs_scrape_the_kubelet_the_exporter_and_the_annotated_pods_o
 
 #[tokio::test]
 async fn only_this_node_and_the_endpoints_on_it_are_scraped() {
-    let (dir, server, board) = (tempfile::tempdir().unwrap(), ApiServer::start().await, Board::default());
+    let (dir, server, board) = (outbox_dir(), ApiServer::start().await, Board::default());
     let site = Site::plain(|_| (200, TEXT, String::new())).await;
     let port = json!([{"port": site.port}]);
     [NODE, "node-2"].into_iter().for_each(|name| server.apply(node(name, site.port)));
