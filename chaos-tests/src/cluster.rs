@@ -239,7 +239,7 @@ impl Cluster {
         self.clocks.as_ref()
     }
 
-    /// What a node's file operations suffer from now on, in the words of `store::faults`; this needs
+    /// Sets the faults of a node's file operations, in the words of `store::faults`; this needs
     /// [`Surroundings::file_faults`] and a debug build.
     pub fn file_faults(&self, n: usize, rule: Option<&str>) -> Result<()> {
         assert!(self.options.surroundings.file_faults, "the nodes were started without faults of files");

@@ -1,4 +1,4 @@
-//! Where tests make file operations fail. Only debug builds have these hooks, and they do nothing without their
+//! Hooks by which tests make file operations fail. Only debug builds have them, and they do nothing without their
 //! variables.
 use std::io;
 

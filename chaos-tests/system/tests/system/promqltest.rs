@@ -8,7 +8,7 @@ use trine_test_kit::Cluster;
 
 use self::engine::HttpEngine;
 
-/// What the scripts need and users can set, too: their samples are of 1970, and some say since when they count.
+/// Settings that the scripts need: their samples are of 1970, and some have start timestamps.
 const SETTINGS: [&str; 2] = ["storage.retention_s=3153600000", "metrics.start_timestamps=true"];
 
 #[tokio::test]
