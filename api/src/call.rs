@@ -7,6 +7,7 @@ use axum::extract::{RawPathParams, Request, State};
 use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::header::CONTENT_TYPE;
 use http::{Extensions, HeaderMap, Method, StatusCode, Version};
 use tokio::sync::Semaphore;
@@ -107,42 +108,44 @@ pub(crate) async fn decode_off_thread<T: Send + 'static>(
     tokio::task::spawn_blocking(decode).await.map_err(|e| ApiError::Internal(format!("decode task: {e}")))?
 }
 
-/// A query route for GET and POST forms.
-pub(crate) fn query<H, F>(family: Family, operation: &'static str, handler: H) -> MethodRouter<Api>
+/// The work of a route. It is boxed, so the code around it is compiled once and not for each route.
+type Handler = Arc<dyn Fn(Call) -> BoxFuture<'static, Outcome> + Send + Sync>;
+
+/// An `async fn(Call) -> Outcome`, or such a closure.
+pub(crate) trait IntoHandler {
+    fn into_handler(self) -> Handler;
+}
+
+impl<H, F> IntoHandler for H
 where
-    H: Fn(Call) -> F + Clone + Send + Sync + 'static,
+    H: Fn(Call) -> F + Send + Sync + 'static,
     F: Future<Output = Outcome> + Send + 'static,
 {
-    query_on(MethodFilter::GET.or(MethodFilter::POST), Ends::WithItsClient, family, operation, handler)
+    fn into_handler(self) -> Handler {
+        Arc::new(move |call| Box::pin(self(call)))
+    }
+}
+
+/// A query route for GET and POST forms.
+pub(crate) fn query(family: Family, operation: &'static str, handler: impl IntoHandler) -> MethodRouter<Api> {
+    query_on(MethodFilter::GET.or(MethodFilter::POST), Ends::WithItsClient, family, operation, handler.into_handler())
 }
 
 /// A route that deletes something: DELETE only.
-pub(crate) fn delete<H, F>(family: Family, operation: &'static str, handler: H) -> MethodRouter<Api>
-where
-    H: Fn(Call) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = Outcome> + Send + 'static,
-{
-    query_on(MethodFilter::DELETE, Ends::ByItself, family, operation, handler)
+pub(crate) fn delete(family: Family, operation: &'static str, handler: impl IntoHandler) -> MethodRouter<Api> {
+    query_on(MethodFilter::DELETE, Ends::ByItself, family, operation, handler.into_handler())
 }
 
 /// A route that changes something, told so by a form: POST and PUT.
-pub(crate) fn change<H, F>(family: Family, operation: &'static str, handler: H) -> MethodRouter<Api>
-where
-    H: Fn(Call) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = Outcome> + Send + 'static,
-{
-    query_on(MethodFilter::POST.or(MethodFilter::PUT), Ends::ByItself, family, operation, handler)
+pub(crate) fn change(family: Family, operation: &'static str, handler: impl IntoHandler) -> MethodRouter<Api> {
+    query_on(MethodFilter::POST.or(MethodFilter::PUT), Ends::ByItself, family, operation, handler.into_handler())
 }
 
 type PathParams = Result<RawPathParams, RawPathParamsRejection>;
 
 /// A query route for GET only.
-pub(crate) fn get<H, F>(family: Family, operation: &'static str, handler: H) -> MethodRouter<Api>
-where
-    H: Fn(Call) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = Outcome> + Send + 'static,
-{
-    query_on(MethodFilter::GET, Ends::WithItsClient, family, operation, handler)
+pub(crate) fn get(family: Family, operation: &'static str, handler: impl IntoHandler) -> MethodRouter<Api> {
+    query_on(MethodFilter::GET, Ends::WithItsClient, family, operation, handler.into_handler())
 }
 
 /// When a request's work is over, beside when it is done.
@@ -171,17 +174,13 @@ async fn while_connected(connection: Option<Connection>, outcome: impl Future<Ou
     }
 }
 
-fn query_on<H, F>(
+fn query_on(
     methods: MethodFilter,
     ends: Ends,
     family: Family,
     operation: &'static str,
-    handler: H,
-) -> MethodRouter<Api>
-where
-    H: Fn(Call) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = Outcome> + Send + 'static,
-{
+    handler: Handler,
+) -> MethodRouter<Api> {
     on(methods, move |State(api): State<Api>, path: PathParams, request: Request| {
         let handler = handler.clone();
         async move {
@@ -198,44 +197,32 @@ where
 }
 
 /// A route that takes a body to store: POST only.
-pub(crate) fn ingest<H, F>(
+pub(crate) fn ingest(
     family_of: fn(&HeaderMap) -> Family,
     operation: &'static str,
     bytes_max: fn(&ApiConfig) -> usize,
-    handler: H,
-) -> MethodRouter<Api>
-where
-    H: Fn(Call) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = Outcome> + Send + 'static,
-{
-    body_on(Ends::ByItself, family_of, operation, bytes_max, handler)
+    handler: impl IntoHandler,
+) -> MethodRouter<Api> {
+    body_on(Ends::ByItself, family_of, operation, bytes_max, handler.into_handler())
 }
 
 /// A route of a query that is a body: POST only.
-pub(crate) fn query_body<H, F>(
+pub(crate) fn query_body(
     family: fn(&HeaderMap) -> Family,
     operation: &'static str,
     bytes_max: fn(&ApiConfig) -> usize,
-    handler: H,
-) -> MethodRouter<Api>
-where
-    H: Fn(Call) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = Outcome> + Send + 'static,
-{
-    body_on(Ends::WithItsClient, family, operation, bytes_max, handler)
+    handler: impl IntoHandler,
+) -> MethodRouter<Api> {
+    body_on(Ends::WithItsClient, family, operation, bytes_max, handler.into_handler())
 }
 
-fn body_on<H, F>(
+fn body_on(
     ends: Ends,
     family_of: fn(&HeaderMap) -> Family,
     operation: &'static str,
     bytes_max: fn(&ApiConfig) -> usize,
-    handler: H,
-) -> MethodRouter<Api>
-where
-    H: Fn(Call) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = Outcome> + Send + 'static,
-{
+    handler: Handler,
+) -> MethodRouter<Api> {
     on(MethodFilter::POST, move |State(api): State<Api>, path: RawPathParams, request: Request| {
         let handler = handler.clone();
         async move {
