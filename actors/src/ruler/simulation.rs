@@ -570,8 +570,9 @@ fn rules_are_evaluated_as_if_there_were_no_faults() {
 
 #[test]
 fn each_missing_guard_is_noticed() {
-    for bug in [Bug::PartialAnswer, Bug::SleepingOwner, Bug::LaggingClock] {
-        let found = (1..=200).find_map(|seed| play(seed, bug).err());
+    // A seed takes half a second, so each search begins at one that is known to show the bug.
+    for (bug, first) in [(Bug::PartialAnswer, 1), (Bug::SleepingOwner, 18), (Bug::LaggingClock, 121)] {
+        let found = (first..first + 200).find_map(|seed| play(seed, bug).err());
         assert!(found.is_some(), "{bug:?} is not noticed");
     }
 }

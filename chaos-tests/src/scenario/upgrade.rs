@@ -28,17 +28,22 @@ const SECOND_RELEASE: &str = "compat/cb88b90";
 
 /// From release 0.2.0 to this one. Clients of the nodes that stay notice nothing, and every fact is there once.
 pub async fn upgrade(settings: Settings) -> Result<Report> {
+    // Every gate runs the short form. `upgrade_from_first` takes the same step with the product's defaults.
+    let mut options = settings.pick(Options::nodes(3), Options::as_shipped(5));
     // With and without encryption, by the seed.
-    through("upgrade", settings, &[SECOND_RELEASE], settings.seed.is_multiple_of(2)).await
+    options.surroundings.is_open = settings.seed.is_multiple_of(2);
+    through("upgrade", settings, &[SECOND_RELEASE], options).await
 }
 
 /// The same from release 0.1.0 to 0.2.0, which is finalised, and on to this one.
 pub async fn upgrade_from_first(settings: Settings) -> Result<Report> {
-    through("upgrade_from_first", settings, &[FIRST_RELEASE, SECOND_RELEASE], !settings.seed.is_multiple_of(2)).await
+    let mut options = Options::as_shipped(settings.pick(3, 5));
+    options.surroundings.is_open = !settings.seed.is_multiple_of(2);
+    through("upgrade_from_first", settings, &[FIRST_RELEASE, SECOND_RELEASE], options).await
 }
 
 /// Founds a cluster with the first of the `earlier` releases, and upgrades it through the others to this one.
-async fn through(name: &'static str, settings: Settings, earlier: &[&str], is_open: bool) -> Result<Report> {
+async fn through(name: &'static str, settings: Settings, earlier: &[&str], mut options: Options) -> Result<Report> {
     let mut report = Report::new(name, settings);
     let dir = tempfile::tempdir().map_err(io("create a directory"))?;
     let unpacked = earlier.iter().map(|release| unpack(release, dir.path()));
@@ -47,10 +52,8 @@ async fn through(name: &'static str, settings: Settings, earlier: &[&str], is_op
         return Ok(report);
     };
     binaries.push(binary::path()?);
-    let mut options = Options::as_shipped(settings.pick(3, 5));
     options.surroundings.binary = Some(binaries[0].clone());
-    options.surroundings.is_open = is_open;
-    report.note("nodes have a key", !is_open);
+    report.note("nodes have a key", !options.surroundings.is_open);
     let mut cluster = Cluster::start(options).await?;
     let (client, ledger, mut rng) = (Client::new(), Ledger::new(Run::new("upgrade")), settings.rng());
     let all: Vec<usize> = (0..cluster.len()).collect();
