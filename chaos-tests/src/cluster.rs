@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::process::Signal as UnixSignal;
 use tempfile::TempDir;
-use trine_test_kit::{Addresses, NodeCommand, Turn, memory_dir};
+use trine_test_kit::{Addresses, Http, NodeCommand, SETTLE_TIMEOUT, Turn, is_settled, memory_dir};
 
 use crate::admin::{Admin, NodeState, Shard, caught_up, replicated};
 use crate::binary;
@@ -297,6 +297,12 @@ impl Cluster {
             self.wait_ready(n).await?;
         }
         self.wait_replicated(self.nodes.len().min(VOTERS_MAX)).await
+    }
+
+    /// Waits until every shard has exactly its voters, the leaders are even, and no operation is open. Asks the first node.
+    pub async fn wait_settled(&self) -> Result<()> {
+        let http = Http::new(&format!("http://{}", self.http(0)));
+        wait::until("a settled cluster", SETTLE_TIMEOUT, || is_settled(&http, self.len())).await
     }
 
     /// Adds a node that joins the others; returns its position at once.

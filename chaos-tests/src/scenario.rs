@@ -5,7 +5,6 @@ mod back_to_one;
 mod backup;
 mod bad_input;
 mod ballast;
-mod calm;
 mod check;
 mod counting;
 mod grow;

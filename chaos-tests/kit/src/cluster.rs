@@ -10,13 +10,15 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 pub use self::builder::ClusterBuilder;
+pub use self::settled::is_settled;
 use crate::http::Http;
 use crate::node::{NodeCommand, wait_ready};
 use crate::process::Program;
 use crate::turn::Turn;
 use crate::until::until;
 
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(90);
+/// Longest wait for [`is_settled`].
+pub const SETTLE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Ready nodes, named `node-1` and so on, and the directories that they live in. Methods count nodes from 0.
 #[derive(Debug)]
@@ -69,7 +71,7 @@ impl Cluster {
 
     /// Waits until every shard has all its voters, the leaders are even, and no operation is open. All nodes must run.
     pub async fn settle(&self) {
-        until("a settled cluster", SETTLE_TIMEOUT, || settled::ask(&self.http, self.nodes.len())).await;
+        until("a settled cluster", SETTLE_TIMEOUT, || is_settled(&self.http, self.nodes.len())).await;
     }
 
     /// Ends all nodes at once without warning, and starts them again on their data.

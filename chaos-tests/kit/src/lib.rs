@@ -31,7 +31,7 @@ mod turn;
 mod until;
 
 pub use address::{Addresses, localhost_ports, own_address, own_ip, own_ports};
-pub use cluster::{Cluster, ClusterBuilder, Node};
+pub use cluster::{Cluster, ClusterBuilder, Node, SETTLE_TIMEOUT, is_settled};
 pub use environment::{binary, judges_time, memory_dir, seed, skip, target_dir, try_binary};
 pub use http::{Http, Pairs, Reply};
 pub use mock::Mock;

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 
-use super::calm::wait_calm;
 use crate::alertmanager::{self, Alertmanager, Webhook};
 use crate::cluster::{Cluster, Options};
 use crate::error::{Error, Result, io};
@@ -59,7 +58,7 @@ pub async fn alerts(settings: Settings) -> Result<Report> {
     let mut alertmanager = Alertmanager::start(dir.path(), webhook.at).await?;
     let config = format!("prometheus.config_file={:?}", configure(dir.path(), &alertmanager)?);
     let cluster = Cluster::start(Options::nodes(NODES).with(&["--set", &config, "--set", SHARDS])).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     let queues = Queues::start(cluster.https(&[0, 1, 2]));
     let mut stage = Stage { cluster, http: crate::client::http(), queues, webhook, due: Notified::new(), round: 0 };
     let outcome = stage.play(&mut alertmanager, settings, &mut report).await;

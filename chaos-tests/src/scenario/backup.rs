@@ -11,7 +11,6 @@ use rand::rngs::StdRng;
 use serde_json::json;
 
 use super::ballast::Ballast;
-use super::calm::wait_calm;
 use super::check::{check_everything, no_misses, require};
 use super::victim::leader_besides;
 use crate::admin::Backup;
@@ -43,7 +42,7 @@ pub async fn backup(settings: Settings) -> Result<Report> {
     let to = directory.backups();
     let shards = format!("cluster.shards={}", settings.pick(4, 16));
     let mut cluster = Cluster::start(Options::as_shipped(3).with(&["--set", &shards])).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     let (client, ledger) = (Client::new(), Ledger::in_company(Run::new("backup")));
     let home = rng.random_range(0..cluster.len());
 

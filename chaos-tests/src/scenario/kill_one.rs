@@ -3,7 +3,6 @@ use std::time::{Duration, Instant};
 
 use rand::seq::SliceRandom;
 
-use super::calm::wait_calm;
 use super::check::{check_everything, honest_answers, no_misses, retries_succeeded};
 use crate::client::Client;
 use crate::cluster::{Cluster, Options};
@@ -23,7 +22,7 @@ const REQUESTS: u64 = 20;
 pub async fn kill_one(settings: Settings) -> Result<Report> {
     let mut report = Report::new("kill_one", settings);
     let mut cluster = Cluster::start(Options::nodes(3)).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("kill-one")));
     let mut order = cluster.by_leaders().await?;
     order[1..].shuffle(&mut settings.rng());

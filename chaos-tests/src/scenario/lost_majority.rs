@@ -9,7 +9,6 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 
-use super::calm::wait_calm;
 use super::check::{check_everything, require};
 use crate::admin::{Admin, Recovery};
 use crate::cluster::{Cluster, Options};
@@ -90,7 +89,7 @@ impl Stage {
         let cluster = Cluster::start(Options::as_shipped(case.nodes).with(&["--set", "cluster.shards=3"])).await?;
         // Replicas must stay where the roles expect them.
         cluster.change_settings(&[("balance.mode", "repair")]).await?;
-        wait_calm(&cluster).await?;
+        cluster.wait_settled().await?;
         let first = cluster.admin(0).shards().await?.swap_remove(0);
         let has_it = |n: &usize| first.replicas.iter().any(|replica| replica.node == cluster.name(*n));
         let mut nodes: Vec<usize> = (0..cluster.len()).filter(has_it).collect();

@@ -3,7 +3,6 @@ use std::time::Duration;
 
 use rand::seq::SliceRandom;
 
-use super::calm::wait_calm;
 use super::check::{check_everything, honest_answers, no_misses};
 use crate::client::Client;
 use crate::cluster::{Cluster, Options};
@@ -22,7 +21,7 @@ const REQUESTS: u64 = 20;
 pub async fn pause_one(settings: Settings) -> Result<Report> {
     let mut report = Report::new("pause_one", settings);
     let cluster = Cluster::start(Options::nodes(3)).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("pause-one")));
     let mut rng = settings.rng();
     for round in 1..=settings.rounds.div_ceil(2) {

@@ -3,7 +3,6 @@ use std::time::{Duration, Instant};
 
 use rand::seq::SliceRandom;
 
-use super::calm::wait_calm;
 use super::check::{check_everything, no_misses, sound_answers};
 use crate::client::Client;
 use crate::cluster::{Cluster, Options};
@@ -22,7 +21,7 @@ const REQUESTS: u64 = 20;
 pub async fn planned_stop(settings: Settings) -> Result<Report> {
     let mut report = Report::new("planned_stop", settings);
     let mut cluster = Cluster::start(Options::as_shipped(3)).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("planned-stop")));
     let mut order = cluster.by_leaders().await?;
     order[1..].shuffle(&mut settings.rng());

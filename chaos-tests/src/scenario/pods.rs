@@ -1,7 +1,6 @@
 //! P5 on Kubernetes: processes live as the pods of a StatefulSet do, behind a Service that notices late.
 use std::time::Duration;
 
-use super::calm::wait_calm;
 use super::check::{check_everything, no_misses, sound_answers};
 use super::stand_down::wait_holds;
 use crate::balancer::Balancer;
@@ -25,7 +24,7 @@ pub async fn pods(settings: Settings) -> Result<Report> {
     let mut report = Report::new("pods", settings);
     let options = ["--set", "node.stop_delay_s=3", "--set", "cluster.shards=4"];
     let mut cluster = Cluster::start(Options::as_shipped(3).with(&options)).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("pods")));
     update_beside_a_missing_pod(&mut cluster, &client, &ledger).await?;
     for _ in 0..3 {

@@ -3,7 +3,6 @@ mod spread;
 
 use std::time::{Duration, Instant};
 
-use super::calm::wait_calm;
 use super::check::{check_everything, read_batch};
 use crate::client::{Client, Outcome};
 use crate::cluster::{Cluster, Options};
@@ -42,7 +41,7 @@ pub async fn retry_crosses(settings: Settings) -> Result<Report> {
     let mut report = Report::new("retry_crosses", settings);
     let options = Options::as_shipped(3).with(&["--set", "node.stop_delay_s=0"]);
     let mut cluster = Cluster::start(options.with(&spread::ARGUMENTS)).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     // Spans of the present would make samples, and the ledger must have exactly those of the clients.
     cluster.change_settings(&[("metrics_generator.processors", "none")]).await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::from_now("retry-crosses")));

@@ -1,7 +1,6 @@
 //! P5: nodes are restarted one by one behind a load balancer that notices late, and clients without retries see no error.
 use std::time::{Duration, Instant};
 
-use super::calm::wait_calm;
 use super::check::{check_everything, no_misses, sound_answers};
 use crate::balancer::Balancer;
 use crate::client::Client;
@@ -25,7 +24,7 @@ pub async fn rolling_restart(settings: Settings) -> Result<Report> {
     let mut options = Options::as_shipped(3).with(&["--set", "node.stop_delay_s=3"]);
     options.surroundings.is_open = true;
     let mut cluster = Cluster::start(options).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("rolling-restart")));
     let balancer = Balancer::start(cluster.https(&[0, 1, 2]), LATE).await?;
     let order = cluster.by_leaders().await?;

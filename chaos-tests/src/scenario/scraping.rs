@@ -6,7 +6,6 @@ mod targets;
 
 use std::time::{Duration, Instant};
 
-use super::calm::wait_calm;
 use crate::cluster::{Cluster, Options};
 use crate::error::Result;
 use crate::fact::now_ms;
@@ -47,7 +46,7 @@ struct Stage {
 impl Stage {
     async fn play(&mut self, report: &mut Report) -> Result<()> {
         // The founding of the cluster is not judged: its shards have no voters at first.
-        wait_calm(&self.cluster).await?;
+        self.cluster.wait_settled().await?;
         let from_ms = now_ms();
         self.job.wait_scraped(self.cluster.http(0)).await?;
 
@@ -102,6 +101,6 @@ impl Stage {
     async fn wait_back(&mut self, node: usize) -> Result<()> {
         self.cluster.wait_ready(node).await?;
         self.cluster.wait_caught_up(node).await?;
-        wait_calm(&self.cluster).await
+        self.cluster.wait_settled().await
     }
 }

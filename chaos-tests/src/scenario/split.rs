@@ -11,7 +11,6 @@ use rand::seq::IndexedRandom;
 use serde_json::json;
 
 use super::ballast::{self, Ballast};
-use super::calm::wait_calm;
 use super::check::{check_everything, no_misses, require, sound_answers};
 use super::counting::{self, spans::Sender};
 use super::scraping::Job;
@@ -49,7 +48,7 @@ pub async fn split(settings: Settings) -> Result<Report> {
     let options =
         Options::nodes(ALL.len()).with(&["--set", &job.setting, "--set", &format!("cluster.shards={splits_count}")]);
     let cluster = Cluster::start(options.with(&facts::ARGUMENTS)).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     cluster.change_settings(&counting::SETTINGS).await?;
     if settings.is_long() {
         // Each shard writes its counts to most other shards, which is too much for a small machine each second.

@@ -1,7 +1,6 @@
 //! Maintenance, draining, and stops and starts without a majority.
 use std::time::{Duration, Instant};
 
-use super::calm::wait_calm;
 use super::check::no_misses;
 use crate::client::Client;
 use crate::cluster::{Cluster, Options};
@@ -22,16 +21,16 @@ pub async fn stand_down(settings: Settings) -> Result<Report> {
     let mut report = Report::new("stand_down", settings);
     let options = ["--set", "node.stop_delay_s=0", "--set", "cluster.shards=4"];
     let mut cluster = Cluster::start(Options::as_shipped(3).with(&options)).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("stand-down")));
     let writing = Writers::start(&ledger, &client, &cluster.https(&[0]), &[]);
     maintenance(&cluster).await?;
     // Only now, because a new node takes replicas from the others at a time of the cluster's choice.
     let fourth = cluster.join()?;
     cluster.wait_ready(fourth).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     drained(&mut cluster, 1).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     no_misses("no write fails during maintenance and a drain", &writing.finish().await?)?;
     without_majority(&mut cluster).await?;
     let took = stop_among_frozen(&mut cluster).await?;

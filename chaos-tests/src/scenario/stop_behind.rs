@@ -1,7 +1,6 @@
 //! P5: a node is told to stop while another one has just started and catches up slowly.
 use std::time::{Duration, Instant};
 
-use super::calm::wait_calm;
 use super::check::{check_everything, no_misses};
 use crate::client::Client;
 use crate::cluster::{Cluster, Options};
@@ -23,7 +22,7 @@ pub async fn stop_behind(settings: Settings) -> Result<Report> {
     let mut report = Report::new("stop_behind", settings);
     let options = ["--set", FETCH, "--set", "node.stop_delay_s=0", "--set", "cluster.shards=2"];
     let mut cluster = Cluster::start(Options::as_shipped(3).with(&options)).await?;
-    wait_calm(&cluster).await?;
+    cluster.wait_settled().await?;
     let (client, ledger) = (Client::new(), Ledger::new(Run::new("stop-behind")));
     let [slow, leaving, stays] = [0, 1, 2];
     let writing = Writers::start(&ledger, &client, &cluster.https(&[stays]), &[]);

@@ -7,7 +7,7 @@ use crate::http::Http;
 const VOTERS_MAX: usize = 3;
 
 /// Asks the admin API of one node. The error says what is still moving.
-pub(super) async fn ask(http: &Http, nodes_count: usize) -> Result<(), String> {
+pub async fn is_settled(http: &Http, nodes_count: usize) -> Result<(), String> {
     let shards = http.try_json("/admin/v1/shards", &[]).await?;
     let reply = http.try_get("/admin/v1/operations", &[]).await?;
     // The first release has no operations.
@@ -16,16 +16,20 @@ pub(super) async fn ask(http: &Http, nodes_count: usize) -> Result<(), String> {
 }
 
 fn judge(shards: &[Value], operations: &[Value], nodes_count: usize) -> Result<(), String> {
-    let voters_count = |shard: &Value| items(&shard["replicas"]).iter().filter(|r| r["voter"] == true).count();
-    let is_short = |shard: &&Value| shard["leader"].is_null() || voters_count(shard) < nodes_count.min(VOTERS_MAX);
-    if let Some(shard) = shards.iter().find(is_short) {
-        return Err(format!("a shard lacks its leader or a voter: {shard}"));
+    if shards.is_empty() {
+        return Err("the cluster has no shards".to_owned());
     }
-    let led_by = |n: usize| shards.iter().filter(|shard| shard["leader"] == format!("node-{n}")).count();
-    let led: Vec<usize> = (1..=nodes_count).map(led_by).collect();
-    let even = shards.len() / nodes_count..=shards.len().div_ceil(nodes_count);
-    if shards.is_empty() || !led.iter().all(|count| even.contains(count)) {
-        return Err(format!("the nodes lead {led:?} shards"));
+    let led_by = |node: &Value| shards.iter().filter(|shard| shard["leader"] == *node).count();
+    for shard in shards {
+        let (leader, replicas) = (&shard["leader"], items(&shard["replicas"]));
+        let has_its_voters =
+            replicas.len() == nodes_count.min(VOTERS_MAX) && replicas.iter().all(|r| r["voter"] == true);
+        if leader.is_null() || !has_its_voters {
+            return Err(format!("a shard lacks its leader, or has other replicas than its voters: {shard}"));
+        }
+        if replicas.iter().any(|replica| led_by(&replica["node"]) + 2 <= led_by(leader)) {
+            return Err(format!("a shard's leader leads two shards more than one of its followers: {shard}"));
+        }
     }
     match operations.iter().find(|operation| operation["state"] == "running" || operation["state"] == "paused") {
         Some(operation) => Err(format!("an operation is open: {operation}")),
@@ -45,16 +49,20 @@ mod tests {
 
     #[test]
     fn a_cluster_is_settled_with_all_voters_even_leaders_and_no_open_operation() {
-        let is_settled = |leaders: &[usize], is_voter: bool, state: &str| {
-            let replicas = json!([{"voter": true}, {"voter": true}, {"voter": is_voter}]);
-            let shard = |n| json!({"leader": format!("node-{n}"), "replicas": replicas});
-            judge(&leaders.iter().map(shard).collect::<Vec<_>>(), &[json!({"state": state})], 3).is_ok()
+        // Each letter names a node, and the first one leads. A capital one has no vote.
+        let shard = |nodes: &&str| {
+            let replicas: Vec<_> =
+                nodes.chars().map(|node| json!({"node": node, "voter": node.is_lowercase()})).collect();
+            json!({"leader": nodes[..1], "replicas": replicas})
         };
-        assert!(is_settled(&[1, 2, 3, 1], true, "done"));
-        assert!(is_settled(&[3, 1], true, "done"));
-        assert!(!is_settled(&[], true, "done"));
-        assert!(!is_settled(&[1, 2, 2, 1], true, "done"));
-        assert!(!is_settled(&[1, 2, 3, 1], false, "done"));
-        assert!(!is_settled(&[1, 2, 3, 1], true, "running"));
+        let is_settled = |shards: &[&str], state: &str| {
+            judge(&shards.iter().map(shard).collect::<Vec<_>>(), &[json!({"state": state})], 3).is_ok()
+        };
+        assert!(is_settled(&["abc", "abc", "bac", "cab"], "done"));
+        assert!(is_settled(&["cab", "abc"], "done"));
+        assert!(!is_settled(&["cab", "abc"], "running"));
+        for shards in [&[][..], &["abc", "abc", "bac", "bac"], &["abc", "bacd"], &["abc", "ba"], &["abc", "baC"]] {
+            assert!(!is_settled(shards, "done"), "{shards:?}");
+        }
     }
 }

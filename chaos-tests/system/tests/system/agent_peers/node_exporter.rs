@@ -2,6 +2,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use prost::Message;
 use serde_json::Value;
@@ -93,8 +94,8 @@ scrape_configs:
     let file = dir.path().join("jobs.yml");
     std::fs::write(&file, jobs).unwrap();
     let receiver = Mock::start(|_| reply(200, &[], ""));
-    let outboxes = vec![outbox(dir.path(), &receiver.url, BOUNDS, &board)];
-    let _scrapes = Scrapes::start(&file, &Host::new("node"), outboxes, 32 << 20, &board).unwrap();
+    let outbox = outbox(dir.path(), &receiver.url, BOUNDS, &board);
+    let scrapes = Scrapes::start(&file, &Host::new("node"), vec![outbox.clone()], 32 << 20, &board).unwrap();
     let folder = dir.path().display();
     let arguments = [format!("--config.file={folder}/jobs.yml"), format!("--storage.tsdb.path={folder}/data")];
     let (_prometheus, prometheus) = start("prometheus", &arguments, "/-/ready", dir.path()).await;
@@ -110,4 +111,7 @@ scrape_configs:
         (sent == expected).then_some(()).ok_or_else(difference)
     })
     .await;
+    // An outbox that still runs would create its folder again.
+    scrapes.stop().await;
+    outbox.stop(Duration::ZERO).await;
 }
