@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Functions that .ci/run, .ci/tier, .ci/check and .ci/soak share. They run in the root of the repository.
+# Functions that the scripts in .ci share. They run in the root of the repository.
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 export PATH="$PWD/target/tools/bin:$PATH:/usr/sbin:/sbin"
@@ -13,6 +13,14 @@ fail() {
 # help_if_asked ARGUMENT: prints the comment at the top of the running script.
 help_if_asked() {
   case "${1:-}" in -h | --help) sed -n '2,/^[^#]/s/^# \?//p' ".ci/${0##*/}" && exit ;; esac
+}
+
+# takes_at_most COUNT ARGUMENT…: prints the help if the first argument asks for it, and refuses too many arguments.
+takes_at_most() {
+  local count=$1
+  shift
+  help_if_asked "${1:-}"
+  [ $# -le "$count" ] || fail "unknown argument ${*:count+1:1}; see .ci/${0##*/} --help"
 }
 
 # step NAME BUDGET_S COMMAND…: runs the command and notes its time. A budget of 0 means none.
@@ -41,7 +49,9 @@ slices() {
 
 # The slice of this commit, or the one that TRINE_SLICE names by its number.
 slice_of_commit() {
-  echo "slice-${TRINE_SLICE:-$(($(git rev-list --count HEAD) % $(slices | wc -l) + 1))}"
+  local slice=slice-${TRINE_SLICE:-$(($(git rev-list --count HEAD) % $(slices | wc -l) + 1))}
+  grep -qxF "$slice" <<<"$(slices)" || fail "TRINE_SLICE must be a number from 1 to $(slices | wc -l)"
+  echo "$slice"
 }
 
 # filter_of TEST…: nextest's filter for these tests and modules.
@@ -62,6 +72,7 @@ need_corpora() {
   export TRINE_SHARED
   local part
   for part in compat conformance data; do
-    [ -d "$TRINE_SHARED/$part" ] || fail "$TRINE_SHARED/$part is missing; set TRINE_SHARED to the folder with the outside corpora"
+    [ -d "$TRINE_SHARED/$part" ] || fail "$TRINE_SHARED/$part is missing; set TRINE_SHARED to the folder with the outside corpora.
+They are not part of the repository. Without them, run \`cargo test\` and \`.ci/tier all\`."
   done
 }

@@ -12,10 +12,10 @@ fn main() {
     if let Some(file) = std::env::var_os("TRINE_LEFT_OUT")
         && let Ok(notes) = fs::read_to_string(&file)
     {
-        println!("These suites ran without the corpora that lie outside of the repository:");
+        println!("Some tests read corpora that are not part of the repository. Without them, this is normal:");
         notes.lines().collect::<BTreeSet<_>>().iter().for_each(|note| println!("  {note}"));
         fs::remove_file(&file).expect("the notes of this run can be removed");
     }
-    println!("\nThis was the unit tier. The tests with real peers and with faults need Debian and root: .ci/tier all");
-    println!("See docs/testing.md.\n");
+    println!("\nThis was the unit tier. Run the tests beside other programs and under faults with: .ci/tier all");
+    println!("They need Debian and root, and take about 50 minutes. See docs/testing.md.\n");
 }
