@@ -1,13 +1,22 @@
 //! The test for a cluster in which the balancer has nothing left to do.
+use std::time::Duration;
+
 use serde_json::Value;
 
 use crate::http::Http;
 
 /// A shard has so many voters once there are as many nodes.
 const VOTERS_MAX: usize = 3;
+/// Without it, a node that never answers would keep the caller from its own deadline.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Asks the admin API of one node. The error says what is still moving.
 pub async fn is_settled(http: &Http, nodes_count: usize) -> Result<(), String> {
+    let answer = tokio::time::timeout(ANSWER_TIMEOUT, ask(http, nodes_count)).await;
+    answer.map_err(|_elapsed| format!("{} does not answer within {ANSWER_TIMEOUT:?}", http.base()))?
+}
+
+async fn ask(http: &Http, nodes_count: usize) -> Result<(), String> {
     let shards = http.try_json("/admin/v1/shards", &[]).await?;
     let reply = http.try_get("/admin/v1/operations", &[]).await?;
     // The first release has no operations.
