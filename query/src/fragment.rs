@@ -44,15 +44,15 @@ pub struct FragmentLimits {
     pub helpers: Helpers,
     /// Where answers over sealed data are kept, if they are.
     pub segments: Option<SegmentCache>,
-    /// A PromQL fragment that reads more samples than this fails with [`crate::Error::Limit`], whatever the query may read.
-    pub samples_max: u64,
+    /// A PromQL fragment that reads more samples than this fails with [`crate::Error::Limit`].
+    pub read_samples_max: u64,
 }
 
 impl FragmentLimits {
     /// Limits of a fragment that may run until `deadline`, on the thread that calls alone.
     pub fn new(reply_bytes_max: u64, deadline: Instant, memory: Account) -> Self {
         let (stop, helpers) = (Stop::at(deadline), Helpers::none());
-        Self { reply_bytes_max, memory, stop, helpers, segments: None, samples_max: u64::MAX }
+        Self { reply_bytes_max, memory, stop, helpers, segments: None, read_samples_max: u64::MAX }
     }
 
     /// The same with threads that may take shards over.
@@ -61,8 +61,8 @@ impl FragmentLimits {
     }
 
     /// The same for a try: with fewer samples, and on the thread that calls alone.
-    pub fn trying(&self, samples_max: u64) -> Self {
-        Self { samples_max, helpers: Helpers::none(), ..self.clone() }
+    pub fn trying(&self, read_samples_max: u64) -> Self {
+        Self { read_samples_max, helpers: Helpers::none(), ..self.clone() }
     }
 
     /// The same with answers that are kept from before.

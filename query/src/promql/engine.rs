@@ -48,7 +48,7 @@ pub struct RangeQuery {
     pub limit: usize,
 }
 
-/// Evaluates a query at one time. It may read and hold [`SAMPLES_MAX`] samples.
+/// Evaluates a query at one time. It may hold [`SAMPLES_MAX`] samples.
 pub async fn instant(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, query: &InstantQuery) -> Result<Answer> {
     instant_within(scatter, ctx, query, SAMPLES_MAX).await
 }
@@ -68,7 +68,7 @@ pub async fn instant_within(
     run(scatter, ctx, &query.query, &expr, (request, started), query.limit).await
 }
 
-/// Evaluates a query over a grid of times; the result is a matrix. It may read and hold [`SAMPLES_MAX`] samples.
+/// Evaluates a query over a grid of times; the result is a matrix. It may hold [`SAMPLES_MAX`] samples.
 /// Errors: [`Error::Parse`] also for a query that is neither scalar nor instant vector.
 pub async fn range(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, query: &RangeQuery) -> Result<Answer> {
     range_within(scatter, ctx, query, SAMPLES_MAX).await

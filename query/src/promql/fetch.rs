@@ -204,9 +204,6 @@ impl<'a> Gather<'a> {
         let _decoding = memory::decoding(self.memory, bytes.len())?;
         let frame = decode(bytes)?;
         self.stats.samples_read = self.stats.samples_read.saturating_add(frame.samples_read);
-        if self.stats.samples_read > self.samples_max {
-            return Err(too_many_samples());
-        }
         frame.samples.iter().try_for_each(|m| self.samples(m))?;
         frame.vectors.iter().try_for_each(|m| self.vector(m))?;
         for n in frame.non_counters {

@@ -122,9 +122,9 @@ struct Run<'a, 's> {
 
 impl Run<'_, '_> {
     /// Counts samples and checks the clock, once a series.
-    fn charge(&mut self, samples: u64) -> Result<()> {
+    fn count_read(&mut self, samples: u64) -> Result<()> {
         self.limits.stop.check()?;
-        self.left.samples(samples)?;
+        self.left.read(samples)?;
         self.frames.read(samples);
         Ok(())
     }
@@ -151,7 +151,7 @@ impl Run<'_, '_> {
                 continue;
             }
             for set in &sets {
-                self.charge(0)?;
+                self.count_read(0)?;
                 self.lookup_set(kind, lookup, *source, (set, most), &mut texts)?;
             }
         }

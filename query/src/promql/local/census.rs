@@ -35,7 +35,7 @@ impl Run<'_, '_> {
             let any_of = |names: &[String]| Matcher::any_of(METRIC_NAME, names.iter().map(String::as_str));
             let groups = names.chunks(NAMES_AT_A_TIME).map(any_of).chain([Matcher::equal(METRIC_NAME, "")]);
             for group in groups {
-                self.charge(0)?;
+                self.count_read(0)?;
                 let of_name: Vec<Matcher> = matchers.iter().cloned().chain([group]).collect();
                 source.for_each_series(&of_name, range, &memory, &mut |labels, chunks, kinds| {
                     totals.series += 1;

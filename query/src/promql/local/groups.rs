@@ -98,7 +98,7 @@ impl Groups {
 
     /// Charges one more group.
     fn make_room(&mut self, key: &Labels, left: &Left) -> Result<()> {
-        left.values((self.cells.len() as u64 + 1) * Cells::values_count(self.partial, self.steps))?;
+        left.hold((self.cells.len() as u64 + 1) * Cells::values_count(self.partial, self.steps))?;
         Ok(self.held.add(Cells::bytes(self.partial, self.steps) + labels_bytes(key))?)
     }
 

@@ -1,4 +1,4 @@
-//! What a fragment may still read and send, over all shards of the node.
+//! Samples and bytes that a fragment may still read and send, over all shards of the node.
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::too_many_samples;
@@ -9,32 +9,37 @@ use crate::promql::fragment::Request;
 /// Counts down; shared by the threads that work on a fragment.
 #[derive(Debug)]
 pub(super) struct Left {
-    samples: AtomicU64,
-    samples_max: u64,
+    /// Only a try has this limit. Otherwise the deadline bounds the work.
+    read: AtomicU64,
+    sent: AtomicU64,
+    held_max: u64,
     reply_bytes: AtomicU64,
 }
 
 impl Left {
     pub(super) fn new(request: &Request, limits: &FragmentLimits) -> Self {
-        let reply_bytes = AtomicU64::new(limits.reply_bytes_max);
-        let samples_max = request.samples_max.min(limits.samples_max);
-        Self { samples: AtomicU64::new(samples_max), samples_max, reply_bytes }
+        Self {
+            read: AtomicU64::new(limits.read_samples_max),
+            sent: AtomicU64::new(request.samples_max),
+            held_max: request.samples_max,
+            reply_bytes: AtomicU64::new(limits.reply_bytes_max),
+        }
     }
 
-    /// Whether the groups of one aggregation may hold so many values: as many as samples may be read, whatever other shards hold at
-    /// that moment, so that a question is always answered or never. Errors: [`crate::Error::Limit`].
-    pub(super) fn values(&self, count: u64) -> Result<()> {
-        if count > self.samples_max { Err(too_many_samples()) } else { Ok(()) }
+    /// Checks the samples of one series, or the values of one aggregation. Other shards do not count, so the answer does not
+    /// depend on timing. Errors: [`crate::Error::Limit`].
+    pub(super) fn hold(&self, count: u64) -> Result<()> {
+        if count > self.held_max { Err(too_many_samples()) } else { Ok(()) }
     }
 
     /// Takes samples that are read. Errors: [`crate::Error::Limit`].
-    pub(super) fn samples(&self, count: u64) -> Result<()> {
-        take(&self.samples, count)
+    pub(super) fn read(&self, count: u64) -> Result<()> {
+        take(&self.read, count)
     }
 
-    /// Samples are going to be read again.
-    pub(super) fn give_back(&self, count: u64) {
-        self.samples.fetch_add(count, Ordering::Relaxed);
+    /// Takes samples that are sent as they are. The node that asked holds them all. Errors: [`crate::Error::Limit`].
+    pub(super) fn send(&self, count: u64) -> Result<()> {
+        take(&self.sent, count)
     }
 
     /// Takes bytes of a frame. Errors: [`crate::Error::Limit`].

@@ -48,7 +48,8 @@ impl Run<'_, '_> {
             for (set, matchers) in (0..).zip(&sets) {
                 source.for_each_recorded(matchers, range, &kinds, memory, &mut |labels, recorded| {
                     let read = recorded.times_ms.len() + recorded.blobs.iter().map(|(_, b)| b.len()).sum::<usize>();
-                    self.charge(read as u64)?;
+                    self.count_read(read as u64)?;
+                    self.left.send(read as u64)?;
                     if records.last_only {
                         keep_last(recorded);
                     }

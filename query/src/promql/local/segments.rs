@@ -99,7 +99,7 @@ impl Run<'_, '_> {
         let mut open: Vec<Range<usize>> = Vec::new();
         let mut done = 0;
         for (steps, segment) in found {
-            self.charge(segment.samples)?;
+            self.count_read(segment.samples)?;
             groups.take_columns(steps.start, &segment.groups, self.left)?;
             open.push(done..steps.start);
             done = steps.end;

@@ -209,7 +209,9 @@ impl Run<'_, '_> {
     fn raw(&mut self, position: u32, select: &Prepared, source: &dyn SeriesSource) -> Result<()> {
         let memory = &self.limits.memory;
         source.for_each(&select.matchers, select.range, select.wants, memory, &mut |labels, samples| {
-            self.charge(samples.weight())?;
+            let weight = samples.weight();
+            self.count_read(weight)?;
+            self.left.send(weight)?;
             self.frames.samples(position, labels, samples)
         })
     }
@@ -254,7 +256,6 @@ impl Run<'_, '_> {
             self.series(position, &mut lane, (labels, samples), &mut evaluated)
         });
         if !evaluated.is_plain {
-            self.left.give_back(evaluated.samples);
             return Ok(None);
         }
         ran.map(|()| Some(evaluated))
@@ -268,7 +269,8 @@ impl Run<'_, '_> {
         evaluated: &mut Evaluated,
     ) -> Result<()> {
         let weight = samples.weight();
-        self.charge(weight)?;
+        self.count_read(weight)?;
+        self.left.hold(weight)?;
         evaluated.samples += weight;
         let mut column = lane.eval(samples)?;
         if let Some(counted) = &mut self.counted {

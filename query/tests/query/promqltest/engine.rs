@@ -129,8 +129,9 @@ async fn a_query_of_many_samples_is_refused_in_prometheus_words() {
     for (query, samples_max, is_enough) in [
         ("a[5m]", 10, true),
         ("a[5m]", 9, false),
-        ("sum_over_time(a[5m])", 30, true),
-        ("sum_over_time(a[5m])", 9, false),
+        // One series is held at a time.
+        ("sum_over_time(a[5m])", 9, true),
+        ("sum_over_time(a[5m])", 4, false),
         ("max_over_time(a[10s:1s])", 200, true),
         ("1", 0, false),
     ] {
