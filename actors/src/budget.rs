@@ -129,11 +129,16 @@ impl Budget {
     /// be applied some time, but need not be faster than heads can be compressed and sealed: so a replay stays within
     /// the budget.
     pub(crate) async fn heads_may_grow(&self, bytes_max: u64) {
-        while self.heads_bytes() >= bytes_max {
+        self.wait_while(|| self.heads_bytes() >= bytes_max).await;
+    }
+
+    /// Waits until jobs that make heads smaller have ended a condition, or until no such job runs.
+    pub(crate) async fn wait_while(&self, is_too_large: impl Fn() -> bool) {
+        while is_too_large() {
             let mut shrunk = std::pin::pin!(self.shrunk.notified());
             // From here on no end of a job is missed.
             shrunk.as_mut().enable();
-            if self.heads_bytes() < bytes_max {
+            if !is_too_large() {
                 return;
             }
             if self.shrinking.load(Ordering::Acquire) > 0 {

@@ -318,7 +318,9 @@ impl ShardActor {
         ctx: &mut Context<Self>,
     ) {
         self.freezing[slot] = true;
-        let (addr, generation, pool) = (ctx.address(), self.generation, self.pool.clone());
+        let (addr, generation) = (ctx.address(), self.generation);
+        // Behind the seals of all shards, the tail would grow for seconds, and every query would pay for it.
+        let pool = self.pool.urgent();
         let shrinking = self.budget.shrinking();
         let work = async move {
             let _until_installed = shrinking;

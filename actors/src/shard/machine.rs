@@ -16,6 +16,10 @@ use super::pool::Pool;
 use crate::budget::Budget;
 use crate::error::chain;
 
+/// A replay waits while more batches than this are not frozen. It applies small ones much faster than they are frozen, and
+/// a query pays for each one.
+const REPLAY_TAIL_BATCHES_MAX: usize = 256;
+
 /// State machine of one shard group.
 pub(super) struct ShardMachine {
     pub(super) shard: u32,
@@ -69,12 +73,18 @@ impl Machine for ShardMachine {
     async fn apply(&self, batch: Vec<Committed>) -> std::io::Result<Vec<Bytes>> {
         // A leader refuses writes when heads have no room; what was committed long ago, or elsewhere, can only wait.
         let shares = &self.budget.shares;
-        let bytes_max = if self.joined.load(Ordering::Relaxed) { shares.heads_hard } else { shares.heads_replay };
+        let is_replay = !self.joined.load(Ordering::Relaxed);
+        let bytes_max = if is_replay { shares.heads_replay } else { shares.heads_hard };
         self.budget.heads_may_grow(bytes_max).await;
         let bytes: usize = batch.iter().map(Committed::payload_bytes).sum();
         self.replayed.fetch_add(bytes as u64, Ordering::Relaxed);
         self.observed.load.add(bytes as u64);
-        match self.addr.send(Apply { batch }).await {
+        let applied = self.addr.send(Apply { batch }).await;
+        if is_replay {
+            let is_long = || self.addr.connected() && self.observed.view.load().tail_len() > REPLAY_TAIL_BATCHES_MAX;
+            self.budget.wait_while(is_long).await;
+        }
+        match applied {
             Ok(applied) => applied.map_err(|failed| other(chain(&failed))),
             Err(e) => Err(other(format!("shard {} stopped: {e}", self.shard))),
         }

@@ -8,6 +8,7 @@ use tokio::sync::Semaphore;
 #[derive(Clone, Debug)]
 pub struct Pool {
     slots: Arc<Semaphore>,
+    urgent_slots: Arc<Semaphore>,
 }
 
 /// Why a job did not run to its end.
@@ -23,7 +24,13 @@ pub enum PoolError {
 
 impl Pool {
     pub fn new(threads: usize) -> Self {
-        Self { slots: Arc::new(Semaphore::new(threads.clamp(1, Semaphore::MAX_PERMITS))) }
+        let slots = || Arc::new(Semaphore::new(threads.clamp(1, Semaphore::MAX_PERMITS)));
+        Self { slots: slots(), urgent_slots: slots() }
+    }
+
+    /// The same pool for short jobs that must not wait for the others. They have as many threads again.
+    pub(super) fn urgent(&self) -> Self {
+        Self { slots: self.urgent_slots.clone(), urgent_slots: self.urgent_slots.clone() }
     }
 
     /// Runs `job` and returns what it returns.
@@ -35,5 +42,21 @@ impl Pool {
             job()
         });
         joined.await.map_err(|e| PoolError::Broken(e.to_string()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_urgent_job_does_not_wait_for_a_long_one() {
+        let pool = Pool::new(1);
+        let (release, released) = std::sync::mpsc::channel();
+        let mut long = std::pin::pin!(pool.run(move || released.recv()));
+        assert!(futures::poll!(long.as_mut()).is_pending());
+        assert_eq!(pool.slots.available_permits(), 0);
+        pool.urgent().run(move || release.send(7)).await.unwrap().unwrap();
+        assert_eq!(long.await.unwrap(), Ok(7));
     }
 }

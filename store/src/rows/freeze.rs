@@ -10,6 +10,9 @@ use super::stream_table::StreamTable;
 use super::tail::TailBatch;
 use crate::model::Signal;
 
+/// A job takes at most so many full tails. A longer one would keep the next job of its head waiting.
+const TAILS_MAX: usize = 4;
+
 /// Work on immutable pieces of one head. At most one is in flight a head.
 #[derive(Debug)]
 pub struct FreezeJob {
@@ -47,7 +50,8 @@ impl RowsHead {
         }
         let is_full =
             self.tail_raw_bytes >= self.config.tail_bytes_max || self.tail.len() >= self.config.tail_batches_max;
-        let (runs, tail) = if is_full { (Vec::new(), self.tail.clone()) } else { (self.runs_to_merge()?, Vec::new()) };
+        let (runs, tail) =
+            if is_full { (Vec::new(), self.tail_to_freeze()) } else { (self.runs_to_merge()?, Vec::new()) };
         self.job_in_flight = true;
         let (version, streams) = (self.version, self.view().streams.clone());
         Some(FreezeJob { signal: self.signal, version, config: self.config.clone(), streams, runs, tail })
@@ -72,6 +76,18 @@ impl RowsHead {
         self.job_in_flight = false;
     }
 
+    /// The oldest batches, at least one.
+    fn tail_to_freeze(&self) -> Vec<Arc<TailBatch>> {
+        let bytes_max = self.config.tail_bytes_max.saturating_mul(TAILS_MAX);
+        let mut bytes = 0;
+        let has_room = |batch: &&Arc<TailBatch>| {
+            let before = bytes;
+            bytes += batch.raw_bytes();
+            before <= bytes_max
+        };
+        self.tail.iter().take_while(has_room).cloned().collect()
+    }
+
     /// The newest runs, once there are `run_fanout` of the newest one's size class: they cover contiguous log positions.
     fn runs_to_merge(&self) -> Option<Vec<Arc<Run>>> {
         let fanout = self.config.run_fanout.max(2);
@@ -79,5 +95,32 @@ impl RowsHead {
         let newest = class(self.runs.last()?);
         let alike = self.runs.iter().rev().take_while(|r| class(r) <= newest).count();
         (alike >= fanout).then(|| self.runs[self.runs.len() - alike..].to_vec())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Labels;
+    use crate::part::{PartRef, RowsPartBuilder};
+
+    #[test]
+    fn a_long_tail_is_frozen_in_bounded_jobs() {
+        let config = HeadConfig { tail_bytes_max: 10_000, run_fanout: 100, ..HeadConfig::default() };
+        let (mut head, tenant) = (RowsHead::new(Signal::Logs, config), Arc::from("t"));
+        let labels = Labels::from_pairs([("a", "b")]).unwrap();
+        let stream = head.resolve(&tenant, 1, labels.as_bytes()).unwrap();
+        for position in 1..=20 {
+            let mut builder = RowsPartBuilder::new(Signal::Logs, &tenant);
+            let number = builder.stream(1, labels.as_bytes());
+            builder.row(number, position as i64, &[b'x'; 9_000], std::iter::empty());
+            head.append(&tenant, position, &[stream], PartRef::decode(&builder.finish()).unwrap().body, 0).unwrap();
+        }
+        let mut left = Vec::new();
+        while let Some(job) = head.freeze_job() {
+            head.install(job.run().unwrap());
+            left.push(head.view().tail_len());
+        }
+        assert_eq!(left, [15, 10, 5, 0]);
     }
 }

@@ -39,6 +39,11 @@ impl HeadView {
         sources_of(self.signal, tenant, &self.streams, &self.runs, &self.tail)
     }
 
+    /// Number of the batches that are not frozen yet.
+    pub fn tail_len(&self) -> usize {
+        self.tail.len()
+    }
+
     /// The latest time of a row.
     pub(crate) fn newest_ns(&self) -> Option<i64> {
         let sources = self.tenants().into_iter().flat_map(|tenant| self.sources(&tenant));

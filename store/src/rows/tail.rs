@@ -162,6 +162,26 @@ impl TailBatch {
         RowHeads { times: self.rows.iter().map(|row| row.time_ns).collect(), places, streams }
     }
 
+    /// Reference, first time and last time of each stream with rows here.
+    pub(crate) fn stream_times(&self) -> Vec<(u32, i64, i64)> {
+        let of_run = |run: &[TailRow]| {
+            let widen = |(stream, first_ns, last_ns): (u32, i64, i64), row: &TailRow| {
+                (stream, first_ns.min(row.time_ns), last_ns.max(row.time_ns))
+            };
+            run.iter().fold((run[0].stream, i64::MAX, i64::MIN), widen)
+        };
+        let mut times: Vec<_> = self.rows.chunk_by(|a, b| a.stream == b.stream).map(of_run).collect();
+        times.sort_unstable();
+        times.dedup_by(|later, kept| {
+            let is_same = later.0 == kept.0;
+            if is_same {
+                kept.2 = kept.2.max(later.2);
+            }
+            is_same
+        });
+        times
+    }
+
     /// Whether some row has an attribute.
     pub(crate) fn has(&self, scope: Scope, key: &str) -> bool {
         self.shapes.iter().flatten().any(|column| column.scope == scope && column.key == key)

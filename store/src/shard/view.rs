@@ -32,6 +32,12 @@ impl ShardView {
         own.map(|past| (past.split.child, past.split.moved())).collect()
     }
 
+    /// Batches of log lines or of spans that wait to be frozen, whichever are more.
+    pub fn tail_len(&self) -> usize {
+        let open = [&self.logs, &self.traces].into_iter().filter_map(|view| view.heads.last());
+        open.map(|head| head.tail_len()).max().unwrap_or_default()
+    }
+
     /// The newest time of a sample, line or span, Unix ms; `None` without any.
     pub fn newest_ms(&self) -> Option<i64> {
         let of_heads = self.metrics.heads.iter().map(|head| head.stats().max_time);

@@ -115,6 +115,20 @@ impl LogChunks {
         self.scan.share.as_deref().filter(|share| share.concerns(made_at)).map(|share| (share, made_at))
     }
 
+    /// Number, first time and last time of each stream of the scan in a chunk. Sorts no tail batch.
+    pub(super) fn stream_times(&self, listed: &Listed) -> Vec<(u32, i64, i64)> {
+        let ClosedPiece::Tail(batch) = &listed.piece else {
+            let stretches = listed.layout.get().into_iter().flat_map(|layout| &layout.stretches);
+            return stretches.map(|stretch| (stretch.stream, stretch.first_ns, stretch.last_ns)).collect();
+        };
+        let mut times = batch.stream_times();
+        times.retain_mut(|(stream, ..)| {
+            *stream = self.selection.number(listed.source, *stream);
+            *stream != NOT_SELECTED
+        });
+        times
+    }
+
     fn sort(&self, listed: &Listed, chunk: &Chunk<'_>) -> Result<Layout> {
         let ClosedPiece::Tail(batch) = &listed.piece else { unreachable!("a granule is listed with its layout") };
         let sorted = self.reading.cached(batch.id, Form::Sorted, || {

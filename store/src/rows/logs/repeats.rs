@@ -1,12 +1,12 @@
 //! Finds lines that an earlier chunk has, too. No chunk repeats a line of its own.
 //!
-//! The directories show where two chunks have one stream at one time. Only lines in such an overlap compare their times,
-//! and only lines with equal times compare their texts.
+//! The first and last times of streams show where two chunks have one stream at one time. Only lines in such an
+//! overlap compare their times, and only lines with equal times compare their texts.
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::chunk::LogChunk;
-use super::chunks::{Listed, Stretch};
+use super::chunks::{LogChunks, Stretch};
 use super::sorted::entry_hash;
 use crate::rows::columns::Mask;
 use crate::rows::error::Result;
@@ -20,10 +20,8 @@ const KEPT_LINES_MIN: usize = 256;
 /// The times at which chunks have lines.
 #[derive(Debug)]
 pub(super) struct Overlaps {
-    /// Stretches of granules, by stream and first time.
+    /// Stretches of all chunks, by stream and first time.
     extents: Vec<Extent>,
-    /// Positions of the tail batches among the chunks. Their streams are not known before they are sorted.
-    tails: Vec<usize>,
 }
 
 #[derive(Debug)]
@@ -37,15 +35,11 @@ struct Extent {
 }
 
 impl Overlaps {
-    fn new(listed: &[Listed]) -> Self {
-        let (mut extents, mut tails) = (Vec::new(), Vec::new());
-        for (chunk, listed) in listed.iter().enumerate() {
-            if let ClosedPiece::Tail(_) = listed.piece {
-                tails.push(chunk);
-                continue;
-            }
-            for &Stretch { stream, first_ns, last_ns, .. } in listed.layout.get().iter().flat_map(|l| &l.stretches) {
-                extents.push(Extent { stream, chunk: chunk as u32, first_ns, last_ns, reach_ns: last_ns });
+    fn new(chunks: &LogChunks) -> Self {
+        let mut extents = Vec::new();
+        for (chunk, listed) in (0..).zip(&chunks.listed) {
+            for (stream, first_ns, last_ns) in chunks.stream_times(listed) {
+                extents.push(Extent { stream, chunk, first_ns, last_ns, reach_ns: last_ns });
             }
         }
         extents.sort_unstable_by_key(|extent| (extent.stream, extent.first_ns));
@@ -54,11 +48,11 @@ impl Overlaps {
                 of_stream[at].reach_ns = of_stream[at].reach_ns.max(of_stream[at - 1].reach_ns);
             }
         }
-        Self { extents, tails }
+        Self { extents }
     }
 
-    /// Granules with lines of the stretch's stream in its time.
-    fn granules(&self, own: &Stretch) -> impl Iterator<Item = usize> {
+    /// Chunks with lines of the stretch's stream in its time.
+    fn chunks(&self, own: &Stretch) -> impl Iterator<Item = usize> {
         let from = self.extents.partition_point(|e| (e.stream, e.reach_ns) < (own.stream, own.first_ns));
         let near = self.extents[from..].iter().take_while(|e| e.stream == own.stream && e.first_ns <= own.last_ns);
         near.filter(|extent| extent.last_ns >= own.first_ns).map(|extent| extent.chunk as usize)
@@ -68,21 +62,7 @@ impl Overlaps {
 impl LogChunk<'_> {
     /// Removes the lines that an earlier chunk has, too.
     pub fn drop_repeats(&self, mask: &mut Mask) -> Result<()> {
-        let listed = &self.all.listed;
-        let overlaps = self.all.overlaps.get_or_init(|| Overlaps::new(listed));
-        let own: Vec<&Stretch> = self.stretches().iter().filter(|s| mask.count_in(s.positions.clone()) > 0).collect();
-        let origin =
-            |at: usize| if let ClosedPiece::Granule(granule) = &listed[at].piece { Some(granule.origin) } else { None };
-        let may_have_them = |at: &usize| *at < self.at && origin(*at) != origin(self.at);
-        let mut pairs: Vec<(usize, &Stretch)> = Vec::new();
-        for stretch in own {
-            let is_near =
-                |at: &usize| listed[*at].times.0 <= stretch.last_ns && stretch.first_ns <= listed[*at].times.1;
-            let tails = overlaps.tails.iter().copied().take_while(|at| *at < self.at).filter(is_near);
-            pairs.extend(overlaps.granules(stretch).filter(may_have_them).chain(tails).map(|at| (at, stretch)));
-        }
-        // Each earlier chunk is opened once.
-        pairs.sort_by_key(|(at, _)| *at);
+        let pairs = self.overlapping(mask);
         for with_one in pairs.chunk_by(|a, b| a.0 == b.0) {
             let earlier = self.all.chunk(with_one[0].0)?;
             for (_, own) in with_one {
@@ -92,6 +72,22 @@ impl LogChunk<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Earlier chunks that may repeat a stretch with lines in `mask`. They are sorted, so that each is opened once.
+    fn overlapping(&self, mask: &Mask) -> Vec<(usize, &Stretch)> {
+        let overlaps = self.all.overlaps.get_or_init(|| Overlaps::new(self.all));
+        let origin = |at: usize| match &self.all.listed[at].piece {
+            ClosedPiece::Granule(granule) => granule.origin,
+            ClosedPiece::Tail(batch) => batch.id,
+        };
+        let may_have_them = |at: &usize| *at < self.at && origin(*at) != origin(self.at);
+        let mut pairs = Vec::new();
+        for stretch in self.stretches().iter().filter(|stretch| mask.count_in(stretch.positions.clone()) > 0) {
+            pairs.extend(overlaps.chunks(stretch).filter(may_have_them).map(|at| (at, stretch)));
+        }
+        pairs.sort_by_key(|(at, _)| *at);
+        pairs
     }
 
     /// Walks through the times that two stretches of one stream have in common.
@@ -154,4 +150,57 @@ fn take_time(left: &mut &[i64], stretch: &Stretch, time_ns: i64) -> Range<u32> {
     let count = left.iter().take_while(|t| **t == time_ns).count();
     *left = &left[count..];
     start..start + count as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{Labels, Signal};
+    use crate::part::{PartRef, RowsPartBuilder};
+    use crate::rows::{HeadConfig, RowScan, RowsHead, RowsView};
+
+    /// A head that is never frozen. A batch has lines as (pod, time).
+    fn chunks_of(batches: impl Iterator<Item = Vec<(&'static str, i64)>>) -> LogChunks {
+        let (mut head, tenant) = (RowsHead::new(Signal::Logs, HeadConfig::default()), Arc::from("t"));
+        for (position, lines) in (1..).zip(batches) {
+            let mut builder = RowsPartBuilder::new(Signal::Logs, &tenant);
+            for (pod, time_ns) in lines {
+                let stream = builder.stream(pod.len() as u64, Labels::from_pairs([("pod", pod)]).unwrap().as_bytes());
+                builder.row(stream, time_ns, b"a line", std::iter::empty());
+            }
+            let bytes = builder.finish();
+            let part = PartRef::decode(&bytes).unwrap();
+            let refs: Vec<_> = part.defs.iter().map(|def| head.resolve(&tenant, def.hash, def.key).unwrap()).collect();
+            head.append(&tenant, position, &refs, part.body, 0).unwrap();
+        }
+        let view = RowsView { heads: vec![head.view()], ..RowsView::new(Signal::Logs) };
+        view.log_chunks(&RowScan::new(&tenant, i64::MIN, i64::MAX)).unwrap()
+    }
+
+    /// Lines without repeated ones, and comparisons of two batches.
+    fn count(chunks: &LogChunks) -> (u32, usize) {
+        let (mut lines, mut comparisons) = (0, 0);
+        for at in 0..chunks.listed.len() {
+            let chunk = chunks.chunk(at).unwrap();
+            let mut mask = chunk.positions_in(i64::MIN, i64::MAX).unwrap();
+            comparisons += chunk.overlapping(&mask).len();
+            chunk.drop_repeats(&mut mask).unwrap();
+            lines += mask.count();
+        }
+        (lines, comparisons)
+    }
+
+    #[test]
+    fn a_late_stream_makes_no_batches_overlap() {
+        let batch = |n: i64| vec![("on-time", 1_000_000 + n), ("late", n)];
+        assert_eq!(count(&chunks_of((1..=2000).map(batch))), (4000, 0));
+        assert_eq!(count(&chunks_of((1..=2000).chain([7]).map(batch))), (4000, 2), "a retry meets its two lines");
+    }
+
+    #[test]
+    fn lines_of_a_stream_are_found_anywhere_in_their_batch() {
+        let mixed = vec![("a", 5), ("bb", 1), ("a", 9), ("a", 2), ("bb", 3), ("a", 4)];
+        let batches = [mixed, vec![("a", 9)], vec![("a", 2)], vec![("bb", 2)], vec![("bb", 9)]];
+        assert_eq!(count(&chunks_of(batches.into_iter())), (8, 3));
+    }
 }
