@@ -8,6 +8,9 @@ use roaring::{MultiOps, RoaringBitmap};
 use super::Postings;
 use crate::model::labels::LabelsIter;
 
+/// Memory of a value besides its text and its ids: its place in the map, and the allocations of its text and bitmap.
+const VALUE_BYTES: usize = 200;
+
 /// Postings of label sets, each under an id that its owner chose.
 #[derive(Clone, Debug, Default)]
 pub struct LabelIndex {
@@ -61,6 +64,12 @@ impl LabelIndex {
     /// Values of `name` in order, with their ids.
     pub fn values(&self, name: &str) -> impl Iterator<Item = (&str, &RoaringBitmap)> {
         self.names.get(name).into_iter().flatten().map(|(value, ids)| (value.as_ref(), ids))
+    }
+
+    /// Estimate of the memory held. Lists of ids have room to grow.
+    pub fn memory_bytes(&self) -> usize {
+        let values = self.names.values().flatten();
+        values.map(|(value, ids)| VALUE_BYTES + value.len() + ids.serialized_size() / 2 * 3).sum()
     }
 
     pub fn len(&self) -> u64 {

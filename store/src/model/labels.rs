@@ -66,6 +66,12 @@ impl Labels {
         Some(Self(Arc::from(buffer.as_slice())))
     }
 
+    /// Takes a copy of bytes that are known to be a canonical encoding.
+    pub(crate) fn from_canonical(bytes: &[u8]) -> Self {
+        debug_assert!(Self::decode(bytes).is_ok());
+        Self(Arc::from(bytes))
+    }
+
     /// The canonical encoding.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0

@@ -4,8 +4,11 @@ mod batch;
 mod defs;
 mod freeze;
 mod metadata;
+mod packed;
 mod pieces;
 mod run;
+#[cfg(test)]
+mod tests;
 mod view;
 
 use std::collections::HashMap;
@@ -21,7 +24,7 @@ pub use view::HeadView;
 use crate::codec;
 use crate::level::Level;
 use crate::model::Labels;
-use defs::{DefSegment, SeriesDef};
+use defs::DefSegment;
 use metadata::{KnownMetadata, MetadataPiece};
 
 /// Batches and definition segments are not merged beyond this on the actor's thread.
@@ -30,6 +33,8 @@ const PIECE_SIZE_MAX: usize = 8 << 10;
 const DEFS_UNINDEXED_MAX: usize = 4 << 10;
 /// Runs of about one size that are merged into one.
 const RUNS_MERGED: usize = 6;
+/// Memory of a series besides its definition: its state, and its places in the tables of head, shard and proposer.
+const STATE_BYTES: u64 = 96;
 
 /// A series of one head. Means nothing outside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -55,6 +60,8 @@ impl Default for HeadConfig {
 pub struct HeadStats {
     /// Estimate of the memory held.
     pub bytes: u64,
+    /// The part of `bytes` for series without their samples. The next head needs it again if the series go on.
+    pub series_bytes: u64,
     pub series: u64,
     /// Samples of all kinds, duplicates that were let in included.
     pub facts: u64,
@@ -104,8 +111,8 @@ pub struct MetricsHead {
     /// Whether `blobs_last` has any, so that floats need not look there.
     has_histograms: bool,
     known_metadata: KnownMetadata,
-    /// Series that are not yet in a segment.
-    defs_open: Vec<SeriesDef>,
+    /// Series that no view has yet.
+    defs_open: DefSegment,
     defs: Vec<Arc<DefSegment>>,
     runs: Vec<Arc<Run>>,
     batches: Vec<Arc<Batch>>,
@@ -139,7 +146,7 @@ impl MetricsHead {
             blobs_last: append::LastBlobs::default(),
             has_histograms: false,
             known_metadata: KnownMetadata::default(),
-            defs_open: Vec::new(),
+            defs_open: DefSegment::default(),
             defs: Vec::new(),
             runs: Vec::new(),
             batches: Vec::new(),
@@ -169,8 +176,10 @@ impl MetricsHead {
     /// `hash`. Fails when `key` is no canonical encoding.
     pub fn resolve(&mut self, tenant: &Arc<str>, hash: u64, key: &[u8]) -> Result<SeriesRef, codec::Error> {
         let is_it = |id: &u32| {
-            self.series[*id as usize].hash == hash
-                && self.def(*id).is_some_and(|def| def.labels.as_bytes() == key && def.tenant == *tenant)
+            let state = &self.series[*id as usize];
+            state.hash == hash
+                && self.tenants.get(tenant) == Some(&state.tenant)
+                && self.labels(*id).is_some_and(|labels| labels.as_bytes() == key)
         };
         if let Some(id) = self.table.find(hash, is_it) {
             return Ok(SeriesRef(*id));
@@ -180,7 +189,7 @@ impl MetricsHead {
         let id = u32::try_from(self.series.len()).map_err(|_| codec::Error::Invalid { what: "series count", at: 0 })?;
         self.labels_bytes += key.len() as u64;
         let (tenant, tenant_ref) = self.enter_tenant(tenant);
-        self.defs_open.push(SeriesDef { tenant, labels });
+        self.defs_open.push(tenant, labels);
         self.series.push(SeriesState { hash, last_ms: 0, last_bits: 0, tenant: tenant_ref, has_last: false });
         let series = &self.series;
         self.table.insert_unique(hash, id, |id| series[*id as usize].hash);
@@ -198,13 +207,9 @@ impl MetricsHead {
         (tenant.clone(), new)
     }
 
-    /// The definition of a series.
-    fn def(&self, series: u32) -> Option<&SeriesDef> {
-        let open_from = self.series.len() - self.defs_open.len();
-        match (series as usize).checked_sub(open_from) {
-            Some(at) => self.defs_open.get(at),
-            None => defs::find(&self.defs, series),
-        }
+    fn labels(&self, series: u32) -> Option<Labels> {
+        let mut buffer = Vec::new();
+        self.defs_open.labels(series, &mut buffer).or_else(|| defs::labels(&self.defs, series, &mut buffer))
     }
 
     /// An immutable cut of what was appended so far. Copies some `Arc`s; the same cut again when nothing changed.
@@ -212,10 +217,9 @@ impl MetricsHead {
         if let Some(published) = &self.published {
             return published.clone();
         }
-        if !self.defs_open.is_empty() {
-            let first = (self.series.len() - self.defs_open.len()) as u32;
-            let segment = DefSegment { first, defs: std::mem::take(&mut self.defs_open), index: None };
-            let indexed = self.defs.iter().take_while(|s| s.index.is_some()).count();
+        if self.defs_open.len() > 0 {
+            let segment = std::mem::replace(&mut self.defs_open, DefSegment::starting_at(self.series.len() as u32));
+            let indexed = self.defs.iter().take_while(|segment| segment.is_indexed()).count();
             let fixed = self.job.map_or(indexed, |job| job.defs_to);
             pieces::push(&mut self.defs, fixed, segment, PIECE_SIZE_MAX);
         }
@@ -235,10 +239,10 @@ impl MetricsHead {
         let runs: usize = self.runs.iter().map(|run| run.bytes()).sum();
         let batches: usize = self.batches.iter().map(|batch| batch.bytes()).sum();
         let blobs_last = self.blobs_last.len() * 48;
-        // Labels once, and about as much again for their postings; table and state of a series.
-        let series = self.labels_bytes * 2 + self.series.len() as u64 * 256;
+        let series_bytes = self.series_bytes();
         HeadStats {
-            bytes: (runs + batches + blobs_last) as u64 + series + self.known_metadata.bytes(),
+            bytes: (runs + batches + blobs_last) as u64 + series_bytes + self.known_metadata.bytes(),
+            series_bytes,
             series: self.series.len() as u64,
             facts: self.facts,
             min_time: self.min_ms,
@@ -246,13 +250,23 @@ impl MetricsHead {
         }
     }
 
+    fn series_bytes(&self) -> u64 {
+        let count = self.series.len() as u64;
+        if self.level < Level::THIRD {
+            // The leader seals for all replicas. Those of earlier releases keep the whole labels of each series.
+            return self.labels_bytes * 2 + count * 256;
+        }
+        let defs = self.defs.iter().map(|segment| segment.bytes()).sum::<usize>() + self.defs_open.bytes();
+        defs as u64 + count * STATE_BYTES
+    }
+
     /// Work for the pool, when the tail is full and no other job is in flight. Its result goes to [`Self::install`].
     pub fn freeze_job(&mut self) -> Option<FreezeJob> {
         if self.job.is_some() {
             return None;
         }
-        let indexed = self.defs.iter().take_while(|segment| segment.index.is_some()).count();
-        let unindexed: usize = self.defs[indexed..].iter().map(|segment| segment.defs.len()).sum();
+        let indexed = self.defs.iter().take_while(|segment| segment.is_indexed()).count();
+        let unindexed: usize = self.defs[indexed..].iter().map(|segment| segment.len()).sum();
         let samples: usize = self.batches.iter().map(|batch| batch.len()).sum();
         let is_full = samples >= self.config.tail_samples_max
             || self.batches.len() >= self.config.tail_batches_max
@@ -274,9 +288,9 @@ impl MetricsHead {
     fn segments_to_merge(&self, indexed: usize, unindexed: usize) -> usize {
         let mut from = indexed;
         let mut behind = unindexed;
-        while from > 0 && self.defs[from - 1].defs.len() <= 2 * behind {
+        while from > 0 && self.defs[from - 1].len() <= 2 * behind {
             from -= 1;
-            behind += self.defs[from].defs.len();
+            behind += self.defs[from].len();
         }
         from
     }
@@ -307,7 +321,7 @@ impl MetricsHead {
             self.batches.drain(..job.batches_count);
         }
         if let Some(segment) = frozen.segment {
-            self.defs.splice(job.defs_from..job.defs_to, [Arc::new(segment)]);
+            self.defs.splice(job.defs_from..job.defs_to, [segment]);
         }
         self.published = None;
     }

@@ -4,50 +4,94 @@ use std::sync::Arc;
 
 use roaring::RoaringBitmap;
 
+use super::packed::{PackedLabels, Packer};
 use super::pieces::Piece;
 use crate::index::{LabelIndex, Matcher, matches_labels, select};
 use crate::model::Labels;
 
+/// Memory of a series without an index besides its labels: its place in the list, and the allocation of its labels.
+const PLAIN_BYTES: usize = 64;
+
 /// One series.
 #[derive(Clone, Debug)]
-pub(in crate::tsdb) struct SeriesDef {
-    pub(in crate::tsdb) tenant: Arc<str>,
-    pub(in crate::tsdb) labels: Labels,
+struct SeriesDef {
+    tenant: Arc<str>,
+    labels: Labels,
 }
 
 /// Series with consecutive references. Without an index it is short and is scanned.
 #[derive(Clone, Debug, Default)]
 pub(in crate::tsdb) struct DefSegment {
-    pub(super) first: u32,
-    pub(super) defs: Vec<SeriesDef>,
-    pub(super) index: Option<BTreeMap<Arc<str>, LabelIndex>>,
+    first: u32,
+    /// The series, as long as there is no index.
+    defs: Vec<SeriesDef>,
+    /// Their labels, once there is an index.
+    packed: PackedLabels,
+    index: Option<BTreeMap<Arc<str>, LabelIndex>>,
+    bytes: usize,
 }
 
-/// The definition of a series in segments of rising references.
-pub(super) fn find(segments: &[Arc<DefSegment>], series: u32) -> Option<&SeriesDef> {
-    let segment = &segments[segments.partition_point(|segment| segment.first <= series).checked_sub(1)?];
-    segment.defs.get((series - segment.first) as usize)
+/// The labels of a series in segments of rising references. See [`DefSegment::labels`] for `buffer`.
+pub(super) fn labels(segments: &[Arc<DefSegment>], series: u32, buffer: &mut Vec<u8>) -> Option<Labels> {
+    segments[segments.partition_point(|segment| segment.first <= series).checked_sub(1)?].labels(series, buffer)
 }
 
 impl Piece for DefSegment {
     fn size(&self) -> usize {
-        self.defs.len()
+        self.len()
     }
 
     fn append(&mut self, newer: Self) {
         debug_assert!(self.index.is_none() && newer.index.is_none());
-        debug_assert_eq!(self.first as usize + self.defs.len(), newer.first as usize);
+        debug_assert_eq!(self.first as usize + self.len(), newer.first as usize);
         self.defs.extend(newer.defs);
+        self.bytes += newer.bytes;
     }
 }
 
 impl DefSegment {
+    /// An empty segment whose first series gets this reference.
+    pub(super) fn starting_at(first: u32) -> Self {
+        Self { first, ..Self::default() }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.defs.len() + self.packed.len()
+    }
+
+    pub(super) fn is_indexed(&self) -> bool {
+        self.index.is_some()
+    }
+
+    /// Estimate of the memory held.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Adds a series to a segment without an index.
+    pub(super) fn push(&mut self, tenant: Arc<str>, labels: Labels) {
+        debug_assert!(self.index.is_none());
+        self.bytes += PLAIN_BYTES + labels.as_bytes().len();
+        self.defs.push(SeriesDef { tenant, labels });
+    }
+
+    /// The labels of a series, if it is here. `buffer` is left with the bytes that were copied for them.
+    pub(super) fn labels(&self, series: u32, buffer: &mut Vec<u8>) -> Option<Labels> {
+        buffer.clear();
+        let position = series.checked_sub(self.first)? as usize;
+        if position >= self.packed.len() {
+            return self.defs.get(position).map(|def| def.labels.clone());
+        }
+        self.packed.unpack(position, buffer);
+        Some(Labels::from_canonical(buffer))
+    }
+
     /// One indexed segment of consecutive segments, whose indexes are reused.
     pub(super) fn merge(segments: &[Arc<DefSegment>]) -> Self {
-        let mut merged = DefSegment { first: segments.first().map_or(0, |s| s.first), ..Self::default() };
+        let mut packer = Packer::default();
         let mut index: BTreeMap<Arc<str>, LabelIndex> = BTreeMap::new();
         for segment in segments {
-            merged.defs.extend_from_slice(&segment.defs);
+            packer.extend(&segment.packed);
             match &segment.index {
                 Some(indexed) if index.is_empty() => index = indexed.clone(),
                 Some(indexed) => {
@@ -58,12 +102,15 @@ impl DefSegment {
                 None => {
                     for (id, def) in (segment.first..).zip(&segment.defs) {
                         index.entry(def.tenant.clone()).or_default().insert(id, def.labels.as_bytes());
+                        packer.push(&def.labels);
                     }
                 }
             }
         }
-        merged.index = Some(index);
-        merged
+        let packed = packer.finish();
+        let bytes = packed.memory_bytes() + index.values().map(LabelIndex::memory_bytes).sum::<usize>();
+        let first = segments.first().map_or(0, |segment| segment.first);
+        Self { first, defs: Vec::new(), packed, index: Some(index), bytes }
     }
 
     /// References of the tenant's series that satisfy all matchers.

@@ -26,7 +26,7 @@ pub struct Frozen {
     pub(super) runs_count: usize,
     /// .. and of the batches the job took.
     pub(super) run: Option<Run>,
-    pub(super) segment: Option<DefSegment>,
+    pub(super) segment: Option<Arc<DefSegment>>,
 }
 
 impl FreezeJob {
@@ -34,7 +34,7 @@ impl FreezeJob {
     pub fn run(self) -> Result<Frozen> {
         let run =
             if self.batches.is_empty() { None } else { Some(self.merge().map_err(|source| Error::Head { source })?) };
-        let segment = (!self.defs.is_empty()).then(|| DefSegment::merge(&self.defs));
+        let segment = (!self.defs.is_empty()).then(|| Arc::new(DefSegment::merge(&self.defs)));
         Ok(Frozen { runs_count: self.runs.len(), run, segment })
     }
 

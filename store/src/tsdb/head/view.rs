@@ -5,10 +5,11 @@ use roaring::RoaringBitmap;
 
 use super::HeadStats;
 use super::batch::Batch;
-use super::defs::{self, DefSegment, SeriesDef};
+use super::defs::{self, DefSegment};
 use super::metadata::MetadataPiece;
 use super::run::Run;
 use crate::index::Matcher;
+use crate::model::Labels;
 
 /// A head at one log position. Never changes; cheap to hold.
 #[derive(Clone, Debug)]
@@ -43,9 +44,9 @@ impl HeadView {
         ids
     }
 
-    /// The definition of a series of this head.
-    pub(in crate::tsdb) fn def(&self, series: u32) -> Option<&SeriesDef> {
-        defs::find(&self.defs, series)
+    /// The labels of a series of this head. `buffer` is left with the bytes that were copied for them.
+    pub(in crate::tsdb) fn labels(&self, series: u32, buffer: &mut Vec<u8>) -> Option<Labels> {
+        defs::labels(&self.defs, series, buffer)
     }
 
     pub(in crate::tsdb) fn runs(&self) -> &[Arc<Run>] {
@@ -70,7 +71,8 @@ impl HeadView {
     /// Duplicates of the tenant that were left out when the head was compressed.
     pub fn dropped(&self, tenant: &str) -> u64 {
         let all = self.runs.iter().flat_map(|run| run.dropped());
-        all.filter(|(series, _)| self.def(*series).is_some_and(|def| *def.tenant == *tenant)).map(|(_, n)| n).sum()
+        let of_tenant = std::cell::LazyCell::new(|| self.select(tenant, &[]));
+        all.filter(|(series, _)| of_tenant.contains(*series)).map(|(_, n)| n).sum()
     }
 
     /// Calls `see` with every label name of the tenant's series that are among `ids`, some more than once. `None` stands for

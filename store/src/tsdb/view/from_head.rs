@@ -112,10 +112,11 @@ impl HeadSource {
         found: &mut Vec<(Labels, Part)>,
         held: &mut Charge,
     ) -> Result<()> {
+        let mut copied = Vec::new();
         for (at, &series) in (0..).zip(&self.selected).filter(|(at, _)| self.has(*at, range, kinds)) {
-            if let Some(def) = self.view.def(series) {
-                held.add(PART_BYTES)?;
-                found.push((def.labels.clone(), Part::Head { source, at }));
+            if let Some(labels) = self.view.labels(series, &mut copied) {
+                held.add(PART_BYTES + copied.len() as u64)?;
+                found.push((labels, Part::Head { source, at }));
             }
         }
         Ok(())

@@ -26,7 +26,7 @@ pub(super) struct Sources {
     pub(super) held: Charge,
 }
 
-/// Bytes that a selection keeps for a part of a series, besides its labels where those are read from a block.
+/// Bytes that a selection keeps for a part of a series, besides a copy of its labels.
 pub(super) const PART_BYTES: u64 = (size_of::<(Labels, Part)>() + 16) as u64;
 
 /// Where a series has records; `source` is a position in [`Sources`].
