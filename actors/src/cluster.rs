@@ -257,6 +257,11 @@ impl Cluster {
         self.context.budget.heads_bytes()
     }
 
+    /// Seals that this node has begun as a leader.
+    pub fn seals(&self) -> &crate::shard::SealCounts {
+        &self.context.seals
+    }
+
     /// Damage on this node, and its repair.
     pub fn healing(&self) -> &Healing {
         &self.context.healing

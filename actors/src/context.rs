@@ -31,7 +31,7 @@ use crate::level::{Level, speaks_tls};
 use crate::meta::{MetaMachine, MetaState, NodeRecord};
 use crate::rpc::Peers;
 use crate::rpc::proto;
-use crate::shard::{Fetches, Pool, ShardHandle};
+use crate::shard::{Fetches, Pool, SealCounts, ShardHandle};
 
 pub(crate) use commands::COMMAND_PATIENCE;
 use leaders::LeaderHints;
@@ -92,6 +92,7 @@ pub(crate) struct NodeContext {
     pub(crate) declared: ArcSwapOption<Declared>,
     /// Pool of the shards: encoding and sealing. Queries have another one, so that neither starves the other.
     pub(crate) pool: Pool,
+    pub(crate) seals: Arc<SealCounts>,
     /// Bounds what new replicas fetch.
     pub(crate) fetches: Arc<Fetches>,
     /// Progress of the backfill that this node evaluates.
@@ -134,6 +135,7 @@ impl NodeContext {
             presence: Presence::default(),
             declared: ArcSwapOption::default(),
             pool: Pool::new(config.pool_threads),
+            seals: Arc::default(),
             fetches: Arc::new(Fetches::new(config.fetches_max, config.fetch_bytes_per_second)),
             backfill: ArcSwapOption::default(),
             work: Mutex::default(),

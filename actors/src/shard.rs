@@ -24,6 +24,7 @@ mod repair;
 mod replica;
 mod reply;
 mod room;
+mod seal_policy;
 mod stream_ages;
 
 pub(crate) use actor::LedgerCut;
@@ -43,3 +44,4 @@ pub use replica::{Replica, ReplicaContext, directory};
 pub(crate) use reply::EntryReply;
 pub use room::Room;
 pub(crate) use room::unit_of;
+pub use seal_policy::{SealCause, SealCounts};

@@ -64,6 +64,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has refused requests for 10 minutes because it is overloaded."
 
+      - alert: TrineTooManySeries
+        expr: increase(trine_store_seals_total{reason="series"}[10m]) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has too little memory for its active series. Writes cost more CPU and disk."
+
       - alert: TrineDamageNotHealed
         expr: trine_healing_records{state="failed"} > 0
         labels:

@@ -546,6 +546,7 @@ async fn run_services(context: Arc<NodeContext>, services: Arc<Services>, log: A
             tick: COMPACTOR_TICK,
         }),
         head_age_max: Duration::from_millis(config.head_age_ms_max),
+        seals: context.seals.clone(),
         meta: meta.state.clone(),
         spreads: meta.spreads.clone(),
         log_pressure: log_pressure_rx,

@@ -69,6 +69,11 @@ impl ShardRecord {
         self.replicas.iter().copied().find(|r| r.node == node)
     }
 
+    /// The node of each replica, also of the leaving ones.
+    pub fn nodes(&self) -> impl Iterator<Item = u64> {
+        self.replicas.iter().map(|r| r.node).chain(self.leaving.iter().map(|r| r.node))
+    }
+
     /// The replica that a node opens: the one that is to be there, or a sound one that others have yet to replace.
     pub fn opened_on(&self, node: u64) -> Option<ReplicaRecord> {
         let leaving = self.leaving.iter().find(|r| r.node == node && !r.lost);

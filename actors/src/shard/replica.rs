@@ -28,6 +28,7 @@ use super::mark::{Marks, Unarchived};
 use super::merger::{LastFetch, Merges};
 use super::pool::Pool;
 use super::proposer::Proposer;
+use super::seal_policy::SealCounts;
 use crate::budget::Budget;
 use crate::disk::DiskGuard;
 use crate::error::{Error, chain, io_error};
@@ -52,6 +53,7 @@ pub struct ReplicaContext {
     pub config: ShardConfig,
     /// Age at which a head is sealed.
     pub head_age_max: Duration,
+    pub seals: Arc<SealCounts>,
     pub meta: watch::Receiver<Arc<MetaState>>,
     pub spreads: watch::Receiver<Spreads>,
     /// Bounds how much is merged at a time.
@@ -202,6 +204,7 @@ impl Replica {
             handle.clone(),
             (context.head_age_max, context.meta.clone()),
             context.budget.clone(),
+            context.seals.clone(),
             context.log_pressure.clone(),
             stop_rx,
         );

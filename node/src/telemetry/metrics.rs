@@ -13,7 +13,7 @@ use trine_actors::Cluster;
 use trine_actors::cluster::Replayed;
 use trine_actors::meta::{META_SHARD, Operation, OperationState};
 use trine_actors::rpc::proto::{ReplicaStatus, ScrubReply, StatusReply, Verification};
-use trine_actors::shard::{FetchCounts, MergeCounts};
+use trine_actors::shard::{FetchCounts, MergeCounts, SealCause};
 use trine_actors::spread::SpreadView;
 use trine_api::MetricsSource;
 use trine_api::metrics::MetricKind::{Counter, Gauge};
@@ -99,6 +99,13 @@ const METRICS: &[Metric<Snapshot>] = &[
     Metric::gauge("trine_store_head_facts", "Samples, log lines and spans in the open heads.", |s| {
         s.sum(|replica| replica.head_facts)
     }),
+    Metric::labelled(
+        Counter,
+        "trine_store_seals_total",
+        &[("reason", "bytes, series, age, log")],
+        "Seals that this node began as a leader, by reason. `series` means that active series fill the memory of a shard.",
+        |s| SealCause::ALL.map(|cause| reading([cause.as_str()], s.cluster.seals().get(cause))).into(),
+    ),
     Metric::gauge("trine_store_blocks", "Sealed blocks on this node.", |s| s.sum(|replica| replica.blocks_count)),
     Metric::gauge("trine_store_blocks_bytes", "Bytes of the sealed blocks on this node.", |s| {
         s.sum(|replica| replica.blocks_bytes)

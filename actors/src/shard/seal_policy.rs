@@ -1,0 +1,178 @@
+//! The decision to seal a head. It needs no running shard.
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use trine_store::entry::SealReason;
+
+use crate::meta::MetaState;
+
+/// A smaller head is sealed for its bytes only under memory pressure.
+const HEAD_BYTES_MIN: u64 = 1 << 20;
+/// Samples, lines and spans of a head, without the definitions of its series.
+const FACTS_BYTES_MAX: u64 = 64 << 20;
+
+/// The cause of a seal that a leader begins by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SealCause {
+    Bytes,
+    /// The head is full, mostly of series. The next scrape brings them again.
+    Series,
+    Age,
+    /// The shard keeps the write-ahead log from shrinking.
+    Log,
+}
+
+impl SealCause {
+    pub const ALL: [Self; 4] = [Self::Bytes, Self::Series, Self::Age, Self::Log];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Bytes => "bytes",
+            Self::Series => "series",
+            Self::Age => "age",
+            Self::Log => "log",
+        }
+    }
+
+    /// The reason in the log entry.
+    pub(super) fn reason(self) -> SealReason {
+        match self {
+            Self::Bytes | Self::Series => SealReason::HeadBytes,
+            Self::Age => SealReason::HeadAge,
+            Self::Log => SealReason::LogBytes,
+        }
+    }
+}
+
+/// Seals that the leaders on this node have begun.
+#[derive(Debug, Default)]
+pub struct SealCounts([AtomicU64; SealCause::ALL.len()]);
+
+impl SealCounts {
+    pub(super) fn count(&self, cause: SealCause) {
+        self.0[cause as usize].fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub fn get(&self, cause: SealCause) -> u64 {
+        self.0[cause as usize].load(Ordering::Relaxed)
+    }
+}
+
+/// Size of an open head.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct HeadSize {
+    pub(super) bytes: u64,
+    /// The part of `bytes` for the definitions of series.
+    pub(super) series_bytes: u64,
+    pub(super) facts: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SealPolicy {
+    /// The head's part of the node's soft share.
+    share_bytes: u64,
+    head_age_max: Duration,
+}
+
+impl SealPolicy {
+    /// For a node whose `heads` may have `heads_soft` bytes together before it is pressed.
+    pub(super) fn new(heads_soft: u64, heads: u64, head_age_max: Duration) -> Self {
+        Self { share_bytes: heads_soft / heads.max(1), head_age_max }
+    }
+
+    /// `age` since the head's first fact was seen; `pressed` when the node's heads are over their soft share.
+    pub(super) fn decide(&self, head: HeadSize, age: Duration, pressed: bool) -> Option<SealCause> {
+        if head.facts == 0 {
+            return None;
+        }
+        let facts_bytes = head.bytes.saturating_sub(head.series_bytes);
+        let bytes_max = self.share_bytes.max(HEAD_BYTES_MIN);
+        let is_full = head.bytes >= bytes_max || facts_bytes >= FACTS_BYTES_MAX;
+        // Series come back with the next scrape, so only facts make an early seal worth it.
+        let worth_bytes = (bytes_max.min(FACTS_BYTES_MAX) / 4).min(self.share_bytes / 2);
+        let makes_room = pressed && (facts_bytes >= worth_bytes || head.bytes >= self.share_bytes);
+        if !is_full && !makes_room {
+            return (age >= self.head_age_max).then_some(SealCause::Age);
+        }
+        let is_of_series = head.bytes >= self.share_bytes && facts_bytes < (head.bytes / 4).min(FACTS_BYTES_MAX);
+        Some(if is_of_series { SealCause::Series } else { SealCause::Bytes })
+    }
+}
+
+/// Number of replicas on the fullest node of a shard. The leader seals for all replicas, so the head must fit on each node.
+pub(super) fn heads_count(meta: &MetaState, shard: u32) -> u64 {
+    let Some(own) = meta.shards.get(&shard) else { return meta.shards.len() as u64 };
+    let mut counts: BTreeMap<u64, u64> = own.nodes().map(|node| (node, 0)).collect();
+    for node in meta.shards.values().flat_map(|record| record.nodes()) {
+        counts.entry(node).and_modify(|count| *count += 1);
+    }
+    counts.into_values().max().unwrap_or_default().min(meta.shards.len() as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::SealCause::{Age, Bytes, Series};
+    use super::*;
+    use crate::meta::{LeavingReplica, ReplicaRecord, ShardRecord};
+
+    const MIB: u64 = 1 << 20;
+
+    fn head(series_bytes: u64, facts_bytes: u64) -> HeadSize {
+        HeadSize { bytes: series_bytes + facts_bytes, series_bytes, facts: facts_bytes.min(1) }
+    }
+
+    #[test]
+    fn seals_by_bytes_age_or_pressure_and_never_an_empty_head() {
+        for (share, head, age_s, pressed, expected) in [
+            (4 * MIB, head(1 << 30, 0), 100, true, None),
+            (4 * MIB, head(0, 4 * MIB), 0, false, Some(Bytes)),
+            (4 * MIB, head(0, 4 * MIB - 1), 0, false, None),
+            (4 * MIB, head(0, MIB), 0, true, Some(Bytes)),
+            (4 * MIB, head(0, MIB - 1), 0, true, None),
+            (4 * MIB, head(0, MIB - 1), 10, false, Some(Age)),
+            (4 * MIB, head(2 * MIB, 2 * MIB), 0, false, Some(Bytes)),
+            (4 * MIB, head(4 * MIB, 1), 0, false, Some(Series)),
+            // Heads that are being written press the node. The new heads have their series again, and little else.
+            (4 * MIB, head(3 * MIB, 1), 0, true, None),
+            (1024 * MIB, head(900 * MIB, 64 * MIB - 1), 0, false, None),
+            (1024 * MIB, head(900 * MIB, 64 * MIB), 0, false, Some(Bytes)),
+        ] {
+            let policy = SealPolicy::new(4 * share, 4, Duration::from_secs(10));
+            assert_eq!(policy.decide(head, Duration::from_secs(age_s), pressed), expected, "{share} {head:?}");
+        }
+    }
+
+    #[test]
+    fn whatever_the_number_of_shards_a_pressed_node_finds_a_head_to_seal() {
+        for (heads_soft, shards) in [(200 << 20, 1), (200 << 20, 16), (200 << 20, 4096), (25 << 20, 256), (8 << 30, 3)]
+        {
+            let policy = SealPolicy::new(heads_soft, shards, Duration::MAX);
+            // The least that the biggest of that many heads has when all together are over.
+            let biggest = heads_soft / shards + 1;
+            let decide = |head| policy.decide(head, Duration::ZERO, true);
+            assert_eq!(decide(head(0, biggest)), Some(Bytes), "{heads_soft} {shards}");
+            assert_eq!(decide(head(biggest - 1, 1)), Some(Series), "{heads_soft} {shards}");
+        }
+    }
+
+    #[test]
+    fn twice_the_nodes_give_a_head_twice_the_memory() {
+        let spread_over = |nodes: u64| {
+            let mut meta = MetaState::default();
+            for shard in 0..16 {
+                let replica = |replica: u64| ReplicaRecord { replica, node: replica % nodes };
+                let replicas = (3 * shard..3 * shard + 3).map(replica).collect();
+                meta.shards.insert(shard as u32, ShardRecord { replicas, ..ShardRecord::default() });
+            }
+            meta
+        };
+        assert_eq!([3, 6].map(|nodes| heads_count(&spread_over(nodes), 0)), [16, 8]);
+
+        // Shard 1 has left node 0, which still has its head.
+        let mut meta = spread_over(6);
+        let leaving = LeavingReplica { replica: 99, node: 0, successor: 3, lost: false };
+        meta.shards.get_mut(&1).unwrap().leaving.push(leaving);
+        assert_eq!([0, 1, 3].map(|shard| heads_count(&meta, shard)), [9, 9, 8]);
+    }
+}
