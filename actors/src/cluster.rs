@@ -262,6 +262,11 @@ impl Cluster {
         &self.context.seals
     }
 
+    /// Counts of blocked threads.
+    pub fn watchdog(&self) -> &crate::watchdog::Watchdog {
+        &self.context.watchdog
+    }
+
     /// Damage on this node, and its repair.
     pub fn healing(&self) -> &Healing {
         &self.context.healing

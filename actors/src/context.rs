@@ -32,6 +32,7 @@ use crate::meta::{MetaMachine, MetaState, NodeRecord};
 use crate::rpc::Peers;
 use crate::rpc::proto;
 use crate::shard::{Fetches, Pool, SealCounts, ShardHandle};
+use crate::watchdog::Watchdog;
 
 pub(crate) use commands::COMMAND_PATIENCE;
 use leaders::LeaderHints;
@@ -93,6 +94,7 @@ pub(crate) struct NodeContext {
     /// Pool of the shards: encoding and sealing. Queries have another one, so that neither starves the other.
     pub(crate) pool: Pool,
     pub(crate) seals: Arc<SealCounts>,
+    pub(crate) watchdog: Arc<Watchdog>,
     /// Bounds what new replicas fetch.
     pub(crate) fetches: Arc<Fetches>,
     /// Progress of the backfill that this node evaluates.
@@ -136,6 +138,7 @@ impl NodeContext {
             declared: ArcSwapOption::default(),
             pool: Pool::new(config.pool_threads),
             seals: Arc::default(),
+            watchdog: Arc::default(),
             fetches: Arc::new(Fetches::new(config.fetches_max, config.fetch_bytes_per_second)),
             backfill: ArcSwapOption::default(),
             work: Mutex::default(),

@@ -12,7 +12,7 @@
 //! rpc                                                    messages between nodes, clients of peers
 //! shard                                                  a shard's replica on this node
 //! placement planner gossip meta healing identity budget
-//! disk backup                                            decisions and records that need no running shard
+//! disk backup watchdog                                   decisions and records that need no running shard
 //! config ages error words clock                          settings, retention, failures, exact words, time
 //! ```
 mod ages;
@@ -69,6 +69,7 @@ pub mod spread;
 mod status;
 pub mod steward;
 mod tasks;
+pub mod watchdog;
 pub mod words;
 
 pub use cluster::{Cluster, blocks};

@@ -72,6 +72,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has too little memory for its active series. Writes cost more CPU and disk."
 
+      - alert: TrineThreadsBlocked
+        expr: increase(trine_node_stalls_total[10m]) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Threads of {{ $labels.instance }} are blocked for seconds, again and again (runtime: {{ $labels.runtime }})."
+
       - alert: TrineDamageNotHealed
         expr: trine_healing_records{state="failed"} > 0
         labels:

@@ -94,6 +94,11 @@ impl Multi {
         self.config.node
     }
 
+    /// The runtime of all groups.
+    pub fn runtime(&self) -> &Handle {
+        &self.handle
+    }
+
     /// The gRPC service to offer to the other nodes.
     ///
     /// Accept its connections with `TCP_NODELAY` (tonic's `TcpIncoming::with_nodelay`; a bare listener stream has it

@@ -522,6 +522,7 @@ async fn run_services(context: Arc<NodeContext>, services: Arc<Services>, log: A
         Ok(arbiters) => arbiters,
         Err(error) => return error!(%error, "the shard actors' threads do not start"),
     };
+    let _watching = watches::watch_runtimes(&context, &multi, &arbiters).await;
     let replica_context = ReplicaContext {
         data_dir: config.data_dir.clone(),
         node: NodeId(context.node_id()),

@@ -3,13 +3,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tracing::{info, warn};
+use trine_raft::Multi;
 use trine_store::wal::WalStats;
 
 use super::membership::update_own_record;
 use crate::context::{NodeContext, NodeLog};
+use crate::shard::Arbiters;
 use crate::steward::end_process;
+use crate::watchdog::{RuntimeKind, Watching};
 
 /// Interval at which a node looks at itself.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -48,6 +52,13 @@ pub(super) async fn watch_node(context: Arc<NodeContext>, log: Arc<NodeLog>, log
             changed
         });
     }
+}
+
+/// Starts the watchdog for this runtime, that of raft, and those of the shard actors.
+pub(super) async fn watch_runtimes(context: &NodeContext, multi: &Multi, arbiters: &Arbiters) -> Option<Watching> {
+    let mut runtimes = vec![(RuntimeKind::Main, Handle::current()), (RuntimeKind::Raft, multi.runtime().clone())];
+    runtimes.extend(arbiters.runtimes().await.into_iter().map(|runtime| (RuntimeKind::Shards, runtime)));
+    context.watchdog.clone().watch(&runtimes).inspect_err(|error| warn!(%error, "the watchdog does not start")).ok()
 }
 
 /// Time that a sync of the log may take. Every write waits for one on a majority of nodes.

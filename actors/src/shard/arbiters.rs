@@ -2,6 +2,8 @@
 use std::sync::Arc;
 
 use actix::{Arbiter, ArbiterHandle, System};
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
 
 /// Running arbiters. Dropping it leaves them running: call [`Self::stop`].
 #[derive(Clone, Debug)]
@@ -31,6 +33,17 @@ impl Arbiters {
     /// The arbiter for a shard.
     pub fn of(&self, shard: u32) -> &ArbiterHandle {
         &self.handles[shard as usize % self.handles.len()]
+    }
+
+    /// The runtime of each arbiter that runs.
+    pub(crate) async fn runtimes(&self) -> Vec<Handle> {
+        let mut runtimes = Vec::new();
+        for arbiter in self.handles.iter() {
+            let (sender, runtime) = oneshot::channel();
+            arbiter.spawn_fn(move || drop(sender.send(Handle::current())));
+            runtimes.extend(runtime.await);
+        }
+        runtimes
     }
 
     /// Stops all arbiters.

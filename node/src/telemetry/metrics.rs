@@ -15,6 +15,7 @@ use trine_actors::meta::{META_SHARD, Operation, OperationState};
 use trine_actors::rpc::proto::{ReplicaStatus, ScrubReply, StatusReply, Verification};
 use trine_actors::shard::{FetchCounts, MergeCounts, SealCause};
 use trine_actors::spread::SpreadView;
+use trine_actors::watchdog::RuntimeKind;
 use trine_api::MetricsSource;
 use trine_api::metrics::MetricKind::{Counter, Gauge};
 use trine_api::metrics::{Label, Metric, MetricFamily, Reading};
@@ -59,6 +60,13 @@ const METRICS: &[Metric<Snapshot>] = &[
         "trine_node_disk_refused_writes_total",
         "Parts of write requests that the node refused because its disk was full.",
         |s| s.cluster.disk().refused() as f64,
+    ),
+    Metric::labelled(
+        Counter,
+        "trine_node_stalls_total",
+        &[("runtime", "main, raft, shards")],
+        "Times that a task or lock blocked a thread of a runtime for a second or more. The log has each duration.",
+        |s| RuntimeKind::ALL.map(|kind| reading([kind.as_str()], s.cluster.watchdog().stalls(kind))).into(),
     ),
     // Queries.
     Metric::labelled(

@@ -1,0 +1,156 @@
+//! A thread that logs and counts threads of the node's runtimes that a task or a lock blocks.
+//!
+//! A runtime's thread reports to tokio's metrics whenever it parks, and every few dozen tasks. One that is awake and reports
+//! nothing is blocked. The watchdog counts its own looks and not time, so a pause of the whole process is no stall.
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use tokio::runtime::{Handle, RuntimeMetrics};
+use tracing::{info, warn};
+
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// Looks without progress that make a stall: one second.
+const STALL_LOOKS: u32 = 4;
+
+/// The work of a runtime.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RuntimeKind {
+    /// Requests and services.
+    Main,
+    Raft,
+    /// Shard actors.
+    Shards,
+}
+
+impl RuntimeKind {
+    pub const ALL: [Self; 3] = [Self::Main, Self::Raft, Self::Shards];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Main => "main",
+            Self::Raft => "raft",
+            Self::Shards => "shards",
+        }
+    }
+}
+
+/// Counts stalls by runtime.
+#[derive(Debug, Default)]
+pub struct Watchdog {
+    stalls: [AtomicU64; RuntimeKind::ALL.len()],
+}
+
+/// The watchdog's thread ends when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Watching {
+    _running: mpsc::Sender<()>,
+}
+
+impl Watchdog {
+    /// Number of times that a thread was blocked for a second or more.
+    pub fn stalls(&self, kind: RuntimeKind) -> u64 {
+        self.stalls[kind as usize].load(Ordering::Relaxed)
+    }
+
+    /// Starts the thread.
+    pub(crate) fn watch(self: Arc<Self>, runtimes: &[(RuntimeKind, Handle)]) -> io::Result<Watching> {
+        let mut workers: Vec<Worker> = runtimes.iter().flat_map(|(kind, handle)| Worker::all(*kind, handle)).collect();
+        let (running, stop) = mpsc::channel();
+        std::thread::Builder::new().name("trine-watchdog".into()).spawn(move || {
+            while stop.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
+                workers.iter_mut().for_each(|worker| self.look_at(worker));
+            }
+        })?;
+        Ok(Watching { _running: running })
+    }
+
+    fn look_at(&self, worker: &mut Worker) {
+        let (runtime, thread) = (worker.kind.as_str(), worker.number);
+        if worker.is_blocked() {
+            worker.blocked_looks += 1;
+            if worker.blocked_looks == STALL_LOOKS {
+                self.stalls[worker.kind as usize].fetch_add(1, Ordering::Relaxed);
+                warn!(runtime, thread, "a task or lock has blocked a thread for a second");
+            }
+            return;
+        }
+        let looks = std::mem::take(&mut worker.blocked_looks);
+        if looks >= STALL_LOOKS {
+            info!(runtime, thread, blocked = ?(LOOK_EVERY * looks), "a blocked thread runs again");
+        }
+    }
+}
+
+/// One thread of a runtime.
+#[derive(Debug)]
+struct Worker {
+    kind: RuntimeKind,
+    metrics: RuntimeMetrics,
+    number: usize,
+    /// Count of parks and unparks, and busy time, at the last look.
+    reported: Option<(u64, Duration)>,
+    blocked_looks: u32,
+}
+
+impl Worker {
+    fn all(kind: RuntimeKind, runtime: &Handle) -> Vec<Self> {
+        let worker = |number| Self { kind, metrics: runtime.metrics(), number, reported: None, blocked_looks: 0 };
+        (0..runtime.metrics().num_workers()).map(worker).collect()
+    }
+
+    /// Whether the thread is awake and has reported nothing since the last call.
+    fn is_blocked(&mut self) -> bool {
+        let parks = self.metrics.worker_park_unpark_count(self.number);
+        let reported = Some((parks, self.metrics.worker_total_busy_duration(self.number)));
+        std::mem::replace(&mut self.reported, reported) == reported && parks.is_multiple_of(2)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use super::*;
+    use crate::shard::Arbiters;
+
+    /// Looks at the thread until the condition holds.
+    fn look_until(watchdog: &Watchdog, worker: &mut Worker, is_done: impl Fn(&Worker) -> bool) {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while !is_done(worker) {
+            assert!(Instant::now() < deadline, "{worker:?}");
+            watchdog.look_at(worker);
+            std::thread::yield_now();
+        }
+    }
+
+    #[test]
+    fn a_blocked_thread_is_counted_once_and_an_idle_one_never() {
+        let main = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
+        let arbiters = Arbiters::start(1).unwrap();
+        let of_shards = main.block_on(arbiters.runtimes()).remove(0);
+        for (kind, runtime) in [(RuntimeKind::Main, main.handle()), (RuntimeKind::Shards, &of_shards)] {
+            let mut worker = Worker::all(kind, runtime).remove(0);
+            let (began, has_begun) = mpsc::channel();
+            let (release, released) = mpsc::channel::<()>();
+            runtime.spawn(async move {
+                began.send(()).unwrap();
+                released.recv().unwrap();
+            });
+            has_begun.recv().unwrap();
+            let watchdog = Watchdog::default();
+            (0..STALL_LOOKS).for_each(|_| watchdog.look_at(&mut worker));
+            assert_eq!(watchdog.stalls(kind), 0);
+            (0..100).for_each(|_| watchdog.look_at(&mut worker));
+            assert_eq!(watchdog.stalls(kind), 1);
+
+            release.send(()).unwrap();
+            look_until(&watchdog, &mut worker, |worker| worker.reported.is_some_and(|(parks, _)| parks % 2 == 1));
+            assert_eq!(worker.blocked_looks, 0);
+            assert!((0..100).all(|_| !worker.is_blocked()), "{kind:?} is idle");
+        }
+        arbiters.stop();
+    }
+}
