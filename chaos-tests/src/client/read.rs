@@ -1,7 +1,6 @@
 //! Reading facts back: PromQL, LogQL, TraceQL search, and traces by id.
 use std::net::SocketAddr;
 use std::ops::Range;
-use std::time::Duration;
 
 use serde_json::Value;
 
@@ -138,18 +137,7 @@ impl Client {
 
     /// One GET whose reply must be 200, JSON, and complete by its own word.
     pub async fn get(&self, at: SocketAddr, path: &str, pairs: Pairs) -> Result<Value, ReadError> {
-        self.get_within(at, path, pairs, TIMEOUT).await
-    }
-
-    /// The same for a query that may take longer than [`TIMEOUT`].
-    pub async fn get_within(
-        &self,
-        at: SocketAddr,
-        path: &str,
-        pairs: Pairs,
-        timeout: Duration,
-    ) -> Result<Value, ReadError> {
-        let request = self.http.get(format!("http://{at}{path}")).timeout(timeout).query(&pairs);
+        let request = self.http.get(format!("http://{at}{path}")).timeout(TIMEOUT).query(&pairs);
         let reply = request.send().await.map_err(|e| ReadError::NoReply(chain(&e)))?;
         let status = reply.status();
         let text = reply.text().await.map_err(|e| ReadError::NoReply(chain(&e)))?;

@@ -58,8 +58,6 @@ pub async fn agent(settings: Settings) -> Result<Report> {
     victims.shuffle(&mut rng);
     let outage_round = rng.random_range(0..victims.len());
 
-    // At full speed, 60 rounds write more than three nodes on two cores can count after each of them.
-    stage.writers.slow_down(settings.pick(1, 4));
     stage.writers.start();
     for (round, victim) in victims.into_iter().enumerate() {
         stage.pass(rng.random_range(1..20)).await?;
@@ -115,13 +113,11 @@ async fn outage(stage: &mut Stage, length: Duration, report: &mut Report) -> Res
     stage.cluster.kill_all()?;
     let began = Instant::now();
     let rotations_before = rotations(stage);
-    let slowdown = stage.writers.slow_down(1);
     let mut status = stage.wait_blocked_and_read().await?;
     while began.elapsed() < length || rotations(stage) < rotations_before + OUTAGE_ROTATIONS {
         stage.writers.release_all();
         status = stage.wait_blocked_and_read().await?;
     }
-    stage.writers.slow_down(slowdown);
     let rotated = rotations(stage) - rotations_before;
     let waiting_bytes = status.waiting_bytes();
     report

@@ -112,8 +112,7 @@ async fn ask<T: DeserializeOwned>(
     page: &str,
     pairs: Vec<(&'static str, String)>,
 ) -> std::result::Result<Vec<T>, ReadError> {
-    // The long form has gigabytes. On a busy machine, a query that is given up and repeated would never end.
-    let mut reply = client.get_within(at, &format!("/loki/api/v1/{page}"), pairs, PATIENCE).await?;
+    let mut reply = client.get(at, &format!("/loki/api/v1/{page}"), pairs).await?;
     serde_json::from_value(reply["data"]["result"].take()).map_err(|error| ReadError::Shape(error.to_string()))
 }
 

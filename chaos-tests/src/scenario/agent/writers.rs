@@ -2,7 +2,6 @@
 //!
 //! A writer waits instead of removing a file that the scenario has not released. So a dead or slow agent is no excuse
 //! for a missing line.
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -12,13 +11,11 @@ use super::log_file::{LogFile, Progress};
 use super::pod::Pod;
 use crate::error::{Result, io};
 
-/// Pause between two lines of a writer at full speed.
+/// Pause between two lines of a writer.
 const PAUSE: Duration = Duration::from_millis(40);
 
 pub(super) struct Writers {
     files: Arc<Mutex<Vec<LogFile>>>,
-    /// Factor by which the pause is longer.
-    slowdown: Arc<AtomicU32>,
     /// The thread ends when the sender is dropped.
     running: Option<(mpsc::Sender<()>, JoinHandle<std::io::Result<()>>)>,
 }
@@ -28,25 +25,19 @@ impl Writers {
     pub(super) fn create(pods: &[Pod], file_bytes: u64) -> Result<Self> {
         let files = pods.iter().map(|pod| LogFile::create(pod.clone(), file_bytes));
         let files = files.collect::<std::io::Result<Vec<_>>>().map_err(io("create the log files"))?;
-        Ok(Self { files: Arc::new(Mutex::new(files)), slowdown: Arc::new(AtomicU32::new(1)), running: None })
+        Ok(Self { files: Arc::new(Mutex::new(files)), running: None })
     }
 
     pub(super) fn start(&mut self) {
         let (sender, stop) = mpsc::channel();
         let files = self.files.clone();
-        let slowdown = self.slowdown.clone();
         let thread = std::thread::spawn(move || {
-            while stop.recv_timeout(PAUSE * slowdown.load(Ordering::Relaxed)) == Err(RecvTimeoutError::Timeout) {
+            while stop.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
                 lock(&files).iter_mut().try_for_each(LogFile::step)?;
             }
             lock(&files).iter_mut().try_for_each(LogFile::complete_line)
         });
         self.running = Some((sender, thread));
-    }
-
-    /// Divides the full speed by a factor. Returns the former factor.
-    pub(super) fn slow_down(&self, factor: u32) -> u32 {
-        self.slowdown.swap(factor, Ordering::Relaxed)
     }
 
     /// Returns when every file ends with a whole line.
