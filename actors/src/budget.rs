@@ -15,6 +15,8 @@ pub struct Shares {
     pub heads_soft: u64,
     /// Open and sealing heads of all shards before writes are refused.
     pub heads_hard: u64,
+    /// Labels and indexes of the seals that are being written.
+    pub seals: u64,
     /// Recent log records kept in memory for replication and apply.
     pub wal_cache: u64,
     /// Decoded indexes of metrics, and decoded columns of spans.
@@ -40,6 +42,7 @@ impl Shares {
             inflight: budget_bytes / 16,
             heads_soft: budget_bytes / 5,
             heads_hard: budget_bytes / 5 * 2,
+            seals: budget_bytes / 10,
             // Two seconds of all that a node can take: whoever is further behind is served from the disk.
             wal_cache: (budget_bytes / 16).min(64 << 20),
             block_cache: (budget_bytes / 16).min(512 << 20),
@@ -60,6 +63,7 @@ pub struct Budget {
     /// The account of all queries on the node.
     pub queries: QueryMemory,
     inflight: Arc<Semaphore>,
+    seals: Arc<Semaphore>,
     heads_bytes: AtomicU64,
     /// Jobs that run now and make heads smaller.
     shrinking: AtomicU64,
@@ -87,6 +91,10 @@ const QUERY_PART: u64 = 2;
 /// Semaphore permits are 32-bit: one permit stands for this many bytes.
 const PERMIT_BYTES: u64 = 64;
 
+fn seal_permits(bytes: u64) -> u32 {
+    u32::try_from(bytes / PERMIT_BYTES).unwrap_or(u32::MAX)
+}
+
 impl Budget {
     pub fn new(budget_bytes: u64) -> Self {
         let shares = Shares::of(budget_bytes);
@@ -96,6 +104,7 @@ impl Budget {
             shares,
             queries,
             inflight: Arc::new(Semaphore::new(permits)),
+            seals: Arc::new(Semaphore::new(seal_permits(shares.seals) as usize)),
             heads_bytes: AtomicU64::new(0),
             shrinking: AtomicU64::new(0),
             shrunk: Notify::new(),
@@ -106,6 +115,11 @@ impl Budget {
     pub fn try_inflight(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         let permits = u32::try_from(bytes as u64 / PERMIT_BYTES + 1).ok()?;
         self.inflight.clone().try_acquire_many_owned(permits).ok()
+    }
+
+    /// Waits for room for a seal that takes so many bytes. A seal that needs more than the whole share runs alone.
+    pub(crate) async fn room_for_seal(&self, bytes: u64) -> Option<OwnedSemaphorePermit> {
+        self.seals.clone().acquire_many_owned(seal_permits(bytes.min(self.shares.seals))).await.ok()
     }
 
     /// Replaces a shard's share of the heads' account.
@@ -172,6 +186,17 @@ mod tests {
         assert!(!b.heads_have_room());
         b.heads_changed(b.shares.heads_hard, 1);
         assert!(b.heads_have_room());
+    }
+
+    #[tokio::test]
+    async fn seals_take_turns_beyond_their_share() {
+        let budget = Budget::new(100 << 20);
+        let small = (budget.room_for_seal(4 << 20).await.unwrap(), budget.room_for_seal(4 << 20).await.unwrap());
+        let mut huge = std::pin::pin!(budget.room_for_seal(u64::MAX));
+        assert!(futures::poll!(huge.as_mut()).is_pending());
+        drop(small);
+        let _alone = huge.await.unwrap();
+        assert!(futures::poll!(std::pin::pin!(budget.room_for_seal(1 << 20))).is_pending());
     }
 
     #[tokio::test(start_paused = true)]

@@ -52,7 +52,7 @@ pub struct ClusterConfig {
     pub scrub_interval_ms: u64,
     /// Bytes a second that a scrub reads.
     pub scrub_bytes_per_second: u64,
-    /// Threads of the pool for queries and encoding.
+    /// Threads of each pool: for queries, for encoding, and for freezes.
     pub pool_threads: usize,
     /// Files of healed damage stay in quarantine this long, in ms.
     pub quarantine_keep_ms: u64,

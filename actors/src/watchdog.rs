@@ -1,7 +1,9 @@
 //! A thread that logs and counts threads of the node's runtimes that a task or a lock blocks.
 //!
-//! A runtime's thread reports to tokio's metrics whenever it parks, and every few dozen tasks. One that is awake and reports
-//! nothing is blocked. The watchdog counts its own looks and not time, so a pause of the whole process is no stall.
+//! A runtime's thread reports to tokio's metrics whenever it parks, and after 61 tasks. One that is awake and reports
+//! nothing is blocked, or runs several long tasks in a row. Either way it polls no socket and no timer.
+//!
+//! The watchdog counts its own checks and not time, so a pause of the whole process does not count.
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,9 +13,8 @@ use std::time::Duration;
 use tokio::runtime::{Handle, RuntimeMetrics};
 use tracing::{info, warn};
 
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// Looks without progress that make a stall: one second.
-const STALL_LOOKS: u32 = 4;
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+const CHECKS_PER_SECOND: u32 = 4;
 
 /// The work of a runtime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,10 +38,10 @@ impl RuntimeKind {
     }
 }
 
-/// Counts stalls by runtime.
+/// Counts blocked time by runtime.
 #[derive(Debug, Default)]
 pub struct Watchdog {
-    stalls: [AtomicU64; RuntimeKind::ALL.len()],
+    blocked_seconds: [AtomicU64; RuntimeKind::ALL.len()],
 }
 
 /// The watchdog's thread ends when this is dropped.
@@ -50,9 +51,9 @@ pub(crate) struct Watching {
 }
 
 impl Watchdog {
-    /// Number of times that a thread was blocked for a second or more.
-    pub fn stalls(&self, kind: RuntimeKind) -> u64 {
-        self.stalls[kind as usize].load(Ordering::Relaxed)
+    /// Whole seconds for which threads were blocked. It rises while a thread is blocked.
+    pub fn blocked_seconds(&self, kind: RuntimeKind) -> u64 {
+        self.blocked_seconds[kind as usize].load(Ordering::Relaxed)
     }
 
     /// Starts the thread.
@@ -60,26 +61,28 @@ impl Watchdog {
         let mut workers: Vec<Worker> = runtimes.iter().flat_map(|(kind, handle)| Worker::all(*kind, handle)).collect();
         let (running, stop) = mpsc::channel();
         std::thread::Builder::new().name("trine-watchdog".into()).spawn(move || {
-            while stop.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
-                workers.iter_mut().for_each(|worker| self.look_at(worker));
+            while stop.recv_timeout(CHECK_EVERY) == Err(RecvTimeoutError::Timeout) {
+                workers.iter_mut().for_each(|worker| self.check(worker));
             }
         })?;
         Ok(Watching { _running: running })
     }
 
-    fn look_at(&self, worker: &mut Worker) {
+    fn check(&self, worker: &mut Worker) {
         let (runtime, thread) = (worker.kind.as_str(), worker.number);
         if worker.is_blocked() {
-            worker.blocked_looks += 1;
-            if worker.blocked_looks == STALL_LOOKS {
-                self.stalls[worker.kind as usize].fetch_add(1, Ordering::Relaxed);
-                warn!(runtime, thread, "a task or lock has blocked a thread for a second");
+            worker.blocked_checks += 1;
+            if worker.blocked_checks.is_multiple_of(CHECKS_PER_SECOND) {
+                self.blocked_seconds[worker.kind as usize].fetch_add(1, Ordering::Relaxed);
+            }
+            if worker.blocked_checks == CHECKS_PER_SECOND {
+                warn!(runtime, thread, "long tasks or a lock have blocked a thread for a second");
             }
             return;
         }
-        let looks = std::mem::take(&mut worker.blocked_looks);
-        if looks >= STALL_LOOKS {
-            info!(runtime, thread, blocked = ?(LOOK_EVERY * looks), "a blocked thread runs again");
+        let checks = std::mem::take(&mut worker.blocked_checks);
+        if checks >= CHECKS_PER_SECOND {
+            info!(runtime, thread, blocked = ?(CHECK_EVERY * checks), "a blocked thread runs again");
         }
     }
 }
@@ -90,14 +93,14 @@ struct Worker {
     kind: RuntimeKind,
     metrics: RuntimeMetrics,
     number: usize,
-    /// Count of parks and unparks, and busy time, at the last look.
+    /// Count of parks and unparks, and busy time, at the last check.
     reported: Option<(u64, Duration)>,
-    blocked_looks: u32,
+    blocked_checks: u32,
 }
 
 impl Worker {
     fn all(kind: RuntimeKind, runtime: &Handle) -> Vec<Self> {
-        let worker = |number| Self { kind, metrics: runtime.metrics(), number, reported: None, blocked_looks: 0 };
+        let worker = |number| Self { kind, metrics: runtime.metrics(), number, reported: None, blocked_checks: 0 };
         (0..runtime.metrics().num_workers()).map(worker).collect()
     }
 
@@ -116,18 +119,18 @@ mod tests {
     use super::*;
     use crate::shard::Arbiters;
 
-    /// Looks at the thread until the condition holds.
-    fn look_until(watchdog: &Watchdog, worker: &mut Worker, is_done: impl Fn(&Worker) -> bool) {
+    /// Checks the thread until the condition holds.
+    fn check_until(watchdog: &Watchdog, worker: &mut Worker, is_done: impl Fn(&Worker) -> bool) {
         let deadline = Instant::now() + Duration::from_secs(60);
         while !is_done(worker) {
             assert!(Instant::now() < deadline, "{worker:?}");
-            watchdog.look_at(worker);
+            watchdog.check(worker);
             std::thread::yield_now();
         }
     }
 
     #[test]
-    fn a_blocked_thread_is_counted_once_and_an_idle_one_never() {
+    fn a_blocked_thread_is_counted_each_second_and_an_idle_one_never() {
         let main = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
         let arbiters = Arbiters::start(1).unwrap();
         let of_shards = main.block_on(arbiters.runtimes()).remove(0);
@@ -141,14 +144,14 @@ mod tests {
             });
             has_begun.recv().unwrap();
             let watchdog = Watchdog::default();
-            (0..STALL_LOOKS).for_each(|_| watchdog.look_at(&mut worker));
-            assert_eq!(watchdog.stalls(kind), 0);
-            (0..100).for_each(|_| watchdog.look_at(&mut worker));
-            assert_eq!(watchdog.stalls(kind), 1);
+            (0..CHECKS_PER_SECOND).for_each(|_| watchdog.check(&mut worker));
+            assert_eq!(watchdog.blocked_seconds(kind), 0);
+            (0..10 * CHECKS_PER_SECOND).for_each(|_| watchdog.check(&mut worker));
+            assert_eq!(watchdog.blocked_seconds(kind), 10);
 
             release.send(()).unwrap();
-            look_until(&watchdog, &mut worker, |worker| worker.reported.is_some_and(|(parks, _)| parks % 2 == 1));
-            assert_eq!(worker.blocked_looks, 0);
+            check_until(&watchdog, &mut worker, |worker| worker.reported.is_some_and(|(parks, _)| parks % 2 == 1));
+            assert_eq!(worker.blocked_checks, 0);
             assert!((0..100).all(|_| !worker.is_blocked()), "{kind:?} is idle");
         }
         arbiters.stop();

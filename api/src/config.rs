@@ -54,7 +54,7 @@ pub struct ApiConfig {
     pub tenants_retention_ms: BTreeMap<String, i64>,
     /// Longest a query may run, in milliseconds.
     pub query_timeout_ms: u64,
-    /// Samples that a PromQL query may read on a node, or hold on the one that was asked.
+    /// Samples that a PromQL query may hold at a time.
     pub query_samples_max: u64,
     /// PromQL queries that take this long are told of in the log, in milliseconds; 0: none.
     pub slow_query_ms: u64,

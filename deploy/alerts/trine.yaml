@@ -73,12 +73,11 @@ groups:
           summary: "{{ $labels.instance }} has too little memory for its active series. Writes cost more CPU and disk."
 
       - alert: TrineThreadsBlocked
-        expr: increase(trine_node_stalls_total[10m]) > 0
-        for: 15m
+        expr: increase(trine_node_blocked_seconds_total[10m]) > 30
         labels:
           severity: warning
         annotations:
-          summary: "Threads of {{ $labels.instance }} are blocked for seconds, again and again (runtime: {{ $labels.runtime }})."
+          summary: "Threads of {{ $labels.instance }} were blocked for over 30 seconds in 10 minutes (runtime: {{ $labels.runtime }})."
 
       - alert: TrineDamageNotHealed
         expr: trine_healing_records{state="failed"} > 0

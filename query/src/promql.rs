@@ -48,7 +48,7 @@ pub use crate::segments::SegmentCache;
 
 /// Default time for which a sample stands for its series, in ms.
 pub const LOOKBACK_MS_DEFAULT: i64 = 5 * 60 * 1000;
-/// Samples that one query may decode or hold, unless it is asked with another bound.
+/// Samples that one query may hold, unless it is asked with another bound.
 pub const SAMPLES_MAX: u64 = 50_000_000;
 /// Step of a subquery that names none, in ms.
 pub(crate) const SUBQUERY_STEP_MS: i64 = 60_000;

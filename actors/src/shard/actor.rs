@@ -228,8 +228,9 @@ impl ShardActor {
                 let held = files.clone().acquire_owned().await;
                 // Until its head is gone, or it has to wait for room on the disk.
                 let shrinking = budget.shrinking();
+                let room = budget.room_for_seal(job.metrics.stats().seal_bytes).await;
                 let done = pool.run(move || {
-                    let _held = held;
+                    let _held = (held, room);
                     sealing.run(&dir, &before)
                 });
                 let done = done.await;

@@ -77,7 +77,7 @@ pub(super) async fn keep(
                 warn!(
                     shard = handle.shard,
                     series_bytes = head.series_bytes,
-                    "active series fill the shard's memory, so writes cost more CPU and disk; add memory or nodes"
+                    "active series fill the shard's memory, so writes cost more CPU and disk; add memory or drop series"
                 );
             }
             let reason = cause.reason();
@@ -94,9 +94,11 @@ pub(super) async fn keep(
 }
 
 fn head_size(handle: &ShardHandle) -> HeadSize {
+    let metrics = handle.view().metrics.heads.last().map(|open| open.stats());
     HeadSize {
         bytes: handle.observed().head_bytes.load(Ordering::Relaxed),
-        series_bytes: handle.view().metrics.heads.last().map_or(0, |open| open.stats().series_bytes),
+        series_bytes: metrics.map_or(0, |stats| stats.series_bytes),
+        series: metrics.map_or(0, |stats| stats.series),
         facts: handle.observed().head_facts.load(Ordering::Relaxed),
     }
 }

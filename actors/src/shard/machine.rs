@@ -16,8 +16,8 @@ use super::pool::Pool;
 use crate::budget::Budget;
 use crate::error::chain;
 
-/// A replay waits while more batches than this are not frozen. It applies small ones much faster than they are frozen, and
-/// a query pays for each one.
+/// A replay waits while more batches than this are not frozen. It applies small ones much faster than they are
+/// frozen, and a query pays for each one.
 const REPLAY_TAIL_BATCHES_MAX: usize = 256;
 
 /// State machine of one shard group.

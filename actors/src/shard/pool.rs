@@ -28,7 +28,7 @@ impl Pool {
         Self { slots: slots(), urgent_slots: slots() }
     }
 
-    /// The same pool for short jobs that must not wait for the others. They have as many threads again.
+    /// A second queue for jobs that must not wait for the others. It has `threads` threads of its own.
     pub(super) fn urgent(&self) -> Self {
         Self { slots: self.urgent_slots.clone(), urgent_slots: self.urgent_slots.clone() }
     }

@@ -9,14 +9,16 @@ use crate::meta::MetaState;
 
 /// A smaller head is sealed for its bytes only under memory pressure.
 const HEAD_BYTES_MIN: u64 = 1 << 20;
-/// Samples, lines and spans of a head, without the definitions of its series.
+/// Samples, lines and spans of a head may take this much, or as much as its series if that is more.
 const FACTS_BYTES_MAX: u64 = 64 << 20;
+/// With fewer facts for each series, a block is mostly labels.
+const FACTS_PER_SERIES_MIN: u64 = 20;
 
 /// The cause of a seal that a leader begins by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SealCause {
     Bytes,
-    /// The head is full, mostly of series. The next scrape brings them again.
+    /// The head is full after a few samples of each series. The next scrape brings the series again.
     Series,
     Age,
     /// The shard keeps the write-ahead log from shrinking.
@@ -65,6 +67,7 @@ pub(super) struct HeadSize {
     pub(super) bytes: u64,
     /// The part of `bytes` for the definitions of series.
     pub(super) series_bytes: u64,
+    pub(super) series: u64,
     pub(super) facts: u64,
 }
 
@@ -76,31 +79,32 @@ pub(super) struct SealPolicy {
 }
 
 impl SealPolicy {
-    /// For a node whose `heads` may have `heads_soft` bytes together before it is pressed.
+    /// Divides the `heads_soft` bytes of a node among its heads.
     pub(super) fn new(heads_soft: u64, heads: u64, head_age_max: Duration) -> Self {
         Self { share_bytes: heads_soft / heads.max(1), head_age_max }
     }
 
-    /// `age` since the head's first fact was seen; `pressed` when the node's heads are over their soft share.
-    pub(super) fn decide(&self, head: HeadSize, age: Duration, pressed: bool) -> Option<SealCause> {
+    /// `age` counts from the head's first fact. There is memory pressure while the node's heads exceed their soft share.
+    pub(super) fn decide(&self, head: HeadSize, age: Duration, has_pressure: bool) -> Option<SealCause> {
         if head.facts == 0 {
             return None;
         }
         let facts_bytes = head.bytes.saturating_sub(head.series_bytes);
         let bytes_max = self.share_bytes.max(HEAD_BYTES_MIN);
-        let is_full = head.bytes >= bytes_max || facts_bytes >= FACTS_BYTES_MAX;
+        let is_full = head.bytes >= bytes_max || facts_bytes >= FACTS_BYTES_MAX.max(head.series_bytes);
         // Series come back with the next scrape, so only facts make an early seal worth it.
-        let worth_bytes = (bytes_max.min(FACTS_BYTES_MAX) / 4).min(self.share_bytes / 2);
-        let makes_room = pressed && (facts_bytes >= worth_bytes || head.bytes >= self.share_bytes);
+        let worth_bytes = (bytes_max.min(FACTS_BYTES_MAX) / 4).min(self.share_bytes / 2).max(head.series_bytes / 2);
+        let makes_room = has_pressure && (facts_bytes >= worth_bytes || head.bytes >= self.share_bytes);
         if !is_full && !makes_room {
             return (age >= self.head_age_max).then_some(SealCause::Age);
         }
-        let is_of_series = head.bytes >= self.share_bytes && facts_bytes < (head.bytes / 4).min(FACTS_BYTES_MAX);
+        let is_of_series = head.series_bytes >= head.bytes / 4 && head.facts < FACTS_PER_SERIES_MIN * head.series;
         Some(if is_of_series { SealCause::Series } else { SealCause::Bytes })
     }
 }
 
-/// Number of replicas on the fullest node of a shard. The leader seals for all replicas, so the head must fit on each node.
+/// Number of replicas on the fullest node of a shard. The leader seals for all replicas, and takes their nodes to have
+/// as much memory as its own.
 pub(super) fn heads_count(meta: &MetaState, shard: u32) -> u64 {
     let Some(own) = meta.shards.get(&shard) else { return meta.shards.len() as u64 };
     let mut counts: BTreeMap<u64, u64> = own.nodes().map(|node| (node, 0)).collect();
@@ -119,12 +123,13 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     fn head(series_bytes: u64, facts_bytes: u64) -> HeadSize {
-        HeadSize { bytes: series_bytes + facts_bytes, series_bytes, facts: facts_bytes.min(1) }
+        let (series, facts) = (series_bytes / 200, facts_bytes.div_ceil(8));
+        HeadSize { bytes: series_bytes + facts_bytes, series_bytes, series, facts }
     }
 
     #[test]
     fn seals_by_bytes_age_or_pressure_and_never_an_empty_head() {
-        for (share, head, age_s, pressed, expected) in [
+        for (share, head, age_s, has_pressure, expected) in [
             (4 * MIB, head(1 << 30, 0), 100, true, None),
             (4 * MIB, head(0, 4 * MIB), 0, false, Some(Bytes)),
             (4 * MIB, head(0, 4 * MIB - 1), 0, false, None),
@@ -133,13 +138,17 @@ mod tests {
             (4 * MIB, head(0, MIB - 1), 10, false, Some(Age)),
             (4 * MIB, head(2 * MIB, 2 * MIB), 0, false, Some(Bytes)),
             (4 * MIB, head(4 * MIB, 1), 0, false, Some(Series)),
-            // Heads that are being written press the node. The new heads have their series again, and little else.
+            (4 * MIB, head(5 * MIB / 2, 3 * MIB / 2), 0, false, Some(Series)),
+            // Heads that are being written cause pressure. The new heads have their series again, and little else.
             (4 * MIB, head(3 * MIB, 1), 0, true, None),
-            (1024 * MIB, head(900 * MIB, 64 * MIB - 1), 0, false, None),
-            (1024 * MIB, head(900 * MIB, 64 * MIB), 0, false, Some(Bytes)),
+            (1024 * MIB, head(10 * MIB, 64 * MIB - 1), 0, false, None),
+            (1024 * MIB, head(10 * MIB, 64 * MIB), 0, false, Some(Bytes)),
+            (1024 * MIB, head(400 * MIB, 199 * MIB), 0, true, None),
+            (1024 * MIB, head(400 * MIB, 400 * MIB - 1), 0, false, None),
+            (1024 * MIB, head(400 * MIB, 400 * MIB), 0, false, Some(Bytes)),
         ] {
             let policy = SealPolicy::new(4 * share, 4, Duration::from_secs(10));
-            assert_eq!(policy.decide(head, Duration::from_secs(age_s), pressed), expected, "{share} {head:?}");
+            assert_eq!(policy.decide(head, Duration::from_secs(age_s), has_pressure), expected, "{share} {head:?}");
         }
     }
 

@@ -338,7 +338,7 @@ pub(crate) struct LimitsConfig {
     /// Time limit of a query, in seconds. 0: 120.
     pub(crate) query_timeout_s: u64,
     /// Number of samples that a PromQL query may hold in memory at a time: 1 to 1000000000. A query that needs more
-    /// is refused. It may read any number within its timeout.
+    /// is refused. Samples that a query only reads do not count.
     pub(crate) query_samples: u64,
     /// Duration in ms from which on a PromQL or TraceQL query is logged as slow. 0: never. See `docs/operations/slow-queries.md`.
     pub(crate) slow_query_ms: u64,

@@ -63,10 +63,10 @@ const METRICS: &[Metric<Snapshot>] = &[
     ),
     Metric::labelled(
         Counter,
-        "trine_node_stalls_total",
+        "trine_node_blocked_seconds_total",
         &[("runtime", "main, raft, shards")],
-        "Times that a task or lock blocked a thread of a runtime for a second or more. The log has each duration.",
-        |s| RuntimeKind::ALL.map(|kind| reading([kind.as_str()], s.cluster.watchdog().stalls(kind))).into(),
+        "Time for which long tasks or locks blocked threads of a runtime, in seconds. Less than a second at a time is not counted.",
+        |s| RuntimeKind::ALL.map(|kind| reading([kind.as_str()], s.cluster.watchdog().blocked_seconds(kind))).into(),
     ),
     // Queries.
     Metric::labelled(

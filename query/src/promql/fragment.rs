@@ -27,7 +27,7 @@ pub struct Request {
     pub version: u32,
     #[prost(message, repeated, tag = "2")]
     pub selects: Vec<Select>,
-    /// Samples that the fragment may decode on one node.
+    /// Samples that the fragment may hold at a time, or send raw. Release 0.2.0 counts all that it decodes.
     #[prost(uint64, tag = "3")]
     pub samples_max: u64,
     #[prost(message, optional, tag = "4")]

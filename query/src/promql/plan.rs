@@ -47,7 +47,7 @@ pub(super) struct Request {
     /// 0 for an instant query.
     pub step_ms: i64,
     pub lookback_ms: i64,
-    /// Samples that the query may read or hold.
+    /// Samples that the query may hold at a time.
     pub samples_max: u64,
 }
 

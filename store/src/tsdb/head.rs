@@ -35,6 +35,8 @@ const DEFS_UNINDEXED_MAX: usize = 4 << 10;
 const RUNS_MERGED: usize = 6;
 /// Memory of a series besides its definition: its state, and its places in the tables of head, shard and proposer.
 const STATE_BYTES: u64 = 96;
+/// Memory of a series in a seal besides the copy of its labels: its place in the selection, and its postings.
+const SEALING_BYTES: u64 = 250;
 
 /// A series of one head. Means nothing outside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -62,6 +64,8 @@ pub struct HeadStats {
     pub bytes: u64,
     /// The part of `bytes` for series without their samples. The next head needs it again if the series go on.
     pub series_bytes: u64,
+    /// Estimate of the further memory that a seal of the head takes while it runs.
+    pub seal_bytes: u64,
     pub series: u64,
     /// Samples of all kinds, duplicates that were let in included.
     pub facts: u64,
@@ -243,6 +247,7 @@ impl MetricsHead {
         HeadStats {
             bytes: (runs + batches + blobs_last) as u64 + series_bytes + self.known_metadata.bytes(),
             series_bytes,
+            seal_bytes: self.labels_bytes + self.series.len() as u64 * SEALING_BYTES,
             series: self.series.len() as u64,
             facts: self.facts,
             min_time: self.min_ms,
@@ -257,7 +262,8 @@ impl MetricsHead {
             return self.labels_bytes * 2 + count * 256;
         }
         let defs = self.defs.iter().map(|segment| segment.bytes()).sum::<usize>() + self.defs_open.bytes();
-        defs as u64 + count * STATE_BYTES
+        // A seal puts all labels together again, so long ones must fill the head even if all series share them.
+        (defs as u64 + count * STATE_BYTES).max(self.labels_bytes / 2)
     }
 
     /// Work for the pool, when the tail is full and no other job is in flight. Its result goes to [`Self::install`].

@@ -7,7 +7,7 @@ use crate::http::Http;
 
 /// A shard has so many voters once there are as many nodes.
 const VOTERS_MAX: usize = 3;
-/// Without it, a node that never answers would keep the caller from its own deadline.
+/// A node that never answers must not keep the caller from its own deadline.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Asks the admin API of one node. The error says what is still moving.

@@ -9,7 +9,7 @@ use crate::promql::fragment::Request;
 /// Counts down; shared by the threads that work on a fragment.
 #[derive(Debug)]
 pub(super) struct Left {
-    /// Only a try has this limit. Otherwise the deadline bounds the work.
+    /// Only [`FragmentLimits::trying`] limits the samples that are read. Otherwise the deadline bounds the work.
     read: AtomicU64,
     sent: AtomicU64,
     held_max: u64,
@@ -26,8 +26,8 @@ impl Left {
         }
     }
 
-    /// Checks the samples of one series, or the values of one aggregation. Other shards do not count, so the answer does not
-    /// depend on timing. Errors: [`crate::Error::Limit`].
+    /// Checks the samples of one series, or the values of one aggregation. Other shards do not count, so the answer
+    /// does not depend on timing. Errors: [`crate::Error::Limit`].
     pub(super) fn hold(&self, count: u64) -> Result<()> {
         if count > self.held_max { Err(too_many_samples()) } else { Ok(()) }
     }

@@ -1,5 +1,5 @@
 //! Writing a block.
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::io::{self, Write};
 use std::ops::Range;
 use std::sync::Arc;
@@ -143,7 +143,11 @@ impl<'o, 'w, W: Write> SectionWriter<'o, 'w, W> {
     /// The section as it was written, and how many duplicates were left out.
     fn write(mut self, view: &MetricsView, tenant: &str) -> io::Result<(TenantEntry, u64)> {
         let selected: Vec<Series> = view.select(tenant, &[], i64::MIN, i64::MAX).map_err(io::Error::other)?.collect();
-        let symbols: BTreeSet<&str> = selected.iter().flat_map(|s| s.labels.iter()).flat_map(|(n, v)| [n, v]).collect();
+        // A sorted set would first collect every name and value of every series.
+        let distinct: hashbrown::HashSet<&str> =
+            selected.iter().flat_map(|series| series.labels.iter()).flat_map(|(name, value)| [name, value]).collect();
+        let mut symbols = Vec::from_iter(distinct);
+        symbols.sort_unstable();
         let ids: SymbolIds<'_> = symbols.iter().copied().zip(0..).collect();
         let mut dropped = 0;
         for series in &selected {
@@ -152,7 +156,6 @@ impl<'o, 'w, W: Write> SectionWriter<'o, 'w, W> {
             self.push(tenant, &series.labels, &ids, &chunks)?;
         }
         let families = view.metadata(tenant, None).map_err(io::Error::other)?;
-        let symbols: Vec<&str> = symbols.into_iter().collect();
         Ok((self.finish(tenant, &symbols, &families)?, dropped))
     }
 

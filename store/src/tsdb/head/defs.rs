@@ -25,7 +25,7 @@ pub(in crate::tsdb) struct DefSegment {
     first: u32,
     /// The series, as long as there is no index.
     defs: Vec<SeriesDef>,
-    /// Their labels, once there is an index.
+    /// The labels of the series, once there is an index.
     packed: PackedLabels,
     index: Option<BTreeMap<Arc<str>, LabelIndex>>,
     bytes: usize,

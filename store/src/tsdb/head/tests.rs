@@ -64,3 +64,18 @@ fn a_series_keeps_its_reference_and_labels_with_or_without_an_index() {
     (0..COUNT).for_each(|number| assert_eq!(view.labels(number, &mut buffer), Some(series(number))));
     assert_eq!(view.labels(COUNT + 1, &mut buffer), None);
 }
+
+#[test]
+fn long_labels_fill_a_head_before_its_seal_gets_large() {
+    let (mut head, tenant) = (MetricsHead::new(HeadConfig::default()).at(Level::THIRD), Arc::from("t"));
+    let shared = "x".repeat(4000);
+    for number in 0..DEFS_UNINDEXED_MAX as u64 {
+        let labels = Labels::from_pairs([("n", &number.to_string()), ("shared", &shared)]).unwrap();
+        head.resolve(&tenant, key_hash("t", labels.as_bytes()), labels.as_bytes()).unwrap();
+    }
+    head.view();
+    let indexed = head.freeze_job().unwrap().run().unwrap();
+    head.install(indexed);
+    let stats = head.stats();
+    assert!(stats.seal_bytes > 4000 * stats.series && stats.seal_bytes < 3 * stats.bytes, "{stats:?}");
+}
