@@ -88,7 +88,11 @@ function Plot({ frame, label, unit = 'number', shape = 'lines', height = 180, ma
   useLayoutEffect(() => plot.current?.setData(data), [data, scene.current.extraValues.join()]);
 
   const drawn = plot.current;
-  const place = (value: number, scale: 'x' | 'y') => `${(drawn?.valToPos(value, scale, true) ?? 0) / uPlot.pxRatio}px`;
+  // In percent, so that marks stay inside a chart that has shrunk and is not drawn again yet.
+  const place = (value: number, scale: 'x' | 'y') => {
+    const sizePx = (scale === 'x' ? drawn?.width : height) || 1;
+    return `${(100 * (drawn?.valToPos(value, scale, true) ?? 0)) / uPlot.pxRatio / sizePx}%`;
+  };
   const isInRange = (timeMs = 0) => drawn && timeMs >= frame.range.startMs && timeMs <= frame.range.endMs;
   return (
     <figure

@@ -119,6 +119,14 @@ export function exploreTests(shop: Shop): void {
       await page.locator('.mark').first().dispatchEvent('click');
       await sees(page, 'Chosen exemplar');
       await link(card(page, 'Exemplars'), 'Metrics of the pod').waitFor();
+      const marksOutsideHalf = (chart: HTMLElement) => {
+        chart.style.width = '50%';
+        const marks = [...chart.querySelectorAll<HTMLElement>('.mark')];
+        const outside = marks.filter((mark) => mark.offsetLeft > chart.clientWidth);
+        chart.style.width = '';
+        return outside.length;
+      };
+      assert.equal(await page.locator('.chart:has(.mark)').first().evaluate(marksOutsideHalf), 0);
       await looksRight(page, 'metrics');
       await link(card(page, 'Exemplars'), 'Trace').click();
       await rows(page, 'Spans').first().waitFor();
