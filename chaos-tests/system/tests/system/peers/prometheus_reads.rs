@@ -14,7 +14,8 @@ use trine_test_kit::{Http, Program, now_ms, own_address, until};
 use super::{TIMEOUT, last, prometheus, protocol_cluster};
 use crate::harness::assert_vectors_agree;
 
-const STEP_MS: i64 = 15_000;
+/// All samples take two minutes. After an even hour they are up to that much older, and federation looks back five.
+const STEP_MS: i64 = 3_000;
 /// Samples of a series: fewer than a chunk of Prometheus has, so that where a chunk ends is the same.
 const SAMPLES: i64 = 40;
 
@@ -228,8 +229,8 @@ remote_read:
     );
     let (reader, _prometheus) = start_prometheus(cluster.dir(), &config);
     // Between the samples, where 2.42 and 3.x mean the same range.
-    let at = (start_ms + STEP_MS * (SAMPLES - 10) + 5000) / 1000;
-    let (at, expression) = (at.to_string(), "sum by (kind) (rate(probe{kind!=\"odd\"}[2m]))");
+    let at = (start_ms + STEP_MS * (SAMPLES - 10) + 1000) / 1000;
+    let (at, expression) = (at.to_string(), "sum by (kind) (rate(probe{kind!=\"odd\"}[1m]))");
     let query = [("query", expression), ("time", at.as_str())];
     let ours = from.http.json("/api/v1/query", &query).await;
     assert_eq!(ours["data"]["result"].as_array().map(Vec::len), Some(3), "{ours}");
