@@ -5,21 +5,26 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use trine_query::memory::QueryMemory;
+use trine_store::tsdb::BlockCache;
 
 /// Shares of the budget, in bytes. One place, so that they add up.
 #[derive(Clone, Copy, Debug)]
 pub struct Shares {
     /// Parts between their decoding and their acknowledgement.
     pub inflight: u64,
-    /// Open heads of all shards before they are sealed.
+    /// Active series of all shards, from feature level 3 on. Their samples get half as much again as they take.
+    pub series: u64,
+    /// Everything else in the open heads of all shards before they are sealed.
     pub heads_soft: u64,
-    /// Open and sealing heads of all shards before writes are refused.
+    /// The same in open and sealing heads before writes are refused.
     pub heads_hard: u64,
     /// Labels and indexes of the seals that are being written.
     pub seals: u64,
+    /// Tables of the compaction of log lines or spans that is running.
+    pub compaction: u64,
     /// Recent log records kept in memory for replication and apply.
     pub wal_cache: u64,
-    /// Decoded indexes of metrics, and decoded columns of spans.
+    /// Indexes and decoded columns of blocks.
     pub block_cache: u64,
     /// Open and sealing heads of all shards before a replay waits: it leaves room to shards that serve already.
     pub heads_replay: u64,
@@ -40,9 +45,11 @@ impl Shares {
     pub fn of(budget_bytes: u64) -> Self {
         Self {
             inflight: budget_bytes / 16,
+            series: budget_bytes / 10 * 3,
             heads_soft: budget_bytes / 5,
             heads_hard: budget_bytes / 5 * 2,
             seals: budget_bytes / 10,
+            compaction: budget_bytes / 8,
             // Two seconds of all that a node can take: whoever is further behind is served from the disk.
             wal_cache: (budget_bytes / 16).min(64 << 20),
             block_cache: (budget_bytes / 16).min(512 << 20),
@@ -62,9 +69,13 @@ pub struct Budget {
     pub shares: Shares,
     /// The account of all queries on the node.
     pub queries: QueryMemory,
+    /// The cache of all blocks on the node.
+    pub block_cache: Arc<BlockCache>,
     inflight: Arc<Semaphore>,
     seals: Arc<Semaphore>,
     heads_bytes: AtomicU64,
+    /// The part of `heads_bytes` that the share of series pays for.
+    series_bytes: AtomicU64,
     /// Jobs that run now and make heads smaller.
     shrinking: AtomicU64,
     /// One of them has ended.
@@ -91,6 +102,11 @@ const QUERY_PART: u64 = 2;
 /// Semaphore permits are 32-bit: one permit stands for this many bytes.
 const PERMIT_BYTES: u64 = 64;
 
+/// The bytes of heads that their series, with a share of `series_bytes_max`, do not pay for.
+pub(crate) fn beyond_series(bytes: u64, series_bytes: u64, series_bytes_max: u64) -> u64 {
+    bytes.saturating_sub(series_bytes.min(series_bytes_max) / 2 * 3)
+}
+
 fn seal_permits(bytes: u64) -> u32 {
     u32::try_from(bytes / PERMIT_BYTES).unwrap_or(u32::MAX)
 }
@@ -103,9 +119,11 @@ impl Budget {
         Self {
             shares,
             queries,
+            block_cache: Arc::new(BlockCache::new(shares.block_cache as usize)),
             inflight: Arc::new(Semaphore::new(permits)),
             seals: Arc::new(Semaphore::new(seal_permits(shares.seals) as usize)),
             heads_bytes: AtomicU64::new(0),
+            series_bytes: AtomicU64::new(0),
             shrinking: AtomicU64::new(0),
             shrunk: Notify::new(),
         }
@@ -133,6 +151,31 @@ impl Budget {
         self.heads_bytes.load(Ordering::Relaxed)
     }
 
+    /// Replaces the bytes of a shard's series, which are part of its heads.
+    pub(crate) fn series_changed(&self, before: u64, after: u64) {
+        self.series_bytes.fetch_add(after, Ordering::Relaxed);
+        self.series_bytes.fetch_sub(before, Ordering::Relaxed);
+    }
+
+    pub fn series_bytes(&self) -> u64 {
+        self.series_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The bytes of heads that count against their soft and hard share.
+    pub fn facts_bytes(&self) -> u64 {
+        beyond_series(self.heads_bytes(), self.series_bytes(), self.shares.series)
+    }
+
+    /// Bytes of the parts in flight.
+    pub fn inflight_bytes(&self) -> u64 {
+        (self.shares.inflight / PERMIT_BYTES).saturating_sub(self.inflight.available_permits() as u64) * PERMIT_BYTES
+    }
+
+    /// Bytes that running seals have taken.
+    pub fn seals_bytes(&self) -> u64 {
+        (self.shares.seals / PERMIT_BYTES).saturating_sub(self.seals.available_permits() as u64) * PERMIT_BYTES
+    }
+
     /// Marks a job that makes heads smaller: compressing a tail, or writing a sealed head.
     pub(crate) fn shrinking(self: &Arc<Self>) -> Shrinking {
         self.shrinking.fetch_add(1, Ordering::AcqRel);
@@ -143,7 +186,7 @@ impl Budget {
     /// be applied some time, but need not be faster than heads can be compressed and sealed: so a replay stays within
     /// the budget.
     pub(crate) async fn heads_may_grow(&self, bytes_max: u64) {
-        self.wait_while(|| self.heads_bytes() >= bytes_max).await;
+        self.wait_while(|| self.facts_bytes() >= bytes_max).await;
     }
 
     /// Waits until jobs that make heads smaller have ended a condition, or until no such job runs.
@@ -167,7 +210,7 @@ impl Budget {
 
     /// Whether heads leave room for more writes.
     pub fn heads_have_room(&self) -> bool {
-        self.heads_bytes() < self.shares.heads_hard
+        self.facts_bytes() < self.shares.heads_hard
     }
 }
 

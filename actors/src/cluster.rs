@@ -12,6 +12,7 @@ mod leave;
 mod listen;
 mod maintenance;
 mod membership;
+mod memory;
 mod operations;
 mod preflight;
 mod recovery;
@@ -50,7 +51,6 @@ use crate::meta::{self, MetaState};
 use crate::registers::ClusterRegisters;
 use crate::rpc::{answer, proto};
 use crate::spread::{NotSettled, SpreadView};
-use crate::status;
 use crate::words::Refusal;
 
 pub use crate::context::{LiveNodes, NotReady, Replayed};
@@ -252,6 +252,11 @@ impl Cluster {
         &self.context.disk
     }
 
+    /// Raw bytes that queries and merges have read from the indexes of blocks of log lines and spans.
+    pub fn index_read_bytes(&self) -> u64 {
+        self.context.budget.block_cache.index_read_bytes()
+    }
+
     /// Bytes in heads that are not sealed yet.
     pub fn heads_bytes(&self) -> u64 {
         self.context.budget.heads_bytes()
@@ -274,7 +279,7 @@ impl Cluster {
 
     /// This node's own status.
     pub fn own_status(&self) -> proto::StatusReply {
-        status::status(&self.context)
+        self.services.status(&self.context)
     }
 
     /// Names of the nodes with a vote in the metadata that do not run, if they are half of these nodes or more: the metadata
@@ -296,8 +301,11 @@ impl Cluster {
         let asks = meta.nodes.values().map(|record| {
             let alive = record.id == me || live.contains_key(&record.id);
             async move {
-                let status =
-                    if record.id == me { Ok(status::status(&self.context)) } else { self.ask_status(record.id).await };
+                let status = if record.id == me {
+                    Ok(self.services.status(&self.context))
+                } else {
+                    self.ask_status(record.id).await
+                };
                 NodeView { record: record.clone(), alive, status }
             }
         });

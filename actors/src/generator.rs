@@ -1,9 +1,11 @@
 //! Metrics from traces in the shards that this node leads (ADR 0023).
 //!
 //! Apply does the counting (`trine_store::generator`). This service puts time and settings into the shards' logs, and
-//! writes the counters as samples. A shard without spans gets no entry.
+//! writes the counters as samples. From level 3 on, it takes them to one shard first, which keeps their sums (ADR 0036).
+//! A shard without spans gets no entry.
 mod collect;
 mod samples;
+mod ship;
 mod wanted;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +36,8 @@ const CLOCK_EVERY: Duration = Duration::from_millis(950);
 const SKEW_MS_MAX: u64 = 3_000;
 /// Time for which a new leader keeps settings that are newer than its own, because its metadata may be behind.
 const METADATA_PATIENCE: Duration = Duration::from_secs(30);
+/// The sums are written so long after the start of an interval, or after half of it. The shards have shipped by then.
+const SUMS_DELAY_MS: i64 = 2_000;
 /// Least memory of a shard's generator.
 const SHARD_BYTES_MIN: u64 = 512 << 10;
 
@@ -53,15 +57,24 @@ struct Steering {
     shards: BTreeMap<u32, Steered>,
 }
 
+/// The work that is due in a shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Due {
+    Shipment,
+    Collection,
+}
+
 /// The service.
 pub(crate) struct Generators {
     context: Arc<NodeContext>,
     steering: Mutex<Steering>,
+    /// Id of the last shipment of each shard that this node has seen added.
+    delivered: Mutex<BTreeMap<u32, u64>>,
 }
 
 impl Generators {
     pub(crate) fn new(context: Arc<NodeContext>) -> Self {
-        Self { context, steering: Mutex::default() }
+        Self { context, steering: Mutex::default(), delivered: Mutex::default() }
     }
 
     /// Makes sure that spans find the current time and settings ahead of them in the log.
@@ -83,13 +96,17 @@ impl Generators {
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                Some(shard) = running.next() => drop(busy.remove(&shard)),
+                Some(done) = running.next() => drop(busy.remove(&done)),
                 _ = ticks.tick() => {
                     let interval_ms = wanted::interval_ms(&self.context.meta());
-                    for handle in self.due(interval_ms).into_iter().filter(|handle| busy.insert(handle.shard)) {
+                    let due = self.due(interval_ms).into_iter();
+                    for (handle, due) in due.filter(|(handle, due)| busy.insert((handle.shard, *due))) {
                         running.push(async move {
-                            collector.collect(&handle, interval_ms).await;
-                            handle.shard
+                            match due {
+                                Due::Shipment => self.ship(&handle).await,
+                                Due::Collection => collector.collect(&handle, interval_ms).await,
+                            }
+                            (handle.shard, due)
                         });
                     }
                 }
@@ -97,21 +114,25 @@ impl Generators {
         }
     }
 
-    /// Keeps the time of shards with waiting spans going, and returns the shards that are due for a collection.
-    fn due(&self, interval_ms: i64) -> Vec<ShardHandle> {
+    /// Keeps the time of shards with waiting spans going, and returns the work that is due.
+    fn due(&self, interval_ms: i64) -> Vec<(ShardHandle, Due)> {
         let now_ms = now_ms(&self.context);
         // A wrong time in samples would stay, so they wait until the clocks of most nodes are known.
         let is_timed = self.context.clocks.median_ms(self.context.meta().nodes_in_use()).is_some();
-        let mut due = Vec::new();
+        let mut all = Vec::new();
         for handle in self.context.handles().values() {
             let status = handle.observed().generator.load();
-            let is_due = is_timed && status.is_due(now_ms, interval_ms);
-            let is_steered = (is_due || status.is_waiting) && self.steer(handle);
-            if is_due && is_steered {
-                due.push(handle.clone());
+            let delay_ms =
+                if handle.observed().level() >= Level::THIRD { SUMS_DELAY_MS.min(interval_ms / 2) } else { 0 };
+            let due = [
+                (is_timed && status.is_due_to_ship(now_ms, interval_ms)).then_some(Due::Shipment),
+                (is_timed && status.is_due(now_ms, interval_ms, delay_ms)).then_some(Due::Collection),
+            ];
+            if (due != [None; 2] || status.is_waiting) && self.steer(handle) {
+                all.extend(due.into_iter().flatten().map(|due| (handle.clone(), due)));
             }
         }
-        due
+        all
     }
 
     /// Proposes time and settings unless the shard has fresh ones. Returns whether this node may write to the shard.
@@ -142,6 +163,8 @@ impl Generators {
         if wanted.is_on() || is_behind || status.bytes > 0 {
             let shards_count = meta.shards.len().max(1) as u64;
             let bytes_max = (self.context.budget.shares.generator / shards_count).max(SHARD_BYTES_MIN);
+            // From level 3 on, all shards count for the same series.
+            let shards_count = if meta.level >= Level::THIRD { 1 } else { shards_count };
             commands.push(Command::Clock(Clock { now_ms: now_ms(&self.context), bytes_max, shards_count }));
         }
         // The first spans of a new cluster may come before the steward has raised the shard.

@@ -6,6 +6,7 @@ mod active;
 mod bucket;
 mod counts;
 mod rates;
+mod room;
 mod series;
 mod table;
 
@@ -22,6 +23,7 @@ use crate::rpc::{answer, proto};
 use bucket::Rate;
 use counts::Counts;
 use rates::Gates;
+use room::Rooms;
 use series::Trackers;
 use table::LimitsTable;
 
@@ -58,12 +60,20 @@ pub(crate) struct Limits {
     counts: Mutex<Counts>,
     gates: Gates,
     trackers: Trackers,
+    rooms: Rooms,
 }
 
 impl Limits {
     pub(crate) fn new(context: Arc<NodeContext>) -> Self {
         let counts = Mutex::new(Counts::new(Instant::now()));
-        Self { context, table: ArcSwap::default(), counts, gates: Gates::default(), trackers: Trackers::default() }
+        Self {
+            context,
+            table: ArcSwap::default(),
+            counts,
+            gates: Gates::default(),
+            trackers: Trackers::default(),
+            rooms: Rooms::default(),
+        }
     }
 
     /// Follows the settings, reports active series, and forgets what is not used any more.

@@ -226,8 +226,8 @@ pub(crate) fn to_proto(result: Result<PartOutcome, SubmitError>) -> proto::PartR
                 })
                 .collect(),
             over_limit: o.over_limit.map(|over| {
-                let OverLimit { facts, series, metric, limit, active } = *over;
-                proto::OverLimit { facts, series, metric, limit, active }
+                let OverLimit { facts, series, metric, limit, active, is_of_memory } = *over;
+                proto::OverLimit { facts, series, metric, limit, active, is_of_memory }
             }),
         }),
         Err(SubmitError::NotLeader { leader_node }) => {
@@ -259,8 +259,8 @@ pub(crate) fn from_proto(result: proto::PartResult) -> Result<PartOutcome, Submi
                 })
                 .collect(),
             over_limit: o.over_limit.map(|over| {
-                let proto::OverLimit { facts, series, metric, limit, active } = over;
-                Box::new(OverLimit { facts, series, metric, limit, active })
+                let proto::OverLimit { facts, series, metric, limit, active, is_of_memory } = over;
+                Box::new(OverLimit { facts, series, metric, limit, active, is_of_memory })
             }),
         }),
         Some(R::NotLeader(n)) => {

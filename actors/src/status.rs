@@ -46,6 +46,7 @@ pub(crate) fn status(context: &NodeContext) -> proto::StatusReply {
         backfill: context.backfill.load().as_deref().cloned(),
         tasks: tasks(context, &meta),
         opening,
+        memory_shares: Vec::new(),
     }
 }
 

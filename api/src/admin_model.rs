@@ -84,6 +84,9 @@ pub struct AdminNode {
     pub memory_bytes: u64,
     /// Memory that the process may use.
     pub memory_budget_bytes: u64,
+    /// Use of the shares of the budget. Empty for a node that does not answer or is older than 0.3.0.
+    #[serde(default)]
+    pub memory_shares: Vec<AdminMemoryShare>,
     /// Bytes in the data directory.
     pub disk_used_bytes: u64,
     /// Bytes that are free on the file system of the data directory.
@@ -103,6 +106,16 @@ pub struct AdminNode {
     /// Share of data that the node gets, as a percentage of that of other nodes.
     #[serde(default = "full_weight")]
     pub weight: u32,
+}
+
+/// One share of a node's memory budget.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdminMemoryShare {
+    pub name: String,
+    /// Estimate of the bytes in use.
+    pub used_bytes: u64,
+    /// Limit of the share; null if it has none of its own.
+    pub max_bytes: Option<u64>,
 }
 
 /// A replica of a shard.

@@ -20,6 +20,8 @@ use crate::tenant_config::ConfigOf;
 const RATE_LIMITED: &str = "rate_limited";
 const LABEL_LIMIT: &str = "label_limit";
 const SERIES_LIMIT: &str = "series_limit";
+/// The same for new series for which their shard has no memory.
+const SERIES_MEMORY: &str = "series_memory";
 const NAME: &str = "__name__";
 /// Longest time that the refusal of a series waits to name the label that grows.
 const CENSUS_PATIENCE: Duration = Duration::from_secs(1);
@@ -198,7 +200,7 @@ fn bad_labels(labels: &Labels, limits: &TenantLimits) -> Option<String> {
     })
 }
 
-/// Refusals of new series or streams that the shards left out, because their tenant has as many as it may.
+/// Refusals of new series or streams that the shards left out, because their tenant has as many as it may, or for lack of memory.
 pub(crate) async fn over_series(
     api: &Api,
     tenant: &str,
@@ -209,6 +211,12 @@ pub(crate) async fn over_series(
     let mut refused = Refusals::default();
     let over: Vec<(&ShardPart, &OverLimit)> =
         parts.iter().zip(outcomes).filter_map(|(part, outcome)| Some((part, outcome.over_limit.as_deref()?))).collect();
+    let (without_memory, over): (Vec<_>, Vec<_>) = over.into_iter().partition(|(_, over)| over.is_of_memory);
+    if let Some((part, first)) = without_memory.first() {
+        let facts = without_memory.iter().map(|(_, over)| u64::from(over.facts)).sum();
+        api.registry().count_rejected(signal.as_str(), SERIES_MEMORY, facts);
+        refused.add(SERIES_MEMORY, facts, || no_memory(tenant, part, first));
+    }
     let Some((_, first)) = over.first().copied() else { return refused };
     let series: Vec<Labels> = over.iter().flat_map(|(part, over)| labels_of(part, &over.series)).collect();
     let facts = over.iter().map(|(_, over)| u64::from(over.facts)).sum();
@@ -237,6 +245,17 @@ pub(crate) async fn over_series(
     // Agents of Loki repeat a request only some times. Prometheus would repeat it for ever, and the samples behind it would wait.
     refused.passes_later = signal != Signal::Metrics;
     refused
+}
+
+fn no_memory(tenant: &str, part: &ShardPart, over: &OverLimit) -> String {
+    let example = labels_of(part, &over.series[..over.series.len().min(1)]);
+    let metric = example.first().and_then(|labels| labels.get("__name__")).unwrap_or_default();
+    format!(
+        "no memory for new series, such as one of metric {metric}: shard {} has {} active series in its {} MiB; known series are still stored; add memory or nodes, or drop series that `trine admin cardinality --tenant {tenant}` shows",
+        part.shard,
+        over.active,
+        over.limit >> 20
+    )
 }
 
 fn labels_of(part: &ShardPart, positions: &[u32]) -> Vec<Labels> {

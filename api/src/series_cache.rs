@@ -3,9 +3,11 @@
 //! Checking, sorting and encoding labels is most of the work of remote write 1.0; what was found for some bytes holds for
 //! ever. Bytes are told apart by xxh3-128 under a seed of the process and the tenant, as parts are (P3). There is a young
 //! and an old generation: when the young one is full the old one is dropped, so that series that are not sent any more
-//! leave by themselves. A decoder takes the read lock for many series at a time, and writes what it has learned behind its
+//! leave by themselves. With more series than fit, a full generation stays for a minute, or each scrape would replace all of them.
+//! A decoder takes the read lock for many series at a time, and writes what it has learned behind its
 //! request: agents that send what they always send never write.
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::time::{Duration, Instant};
 
 use hashbrown::HashTable;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_seed};
@@ -20,6 +22,9 @@ const FINDS_LOCKED: u32 = 256;
 const LEARNED_BYTES_MAX: usize = 2 << 20;
 /// Series of the old generation that one request takes over.
 const AGED_MAX: usize = 16 << 10;
+
+/// Min time between two changes of the generations.
+const GENERATION_AGE_MIN: Duration = Duration::from_secs(60);
 
 /// What label bytes are known by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,20 +72,26 @@ impl Generation {
 struct Generations {
     young: Generation,
     old: Generation,
+    /// The generations do not change before this time.
+    next_change: Option<Instant>,
+    /// The young generation is full, and waits for that time.
+    is_full: bool,
 }
 
 impl Generations {
-    /// Keeps a series; the generations change when the young one has `bytes_max`.
-    fn keep(&mut self, known: Known, bytes_max: usize) {
-        if self.young.find(known.digest).is_some() {
-            return;
-        }
-        if self.young.bytes + known.bytes() > bytes_max {
+    /// Whether nothing new is kept now.
+    fn waits(&self) -> bool {
+        self.is_full && self.next_change.is_some_and(|at| Instant::now() < at)
+    }
+
+    /// Makes room for so many bytes; the generations change when the young one has `bytes_max`. Returns whether there is room.
+    fn make_room(&mut self, bytes: usize, bytes_max: usize, age_min: Duration) -> bool {
+        self.is_full |= self.young.bytes + bytes > bytes_max;
+        if self.is_full && !self.waits() {
             self.old = std::mem::take(&mut self.young);
+            (self.next_change, self.is_full) = (Some(Instant::now() + age_min), false);
         }
-        if known.bytes() <= bytes_max {
-            self.young.add(known);
-        }
+        !self.is_full && bytes <= bytes_max
     }
 }
 
@@ -91,12 +102,13 @@ pub(crate) struct SeriesCache {
     series: RwLock<Generations>,
     /// Of one generation.
     bytes_max: usize,
+    age_min: Duration,
 }
 
 impl SeriesCache {
     /// At most about `bytes_max` of memory; 0 keeps nothing.
     pub(crate) fn new(bytes_max: usize) -> Self {
-        Self { seed: rand::random(), series: RwLock::default(), bytes_max: bytes_max / 2 }
+        Self { seed: rand::random(), series: RwLock::default(), bytes_max: bytes_max / 2, age_min: GENERATION_AGE_MIN }
     }
 
     /// Looks for the series of one request of a tenant.
@@ -105,6 +117,7 @@ impl SeriesCache {
             cache: self,
             seed: xxh3_64_with_seed(tenant.as_bytes(), self.seed),
             series: None,
+            learns: !self.series.read().unwrap_or_else(PoisonError::into_inner).waits(),
             finds_left: 0,
             learned: Generation::default(),
             aged: Vec::new(),
@@ -121,6 +134,8 @@ pub(crate) struct Lookup<'c> {
     series: Option<RwLockReadGuard<'c, Generations>>,
     /// Series that are looked for before the lock is given back.
     finds_left: u32,
+    /// Whether the cache takes anything new.
+    learns: bool,
     learned: Generation,
     /// Found in the old generation.
     aged: Vec<LabelDigest>,
@@ -135,7 +150,7 @@ impl Lookup<'_> {
 
     /// Hash and canonical labels, if they are known.
     pub(crate) fn find(&mut self, digest: LabelDigest) -> Option<(u64, &[u8])> {
-        let Self { cache, series, finds_left, aged, .. } = self;
+        let Self { cache, series, finds_left, aged, learns, .. } = self;
         if *finds_left == 0 {
             // Given back first: a lock that is taken twice by one may wait for a writer that waits for the first.
             drop(series.take());
@@ -147,7 +162,7 @@ impl Lookup<'_> {
             Some(known) => known,
             None => {
                 let known = series.old.find(digest)?;
-                if aged.len() < AGED_MAX {
+                if *learns && aged.len() < AGED_MAX {
                     aged.push(digest);
                 }
                 known
@@ -159,7 +174,7 @@ impl Lookup<'_> {
     /// Notes what was found for a digest, as long as there is room for it.
     pub(crate) fn learn(&mut self, digest: LabelDigest, hash: u64, key: &[u8]) {
         let bytes = self.learned.bytes + key.len() + ENTRY_BYTES;
-        if bytes <= self.cache.bytes_max.min(LEARNED_BYTES_MAX) && self.learned.find(digest).is_none() {
+        if self.learns && bytes <= self.cache.bytes_max.min(LEARNED_BYTES_MAX) && self.learned.find(digest).is_none() {
             self.learned.add(Known { digest, hash, key: key.into() });
         }
     }
@@ -174,11 +189,18 @@ impl Lookup<'_> {
         let mut series = cache.series.write().unwrap_or_else(PoisonError::into_inner);
         for digest in aged {
             if let Some(known) = series.old.take(digest) {
-                series.keep(known, cache.bytes_max);
+                match series.make_room(known.bytes(), cache.bytes_max, cache.age_min) {
+                    true => series.young.add(known),
+                    false => series.old.add(known),
+                }
             }
         }
         for known in learned.series {
-            series.keep(known, cache.bytes_max);
+            if series.young.find(known.digest).is_none()
+                && series.make_room(known.bytes(), cache.bytes_max, cache.age_min)
+            {
+                series.young.add(known);
+            }
         }
     }
 }
@@ -218,7 +240,7 @@ mod tests {
 
     #[test]
     fn what_is_used_stays_and_the_bound_holds() {
-        let cache = SeriesCache::new(16 << 10);
+        let cache = SeriesCache { age_min: Duration::ZERO, ..SeriesCache::new(16 << 10) };
         keep(&cache, "t", b"always", 0, &[b'k'; 100]);
         let mut forgotten = 0;
         for i in 1..2_000u64 {
@@ -231,6 +253,21 @@ mod tests {
         let nothing = SeriesCache::new(0);
         keep(&nothing, "t", b"x", 1, b"key");
         assert_eq!((find(&nothing, "t", b"x"), bytes(&nothing)), (None, 0));
+    }
+
+    #[test]
+    fn more_series_than_fit_do_not_push_each_other_out() {
+        let cache = SeriesCache::new(16 << 10);
+        let scrape = || {
+            let is_found = |i: &u64| find(&cache, "t", &i.to_be_bytes()).is_some();
+            let missing: Vec<u64> = (0..1_000).filter(|i| !is_found(i)).collect();
+            missing.iter().for_each(|i| keep(&cache, "t", &i.to_be_bytes(), *i, &[b'k'; 100]));
+            missing
+        };
+        scrape();
+        let missing = scrape();
+        assert!(missing.len() < 950, "{}", missing.len());
+        assert_eq!(scrape(), missing);
     }
 
     #[test]

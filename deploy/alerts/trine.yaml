@@ -72,6 +72,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has too little memory for its active series. Writes cost more CPU and disk."
 
+      - alert: TrineNoMemoryForSeries
+        expr: increase(trine_api_rejected_facts_total{reason="series_memory"}[5m]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has refused new series, because their shards have no memory for them."
+
       - alert: TrineThreadsBlocked
         expr: increase(trine_node_blocked_seconds_total[10m]) > 30
         labels:

@@ -2,6 +2,7 @@
 mod admin;
 mod backup;
 mod bench;
+mod bench_scale;
 mod bench_scraping;
 mod check;
 mod demo;
@@ -30,6 +31,7 @@ pub(crate) use self::admin::{
 };
 pub(crate) use self::backup::{BackupCommand, BackupFlags, FollowFlags};
 pub(crate) use self::bench::{BenchCommand, BenchFlags, BenchKind, BenchSignal, BenchTarget, BenchTraces, Switch};
+pub(crate) use self::bench_scale::BenchScale;
 pub(crate) use self::bench_scraping::BenchScraping;
 pub(crate) use self::check::{CheckFlags, CheckWhat};
 pub(crate) use self::demo::DemoFlags;

@@ -1,5 +1,6 @@
 //! Decoded pieces of blocks, bounded in bytes.
 use std::any::Any;
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -11,6 +12,7 @@ use hashbrown::HashMap;
 pub struct BlockCache {
     bytes_max: usize,
     state: Mutex<State>,
+    index_read_bytes: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -31,13 +33,33 @@ struct Cached {
 impl BlockCache {
     /// An empty cache of at most about `bytes_max` bytes of decoded pieces.
     pub fn new(bytes_max: usize) -> Self {
-        Self { bytes_max, state: Mutex::default() }
+        Self { bytes_max, state: Mutex::default(), index_read_bytes: AtomicU64::new(0) }
+    }
+
+    /// Bytes of the pieces that it holds.
+    pub fn bytes(&self) -> usize {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).bytes
+    }
+
+    /// Raw bytes that were read so far from the indexes of blocks of log lines and spans.
+    pub fn index_read_bytes(&self) -> u64 {
+        self.index_read_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn count_index_read(&self, bytes: usize) {
+        self.index_read_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     /// A number that no other block or piece of this process has or had.
     pub(crate) fn register() -> u64 {
-        static BLOCKS: AtomicU64 = AtomicU64::new(0);
-        BLOCKS.fetch_add(1, Ordering::Relaxed)
+        Self::register_many(1).start
+    }
+
+    /// So many such numbers.
+    pub(crate) fn register_many(count: u64) -> Range<u64> {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        let start = NEXT.fetch_add(count, Ordering::Relaxed);
+        start..start + count
     }
 
     /// The piece, loaded when it is not there. Two threads may load the same piece; nobody waits while another reads.
@@ -80,11 +102,11 @@ impl BlockCache {
     }
 
     /// Drops what is cached of a block that is closed.
-    pub(crate) fn forget(&self, block: u64) {
+    pub(crate) fn forget(&self, ids: Range<u64>) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let mut freed = 0;
         state.pieces.retain(|key, cached| {
-            let keep = key.0 != block;
+            let keep = !ids.contains(&key.0);
             freed += if keep { 0 } else { cached.bytes };
             keep
         });
@@ -121,7 +143,7 @@ mod tests {
         let is_cached = |at: u64| cache.find::<u64>((0, at)).is_some();
         assert!(is_cached(0) && is_cached(8) && !is_cached(1));
         assert!(cache.state.lock().unwrap().bytes <= 80);
-        cache.forget(0);
+        cache.forget(0..1);
         assert!(!is_cached(0));
         assert_eq!(cache.state.lock().unwrap().bytes, 0);
     }

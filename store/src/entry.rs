@@ -28,6 +28,8 @@
 //!   now_ms tenants_count (tenant rules)*
 //! kind 11, split (from level 2 on):
 //!   child first(u16) end(u16) at(u16) spreads      a new shard takes the slots from `at` on
+//! kind 12, seal log lines or spans by themselves (from level 3 on):
+//!   signal(u8)
 //!
 //! version(u8 = 2), from level 2 on: the same, followed by
 //!   time_ms(u64) splits(u16)                       the leader's time, and the splits that it had applied
@@ -131,6 +133,8 @@ pub enum Entry<'a> {
     Seal {
         reason: SealReason,
     },
+    /// A seal of log lines or of spans alone.
+    SealRows(Signal),
     Compact(CompactRequest),
     Expire {
         signal: Signal,
@@ -183,6 +187,10 @@ impl<'a> Entry<'a> {
             9 => whole(&mut r, |r| LinesStep::decode(r).map(Self::DeleteLines)),
             10 => whole(&mut r, |r| AgesChange::decode(r).map(Self::AgeStreams)),
             11 => whole(&mut r, |r| Ok(Self::Split { split: Split::decode(r)?, spreads: Spreads::decode(r)? })),
+            12 => whole(&mut r, |r| match Signal::decode(r)? {
+                Signal::Metrics => Err(Error::Invalid { what: "signal of a seal", at: 2 }),
+                signal => Ok(Self::SealRows(signal)),
+            }),
             other => Err(Error::Unknown { what: "entry kind", value: u64::from(other), at: 1 }),
         }
     }
@@ -272,6 +280,11 @@ pub fn check_body(signal: Signal, body: &[u8], defs_count: usize) -> Result<(), 
 /// Encodes a seal entry.
 pub fn encode_seal(reason: SealReason) -> Vec<u8> {
     vec![ENTRY_VERSION, 2, reason as u8]
+}
+
+/// Encodes a seal of log lines or of spans alone. The shard must have level 3.
+pub fn encode_seal_rows(signal: Signal) -> Vec<u8> {
+    vec![ENTRY_VERSION, 12, signal as u8]
 }
 
 /// Encodes a compaction entry.

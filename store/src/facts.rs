@@ -33,7 +33,8 @@ impl PartOutcome {
     pub const CONFLICTS_MAX: usize = 8;
 }
 
-/// New series or log streams of a part that were not stored, because their tenant has as many active ones as it may.
+/// New series or log streams of a part that were not stored, because their tenant has as many active ones as it may,
+/// or because their shard has no memory for them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OverLimit {
     /// Facts of these series or streams.
@@ -45,6 +46,8 @@ pub struct OverLimit {
     pub limit: u64,
     /// Active series or streams that count against the limit.
     pub active: u64,
+    /// The limit is the shard's memory for series, in bytes, and `active` counts the series of all its tenants.
+    pub is_of_memory: bool,
 }
 
 /// Facts of a tenant in a block, and its duplicates that a seal left out.

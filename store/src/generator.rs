@@ -1,7 +1,8 @@
 //! Metrics from traces: counters that apply keeps of a shard's spans (ADR 0023). Bytes: `docs/formats/generator.md`.
 //!
 //! Time, settings and bounds arrive as [`Command`]s in the shard's log, so every replica counts alike. Nothing here
-//! writes a sample: the shard's leader reads a [`Collection`] and stores it as any client would.
+//! writes a sample: the shard's leader reads a [`Collection`] and stores it as any client would. From level 3 on,
+//! only the shard that keeps the sums of all shards has collections (ADR 0036).
 mod collection;
 mod command;
 mod edges;
@@ -14,6 +15,7 @@ mod seen;
 mod series;
 mod settings;
 mod span;
+mod sums;
 mod tenant;
 #[cfg(test)]
 mod tests;
@@ -27,13 +29,17 @@ pub use collection::{Collection, Overflow, Point};
 pub use command::{Clock, Command};
 pub use histogram::Native;
 pub use settings::{Feature, Features, ITEMS_MAX, Settings};
+pub use sums::{Piece, Shipment};
 pub use tenant::Counts;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
+use crate::level::Level;
 use crate::model::slot_of_trace;
 use crate::slots::SlotRange;
 use numbers::{put_times, times};
 use plan::Plan;
+use series::SeriesTable;
+use sums::Sums;
 use tenant::{Around, Tenant, Usage};
 
 /// Name of the settings that apply to tenants without settings of their own.
@@ -64,6 +70,9 @@ pub struct Generator {
     tenants: BTreeMap<Arc<str>, Tenant>,
     /// Sum over the tenants.
     usage: Usage,
+    /// Whether the shard ships its counts, and writes no series of its own.
+    ships: bool,
+    sums: Sums,
 }
 
 /// Summary of a [`Generator`], by which the leader decides on the next commands.
@@ -78,36 +87,78 @@ pub struct Status {
     pub bytes: u64,
     /// Whether spans wait for their partners.
     pub is_waiting: bool,
-    collected_ms: i64,
+    /// The last shipment. It has no pieces once it is known to be added.
+    pub shipment: Arc<Shipment>,
+    /// Times of the latest collection and shipment, if there is anything to collect or to ship.
+    collected_ms: Option<i64>,
+    shipped_ms: Option<i64>,
 }
 
 impl Status {
-    /// Whether an interval has begun that has no collection yet.
-    pub fn is_due(&self, now_ms: i64, interval_ms: i64) -> bool {
-        let is_next = now_ms / interval_ms > self.collected_ms / interval_ms;
-        self.bytes > 0 && (is_next || now_ms < self.collected_ms - SET_BACK_MS)
+    /// Whether an interval has begun that has no collection yet. Intervals begin `delay_ms` after their multiples.
+    pub fn is_due(&self, now_ms: i64, interval_ms: i64, delay_ms: i64) -> bool {
+        self.collected_ms.is_some_and(|last_ms| is_next(now_ms - delay_ms, last_ms - delay_ms, interval_ms))
     }
+
+    /// Whether an interval has begun that has no shipment yet.
+    pub fn is_due_to_ship(&self, now_ms: i64, interval_ms: i64) -> bool {
+        self.shipped_ms.is_some_and(|last_ms| is_next(now_ms, last_ms, interval_ms))
+    }
+}
+
+fn is_next(now_ms: i64, last_ms: i64, interval_ms: i64) -> bool {
+    now_ms / interval_ms > last_ms / interval_ms || now_ms < last_ms - SET_BACK_MS
 }
 
 impl Generator {
     pub fn status(&self) -> Status {
+        let (sums, shipment) = (self.sums.cost(), self.sums.shipment.clone());
+        let own_bytes = self.usage.bytes() + shipment.pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
         Status {
             settings: self.settings.clone(),
             settings_version: self.settings_version,
             counts: self.counts,
-            series_count: self.usage.series_count,
-            bytes: self.usage.bytes(),
+            series_count: if self.ships { sums.series_count } else { self.usage.series_count },
+            bytes: own_bytes + sums.bytes,
             is_waiting: self.usage.edges_bytes > 0,
-            collected_ms: self.collected_ms,
+            collected_ms: (if self.ships { sums.bytes } else { own_bytes } > 0).then_some(self.collected_ms),
+            shipped_ms: (self.ships && own_bytes > 0).then_some(self.sums.shipped_ms),
+            shipment,
+        }
+    }
+
+    /// The generator of a manifest of this level.
+    pub(crate) fn at(self, level: Level) -> Self {
+        Self { ships: level >= Level::THIRD, ..self }
+    }
+
+    /// Follows the shard to a higher level. At level 3 its own series end, and their counts are not shipped.
+    pub(crate) fn raise(&mut self, level: Level) {
+        if level >= Level::THIRD && !std::mem::replace(&mut self.ships, true) {
+            self.tenants.values_mut().for_each(|tenant| tenant.series = SeriesTable::default());
+            self.sum_usage();
+        }
+    }
+
+    /// The tables that collections write, with the settings of their tenants.
+    fn written(&mut self) -> Vec<(&Settings, &mut SeriesTable)> {
+        match self.ships {
+            true => self.sums.tenants.values_mut().map(|(settings, table)| (&**settings, table)).collect(),
+            false => self.tenants.values_mut().map(|tenant| (&*tenant.plan.settings, &mut tenant.series)).collect(),
         }
     }
 
     /// The counters as they are now, if the latest collection has this time. Copies a pointer for each set of labels.
     pub fn collections(&self, time_ms: i64) -> Option<Vec<Collection>> {
-        let collection = |(name, tenant): (&Arc<str>, &Tenant)| {
-            Collection::new(name.clone(), tenant.plan.settings.clone(), &tenant.series, time_ms, self.stored_ms)
+        let collection = |name: &Arc<str>, settings: &Arc<Settings>, table: &SeriesTable| {
+            Collection::new(name.clone(), settings.clone(), table, time_ms, self.stored_ms)
         };
-        (time_ms == self.collected_ms).then(|| self.tenants.iter().map(collection).collect())
+        (time_ms == self.collected_ms).then(|| match self.ships {
+            true => {
+                self.sums.tenants.iter().map(|(name, (settings, table))| collection(name, settings, table)).collect()
+            }
+            false => self.tenants.iter().map(|(name, own)| collection(name, &own.plan.settings, &own.series)).collect(),
+        })
     }
 
     pub(crate) fn apply(&mut self, command: Command) {
@@ -115,7 +166,11 @@ impl Generator {
             Command::Configure { version, rows } => self.configure(version, rows),
             Command::Clock(clock) => self.advance(clock),
             Command::Collect { time_ms, interval_ms, stored_ms } => self.collect(time_ms, interval_ms, stored_ms),
+            Command::Ship { .. } | Command::Add { .. } if !self.ships => {}
+            Command::Ship { time_ms, added } => self.ship(time_ms, added),
+            Command::Add { piece, bytes_max } => self.sums.add(&piece, &self.settings, bytes_max, self.collected_ms),
         }
+        self.sums.tenants.retain(|_, (_, table)| table.cost.bytes > 0);
         let forgotten = self.tenants.values().filter(|tenant| tenant.is_empty());
         let floor_s = forgotten.map(Tenant::floor_s).fold(self.floor_s, i64::max);
         self.floor_s = floor_s.min(self.clock.now_ms / 1000);
@@ -150,14 +205,14 @@ impl Generator {
         counted
     }
 
-    /// Makes the generator of the shard that takes these slots. Spans that wait go with their traces. Counters stay, because
-    /// their series name the shard, and both halves remember the spans that were counted.
+    /// Makes the generator of the shard that takes these slots. Spans that wait go with their traces. Counters and sums
+    /// stay, and both halves remember the spans that were counted.
     pub(crate) fn split_off(&mut self, moved: SlotRange) -> Self {
         let split = |(name, tenant): (&Arc<str>, &mut Tenant)| {
             (name.clone(), tenant.split_off(|trace_id| moved.contains(slot_of_trace(name, trace_id))))
         };
         let tenants = self.tenants.iter_mut().map(split).collect();
-        let mut child = Self { tenants, counts: Counts::default(), ..self.clone() };
+        let mut child = Self { tenants, counts: Counts::default(), sums: Sums::default(), ..self.clone() };
         self.sum_usage();
         child.sum_usage();
         child
@@ -181,6 +236,7 @@ impl Generator {
             };
         }
         self.tenants.retain(|name, tenant| settings_for(all, name).map(|new| tenant.configure(new)).is_some());
+        self.sums.configure(all);
     }
 
     fn advance(&mut self, clock: Clock) {
@@ -196,7 +252,7 @@ impl Generator {
 
     fn collect(&mut self, time_ms: i64, interval_ms: i64, stored_ms: i64) {
         if time_ms < self.collected_ms - SET_BACK_MS {
-            self.tenants.values_mut().for_each(|tenant| tenant.series = Default::default());
+            self.written().into_iter().for_each(|(_, table)| *table = SeriesTable::default());
             (self.collected_ms, self.stored_ms) = (0, 0);
         }
         // Times of samples rise with the log, so no counter goes down. The zero of new series lies between two of them.
@@ -208,15 +264,30 @@ impl Generator {
             self.stored_ms = self.stored_ms.max(stored_ms);
         }
         self.collected_ms = time_ms;
-        for tenant in self.tenants.values_mut() {
-            tenant.series.stamp(&tenant.plan.settings, time_ms, zero_ms, self.stored_ms);
+        let stored_ms = self.stored_ms;
+        self.written().into_iter().for_each(|(settings, table)| table.stamp(settings, time_ms, zero_ms, stored_ms));
+    }
+
+    fn ship(&mut self, time_ms: i64, added: u64) {
+        self.sums.shipped_ms = time_ms;
+        let last = &self.sums.shipment;
+        if !last.pieces.is_empty() && last.id != added {
+            return;
         }
+        // By the time, so that ids also rise in a shard that has lost the end of its log.
+        let id = last.id.saturating_add(1).max(time_ms as u64);
+        let mut pieces = Vec::new();
+        for (name, Tenant { plan, series, .. }) in &mut self.tenants {
+            let tenant = (&**name, &*plan.settings);
+            series.take_counts(tenant.1, time_ms, |series, row| Shipment::push(&mut pieces, tenant, series, row));
+        }
+        self.sums.shipment = Arc::new(Shipment { id, pieces: pieces.into_iter().map(Bytes::from).collect() });
     }
 
     /// The state for a manifest. Equal states have equal bytes.
     pub fn save(&self) -> Saved {
         if self.settings.is_empty() && self.clock == Clock::default() && self.collected_ms == 0 {
-            return Saved::default();
+            return Saved { sums: self.sums.encode().into(), ..Saved::default() };
         }
         self.save_whole()
     }
@@ -238,12 +309,12 @@ impl Generator {
             put_bytes(&mut out, name.as_bytes());
             tenant.encode(&mut out);
         }
-        Saved(out.into_boxed_slice().into())
+        Saved { own: out.into_boxed_slice().into(), sums: self.sums.encode().into() }
     }
 
-    fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+    fn decode(r: &mut Reader<'_>, sums: &[u8]) -> Result<Self, Error> {
         if r.is_empty() {
-            return Ok(Self::default());
+            return Ok(Self { sums: Sums::decode(sums, &SettingsByTenant::new())?, ..Self::default() });
         }
         let settings_version = r.uvarint("settings version")?;
         let mut settings = SettingsByTenant::new();
@@ -261,6 +332,8 @@ impl Generator {
             tenants.insert(name.into(), Tenant::decode(r, Plan::new(own.clone()))?);
         }
         let mut generator = Self {
+            ships: false,
+            sums: Sums::decode(sums, &settings)?,
             settings: Arc::new(settings),
             settings_version,
             clock,
@@ -283,21 +356,28 @@ fn settings_for<'s>(all: &'s SettingsByTenant, tenant: &str) -> Option<&'s Arc<S
 
 /// An encoded [`Generator`] that is known to decode. It is empty for a shard that never had a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Saved(Bytes);
+pub struct Saved {
+    own: Bytes,
+    /// Shipment and sums. Only manifests of level 3 have them.
+    pub(crate) sums: Bytes,
+}
 
 impl Saved {
-    /// Checks the state that begins at the reader's position, and takes a copy.
-    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+    /// Checks the state that begins at the reader's position and the sums, and takes a copy.
+    pub(crate) fn decode(r: &mut Reader<'_>, sums: &[u8]) -> Result<Self, Error> {
         let mut behind = r.clone();
-        Generator::decode(&mut behind)?;
-        Ok(Self(Bytes::copy_from_slice(r.take(behind.position() - r.position(), "generator")?)))
+        Generator::decode(&mut behind, sums)?;
+        let own = Bytes::copy_from_slice(r.take(behind.position() - r.position(), "generator")?);
+        Ok(Self { own, sums: Bytes::copy_from_slice(sums) })
     }
 
+    /// The state without the sums.
     pub(crate) fn as_bytes(&self) -> &[u8] {
-        &self.0
+        &self.own
     }
 
     pub fn restore(&self) -> Generator {
-        Generator::decode(&mut Reader::new(&self.0)).expect("the bytes were encoded or checked by this module")
+        Generator::decode(&mut Reader::new(&self.own), &self.sums)
+            .expect("the bytes were encoded or checked by this module")
     }
 }

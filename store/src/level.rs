@@ -10,7 +10,8 @@ impl Level {
     /// Log records without a time of their own repeat each other for some minutes only. A series has one sample at a time, be
     /// it a float or a histogram.
     pub const SECOND: Self = Self(2);
-    /// Level of the third release. It adds nothing to the second yet.
+    /// Level of the third release. Blocks of rows have tables in pages, series outlive a seal, and log lines and spans
+    /// can be sealed by themselves.
     pub const THIRD: Self = Self(3);
     /// Highest level that this release knows. A feature names the level that brought it, never this one.
     pub const NEWEST: Self = Self::THIRD;

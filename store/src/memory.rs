@@ -128,6 +128,11 @@ impl Account {
         self.0.held.load(Ordering::Relaxed)
     }
 
+    /// Bytes that the query may hold on this node.
+    pub fn bytes_max(&self) -> u64 {
+        self.0.bytes_max
+    }
+
     /// The account of all queries of the node.
     pub fn node(&self) -> &QueryMemory {
         &self.0.node

@@ -31,6 +31,7 @@ mod row;
 mod run;
 mod scan;
 mod select;
+mod slices;
 mod spans;
 mod stream;
 mod stream_table;
@@ -55,7 +56,8 @@ pub use measure::MeasureStreams;
 pub use needles::Needles;
 pub use removal::{CompileLineTest, Deletion, LineTest, Removal};
 pub use row::{AttrRef, Row, RowBatch, TraceRows, ValueRef};
-pub use scan::{AttrCondition, AttrTest, RowOrder, RowScan, ScanStats, StreamSelector};
+pub use scan::{AttrCondition, AttrTest, RowOrder, RowScan, ScanStats, StreamClass, StreamSelector};
+pub use slices::Slice;
 pub use spans::{
     EventColumns, Joiner, Parent, Place, SpanChunk, SpanChunks, SpanKey, TraceEntry, TraceId, TraceScan, TraceTable,
     Tree, link_parents,

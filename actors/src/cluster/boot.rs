@@ -10,7 +10,6 @@ use tokio::sync::{oneshot, watch};
 use tracing::{error, info, warn};
 use trine_raft::{Admit, GroupId, Multi, MultiConfig, NodeId, ReplicaId, Storage};
 use trine_store::shard::ShardConfig;
-use trine_store::tsdb::BlockCache;
 use trine_store::wal::{OnFatal, OpenProgress, Wal, WalConfig};
 
 use super::founding::{Move, Sight, next_move};
@@ -535,7 +534,7 @@ async fn run_services(context: Arc<NodeContext>, services: Arc<Services>, log: A
         pool: context.pool.clone(),
         fetches: context.fetches.clone(),
         config: ShardConfig {
-            block_cache: Arc::new(BlockCache::new(context.budget.shares.block_cache as usize)),
+            block_cache: context.budget.block_cache.clone(),
             line_tests: trine_query::logql::local::line_test,
             ..ShardConfig::default()
         },

@@ -10,7 +10,7 @@ use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_raft::ProposeError;
 
 use super::services::Services;
-use super::{blocks, flush, settings, status, upgrade};
+use super::{blocks, flush, settings, upgrade};
 use crate::context::NodeContext;
 use crate::error::chain;
 use crate::meta;
@@ -18,12 +18,12 @@ use crate::router::to_proto;
 use crate::rpc::MESSAGE_BYTES_MAX;
 use crate::rpc::proto::node_server::{Node, NodeServer};
 use crate::rpc::proto::{
-    AccessReply, AccessRequest, Addressed, BlockChunk, DeleteReply, DeleteRequest, FlushReply, FlushRequest,
-    FragmentReply, FragmentRequest, HealingReply, HealingRequest, JoinReply, JoinRequest, LedgerReply, LedgerRequest,
-    LimitsReply, LimitsRequest, ListBlocksReply, ListBlocksRequest, ProposeReply, ProposeRequest, ReadBlockRequest,
-    RulesReply, RulesRequest, ScrubReply, ScrubRequest, SettingsReply, SettingsRequest, StandingReply, StandingRequest,
-    StatusReply, StatusRequest, StepReply, StepRequest, SubmitReply, SubmitRequest, TargetsReply, TargetsRequest,
-    UpgradeReply, UpgradeRequest,
+    AccessReply, AccessRequest, AddCountsRequest, Addressed, BlockChunk, DeleteReply, DeleteRequest, FlushReply,
+    FlushRequest, FragmentReply, FragmentRequest, HealingReply, HealingRequest, JoinReply, JoinRequest, LedgerReply,
+    LedgerRequest, LimitsReply, LimitsRequest, ListBlocksReply, ListBlocksRequest, PartResult, ProposeReply,
+    ProposeRequest, ReadBlockRequest, RulesReply, RulesRequest, ScrubReply, ScrubRequest, SettingsReply,
+    SettingsRequest, StandingReply, StandingRequest, StatusReply, StatusRequest, StepReply, StepRequest, SubmitReply,
+    SubmitRequest, TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
 };
 use crate::scatter::{self, Reply};
 use crate::scraper;
@@ -225,7 +225,7 @@ impl Node for NodeService {
 
     async fn status(&self, request: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
         self.check(request.into_inner().to.as_ref())?;
-        Ok(Response::new(status::status(&self.context)))
+        Ok(Response::new(self.services.status(&self.context)))
     }
 
     async fn propose(&self, request: Request<ProposeRequest>) -> Result<Response<ProposeReply>, Status> {
@@ -276,6 +276,13 @@ impl Node for NodeService {
         // Any member will do. The caller knows the ids of the past, and this node may have replaced one of them.
         self.check(request.to.map(|to| Addressed { target_node: self.context.node_id(), ..to }).as_ref())?;
         Ok(Response::new(StepReply { done: self.services.salvage.answer(&request.step).await.into() }))
+    }
+
+    async fn add_counts(&self, request: Request<AddCountsRequest>) -> Result<Response<PartResult>, Status> {
+        let request = request.into_inner();
+        self.check(request.to.as_ref())?;
+        let added = self.services.generators.add(request).await;
+        Ok(Response::new(to_proto(added.map(|()| Default::default()))))
     }
 
     async fn limits(&self, request: Request<LimitsRequest>) -> Result<Response<LimitsReply>, Status> {

@@ -36,7 +36,7 @@ pub(super) async fn watch_node(context: Arc<NodeContext>, log: Arc<NodeLog>, log
         if let Some(gossip) = context.gossip.get() {
             gossip.announce_disk(context.disk.is_full());
         }
-        let are_heads_large = context.budget.heads_bytes() > context.budget.shares.heads_soft;
+        let are_heads_large = context.budget.facts_bytes() > context.budget.shares.heads_soft;
         context.fetches.set_pressed(are_heads_large || syncs.are_slow(log.wal.stats()));
         let ready = context.ready().is_ok();
         if was_ready.swap(ready, Ordering::Relaxed) != ready {

@@ -140,6 +140,11 @@ impl<G: Ground> Scraper<G> {
         }
     }
 
+    /// Bytes of the targets, pages and samples.
+    pub fn memory_bytes(&self) -> u64 {
+        self.memory.held_bytes()
+    }
+
     /// Names the setting that messages about missing memory advise to raise.
     pub fn with_memory_setting(mut self, setting: &'static str) -> Self {
         self.memory.setting = setting;

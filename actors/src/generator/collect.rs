@@ -14,6 +14,7 @@ use trine_store::generator::{Collection, Command, Overflow};
 use super::{now_ms, samples};
 use crate::context::NodeContext;
 use crate::error::WriteError;
+use crate::level::Level;
 use crate::shard::ShardHandle;
 
 /// Shards whose samples are on their way at a time.
@@ -48,21 +49,23 @@ impl<W: Fn(Vec<(u32, Bytes)>) -> F, F: Future<Output = Result<(), WriteError>>> 
         if let Err(error) = handle.propose(entry, false).await {
             return debug!(shard, %error, "metrics from traces were not collected");
         }
+        let instance =
+            if handle.observed().level() >= Level::THIRD { "cluster".into() } else { format!("shard-{shard}") };
         let Some(collections) = handle.collections(time_ms).await else { return };
         let _turn = self.turns.acquire().await;
-        if self.store(shard, collections).await {
+        if self.store((shard, instance), collections).await {
             self.notes().stored_ms.insert(shard, time_ms);
         }
     }
 
     /// Writes batch after batch, and returns whether all were stored.
-    async fn store(&self, shard: u32, mut left: Vec<Collection>) -> bool {
+    async fn store(&self, (shard, instance): (u32, String), mut left: Vec<Collection>) -> bool {
         let mut is_whole = true;
         // A shard without a leader would hold up each batch for seconds.
         let mut unavailable = BTreeSet::new();
         while !left.is_empty() {
-            let context = self.context.clone();
-            let next = move || (samples::next_batch(shard, &mut left, |slot| context.shard_of(slot)), left);
+            let (context, instance) = (self.context.clone(), instance.clone());
+            let next = move || (samples::next_batch(&instance, &mut left, |slot| context.shard_of(slot)), left);
             let Ok((mut batch, rest)) = self.context.pool.run(next).await else { return false };
             left = rest;
             batch.overflows.into_iter().for_each(|(tenant, overflow)| self.warn(tenant, &overflow));

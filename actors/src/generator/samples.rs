@@ -39,16 +39,15 @@ pub(super) struct Batch {
     pub(super) overflows: Vec<(Arc<str>, Overflow)>,
 }
 
-/// Takes the next samples out of the collections of `shard`.
-pub(super) fn next_batch(shard: u32, left: &mut Vec<Collection>, shard_of: impl Fn(Slot) -> u32) -> Batch {
-    let instance = format!("shard-{shard}");
+/// Takes the next samples out of collections. `instance` is the value of their label `__metrics_gen_instance`.
+pub(super) fn next_batch(instance: &str, left: &mut Vec<Collection>, shard_of: impl Fn(Slot) -> u32) -> Batch {
     let mut batch = Batch::default();
     let mut bytes = 0;
     while let Some(collection) = left.last_mut().filter(|_| bytes < BATCH_BYTES) {
         let tenant = collection.tenant.clone();
         let mut parts = Parts::new(&tenant, 0, &shard_of);
-        let overflows = collection
-            .write(&instance, BATCH_BYTES - bytes, |key, time_ms, point| add(&mut parts, key, time_ms, point));
+        let overflows =
+            collection.write(instance, BATCH_BYTES - bytes, |key, time_ms, point| add(&mut parts, key, time_ms, point));
         batch.overflows.extend(overflows.into_iter().map(|overflow| (tenant.clone(), overflow)));
         batch.parts.extend(parts.finish().into_iter().inspect(|(_, part)| bytes += part.len()));
         left.pop_if(|collection| collection.is_done());

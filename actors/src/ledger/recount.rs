@@ -81,7 +81,7 @@ pub(super) async fn recount(
         position: cut.view.position,
         since: books.since,
         rows: rows.into_values().collect(),
-        sealed_position: cut.manifest.position.index,
+        sealed_position: cut.manifest.last_seal(),
         sealed_rows: books_rows(&cut.manifest.ledger),
     })
 }

@@ -1,4 +1,5 @@
-//! New series and log streams at the shards' leaders: a part is stored without those for which its tenant has no room.
+//! New series and log streams at the shards' leaders: a part is stored without those for which its tenant or its shard
+//! has no room.
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,16 +12,18 @@ use trine_store::memory::Account;
 use trine_store::model::Signal;
 use trine_store::model::signal::key_hash;
 use trine_store::part::{PartHead, PartRef, Remainder};
+use trine_store::rows::RowScan;
 use trine_store::shard::{OverLimit, PartOutcome, ShardView};
 
 use super::active::{ACTIVE_MINUTES, Active, NewSeries};
 use super::counts::Wish;
+use super::room::scarce_bytes;
 use super::{Limits, signal_of};
 use crate::clock::unix_ms;
 use crate::rpc::proto;
 use crate::shard::{ShardHandle, SubmitError};
 
-const MINUTE_MS: u64 = 60_000;
+pub(super) const MINUTE_MS: u64 = 60_000;
 /// Time for which a node that gave no answer is not asked.
 const SILENCE: Duration = Duration::from_secs(1);
 /// Ticks between reports of all metrics, which repeat what may have been lost.
@@ -28,7 +31,7 @@ const TICKS_OF_FULL_REPORT: u64 = 300;
 /// Ticks between looks for series that are not active any more.
 const TICKS_OF_PRUNING: u64 = 60;
 
-fn minute() -> u32 {
+pub(super) fn minute() -> u32 {
     (unix_ms() / MINUTE_MS) as u32
 }
 
@@ -79,43 +82,35 @@ fn locked(active: &Mutex<Active>) -> MutexGuard<'_, Active> {
 }
 
 impl Limits {
-    /// Returns the part without the new series or streams for which the tenant has no room, and says what was left out.
+    /// Returns the part without the new series or streams for which there is no room, and says what was left out.
     /// Fails if this node has yet to count the stored series and cannot confirm that it leads.
     pub(crate) async fn admit_series(
         &self,
         handle: &ShardHandle,
         part: Bytes,
     ) -> Result<(Bytes, Option<LeftOut>), SubmitError> {
-        // Nearly all clusters stop here.
-        if self.table.load().is_empty() {
+        let scarce = scarce_bytes(handle);
+        // Nearly all clusters stop here. A node that does not lead refuses everything.
+        if self.table.load().is_empty() && scarce.is_none() || !handle.group.status().is_leader {
             return Ok((part, None));
         }
-        // The shard refuses what cannot be read, and a node that does not lead refuses everything.
+        // The shard refuses what cannot be read.
         let Ok(head) = PartHead::decode(&part) else { return Ok((part, None)) };
-        let (of_tenant, of_metric) = self.of(head.tenant).map_or((0, 0), |limits| limits.series(head.signal));
-        let status = handle.group.status();
-        if of_tenant == 0 && of_metric == 0 || !status.is_leader {
-            return Ok((part, None));
+        let limits = self.of(head.tenant).map_or((0, 0), |limits| limits.series(head.signal));
+        let scarce = scarce.filter(|_| head.signal == Signal::Metrics);
+        let is_limited = limits != (0, 0) || scarce.is_some();
+        let Some(Ok(decoded)) = is_limited.then(|| PartRef::decode(&part)) else { return Ok((part, None)) };
+        // The tenant's limit comes first, so that its surplus takes no memory from the other tenants.
+        let mut refused =
+            if limits == (0, 0) { None } else { self.over_tenant_limit(handle, &decoded, limits).await? };
+        if let Some(bytes_max) = scarce {
+            let (mut left_out, over) =
+                refused.map_or((BTreeSet::new(), None), |(left_out, over)| (left_out, Some(over)));
+            let series = (0..).zip(&decoded.defs).filter(|(position, _)| !left_out.contains(position));
+            let series: Vec<(u32, u64)> = series.map(|(position, def)| (position, def.hash)).collect();
+            let more = self.without_memory(handle, &series, bytes_max, &mut left_out).await?;
+            refused = over.or(more).map(|over| (left_out, over));
         }
-        let key = (handle.shard, Arc::from(head.tenant), head.signal);
-        let tracker = self.trackers.tracker(&key, status.term, of_metric > 0);
-        let count = async || {
-            // An unconfirmed view may lack the newest series, which would then count as new until the term ends.
-            let view = self.context.confirmed_views(&[handle.shard]).await.0.pop();
-            Ok(stored(view.ok_or(SubmitError::NotLeader { leader_node: None })?, key.clone(), of_metric > 0).await)
-        };
-        let active = tracker.active.get_or_try_init(count).await?;
-        let Ok(decoded) = PartRef::decode(&part) else { return Ok((part, None)) };
-        if locked(active).see(&decoded.defs, minute()).is_empty() {
-            return Ok((part, None));
-        }
-        let _turn = tracker.turn.lock().await;
-        // Parts before this one may have brought the same series.
-        let new = locked(active).see(&decoded.defs, minute());
-        if new.is_empty() {
-            return Ok((part, None));
-        }
-        let refused = self.ask_for_series(&key, active, new, (of_tenant, of_metric)).await;
         let Some((left_out, over)) = refused else { return Ok((part, None)) };
         match decoded.without(&left_out) {
             Ok(Remainder { part: rest, positions }) => {
@@ -127,6 +122,35 @@ impl Limits {
             // The shard names what is wrong with it.
             Err(_) => Ok((part, None)),
         }
+    }
+
+    /// The positions of the new series or streams for which the tenant has no room, and the limit that is reached.
+    async fn over_tenant_limit(
+        &self,
+        handle: &ShardHandle,
+        part: &PartRef<'_>,
+        (of_tenant, of_metric): (u64, u64),
+    ) -> Result<Option<(BTreeSet<u32>, OverLimit)>, SubmitError> {
+        let key = (handle.shard, Arc::from(part.tenant), part.signal);
+        let tracker = self.trackers.tracker(&key, handle.group.status().term, of_metric > 0);
+        let count = async || {
+            // An unconfirmed view may lack the newest series, which would then count as new until the term ends.
+            let view = self.context.confirmed_views(&[handle.shard]).await.0.pop();
+            let view = view.ok_or(SubmitError::NotLeader { leader_node: None })?;
+            let _only = self.rooms.listing.lock().await;
+            Ok(stored(view, key.clone(), of_metric > 0).await)
+        };
+        let active = tracker.active.get_or_try_init(count).await?;
+        if locked(active).see(&part.defs, minute()).is_empty() {
+            return Ok(None);
+        }
+        let _turn = tracker.turn.lock().await;
+        // Parts before this one may have brought the same series.
+        let new = locked(active).see(&part.defs, minute());
+        if new.is_empty() {
+            return Ok(None);
+        }
+        Ok(self.ask_for_series(&key, active, new, (of_tenant, of_metric)).await)
     }
 
     /// Asks for room for new series. Returns the positions of those that have none, and the limit that is reached.
@@ -216,6 +240,9 @@ impl Limits {
     pub(super) async fn report_series(&self) {
         let ticks = self.trackers.ticks.fetch_add(1, Ordering::Relaxed);
         let prunes = ticks.is_multiple_of(TICKS_OF_PRUNING);
+        if prunes {
+            self.prune_rooms();
+        }
         let handles = self.context.handles();
         let leads = |shard: &u32, term: u64| {
             let status = handles.get(shard).map(|handle| handle.group.status());
@@ -328,8 +355,10 @@ fn add_stored(
             }
         }
         Signal::Logs => {
-            for stream in view.logs.streams(tenant, &[], (from_ms.saturating_mul(1_000_000), i64::MAX), &memory)? {
-                active.add_stored(stream.hash(), stream.key(), minute);
+            for slice in view.logs.slices(&RowScan::new(tenant, from_ms.saturating_mul(1_000_000), i64::MAX))? {
+                for stream in view.logs.streams(&slice.scan)? {
+                    active.add_stored(stream.hash(), stream.key(), minute);
+                }
             }
         }
         Signal::Traces => {}

@@ -13,14 +13,15 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use tracing::{error, info, warn};
 use trine_raft::{Committed, Payload, Position};
 use trine_store::entry::SealReason;
+use trine_store::generator;
 use trine_store::shard::{
     Applied, BlockDamage, Compacted, Compaction, FileError, Ledger, LogPosition, Manifest, OpenBlocks, SealJob, Sealed,
     ShardState, ShardView,
 };
-use trine_store::{generator, rows, tsdb};
 
 use super::error::{Failed, WorkError};
 use super::fetch::Copying;
+use super::freezer::Freezes;
 use super::load::Load;
 use super::mark::{Marks, Unarchived};
 use super::merger::{LastFetch, Merges, Merging, RETIRED_TICK, Retired};
@@ -39,6 +40,8 @@ pub struct Observed {
     pub manifest: ArcSwap<Manifest>,
     pub head_bytes: AtomicU64,
     pub head_facts: AtomicU64,
+    /// The shard's part of the memory for series; 0 until it is known.
+    pub series_bytes_max: AtomicU64,
     /// Raft term of the last applied entry.
     pub applied_term: AtomicU64,
     /// Number of the shard's feature level.
@@ -100,7 +103,7 @@ pub struct ShardActor {
     pub(super) state: ShardState,
     pub(super) config: trine_store::shard::ShardConfig,
     pub(super) observed: Arc<Observed>,
-    budget: Arc<Budget>,
+    pub(super) budget: Arc<Budget>,
     pub(super) pool: Pool,
     /// Seals waiting to be written.
     seals: VecDeque<Box<SealJob>>,
@@ -128,9 +131,8 @@ pub struct ShardActor {
     /// Bytes of sealing heads, by seal.
     sealing_bytes: VecDeque<u64>,
     accounted_bytes: u64,
-    /// Counts seals and resets: work that the pool did for an older head is thrown away.
-    generation: u64,
-    freezing: [bool; 3],
+    accounted_series_bytes: u64,
+    pub(super) freezes: Freezes,
     /// Counts snapshots that replaced the state.
     pub(super) resets: u64,
     /// Log index of the newest durable manifest.
@@ -183,8 +185,8 @@ impl ShardActor {
             files,
             sealing_bytes,
             accounted_bytes: 0,
-            generation: 0,
-            freezing: [false; 3],
+            accounted_series_bytes: 0,
+            freezes: Freezes::default(),
             resets: 0,
             sealed,
             failed,
@@ -203,9 +205,11 @@ impl ShardActor {
         let now = head + self.sealing_bytes.iter().sum::<u64>();
         self.budget.heads_changed(self.accounted_bytes, now);
         self.accounted_bytes = now;
+        let series = if self.state.level() >= Level::THIRD { self.state.metrics.stats().series_bytes } else { 0 };
+        self.budget.series_changed(std::mem::replace(&mut self.accounted_series_bytes, series), series);
     }
 
-    fn fail(&mut self, failed: Failed, ctx: &mut Context<Self>) {
+    pub(super) fn fail(&mut self, failed: Failed, ctx: &mut Context<Self>) {
         error!(shard = self.shard, reason = chain(&failed), "shard replica stopped");
         self.failed.send_replace(Some(failed));
         ctx.stop();
@@ -278,10 +282,9 @@ impl ShardActor {
                 Ok(EntryReply::Noted)
             }
             Ok(Applied::Sealed(job)) => {
-                self.sealing_bytes.push_back(head_bytes);
+                self.sealing_bytes.push_back(head_bytes.saturating_sub(self.state.head_bytes()));
                 self.sealing_at.push_back(position.index);
-                self.generation += 1;
-                self.freezing = [false; 3];
+                self.freezes.forget(job.only);
                 self.seals.push_back(job);
                 self.start_writing(ctx);
                 Ok(EntryReply::Sealed)
@@ -292,45 +295,6 @@ impl ShardActor {
                 Err(failed)
             }
         }
-    }
-
-    fn start_freezes(&mut self, ctx: &mut Context<Self>) {
-        if !self.freezing[0]
-            && let Some(job) = self.state.metrics.freeze_job()
-        {
-            self.spawn_freeze(0, move || Ok(Frozen::Metrics(job.run()?)), ctx);
-        }
-        if !self.freezing[1]
-            && let Some(job) = self.state.logs.freeze_job()
-        {
-            self.spawn_freeze(1, move || Ok(Frozen::Logs(job.run()?)), ctx);
-        }
-        if !self.freezing[2]
-            && let Some(job) = self.state.traces.freeze_job()
-        {
-            self.spawn_freeze(2, move || Ok(Frozen::Traces(job.run()?)), ctx);
-        }
-    }
-
-    fn spawn_freeze(
-        &mut self,
-        slot: usize,
-        job: impl FnOnce() -> Result<Frozen, WorkError> + Send + 'static,
-        ctx: &mut Context<Self>,
-    ) {
-        self.freezing[slot] = true;
-        let (addr, generation) = (ctx.address(), self.generation);
-        // Behind the seals of all shards, the tail would grow for seconds, and every query would pay for it.
-        let pool = self.pool.urgent();
-        let shrinking = self.budget.shrinking();
-        let work = async move {
-            let _until_installed = shrinking;
-            let result = pool.run(job).await.unwrap_or_else(|e| Err(e.into()));
-            if addr.send(FreezeDone { slot, generation, result }).await.is_err() {
-                info!("freeze finished after its shard had stopped");
-            }
-        };
-        ctx.spawn(work.into_actor(self));
     }
 }
 
@@ -348,6 +312,7 @@ impl Actor for ShardActor {
 
     fn stopped(&mut self, _ctx: &mut Self::Context) {
         self.budget.heads_changed(self.accounted_bytes, 0);
+        self.budget.series_changed(self.accounted_series_bytes, 0);
         if let Some(merging) = &self.merging {
             merging.cancel();
         }
@@ -401,41 +366,6 @@ impl Handler<Apply> for ShardActor {
     }
 }
 
-/// A run that the pool has made of a head's tail.
-#[derive(Debug)]
-pub(super) enum Frozen {
-    Metrics(tsdb::Frozen),
-    Logs(rows::Frozen),
-    Traces(rows::Frozen),
-}
-
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(super) struct FreezeDone {
-    slot: usize,
-    generation: u64,
-    result: Result<Frozen, WorkError>,
-}
-
-impl Handler<FreezeDone> for ShardActor {
-    type Result = ();
-
-    fn handle(&mut self, msg: FreezeDone, ctx: &mut Self::Context) {
-        if msg.generation != self.generation {
-            return;
-        }
-        self.freezing[msg.slot] = false;
-        match msg.result {
-            Ok(Frozen::Metrics(done)) => self.state.metrics.install(done),
-            Ok(Frozen::Logs(done)) => self.state.logs.install(done),
-            Ok(Frozen::Traces(done)) => self.state.traces.install(done),
-            Err(error) => return self.fail(Failed::Freeze { source: Arc::new(error) }, ctx),
-        }
-        self.publish();
-        self.start_freezes(ctx);
-    }
-}
-
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(super) struct SealDone {
@@ -472,7 +402,8 @@ impl Handler<SealDone> for ShardActor {
                 }
                 self.observed.manifest.store(manifest);
                 self.publish();
-                self.sealed.send_replace(index);
+                // A seal of one signal leaves the position, and the log behind it, as they were.
+                self.sealed.send_if_modified(|sealed| std::mem::replace(sealed, index) != index);
                 info!(shard = self.shard, epoch, index, facts, "sealed");
                 self.start_writing(ctx);
                 self.start_merge(ctx);
@@ -495,10 +426,9 @@ impl Handler<Reset> for ShardActor {
     type Result = ();
 
     fn handle(&mut self, msg: Reset, ctx: &mut Self::Context) {
-        self.generation += 1;
+        self.freezes.forget(None);
         self.resets += 1;
         self.writing = false;
-        self.freezing = [false; 3];
         self.seals.clear();
         self.sealing_at.clear();
         self.merged.clear();

@@ -7,7 +7,8 @@ use actix::Addr;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use trine_raft::Group;
-use trine_store::entry::{SealReason, encode_register, encode_seal};
+use trine_store::entry::{SealReason, encode_register, encode_seal, encode_seal_rows};
+use trine_store::model::Signal;
 use trine_store::registers::{Register, RegisterChange, RegisterRefusal};
 use trine_store::shard::{PartOutcome, ShardView};
 
@@ -47,12 +48,20 @@ pub(super) enum Work {
         done: oneshot::Sender<Result<PartOutcome, SubmitError>>,
         _held: OwnedSemaphorePermit,
     },
-    /// An entry without parts. `ends_table`: applying it starts an empty reference table.
+    /// An entry without parts.
     Entry {
         payload: Vec<u8>,
-        ends_table: bool,
+        ends: Ends,
         done: oneshot::Sender<Result<Answered, SubmitError>>,
     },
+}
+
+/// The references that end once an entry is applied.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Ends {
+    Nothing,
+    Signal(Signal),
+    Table,
 }
 
 /// Answer to an entry without parts, once it is applied.
@@ -113,18 +122,23 @@ impl ShardHandle {
     /// Proposes an entry without parts; returns its log index once it is applied. `ends_table` says that applying it
     /// closes the head. Leader only.
     pub(crate) async fn propose(&self, payload: Vec<u8>, ends_table: bool) -> Result<u64, SubmitError> {
-        Ok(self.propose_entry(payload, ends_table).await?.index)
+        Ok(self.propose_entry(payload, if ends_table { Ends::Table } else { Ends::Nothing }).await?.index)
+    }
+
+    /// Closes the head of log lines or of spans alone. Returns before its block is written. Leader only.
+    pub(super) async fn seal_rows(&self, signal: Signal) -> Result<(), SubmitError> {
+        self.propose_entry(encode_seal_rows(signal), Ends::Signal(signal)).await.map(drop)
     }
 
     /// Queues an entry ahead of all later parts, and does not wait for it. Returns whether the queue had room.
     pub(crate) fn propose_ahead(&self, payload: Vec<u8>) -> bool {
         let (done, _) = oneshot::channel();
-        self.work.try_send(Work::Entry { payload, ends_table: false, done }).is_ok()
+        self.work.try_send(Work::Entry { payload, ends: Ends::Nothing, done }).is_ok()
     }
 
-    async fn propose_entry(&self, payload: Vec<u8>, ends_table: bool) -> Result<Answered, SubmitError> {
+    async fn propose_entry(&self, payload: Vec<u8>, ends: Ends) -> Result<Answered, SubmitError> {
         let (done, proposed) = oneshot::channel();
-        let work = Work::Entry { payload, ends_table, done };
+        let work = Work::Entry { payload, ends, done };
         self.work.send(work).await.map_err(|_| stopped())?;
         proposed.await.map_err(|_| stopped())?
     }
@@ -139,7 +153,7 @@ impl ShardHandle {
         }
         // Taken before the change waits anywhere: what is deleted meanwhile does not come back.
         let seen = self.view().position;
-        match self.propose_entry(encode_register(change, seen), false).await?.reply {
+        match self.propose_entry(encode_register(change, seen), Ends::Nothing).await?.reply {
             EntryReply::Register(result) => Ok(result),
             other => Err(SubmitError::Unknown { reason: format!("the shard answered {other:?} to a register") }),
         }

@@ -12,6 +12,7 @@ use super::handle::{ShardHandle, SubmitError};
 use super::seal_policy::{HeadSize, SealCause, SealCounts, SealPolicy, heads_count};
 use crate::budget::Budget;
 use crate::clock::unix_ms;
+use crate::level::Level;
 use crate::meta::MetaState;
 
 /// How often the keeper looks at its shard.
@@ -56,23 +57,26 @@ pub(super) async fn keep(
         if is_purge_due(&status, newest_seal.0, newest_seal.1.elapsed()) {
             forget(&handle, newest_seal.0, unarchived()).await;
         }
+        if changed_meta.has_changed().unwrap_or(false) {
+            heads = heads_count(&changed_meta.borrow_and_update(), handle.shard);
+        }
+        let policy = SealPolicy::new(&budget.shares, heads, head_age_max);
+        handle.observed().series_bytes_max.store(policy.series_bytes_max, Ordering::Relaxed);
         sealing = sealing.filter(|task| !task.is_finished());
         if !status.is_leader || sealing.is_some() {
-            first_fact = None;
+            first_fact = first_fact.filter(|_| status.is_leader);
             continue;
         }
         let head = head_size(&handle);
         first_fact = if head.facts == 0 { None } else { first_fact.or_else(|| Some(Instant::now())) };
         let age = first_fact.map_or(Duration::ZERO, |at| at.elapsed());
-        let pressed = budget.heads_bytes() > budget.shares.heads_soft;
+        let pressed = budget.facts_bytes() > budget.shares.heads_soft;
         let holds_log_back = log_pressure.borrow_and_update().contains(&handle.replica);
-        if changed_meta.has_changed().unwrap_or(false) {
-            heads = heads_count(&changed_meta.borrow_and_update(), handle.shard);
-        }
-        let policy = SealPolicy::new(budget.shares.heads_soft, heads, head_age_max);
         if let Some(cause) = policy.decide(head, age, pressed).or(holds_log_back.then_some(SealCause::Log)) {
-            first_fact = None;
-            seals.count(cause);
+            let only =
+                head.rows_to_seal().filter(|_| cause == SealCause::Bytes && !holds_log_back && age < head_age_max);
+            first_fact = first_fact.filter(|_| only.is_some());
+            seals.count(if only.is_some() { SealCause::Rows } else { cause });
             if last_cause.replace(cause) != Some(cause) && cause == SealCause::Series {
                 warn!(
                     shard = handle.shard,
@@ -83,7 +87,11 @@ pub(super) async fn keep(
             let reason = cause.reason();
             let handle = handle.clone();
             sealing = Some(tokio::spawn(async move {
-                match handle.seal(reason, SEAL_TIMEOUT).await {
+                let sealed = match only {
+                    Some(signal) => handle.seal_rows(signal).await,
+                    None => handle.seal(reason, SEAL_TIMEOUT).await,
+                };
+                match sealed {
                     Ok(()) => debug!(shard = handle.shard, ?reason, "sealed by the keeper"),
                     Err(SubmitError::NotLeader { .. }) => {}
                     Err(error) => warn!(shard = handle.shard, %error, ?reason, "a seal did not finish"),
@@ -94,12 +102,15 @@ pub(super) async fn keep(
 }
 
 fn head_size(handle: &ShardHandle) -> HeadSize {
-    let metrics = handle.view().metrics.heads.last().map(|open| open.stats());
+    let view = handle.view();
+    let metrics = view.metrics.heads.last().map(|open| open.stats());
     HeadSize {
         bytes: handle.observed().head_bytes.load(Ordering::Relaxed),
         series_bytes: metrics.map_or(0, |stats| stats.series_bytes),
         series: metrics.map_or(0, |stats| stats.series),
         facts: handle.observed().head_facts.load(Ordering::Relaxed),
+        rows_bytes: [&view.logs, &view.traces].map(|rows| rows.heads.last().map_or(0, |open| open.bytes)),
+        keeps_series: handle.observed().level() >= Level::THIRD,
     }
 }
 

@@ -16,7 +16,7 @@ use trine_store::shard::{PartOutcome, ProposerTable};
 use trine_store::slots::{Share, SlotRange};
 
 use super::actor::Observed;
-use super::handle::{Answered, SubmitError, Work};
+use super::handle::{Answered, Ends, SubmitError, Work};
 use super::reply::EntryReply;
 use crate::clock::unix_ms;
 use crate::level::Level;
@@ -107,7 +107,7 @@ impl Proposer {
         while let Some(work) = next {
             match work {
                 Work::Part { part, done, _held } => self.waiting.push_back(Pending { part, done, _held }),
-                Work::Entry { payload, ends_table, done } => return self.propose_entry(payload, ends_table, done),
+                Work::Entry { payload, ends, done } => return self.propose_entry(payload, ends, done),
             }
             next = if self.waiting.len() < 1024 { self.work.try_recv().ok() } else { None };
         }
@@ -125,20 +125,17 @@ impl Proposer {
         }
     }
 
-    fn propose_entry(
-        &mut self,
-        payload: Vec<u8>,
-        ends_table: bool,
-        done: oneshot::Sender<Result<Answered, SubmitError>>,
-    ) {
+    fn propose_entry(&mut self, payload: Vec<u8>, ends: Ends, done: oneshot::Sender<Result<Answered, SubmitError>>) {
         // What waits was submitted before, and belongs into the head that the entry may close.
         while !self.waiting.is_empty() {
             self.propose_waiting();
         }
         self.enqueue(Carried::Entry { done }, payload, None);
-        if ends_table {
-            // Apply starts an empty table, and so does the leader.
-            self.new_table();
+        // The leader forgets the references that apply forgets.
+        match ends {
+            Ends::Nothing => {}
+            Ends::Signal(signal) => self.table.forget(signal),
+            Ends::Table => self.new_table(),
         }
     }
 

@@ -111,6 +111,7 @@ impl Replica {
             manifest: ArcSwap::from_pointee(manifest),
             head_bytes: AtomicU64::new(0),
             head_facts: AtomicU64::new(0),
+            series_bytes_max: AtomicU64::new(0),
             applied_term,
             level: AtomicU32::new(state.level().number()),
             lost: ArcSwap::from_pointee(lost(damaged)),

@@ -4,29 +4,40 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use trine_store::entry::SealReason;
+use trine_store::model::Signal;
 
+use crate::budget::{Shares, beyond_series};
 use crate::meta::MetaState;
 
 /// A smaller head is sealed for its bytes only under memory pressure.
 const HEAD_BYTES_MIN: u64 = 1 << 20;
-/// Samples, lines and spans of a head may take this much, or as much as its series if that is more.
+/// Samples, lines and spans of a head may take this much, or twice as much as its series if that is more.
 const FACTS_BYTES_MAX: u64 = 64 << 20;
 /// With fewer facts for each series, a block is mostly labels.
 const FACTS_PER_SERIES_MIN: u64 = 20;
+/// Min age of a head that is sealed to drop the series that have ended.
+const ENDED_SERIES_AGE: Duration = Duration::from_secs(5 * 60);
+
+/// The bytes of series in a head, ended ones included, from which on its shard takes no new ones.
+pub(crate) fn series_bytes_limit(series_bytes_max: u64) -> u64 {
+    series_bytes_max + series_bytes_max / 6
+}
 
 /// The cause of a seal that a leader begins by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SealCause {
     Bytes,
-    /// The head is full after a few samples of each series. The next scrape brings the series again.
+    /// Series fill the head.
     Series,
     Age,
     /// The shard keeps the write-ahead log from shrinking.
     Log,
+    /// Log lines or spans fill the head, and are sealed without the metrics.
+    Rows,
 }
 
 impl SealCause {
-    pub const ALL: [Self; 4] = [Self::Bytes, Self::Series, Self::Age, Self::Log];
+    pub const ALL: [Self; 5] = [Self::Bytes, Self::Series, Self::Age, Self::Log, Self::Rows];
 
     pub fn as_str(self) -> &'static str {
         match self {
@@ -34,13 +45,14 @@ impl SealCause {
             Self::Series => "series",
             Self::Age => "age",
             Self::Log => "log",
+            Self::Rows => "rows",
         }
     }
 
     /// The reason in the log entry.
     pub(super) fn reason(self) -> SealReason {
         match self {
-            Self::Bytes | Self::Series => SealReason::HeadBytes,
+            Self::Bytes | Self::Series | Self::Rows => SealReason::HeadBytes,
             Self::Age => SealReason::HeadAge,
             Self::Log => SealReason::LogBytes,
         }
@@ -69,19 +81,37 @@ pub(super) struct HeadSize {
     pub(super) series_bytes: u64,
     pub(super) series: u64,
     pub(super) facts: u64,
+    /// The parts of `bytes` for log lines and for spans.
+    pub(super) rows_bytes: [u64; 2],
+    /// Whether the shard has feature level 3. Then series have a share of their own, and outlive a seal.
+    pub(super) keeps_series: bool,
+}
+
+impl HeadSize {
+    /// The signal to seal by itself when the head is full. That pays if a block of metrics would be mostly labels.
+    pub(super) fn rows_to_seal(&self) -> Option<Signal> {
+        let [logs, traces] = self.rows_bytes;
+        let (signal, bytes) = if logs >= traces { (Signal::Logs, logs) } else { (Signal::Traces, traces) };
+        let samples_bytes = self.bytes.saturating_sub(self.series_bytes + logs + traces);
+        let is_worth = self.series_bytes >= bytes / 8 && bytes >= samples_bytes.saturating_sub(self.series_bytes / 2);
+        (self.keeps_series && bytes > 0 && is_worth).then_some(signal)
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SealPolicy {
     /// The head's part of the node's soft share.
     share_bytes: u64,
+    /// Its part of the share of series.
+    pub(super) series_bytes_max: u64,
     head_age_max: Duration,
 }
 
 impl SealPolicy {
-    /// Divides the `heads_soft` bytes of a node among its heads.
-    pub(super) fn new(heads_soft: u64, heads: u64, head_age_max: Duration) -> Self {
-        Self { share_bytes: heads_soft / heads.max(1), head_age_max }
+    /// Divides the shares of a node among its heads.
+    pub(super) fn new(shares: &Shares, heads: u64, head_age_max: Duration) -> Self {
+        let [share_bytes, series_bytes] = [shares.heads_soft, shares.series].map(|bytes| bytes / heads.max(1));
+        Self { share_bytes, series_bytes_max: series_bytes.max(HEAD_BYTES_MIN), head_age_max }
     }
 
     /// `age` counts from the head's first fact. There is memory pressure while the node's heads exceed their soft share.
@@ -90,16 +120,23 @@ impl SealPolicy {
             return None;
         }
         let facts_bytes = head.bytes.saturating_sub(head.series_bytes);
+        let limit = series_bytes_limit(self.series_bytes_max);
+        let bytes = if head.keeps_series { beyond_series(head.bytes, head.series_bytes, limit) } else { head.bytes };
         let bytes_max = self.share_bytes.max(HEAD_BYTES_MIN);
-        let is_full = head.bytes >= bytes_max || facts_bytes >= FACTS_BYTES_MAX.max(head.series_bytes);
-        // Series come back with the next scrape, so only facts make an early seal worth it.
+        let is_full = bytes >= bytes_max || facts_bytes >= FACTS_BYTES_MAX.max(2 * head.series_bytes);
+        // Series stay or come back with the next scrape, so only facts make an early seal worth it.
         let worth_bytes = (bytes_max.min(FACTS_BYTES_MAX) / 4).min(self.share_bytes / 2).max(head.series_bytes / 2);
-        let makes_room = has_pressure && (facts_bytes >= worth_bytes || head.bytes >= self.share_bytes);
-        if !is_full && !makes_room {
-            return (age >= self.head_age_max).then_some(SealCause::Age);
+        let makes_room = has_pressure && (facts_bytes >= worth_bytes || bytes >= self.share_bytes);
+        if is_full || makes_room {
+            let is_of_series = head.series_bytes >= head.bytes / 4
+                && head.facts < FACTS_PER_SERIES_MIN * head.series
+                && head.rows_to_seal().is_none();
+            return Some(if is_of_series { SealCause::Series } else { SealCause::Bytes });
         }
-        let is_of_series = head.series_bytes >= head.bytes / 4 && head.facts < FACTS_PER_SERIES_MIN * head.series;
-        Some(if is_of_series { SealCause::Series } else { SealCause::Bytes })
+        if head.keeps_series && head.series_bytes >= limit && age >= ENDED_SERIES_AGE {
+            return Some(SealCause::Series);
+        }
+        (age >= self.head_age_max).then_some(SealCause::Age)
     }
 }
 
@@ -124,7 +161,51 @@ mod tests {
 
     fn head(series_bytes: u64, facts_bytes: u64) -> HeadSize {
         let (series, facts) = (series_bytes / 200, facts_bytes.div_ceil(8));
-        HeadSize { bytes: series_bytes + facts_bytes, series_bytes, series, facts }
+        HeadSize {
+            bytes: series_bytes + facts_bytes,
+            series_bytes,
+            series,
+            facts,
+            rows_bytes: [0; 2],
+            keeps_series: false,
+        }
+    }
+
+    fn policy(heads_soft: u64, heads: u64, head_age_max: Duration) -> SealPolicy {
+        SealPolicy::new(&Shares { heads_soft, series: heads_soft / 2 * 3, ..Shares::of(0) }, heads, head_age_max)
+    }
+
+    #[test]
+    fn series_have_their_own_share_from_level_3_on() {
+        let policy = policy(4 * MIB, 1, Duration::MAX);
+        for (series_mib, facts_mib, age, expected) in [
+            (6, 6, Duration::ZERO, None),
+            (6, 7, Duration::ZERO, Some(Bytes)),
+            (7, 1, Duration::ZERO, None),
+            (7, 1, ENDED_SERIES_AGE, Some(Series)),
+            // A follower's head, when its node has less memory than the leader's.
+            (14, 1, Duration::ZERO, Some(Series)),
+        ] {
+            let head = HeadSize { keeps_series: true, ..head(series_mib * MIB, facts_mib * MIB) };
+            assert_eq!(policy.decide(head, age, false), expected, "{head:?}");
+        }
+    }
+
+    #[test]
+    fn rows_are_sealed_alone_where_that_spares_many_series() {
+        let of = |series_mib: u64, samples_mib: u64, rows_mib: [u64; 2]| {
+            let facts_bytes = (samples_mib + rows_mib[0] + rows_mib[1]) * MIB;
+            HeadSize {
+                keeps_series: true,
+                rows_bytes: rows_mib.map(|mib| mib * MIB),
+                ..head(series_mib * MIB, facts_bytes)
+            }
+        };
+        assert_eq!(of(30, 5, [30, 2]).rows_to_seal(), Some(Signal::Logs));
+        assert_eq!(of(30, 20, [2, 10]).rows_to_seal(), Some(Signal::Traces));
+        assert_eq!(of(30, 40, [1, 0]).rows_to_seal(), None);
+        assert_eq!(of(1, 1, [30, 0]).rows_to_seal(), None);
+        assert_eq!(HeadSize { keeps_series: false, ..of(30, 5, [30, 2]) }.rows_to_seal(), None);
     }
 
     #[test]
@@ -144,10 +225,10 @@ mod tests {
             (1024 * MIB, head(10 * MIB, 64 * MIB - 1), 0, false, None),
             (1024 * MIB, head(10 * MIB, 64 * MIB), 0, false, Some(Bytes)),
             (1024 * MIB, head(400 * MIB, 199 * MIB), 0, true, None),
-            (1024 * MIB, head(400 * MIB, 400 * MIB - 1), 0, false, None),
-            (1024 * MIB, head(400 * MIB, 400 * MIB), 0, false, Some(Bytes)),
+            (1024 * MIB, head(200 * MIB, 400 * MIB - 1), 0, false, None),
+            (1024 * MIB, head(200 * MIB, 400 * MIB), 0, false, Some(Bytes)),
         ] {
-            let policy = SealPolicy::new(4 * share, 4, Duration::from_secs(10));
+            let policy = policy(4 * share, 4, Duration::from_secs(10));
             assert_eq!(policy.decide(head, Duration::from_secs(age_s), has_pressure), expected, "{share} {head:?}");
         }
     }
@@ -156,7 +237,7 @@ mod tests {
     fn whatever_the_number_of_shards_a_pressed_node_finds_a_head_to_seal() {
         for (heads_soft, shards) in [(200 << 20, 1), (200 << 20, 16), (200 << 20, 4096), (25 << 20, 256), (8 << 30, 3)]
         {
-            let policy = SealPolicy::new(heads_soft, shards, Duration::MAX);
+            let policy = policy(heads_soft, shards, Duration::MAX);
             // The least that the biggest of that many heads has when all together are over.
             let biggest = heads_soft / shards + 1;
             let decide = |head| policy.decide(head, Duration::ZERO, true);

@@ -101,8 +101,10 @@ fn rows_block(bytes: &[u8]) {
     for tenant in tenants.iter().take(2) {
         let memory = QueryMemory::new(MEMORY_BYTES, MEMORY_BYTES).account();
         for range in [(i64::MIN, i64::MAX), (0, 1 << 40)] {
-            drop(view.streams(tenant, &[], range, &memory));
-            drop(view.measure_streams(tenant, &[], range, &memory).and_then(|measured| measured.finish()));
+            drop(view.streams(&RowScan::charged(tenant, range, &memory)));
+            drop(
+                view.measure_streams(&RowScan::charged(tenant, range, &memory)).and_then(|measured| measured.finish()),
+            );
             drop(view.attr_columns(tenant, range, &memory));
         }
         let scan = RowScan { memory: memory.clone(), ..RowScan::new(tenant, i64::MIN, i64::MAX) };
@@ -143,6 +145,7 @@ fn log_chunks(view: &RowsView, scan: &RowScan) -> rows::Result<()> {
 fn span_chunks(view: &RowsView, scan: &RowScan) -> rows::Result<()> {
     let chunks = view.span_chunks(scan)?;
     for chunk in (0..chunks.latest_starts().count().min(BATCHES_MAX)).map(|at| chunks.chunk(at)) {
+        let chunk = chunk?;
         assert_eq!(chunk.tree()?.order.len(), chunk.rows() as usize, "spans of the trees");
         chunks.drop_repeats(&chunk, &mut chunks.split_rows(&chunk)?)?;
         chunk.events()?;

@@ -19,13 +19,14 @@ use trine_actors::cluster::{DeleteError, NodeView, RemoveError, ScrubView, Stand
 use trine_actors::ledger::{Summary, Verdict};
 use trine_actors::level::{Level, number_of};
 use trine_actors::meta::{self, META_SHARD, NodeOptions};
+use trine_actors::rpc::proto::MemoryShare;
 use trine_actors::rpc::proto::{ReplicaStatus, ScrubFinding};
 use trine_api::admin_model::{
     AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminHealing, AdminLedger, AdminLimits,
-    AdminNode, AdminOperation, AdminOperations, AdminRecovery, AdminReplica, AdminRestore, AdminScrub,
-    AdminScrubFinding, AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard, AdminSpreads, AdminToken,
-    AdminUpgrade, AdminUpgradeNode, AdminVerification, FlushReport, OperationRequest, RecoveryRequest, RemovedNode,
-    RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
+    AdminMemoryShare, AdminNode, AdminOperation, AdminOperations, AdminRecovery, AdminReplica, AdminRestore,
+    AdminScrub, AdminScrubFinding, AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard, AdminSpreads,
+    AdminToken, AdminUpgrade, AdminUpgradeNode, AdminVerification, FlushReport, OperationRequest, RecoveryRequest,
+    RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
 };
 use trine_api::backend::{
     Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, Troubles, WriteError,
@@ -194,6 +195,7 @@ impl Admin for ClusterBackend {
         let now_ms = crate::moment::now_ms().unsigned_abs();
         let maintenance = |id: u64| meta.maintenance.get(&id).copied().filter(|_| meta.in_maintenance(id, now_ms));
         let holds = |id: u64| meta.holds_data(id);
+        let share = |MemoryShare { name, used_bytes, max_bytes }| AdminMemoryShare { name, used_bytes, max_bytes };
         nodes.sort_by(|a, b| a.record.name.cmp(&b.record.name));
         nodes
             .into_iter()
@@ -216,6 +218,7 @@ impl Admin for ClusterBackend {
                     replicas_count: status.replicas.iter().filter(|r| r.shard != META_SHARD).count() as u32,
                     memory_bytes: status.memory_bytes,
                     memory_budget_bytes: status.memory_budget_bytes,
+                    memory_shares: status.memory_shares.into_iter().map(share).collect(),
                     disk_used_bytes: status.disk_used_bytes,
                     disk_free_bytes: status.disk_free_bytes,
                     disk_full: status.disk_full,

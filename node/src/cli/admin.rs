@@ -66,6 +66,12 @@ pub(crate) enum AdminCommand {
         #[arg(long)]
         json: bool,
     },
+    /// Show what the memory of each node is used for, beside its budget and its resident size.
+    Memory {
+        /// Print a JSON document.
+        #[arg(long)]
+        json: bool,
+    },
     /// Show the tenants that have data, with the numbers of their samples, log lines and spans.
     Tenants {
         /// Print a JSON document.

@@ -3,7 +3,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use super::{BenchScraping, SignIn};
+use super::{BenchScale, BenchScraping, SignIn};
 
 #[derive(Debug, Args)]
 #[command(after_help = BENCH_EXAMPLES)]
@@ -18,6 +18,8 @@ pub(crate) enum BenchKind {
     Writes(Box<BenchSignal>),
     /// Scrape node exporters, which this command serves on loopback.
     Scraping(Box<BenchScraping>),
+    /// Simulate a Kubernetes cluster: many series, many days of logs and traces, and a restart.
+    Scale(Box<BenchScale>),
 }
 
 /// Flags of a benchmark that writes to servers.
@@ -31,6 +33,7 @@ const BENCH_EXAMPLES: &str = "Examples:
   trine bench metrics --local 1 --prometheus /usr/bin/prometheus  compare with Prometheus, same requests and queries
   trine bench traces --local 1 --tempo ./tempo --queries 15       compare with Tempo, same requests and queries
   trine bench scraping --prometheus /usr/bin/prometheus           compare scraping with Prometheus, same targets
+  trine bench scale --series 2000000 --restart                    the series of a mid-sized Kubernetes cluster
   trine bench logs --url http://n1:9090 --url http://n2:9090      a running cluster (add --pid to measure its CPU)
   trine bench metrics --url http://p:9090/api/v1/write            any remote-write endpoint";
 

@@ -10,6 +10,7 @@ mod follow;
 mod healing;
 mod ledger;
 mod limits;
+mod memory;
 mod metadata;
 mod node_state;
 mod operations;
@@ -57,6 +58,7 @@ pub(crate) fn run(flags: AdminFlags) -> Result<(), Error> {
             AdminCommand::Ledger { verify, tenant, json } => {
                 ledger::run(&client, verify, tenant.as_deref(), json).await
             }
+            AdminCommand::Memory { json } => memory::run(&client, json).await,
             AdminCommand::Tenants { json } => tenants::run(&client, json).await,
             AdminCommand::Settings { command, json } => settings::run(&client, command, json).await,
             AdminCommand::Limits { command } => limits::run(&client, command).await,

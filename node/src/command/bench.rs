@@ -14,6 +14,7 @@ mod metrics;
 mod process;
 mod queries;
 mod report;
+mod scale;
 mod scraping;
 mod send;
 mod series;
@@ -44,6 +45,7 @@ pub(crate) fn run(command: BenchCommand) -> Result<(), Error> {
     match command.kind {
         BenchKind::Writes(signal) => run_writes(&BenchFlags { signal: *signal }),
         BenchKind::Scraping(flags) => scraping::run(&flags),
+        BenchKind::Scale(flags) => scale::run(&flags),
     }
 }
 

@@ -102,6 +102,15 @@ impl Peers {
         (at, who)
     }
 
+    /// Kills all peers, starts them again, and waits until each is ready.
+    pub(crate) async fn kill_and_start(&mut self) -> Result<(), Error> {
+        for running in &mut self.running {
+            running.child.kill().await.map_err(io("kill a node"))?;
+        }
+        *self = Self::spawn(&self.data_dir, self.peers.clone())?;
+        self.wait_ready().await
+    }
+
     /// Starts a peer that ends again, as a StatefulSet would. Ends when one keeps ending.
     pub(crate) async fn keep_running(&mut self) -> Result<(), Error> {
         let mut restarts = vec![0; self.running.len()];

@@ -11,11 +11,12 @@ use crate::error::{Error, io};
 /// Most memory for the identities of series, some 250 bytes each.
 const SERIES_CACHE_BYTES_MAX: usize = 512 << 20;
 impl CompactionConfig {
-    fn policy(&self) -> CompactionPolicy {
+    fn policy(&self, memory_bytes: u64) -> CompactionPolicy {
         CompactionPolicy {
             windows_ms: self.windows_s.iter().map(|s| s * 1000).collect(),
             settle_ms: self.settle_s.saturating_mul(1000),
             bytes_max: self.block_bytes,
+            table_bytes_max: trine_actors::budget::Shares::of(memory_bytes).compaction,
             ..CompactionPolicy::default()
         }
     }
@@ -71,7 +72,7 @@ impl Config {
             scrub_interval_ms: self.scrub.interval_s.saturating_mul(1000),
             scrub_bytes_per_second: self.scrub.bytes_per_second,
             pool_threads: cores,
-            compaction: self.compaction.policy(),
+            compaction: self.compaction.policy(self.node.memory_bytes),
             compaction_bytes_per_second: self.compaction.bytes_per_s,
             retention: self.retention(),
             named: self.named,

@@ -25,6 +25,10 @@ use trine_store::wal::WalStats;
 /// Kinds of things that can be damaged.
 const KINDS: Label = ("kind", "replica, block, wal, metadata");
 
+/// Shares of the memory budget.
+const SHARES: Label =
+    ("share", "series, heads, queries, block_cache, answer_cache, writes, seals, scraping, span_metrics, block_lists");
+
 /// An open operation.
 const OPERATION: &[Label] =
     &[("id", ""), ("kind", "rebalance, repair, drain, replace, move, backfill, backup, verify, restore, split")];
@@ -42,6 +46,20 @@ const METRICS: &[Metric<Snapshot>] = &[
     Metric::gauge("trine_node_memory_budget_bytes", "Memory budget of the node, in bytes.", |s| {
         s.status.memory_budget_bytes as f64
     }),
+    Metric::labelled(
+        Gauge,
+        "trine_node_memory_used_bytes",
+        &[SHARES],
+        "Estimate of the memory that each share of the budget holds, in bytes.",
+        |s| s.status.memory_shares.iter().map(|share| reading([&*share.name], share.used_bytes)).collect(),
+    ),
+    Metric::labelled(
+        Gauge,
+        "trine_node_memory_share_bytes",
+        &[SHARES],
+        "Limit of each share of the memory budget that has one, in bytes.",
+        |s| s.status.memory_shares.iter().filter_map(|share| Some(reading([&*share.name], share.max_bytes?))).collect(),
+    ),
     Metric::gauge("trine_node_disk_used_bytes", "Bytes of all files in the data directory.", |s| {
         s.status.disk_used_bytes as f64
     }),
@@ -110,9 +128,14 @@ const METRICS: &[Metric<Snapshot>] = &[
     Metric::labelled(
         Counter,
         "trine_store_seals_total",
-        &[("reason", "bytes, series, age, log")],
-        "Seals that this node began as a leader, by reason. `series` means that active series fill the memory of a shard.",
+        &[("reason", "bytes, series, age, log, rows")],
+        "Seals that this node began as a leader, by reason. `series` means that active series fill the memory of a shard, and `rows` that log lines or spans were sealed without the metrics.",
         |s| SealCause::ALL.map(|cause| reading([cause.as_str()], s.cluster.seals().get(cause))).into(),
+    ),
+    Metric::counter(
+        "trine_store_index_read_bytes_total",
+        "Uncompressed bytes that were read from the indexes of blocks of log lines and spans, because the cache lacked them.",
+        |s| s.cluster.index_read_bytes() as f64,
     ),
     Metric::gauge("trine_store_blocks", "Sealed blocks on this node.", |s| s.sum(|replica| replica.blocks_count)),
     Metric::gauge("trine_store_blocks_bytes", "Bytes of the sealed blocks on this node.", |s| {

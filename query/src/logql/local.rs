@@ -10,6 +10,7 @@ mod metadata;
 mod metric;
 mod patterns;
 mod reply;
+mod rounds;
 mod select;
 mod streams;
 mod tail;

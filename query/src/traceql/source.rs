@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 use trine_store::model::{Scope, intrinsic};
-use trine_store::rows::{Joiner, Row, StreamInfo, TraceId};
+use trine_store::rows::{Joiner, Row, RowBatch, StreamInfo, TraceId};
 
 use crate::error::Result;
 use crate::memory::{Account, Charge};
@@ -76,6 +76,11 @@ impl SpanReader {
         plan: &Plan,
     ) -> Result<Option<(Trace, Charge)>> {
         let Some(rows) = joiner.claim(&id)? else { return Ok(None) };
+        self.assemble(&rows, id, plan)
+    }
+
+    /// The same for all spans of a trace.
+    pub(crate) fn assemble(&mut self, rows: &RowBatch, id: TraceId, plan: &Plan) -> Result<Option<(Trace, Charge)>> {
         let (spans, mut held) = self.copy(rows.rows(), &plan.columns)?;
         held.add(spans.len() as u64 * plan.span_bytes())?;
         self.metrics.inspected_traces += 1;
@@ -104,6 +109,10 @@ impl SpanReader {
         if let Some(known) = self.streams.get(&info.hash()).filter(|known| known.key.as_bytes() == info.key()) {
             return Ok(known.clone());
         }
+        if self.held.bytes() > STREAMS_BYTES_MAX {
+            self.streams.clear();
+            self.held.set(0)?;
+        }
         self.held.add(STREAM_FACTOR * info.key().len() as u64 + SPAN_BYTES)?;
         let stream = Arc::new(SpanStream::decode(info.key())?);
         self.streams.insert(info.hash(), stream.clone());
@@ -111,6 +120,8 @@ impl SpanReader {
     }
 }
 
+/// Bytes of the decoded streams that one thread remembers.
+const STREAMS_BYTES_MAX: u64 = 4 << 20;
 /// What a stream weighs, in lengths of its key: the key, and its attributes as values.
 const STREAM_FACTOR: u64 = 4;
 /// What a span weighs besides its attributes: the row, its place in a trace that is put together, and in tables of ids.

@@ -3,6 +3,7 @@ use std::sync::Arc;
 
 use super::numbers::{numbers, put_numbers, put_times, times};
 use super::settings::Settings;
+use super::sums::Piece;
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 
 /// The leader's time and bounds, which apply to the spans behind them in the log.
@@ -12,7 +13,7 @@ pub struct Clock {
     pub now_ms: i64,
     /// Memory for the generator of this shard.
     pub bytes_max: u64,
-    /// Shards that divide a tenant's bound of series among them.
+    /// Shards that divide a tenant's bound of series among them. From level 3 on it is 1.
     pub shards_count: u64,
 }
 
@@ -38,6 +39,11 @@ pub enum Command {
     Clock(Clock),
     /// Gives the next samples their time. `stored_ms` is the latest collection that the leader has stored whole, or 0.
     Collect { time_ms: i64, interval_ms: i64, stored_ms: i64 },
+    /// Makes the next shipment, unless the last one is not known to be added. `added` is the id of one that is, or 0.
+    /// From level 3 on.
+    Ship { time_ms: i64, added: u64 },
+    /// Adds a piece of a shipment to the sums, which may take `bytes_max`. From level 3 on.
+    Add { piece: Piece, bytes_max: u64 },
 }
 
 impl Command {
@@ -61,6 +67,16 @@ impl Command {
                 out.push(3);
                 put_times(out, [*time_ms, *interval_ms, *stored_ms]);
             }
+            Self::Ship { time_ms, added } => {
+                out.push(4);
+                put_times(out, [*time_ms]);
+                put_uvarint(out, *added);
+            }
+            Self::Add { piece, bytes_max } => {
+                out.push(5);
+                piece.encode(out);
+                put_uvarint(out, *bytes_max);
+            }
         }
     }
 
@@ -79,6 +95,8 @@ impl Command {
             }
             2 => Clock::decode(r).map(Self::Clock),
             3 => times(r).map(|[time_ms, interval_ms, stored_ms]| Self::Collect { time_ms, interval_ms, stored_ms }),
+            4 => times(r).and_then(|[time_ms]| Ok(Self::Ship { time_ms, added: r.uvarint("shipment")? })),
+            5 => Ok(Self::Add { piece: Piece::decode(r)?, bytes_max: r.uvarint("bytes of the sums")? }),
             other => Err(Error::Unknown { what: "generator command", value: u64::from(other), at }),
         }
     }

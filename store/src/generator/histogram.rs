@@ -56,13 +56,27 @@ impl Native {
         let fraction = f64::from_bits(seconds.to_bits() & ((1 << 52) - 1) | 1f64.to_bits());
         let finest = exponent * BOUNDS.len() as i16 + BOUNDS.partition_point(|bound| *bound < fraction) as i16;
         self.add_at((0..self.halved).fold(finest, |index, _| coarser(index)), weight);
+        self.coarsen(0);
+    }
+
+    /// Halves the resolution until it was halved so often, and until the buckets are few enough.
+    fn coarsen(&mut self, halved: u8) {
         // Durations cover fewer than 100 powers of two, so schema 0 always fits.
-        while self.buckets.len() > NATIVE_BUCKETS_MAX && self.schema() > 0 {
+        while (self.halved < halved || self.buckets.len() > NATIVE_BUCKETS_MAX) && self.schema() > 0 {
             self.halved += 1;
             for (index, count) in std::mem::take(&mut self.buckets) {
                 self.add_at(coarser(index), count);
             }
         }
+    }
+
+    fn add_all(&mut self, other: &Self) {
+        self.zeros += other.zeros;
+        self.coarsen(other.halved);
+        for (index, count) in &other.buckets {
+            self.add_at((other.halved..self.halved).fold(*index, |index, _| coarser(index)), *count);
+        }
+        self.coarsen(0);
     }
 
     fn add_at(&mut self, index: i16, weight: f64) {
@@ -92,7 +106,7 @@ pub(super) struct Histogram {
 
 impl Histogram {
     pub(super) fn observe(&mut self, features: Features, bounds: &[f64], observation: Observation, weight: f64) {
-        let Observation { seconds, collected_ms, .. } = observation;
+        let seconds = observation.seconds;
         self.count += weight;
         self.sum += seconds * weight;
         if features.has(Feature::ClassicHistograms) {
@@ -102,6 +116,21 @@ impl Histogram {
         if features.has(Feature::NativeHistograms) {
             self.native.add(seconds, weight);
         }
+        self.offer(observation);
+    }
+
+    /// Adds a histogram with the same buckets. `collected_ms` is the time of the latest collection.
+    pub(super) fn add(&mut self, other: &Self, collected_ms: i64) {
+        self.count += other.count;
+        self.sum += other.sum;
+        self.classic.resize(self.classic.len().max(other.classic.len()), 0.0);
+        self.classic.iter_mut().zip(&other.classic).for_each(|(sum, count)| *sum += count);
+        self.native.add_all(&other.native);
+        other.exemplar.into_iter().for_each(|exemplar| self.offer(Observation { collected_ms, ..exemplar }));
+    }
+
+    fn offer(&mut self, observation: Observation) {
+        let Observation { seconds, collected_ms, .. } = observation;
         if seconds > 0.0 && self.exemplar.is_none_or(|old| old.collected_ms != collected_ms || old.seconds < seconds) {
             self.exemplar = Some(observation);
         }

@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use hashbrown::HashMap;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::histogram::{Histogram, NATIVE_BUCKETS_MAX};
 use super::numbers::{float, put_float, put_times, times};
@@ -72,6 +73,14 @@ impl Family {
         if self == Self::Spans { &settings.span_buckets } else { &settings.graph_buckets }
     }
 
+    /// A hash of everything that decides about the buckets of its histograms.
+    pub(super) fn layout(self, settings: &Settings) -> u64 {
+        let kinds =
+            [Feature::ClassicHistograms, Feature::NativeHistograms].map(|kind| u8::from(settings.features.has(kind)));
+        let hash = |seed, bound: &f64| xxh3_64_with_seed(&bound.to_le_bytes(), seed);
+        self.buckets(settings).iter().fold(xxh3_64_with_seed(&kinds, 0), hash)
+    }
+
     /// Cost of one set of labels. The bytes are at least four times those in a manifest.
     fn cost(self, settings: &Settings, key: &[u8]) -> Cost {
         let has = |feature| u64::from(settings.features.has(feature));
@@ -97,7 +106,7 @@ pub(super) struct Cost {
 }
 
 impl Cost {
-    fn plus(self, other: Self) -> Self {
+    pub(super) fn plus(self, other: Self) -> Self {
         Self { series_count: self.series_count + other.series_count, bytes: self.bytes + other.bytes }
     }
 }
@@ -124,14 +133,20 @@ impl Row {
         &mut self.histograms[position]
     }
 
-    fn encode(&self, out: &mut Vec<u8>) {
+    /// Adds the counts of a row whose histograms have the same buckets.
+    pub(super) fn add(&mut self, other: &Self, collected_ms: i64) {
+        self.counters.iter_mut().zip(other.counters).for_each(|(sum, count)| *sum += count);
+        other.histograms.iter().enumerate().for_each(|(at, histogram)| self.histogram(at).add(histogram, collected_ms));
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
         put_times(out, [self.zero_ms, self.histograms_zero_ms, self.changed_ms]);
         self.counters.iter().for_each(|counter| put_float(out, *counter));
         put_uvarint(out, self.histograms.len() as u64);
         self.histograms.iter().for_each(|histogram| histogram.encode(out));
     }
 
-    fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+    pub(super) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
         let [zero_ms, histograms_zero_ms, changed_ms] = times(r)?;
         let counters = [float(r)?, float(r)?];
         let histograms = (0..r.count(7, "histograms count")?).map(|_| Histogram::decode(r));
@@ -199,6 +214,27 @@ impl SeriesTable {
                 }
             }
             rows.retain(|_, row| time_ms - row.changed_ms < SILENCE_MS || stored_ms < row.changed_ms);
+        }
+        self.sum_cost(settings);
+    }
+
+    /// Takes the counts out of the rows that have changed, in the order of their labels, and ends silent rows.
+    ///
+    /// The other rows stay, so that a flood of new labels cannot take their room.
+    pub(super) fn take_counts(
+        &mut self,
+        settings: &Settings,
+        time_ms: i64,
+        mut each: impl FnMut((Family, &[u8]), &Row),
+    ) {
+        for (family, rows) in Family::ALL.into_iter().zip(&mut self.families) {
+            let mut changed: Vec<_> = rows.iter_mut().filter(|(_, row)| row.changed_ms == UNSTAMPED).collect();
+            changed.sort_unstable_by_key(|(key, _)| *key);
+            for (key, row) in changed {
+                each((family, key), row);
+                *row = Arc::new(Row { changed_ms: time_ms, ..Row::default() });
+            }
+            rows.retain(|_, row| (time_ms - row.changed_ms).abs() < SILENCE_MS);
         }
         self.sum_cost(settings);
     }

@@ -90,6 +90,11 @@ pub struct Settings {
 impl Eq for Settings {}
 
 impl Settings {
+    /// Max number of the tenant's series.
+    pub(super) fn series_bound(&self) -> u64 {
+        if self.series_max == 0 { u64::MAX } else { self.series_max }
+    }
+
     /// Whether any processor is on.
     pub fn is_on(&self) -> bool {
         self.features.has_span_metrics() || self.features.has_graph() || self.features.has(Feature::HostInfo)

@@ -101,10 +101,7 @@ impl Around {
     }
 
     fn processors<'t>(&self, plan: &'t Plan, series: &'t mut SeriesTable) -> Processors<'t> {
-        let series_count = match plan.settings.series_max {
-            0 => u64::MAX,
-            most => most / self.clock.shards_count.max(1),
-        };
+        let series_count = plan.settings.series_bound() / self.clock.shards_count.max(1);
         Processors::new(plan, series, Cost { series_count, bytes: self.room().series_bytes }, self.collected_ms)
     }
 }

@@ -2,6 +2,7 @@
 mod graph;
 mod once;
 mod span_metrics;
+mod sums;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -58,7 +58,22 @@ impl Attrs {
     }
 
     pub fn get(&self, scope: Scope, key: &str) -> Option<Value> {
-        self.to_vec().into_iter().find(|a| a.scope == scope && a.key == key).map(|a| a.value)
+        self.with_key(key).find(|(found, _)| *found == scope).map(|(_, value)| value)
+    }
+
+    /// Scope and value of each attribute with a key. Decodes no other value.
+    pub fn with_key<'a>(&'a self, key: &'a str) -> impl Iterator<Item = (Scope, Value)> + 'a {
+        let mut r = Reader::new(&self.0);
+        std::iter::from_fn(move || {
+            while !r.is_empty() {
+                let (scope, value_type) = (Scope::from_u8(r.u8("attribute scope").ok()?)?, read_type(&mut r).ok()?);
+                if r.bytes("attribute key").ok()? == key.as_bytes() {
+                    return Some((scope, Value::decode(&mut r, value_type).ok()?));
+                }
+                Value::skip(&mut r, value_type).ok()?;
+            }
+            None
+        })
     }
 }
 

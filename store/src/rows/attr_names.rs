@@ -3,27 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use roaring::RoaringBitmap;
+
 use super::error::{Result, decoding};
-use super::granule::{Granule, OpenGranule};
+use super::granule::{Granule, OpenGranule, StreamSpan};
 use super::piece::{ClosedPiece, Source};
 use super::presence::present;
 use super::reading::Reading;
 use super::row::AttrRef;
-use super::scan::{StreamSelector, overlaps};
+use super::scan::{RowScan, overlaps};
+use super::spans::SpanSource;
+use super::stream::StreamRef;
 use super::tail::TailBatch;
-use crate::memory::{Account, Charge};
+use crate::memory::Charge;
 use crate::model::{Scope, Value, ValueType};
 
 type Columns = BTreeSet<(Scope, String, ValueType)>;
 
-/// Attributes of rows in the half-open time range and of their streams, sorted.
-pub(crate) fn attr_columns(
-    sources: &[Source],
-    tenant: &str,
-    range: (i64, i64),
-    memory: &Account,
-) -> Result<Vec<(Scope, String, ValueType)>> {
-    let reading = Reading::new(memory, None);
+/// Attributes of rows in the time range of a scan and of their streams, sorted.
+pub(crate) fn attr_columns(scan: &RowScan, sources: &[Source]) -> Result<Vec<(Scope, String, ValueType)>> {
+    let range = (scan.min_ns, scan.max_ns);
+    let reading = Reading::new(&scan.memory, None);
     let mut found = Columns::new();
     let mut cut = Vec::new();
     for piece in pieces(sources, range) {
@@ -49,7 +49,7 @@ pub(crate) fn attr_columns(
             add(&mut found, column.scope, &column.key, column.value_type);
         }
     }
-    for stream in present(tenant, &StreamSelector::All, range, sources, memory)? {
+    for stream in present(scan, sources)? {
         stream.attrs().iter().for_each(|a| add(&mut found, a.scope, &a.key, a.value.value_type()));
     }
     Ok(found.into_iter().collect())
@@ -63,50 +63,91 @@ fn add(found: &mut Columns, scope: Scope, key: &str, value_type: ValueType) {
     found.insert((scope, key.to_owned(), value_type));
 }
 
-/// The first `limit` distinct values of one attribute, in the order of their encoding.
+/// The first `limit` distinct values of one attribute, in the order of their encoding. Holds one source at a time.
 pub(crate) fn attr_values(
-    sources: &[Source],
-    tenant: &str,
+    sources: impl Iterator<Item = Result<SpanSource>>,
     (scope, key): (Scope, &str),
     range: (i64, i64),
     limit: usize,
     reading: &Arc<Reading>,
 ) -> Result<Vec<Value>> {
-    let memory = &reading.memory;
-    let mut found = Distinct { limit, values: BTreeMap::new(), held: memory.open() };
-    for stream in present(tenant, &StreamSelector::All, range, sources, memory)? {
-        for attr in stream.attrs().iter().filter(|a| a.scope == scope && a.key == key) {
-            found.add(attr.value.clone())?;
-        }
-    }
-    for piece in pieces(sources, range) {
-        match piece {
-            ClosedPiece::Granule(granule) => {
-                let columns = granule.meta.columns.iter().enumerate();
-                let columns: Vec<_> = columns.filter(|(_, c)| c.scope == scope && c.key == key).collect();
-                if columns.is_empty() {
-                    continue;
-                }
-                let open = OpenGranule::open(granule.clone(), reading.clone())?;
-                for (at, column) in columns {
-                    if is_within(piece, range) {
-                        for value in open.column(at)?.candidates(column.value_type) {
-                            found.add(value.to_value()?)?;
-                        }
-                        continue;
-                    }
-                    for row in (0..open.len() as u32).filter(|row| contains(range, open.time_ns(*row))) {
-                        for value in open.values_of(at, row)? {
-                            found.add(value.to_value()?)?;
-                        }
-                    }
-                }
+    let mut found = Distinct { limit, values: BTreeMap::new(), held: reading.memory.open() };
+    for source in sources {
+        let source = source?;
+        let mut seen = RoaringBitmap::new();
+        for (number, _) in source.outlines.iter().enumerate().filter(|(_, o)| overlaps(o.times(), range.0, range.1)) {
+            let piece = source.piece(number)?;
+            let new = streams_in(&piece, range, &seen, reading)?;
+            let table = source.streams(new.iter())?;
+            for stream in new.iter().filter_map(|stream| table.get(StreamRef(stream))) {
+                let mut values = stream.attrs_with_key(key).filter(|(of, _)| *of == scope);
+                values.try_for_each(|(_, value)| found.add(value))?;
             }
-            ClosedPiece::Tail(batch) if !batch.has(scope, key) => {}
-            ClosedPiece::Tail(batch) => tail_values(batch, (scope, key), range, &mut found)?,
+            seen |= new;
+            match &piece {
+                ClosedPiece::Granule(granule) => granule_values(granule, (scope, key), range, reading, &mut found)?,
+                ClosedPiece::Tail(batch) if !batch.has(scope, key) => {}
+                ClosedPiece::Tail(batch) => tail_values(batch, (scope, key), range, &mut found)?,
+            }
         }
     }
     Ok(found.values.into_values().collect())
+}
+
+/// References of the streams that have rows of a piece in the range, and that were not seen before.
+fn streams_in(
+    piece: &ClosedPiece,
+    range: (i64, i64),
+    seen: &RoaringBitmap,
+    reading: &Arc<Reading>,
+) -> Result<RoaringBitmap> {
+    let found: RoaringBitmap = match piece {
+        ClosedPiece::Tail(batch) => {
+            let rows = (0..batch.len() as u32).filter(|row| contains(range, batch.time_ns(*row)));
+            rows.map(|row| batch.stream_ref(row)).collect()
+        }
+        ClosedPiece::Granule(granule) => {
+            let is_new = |span: &&StreamSpan| {
+                !seen.contains(span.stream) && overlaps((span.min_ns, span.max_ns), range.0, range.1)
+            };
+            let new = || granule.meta.spans.iter().filter(is_new);
+            if new().all(|span| contains(range, span.min_ns) || contains(range, span.max_ns)) {
+                return Ok(new().map(|span| span.stream).collect());
+            }
+            let open = OpenGranule::open(granule.clone(), reading.clone())?;
+            let rows = (0..open.len() as u32).filter(|row| contains(range, open.time_ns(*row)));
+            rows.map(|row| open.stream_ref(row)).collect()
+        }
+    };
+    Ok(found - seen)
+}
+
+fn granule_values(
+    granule: &Arc<Granule>,
+    (scope, key): (Scope, &str),
+    range: (i64, i64),
+    reading: &Arc<Reading>,
+    found: &mut Distinct,
+) -> Result<()> {
+    let columns: Vec<_> = granule.meta.columns.iter().enumerate().filter(|(_, c)| c.is(scope, key)).collect();
+    if columns.is_empty() {
+        return Ok(());
+    }
+    let open = OpenGranule::open(granule.clone(), reading.clone())?;
+    for (at, column) in columns {
+        if contains(range, granule.meta.min_ns) && contains(range, granule.meta.max_ns) {
+            for value in open.column(at)?.candidates(column.value_type) {
+                found.add(value.to_value()?)?;
+            }
+            continue;
+        }
+        for row in (0..open.len() as u32).filter(|row| contains(range, open.time_ns(*row))) {
+            for value in open.values_of(at, row)? {
+                found.add(value.to_value()?)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 fn tail_values(batch: &TailBatch, (scope, key): (Scope, &str), range: (i64, i64), found: &mut Distinct) -> Result<()> {

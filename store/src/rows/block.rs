@@ -1,30 +1,44 @@
 //! Sealed blocks of rows: one file, per-tenant sections, read by range.
 mod digest;
+mod directory;
 mod footer;
 mod inspect;
+mod labels;
 mod seal;
 mod section;
+mod streams;
+#[cfg(test)]
+mod tests;
 mod verify;
 
-use std::sync::{Arc, OnceLock};
+use std::ops::Range;
+use std::sync::Arc;
 
+pub(crate) use directory::TracePages;
 pub use inspect::contents;
 pub use seal::{compact, compact_without, seal, seal_counted};
+pub(crate) use section::{Granules, Section};
 pub use verify::{recount, verify};
 
+use self::directory::{Directory, decode_trace_pages};
 use self::footer::{Footer, SectionEntry, decode_header, decode_trailer};
-use self::section::{Directory, decode_labels, decode_streams};
+use self::labels::{LabelPage, add_exceptions};
+use self::section::SECTION_IDS;
+use self::streams::{StreamPage, decode_streams};
 use super::error::{Error, Result, decoding};
 use super::format::{HEADER_BYTES, TRAILER_BYTES, Version};
-use super::granule::Granule;
-use super::piece::{ClosedPiece, Source, StoredIndex};
-use super::region::Region;
-use super::removal::has_expired_stream;
-use super::stream_table::{Segment, StreamTable};
+use super::piece::Source;
+use super::region::{Codec, Region};
 use crate::block_cache::BlockCache;
+use crate::codec::Reader;
+use crate::index::{MatchOp, Matcher};
 use crate::limits::StreamAges;
+use crate::memory::Account;
 use crate::model::Signal;
 use crate::read_at::ReadAt;
+
+/// Size of the cache of a block that shares none.
+const OWN_CACHE_BYTES: usize = 64 << 20;
 
 /// What a seal wrote, and what an open block says of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +69,7 @@ impl BlockSummary {
     }
 }
 
-/// An open block file. Sections are read and kept at their first use.
+/// An open block file. It keeps its footer, and the cache has everything else that was read.
 #[derive(Debug)]
 pub struct Block {
     name: String,
@@ -63,11 +77,21 @@ pub struct Block {
     signal: Signal,
     pub(super) version: Version,
     footer: Footer,
-    sections: Vec<OnceLock<Source>>,
+    summary: BlockSummary,
+    cache: Arc<BlockCache>,
+    /// They name its sections and granules in the cache.
+    ids: Range<u64>,
     /// Log index of the entry that made it.
     pub(super) made_at: u64,
-    /// What is known of a block whose file is gone: then everything else is an [`Error::Lost`].
-    lost: Option<BlockSummary>,
+    /// The file is gone, so everything but the summary is an [`Error::Lost`].
+    is_lost: bool,
+}
+
+impl Drop for Block {
+    /// Directory entries in the cache would keep the file open.
+    fn drop(&mut self) {
+        self.cache.forget(self.ids.clone());
+    }
 }
 
 impl Block {
@@ -78,24 +102,45 @@ impl Block {
 
     /// A place holder for a block whose file is damaged: reads fail with [`Error::Lost`].
     pub fn lost(name: &str, signal: Signal, summary: BlockSummary) -> Self {
-        let file = Arc::new(bytes::Bytes::new());
-        let (footer, sections) = (Footer { digest: summary.digest, ..Footer::default() }, Vec::new());
+        let footer = Footer { digest: summary.digest, ..Footer::default() };
+        let mut block = Self::new(name, Arc::new(bytes::Bytes::new()), (signal, Version::First), footer);
+        (block.summary, block.is_lost) = (summary, true);
+        block
+    }
+
+    fn new(name: &str, file: Arc<dyn ReadAt>, (signal, version): (Signal, Version), footer: Footer) -> Self {
         Self {
             name: name.to_owned(),
+            summary: BlockSummary::of(&footer, file.len()),
+            cache: Arc::new(BlockCache::new(OWN_CACHE_BYTES)),
+            ids: BlockCache::register_many(footer.sections.len() as u64 * SECTION_IDS),
+            made_at: 0,
+            is_lost: false,
             file,
             signal,
-            version: Version::First,
+            version,
             footer,
-            sections,
-            made_at: 0,
-            lost: Some(summary),
         }
     }
 
     /// Says which log entry has made the block.
     #[must_use]
-    pub fn made_at(self, index: u64) -> Self {
-        Self { made_at: index, ..self }
+    pub fn made_at(mut self, index: u64) -> Self {
+        self.made_at = index;
+        self
+    }
+
+    /// Keeps the pieces of its tables in a cache that it shares with other blocks.
+    #[must_use]
+    pub fn cached_in(mut self, cache: Arc<BlockCache>) -> Self {
+        self.cache = cache;
+        self
+    }
+
+    /// Estimate of the memory of the footer, which stays as long as the block is open.
+    pub fn memory_bytes(&self) -> usize {
+        let names: usize = self.footer.sections.iter().map(|section| section.tenant.len()).sum();
+        size_of::<Self>() + size_of_val(&self.footer.sections[..]) + names
     }
 
     /// The name it was opened by.
@@ -105,7 +150,7 @@ impl Block {
 
     /// Whether this is a place holder.
     pub fn is_lost(&self) -> bool {
-        self.lost.is_some()
+        self.is_lost
     }
 
     /// Whether it may have rows in `min_ns..=max_ns`.
@@ -126,13 +171,12 @@ impl Block {
         file.read_exact_at(&mut trailer, trailer_at).map_err(read("block trailer", trailer_at))?;
         let (signal, version) = decode_header(&header)?;
         let footer = decode_trailer(&trailer, trailer_at)?.read(&*file, 0, "block footer")?;
-        let footer = Footer::decode(&footer).map_err(decoding("block footer"))?;
+        let footer = Footer::decode(&footer, version).map_err(decoding("block footer"))?;
         let is_inside = |s: &SectionEntry| s.at.checked_add(s.len).is_some_and(|end| end <= len);
         if !footer.sections.iter().all(is_inside) {
             return Err(Error::Mismatch { region: "block footer" });
         }
-        let sections = footer.sections.iter().map(|_| OnceLock::new()).collect();
-        Ok(Self { name: name.to_owned(), file, signal, version, footer, sections, made_at: 0, lost: None })
+        Ok(Self::new(name, file, (signal, version), footer))
     }
 
     pub fn signal(&self) -> Signal {
@@ -141,7 +185,7 @@ impl Block {
 
     /// The summary that the seal returned.
     pub fn summary(&self) -> BlockSummary {
-        self.lost.unwrap_or_else(|| BlockSummary::of(&self.footer, self.file.len()))
+        self.summary
     }
 
     /// Tenants with a section, sorted.
@@ -160,70 +204,52 @@ impl Block {
     }
 
     /// Whether the retention of some stream has passed all lines of its tenant here. May read the tables of streams.
-    pub fn has_expired_stream(&self, ages: &StreamAges) -> Result<bool> {
-        for (tenant, _, last_ns) in self.tenant_times() {
-            if let Some(cutoffs) = ages.of(tenant, last_ns)
-                && self.source(tenant)?.is_some_and(|source| has_expired_stream(&source, &cutoffs, last_ns))
-            {
+    pub fn has_expired_stream(self: &Arc<Self>, ages: &StreamAges) -> Result<bool> {
+        for (at, (tenant, _, last_ns)) in self.tenant_times().enumerate() {
+            let Some(cutoffs) = ages.of(tenant, last_ns) else { continue };
+            let section = Section::uncached(self, at);
+            if section.any_stream(|stream| stream.labels().is_some_and(|labels| last_ns < cutoffs.of(labels)))? {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    /// The tenant's pieces, or `None` when it has no section.
-    pub(crate) fn source(&self, tenant: &str) -> Result<Option<Source>> {
-        if self.is_lost() {
-            return Err(Error::Lost { block: self.name.clone() });
-        }
-        let Some(at) = self.footer.sections.iter().position(|s| s.tenant == tenant) else { return Ok(None) };
-        if let Some(source) = self.sections[at].get() {
-            return Ok(Some(source.clone()));
-        }
-        let source = self.read_section(&self.footer.sections[at])?;
-        Ok(Some(self.sections[at].get_or_init(|| source).clone()))
+    /// The tenant's section, if it has one. `memory` is charged for what is read of it.
+    pub(crate) fn section(self: &Arc<Self>, tenant: &str, memory: &Account) -> Result<Option<Section>> {
+        Ok(self.position(tenant)?.map(|at| Section::cached(self, at, memory)))
     }
 
-    fn read_section(&self, entry: &SectionEntry) -> Result<Source> {
-        let read = |region: &Region, name| region.read(&*self.file, entry.at, name);
-        let streams = decode_streams(&read(&entry.streams, "streams")?, entry.streams_len, self.signal)
-            .map_err(decoding("streams"))?;
-        let index =
-            decode_labels(&read(&entry.labels, "label index")?, entry.streams_len).map_err(decoding("label index"))?;
-        let directory = read(&entry.granules, "granule directory")?;
-        let Directory { granules, pages, words } =
-            Directory::decode(&directory, entry.streams_len, (self.signal, self.version))
-                .map_err(decoding("granule directory"))?;
-        let mut table = StreamTable::default();
-        table.push(Arc::new(Segment::with_index(&Arc::from(entry.tenant.as_str()), streams, index)));
-        let mut words = words.into_iter().flatten().flat_map(|group| group.filters(self.file.clone(), entry.at));
-        let origin = BlockCache::register();
-        let pieces = granules
-            .into_iter()
-            .map(|(base, meta)| {
-                let base = entry.at.saturating_add(base);
-                ClosedPiece::Granule(Arc::new(Granule {
-                    words: words.next(),
-                    origin,
-                    ..Granule::new(meta, self.file.clone(), base)
-                }))
-            })
-            .collect();
-        let index = pages.map(|pages| Arc::new(StoredIndex { file: self.file.clone(), base: entry.at, pages }));
-        Ok(Source { index, made_at: self.made_at, ..Source::new(Arc::new(table), pieces) })
+    /// All streams and pieces of the tenant, or `None` when it has no section. The cache gets none of them.
+    pub(crate) fn source(self: &Arc<Self>, tenant: &str) -> Result<Option<Source>> {
+        self.position(tenant)?.map(|at| Section::uncached(self, at).load_all()).transpose()
+    }
+
+    fn position(&self, tenant: &str) -> Result<Option<usize>> {
+        if self.is_lost {
+            return Err(Error::Lost { block: self.name.clone() });
+        }
+        Ok(self.footer.sections.binary_search_by(|section| section.tenant.as_str().cmp(tenant)).ok())
     }
 }
 
 /// Runs every decoder of a table of a block over bytes that no checksum vouches for.
 pub(crate) fn decode_tables(bytes: &[u8]) {
     const STREAMS: u32 = 3;
-    drop(Footer::decode(bytes));
+    let region = Region { at: 0, len: 0, raw_len: 0, codec: Codec::Raw, crc: 0 };
+    for version in [Version::First, Version::Second, Version::Third] {
+        drop(Footer::decode(bytes, version));
+        drop(Directory::decode(bytes, region, STREAMS, (Signal::Logs, version)));
+        drop(Directory::decode(bytes, region, STREAMS, (Signal::Traces, version)));
+    }
+    drop(StreamPage::decode_all(bytes, STREAMS));
     drop(decode_streams(bytes, STREAMS, Signal::Logs));
     drop(decode_streams(bytes, STREAMS, Signal::Traces));
-    drop(decode_labels(bytes, STREAMS));
-    drop(Directory::decode(bytes, STREAMS, (Signal::Logs, Version::First)));
-    drop(Directory::decode(bytes, STREAMS, (Signal::Logs, Version::Second)));
-    drop(Directory::decode(bytes, STREAMS, (Signal::Traces, Version::Second)));
+    drop(LabelPage::decode_all(bytes));
+    if let Ok(matcher) = Matcher::new("app", MatchOp::NotEq, "") {
+        drop(add_exceptions(bytes, &matcher, &mut roaring::RoaringBitmap::new()));
+    }
+    drop(decode_trace_pages(&mut Reader::new(bytes)));
     super::fields::decode_fields(bytes);
     super::templates::decode_templates(bytes);
     super::spans::decode_derived(bytes);

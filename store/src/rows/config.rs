@@ -18,6 +18,8 @@ pub struct HeadConfig {
     /// zstd level of sealed blocks. On loghub, level 6 gives 8.7 : 1 and level 9 gives 9.1 : 1 for a fifth more time
     /// (`benches/rows.rs`).
     pub seal_level: i32,
+    /// Cut the tables of a block into pages of about this many raw bytes.
+    pub page_bytes: usize,
 }
 
 impl Default for HeadConfig {
@@ -30,6 +32,7 @@ impl Default for HeadConfig {
             run_fanout: 8,
             run_level: 1,
             seal_level: 6,
+            page_bytes: 64 << 10,
         }
     }
 }

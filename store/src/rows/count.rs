@@ -2,6 +2,7 @@
 use super::error::Result;
 use super::foreign::Foreign;
 use super::scan::{RowOrder, RowScan};
+use super::slices::Slice;
 use super::view::{RowsView, Scan};
 use crate::facts::Seen;
 use crate::memory::Account;
@@ -12,7 +13,10 @@ const STEP_ROWS: usize = 16 << 10;
 /// A count on its way: [`Self::step`] until it gives `None`.
 #[derive(Debug)]
 pub struct CountRows {
+    view: RowsView,
     scan: Scan,
+    /// The slices after the running one.
+    slices: std::vec::IntoIter<Slice>,
     shadowed: u64,
     /// Rows before this time have expired.
     expired_ns: i64,
@@ -26,8 +30,11 @@ impl RowsView {
         scan.order = RowOrder::Unordered;
         scan.batch_rows_max = STEP_ROWS;
         scan.memory = memory.clone();
-        let scan = self.without_limits().scan(&scan)?;
-        Ok(CountRows { scan, shadowed: 0, expired_ns: self.cutoffs.of(tenant), foreign: self.foreign(tenant)? })
+        let view = self.without_limits();
+        let mut slices = view.slices(&scan)?.into_iter();
+        let scan = view.scan(&slices.next().map_or(scan, |slice| slice.scan))?;
+        let foreign = Foreign::new(self.shared(), tenant);
+        Ok(CountRows { view, scan, slices, shadowed: 0, expired_ns: self.cutoffs.of(tenant), foreign })
     }
 }
 
@@ -38,6 +45,10 @@ impl CountRows {
         let repeated = self.scan.stats().rows_repeated;
         let shadowed = repeated - std::mem::replace(&mut self.shadowed, repeated);
         let Some(batch) = batch else {
+            if let Some(slice) = self.slices.next() {
+                (self.scan, self.shadowed) = (self.view.scan(&slice.scan)?, 0);
+                return Ok(Some(Seen { shadowed, ..Seen::default() }));
+            }
             // The last rows may all have been repeated ones.
             return Ok((shadowed > 0).then(|| Seen { shadowed, ..Seen::default() }));
         };

@@ -18,4 +18,6 @@ pub(crate) enum Version {
     /// Traces are sorted by start, and have tables, trees and an index. Log lines have columns of their fields.
     /// Needs feature level 2.
     Second = 2,
+    /// The tables of a section are cut into pages. Needs feature level 3.
+    Third = 3,
 }

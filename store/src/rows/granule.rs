@@ -20,7 +20,6 @@ use super::region::Region;
 use super::templates::Templates;
 use super::words::WordFilter;
 use crate::block_cache::BlockCache;
-use crate::model::{Scope, intrinsic};
 use crate::read_at::ReadAt;
 
 /// A granule of one tenant with its directory entry; its regions lie in `file` from `base` on.
@@ -33,6 +32,8 @@ pub(crate) struct Granule {
     pub(crate) id: u64,
     /// Granules of one run or block have the same number. None of them repeats a log line of another.
     pub(crate) origin: u64,
+    /// Log index of the entry that made its block; the greatest number in a head.
+    pub(crate) made_at: u64,
     /// No span ends later. For log rows, this is the greatest time.
     pub(crate) end_ns: i64,
     /// The columns of the spans' events.
@@ -43,16 +44,21 @@ pub(crate) struct Granule {
 
 impl Granule {
     pub(crate) fn new(meta: GranuleMeta, file: Arc<dyn ReadAt>, base: u64) -> Self {
-        let longest_ns = meta.columns.iter().find_map(|column| match column.stats {
-            ColumnStats::Ints(_, max) if column.is(Scope::Intrinsic, intrinsic::DURATION_NS) => Some(max.max(0)),
-            _ => None,
-        });
-        let end_ns = meta.max_ns.saturating_add(longest_ns.unwrap_or_default());
+        Self::with_id(BlockCache::register_many(2).start, meta, file, base)
+    }
+
+    /// The granule of its events has the next id.
+    pub(crate) fn with_id(id: u64, meta: GranuleMeta, file: Arc<dyn ReadAt>, base: u64) -> Self {
         let events = meta.derived.as_ref().and_then(|derived| derived.events.clone()).map(|(offset, events)| {
-            ClosedPiece::Granule(Arc::new(Self::new(*events, file.clone(), base.saturating_add(offset))))
+            ClosedPiece::Granule(Arc::new(Self::with_id(id + 1, *events, file.clone(), base.saturating_add(offset))))
         });
-        let id = BlockCache::register();
-        Self { meta, file, base, id, origin: id, end_ns, events, words: None }
+        Self { end_ns: meta.end_ns(), meta, file, base, id, origin: id, made_at: u64::MAX, events, words: None }
+    }
+
+    /// Estimate of the memory of its directory entry.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let events = self.meta.derived.iter().flat_map(|derived| &derived.events);
+        size_of::<Self>() + self.meta.memory_bytes() + events.map(|(_, meta)| 2 * meta.memory_bytes()).sum::<usize>()
     }
 
     /// The templates of the log lines, if they are stored so. The caller charges them.

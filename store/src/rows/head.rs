@@ -31,6 +31,8 @@ pub struct HeadView {
     pub(crate) runs: Vec<Arc<Run>>,
     /// Applied parts that are not in a run yet, in log order.
     pub(crate) tail: Vec<Arc<TailBatch>>,
+    /// Estimate of the memory held.
+    pub bytes: u64,
 }
 
 impl HeadView {
@@ -129,7 +131,7 @@ impl RowsHead {
     /// Follows the shard to a higher feature level.
     pub fn raise(&mut self, level: Level) {
         if level >= Level::SECOND {
-            self.version = Version::Second;
+            self.version = if level >= Level::THIRD { Version::Third } else { Version::Second };
             self.view = None;
         }
     }
@@ -211,6 +213,7 @@ impl RowsHead {
             streams: self.streams.clone(),
             runs: self.runs.clone(),
             tail: self.tail.clone(),
+            bytes: self.stats.bytes,
         });
         self.view = Some(view.clone());
         view

@@ -45,7 +45,7 @@ pub struct MeasureStreams {
 impl MeasureStreams {
     /// Measures the lines in the range of `scan`, whose account is charged for what is read.
     pub(super) fn new(scan: &RowScan, sources: Vec<Source>) -> Result<Self> {
-        let selection = Selection::new(&scan.tenant, &scan.streams, &sources);
+        let selection = Selection::new(scan, &sources);
         let mut held = scan.memory.open();
         let mut stretches = stretches(scan, &selection, &sources, &mut held)?;
         stretches.sort_unstable_by_key(|s| (s.stream, s.first_ns));

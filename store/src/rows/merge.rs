@@ -63,7 +63,7 @@ impl LogMerge {
     /// Pieces of `sources` come oldest first.
     pub(crate) fn new(scan: RowScan, sources: Vec<Source>) -> Result<Self> {
         let held = scan.memory.charge(Selection::bytes(&sources))?;
-        let selection = Selection::new(&scan.tenant, &scan.streams, &sources);
+        let selection = Selection::new(&scan, &sources);
         let reading = Reading::new(&scan.memory, None);
         let mut merge = Self {
             scan,
@@ -175,7 +175,7 @@ impl LogMerge {
 
     fn is_pruned(&self, granule: &Granule, source: &Source) -> Result<bool> {
         Ok(!granule.may_have_needles(&self.scan.needles, &self.reading)?
-            || !granule.may_satisfy(&self.scan.conditions, &source.streams, &self.reading)?)
+            || !granule.may_satisfy(&self.scan.conditions, &|| Ok(&source.streams), &self.reading)?)
     }
 
     /// Yields rows of an open piece until another piece is due or the batch is full; returns the next key if any is left.

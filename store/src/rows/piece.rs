@@ -1,17 +1,16 @@
 //! A piece that a reader has opened: a tail batch or a granule, with the stream table its references point into.
 use std::sync::Arc;
 
+use super::block::Section;
 use super::error::{Error, Result, decoding};
 use super::granule::{Granule, OpenGranule};
 use super::reading::Reading;
-use super::region::Region;
 use super::row::{AttrRef, ValueRef};
 use super::stream::{StreamInfo, StreamRef};
 use super::stream_table::StreamTable;
 use super::tail::TailBatch;
 use crate::memory::Charge;
 use crate::model::Scope;
-use crate::read_at::ReadAt;
 
 /// A piece that has not been opened yet.
 #[derive(Clone, Debug)]
@@ -25,35 +24,50 @@ pub(crate) enum ClosedPiece {
 pub(crate) struct Source {
     pub(crate) streams: Arc<StreamTable>,
     pub(crate) pieces: Arc<[ClosedPiece]>,
-    pub(crate) rows: u64,
-    /// Earliest time of a row, and latest end.
-    pub(crate) min_ns: i64,
-    pub(crate) end_ns: i64,
-    pub(crate) index: Option<Arc<StoredIndex>>,
+    /// The section of a block that the pieces were read from.
+    pub(crate) section: Option<Section>,
     /// Log index of the entry that made the block; the greatest number for a head.
     pub(crate) made_at: u64,
 }
 
-/// The index of trace ids in a block's section.
-#[derive(Debug)]
-pub(crate) struct StoredIndex {
-    pub(crate) file: Arc<dyn ReadAt>,
-    pub(crate) base: u64,
-    /// First key and region of each page.
-    pub(crate) pages: Vec<(u64, Region)>,
-}
-
 impl Source {
     pub(crate) fn new(streams: Arc<StreamTable>, pieces: Vec<ClosedPiece>) -> Self {
-        let rows = pieces.iter().map(|piece| u64::from(piece.rows())).sum();
-        let extents = pieces.iter().map(ClosedPiece::extent);
-        let (min_ns, end_ns) = extents.fold((i64::MAX, i64::MIN), |all, one| (all.0.min(one.0), all.1.max(one.1)));
-        Self { streams, pieces: pieces.into(), rows, min_ns, end_ns, index: None, made_at: u64::MAX }
+        Self { streams, pieces: pieces.into(), section: None, made_at: u64::MAX }
     }
 
-    /// Id of the first piece, and the number of pieces. They name the content, because a tail only grows at its end.
-    pub(crate) fn identity(&self) -> [u64; 2] {
-        [self.pieces.first().map_or(u64::MAX, ClosedPiece::id), self.pieces.len() as u64]
+    /// Earliest and latest time of a row.
+    pub(crate) fn times(&self) -> (i64, i64) {
+        let times = self.pieces.iter().map(ClosedPiece::times);
+        times.fold((i64::MAX, i64::MIN), |all, one| (all.0.min(one.0), all.1.max(one.1)))
+    }
+}
+
+/// The facts by which a reader chooses a piece, before it has the piece's directory entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Outline {
+    /// Names the piece in the cache.
+    pub(crate) id: u64,
+    pub(crate) rows: u32,
+    pub(crate) min_ns: i64,
+    pub(crate) max_ns: i64,
+    /// No span ends later.
+    pub(crate) end_ns: i64,
+    /// Least and greatest stream of a stored granule.
+    pub(crate) streams: (u32, u32),
+    /// No trace has a lower id.
+    pub(crate) min_id: [u8; 16],
+    pub(crate) is_tail: bool,
+}
+
+impl Outline {
+    /// Earliest and latest time.
+    pub(crate) fn times(&self) -> (i64, i64) {
+        (self.min_ns, self.max_ns)
+    }
+
+    /// Earliest time, and a time at which all spans have ended.
+    pub(crate) fn extent(&self) -> (i64, i64) {
+        (self.min_ns, self.end_ns)
     }
 }
 
@@ -107,11 +121,12 @@ impl ClosedPiece {
         }
     }
 
-    /// Earliest time, and a time at which all spans have ended.
-    pub(crate) fn extent(&self) -> (i64, i64) {
+    pub(crate) fn outline(&self) -> Outline {
+        let (min_ns, max_ns) = self.times();
+        let outline = Outline { id: self.id(), rows: self.rows(), min_ns, max_ns, ..Outline::default() };
         match self {
-            Self::Tail(batch) => (batch.min_ns, batch.end_ns),
-            Self::Granule(granule) => (granule.meta.min_ns, granule.end_ns),
+            Self::Tail(batch) => Outline { end_ns: batch.end_ns, is_tail: true, ..outline },
+            Self::Granule(granule) => Outline { end_ns: granule.end_ns, min_id: granule.meta.min_id, ..outline },
         }
     }
 
@@ -145,17 +160,24 @@ impl Piece {
     }
 
     pub(crate) fn stream(&self, row: u32) -> &Arc<StreamInfo> {
-        self.streams.get(StreamRef(self.stream_ref(row))).expect("references are checked when a piece is opened")
+        self.streams
+            .get(StreamRef(self.stream_ref(row)))
+            .expect("readers look only at rows of the streams that they have selected")
     }
 
     /// Rows and body bytes of the stream of a log line, where the directory has them.
     pub(crate) fn stream_size(&self, row: u32) -> Option<(u32, u64)> {
         let Rows::Granule(granule) = &self.rows else { return None };
-        let key_of = |stream_ref: u32| self.streams.get(StreamRef(stream_ref)).map(|stream| stream.key());
-        let (spans, key) = (&granule.granule.meta.spans, key_of(self.stream_ref(row)));
-        // A granule of logs has its streams by key.
-        let at = spans.binary_search_by(|span| key_of(span.stream).cmp(&key)).ok()?;
-        Some((spans[at].rows, spans[at].body_bytes))
+        let span = &granule.granule.meta.spans[granule.heads.places[row as usize] as usize];
+        Some((span.rows, span.body_bytes))
+    }
+
+    /// Log index of the entry that made the piece's block; the greatest number in a head.
+    pub(crate) fn made_at(&self) -> u64 {
+        match &self.rows {
+            Rows::Tail(_) => u64::MAX,
+            Rows::Granule(granule) => granule.granule.made_at,
+        }
     }
 
     pub(crate) fn time_ns(&self, row: u32) -> i64 {

@@ -6,21 +6,15 @@ use super::error::Result;
 use super::granule::{Granule, OpenGranule};
 use super::piece::{ClosedPiece, Source};
 use super::reading::Reading;
-use super::scan::{StreamSelector, overlaps};
+use super::scan::{RowScan, overlaps};
 use super::select::{NOT_SELECTED, Selection};
 use super::stream::StreamInfo;
-use crate::memory::Account;
 
-/// Selected streams with rows in the half-open time range, by key. `memory` is charged for what is read.
-pub(crate) fn present(
-    tenant: &str,
-    selector: &StreamSelector,
-    (min_ns, max_ns): (i64, i64),
-    sources: &[Source],
-    memory: &Account,
-) -> Result<Vec<Arc<StreamInfo>>> {
+/// The streams of a scan that have rows in its time range, by key.
+pub(crate) fn present(scan: &RowScan, sources: &[Source]) -> Result<Vec<Arc<StreamInfo>>> {
+    let (min_ns, max_ns, memory) = (scan.min_ns, scan.max_ns, &scan.memory);
     let _held = memory.charge(Selection::bytes(sources))?;
-    let selection = Selection::new(tenant, selector, sources);
+    let selection = Selection::new(scan, sources);
     let is_in_range = |time_ns: i64| overlaps((time_ns, time_ns), min_ns, max_ns);
     let mut is_present = vec![false; selection.streams.len()];
     // Granules with a stream whose rows lie on both sides of the range, and perhaps within.

@@ -47,6 +47,16 @@ pub(crate) enum Form<'a> {
     Templates,
     /// Hashes of the log lines of one stream and time, which begin at this position.
     Hashes(u32),
+    /// The directory entry of a granule.
+    Entry,
+    /// Tables of a block's section: the lists of their pages, and single pages.
+    Outlines,
+    DirectoryPage(u32),
+    StreamPages,
+    StreamPage(u32),
+    LabelPages,
+    LabelPage(u32),
+    TracePages,
 }
 
 impl Form<'_> {
@@ -69,6 +79,14 @@ impl Form<'_> {
             Self::Field(key) => (14, u64::from(key)),
             Self::Templates => (15, 0),
             Self::Hashes(position) => (16, u64::from(position)),
+            Self::Entry => (17, 0),
+            Self::Outlines => (18, 0),
+            Self::DirectoryPage(page) => (19, u64::from(page)),
+            Self::StreamPages => (20, 0),
+            Self::StreamPage(first) => (21, u64::from(first)),
+            Self::LabelPages => (22, 0),
+            Self::LabelPage(page) => (23, u64::from(page)),
+            Self::TracePages => (24, 0),
         };
         detail << 5 | tag
     }

@@ -12,7 +12,7 @@ use super::piece::Source;
 use super::row::Row;
 use super::stream::{StreamRef, address};
 use super::write::scan_everything;
-use crate::limits::{DeleteLines, StreamAges, StreamCutoffs};
+use crate::limits::{DeleteLines, StreamAges};
 use crate::model::{Labels, Signal};
 use crate::slots::Share;
 
@@ -88,7 +88,7 @@ impl<'r> Judge<'r> {
                 }
             }
         }
-        let foreign = Foreign::new(removal.share.as_ref(), tenant, sources.iter().map(|(_, source)| source));
+        let foreign = Foreign::new(removal.share.as_ref(), tenant);
         Self { deletions: &mut removal.deletions, streams, deleted: 0, foreign, moved: 0 }
     }
 
@@ -145,10 +145,4 @@ impl<'r> Judge<'r> {
         (self.deleted, self.moved) = (0, 0);
         Ok(Some(keys))
     }
-}
-
-/// Whether a source has a stream whose lines up to `last_ns` have all expired.
-pub(super) fn has_expired_stream(source: &Source, cutoffs: &StreamCutoffs, last_ns: i64) -> bool {
-    let streams = (0..source.streams.len()).filter_map(|at| source.streams.get(StreamRef(at)));
-    streams.filter_map(|stream| stream.labels()).any(|labels| last_ns < cutoffs.of(labels))
 }

@@ -76,7 +76,7 @@ fn in_memory(mut meta: GranuleMeta, mut bytes: Vec<u8>) -> (Granule, u64) {
     }
     bytes.shrink_to_fit();
     let (len, file) = (bytes.len() as u64, Arc::new(Bytes::from(bytes)));
-    let words = words.groups.pop().and_then(|group| group.filters(file.clone(), 0).next());
+    let words = words.groups.pop().and_then(|group| group.filters(BlockCache::register(), file.clone(), 0).next());
     (Granule { words, ..Granule::new(meta, file, 0) }, len)
 }
 

@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use super::needles::Needles;
+use super::stream::StreamInfo;
 use crate::index::Matcher;
 use crate::memory::Account;
 use crate::model::{Scope, intrinsic};
@@ -14,8 +15,23 @@ pub enum StreamSelector {
     All,
     /// Log streams whose labels satisfy every matcher.
     Matching(Vec<Matcher>),
-    /// Streams with exactly these keys (from an earlier [`super::RowsView::streams`]), sorted.
-    Keys(Arc<[Arc<[u8]>]>),
+}
+
+/// One of `count` sets into which streams fall by their hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StreamClass {
+    pub number: u64,
+    pub count: u64,
+}
+
+impl StreamClass {
+    /// The class of all streams.
+    pub const ALL: Self = Self { number: 0, count: 1 };
+
+    pub(crate) fn has(self, stream: &StreamInfo) -> bool {
+        // The hash is mixed, because some of its bits have chosen the shard.
+        self.count == 1 || (stream.hash().wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) % self.count == self.number
+    }
 }
 
 /// Order in which a scan of logs yields rows. Spans always come trace by trace.
@@ -68,6 +84,8 @@ impl AttrCondition {
 pub struct RowScan {
     pub tenant: Arc<str>,
     pub streams: StreamSelector,
+    /// Log streams outside of it are not read.
+    pub class: StreamClass,
     pub min_ns: i64,
     pub max_ns: i64,
     pub order: RowOrder,
@@ -91,6 +109,7 @@ impl RowScan {
         Self {
             tenant: Arc::from(tenant),
             streams: StreamSelector::All,
+            class: StreamClass::ALL,
             min_ns,
             max_ns,
             order: RowOrder::Unordered,
@@ -101,6 +120,11 @@ impl RowScan {
             batch_rows_max: 1024,
             memory: Account::unbounded(),
         }
+    }
+
+    /// The same, with an account that pays for what the scan holds.
+    pub fn charged(tenant: &str, (min_ns, max_ns): (i64, i64), memory: &Account) -> Self {
+        Self { memory: memory.clone(), ..Self::new(tenant, min_ns, max_ns) }
     }
 
     /// Whether rows with these least and greatest times may be in range.

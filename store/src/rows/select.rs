@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use super::piece::Source;
-use super::scan::StreamSelector;
+use super::scan::RowScan;
 use super::stream::{StreamInfo, StreamRef};
 
 /// Mark of a reference that is not selected.
@@ -16,25 +16,31 @@ pub(crate) struct Selection {
     numbers: Vec<Vec<u32>>,
 }
 
-/// Bytes that a selection keeps for a stream of a source, selected or not, and a merge for a piece.
-const STREAM_BYTES: u64 = 24;
+/// Bytes that a selection keeps for a reference and for a stream of a source, selected or not, and a merge for a piece.
+const REFERENCE_BYTES: u64 = 4;
+const STREAM_BYTES: u64 = 20;
 const PIECE_BYTES: u64 = 96;
 
 impl Selection {
     /// About the memory of a merge over `sources` before it has opened any piece: at most.
     pub(crate) fn bytes(sources: &[Source]) -> u64 {
-        let of = |s: &Source| u64::from(s.streams.len()) * STREAM_BYTES + s.pieces.len() as u64 * PIECE_BYTES;
+        let of = |source: &Source| {
+            let streams = u64::from(source.streams.len()) * REFERENCE_BYTES
+                + u64::from(source.streams.known_len()) * STREAM_BYTES;
+            streams + source.pieces.len() as u64 * PIECE_BYTES
+        };
         sources.iter().map(of).sum()
     }
 
-    pub(crate) fn new(tenant: &str, selector: &StreamSelector, sources: &[Source]) -> Self {
+    pub(crate) fn new(scan: &RowScan, sources: &[Source]) -> Self {
         let mut found: Vec<(Arc<StreamInfo>, u32, u32)> = Vec::new();
         for (at, source) in sources.iter().enumerate() {
-            let refs = source.streams.select(tenant, selector);
+            let refs = source.streams.select(&scan.tenant, &scan.streams);
             found.extend(
                 refs.into_iter().filter_map(|r| Some((source.streams.get(StreamRef(r))?.clone(), at as u32, r))),
             );
         }
+        found.retain(|(stream, ..)| scan.class.has(stream));
         found.sort_by(|a, b| a.0.key().cmp(b.0.key()));
         let mut selection = Self {
             streams: Vec::new(),

@@ -1,6 +1,6 @@
 //! Spans as traces: tables of traces, trees, the index of trace ids, and traces that lie in several pieces.
 //!
-//! Queries start at [`SpanChunks`]. Blocks of version 2 store tables, trees and index. For all other pieces, the first
+//! Queries start at [`SpanChunks`]. Blocks from version 2 on store tables, trees and index. For all other pieces, the first
 //! query computes them with the code that the seal uses, and the cache keeps them. See ADR 0022.
 mod by_id;
 mod by_start;
@@ -11,6 +11,7 @@ mod events;
 mod index;
 mod join;
 mod scan;
+mod source;
 mod splits;
 mod table;
 mod tree;
@@ -22,6 +23,7 @@ pub(crate) use derived::{add_derived, decode_derived};
 pub use events::EventColumns;
 pub(crate) use index::{IndexEntry, encode_pages};
 pub use scan::TraceScan;
+pub(crate) use source::SpanSource;
 pub use table::{TraceEntry, TraceTable};
 pub use tree::{Parent, Place, SpanKey, Tree, link_parents};
 

@@ -1,9 +1,12 @@
 //! A stream: what rows have in common. Log streams are label sets, span streams a resource and instrumentation scope.
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use crate::codec::Error;
 use crate::model::signal::{Slot, slot_of_hash};
 use crate::model::{Attr, Attrs, Labels, Scope, Signal, Value};
+
+/// Memory of a stream in a table, besides its key.
+pub(crate) const STREAM_BYTES: usize = 112;
 
 /// Position of a stream in one head's definitions. Valid until the head's seal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -21,7 +24,6 @@ enum StreamKey {
 pub struct StreamInfo {
     hash: u64,
     key: StreamKey,
-    attrs: OnceLock<Vec<Attr>>,
 }
 
 impl StreamInfo {
@@ -31,7 +33,7 @@ impl StreamInfo {
             Signal::Logs | Signal::Metrics => StreamKey::Labels(Labels::decode(key)?),
             Signal::Traces => StreamKey::Attrs(Attrs::decode(key)?),
         };
-        Ok(Self { hash, key, attrs: OnceLock::new() })
+        Ok(Self { hash, key })
     }
 
     /// [`crate::model::signal::key_hash`] of tenant and key, as the definition carried it.
@@ -60,17 +62,26 @@ impl StreamInfo {
         }
     }
 
-    /// Resource and instrumentation-scope attributes of a span stream in their order; empty for a log stream.
-    pub fn attrs(&self) -> &[Attr] {
-        match &self.key {
-            StreamKey::Labels(_) => &[],
-            StreamKey::Attrs(attrs) => self.attrs.get_or_init(|| attrs.to_vec()),
-        }
+    /// Decodes the resource and instrumentation-scope attributes of a span stream, in their order. A log stream has none.
+    pub fn attrs(&self) -> Vec<Attr> {
+        self.encoded_attrs().map(Attrs::to_vec).unwrap_or_default()
     }
 
     /// First attribute of a span stream with this scope and key.
-    pub fn attr(&self, scope: Scope, key: &str) -> Option<&Value> {
-        self.attrs().iter().find(|a| a.scope == scope && a.key == key).map(|a| &a.value)
+    pub fn attr(&self, scope: Scope, key: &str) -> Option<Value> {
+        self.encoded_attrs()?.get(scope, key)
+    }
+
+    /// Scope and value of each attribute of a span stream with this key.
+    pub(crate) fn attrs_with_key<'a>(&'a self, key: &'a str) -> impl Iterator<Item = (Scope, Value)> + 'a {
+        self.encoded_attrs().into_iter().flat_map(move |attrs| attrs.with_key(key))
+    }
+
+    fn encoded_attrs(&self) -> Option<&Attrs> {
+        match &self.key {
+            StreamKey::Labels(_) => None,
+            StreamKey::Attrs(attrs) => Some(attrs),
+        }
     }
 }
 

@@ -1,10 +1,11 @@
-//! The streams of one head or block section: immutable segments, each with its own label index.
+//! The streams of a head, in immutable segments with a label index each, or those that a reader has picked from a block.
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::label_index::{LabelIndex, stream_matches};
 use super::scan::StreamSelector;
 use super::stream::{StreamInfo, StreamRef};
+use crate::memory::Charge;
 
 /// A stream with its tenant.
 #[derive(Clone, Debug)]
@@ -40,12 +41,6 @@ impl Segment {
         Self { base, streams, index: Some(index) }
     }
 
-    /// The streams of one tenant with an index that was read from a block.
-    pub(crate) fn with_index(tenant: &Arc<str>, streams: Vec<Arc<StreamInfo>>, index: LabelIndex) -> Self {
-        let streams = streams.into_iter().map(|stream| TenantStream { tenant: tenant.clone(), stream }).collect();
-        Self { base: 0, streams, index: Some(HashMap::from([(tenant.clone(), index)])) }
-    }
-
     fn select(&self, tenant: &str, selector: &StreamSelector, out: &mut Vec<u32>) {
         match (&self.index, selector) {
             (Some(index), StreamSelector::Matching(matchers)) => {
@@ -56,9 +51,6 @@ impl Segment {
                 self.select_where(tenant, &|s| stream_matches(s, matchers), out);
             }
             (_, StreamSelector::All) => self.select_where(tenant, &|_| true, out),
-            (_, StreamSelector::Keys(keys)) => {
-                self.select_where(tenant, &|s| keys.binary_search_by(|k| (**k).cmp(s.key())).is_ok(), out);
-            }
         }
     }
 
@@ -68,14 +60,34 @@ impl Segment {
     }
 }
 
-/// Segments that cover the references `0..len` without gaps.
+/// Streams by their references, which lie in `0..len`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StreamTable {
+    /// In a head, they cover all references.
     segments: Vec<Arc<Segment>>,
+    /// Of a block: the streams that one reader has selected, by rising reference.
+    picked: Vec<(u32, Arc<StreamInfo>)>,
     len: u32,
+    held: Vec<Arc<Charge>>,
 }
 
 impl StreamTable {
+    /// Some streams of a block's table of `len`. Every selector finds all of them.
+    pub(crate) fn picked(len: u32, picked: Vec<(u32, Arc<StreamInfo>)>) -> Self {
+        Self { picked, len, ..Self::default() }
+    }
+
+    /// Keeps a charge until the table is dropped.
+    pub(crate) fn holding(mut self, held: Charge) -> Self {
+        self.held.push(Arc::new(held));
+        self
+    }
+
+    /// Number of the streams that a selector can find.
+    pub(crate) fn known_len(&self) -> u32 {
+        if self.segments.is_empty() { self.picked.len() as u32 } else { self.len }
+    }
+
     pub(crate) fn push(&mut self, segment: Arc<Segment>) {
         debug_assert_eq!(segment.base, self.len, "segments have no gaps");
         self.len += segment.streams.len() as u32;
@@ -94,6 +106,12 @@ impl StreamTable {
     }
 
     pub(crate) fn get(&self, at: StreamRef) -> Option<&Arc<StreamInfo>> {
+        if let Some((first, _)) = self.picked.first() {
+            // Most picks have no gaps.
+            let direct = self.picked.get(at.0.checked_sub(*first)? as usize).filter(|picked| picked.0 == at.0);
+            let searched = || Some(&self.picked[self.picked.binary_search_by_key(&at.0, |picked| picked.0).ok()?]);
+            return direct.or_else(searched).map(|picked| &picked.1);
+        }
         let segment = self.segments.partition_point(|s| s.base <= at.0).checked_sub(1)?;
         let segment = &self.segments[segment];
         segment.streams.get((at.0 - segment.base) as usize).map(|s| &s.stream)
@@ -101,7 +119,7 @@ impl StreamTable {
 
     /// References of the tenant's streams that `selector` wants, rising.
     pub(crate) fn select(&self, tenant: &str, selector: &StreamSelector) -> Vec<u32> {
-        let mut out = Vec::new();
+        let mut out: Vec<u32> = self.picked.iter().map(|picked| picked.0).collect();
         for segment in &self.segments {
             segment.select(tenant, selector, &mut out);
         }

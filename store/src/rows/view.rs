@@ -3,9 +3,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::attr_names::{attr_columns, attr_values};
-use super::block::Block;
+use super::block::{Block, Section};
 use super::error::Result;
-use super::foreign::Foreign;
 use super::format::Version;
 use super::head::HeadView;
 use super::logs::{Arrivals, LogChunks};
@@ -15,11 +14,12 @@ use super::piece::Source;
 use super::presence::present;
 use super::reading::Reading;
 use super::row::{RowBatch, TraceRows};
-use super::scan::{RowScan, ScanStats, StreamSelector};
-use super::spans::{SpanChunks, TraceScan, lookup};
+use super::scan::{RowScan, ScanStats};
+use super::select::Selection;
+use super::slices::{self, Extent, Slice};
+use super::spans::{SpanChunks, SpanSource, TraceScan, lookup};
 use super::stream::StreamInfo;
 use crate::block_cache::BlockCache;
-use crate::index::Matcher;
 use crate::limits::{Cutoffs, HiddenLines};
 use crate::memory::Account;
 use crate::model::{Scope, Signal, Value, ValueType, slot_of_trace};
@@ -76,45 +76,51 @@ impl RowsView {
         in_blocks.chain(self.heads.iter().flat_map(|head| head.tenants())).collect()
     }
 
-    /// Streams that have rows in `min_ns <= t < max_ns`, by key. `memory` is charged for what is read.
-    pub fn streams(
-        &self,
-        tenant: &str,
-        matchers: &[Matcher],
-        (min_ns, max_ns): (i64, i64),
-        memory: &Account,
-    ) -> Result<Vec<Arc<StreamInfo>>> {
-        let range = (self.kept_from(tenant, min_ns), max_ns);
-        present(tenant, &StreamSelector::Matching(matchers.to_vec()), range, &self.sources(tenant, range)?, memory)
+    /// Cuts a scan of log lines into slices whose tables fit into the memory of its account. A scan of spans is one slice.
+    pub fn slices(&self, scan: &RowScan) -> Result<Vec<Slice>> {
+        let mut extents = Vec::new();
+        if self.signal == Signal::Logs {
+            extents.extend(self.sections(scan, (scan.min_ns, scan.max_ns))?.iter().map(|section| Extent {
+                min_ns: section.entry().min_ns,
+                max_ns: section.entry().max_ns,
+                bytes: section.scan_bytes(),
+            }));
+            extents.extend(self.in_heads(&scan.tenant).map(|source| {
+                let (min_ns, max_ns) = source.times();
+                Extent { min_ns, max_ns, bytes: Selection::bytes(&[source]) }
+            }));
+        }
+        Ok(slices::cut(scan, extents))
     }
 
-    /// Begins to measure the log streams that have rows in `min_ns <= t < max_ns`. `memory` is charged for what is read.
-    pub fn measure_streams(
-        &self,
-        tenant: &str,
-        matchers: &[Matcher],
-        (min_ns, max_ns): (i64, i64),
-        memory: &Account,
-    ) -> Result<MeasureStreams> {
-        let mut scan = RowScan::new(tenant, min_ns, max_ns);
-        scan.streams = StreamSelector::Matching(matchers.to_vec());
-        scan.memory = memory.clone();
-        let scan = self.unexpired(&scan);
-        let sources = self.sources(tenant, (scan.min_ns, scan.max_ns))?;
-        MeasureStreams::new(&scan, sources)
-    }
-
-    /// Streams of `tenant` in heads and in blocks that overlap the range, those of several counted several times: a bound on
-    /// what a call about streams may have to look at.
-    pub fn streams_max(&self, tenant: &str, times_ns: (i64, i64)) -> Result<u64> {
-        Ok(self.sources(tenant, times_ns)?.iter().map(|source| u64::from(source.streams.len())).sum())
-    }
-
-    /// Starts a scan. Nothing is decompressed before the first batch.
-    pub fn scan(&self, scan: &RowScan) -> Result<Scan> {
+    /// The streams of a scan that have rows in its range, by key.
+    pub fn streams(&self, scan: &RowScan) -> Result<Vec<Arc<StreamInfo>>> {
         let scan = self.unexpired(scan);
-        let times = if self.signal == Signal::Traces { ALL_TIMES } else { (scan.min_ns, scan.max_ns) };
-        let sources = self.sources(&scan.tenant, times)?;
+        present(&scan, &self.sources(&scan)?)
+    }
+
+    /// Begins to measure the log streams of a scan that have rows in its range.
+    pub fn measure_streams(&self, scan: &RowScan) -> Result<MeasureStreams> {
+        let scan = self.unexpired(scan);
+        MeasureStreams::new(&scan, self.sources(&scan)?)
+    }
+
+    /// Streams of the tenant in heads and in blocks that overlap the scan's range, those of several counted several times:
+    /// a bound on what a call about streams may have to look at.
+    pub fn streams_max(&self, scan: &RowScan) -> Result<u64> {
+        let sections = self.sections(scan, (scan.min_ns, scan.max_ns))?;
+        let in_heads = self.in_heads(&scan.tenant).map(|source| source.streams.len());
+        let all: u64 = sections.iter().map(|section| section.entry().streams_len).chain(in_heads).map(u64::from).sum();
+        Ok(all.div_ceil(scan.class.count))
+    }
+
+    /// Starts a scan. No rows are decompressed before the first batch.
+    pub fn scan(&self, scan: &RowScan) -> Result<Scan> {
+        if self.signal == Signal::Traces {
+            return Ok(Scan(Merge::Traces(Box::new(self.traces(scan)?))));
+        }
+        let scan = self.unexpired(scan);
+        let sources = self.sources(&scan)?;
         scan_sources(self.signal, self.version(), scan, sources)
     }
 
@@ -128,24 +134,35 @@ impl RowsView {
     pub fn traces_by_id(&self, tenant: &str, ids: &BTreeSet<[u8; 16]>, memory: &Account) -> Result<Vec<TraceRows>> {
         let is_own = |id: &&[u8; 16]| self.shared().is_none_or(|share| share.keeps(0, slot_of_trace(tenant, id)));
         let ids = ids.iter().filter(is_own).copied().collect();
-        lookup(&self.sources(tenant, ALL_TIMES)?, &ids, self.cutoffs.of(tenant), &self.reading(memory))
+        let sections = self.sections(&RowScan::charged(tenant, ALL_TIMES, memory), ALL_TIMES)?;
+        lookup(
+            (sections, self.in_heads(tenant).map(SpanSource::from)),
+            &ids,
+            self.cutoffs.of(tenant),
+            &self.reading(memory),
+        )
     }
 
     /// Traces with a span that starts in the scan's time range, each with all its spans whatever their time. Streams,
     /// order, needles and conditions of the scan are not used.
     pub fn traces(&self, scan: &RowScan) -> Result<TraceScan> {
-        TraceScan::new(self.unexpired(scan), &self.sources(&scan.tenant, ALL_TIMES)?, self.version())
+        TraceScan::new(
+            self.unexpired(scan),
+            self.span_sources(scan, ALL_TIMES)?.collect::<Result<_>>()?,
+            self.version(),
+        )
     }
 
     /// Lists the chunks with spans that overlap the scan's time range, to be read by column. Reads no rows.
     pub fn span_chunks(&self, scan: &RowScan) -> Result<SpanChunks> {
-        SpanChunks::new(self.unexpired(scan), self.sources(&scan.tenant, ALL_TIMES)?, self.reading(&scan.memory))
+        let sources = (self.sections(scan, ALL_TIMES)?, self.in_heads(&scan.tenant).map(SpanSource::from));
+        SpanChunks::new(self.unexpired(scan), sources, self.reading(&scan.memory))
     }
 
     /// Lists the chunks with log lines of the scan's streams and time range, to be read by column. Reads no rows.
     pub fn log_chunks(&self, scan: &RowScan) -> Result<LogChunks> {
         let scan = self.unexpired(scan);
-        let sources = self.sources(&scan.tenant, (scan.min_ns, scan.max_ns))?;
+        let sources = self.sources(&scan)?;
         let reading = self.reading(&scan.memory);
         LogChunks::new(scan, sources, reading)
     }
@@ -166,8 +183,8 @@ impl RowsView {
         (min_ns, max_ns): (i64, i64),
         memory: &Account,
     ) -> Result<Vec<(Scope, String, ValueType)>> {
-        let range = (self.kept_from(tenant, min_ns), max_ns);
-        attr_columns(&self.sources(tenant, range)?, tenant, range, memory)
+        let scan = self.unexpired(&RowScan::charged(tenant, (min_ns, max_ns), memory));
+        attr_columns(&scan, &self.sources(&scan)?)
     }
 
     /// Distinct values of an attribute in the time range, in the order of their encoding; the first `limit` of them. `memory`
@@ -180,8 +197,9 @@ impl RowsView {
         limit: usize,
         memory: &Account,
     ) -> Result<Vec<Value>> {
-        let range = (self.kept_from(tenant, min_ns), max_ns);
-        attr_values(&self.sources(tenant, range)?, tenant, (scope, key), range, limit, &self.reading(memory))
+        let scan = self.unexpired(&RowScan::charged(tenant, (min_ns, max_ns), memory));
+        let range = (scan.min_ns, scan.max_ns);
+        attr_values(self.span_sources(&scan, range)?, (scope, key), range, limit, &self.reading(memory))
     }
 
     /// The share, while a block may have rows of other shards.
@@ -189,19 +207,9 @@ impl RowsView {
         self.share.as_ref().filter(|share| self.blocks.iter().any(|block| share.concerns(block.made_at)))
     }
 
-    /// Finds the tenant's rows that belong to other shards.
-    pub(super) fn foreign(&self, tenant: &str) -> Result<Option<Foreign>> {
-        Ok(Foreign::new(self.shared(), tenant, self.sources(tenant, ALL_TIMES)?.iter()))
-    }
-
     /// The same with all that has expired and is still there.
     pub(super) fn without_limits(&self) -> Self {
         Self { cutoffs: Arc::default(), ..self.clone() }
-    }
-
-    /// The beginning of what has not expired of the tenant's rows from `min_ns` on.
-    fn kept_from(&self, tenant: &str, min_ns: i64) -> i64 {
-        min_ns.max(self.cutoffs.of(tenant))
     }
 
     fn unexpired(&self, scan: &RowScan) -> RowScan {
@@ -219,22 +227,46 @@ impl RowsView {
         of_blocks.chain(self.heads.iter().map(|head| head.version)).max().unwrap_or_default()
     }
 
-    /// The tenant's pieces in heads and in the blocks that may have rows in `times`, oldest first. Such a block is an
-    /// error if it is in quarantine.
-    fn sources(&self, tenant: &str, times: (i64, i64)) -> Result<Vec<Source>> {
-        let mut sources = Vec::with_capacity(self.blocks.len() + self.heads.len());
-        for block in self.blocks.iter().filter(|b| b.overlaps(times.0, times.1)) {
-            sources.extend(block.source(tenant)?);
+    /// The tenant's sections in the blocks that may have rows in `times`, oldest first. Such a block is an error if it is
+    /// in quarantine. Reads nothing.
+    fn sections(&self, scan: &RowScan, times: (i64, i64)) -> Result<Vec<Section>> {
+        let blocks = self.blocks.iter().filter(|block| block.overlaps(times.0, times.1));
+        blocks.filter_map(|block| block.section(&scan.tenant, &scan.memory).transpose()).collect()
+    }
+
+    fn in_heads<'a>(&'a self, tenant: &'a str) -> impl Iterator<Item = Source> + 'a {
+        self.heads.iter().flat_map(move |head| head.sources(tenant))
+    }
+
+    /// The pieces and streams that a scan needs, oldest first.
+    fn sources(&self, scan: &RowScan) -> Result<Vec<Source>> {
+        let mut sources = Vec::new();
+        for section in self.sections(scan, (scan.min_ns, scan.max_ns))? {
+            if scan.overlaps((section.entry().min_ns, section.entry().max_ns)) {
+                sources.extend(section.load(scan)?);
+            }
         }
-        sources.extend(self.heads.iter().flat_map(|head| head.sources(tenant)));
+        sources.extend(self.in_heads(&scan.tenant).filter(|source| scan.overlaps(source.times())));
         Ok(sources)
+    }
+
+    /// The tenant's sources that may have rows in `times`, oldest first. Each is read when its turn comes.
+    fn span_sources<'a>(
+        &'a self,
+        scan: &'a RowScan,
+        times: (i64, i64),
+    ) -> Result<impl Iterator<Item = Result<SpanSource>> + 'a> {
+        let stored = self.sections(scan, times)?.into_iter().map(SpanSource::stored);
+        Ok(stored.chain(self.in_heads(&scan.tenant).map(|source| Ok(source.into()))))
     }
 }
 
 /// Starts a scan over `sources`, oldest first.
 pub(super) fn scan_sources(signal: Signal, version: Version, scan: RowScan, sources: Vec<Source>) -> Result<Scan> {
     Ok(Scan(match signal {
-        Signal::Traces => Merge::Traces(Box::new(TraceScan::new(scan, &sources, version)?)),
+        Signal::Traces => {
+            Merge::Traces(Box::new(TraceScan::new(scan, sources.into_iter().map(SpanSource::from).collect(), version)?))
+        }
         Signal::Logs | Signal::Metrics => Merge::Logs(Box::new(LogMerge::new(scan, sources)?)),
     }))
 }

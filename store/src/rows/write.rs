@@ -39,7 +39,7 @@ impl GranuleLimits {
 
     /// Whether a granule ends before the next row. Version 2 keeps a trace in one granule, up to twice the usual size.
     fn is_full(&self, builder: &GranuleBuilder, continues_trace: bool) -> bool {
-        let factor = if continues_trace && self.version == Version::Second { 2 } else { 1 };
+        let factor = if continues_trace && self.version >= Version::Second { 2 } else { 1 };
         builder.rows() > 0
             && (builder.rows() / factor >= self.rows_max || builder.raw_bytes() / factor >= self.bytes_max)
     }

@@ -100,7 +100,8 @@ impl BlockOpener {
                 (digest, true)
             }
             Signal::Logs | Signal::Traces => {
-                let block = rows::Block::open_with(file, &entry.file).map_err(rows_error)?.made_at(entry.made_at);
+                let block = rows::Block::open_with(file, &entry.file).map_err(rows_error)?;
+                let block = block.made_at(entry.made_at).cached_in(self.cache.clone());
                 let (digest, is_signal) = (block.summary().digest, block.signal() == entry.signal);
                 let blocks = if entry.signal == Signal::Logs { &mut open.logs } else { &mut open.traces };
                 blocks.push(Arc::new(block));

@@ -184,6 +184,16 @@ impl Ledger {
         self
     }
 
+    /// These books for one signal, and those of `older` for the others.
+    pub(super) fn ahead_of(mut self, older: &Self, signal: Signal) -> Self {
+        for (tenant, row) in &mut self.tenants {
+            let own = row[at(signal)];
+            *row = older.tenants.get(tenant).copied().unwrap_or_default();
+            row[at(signal)] = own;
+        }
+        self
+    }
+
     /// The books of a shard that begins with the blocks of these.
     pub(super) fn inherit(&self) -> Self {
         let begin = |Books { sealed, .. }| Books { applied: sealed, sealed, inherited: sealed, ..Books::default() };

@@ -64,6 +64,9 @@ pub struct Manifest {
     pub epoch: u64,
     /// Last log position that the blocks contain.
     pub position: LogPosition,
+    /// Log index of the last seal of one signal alone after `position`, or 0. The blocks and the ledger have all facts of
+    /// the signal up to it. In the order of [`Signal::ALL`].
+    pub ahead: [u64; Signal::ALL.len()],
     /// Newest membership at or before `position`, in the encoding of the raft crate.
     pub membership: Option<(LogPosition, Vec<u8>)>,
     /// In seal order.
@@ -152,6 +155,11 @@ fn position(r: &mut Reader<'_>) -> Result<LogPosition, Error> {
 }
 
 impl Manifest {
+    /// Log index of the last seal of any signal.
+    pub fn last_seal(&self) -> u64 {
+        self.ahead.into_iter().fold(self.position.index, u64::max)
+    }
+
     /// Magic, version, fields, crc32 of everything before it.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(256 + 64 * self.blocks.len() + 24 * self.dedup.len());
@@ -165,6 +173,10 @@ impl Manifest {
         put_uvarint(&mut out, u64::from(self.shard));
         put_uvarint(&mut out, self.epoch);
         put_position(&mut out, self.position);
+        if self.level >= Level::THIRD {
+            self.ahead.iter().for_each(|index| put_uvarint(&mut out, *index));
+            put_bytes(&mut out, &self.generator.sums);
+        }
         match &self.membership {
             None => out.push(0),
             Some((at, bytes)) => {
@@ -238,6 +250,11 @@ impl Manifest {
         let shard = u32::try_from(r.uvarint("shard")?).map_err(|_| Error::Invalid { what: "shard", at })?;
         let epoch = r.uvarint("epoch")?;
         let last = position(&mut r)?;
+        let mut ahead = [0; Signal::ALL.len()];
+        for index in ahead.iter_mut().filter(|_| level >= Level::THIRD) {
+            *index = r.uvarint("index of a seal")?;
+        }
+        let sums = if level >= Level::THIRD { r.bytes("sums of spans")? } else { &[] };
         let membership = match r.u8("membership tag")? {
             0 => None,
             _ => Some((position(&mut r)?, r.bytes("membership")?.to_vec())),
@@ -255,7 +272,7 @@ impl Manifest {
         }
         let mut ledger = Ledger::decode(&mut r)?;
         let registers = if level >= Level::SECOND { Registers::decode(&mut r)? } else { Registers::default() };
-        let generator = if level >= Level::SECOND { Saved::decode(&mut r)? } else { Saved::default() };
+        let generator = if level >= Level::SECOND { Saved::decode(&mut r, sums)? } else { Saved::default() };
         if level >= Level::SECOND && !r.is_empty() {
             for lines in std::iter::once(&mut limits.lines).chain(pending.iter_mut().map(|noted| &mut noted.lines)) {
                 *lines = HiddenLines::decode(&mut r)?;
@@ -278,6 +295,7 @@ impl Manifest {
             level,
             epoch,
             position: last,
+            ahead,
             membership,
             blocks,
             dedup,
@@ -329,6 +347,7 @@ mod tests {
             level: Level::FIRST,
             epoch: 2,
             time_ms: 0,
+            ahead: Default::default(),
             position: LogPosition { term: 4, leader: 5, index: 6 },
             membership: Some((LogPosition { term: 1, leader: 1, index: 1 }, vec![1, 2])),
             blocks: vec![BlockEntry {
@@ -416,11 +435,13 @@ mod tests {
     }
 
     #[test]
-    fn level_3_differs_from_level_2_only_in_its_number() {
-        let [second, third] = [Level::SECOND, Level::THIRD].map(|level| Manifest { level, ..full() }.encode());
-        assert_eq!(third[..6], bytes_of("54524e460403"));
-        assert_eq!(third[6..third.len() - 4], second[6..second.len() - 4]);
-        assert_eq!(Manifest::decode(&third).unwrap().level, Level::THIRD);
+    fn level_3_has_the_seals_of_single_signals_and_the_sums_behind_the_position() {
+        let second = Manifest { level: Level::SECOND, ..full() }.encode();
+        let third = Manifest { level: Level::THIRD, ahead: [0, 9, 7], ..full() }.encode();
+        assert_eq!(third[..15], bytes_of("54524e460403030204050600090700"));
+        assert_eq!(third[15..third.len() - 4], second[11..second.len() - 4]);
+        let back = Manifest::decode(&third).unwrap();
+        assert_eq!((back.level, back.ahead, back.last_seal()), (Level::THIRD, [0, 9, 7], 9));
     }
 
     /// The hidden lines of the shard, and those of each noted compaction, follow all else.

@@ -23,6 +23,8 @@ pub struct CompactionPolicy {
     pub settle_ms: u64,
     /// Bytes of the blocks of one compaction at most.
     pub bytes_max: u64,
+    /// Max memory for the tables of the log lines or spans of one compaction, which it holds all at once.
+    pub table_bytes_max: u64,
     /// Sealed blocks in a window that is not over yet, from which on they are merged.
     pub early_blocks: usize,
 }
@@ -34,6 +36,7 @@ impl Default for CompactionPolicy {
             windows_ms: vec![2 * HOUR_MS, 24 * HOUR_MS, 8 * 24 * HOUR_MS],
             settle_ms: HOUR_MS / 2,
             bytes_max: 512 << 20,
+            table_bytes_max: 256 << 20,
             early_blocks: 16,
         }
     }
@@ -48,6 +51,20 @@ struct Planned<'m> {
 }
 
 impl Planned<'_> {
+    /// Estimate of the memory that a compaction takes for the block's tables.
+    fn table_bytes(&self) -> u64 {
+        const STREAM_BYTES: u64 = 800;
+        /// A stream in the directory entry of a granule, which has some thousand spans.
+        const PLACE_BYTES: u64 = 48;
+        let BlockEntry { signal, series, facts, .. } = *self.entry;
+        let places = match signal {
+            Signal::Metrics => return 0,
+            Signal::Logs => series,
+            Signal::Traces => facts.min(series.saturating_mul(facts / 4096 + 1)),
+        };
+        series.saturating_mul(STREAM_BYTES).saturating_add(places.saturating_mul(PLACE_BYTES))
+    }
+
     fn overlaps(&self, other: &Self) -> bool {
         self.min_ms <= other.max_ms && self.max_ms >= other.min_ms
     }
@@ -162,7 +179,8 @@ fn early(policy: &CompactionPolicy, blocks: &[Planned<'_>], now_ms: i64) -> Opti
 fn runs(policy: &CompactionPolicy, blocks: &[Planned<'_>], members: &[usize]) -> Vec<Vec<usize>> {
     let (mut runs, mut run, mut bytes): (Vec<Vec<usize>>, Vec<usize>, u64) = (Vec::new(), Vec::new(), 0);
     for &at in members {
-        let fits = bytes.saturating_add(blocks[at].entry.bytes) <= policy.bytes_max;
+        let tables = run.iter().chain([&at]).map(|at| blocks[*at].table_bytes()).fold(0, u64::saturating_add);
+        let fits = bytes.saturating_add(blocks[at].entry.bytes) <= policy.bytes_max && tables <= policy.table_bytes_max;
         let between = || run.first().map_or(at..at, |first| *first..at).filter(|other| !run.contains(other));
         let keeps_order = !between().any(|other| blocks[other].overlaps(&blocks[at]));
         let is_full = !fits || !keeps_order || run.len() >= CompactRequest::INPUTS_MAX;
@@ -303,6 +321,7 @@ mod tests {
                 settle_ms: 2,
                 bytes_max,
                 early_blocks,
+                ..CompactionPolicy::default()
             };
             let mut m = manifest(blocks.iter().map(|(bytes, at, span)| (*bytes, *at, at + span)));
             let mut parts: BTreeMap<String, Vec<usize>> =

@@ -14,7 +14,10 @@ use crate::part::{DefRef, PartRef};
 #[derive(Debug)]
 pub struct ProposerTable {
     id: u64,
-    refs: HashTable<Known>,
+    /// References so far, forgotten ones included.
+    len: u32,
+    /// By signal.
+    refs: [HashTable<Known>; Signal::ALL.len()],
 }
 
 /// A definition that is in the log.
@@ -36,7 +39,7 @@ impl Digest {
 impl ProposerTable {
     /// `id` must be new, since it names this table in the log, and nothing that a client can guess.
     pub fn new(id: u64) -> Self {
-        Self { id, refs: HashTable::new() }
+        Self { id, len: 0, refs: Default::default() }
     }
 
     pub fn id(&self) -> u64 {
@@ -45,11 +48,16 @@ impl ProposerTable {
 
     /// Number of references.
     pub fn len(&self) -> u32 {
-        self.refs.len() as u32
+        self.len
     }
 
     pub fn is_empty(&self) -> bool {
-        self.refs.is_empty()
+        self.len == 0
+    }
+
+    /// Forgets the definitions of a signal that is sealed by itself.
+    pub fn forget(&mut self, signal: Signal) {
+        self.refs[signal as usize - 1].clear();
     }
 
     /// Adds a part to an entry: known definitions become references, new ones are checked and defined in the entry. An
@@ -60,7 +68,7 @@ impl ProposerTable {
         let mut unknown = Vec::new();
         for (position, def) in part.defs.iter().enumerate() {
             let digest = Digest::of(def, seed);
-            let known = self.find(digest);
+            let known = self.find(part.signal, digest);
             if known.is_none() {
                 check_key(part.signal, def.key)?;
                 unknown.push((position, digest));
@@ -69,23 +77,25 @@ impl ProposerTable {
         }
         for (position, digest) in unknown {
             // A part may define a key twice.
-            refs[position] = self.find(digest).unwrap_or_else(|| {
+            refs[position] = self.find(part.signal, digest).unwrap_or_else(|| {
                 let def = &part.defs[position];
                 entry.define(part.signal, part.tenant, def.hash, def.key);
-                self.define(digest)
+                self.define(part.signal, digest)
             });
         }
         entry.part(part, &refs);
         Ok(())
     }
 
-    fn find(&self, digest: Digest) -> Option<u32> {
-        self.refs.find(digest.0[0], |known| known.digest == digest).map(|known| known.reference)
+    fn find(&self, signal: Signal, digest: Digest) -> Option<u32> {
+        self.refs[signal as usize - 1].find(digest.0[0], |known| known.digest == digest).map(|known| known.reference)
     }
 
-    fn define(&mut self, digest: Digest) -> u32 {
-        let reference = self.len();
-        self.refs.insert_unique(digest.0[0], Known { digest, reference }, |known| known.digest.0[0]);
+    fn define(&mut self, signal: Signal, digest: Digest) -> u32 {
+        let reference = self.len;
+        self.len += 1;
+        self.refs[signal as usize - 1]
+            .insert_unique(digest.0[0], Known { digest, reference }, |known| known.digest.0[0]);
         reference
     }
 }

@@ -46,9 +46,9 @@ impl Replay {
         &self.manifest
     }
 
-    /// Log index of the last entry.
+    /// Log index of the last entry, or of the last seal if the log ends before it.
     pub fn index(&self) -> u64 {
-        self.state.position().index
+        self.state.position().index.max(self.manifest.last_seal())
     }
 
     /// Applies the entry at this index. Entries of raft itself are empty.

@@ -108,9 +108,16 @@ fn rows(view: &RowsView, tenant: &str, line_tests: CompileLineTest, sink: &mut S
         removing.map(|t| Ok((&t.delete, line_tests(&t.delete.query)?))).collect::<io::Result<Vec<_>>>()?;
     let new = || RowsPartBuilder::new(view.signal, tenant);
     let (mut builder, mut streams) = (new(), hashbrown::HashMap::<Vec<u8>, u32>::new());
-    let mut scan = view.scan(&RowScan::new(tenant, i64::MIN, i64::MAX))?;
-    while let Some(batch) = scan.next_batch()? {
-        for row in batch.rows() {
+    let slices = view.slices(&RowScan::new(tenant, i64::MIN, i64::MAX))?;
+    let batches = slices.iter().flat_map(|slice| {
+        let mut scan = view.scan(&slice.scan).map_err(Some);
+        std::iter::from_fn(move || match &mut scan {
+            Ok(scan) => scan.next_batch().transpose(),
+            Err(error) => error.take().map(Err),
+        })
+    });
+    for batch in batches {
+        for row in batch?.rows() {
             if is_deleted(row, &mut deletions)? {
                 continue;
             }

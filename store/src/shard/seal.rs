@@ -25,6 +25,8 @@ pub struct SealJob {
     pub level: Level,
     pub epoch: u64,
     pub reason: SealReason,
+    /// The signal that is sealed by itself. The manifest then keeps its position.
+    pub only: Option<Signal>,
     pub position: LogPosition,
     pub membership: Option<(LogPosition, Vec<u8>)>,
     pub dedup: DedupWindow,
@@ -74,21 +76,7 @@ impl SealJob {
     pub fn run(&self, dir: &Path, before: &Manifest) -> Result<Sealed, FileError> {
         let blocks_dir = dir.join(BLOCKS_DIR);
         fs::create_dir_all(&blocks_dir).map_err(io_error("create", &blocks_dir))?;
-        let mut manifest = Manifest {
-            shard: self.shard,
-            level: self.level,
-            epoch: self.epoch,
-            position: self.position,
-            membership: self.membership.clone(),
-            blocks: before.blocks.clone(),
-            dedup: self.dedup.clone(),
-            limits: self.limits.clone(),
-            pending: self.pending.clone(),
-            ledger: self.ledger.clone().with_blocks_of(&before.ledger),
-            registers: self.registers.clone(),
-            generator: self.generator.save(),
-            time_ms: self.time_ms,
-        };
+        let mut manifest = self.manifest_after(before);
         let first_new = manifest.blocks.len();
         for signal in Signal::ALL {
             let written = self.write_signal(signal, &blocks_dir).inspect_err(|_| self.remove_written(&blocks_dir))?;
@@ -109,6 +97,33 @@ impl SealJob {
         }
         write_manifest(dir, &manifest)?;
         Ok(Sealed { manifest, added })
+    }
+
+    /// The new manifest, without the new blocks.
+    fn manifest_after(&self, before: &Manifest) -> Manifest {
+        let ledger = self.ledger.clone().with_blocks_of(&before.ledger);
+        if let Some(signal) = self.only {
+            let mut manifest =
+                Manifest { epoch: self.epoch, ledger: ledger.ahead_of(&before.ledger, signal), ..before.clone() };
+            manifest.ahead[signal as usize - 1] = self.position.index;
+            return manifest;
+        }
+        Manifest {
+            shard: self.shard,
+            level: self.level,
+            epoch: self.epoch,
+            position: self.position,
+            ahead: Default::default(),
+            membership: self.membership.clone(),
+            blocks: before.blocks.clone(),
+            dedup: self.dedup.clone(),
+            limits: self.limits.clone(),
+            pending: self.pending.clone(),
+            ledger,
+            registers: self.registers.clone(),
+            generator: self.generator.save(),
+            time_ms: self.time_ms,
+        }
     }
 
     /// A seal that failed leaves nothing behind that takes room. What does not go now goes at the next start.

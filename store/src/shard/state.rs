@@ -1,5 +1,5 @@
 //! The state machine of one shard: deterministic, pure, owned by its shard actor.
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use crate::codec;
@@ -8,6 +8,7 @@ use crate::generator::Generator;
 use crate::level::Level;
 use crate::limits::{DeleteSeries, DeleteStep, HiddenLines, Limits, LineTombstone, LinesStep, Tombstone};
 use crate::model::{Signal, Slot, Spreads};
+use crate::part::RowsBody;
 use crate::registers::{RegisterRefusal, Registers};
 use crate::rows::{self, RowsHead, RowsView, StreamRef};
 use crate::shard::{
@@ -15,6 +16,11 @@ use crate::shard::{
 };
 use crate::slots::{PastSplit, Share, Split};
 use crate::tsdb::{self, MetricsHead, MetricsView, SeriesRef};
+
+mod sealing;
+
+/// Stands in the table of references for a stream whose head was sealed.
+const SEALED_REF: u32 = u32::MAX;
 
 /// What applying an entry did.
 #[derive(Debug)]
@@ -46,8 +52,14 @@ pub struct ShardState {
     dedup: DedupWindow,
     limits: ManifestLimits,
     pending: Vec<Compaction>,
-    /// Log indexes of the sealing heads, oldest first.
+    /// Log indexes of the sealing heads of metrics, oldest first.
     frozen: Vec<u64>,
+    /// For each seal that is not on disk: the signal that it seals by itself, if any.
+    sealing: VecDeque<Option<Signal>>,
+    /// [`Manifest::ahead`] at the start. Blocks have the rows of earlier entries already.
+    ahead: [u64; Signal::ALL.len()],
+    /// Level of the last seal of all signals.
+    sealed_level: Level,
     /// Account of the facts that were applied.
     ledger: Ledger,
     registers: Registers,
@@ -70,7 +82,7 @@ impl ShardState {
     pub fn new(shard: u32, config: super::ShardConfig, recovered: Option<(Manifest, super::OpenBlocks)>) -> Self {
         let (manifest, blocks) = recovered.unwrap_or_default();
         let cache = Some(config.block_cache.clone());
-        let arrivals = Arc::new(rows::Arrivals::after(manifest.position.index));
+        let arrivals = Arc::new(rows::Arrivals::after(manifest.last_seal()));
         let mut state = Self {
             shard,
             level: manifest.level,
@@ -83,9 +95,12 @@ impl ShardState {
             limits: manifest.limits,
             pending: manifest.pending,
             frozen: Vec::new(),
+            sealing: VecDeque::new(),
+            ahead: manifest.ahead,
+            sealed_level: manifest.level,
             ledger: manifest.ledger,
             registers: manifest.registers,
-            generator: manifest.generator.restore(),
+            generator: manifest.generator.restore().at(manifest.level),
             time_ms: manifest.time_ms,
             touched: BTreeSet::new(),
             metrics: MetricsHead::new(config.metrics.clone()).at(manifest.level),
@@ -121,7 +136,7 @@ impl ShardState {
 
     /// Heads that are being written to blocks.
     pub fn sealing_count(&self) -> usize {
-        self.metrics_view.heads.len()
+        self.sealing.len()
     }
 
     /// Bytes of memory of the open head, all signals.
@@ -160,13 +175,14 @@ impl ShardState {
                     return Ok(Applied::UnknownTable);
                 }
                 self.define(&defs)?;
-                let refs_count = self.refs.len() as u32;
-                if parts.iter().any(|p| p.refs.iter().any(|r| *r >= refs_count)) {
+                let is_unknown = |reference: &u32| self.refs.get(*reference as usize).is_none_or(|r| r.1 == SEALED_REF);
+                if parts.iter().any(|part| part.refs.iter().any(is_unknown)) {
                     return Ok(Applied::UnknownTable);
                 }
                 parts.iter().map(|p| self.apply_part(position.index, p)).collect::<Result<_, _>>().map(Applied::Parts)
             }
             Entry::Seal { reason } => Ok(Applied::Sealed(Box::new(self.freeze(reason)))),
+            Entry::SealRows(signal) => Ok(self.freeze_rows(signal)),
             Entry::Compact(request) => {
                 let cutoffs = self.limits.cutoffs(request.signal).clone();
                 let mut lines =
@@ -192,6 +208,7 @@ impl ShardState {
                 self.metrics.raise(self.level);
                 self.logs.raise(self.level);
                 self.traces.raise(self.level);
+                self.generator.raise(self.level);
                 Ok(Applied::Limited)
             }
             // A manifest of level 1 would not keep it.
@@ -235,7 +252,10 @@ impl ShardState {
         let registers = self.registers.within(split.moved());
         self.registers = self.registers.within(split.kept());
         let child = Child { shard: split.child, registers, generator: self.generator.split_off(split.moved()) };
-        Applied::Sealed(Box::new(super::SealJob { child: Some(child), ..self.freeze(SealReason::Requested) }))
+        let job = super::SealJob { child: Some(child), ..self.freeze(SealReason::Requested) };
+        // Half of the series have moved.
+        self.metrics = MetricsHead::new(self.config.metrics.clone()).at(self.level);
+        Applied::Sealed(Box::new(job))
     }
 
     /// Time of the last entry that had one, Unix ms; 0 without any.
@@ -271,8 +291,11 @@ impl ShardState {
     fn apply_part(&mut self, index: u64, part: &EntryPart<'_>) -> Result<PartOutcome, codec::Error> {
         // At level 1 manifests do not keep this time. So no replica may know it, or those that restart would judge otherwise.
         let assigned_ns = if self.level >= Level::SECOND { part.assigned_ns } else { 0 };
+        let is_in_blocks = index < self.ahead[part.signal as usize - 1];
         if let Some(known) = self.dedup.get(index, part.digest, assigned_ns) {
-            self.ledger.count_repeated(part.tenant, part.signal, &known);
+            if !is_in_blocks {
+                self.ledger.count_repeated(part.tenant, part.signal, &known);
+            }
             return Ok(known);
         }
         let tenant: Arc<str> = Arc::from(part.tenant);
@@ -286,6 +309,7 @@ impl ShardState {
                 // [`Entry::decode`] has checked the body.
                 self.metrics.append_checked(&tenant, index, &refs, part.body)?
             }
+            Signal::Logs if is_in_blocks => rows_of(part)?,
             Signal::Logs => {
                 let refs: Vec<_> = refs.map(|(_, r)| StreamRef(r)).collect();
                 let outcome = self.logs.append(&tenant, index, &refs, part.body, part.assigned_ns)?;
@@ -296,15 +320,20 @@ impl ShardState {
             }
             Signal::Traces => {
                 let refs: Vec<_> = refs.map(|(_, r)| StreamRef(r)).collect();
-                let outcome = self.traces.append(&tenant, index, &refs, part.body, part.assigned_ns)?;
+                let outcome = match is_in_blocks {
+                    true => rows_of(part)?,
+                    false => self.traces.append(&tenant, index, &refs, part.body, part.assigned_ns)?,
+                };
                 let streams = refs.iter().map(|stream| self.traces.stream_key(*stream));
                 self.generator.count(&tenant, streams, part.body, outcome.accepted)?;
                 outcome
             }
         };
-        self.touched.insert(part.signal);
         self.dedup.insert(index, part.digest, assigned_ns, &outcome);
-        self.ledger.count_applied(part.tenant, part.signal, &outcome);
+        if !is_in_blocks {
+            self.touched.insert(part.signal);
+            self.ledger.count_applied(part.tenant, part.signal, &outcome);
+        }
         Ok(outcome)
     }
 
@@ -411,60 +440,6 @@ impl ShardState {
         self.limit_views();
     }
 
-    /// Swaps in fresh heads and a fresh table; the old heads stay readable until [`Self::sealed`].
-    fn freeze(&mut self, reason: SealReason) -> super::SealJob {
-        self.epoch += 1;
-        self.table = 0;
-        self.refs.clear();
-        let fresh = MetricsHead::new(self.config.metrics.clone()).at(self.level);
-        let metrics = std::mem::replace(&mut self.metrics, fresh).view();
-        let logs =
-            std::mem::replace(&mut self.logs, RowsHead::new(Signal::Logs, self.config.rows.clone()).at(self.level))
-                .view();
-        let traces =
-            std::mem::replace(&mut self.traces, RowsHead::new(Signal::Traces, self.config.rows.clone()).at(self.level))
-                .view();
-        self.metrics_view.heads.push(metrics.clone());
-        self.logs_view.heads.push(logs.clone());
-        Arc::make_mut(&mut self.logs_view.arrivals).freeze(&logs);
-        self.traces_view.heads.push(traces.clone());
-        self.frozen.push(self.position.index);
-        self.limit_views();
-        super::SealJob {
-            shard: self.shard,
-            level: self.level,
-            epoch: self.epoch,
-            reason,
-            position: self.position,
-            membership: self.membership.clone(),
-            dedup: self.dedup.clone(),
-            limits: self.limits.clone(),
-            pending: self.pending.clone(),
-            ledger: self.ledger.clone(),
-            registers: self.registers.clone(),
-            generator: self.generator.clone(),
-            time_ms: self.time_ms,
-            child: None,
-            opener: self.config.opener(),
-            touched: std::mem::take(&mut self.touched),
-            metrics,
-            logs,
-            traces,
-        }
-    }
-
-    /// The oldest sealing heads are on disk: readers take the blocks from now on.
-    pub fn sealed(&mut self, blocks: super::OpenBlocks) {
-        self.metrics_view.heads.remove(0);
-        self.logs_view.heads.remove(0);
-        self.traces_view.heads.remove(0);
-        self.metrics_view.blocks.extend(blocks.metrics);
-        self.logs_view.blocks.extend(blocks.logs);
-        self.traces_view.blocks.extend(blocks.traces);
-        self.frozen.remove(0);
-        self.limit_views();
-    }
-
     /// A block's file is damaged and gone: what concerns it is an error from now on. Whether such a block was there.
     pub fn lose(&mut self, entry: &BlockEntry) -> bool {
         self.replace(&super::OpenBlocks::lost(entry))
@@ -495,4 +470,13 @@ impl ShardState {
         traces.heads.push(self.traces.view());
         ShardView { shard: self.shard, position: self.position.index, metrics, logs, traces }
     }
+}
+
+/// The outcome that a head would give for a part of rows.
+fn rows_of(part: &EntryPart<'_>) -> Result<PartOutcome, codec::Error> {
+    let (mut rows, mut accepted) = (RowsBody::new(part.body, part.refs.len() as u32)?, 0);
+    while rows.next_row()?.is_some() {
+        accepted += 1;
+    }
+    Ok(PartOutcome { accepted, ..PartOutcome::default() })
 }

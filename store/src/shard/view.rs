@@ -40,13 +40,11 @@ impl ShardView {
 
     /// The newest time of a sample, line or span, Unix ms; `None` without any.
     pub fn newest_ms(&self) -> Option<i64> {
-        let of_heads = self.metrics.heads.iter().map(|head| head.stats().max_time);
-        let metrics = self.metrics.blocks.iter().map(|block| block.summary().max_time).chain(of_heads);
         let rows = [&self.logs, &self.traces].into_iter().flat_map(|view| {
             let of_heads = view.heads.iter().filter_map(|head| head.newest_ns());
             view.blocks.iter().filter_map(|block| block.summary().max_time).chain(of_heads)
         });
-        metrics.chain(rows.map(|time_ns| time_ns / 1_000_000)).max()
+        rows.map(|time_ns| time_ns / 1_000_000).chain(self.metrics.newest_ms()).max()
     }
 
     /// Names of the blocks that are in quarantine: what they hold is missing here.

@@ -64,11 +64,17 @@ pub struct Block {
 
 impl Drop for Block {
     fn drop(&mut self) {
-        self.cache.forget(self.cache_id);
+        self.cache.forget(self.cache_id..self.cache_id + 1);
     }
 }
 
 impl Block {
+    /// Estimate of the memory of the footer, which stays as long as the block is open.
+    pub fn memory_bytes(&self) -> usize {
+        let names: usize = self.tenants.iter().map(|(name, _)| 2 * name.len()).sum();
+        size_of::<Self>() + size_of_val(&self.tenants[..]) + names
+    }
+
     /// Opens a block with a small cache of its own.
     pub fn open(file: Arc<dyn ReadAt>) -> Result<Self> {
         Self::open_with(file, "(unnamed)", Arc::new(BlockCache::new(OWN_CACHE_BYTES)))

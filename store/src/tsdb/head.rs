@@ -1,4 +1,4 @@
-//! Series and samples applied since the last seal.
+//! Samples applied since the last seal, and their series. A head hands its series on to the next one (ADR 0035).
 mod append;
 mod batch;
 mod defs;
@@ -15,6 +15,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use hashbrown::HashTable;
+use roaring::RoaringBitmap;
 
 use batch::Batch;
 pub use freeze::{FreezeJob, Frozen};
@@ -33,6 +34,14 @@ const PIECE_SIZE_MAX: usize = 8 << 10;
 const DEFS_UNINDEXED_MAX: usize = 4 << 10;
 /// Runs of about one size that are merged into one.
 const RUNS_MERGED: usize = 6;
+/// A run with fewer samples in each chunk is mostly its list of chunks, so two such runs become one.
+const CHUNK_SAMPLES_MIN: usize = 12;
+/// The tail takes this many samples of each series, if that is more than its usual size.
+const TAIL_SAMPLES_PER_SERIES: usize = 2;
+/// A series has ended if its newest sample is so much older than that of its head.
+const ENDED_MS: i64 = 5 * 60 * 1000;
+/// The next head begins without series if more than one in so many has ended.
+const SERIES_PER_ENDED: usize = 8;
 /// Memory of a series besides its definition: its state, and its places in the tables of head, shard and proposer.
 const STATE_BYTES: u64 = 96;
 /// Memory of a series in a seal besides the copy of its labels: its place in the selection, and its postings.
@@ -66,7 +75,10 @@ pub struct HeadStats {
     pub series_bytes: u64,
     /// Estimate of the further memory that a seal of the head takes while it runs.
     pub seal_bytes: u64,
+    /// Series that an entry has named since the last seal.
     pub series: u64,
+    /// The same with those that only an earlier head had.
+    pub defined: u64,
     /// Samples of all kinds, duplicates that were let in included.
     pub facts: u64,
     pub min_time: i64,
@@ -82,6 +94,7 @@ struct SeriesState {
     last_bits: u64,
     tenant: TenantRef,
     has_last: bool,
+    is_idle: bool,
 }
 
 impl SeriesState {
@@ -109,6 +122,8 @@ pub struct MetricsHead {
     level: Level,
     table: HashTable<u32>,
     series: Vec<SeriesState>,
+    /// Series of earlier heads that no entry has named since. Readers do not see them.
+    idle: Arc<RoaringBitmap>,
     /// Those that have series.
     tenants: HashMap<Arc<str>, TenantRef>,
     blobs_last: append::LastBlobs,
@@ -146,6 +161,7 @@ impl MetricsHead {
             level: Level::FIRST,
             table: HashTable::new(),
             series: Vec::new(),
+            idle: Arc::default(),
             tenants: HashMap::new(),
             blobs_last: append::LastBlobs::default(),
             has_histograms: false,
@@ -176,6 +192,23 @@ impl MetricsHead {
         self.level = level;
     }
 
+    /// The head after a seal. From level 3 on it keeps the series, unless many have ended.
+    ///
+    /// Replicas may differ in that, because a series counts only once an entry names it again.
+    pub fn successor(mut self) -> Self {
+        let fresh = Self::new(self.config.clone()).at(self.level);
+        let ended_ms = self.max_ms.saturating_sub(ENDED_MS);
+        let ended = self.series.iter().filter(|state| state.is_idle || state.has_last && state.last_ms < ended_ms);
+        if self.level < Level::THIRD || ended.count() * SERIES_PER_ENDED > self.series.len() {
+            return fresh;
+        }
+        self.series.iter_mut().for_each(|state| (state.has_last, state.is_idle) = (false, true));
+        let mut idle = RoaringBitmap::new();
+        idle.insert_range(0..self.series.len() as u32);
+        let Self { table, series, tenants, defs_open, defs, labels_bytes, .. } = self;
+        Self { table, series, tenants, defs_open, defs, labels_bytes, idle: Arc::new(idle), ..fresh }
+    }
+
     /// Finds or creates the series of `tenant` with these canonical labels, whose [`crate::model::signal::key_hash`] is
     /// `hash`. Fails when `key` is no canonical encoding.
     pub fn resolve(&mut self, tenant: &Arc<str>, hash: u64, key: &[u8]) -> Result<SeriesRef, codec::Error> {
@@ -185,8 +218,12 @@ impl MetricsHead {
                 && self.tenants.get(tenant) == Some(&state.tenant)
                 && self.labels(*id).is_some_and(|labels| labels.as_bytes() == key)
         };
-        if let Some(id) = self.table.find(hash, is_it) {
-            return Ok(SeriesRef(*id));
+        if let Some(&id) = self.table.find(hash, is_it) {
+            if std::mem::take(&mut self.series[id as usize].is_idle) {
+                self.published = None;
+                Arc::make_mut(&mut self.idle).remove(id);
+            }
+            return Ok(SeriesRef(id));
         }
         let labels = Labels::decode(key)?;
         // A head is sealed by bytes long before it could have that many series.
@@ -194,7 +231,14 @@ impl MetricsHead {
         self.labels_bytes += key.len() as u64;
         let (tenant, tenant_ref) = self.enter_tenant(tenant);
         self.defs_open.push(tenant, labels);
-        self.series.push(SeriesState { hash, last_ms: 0, last_bits: 0, tenant: tenant_ref, has_last: false });
+        self.series.push(SeriesState {
+            hash,
+            last_ms: 0,
+            last_bits: 0,
+            tenant: tenant_ref,
+            has_last: false,
+            is_idle: false,
+        });
         let series = &self.series;
         self.table.insert_unique(hash, id, |id| series[*id as usize].hash);
         self.published = None;
@@ -229,6 +273,7 @@ impl MetricsHead {
         }
         let view = Arc::new(HeadView {
             defs: self.defs.clone(),
+            idle: self.idle.clone(),
             runs: self.runs.clone(),
             batches: self.batches.clone(),
             metadata: self.metadata.clone(),
@@ -248,7 +293,8 @@ impl MetricsHead {
             bytes: (runs + batches + blobs_last) as u64 + series_bytes + self.known_metadata.bytes(),
             series_bytes,
             seal_bytes: self.labels_bytes + self.series.len() as u64 * SEALING_BYTES,
-            series: self.series.len() as u64,
+            series: self.series.len() as u64 - self.idle.len(),
+            defined: self.series.len() as u64,
             facts: self.facts,
             min_time: self.min_ms,
             max_time: self.max_ms,
@@ -274,20 +320,19 @@ impl MetricsHead {
         let indexed = self.defs.iter().take_while(|segment| segment.is_indexed()).count();
         let unindexed: usize = self.defs[indexed..].iter().map(|segment| segment.len()).sum();
         let samples: usize = self.batches.iter().map(|batch| batch.len()).sum();
-        let is_full = samples >= self.config.tail_samples_max
-            || self.batches.len() >= self.config.tail_batches_max
-            || unindexed >= DEFS_UNINDEXED_MAX;
-        if !is_full {
+        // With fewer samples than series, a run would be larger than the tail.
+        let samples_max = self.config.tail_samples_max.max(self.series.len() * TAIL_SAMPLES_PER_SERIES);
+        let batches_max = self.config.tail_batches_max + samples_max / (PIECE_SIZE_MAX / 2)
+            - self.config.tail_samples_max / (PIECE_SIZE_MAX / 2);
+        let is_full = samples >= samples_max || self.batches.len() >= batches_max;
+        if !is_full && unindexed < DEFS_UNINDEXED_MAX {
             return None;
         }
+        let batches = if is_full { self.batches.clone() } else { Vec::new() };
         let defs_from = if unindexed == 0 { self.defs.len() } else { self.segments_to_merge(indexed, unindexed) };
-        self.job = Some(InFlight { batches_count: self.batches.len(), defs_from, defs_to: self.defs.len() });
-        let runs_from = if samples == 0 { self.runs.len() } else { self.runs_to_merge(samples) };
-        Some(FreezeJob {
-            runs: self.runs[runs_from..].to_vec(),
-            batches: self.batches.clone(),
-            defs: self.defs[defs_from..].to_vec(),
-        })
+        self.job = Some(InFlight { batches_count: batches.len(), defs_from, defs_to: self.defs.len() });
+        let runs_from = if batches.is_empty() { self.runs.len() } else { self.runs_to_merge(samples) };
+        Some(FreezeJob { runs: self.runs[runs_from..].to_vec(), batches, defs: self.defs[defs_from..].to_vec() })
     }
 
     /// From which indexed segment on to merge: those at most twice as big as what comes behind them.
@@ -306,10 +351,15 @@ impl MetricsHead {
         let mut from = self.runs.len();
         let mut merged = samples;
         loop {
-            let similar = self.runs[..from].iter().rev().take_while(|run| run.samples_count() <= 2 * merged).count();
-            if similar + 1 < RUNS_MERGED {
-                return from;
-            }
+            let is_sparse = |run: &Arc<Run>| {
+                run.samples_count() < CHUNK_SAMPLES_MIN * run.chunks().len() && 2 * run.samples_count() <= 3 * merged
+            };
+            let similar =
+                match self.runs[..from].iter().rev().take_while(|run| run.samples_count() <= 2 * merged).count() {
+                    similar if similar + 1 >= RUNS_MERGED => similar,
+                    _ if self.runs[..from].last().is_some_and(is_sparse) => 1,
+                    _ => return from,
+                };
             merged += self.runs[from - similar..from].iter().map(|run| run.samples_count()).sum::<usize>();
             from -= similar;
         }

@@ -224,7 +224,7 @@ fn a_large_head_seals_into_what_it_was() {
     for scrape in 0..10 {
         let samples = series.iter().map(|labels| (labels, scrape * 15_000 + random() as i64 % 1000, random()));
         world.samples("a", samples);
-        assert!(world.take_job(), "nothing to freeze");
+        assert_eq!(world.take_job(), scrape % 2 == 1, "the tail takes two samples of each series");
         world.finish_job();
     }
     world.samples("a", (0..3000).map(|at| (&series[17], 1_000_000 + at, random())));

@@ -173,6 +173,12 @@ impl MetricsView {
         Ok(tenants.into_iter().collect())
     }
 
+    /// The newest time of a sample, Unix ms; `None` without any.
+    pub fn newest_ms(&self) -> Option<i64> {
+        let of_heads = self.heads.iter().map(|head| head.stats().max_time);
+        self.blocks.iter().map(|block| block.summary().max_time).chain(of_heads).max()
+    }
+
     /// Sizes over all tenants.
     pub fn stats(&self) -> ViewStats {
         let mut stats = ViewStats { blocks: self.blocks.len() as u64, ..ViewStats::default() };

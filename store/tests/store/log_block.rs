@@ -229,3 +229,19 @@ fn a_changed_byte_gives_an_error_or_the_same_answer() {
         assert!(errors.contains(&format!("checksum of {region} at")), "{region}");
     }
 }
+
+/// This file was written by version 3 of the format and must stay readable.
+#[test]
+fn the_fixture_of_version_3_has_the_same_lines_and_merges_with_version_2() {
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/rows-block-v3-logs.trnr");
+    if std::env::var_os("TRINE_WRITE_FIXTURES").is_some() {
+        std::fs::write(&path, sealed(Level::THIRD, LINES)).unwrap();
+    }
+    let kept = std::fs::read(path).unwrap();
+    assert_eq!((kept[4], describe(&kept).unwrap()), (3, expected()));
+    verify(&open(&kept).unwrap()).unwrap();
+    let digest = |file: &[u8]| open(file).unwrap().summary().digest;
+    let merged = merged([sealed(Level::SECOND, 0..8), sealed(Level::THIRD, 5..12)]);
+    assert_eq!((merged[4], digest(&merged)), (3, digest(&kept)));
+    assert_eq!(digest(&sealed(Level::SECOND, LINES)), digest(&kept));
+}

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use trine_store::index::Matcher;
 use trine_store::memory::Account;
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, Scope, Signal, Value, ValueType};
@@ -108,7 +109,7 @@ fn logs_come_back_byte_equal_and_small() {
         }
         assert_eq!(got, split(bytes), "{name}");
     }
-    let streams = view.streams(TENANT, &[], (i64::MIN, i64::MAX), &Account::unbounded()).unwrap();
+    let streams = view.streams(&RowScan::charged(TENANT, (i64::MIN, i64::MAX), &Account::unbounded())).unwrap();
     assert_eq!(streams.len(), files.len());
     needles_are_proved_absent_or_found(&view, &files);
 }
@@ -155,6 +156,15 @@ fn small_block() -> Vec<u8> {
     writer.seal()
 }
 
+/// The rows of both tenants. A selector reads their label indexes.
+fn read_both(view: &RowsView) -> trine_store::rows::Result<(Vec<ReadRow>, Vec<ReadRow>)> {
+    for tenant in ["acme", "zeta"] {
+        let streams = StreamSelector::Matching(vec![Matcher::equal("app", "any")]);
+        view.streams(&RowScan { streams, ..RowScan::new(tenant, i64::MIN, i64::MAX) })?;
+    }
+    Ok((read_all(view, "acme")?, read_all(view, "zeta")?))
+}
+
 #[test]
 fn any_damaged_byte_is_an_error_and_never_other_rows() {
     let whole = small_block();
@@ -163,7 +173,7 @@ fn any_damaged_byte_is_an_error_and_never_other_rows() {
         let mut needle = RowScan::new("acme", i64::MIN, i64::MAX);
         needle.needles.require_any([&b" from "[..]]);
         while view.scan(&needle)?.next_batch()?.is_some_and(|b| b.is_empty()) {}
-        Ok((read_all(&view, "acme")?, read_all(&view, "zeta")?))
+        read_both(&view)
     };
     let want = read(whole.clone()).unwrap();
     assert_eq!((want.0.len(), want.1.len()), (100, 50));
@@ -193,8 +203,7 @@ fn damage_names_its_region() {
         .filter_map(|at| {
             let mut damaged = whole.clone();
             damaged[at] ^= 1;
-            let error =
-                open(damaged).and_then(|view| Ok((read_all(&view, "acme")?, read_all(&view, "zeta")?))).err()?;
+            let error = open(damaged).and_then(|view| read_both(&view)).err()?;
             Some(error.to_string().split(" at ").next().unwrap_or_default().to_owned())
         })
         .collect();

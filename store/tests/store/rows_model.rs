@@ -57,6 +57,7 @@ impl Both {
             tail_batches_max: 3,
             granule_rows_max: 7,
             run_fanout: 2,
+            page_bytes: 60,
             ..HeadConfig::default()
         };
         let head = RowsHead::new(signal, config.clone());
@@ -117,7 +118,7 @@ impl Both {
     }
 
     fn raise(&mut self) {
-        self.level = Level::SECOND;
+        self.level = if self.level == Level::FIRST { Level::SECOND } else { Level::THIRD };
         self.head.raise(self.level);
     }
 
@@ -209,10 +210,10 @@ fn check_streams(view: &RowsView, tenant: usize, rows: &[ModelRow]) {
             let size = want.entry(key(view.signal, row.stream)).or_default();
             *size = (size.0 + 1, size.1 + row.body.len() as u64);
         }
-        let streams = view.streams(name, &[], range, &free).unwrap();
+        let streams = view.streams(&RowScan::charged(name, range, &free)).unwrap();
         assert_eq!(streams.iter().map(|s| s.key()).collect::<Vec<_>>(), want.keys().collect::<Vec<_>>(), "{range:?}");
         if view.signal == Signal::Logs {
-            let (sizes, _) = view.measure_streams(name, &[], range, &free).unwrap().finish().unwrap();
+            let (sizes, _) = view.measure_streams(&RowScan::charged(name, range, &free)).unwrap().finish().unwrap();
             let sizes: Vec<_> = sizes.iter().map(|s| (s.stream.key().to_vec(), (s.rows, s.body_bytes))).collect();
             assert_eq!(sizes, want.into_iter().collect::<Vec<_>>(), "{range:?}");
         }
@@ -258,7 +259,7 @@ fn check_traces(both: &mut Both) {
                 assert_eq!(sorted(rows), sorted(of_trace[&trace.trace_id].clone()), "a trace comes whole");
                 got.push(trace.trace_id);
             }
-            if both.level == Level::SECOND {
+            if both.level >= Level::SECOND {
                 got.sort_unstable();
             }
             assert!(got.is_sorted_by(|a, b| a < b));
@@ -284,7 +285,7 @@ fn check_chunks(view: &RowsView, tenant: usize, of_trace: &BTreeMap<[u8; 16], Ve
     let chunks = view.span_chunks(&RowScan::new(TENANTS[tenant], i64::MIN, i64::MAX)).unwrap();
     let mut spans = Vec::new();
     let mut claimed = Vec::new();
-    for chunk in (0..chunks.latest_starts().count()).map(|at| chunks.chunk(at)) {
+    for chunk in (0..chunks.latest_starts().count()).map(|at| chunks.chunk(at).unwrap()) {
         let mut rows = Mask::all(chunk.rows());
         chunks.drop_repeats(&chunk, &mut rows).unwrap();
         spans.extend(rows.iter().map(|row| model_row(Signal::Traces, tenant, chunk.row(row).unwrap())));
@@ -429,7 +430,7 @@ proptest! {
 
 /// Whether `read` opens a granule. What it keeps of one is charged in steps, and the account refuses the first of them.
 fn opens(read: impl FnOnce(&Account)) -> bool {
-    let memory = QueryMemory::new(2 << 10, 2 << 10);
+    let memory = QueryMemory::new(4000, 4000);
     read(&memory.account());
     memory.refused_count() > 0
 }
@@ -449,7 +450,11 @@ fn granules_are_opened_only_if_they_may_add_something() {
     // Range, whether the names of streams need a granule, and whether the names of attributes do.
     let cases = [((15, 20), false, false), ((20, 25), true, true), ((5, 25), false, false), ((5, 45), false, false)];
     for (range, for_streams, for_attrs) in cases {
-        assert_eq!(opens(|memory| drop(view.streams(TENANTS[0], &[], range, memory))), for_streams, "{range:?}");
+        assert_eq!(
+            opens(|memory| drop(view.streams(&RowScan::charged(TENANTS[0], range, memory)))),
+            for_streams,
+            "{range:?}"
+        );
         assert_eq!(opens(|memory| drop(view.attr_columns(TENANTS[0], range, memory))), for_attrs, "{range:?}");
     }
     both.append(0, &[row(0, 17, "status"), row(0, 50, "code")]);

@@ -63,7 +63,8 @@ fn describe(file: &[u8]) -> rows::Result<Vec<String>> {
     let view = RowsView { blocks: vec![open(file)?], ..RowsView::new(Signal::Traces) };
     let chunks = view.span_chunks(&RowScan::new(TENANT, i64::MIN, i64::MAX))?;
     let mut lines = Vec::new();
-    for chunk in (0..chunks.latest_starts().count()).map(|at| chunks.chunk(at)) {
+    for at in 0..chunks.latest_starts().count() {
+        let chunk = chunks.chunk(at)?;
         let table = chunk.traces()?;
         let events = chunk.events()?.unwrap();
         for (trace, at) in table.traces.iter().zip(0..) {
@@ -111,6 +112,22 @@ fn a_compaction_migrates_version_1_and_takes_late_spans_into_the_trees() {
     );
 }
 
+/// This file was written by version 3 of the format and must stay readable.
+#[test]
+fn the_fixture_of_version_3_has_the_same_traces_and_merges_with_older_versions() {
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/rows-block-v3.trnr");
+    if std::env::var_os("TRINE_WRITE_FIXTURES").is_some() {
+        std::fs::write(&path, sealed(Level::THIRD, &[1, 2, 3])).unwrap();
+    }
+    let kept = std::fs::read(path).unwrap();
+    assert_eq!((kept[4], describe(&kept).unwrap()), (3, expected()));
+    verify(&open(&kept).unwrap()).unwrap();
+    for older in [Level::FIRST, Level::SECOND] {
+        let file = merged([sealed(older, &[2, 3]), sealed(Level::THIRD, &[1, 2])]);
+        assert_eq!((file[4], describe(&file).unwrap()), (3, expected()));
+    }
+}
+
 #[test]
 fn level_1_writes_only_version_1() {
     assert_eq!(merged([sealed(Level::FIRST, &[2, 3]), sealed(Level::FIRST, &[1])])[4], 1);
@@ -118,7 +135,11 @@ fn level_1_writes_only_version_1() {
 
 #[test]
 fn a_changed_byte_gives_an_error_or_the_same_answer() {
-    let file = sealed(Level::SECOND, &[1, 2, 3]);
+    [Level::SECOND, Level::THIRD].into_iter().for_each(change_each_byte);
+}
+
+fn change_each_byte(level: Level) {
+    let file = sealed(level, &[1, 2, 3]);
     let mut errors = 0;
     for at in 0..file.len() {
         let mut damaged = file.clone();

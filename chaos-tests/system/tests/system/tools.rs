@@ -3,6 +3,7 @@ mod demo;
 mod grafana;
 mod logs;
 pub(crate) mod metrics;
+mod scale;
 mod scraping;
 mod shell;
 mod traces;

@@ -39,16 +39,25 @@ fn parse_cpu_seconds(stat: &str) -> Option<f64> {
 
 /// Peak resident memory of each process in bytes.
 pub(super) fn peak_memory_bytes(pids: &[u32]) -> Result<Vec<u64>, Error> {
+    status_bytes(pids, "VmHWM:")
+}
+
+/// Resident memory of each process in bytes.
+pub(super) fn resident_bytes(pids: &[u32]) -> Result<Vec<u64>, Error> {
+    status_bytes(pids, "VmRSS:")
+}
+
+fn status_bytes(pids: &[u32], field: &str) -> Result<Vec<u64>, Error> {
     let one = |pid: &u32| {
         let path = format!("/proc/{pid}/status");
         let status = std::fs::read_to_string(&path).map_err(io(format!("read {path}")))?;
-        parse_peak(&status).ok_or_else(|| Error::Bench(format!("{path} has no VmHWM")))
+        parse_bytes(&status, field).ok_or_else(|| Error::Bench(format!("{path} has no {field}")))
     };
     pids.iter().map(one).collect()
 }
 
-fn parse_peak(status: &str) -> Option<u64> {
-    let line = status.lines().find_map(|l| l.strip_prefix("VmHWM:"))?;
+fn parse_bytes(status: &str, field: &str) -> Option<u64> {
+    let line = status.lines().find_map(|l| l.strip_prefix(field))?;
     line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok().map(|kib| kib * 1024)
 }
 
@@ -98,8 +107,8 @@ mod tests {
 
     #[test]
     fn peak_of_a_status() {
-        assert_eq!(parse_peak("Name:\tx\nVmHWM:\t    2048 kB\nVmRSS:\t 1 kB\n"), Some(2 << 20));
-        assert_eq!(parse_peak("Name:\tx\n"), None);
+        assert_eq!(parse_bytes("Name:\tx\nVmHWM:\t    2048 kB\nVmRSS:\t 1 kB\n", "VmHWM:"), Some(2 << 20));
+        assert_eq!(parse_bytes("Name:\tx\n", "VmHWM:"), None);
     }
 
     #[test]

@@ -89,7 +89,7 @@ impl Trace {
                 let name = field(intrinsic::NAME)?;
                 trace.root_name = Some(name.as_ref().and_then(ValueRef::as_str).unwrap_or_default().to_owned());
                 if let Some(Value::Str(service)) = row.stream().attr(Scope::Resource, "service.name") {
-                    trace.root_service = Some(service.clone());
+                    trace.root_service = Some(service);
                 }
             }
         }

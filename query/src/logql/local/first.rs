@@ -57,6 +57,10 @@ impl First {
         let found = Found { labels, entry, stream, arrival };
         self.held.add(found.weight())?;
         self.found.push(found);
+        self.cut_if_long()
+    }
+
+    fn cut_if_long(&mut self) -> Result<()> {
         if self.found.len() > self.limit.saturating_mul(2).saturating_add(SLACK) { self.cut() } else { Ok(()) }
     }
 
@@ -73,9 +77,10 @@ impl First {
     }
 
     /// Adds the entries of another thread.
-    pub(super) fn absorb(&mut self, other: Self) {
+    pub(super) fn absorb(&mut self, other: Self) -> Result<()> {
         self.found.extend(other.found);
         self.held.absorb(other.held);
+        self.cut_if_long()
     }
 
     /// The entries in the query's direction, and their charge.

@@ -3,9 +3,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
-use trine_store::index::Matcher;
 use trine_store::limits::StreamCutoffs;
-use trine_store::rows::{LogChunk, Mask, RowScan, StreamSelector, StreamStats, Stretch};
+use trine_store::rows::{LogChunk, Mask, RowScan, StreamStats, Stretch};
 use trine_store::shard::ShardView;
 
 use super::deletion::Deletion;
@@ -88,17 +87,13 @@ impl Hidden {
         Ok(())
     }
 
-    /// Sizes of the streams that keep lines in the range, and the number of chunks with such lines.
+    /// Sizes of the streams that keep lines of a scan, and the number of chunks with such lines.
     pub(super) fn measure(
         &self,
-        tenant: &str,
         (number, shard): (usize, &ShardView),
-        matchers: &[Matcher],
-        (start_ns, end_ns): (i64, i64),
+        scan: &RowScan,
     ) -> Result<(Vec<StreamStats>, u64)> {
-        let mut scan = RowScan::new(tenant, start_ns, end_ns);
-        (scan.streams, scan.memory) = (StreamSelector::Matching(matchers.to_vec()), self.limits.memory.clone());
-        let chunks = shard.logs.log_chunks(&scan)?;
+        let chunks = shard.logs.log_chunks(scan)?;
         let (mut streams, mut chunks_count) = (BTreeMap::new(), 0);
         for at in 0..chunks.times().count() {
             self.limits.stop.check()?;

@@ -4,21 +4,20 @@
 //! chunk that begins beyond it.
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
-use trine_store::rows::{LogChunk, LogChunks, Mask};
+use trine_store::rows::{LogChunk, Mask};
 
 use super::Job;
 use super::entries::send;
 use super::first::First;
 use super::hidden::Hidden;
 use super::metadata::push_all;
+use super::rounds::{self, ChunkJob, Order};
 use super::select::{Selector, cost_of};
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
-use crate::lanes;
 use crate::logql::answer::{Direction, stream_order};
 use crate::logql::fragment::{Cost, LogsAsk};
 use crate::logql::parser::parse_log;
@@ -32,23 +31,17 @@ const ARRIVAL_BITS: u32 = 48;
 pub(super) fn run(job: &mut Job<'_, '_>, ask: &LogsAsk) -> Result<()> {
     let limits = job.replies.limits();
     let selector = Selector::compile(&parse_log(&ask.query)?, Wanted::All)?;
-    let shards = selector.list((job.tenant, job.shards), (ask.start_ns, ask.end_ns), &limits.memory)?;
+    let scan = selector.scan(job.tenant, (ask.start_ns, ask.end_ns), &limits.memory);
     let hidden = Hidden::of(job.tenant, job.shards, (ask.start_ns, ask.end_ns), limits)?;
     let direction = if ask.backward { Direction::Backward } else { Direction::Forward };
     let limit = if ask.limit == 0 { usize::MAX } else { usize::try_from(ask.limit).unwrap_or(usize::MAX) };
-    let mut order = Vec::new();
-    for (shard, chunks) in shards.iter().enumerate() {
-        let best = |(first_ns, last_ns)| rank(direction, if ask.backward { last_ns } else { first_ns });
-        order.extend(chunks.times().enumerate().map(|(at, times)| (best(times), shard, at)));
-    }
-    order.sort_by_key(|chunk| Reverse(chunk.0));
     let cutoff = Cutoff { limit, least: AtomicI64::new(i64::MIN), ranks: Mutex::default() };
-    let search = Arc::new(Search { selector, shards, hidden, order, direction, cutoff, limits: limits.clone() });
+    let search = Search { selector, hidden, direction, cutoff, limits: limits.clone() };
     let mut first = First::new(direction, limit, limits.memory.open());
-    for lane in lanes::run(&search, limits)? {
+    rounds::run(search, (job.shards, &scan), limits, |lane| {
         job.cost.add(lane.cost);
-        first.absorb(lane.first);
-    }
+        first.absorb(lane.first)
+    })?;
     let (found, _held) = first.finish()?;
     send(&mut job.replies, found.into_iter().map(|found| (found.labels, found.entry)))
 }
@@ -84,10 +77,7 @@ impl Cutoff {
 
 struct Search {
     selector: Selector,
-    shards: Vec<LogChunks>,
     hidden: Hidden,
-    /// Best rank of a line, shard, and position in the shard, of each chunk.
-    order: Vec<(i64, usize, usize)>,
     direction: Direction,
     cutoff: Cutoff,
     limits: FragmentLimits,
@@ -99,11 +89,11 @@ struct Lane {
     cost: Cost,
 }
 
-impl lanes::Job for Search {
+impl ChunkJob for Search {
     type Partial = Lane;
 
-    fn chunk_count(&self) -> usize {
-        self.order.len()
+    fn order(&self) -> Order {
+        Order::ByTime(self.direction)
     }
 
     fn begin(&self) -> Lane {
@@ -112,27 +102,26 @@ impl lanes::Job for Search {
         Lane { first, labels: EntryLabels::new(memory), cost: Cost::default() }
     }
 
-    fn take(&self, at: usize, lane: &mut Lane) -> Result<ControlFlow<()>> {
-        let (best, shard, at) = self.order[at];
+    fn is_beyond(&self, (first_ns, last_ns): (i64, i64)) -> bool {
+        rank(self.direction, first_ns).max(rank(self.direction, last_ns)) < self.cutoff.least()
+    }
+
+    fn take(&self, shard: usize, chunk: &LogChunk<'_>, lane: &mut Lane) -> Result<()> {
         let least = self.cutoff.least();
-        if best < least {
-            return Ok(ControlFlow::Break(()));
-        }
-        let chunk = self.shards[shard].chunk(at)?;
         if chunk.may_have_needles()? {
             let mut mask = match self.direction {
                 Direction::Backward => chunk.positions_in(least, i64::MAX)?,
                 Direction::Forward => chunk.positions_in(i64::MIN, (!least).saturating_add(1))?,
             };
-            lane.cost.add(cost_of(&chunk, &mask, true));
-            self.selector.narrow(&chunk, &mut mask)?;
+            lane.cost.add(cost_of(chunk, &mask, true));
+            self.selector.narrow(chunk, &mut mask)?;
             if !mask.is_empty() {
                 chunk.drop_repeats(&mut mask)?;
-                self.hidden.drop(shard, &chunk, &mut mask)?;
-                self.evaluate(&chunk, &mask, (shard as u64) << ARRIVAL_BITS, lane)?;
+                self.hidden.drop(shard, chunk, &mut mask)?;
+                self.evaluate(chunk, &mask, (shard as u64) << ARRIVAL_BITS, lane)?;
             }
         }
-        Ok(ControlFlow::Continue(()))
+        Ok(())
     }
 }
 

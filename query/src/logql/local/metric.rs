@@ -5,10 +5,9 @@ mod segments;
 mod table;
 mod tally;
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use trine_store::rows::{LogChunk, LogChunks, Mask};
+use trine_store::rows::{LogChunk, Mask};
 
 use self::sample::{Sampler, Sampling};
 use self::segments::{Segment, segments};
@@ -17,9 +16,9 @@ use self::tally::{Tally, Tallying};
 use super::Job;
 use super::hidden::Hidden;
 use super::metadata::Metadata;
+use super::rounds::{self, ChunkJob, Order};
 use crate::error::{Error, Result};
 use crate::fragment::FragmentLimits;
-use crate::lanes;
 use crate::logql::ast::Expr;
 use crate::logql::fragment::{Cost, KEEPS_EMPTY, MetricAsk};
 use crate::logql::parser::parse_unchecked;
@@ -41,29 +40,24 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &MetricAsk) -> Result<()> {
     let end_ns = grid.time_ns(grid.steps.saturating_sub(1)).saturating_sub(plan.range.offset_ns);
     let sampling = Sampling::new(plan, ask.query.ends_with(KEEPS_EMPTY))?;
     let range = (start_ns.saturating_add(1), end_ns.saturating_add(1));
-    let shards = sampling.selector.list((job.tenant, job.shards), range, &limits.memory)?;
+    let scan = sampling.selector.scan(job.tenant, range, &limits.memory);
     let hidden = Hidden::of(job.tenant, job.shards, range, limits)?;
-    let order = shards.iter().enumerate().flat_map(|(shard, all)| (0..all.times().count()).map(move |at| (shard, at)));
     // First and last values depend on the order of all chunks, and a template may read the clock.
     let is_kept = !matches!(sampling.plan.kind, StateKind::First | StateKind::Last | StateKind::Samples)
         && !sampling.selector.pipeline.has_templates();
     let kept_as = (is_kept && !ask.no_cache).then(|| ask.query.clone());
-    let counting =
-        Arc::new(Counting { order: order.collect(), shards, hidden, sampling, grid, kept_as, limits: limits.clone() });
+    let counting = Counting { hidden, sampling, grid, kept_as, limits: limits.clone() };
     let mut table = counting.table();
-    for lane in lanes::run(&counting, limits)? {
+    rounds::run(counting, (job.shards, &scan), limits, |lane| {
         job.cost.add(lane.cost);
-        table.absorb(lane.table)?;
-    }
+        table.absorb(lane.table)
+    })?;
     table.send(&mut job.replies)
 }
 
 struct Counting {
     sampling: Sampling,
-    shards: Vec<LogChunks>,
     hidden: Hidden,
-    /// Shard, and position in the shard, of each chunk.
-    order: Vec<(usize, usize)>,
     grid: Grid,
     /// Names the query among kept tallies; `None` if they are not used.
     kept_as: Option<String>,
@@ -76,32 +70,30 @@ struct Lane {
     cost: Cost,
 }
 
-impl lanes::Job for Counting {
+impl ChunkJob for Counting {
     type Partial = Lane;
 
-    fn chunk_count(&self) -> usize {
-        self.order.len()
+    fn order(&self) -> Order {
+        Order::Any
     }
 
     fn begin(&self) -> Lane {
         Lane { table: self.table(), sampler: Sampler::new(&self.limits.memory), cost: Cost::default() }
     }
 
-    fn take(&self, at: usize, lane: &mut Lane) -> Result<ControlFlow<()>> {
-        let (shard, at) = self.order[at];
-        let chunk = self.shards[shard].chunk(at)?;
+    fn take(&self, shard: usize, chunk: &LogChunk<'_>, lane: &mut Lane) -> Result<()> {
         if chunk.may_have_needles()? {
             let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
             chunk.drop_repeats(&mut mask)?;
-            self.hidden.drop(shard, &chunk, &mut mask)?;
-            let segments = segments(&chunk, self.grid, &self.sampling.plan.range)?;
+            self.hidden.drop(shard, chunk, &mut mask)?;
+            let segments = segments(chunk, self.grid, &self.sampling.plan.range)?;
             if !segments.is_empty() {
-                let tally = self.tally((shard, &chunk), mask, &segments, &mut lane.sampler)?;
+                let tally = self.tally((shard, chunk), mask, &segments, &mut lane.sampler)?;
                 lane.cost.add(tally.cost);
                 lane.table.add(&tally, &segments)?;
             }
         }
-        Ok(ControlFlow::Continue(()))
+        Ok(())
     }
 }
 

@@ -1,20 +1,19 @@
 //! Patterns beside the data: counts the lines that each pattern matches, and takes samples of the other lines.
 //!
 //! Lines that are stored with templates are not read: a template is their sample, and it is matched once for all of them.
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use aho_corasick::AhoCorasick;
 use hashbrown::HashMap;
 use trine_store::model::Scope;
-use trine_store::rows::{LogChunk, LogChunks, Mask, Row, Template, ValueRef};
+use trine_store::rows::{LogChunk, Mask, Row, Template, ValueRef};
 
 use super::Job;
 use super::hidden::Hidden;
+use super::rounds::{self, ChunkJob, Order};
 use super::select::Selector;
 use crate::error::{Error, Result};
 use crate::fragment::FragmentLimits;
-use crate::lanes;
 use crate::logql::fragment::{PatternCount, PatternCounts, PatternSample, PatternsAsk, Reply, corrupt};
 use crate::logql::parser::parse_log;
 use crate::logql::pipeline::{Pattern, Wanted, text_of};
@@ -39,23 +38,15 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &PatternsAsk) -> Result<()> {
         return Err(corrupt("LogQL request", "a step of 0"));
     }
     let selector = Selector::compile(&parse_log(&ask.selector)?, Wanted::All)?;
-    let shards = selector.list((job.tenant, job.shards), (ask.start_ns, ask.end_ns), &limits.memory)?;
-    let all =
-        shards.iter().enumerate().flat_map(|(shard, chunks)| (0..chunks.times().count()).map(move |at| (shard, at)));
-    let mut order: Vec<(usize, usize)> = all.collect();
-    if ask.is_first_look {
-        order = order.iter().copied().step_by(order.len() / FIRST_CHUNKS + 1).collect();
-    }
-    let search = Arc::new(Search {
-        shards,
+    let scan = selector.scan(job.tenant, (ask.start_ns, ask.end_ns), &limits.memory);
+    let search = Search {
         hidden: Hidden::of(job.tenant, job.shards, (ask.start_ns, ask.end_ns), limits)?,
-        order,
         set: Set::new(&ask.patterns)?,
         step_ns: ask.step_ns,
         is_first_look: ask.is_first_look,
         limits: limits.clone(),
-    });
-    for lane in lanes::run(&search, limits)? {
+    };
+    rounds::run(search, (job.shards, &scan), limits, |lane| {
         let samples = lane.samples.into_values().map(|(line, count)| PatternSample { line, count }).collect();
         job.replies.send(Reply::Patterns(PatternCounts { unmatched: lane.unmatched, samples, counts: Vec::new() }))?;
         let levels: HashMap<u32, &String> = lane.levels.iter().map(|(level, number)| (*number, level)).collect();
@@ -66,8 +57,8 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &PatternsAsk) -> Result<()> {
             let counts = counts.by_ref().take(FRAME_COUNTS).collect();
             job.replies.send(Reply::Patterns(PatternCounts { counts, ..PatternCounts::default() }))?;
         }
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 /// Numbers of the patterns that match the lines of a template. `None` if it depends on their variables.
@@ -106,10 +97,7 @@ impl Set {
 }
 
 struct Search {
-    shards: Vec<LogChunks>,
     hidden: Hidden,
-    /// Shard, and position in the shard, of each chunk.
-    order: Vec<(usize, usize)>,
     set: Set,
     step_ns: i64,
     is_first_look: bool,
@@ -202,11 +190,11 @@ impl Search {
     }
 }
 
-impl lanes::Job for Search {
+impl ChunkJob for Search {
     type Partial = Lane;
 
-    fn chunk_count(&self) -> usize {
-        self.order.len()
+    fn order(&self) -> Order {
+        if self.is_first_look { Order::Sample(FIRST_CHUNKS) } else { Order::Any }
     }
 
     fn begin(&self) -> Lane {
@@ -215,13 +203,11 @@ impl lanes::Job for Search {
         Lane { counts, levels, unmatched: 0, samples, held, known, known_held }
     }
 
-    fn take(&self, at: usize, lane: &mut Lane) -> Result<ControlFlow<()>> {
-        let (shard, at) = self.order[at];
-        let chunk = self.shards[shard].chunk(at)?;
+    fn take(&self, shard: usize, chunk: &LogChunk<'_>, lane: &mut Lane) -> Result<()> {
         let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
         chunk.drop_repeats(&mut mask)?;
-        self.hidden.drop(shard, &chunk, &mut mask)?;
-        self.take_templates(&chunk, &mut mask, lane)?;
+        self.hidden.drop(shard, chunk, &mut mask)?;
+        self.take_templates(chunk, &mut mask, lane)?;
         let mut found = Vec::new();
         for stretch in chunk.stretches() {
             let stride = if self.is_first_look { stretch.positions.len() / FIRST_LINES + 1 } else { 1 };
@@ -235,6 +221,6 @@ impl lanes::Job for Search {
                 }
             }
         }
-        Ok(ControlFlow::Continue(()))
+        Ok(())
     }
 }

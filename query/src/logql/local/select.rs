@@ -1,11 +1,8 @@
-//! Lists the chunks of a log query, and removes lines by the conditions that need no pipeline.
-use std::sync::Arc;
-
+//! Makes the scan of a log query, and removes lines by the conditions that need no pipeline.
 use memchr::memmem::Finder;
 use trine_store::index::Matcher;
 use trine_store::model::ValueType;
-use trine_store::rows::{LogChunk, LogChunks, Mask, Needles, RowScan, StreamSelector};
-use trine_store::shard::ShardView;
+use trine_store::rows::{LogChunk, Mask, Needles, RowScan, StreamSelector};
 
 use super::field_filter;
 use crate::error::Result;
@@ -38,22 +35,8 @@ impl Selector {
         Ok(Self { matchers: log.matchers.clone(), filters, required, field_filter, pipeline })
     }
 
-    /// The chunks of each shard with lines in `start_ns <= t < end_ns`.
-    pub(super) fn list(
-        &self,
-        (tenant, shards): (&str, &[Arc<ShardView>]),
-        (start_ns, end_ns): (i64, i64),
-        memory: &Account,
-    ) -> Result<Vec<LogChunks>> {
-        let scan = self.scan(tenant, (start_ns, end_ns), memory);
-        let shards = shards.iter().filter(|_| start_ns < end_ns);
-        shards.map(|shard| Ok(shard.logs.log_chunks(&scan)?)).collect()
-    }
-
-    pub(super) fn scan(&self, tenant: &str, (start_ns, end_ns): (i64, i64), memory: &Account) -> RowScan {
-        let mut scan = RowScan::new(tenant, start_ns, end_ns);
-        scan.streams = StreamSelector::Matching(self.matchers.clone());
-        scan.memory = memory.clone();
+    pub(super) fn scan(&self, tenant: &str, range: (i64, i64), memory: &Account) -> RowScan {
+        let mut scan = scan_of(tenant, &self.matchers, range, memory);
         for set in self.filters.iter().flat_map(LineMatcher::needles) {
             scan.needles.require_any(set.iter().map(Vec::as_slice));
         }
@@ -94,6 +77,11 @@ impl Selector {
         passed.iter().for_each(|passed| mask.add(passed));
         Ok(())
     }
+}
+
+/// A scan of the lines of some streams in a half-open range.
+pub(super) fn scan_of(tenant: &str, matchers: &[Matcher], range: (i64, i64), memory: &Account) -> RowScan {
+    RowScan { streams: StreamSelector::Matching(matchers.to_vec()), ..RowScan::charged(tenant, range, memory) }
 }
 
 /// Keeps the lines that pass a filter. Lines are read only if their template does not decide.

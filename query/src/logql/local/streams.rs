@@ -4,20 +4,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use trine_store::index::Matcher;
 use trine_store::model::Labels;
-use trine_store::rows::StreamStats;
+use trine_store::rows::{RowScan, Slice, StreamStats};
 
 use super::Job;
 use super::hidden::Hidden;
+use super::rounds::slices;
+use super::select::scan_of;
 use crate::error::{Error, Result};
 use crate::logql::fragment::{
     FRAME_BYTES, LabelSets, Reply, Stats, StatsAsk, StreamsAsk, Texts, VolumeAsk, VolumePart, Volumes, WANT_LABEL_SETS,
     WANT_NAMES, WANT_VALUES,
 };
 use crate::logql::parser::parse_selector;
-use crate::memory::{Charge, labels_bytes, text_bytes};
+use crate::memory::{Charge, text_bytes};
 
 /// Bytes of a stream while the streams of a selection are looked for: its number, its sizes, its place in the answer.
 const STREAM_BYTES: u64 = 96;
+/// Bytes of a name, a value or a label set in a set of them, besides its text.
+const ITEM_BYTES: u64 = 56;
 /// What a group weighs besides its texts.
 const GROUP_BYTES: u64 = 64;
 
@@ -26,76 +30,62 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &StreamsAsk) -> Result<()> {
     if sets.is_empty() {
         sets.push(Vec::new());
     }
-    let mut found: BTreeSet<Labels> = BTreeSet::new();
+    if ![WANT_NAMES, WANT_VALUES, WANT_LABEL_SETS].contains(&ask.want) {
+        return Err(Error::Unsupported { what: format!("LogQL request for {} of streams", ask.want) });
+    }
     let memory = job.replies.memory();
-    let mut held = memory.open();
+    let (mut found, mut held) = (BTreeSet::<Vec<u8>>::new(), memory.open());
+    let mut add = |bytes: &[u8]| -> Result<()> {
+        if !found.contains(bytes) {
+            held.add(bytes.len() as u64 + ITEM_BYTES)?;
+            found.insert(bytes.to_vec());
+        }
+        Ok(())
+    };
     let range = (ask.start_ns, ask.end_ns);
     let hidden = Hidden::of(job.tenant, job.shards, range, job.replies.limits())?;
-    for (number, shard) in job.shards.iter().enumerate().filter(|_| range.0 < range.1) {
-        let _looked_for = memory.charge(shard.logs.streams_max(job.tenant, range)? * STREAM_BYTES)?;
-        for matchers in &sets {
+    for matchers in &sets {
+        for (number, Slice { scan, .. }) in slices(job.shards, &scan_of(job.tenant, matchers, range, memory))? {
             job.replies.limits().stop.check()?;
+            let shard = &job.shards[number];
+            let _looked_for = memory.charge(shard.logs.streams_max(&scan)? * STREAM_BYTES)?;
             let streams = match hidden.is_empty() {
-                true => shard.logs.streams(job.tenant, matchers, range, memory)?,
-                false => hidden
-                    .measure(job.tenant, (number, shard), matchers, range)?
-                    .0
-                    .into_iter()
-                    .map(|s| s.stream)
-                    .collect(),
+                true => shard.logs.streams(&scan)?,
+                false => hidden.measure((number, shard), &scan)?.0.into_iter().map(|s| s.stream).collect(),
             };
-            for labels in streams.iter().filter_map(|s| s.labels()) {
-                if !found.contains(labels) {
-                    held.add(labels_bytes(labels))?;
-                    found.insert(labels.clone());
+            for labels in streams.iter().filter_map(|stream| stream.labels()) {
+                match ask.want {
+                    WANT_NAMES => labels.iter_bytes().try_for_each(|(name, _)| add(name))?,
+                    WANT_VALUES => labels.get(&ask.name).map_or(Ok(()), |value| add(value.as_bytes()))?,
+                    _ => add(labels.as_bytes())?,
                 }
             }
         }
     }
-    // The set of what is sent; of names there are fewer.
-    held.add(found.len() as u64 * REFERENCE_BYTES)?;
-    match ask.want {
-        WANT_NAMES => send_texts(job, found.iter().flat_map(|l| l.iter().map(|(n, _)| n)).collect()),
-        WANT_VALUES => send_texts(job, found.iter().filter_map(|l| l.get(&ask.name)).collect()),
-        WANT_LABEL_SETS => {
-            let mut frame = LabelSets::default();
-            let mut bytes = 0;
-            for labels in &found {
-                bytes += labels.as_bytes().len() + 4;
-                frame.sets.push(Bytes::copy_from_slice(labels.as_bytes()));
-                if bytes >= FRAME_BYTES {
-                    job.replies.send(Reply::LabelSets(std::mem::take(&mut frame)))?;
-                    bytes = 0;
-                }
-            }
-            job.replies.send(Reply::LabelSets(frame))
-        }
-        other => Err(Error::Unsupported { what: format!("LogQL request for {other} of streams") }),
-    }
-}
-
-/// What a text weighs in a set of references.
-const REFERENCE_BYTES: u64 = 32;
-
-fn send_texts(job: &mut Job<'_, '_>, texts: BTreeSet<&str>) -> Result<()> {
-    let mut frame = Texts::default();
-    let mut bytes = 0;
-    for text in texts {
-        bytes += text.len() + 4;
-        frame.texts.push(text.to_owned());
-        if bytes >= FRAME_BYTES {
-            job.replies.send(Reply::Texts(std::mem::take(&mut frame)))?;
-            bytes = 0;
+    let mut found = found.into_iter().peekable();
+    loop {
+        let mut bytes = 0;
+        let frame =
+            std::iter::from_fn(|| found.next_if(|_| bytes < FRAME_BYTES).inspect(|item| bytes += item.len() + 4));
+        let reply = match ask.want {
+            WANT_LABEL_SETS => Reply::LabelSets(LabelSets { sets: frame.map(Bytes::from).collect() }),
+            _ => Reply::Texts(Texts { texts: frame.map(|text| String::from_utf8_lossy(&text).into_owned()).collect() }),
+        };
+        // On one node, the asker pays for the frame from the same account.
+        held.sub(bytes as u64);
+        job.replies.send(reply)?;
+        if found.peek().is_none() {
+            return Ok(());
         }
     }
-    job.replies.send(Reply::Texts(frame))
 }
 
 pub(super) fn stats(job: &mut Job<'_, '_>, ask: &StatsAsk) -> Result<()> {
     let matchers = parse_selector(&ask.selector)?;
     let hidden = Hidden::of(job.tenant, job.shards, (ask.start_ns, ask.end_ns), job.replies.limits())?;
-    for number in 0..job.shards.len() {
-        let (streams, chunks, _held) = measure(job, (&hidden, number), &matchers, (ask.start_ns, ask.end_ns))?;
+    let scan = scan_of(job.tenant, &matchers, (ask.start_ns, ask.end_ns), job.replies.memory());
+    for (number, slice) in slices(job.shards, &scan)? {
+        let (streams, chunks, _held) = measure(job, (&hidden, number), &slice.scan)?;
         let bytes = streams.iter().map(|stream| stream.body_bytes).sum();
         let mut totals = Stats { chunks, bytes, entries: streams.iter().map(|s| s.rows).sum(), ..Stats::default() };
         // The totals once, with the first of the hashes.
@@ -114,25 +104,21 @@ pub(super) fn stats(job: &mut Job<'_, '_>, ask: &StatsAsk) -> Result<()> {
 /// What a stream's hash weighs in a frame.
 const HASH_BYTES: usize = 8;
 
-/// Sizes of the streams with lines in the range, the number of chunks that may hold these lines, and the charge for the sizes.
+/// Sizes of the streams with lines of a scan, the number of chunks that may hold these lines, and the charge for the sizes.
 fn measure(
     job: &Job<'_, '_>,
     (hidden, number): (&Hidden, usize),
-    matchers: &[Matcher],
-    range: (i64, i64),
+    scan: &RowScan,
 ) -> Result<(Vec<StreamStats>, u64, Charge)> {
     let limits = job.replies.limits();
     limits.stop.check()?;
-    if range.0 >= range.1 {
-        return Ok((Vec::new(), 0, limits.memory.open()));
-    }
     let shard = &job.shards[number];
-    let held = limits.memory.charge(shard.logs.streams_max(job.tenant, range)? * STREAM_BYTES)?;
+    let held = limits.memory.charge(shard.logs.streams_max(scan)? * STREAM_BYTES)?;
     if !hidden.is_empty() {
-        let (streams, chunks_count) = hidden.measure(job.tenant, (number, shard), matchers, range)?;
+        let (streams, chunks_count) = hidden.measure((number, shard), scan)?;
         return Ok((streams, chunks_count, held));
     }
-    let mut measured = shard.logs.measure_streams(job.tenant, matchers, range, &limits.memory)?;
+    let mut measured = shard.logs.measure_streams(scan)?;
     while measured.step()? {
         limits.stop.check()?;
     }
@@ -156,8 +142,9 @@ pub(super) fn volume(job: &mut Job<'_, '_>, ask: &VolumeAsk) -> Result<()> {
         Ok(())
     };
     let hidden = Hidden::of(job.tenant, job.shards, (ask.start_ns, ask.end_ns), job.replies.limits())?;
-    for number in 0..job.shards.len() {
-        let (streams, _, _held) = measure(job, (&hidden, number), &matchers, (ask.start_ns, ask.end_ns))?;
+    let scan = scan_of(job.tenant, &matchers, (ask.start_ns, ask.end_ns), memory);
+    for (number, slice) in slices(job.shards, &scan)? {
+        let (streams, _, _held) = measure(job, (&hidden, number), &slice.scan)?;
         for measured in streams {
             let labels = measured.stream.labels().into_iter().flat_map(Labels::iter);
             let picked = labels.filter(|(n, _)| ask.groups_by(n, &matchers));

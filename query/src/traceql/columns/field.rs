@@ -31,12 +31,12 @@ impl<'c> FieldColumn<'c> {
             Field::Attribute { parent: true, .. } => return Ok(None),
             Field::Attribute { scope, name, .. } => (scope, name),
         };
-        let or_nil = |value: Option<&'c Value>| value.map_or(Val::Nil, Val::from_value);
+        let or_nil = |value: Option<Value>| value.map_or(Val::Nil, Val::from_owned);
         Ok(Some(match scope {
             AttributeScope::Event | AttributeScope::Link => return Ok(None),
             AttributeScope::Span => Self::of_rows(chunk.values(Scope::Record, name)?, attribute),
             AttributeScope::Resource if name == SERVICE_NAME => {
-                Self::of_streams(chunk, Scope::Resource, name, |value| value.map_or(NO_TEXT, Val::from_value))?
+                Self::of_streams(chunk, Scope::Resource, name, |value| value.map_or(NO_TEXT, Val::from_owned))?
             }
             AttributeScope::Resource => Self::of_streams(chunk, Scope::Resource, name, or_nil)?,
             AttributeScope::Instrumentation => Self::of_streams(chunk, Scope::Instrumentation, name, or_nil)?,
@@ -120,7 +120,7 @@ impl<'c> FieldColumn<'c> {
         chunk: &'c SpanChunk<'_>,
         scope: Scope,
         key: &str,
-        convert: impl Fn(Option<&'c Value>) -> Val<'c>,
+        convert: impl Fn(Option<Value>) -> Val<'c>,
     ) -> Result<Self> {
         let (streams, places) = chunk.streams()?;
         let listed = streams.into_iter().map(|stream| convert(stream.attr(scope, key))).collect();
@@ -187,7 +187,7 @@ fn text(value: Option<ValueRef<'_>>) -> Result<Val<'_>> {
     Ok(if let Some(ValueRef::Str(text)) = value { Val::Str(text.into()) } else { NO_TEXT })
 }
 
-fn stream_text(value: Option<&Value>) -> Val<'_> {
+fn stream_text<'c>(value: Option<Value>) -> Val<'c> {
     if let Some(Value::Str(text)) = value { Val::Str(text.into()) } else { NO_TEXT }
 }
 

@@ -56,6 +56,19 @@ impl<'a> Val<'a> {
         }
     }
 
+    /// As [`Self::from_value`], for a value that nothing else keeps.
+    pub(crate) fn from_owned(value: Value) -> Self {
+        match value {
+            Value::Str(s) => Self::Str(Cow::Owned(s)),
+            Value::Bool(b) => Self::Bool(b),
+            Value::Int(i) => Self::Int(i),
+            Value::Double(d) => Self::Float(d),
+            Value::Array(items) if !items.is_empty() => Self::List(items.into_iter().map(Self::from_owned).collect()),
+            Value::Bytes(_) | Value::Map(_) => Self::Other,
+            Value::Array(_) | Value::Empty => Self::Nil,
+        }
+    }
+
     /// As results show it: durations as Go strings, status and kind as words, nothing as "nil".
     pub(crate) fn to_value(&self) -> Value {
         match self {

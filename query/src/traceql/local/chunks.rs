@@ -50,11 +50,20 @@ impl Chunks {
         self.order.len()
     }
 
-    /// A chunk with its shard. Reads nothing.
-    pub(super) fn get(&self, at: usize) -> (&SpanChunks, SpanChunk<'_>) {
+    /// The position of a chunk's shard, and the latest start of a span in it.
+    pub(super) fn place(&self, at: usize) -> (usize, i64) {
+        (self.order[at].1 as usize, self.order[at].0)
+    }
+
+    pub(super) fn shard(&self, shard: usize) -> &SpanChunks {
+        &self.shards[shard]
+    }
+
+    /// A chunk with its shard. Reads no rows.
+    pub(super) fn get(&self, at: usize) -> Result<(&SpanChunks, SpanChunk<'_>)> {
         let (_, shard, position) = self.order[at];
         let shard = &self.shards[shard as usize];
-        (shard, shard.chunk(position as usize))
+        Ok((shard, shard.chunk(position as usize)?))
     }
 
     /// Removes spans of split traces that the query does not need. Another part may still bring their trace in.

@@ -24,7 +24,7 @@ use crate::traceql::fragment::Bounds;
 use crate::traceql::legacy::TagMatch;
 use crate::traceql::model::{SearchMetrics, TraceHit};
 use crate::traceql::source::{Columns, SpanReader};
-use crate::traceql::trace::deduplicated;
+use crate::traceql::trace::{Trace, deduplicated};
 use crate::traceql::wire::{encode_metrics, encode_trace};
 
 /// Sends all spans of one trace.
@@ -58,10 +58,11 @@ pub(super) fn search(
         tags,
         bounds,
     });
-    let readers = lanes::run(&search, limits)?;
+    let mut readers = lanes::run(&search, limits)?;
+    readers.first_mut().map_or(Ok(()), |reader| search.complete(shards, reader))?;
     let mut metrics = SearchMetrics { inspected_bytes: search.chunks.bytes_decompressed(), ..SearchMetrics::default() };
     readers.into_iter().for_each(|reader| metrics.add(reader.metrics));
-    search.newest().hits.values().rev().try_for_each(|hit| frames.trace(encode_trace(hit)))?;
+    search.newest().hits.values().rev().try_for_each(|(_, hit)| frames.trace(encode_trace(hit)))?;
     frames.metrics(encode_metrics(metrics, false))
 }
 
@@ -90,11 +91,12 @@ impl Job for Search {
     }
 
     fn take(&self, at: usize, reader: &mut SpanReader) -> Result<ControlFlow<()>> {
-        let (shard, chunk) = self.chunks.get(at);
+        let (position, latest_ns) = self.chunks.place(at);
         // A trace starts no later than any of its spans.
-        if chunk.time_range().1 < self.newest().cutoff().0 {
+        if latest_ns < self.newest().cutoff().0 {
             return Ok(ControlFlow::Break(()));
         }
+        let (shard, chunk) = self.chunks.get(at)?;
         let mut candidates = Vec::new();
         if shard.may_match(&chunk)? {
             reader.metrics.inspected_spans += u64::from(chunk.rows());
@@ -109,12 +111,7 @@ impl Job for Search {
         for (_, id) in candidates.into_iter().take_while(|rank| *rank >= self.newest().cutoff()) {
             self.limits.stop.check()?;
             let Some((trace, _held)) = reader.trace(&mut joiner, id, &self.plan)? else { continue };
-            let hit = match &self.tags {
-                _ if !trace.overlaps(self.bounds.start_ns, self.bounds.end_ns) => None,
-                Some(tags) => tags.evaluate(&trace),
-                None => self.plan.evaluate(&trace, usize::try_from(self.bounds.spans_per_set).unwrap_or(usize::MAX))?,
-            };
-            hit.into_iter().try_for_each(|hit| self.newest().push(hit))?;
+            self.evaluate(&trace)?.into_iter().try_for_each(|hit| self.newest().push(position, hit))?;
         }
         Ok(ControlFlow::Continue(()))
     }
@@ -123,6 +120,30 @@ impl Job for Search {
 impl Search {
     fn newest(&self) -> MutexGuard<'_, Newest> {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn evaluate(&self, trace: &Trace) -> Result<Option<TraceHit>> {
+        match &self.tags {
+            _ if !trace.overlaps(self.bounds.start_ns, self.bounds.end_ns) => Ok(None),
+            Some(tags) => Ok(tags.evaluate(trace)),
+            None => self.plan.evaluate(trace, usize::try_from(self.bounds.spans_per_set).unwrap_or(usize::MAX)),
+        }
+    }
+
+    /// Evaluates the hits again that have further spans far from the range.
+    fn complete(&self, shards: Shards<'_>, reader: &mut SpanReader) -> Result<()> {
+        let views: Vec<_> = shards.traces().collect();
+        let hits: Vec<(Rank, usize)> = self.newest().hits.iter().map(|(rank, (shard, _))| (*rank, *shard)).collect();
+        for (rank @ (_, id), shard) in hits {
+            self.limits.stop.check()?;
+            if self.chunks.shard(shard).has_distant_spans(&id)? {
+                let rows = views[shard].trace(shards.tenant, &id, &self.limits.memory)?;
+                let Some((trace, _held)) = reader.assemble(&rows, id, &self.plan)? else { continue };
+                self.newest().remove(rank);
+                self.evaluate(&trace)?.into_iter().try_for_each(|hit| self.newest().push(shard, hit))?;
+            }
+        }
+        Ok(())
     }
 
     /// Adds the traces that may match by their spans in this chunk, each with the best rank that it can have.
@@ -168,20 +189,23 @@ fn add_split(chunk: &SpanChunk<'_>, rows: &Mask, candidates: &mut Vec<Rank>) -> 
 /// The best hits so far. All threads share them.
 struct Newest {
     limit: usize,
-    hits: BTreeMap<Rank, TraceHit>,
+    /// Each with the position of its shard.
+    hits: BTreeMap<Rank, (usize, TraceHit)>,
     held: Charge,
 }
 
 impl Newest {
-    fn push(&mut self, hit: TraceHit) -> Result<()> {
+    fn push(&mut self, shard: usize, hit: TraceHit) -> Result<()> {
         self.held.add(hit.weight())?;
-        self.hits.insert((hit.start_ns, hit.trace_id), hit);
-        if self.hits.len() > self.limit
-            && let Some((_, oldest)) = self.hits.pop_first()
-        {
-            self.held.sub(oldest.weight());
+        self.hits.insert((hit.start_ns, hit.trace_id), (shard, hit));
+        if let Some(&oldest) = self.hits.keys().next().filter(|_| self.hits.len() > self.limit) {
+            self.remove(oldest);
         }
         Ok(())
+    }
+
+    fn remove(&mut self, rank: Rank) {
+        self.held.sub(self.hits.remove(&rank).map_or(0, |(_, hit)| hit.weight()));
     }
 
     /// A trace of a lower rank cannot get into the answer.

@@ -189,7 +189,7 @@ impl Visitor for Names {
         let keys = chunk.keys(rows)?;
         keys.iter().for_each(|(scope, key)| found.add(*scope, key));
         let (streams, places) = chunk.streams()?;
-        rows.ids(places, streams.len() as u32).iter().for_each(|at| found.add_all(streams[at as usize].attrs()));
+        rows.ids(places, streams.len() as u32).iter().for_each(|at| found.add_all(&streams[at as usize].attrs()));
         let corrupt =
             |e: trine_store::codec::Error| Error::Corrupt { what: "span events or links", reason: e.to_string() };
         if self.scopes.contains(&Scope::Event) && keys.contains(&(Scope::Intrinsic, intrinsic::EVENTS)) {

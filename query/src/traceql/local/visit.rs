@@ -108,7 +108,7 @@ impl<V: Visitor> Job for Visit<V> {
     }
 
     fn take(&self, at: usize, lane: &mut Lane<V>) -> Result<ControlFlow<()>> {
-        let (shard, chunk) = self.chunks.get(at);
+        let (shard, chunk) = self.chunks.get(at)?;
         if chunk.time_range().1 >= self.range.start_ns && shard.may_match(&chunk)? {
             lane.reader.metrics.inspected_spans += u64::from(chunk.rows());
             match &self.selector {

@@ -55,8 +55,12 @@ impl Stages {
         let needs = Needs { events: true, links: true };
         let traces = traces.into_iter().filter_map(|(id, spans)| Trace::assemble(id, spans, needs).unwrap()).collect();
         // Small granules cut traces, and conditions skip many of them.
-        let config =
-            HeadConfig { granule_rows_max: [3, 20][seed as usize % 2], tail_batches_max: 3, ..HeadConfig::default() };
+        let config = HeadConfig {
+            granule_rows_max: [3, 20][seed as usize % 2],
+            tail_batches_max: 3,
+            page_bytes: 300,
+            ..HeadConfig::default()
+        };
         // The stages share blocks and the cache, as the views of a shard do over time.
         let cache = Arc::new(BlockCache::new(4 << 20));
         let mut views = views(&spans, &config);
@@ -111,7 +115,7 @@ fn block<T>(write: impl FnOnce(&mut Vec<u8>) -> std::io::Result<T>) -> Arc<Block
 
 fn views(spans: &[SpanRow], config: &HeadConfig) -> Vec<(&'static str, RowsView)> {
     let view = |blocks: &[Arc<Block>], unsealed: &[SpanRow]| {
-        let heads = vec![head(unsealed, config, Level::SECOND).view()];
+        let heads = vec![head(unsealed, config, Level::THIRD).view()];
         RowsView { blocks: blocks.to_vec(), heads, ..RowsView::new(Signal::Traces) }
     };
     let thirds: Vec<&[SpanRow]> = spans.chunks(spans.len().div_ceil(3)).collect();
@@ -119,8 +123,8 @@ fn views(spans: &[SpanRow], config: &HeadConfig) -> Vec<(&'static str, RowsView)
     let merged = |blocks: &[Arc<Block>]| {
         block(|file| compact(Signal::Traces, config, blocks, &Cutoffs::default(), &mut |_| Ok(()), file))
     };
-    let [old, new] = [Level::FIRST, Level::SECOND].map(sealed);
-    let both = [old[0].clone(), new[1].clone()];
+    let [old, second, new] = [Level::FIRST, Level::SECOND, Level::THIRD].map(sealed);
+    let both = [old[0].clone(), second[1].clone()];
     vec![
         ("fresh", fresh(&spans.iter().collect::<Vec<_>>())),
         ("frozen", view(&[], spans)),
@@ -201,7 +205,7 @@ fn stored_trees_equal_trees_built_anew() {
         let (_, merged) = stages.views.last().unwrap();
         let chunks = merged.span_chunks(&RowScan::new(TENANT, i64::MIN, i64::MAX)).unwrap();
         let mut compared = 0;
-        for chunk in (0..chunks.latest_starts().count()).map(|at| chunks.chunk(at)) {
+        for chunk in (0..chunks.latest_starts().count()).map(|at| chunks.chunk(at).unwrap()) {
             let split = chunks.split_rows(&chunk).unwrap();
             let table = chunk.traces().unwrap();
             for (stored, at) in table.traces.iter().zip(0..).filter(|(_, at)| !split.contains(table.rows_of(*at)[0])) {
@@ -237,5 +241,21 @@ fn a_search_reads_neither_older_spans_nor_more_than_its_limit_needs() {
         assert_eq!(answer.traces.len(), 10);
         // A helper may have begun the next granule.
         assert!(answer.metrics.inspected_spans <= 20, "{:?}", answer.metrics);
+    }
+}
+
+#[test]
+fn a_search_reads_a_distant_block_only_to_complete_a_trace_that_it_has_found() {
+    const DAY_NS: i64 = 24 * 60 * MINUTE_NS;
+    let old = [SpanBuilder::new(1, 1, 0, "root").at(0, 5).build(), SpanBuilder::new(2, 1, 0, "other").at(9, 5).build()];
+    let late = [SpanBuilder::new(1, 2, 1, "late").at(3 * DAY_NS, 5).build()];
+    for level in [Level::FIRST, Level::SECOND, Level::THIRD] {
+        let sealed = |spans| block(|file| seal(&head(spans, &HeadConfig::default(), level).view(), file));
+        let node = scatter(RowsView { blocks: vec![sealed(&old[..]), sealed(&late)], ..RowsView::new(Signal::Traces) });
+        let query = SearchQuery::TraceQl("{}".to_owned());
+        let request = SearchRequest { query, start_ns: 3 * DAY_NS, end_ns: 4 * DAY_NS, limit: 10, spans_per_set: 3 };
+        let answer = block_on(search(&node, &context(), &request)).unwrap();
+        assert_eq!(answer.traces.iter().map(|trace| trace.start_ns).collect::<Vec<_>>(), [0], "{level:?}");
+        assert_eq!(answer.metrics.inspected_spans, 1, "{level:?}");
     }
 }

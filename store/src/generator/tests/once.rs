@@ -85,7 +85,7 @@ fn samples_never_go_back_in_time_unless_a_wrong_clock_is_corrected() {
     shard.apply(&encode_generator(&Command::Collect { time_ms, interval_ms: 1000, stored_ms: 0 }));
     assert!(shard.state.generator().collections(time_ms).is_none());
     shard.jump(NOW_MS - shard.clock.now_ms);
-    assert!(shard.status().is_due(NOW_MS, 15_000));
+    assert!(shard.status().is_due(NOW_MS, 15_000, 0));
     shard.collect();
     shard.send(&[span("a", 1, 2, 0)]);
     assert_eq!(shard.collect().sum(CALLS), 1.0);
@@ -134,7 +134,7 @@ fn a_damaged_state_is_refused_or_works() {
     for (at, byte) in (0..saved.as_bytes().len()).flat_map(|at| [(at, 0), (at, 0x7f), (at, 0xff)]) {
         let mut bytes = saved.as_bytes().to_vec();
         bytes[at] = byte;
-        let Ok(damaged) = Saved::decode(&mut Reader::new(&bytes)) else { continue };
+        let Ok(damaged) = Saved::decode(&mut Reader::new(&bytes), &[]) else { continue };
         let mut generator = damaged.restore();
         generator.apply(Command::Clock(Clock { now_ms: NOW_MS, bytes_max: 0, shards_count: 0 }));
         for mut collection in generator.collections(generator.collected_ms).unwrap() {

@@ -47,7 +47,7 @@ impl Digest {
                 put_uvarint(&mut self.buffer, length);
                 self.hash.update(&self.buffer);
             }
-            Version::Second => {
+            Version::Second | Version::Third => {
                 let names = self.names_hash(row)?;
                 self.buffer.extend_from_slice(&names.to_le_bytes());
                 row.piece.for_each_raw_value(row.row, |value| put_value(&mut self.buffer, value))?;
@@ -58,7 +58,7 @@ impl Digest {
     }
 
     pub(super) fn end_tenant(&mut self) {
-        if let (Some(sum), Version::Second) = (self.sum.take(), self.version) {
+        if let (Some(sum), Version::Second | Version::Third) = (self.sum.take(), self.version) {
             self.hash.update(&sum.to_le_bytes());
         }
     }

@@ -1,4 +1,6 @@
 //! Header, footer and trailer of a block file.
+use std::sync::OnceLock;
+
 use crate::codec::{Error, Reader, crc_differs, put_bytes, put_ivarint, put_uvarint};
 use crate::model::Signal;
 use crate::rows::error;
@@ -19,6 +21,12 @@ pub(crate) struct SectionEntry {
     pub(crate) series: u32,
     pub(crate) min_ns: i64,
     pub(crate) max_ns: i64,
+    /// No span ends later. The footer has it from version 3 on.
+    pub(crate) end_ns: OnceLock<i64>,
+    /// Raw bytes of all streams, and of the entries of all granules.
+    pub(crate) stream_bytes: u64,
+    pub(crate) directory_bytes: u64,
+    /// The tables. From version 3 on, they list pages, and `labels` lists those of the trace index for spans.
     pub(crate) streams: Region,
     pub(crate) labels: Region,
     pub(crate) granules: Region,
@@ -33,7 +41,7 @@ pub(crate) struct Footer {
 }
 
 impl Footer {
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self, version: Version) -> Vec<u8> {
         let mut out = Vec::new();
         out.extend_from_slice(&self.digest.to_le_bytes());
         put_uvarint(&mut out, self.sections.len() as u64);
@@ -49,11 +57,16 @@ impl Footer {
             s.streams.encode(&mut out);
             s.labels.encode(&mut out);
             s.granules.encode(&mut out);
+            if version >= Version::Third {
+                put_ivarint(&mut out, s.end_ns.get().copied().unwrap_or(i64::MAX));
+                put_uvarint(&mut out, s.stream_bytes);
+                put_uvarint(&mut out, s.directory_bytes);
+            }
         }
         out
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Error> {
+    pub(crate) fn decode(bytes: &[u8], version: Version) -> Result<Self, Error> {
         let mut r = Reader::new(bytes);
         let digest = r.u128("digest")?;
         let n = r.count(30, "sections count")?;
@@ -65,6 +78,15 @@ impl Footer {
             let invalid = |_| Error::Invalid { what: "streams count", at: from };
             let streams_len = u32::try_from(r.uvarint("streams count")?).map_err(invalid)?;
             let series = u32::try_from(r.uvarint("series count")?).map_err(invalid)?;
+            let (min_ns, max_ns) = (r.ivarint("min time")?, r.ivarint("max time")?);
+            let (streams, labels, granules) =
+                (Region::decode(&mut r)?, Region::decode(&mut r)?, Region::decode(&mut r)?);
+            let (end_ns, stream_bytes, directory_bytes) = match version {
+                Version::Third => {
+                    (r.ivarint("end time")?.into(), r.uvarint("stream bytes")?, r.uvarint("directory bytes")?)
+                }
+                _ => (OnceLock::new(), u64::from(streams.raw_len), u64::from(granules.raw_len)),
+            };
             sections.push(SectionEntry {
                 tenant,
                 at,
@@ -72,11 +94,14 @@ impl Footer {
                 rows,
                 streams_len,
                 series,
-                min_ns: r.ivarint("min time")?,
-                max_ns: r.ivarint("max time")?,
-                streams: Region::decode(&mut r)?,
-                labels: Region::decode(&mut r)?,
-                granules: Region::decode(&mut r)?,
+                min_ns,
+                max_ns,
+                end_ns,
+                stream_bytes,
+                directory_bytes,
+                streams,
+                labels,
+                granules,
             });
         }
         if r.is_empty() {
@@ -109,6 +134,7 @@ pub(crate) fn decode_header(header: &[u8; HEADER_BYTES]) -> error::Result<(Signa
     let version = match header[4] {
         1 => Version::First,
         2 => Version::Second,
+        3 => Version::Third,
         version => return Err(error::Error::Version { version }),
     };
     let [.., a, b, c, d] = *header;

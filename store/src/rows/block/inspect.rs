@@ -30,6 +30,7 @@ fn of_section(block: &Arc<Block>, entry: &SectionEntry) -> Result<TenantContents
         ..TenantContents::default()
     };
     let Some(source) = block.source(&entry.tenant)? else { return Ok(out) };
+    let Some(section) = &source.section else { return Ok(out) };
     let (mut streams, mut columns, mut sizes) = (BTreeMap::new(), BTreeMap::new(), Sizes::default());
     for piece in source.pieces.iter() {
         let ClosedPiece::Granule(granule) = piece else { continue };
@@ -45,10 +46,14 @@ fn of_section(block: &Arc<Block>, entry: &SectionEntry) -> Result<TenantContents
         }
     }
     streams.values_mut().for_each(|s: &mut Weight| s.members = 1);
+    // Before version 3, a table is its own only page.
+    let with_pages = |table: Region, pages: &mut dyn Iterator<Item = Region>| {
+        pages.filter(|page| *page != table).chain([table]).map(|region| u64::from(region.len)).sum()
+    };
     out.sections = vec![
-        ("streams", u64::from(entry.streams.len)),
-        ("label index", u64::from(entry.labels.len)),
-        ("granule directory", u64::from(entry.granules.len)),
+        ("streams", with_pages(entry.streams, &mut section.stream_pages()?.iter().map(|page| page.region))),
+        ("label index", with_pages(entry.labels, &mut section.label_pages()?.iter().map(|page| page.region))),
+        ("granule directory", u64::from(entry.granules.len) + section.directory_page_bytes()?),
         ("times", sizes.times),
         ("shapes", sizes.shapes),
         ("stream ids", sizes.stream_ids),
@@ -59,8 +64,8 @@ fn of_section(block: &Arc<Block>, entry: &SectionEntry) -> Result<TenantContents
     ];
     out.sections.extend((sizes.templates > 0).then_some(("templates of lines", sizes.templates)));
     out.sections.extend(sizes.fields.map(|bytes| ("fields of lines", bytes)));
-    if let Some(index) = &source.index {
-        let pages = index.pages.iter().map(|(_, page)| u64::from(page.len)).sum();
+    if let Some(pages) = section.trace_pages()? {
+        let pages = pages.iter().map(|(_, page)| u64::from(page.len)).sum();
         out.sections.extend([
             ("traces and trees", sizes.traces),
             ("columns of events", sizes.events),

@@ -1,13 +1,16 @@
 //! Writes the rows of a sealed head as one block file, a granule at a time.
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::sync::Arc;
 
 use hashbrown::HashMap;
+use roaring::RoaringBitmap;
 
 use super::digest::Digest;
+use super::directory::{DirectoryWriter, TracePages, encode_trace_pages};
 use super::footer::{Footer, SectionEntry, encode_header, encode_trailer};
-use super::section::{Directory, encode_labels, encode_streams};
+use super::labels::{LabelPage, cut_labels, encode_labels};
+use super::streams::{StreamPage, encode_streams};
 use super::{Block, BlockSummary};
 use crate::facts::{CompactedFacts, SealedFacts};
 use crate::limits::Cutoffs;
@@ -15,7 +18,6 @@ use crate::model::Signal;
 use crate::rows::config::HeadConfig;
 use crate::rows::error::Error;
 use crate::rows::format::Version;
-use crate::rows::granule::GranuleMeta;
 use crate::rows::head::HeadView;
 use crate::rows::label_index::LabelIndex;
 use crate::rows::piece::{ClosedPiece, Source};
@@ -23,8 +25,8 @@ use crate::rows::region::{REGION_RAW_BYTES_MAX, Region, RegionWriter};
 use crate::rows::removal::{Judge, Removal};
 use crate::rows::spans::{IndexEntry, add_derived, encode_pages};
 use crate::rows::stream::{StreamInfo, StreamRef, address};
-use crate::rows::stream_table::{Segment, StreamTable};
-use crate::rows::words::PageWriter;
+use crate::rows::stream_table::StreamTable;
+use crate::rows::words::{PageGroup, PageWriter};
 use crate::rows::write::{GranuleLimits, scan_everything, write_granules};
 
 /// zstd level of the directories of a block; they are small.
@@ -109,6 +111,9 @@ struct Sealer<'a, W: Write> {
     out: &'a mut W,
     signal: Signal,
     limits: GranuleLimits,
+    /// Raw bytes of a page of a table. Before version 3, a table is one page.
+    page_bytes: usize,
+    tables: RegionWriter,
     at: u64,
     digest: Digest,
     footer: Footer,
@@ -117,7 +122,9 @@ struct Sealer<'a, W: Write> {
 impl<'a, W: Write> Sealer<'a, W> {
     fn begin(signal: Signal, version: Version, config: &HeadConfig, out: &'a mut W) -> io::Result<Self> {
         let limits = GranuleLimits::of_block(config, version);
-        let mut writer = Self { out, signal, limits, at: 0, digest: Digest::new(version), footer: Footer::default() };
+        let page_bytes = if version >= Version::Third { config.page_bytes.max(1) } else { usize::MAX };
+        let (tables, digest) = (RegionWriter::new(TABLE_LEVEL), Digest::new(version));
+        let mut writer = Self { out, signal, limits, page_bytes, tables, at: 0, digest, footer: Footer::default() };
         writer.write(&encode_header(signal, version))?;
         Ok(writer)
     }
@@ -138,15 +145,14 @@ impl<'a, W: Write> Sealer<'a, W> {
         progress: &mut dyn FnMut(u64) -> io::Result<()>,
     ) -> io::Result<(u64, u64)> {
         let survivors = judge.survivors((tenant, cutoff_ns), self.limits.version, &sources, progress)?;
-        let (streams, numbers) =
-            number_streams(&sources, |key| survivors.as_ref().is_none_or(|keys| keys.contains(key)));
-        let section_at = self.at;
-        let mut granules: Vec<(u64, GranuleMeta)> = Vec::new();
         let version = self.limits.version;
-        let has_traces = self.signal == Signal::Traces && version == Version::Second;
-        let mut table = StreamTable::default();
-        table.push(Arc::new(Segment::with_index(tenant, streams.clone(), LabelIndex::default())));
-        let table = Arc::new(table);
+        let stays = |key: &[u8]| survivors.as_ref().is_none_or(|keys| keys.contains(key));
+        let (streams, numbers) =
+            number_streams(&sources, stays, self.signal == Signal::Traces && version >= Version::Third);
+        let section_at = self.at;
+        let (mut directory, mut used) = (DirectoryWriter::default(), RoaringBitmap::new());
+        let has_traces = self.signal == Signal::Traces && version >= Version::Second;
+        let table = Arc::new(StreamTable::picked(streams.len() as u32, (0..).zip(streams.iter().cloned()).collect()));
         let mut traces = Vec::new();
         let mut words = PageWriter::default();
         let digest = &mut self.digest;
@@ -160,48 +166,114 @@ impl<'a, W: Write> Sealer<'a, W> {
             &mut |mut meta, mut bytes| {
                 if has_traces {
                     let found = add_derived(&mut meta, &mut bytes, &table)?.traces;
-                    traces.extend(found.iter().map(|trace| IndexEntry::new(&trace.id, granules.len())));
+                    traces.extend(found.iter().map(|trace| IndexEntry::new(&trace.id, directory.granules.len())));
                 }
                 if let Some(regions) = &mut meta.of_lines {
                     words.add(std::mem::take(&mut regions.word_slices), &mut bytes, *at - section_at);
                 }
                 let failed = |at| move |source| Error::Read { region: "block file", at, source };
                 out.write_all(&bytes).map_err(failed(*at))?;
-                granules.push((*at - section_at, meta));
+                directory.push(*at - section_at, &meta);
+                used.extend(meta.spans.iter().map(|span| span.stream));
                 *at += bytes.len() as u64;
                 progress(bytes.len() as u64).map_err(failed(*at))
             },
         )?;
         self.digest.end_tenant();
-        if granules.is_empty() {
+        if directory.granules.is_empty() {
             return Ok((0, dropped));
         }
-        let mut index = LabelIndex::default();
-        streams.iter().enumerate().for_each(|(i, s)| index.insert(i as u32, s));
-        let pages = has_traces.then(|| self.trace_index(section_at, traces)).transpose()?;
+        let trace_pages = has_traces.then(|| self.trace_index(section_at, traces)).transpose()?;
         self.write(&words.end_group(self.at - section_at))?;
-        let words = Some(words.groups).filter(|groups| !groups.is_empty());
+        let outlines = || directory.granules.iter().map(|(outline, _)| outline);
+        let (stream_table, stream_bytes) = self.stream_table(section_at, &streams)?;
         let entry = SectionEntry {
             tenant: tenant.to_string(),
             at: section_at,
             len: 0,
-            rows: granules.iter().map(|(_, g)| u64::from(g.rows)).sum(),
+            rows: outlines().map(|outline| u64::from(outline.rows)).sum(),
             streams_len: streams.len() as u32,
-            series: granules.iter().flat_map(|(_, g)| g.spans.iter().map(|s| s.stream)).collect::<HashSet<_>>().len()
-                as u32,
-            min_ns: granules.iter().map(|(_, g)| g.min_ns).min().unwrap_or_default(),
-            max_ns: granules.iter().map(|(_, g)| g.max_ns).max().unwrap_or_default(),
-            streams: self.region(section_at, &encode_streams(&streams))?,
-            labels: self.region(section_at, &encode_labels(&index)?)?,
-            granules: self.region(section_at, &Directory { granules, pages, words }.encode())?,
+            series: used.len() as u32,
+            min_ns: outlines().map(|outline| outline.min_ns).min().unwrap_or_default(),
+            max_ns: outlines().map(|outline| outline.max_ns).max().unwrap_or_default(),
+            end_ns: outlines().map(|outline| outline.end_ns).max().unwrap_or_default().into(),
+            stream_bytes,
+            directory_bytes: directory.entries.len() as u64,
+            streams: stream_table,
+            labels: self.index_table(section_at, &streams, trace_pages.as_ref())?,
+            granules: self.directory(section_at, &directory, trace_pages.as_ref(), &words.groups)?,
         };
         let rows = entry.rows;
         self.footer.sections.push(SectionEntry { len: self.at - section_at, ..entry });
         Ok((rows, dropped))
     }
 
+    fn has_pages(&self) -> bool {
+        self.limits.version >= Version::Third
+    }
+
+    /// Writes the table of streams. Returns the raw bytes of its pages, too.
+    fn stream_table(&mut self, base: u64, streams: &[Arc<StreamInfo>]) -> io::Result<(Region, u64)> {
+        let (mut pages, mut first) = (Vec::new(), 0);
+        for (count, raw) in encode_streams(streams, self.page_bytes) {
+            pages.push(StreamPage { first, count, region: self.region(base, &raw)? });
+            first += count;
+        }
+        let bytes = pages.iter().map(|page| u64::from(page.region.raw_len)).sum();
+        match pages[..] {
+            [only] if !self.has_pages() => Ok((only.region, bytes)),
+            _ => Ok((self.region(base, &StreamPage::encode_all(&pages))?, bytes)),
+        }
+    }
+
+    /// Writes the label index. From version 3 on, spans have the list of the pages of their index in its place.
+    fn index_table(
+        &mut self,
+        base: u64,
+        streams: &[Arc<StreamInfo>],
+        traces: Option<&TracePages>,
+    ) -> io::Result<Region> {
+        if let Some(pages) = traces.filter(|_| self.has_pages()) {
+            let mut raw = Vec::new();
+            encode_trace_pages(pages, &mut raw);
+            return self.region(base, &raw);
+        }
+        let mut index = LabelIndex::default();
+        streams.iter().zip(0..).for_each(|(stream, number)| index.insert(number, stream));
+        let mut cut = cut_labels(&index, self.page_bytes);
+        if !self.has_pages() {
+            return self.region(base, &encode_labels(&cut.next().unwrap_or_default())?);
+        }
+        let mut pages = Vec::new();
+        for entries in cut {
+            let (name, value) = (entries[0].0.to_owned(), entries[0].1.to_owned());
+            pages.push(LabelPage { name, value, region: self.region(base, &encode_labels(&entries)?)? });
+        }
+        self.region(base, &LabelPage::encode_all(&pages))
+    }
+
+    fn directory(
+        &mut self,
+        base: u64,
+        directory: &DirectoryWriter,
+        traces: Option<&TracePages>,
+        words: &[PageGroup],
+    ) -> io::Result<Region> {
+        let mut raw = match self.has_pages() {
+            true => directory.paged(self.page_bytes, |page| self.region(base, page))?,
+            false => directory.whole(),
+        };
+        if let Some(pages) = traces.filter(|_| !self.has_pages()) {
+            encode_trace_pages(pages, &mut raw);
+        }
+        if !words.is_empty() {
+            PageGroup::encode_all(words, &mut raw);
+        }
+        self.region(base, &raw)
+    }
+
     /// Writes the pages of a section's trace index. They stay raw, because hashes do not compress.
-    fn trace_index(&mut self, base: u64, mut entries: Vec<IndexEntry>) -> io::Result<Vec<(u64, Region)>> {
+    fn trace_index(&mut self, base: u64, mut entries: Vec<IndexEntry>) -> io::Result<TracePages> {
         entries.sort_unstable();
         entries.dedup();
         let mut writer = RegionWriter::new(TABLE_LEVEL);
@@ -217,45 +289,55 @@ impl<'a, W: Write> Sealer<'a, W> {
         if raw.len() as u64 > REGION_RAW_BYTES_MAX {
             return Err(io::Error::other(format!("a table of {} bytes is too large for the format", raw.len())));
         }
-        let mut packed = RegionWriter::new(TABLE_LEVEL);
-        let region = Region { at: self.at - base, ..packed.put(raw) };
-        self.write(&packed.out)?;
+        let region = Region { at: self.at - base, ..self.tables.put(raw) };
+        let packed = std::mem::take(&mut self.tables.out);
+        self.write(&packed)?;
         Ok(region)
     }
 
     fn finish(mut self) -> io::Result<BlockSummary> {
         self.footer.digest = self.digest.finish();
-        let footer = self.region(0, &self.footer.encode())?;
+        let footer = self.region(0, &self.footer.encode(self.limits.version))?;
         self.write(&encode_trailer(&footer))?;
         self.out.flush()?;
         Ok(BlockSummary::of(&self.footer, self.at))
     }
 }
 
-/// Streams that have rows, repeated ones included, and that stay, by key, and the number of each source's streams among them.
-fn number_streams(sources: &[Source], stays: impl Fn(&[u8]) -> bool) -> (Vec<Arc<StreamInfo>>, HashMap<usize, u32>) {
-    let mut found: Vec<Arc<StreamInfo>> = Vec::new();
+/// Streams that have rows, repeated ones included, and that stay, and the number of each source's streams among them.
+///
+/// They are sorted by key, or first by their earliest time. Then a granule of spans finds its streams in few pages.
+fn number_streams(
+    sources: &[Source],
+    stays: impl Fn(&[u8]) -> bool,
+    is_by_time: bool,
+) -> (Vec<Arc<StreamInfo>>, HashMap<usize, u32>) {
+    let mut found: Vec<(i64, &Arc<StreamInfo>)> = Vec::new();
     for source in sources {
-        let mut used = vec![false; source.streams.len() as usize];
+        let mut earliest: Vec<Option<i64>> = vec![None; source.streams.len() as usize];
+        let mut see = |stream: u32, time_ns: i64| {
+            let known = &mut earliest[stream as usize];
+            *known = Some(known.map_or(time_ns, |known| known.min(time_ns)));
+        };
         for piece in source.pieces.iter() {
             match piece {
-                ClosedPiece::Granule(granule) => granule.meta.spans.iter().for_each(|s| used[s.stream as usize] = true),
+                ClosedPiece::Granule(granule) => granule.meta.spans.iter().for_each(|s| see(s.stream, s.min_ns)),
                 ClosedPiece::Tail(batch) => {
-                    (0..batch.len() as u32).for_each(|row| used[batch.stream_ref(row) as usize] = true);
+                    (0..batch.len() as u32).for_each(|row| see(batch.stream_ref(row), batch.time_ns(row)));
                 }
             }
         }
-        let refs = (0..source.streams.len()).filter(|&r| used[r as usize]);
-        found.extend(refs.filter_map(|r| source.streams.get(StreamRef(r)).cloned()));
+        let used = earliest.into_iter().zip(0..);
+        found.extend(used.filter_map(|(time_ns, at)| Some((time_ns?, source.streams.get(StreamRef(at))?))));
     }
-    found.retain(|stream| stays(stream.key()));
-    found.sort_by(|a, b| a.key().cmp(b.key()));
-    let (mut streams, mut numbers): (Vec<Arc<StreamInfo>>, HashMap<usize, u32>) = (Vec::new(), HashMap::new());
-    for stream in found {
-        if streams.last().is_none_or(|last| last.key() != stream.key()) {
-            streams.push(stream.clone());
-        }
-        numbers.insert(address(&stream), streams.len() as u32 - 1);
+    found.retain(|(_, stream)| stays(stream.key()));
+    found.sort_by(|a, b| (a.1.key(), a.0).cmp(&(b.1.key(), b.0)));
+    let mut copies: Vec<_> = found.chunk_by(|a, b| a.1.key() == b.1.key()).collect();
+    if is_by_time {
+        // By the hour, because neighbours by key compress best.
+        copies.sort_by_key(|copies| copies[0].0.div_euclid(3600 * 1_000_000_000));
     }
-    (streams, numbers)
+    let numbered = copies.iter().zip(0..);
+    let numbers = numbered.flat_map(|(copies, number)| copies.iter().map(move |(_, stream)| (address(stream), number)));
+    (copies.iter().map(|copies| copies[0].1.clone()).collect(), numbers.collect())
 }

@@ -2,8 +2,8 @@
 use std::io;
 use std::sync::Arc;
 
-use super::Block;
 use super::digest::Digest;
+use super::{Block, Section};
 use crate::facts::SealedFacts;
 use crate::rows::error::Result;
 use crate::rows::write::scan_everything;
@@ -31,6 +31,7 @@ fn digest_of(block: &Arc<Block>) -> Result<(u128, Vec<SealedFacts>)> {
     let mut counts = Vec::new();
     for tenant in block.tenants() {
         let Some(source) = block.source(tenant)? else { continue };
+        source.section.iter().try_for_each(Section::check_labels)?;
         let mut facts = 0;
         let mut scan = scan_everything(block.signal(), block.version, tenant, i64::MIN, vec![source])?;
         while let Some(batch) = scan.next_batch()? {

@@ -12,6 +12,7 @@ use crate::rows::piece::{ClosedPiece, Piece, Rows};
 use crate::rows::reading::{Form, Reading};
 use crate::rows::row::Row;
 use crate::rows::scan::{AttrCondition, overlaps};
+use crate::rows::spans::SpanSource;
 use crate::rows::stream::{StreamInfo, StreamRef};
 use crate::rows::stream_table::StreamTable;
 
@@ -19,8 +20,8 @@ use crate::rows::stream_table::StreamTable;
 /// first use, unless the cache has it.
 #[derive(Debug)]
 pub struct Chunk<'a> {
-    pub(in crate::rows) closed: &'a ClosedPiece,
-    pub(in crate::rows) streams: &'a Arc<StreamTable>,
+    pub(in crate::rows) closed: ClosedPiece,
+    streams: Streams<'a>,
     pub(in crate::rows) reading: &'a Arc<Reading>,
     piece: OnceCell<Arc<Piece>>,
     heads: OnceCell<Arc<RowHeads>>,
@@ -28,27 +29,47 @@ pub struct Chunk<'a> {
     held: RefCell<Charge>,
 }
 
+#[derive(Clone, Debug)]
+enum Streams<'a> {
+    Known(&'a Arc<StreamTable>),
+    /// They are read at their first use.
+    Of(&'a SpanSource, OnceCell<Arc<StreamTable>>),
+}
+
 impl<'a> Chunk<'a> {
-    pub(in crate::rows) fn new(
-        closed: &'a ClosedPiece,
-        streams: &'a Arc<StreamTable>,
-        reading: &'a Arc<Reading>,
-    ) -> Self {
-        let held = RefCell::new(reading.memory.open());
-        Self {
-            closed,
-            streams,
-            reading,
-            piece: OnceCell::new(),
-            heads: OnceCell::new(),
-            values: RefCell::default(),
-            held,
+    pub(in crate::rows) fn new(closed: &ClosedPiece, streams: &'a Arc<StreamTable>, reading: &'a Arc<Reading>) -> Self {
+        Self::with(closed.clone(), Streams::Known(streams), reading)
+    }
+
+    /// The piece of a source with a number. Reads its directory entry.
+    pub(in crate::rows) fn of(source: &'a SpanSource, number: usize, reading: &'a Arc<Reading>) -> Result<Self> {
+        let chunk = Self::with(source.piece(number)?, Streams::Of(source, OnceCell::new()), reading);
+        if let (ClosedPiece::Granule(granule), Some(_)) = (&chunk.closed, source.section()) {
+            chunk.hold(granule.memory_bytes())?;
         }
+        Ok(chunk)
+    }
+
+    fn with(closed: ClosedPiece, streams: Streams<'a>, reading: &'a Arc<Reading>) -> Self {
+        let (piece, heads, values) = Default::default();
+        Self { closed, streams, reading, piece, heads, values, held: RefCell::new(reading.memory.open()) }
     }
 
     /// The same rows with a charge of their own, for columns that are needed only for a moment.
     pub fn again(&self) -> Self {
-        Self { piece: self.piece.clone(), ..Self::new(self.closed, self.streams, self.reading) }
+        Self { piece: self.piece.clone(), ..self.beside(&self.closed) }
+    }
+
+    /// Another piece with the same table of streams.
+    pub(in crate::rows) fn beside(&self, closed: &ClosedPiece) -> Self {
+        Self::with(closed.clone(), self.streams.clone(), self.reading)
+    }
+
+    fn table(&self) -> Result<&Arc<StreamTable>> {
+        match &self.streams {
+            Streams::Known(table) => Ok(table),
+            Streams::Of(source, table) => once(table, || source.streams_of(&self.closed)),
+        }
     }
 
     /// Number of rows.
@@ -79,17 +100,16 @@ impl<'a> Chunk<'a> {
     }
 
     /// The streams of the chunk, and for each row the position of its stream among them.
-    pub fn streams(&self) -> Result<(Vec<&'a Arc<StreamInfo>>, &[u32])> {
-        let heads = self.heads()?;
-        let stream =
-            |at: &u32| self.streams.get(StreamRef(*at)).expect("references are checked when a piece is opened");
+    pub fn streams(&self) -> Result<(Vec<&Arc<StreamInfo>>, &[u32])> {
+        let (heads, table) = (self.heads()?, self.table()?);
+        let stream = |at: &u32| table.get(StreamRef(*at)).expect("references are checked when a piece is opened");
         Ok((heads.streams.iter().map(stream).collect(), &heads.places))
     }
 
     /// Whether some row may satisfy all tests of some alternative, by statistics and filters. No alternatives: yes.
     pub fn may_satisfy(&self, alternatives: &[Vec<AttrCondition>]) -> Result<bool> {
-        match self.closed {
-            ClosedPiece::Granule(granule) => granule.may_satisfy(alternatives, self.streams, self.reading),
+        match &self.closed {
+            ClosedPiece::Granule(granule) => granule.may_satisfy(alternatives, &|| self.table(), self.reading),
             ClosedPiece::Tail(batch) => Ok(batch.may_satisfy(alternatives)),
         }
     }
@@ -106,7 +126,7 @@ impl<'a> Chunk<'a> {
 
     fn load_values(&self, scope: Scope, key: &str) -> Result<Arc<Values>> {
         let rows = self.rows() as usize;
-        let bytes: usize = match self.closed {
+        let bytes: usize = match &self.closed {
             ClosedPiece::Granule(granule) => {
                 granule.meta.columns.iter().filter(|c| c.is(scope, key)).map(|c| c.decoded_bytes()).sum()
             }
@@ -127,8 +147,8 @@ impl<'a> Chunk<'a> {
     }
 
     /// Scopes and keys of the attributes that some of the rows have, sorted.
-    pub fn keys(&self, rows: &Mask) -> Result<Vec<(Scope, &'a str)>> {
-        let mut keys: Vec<(Scope, &str)> = match self.closed {
+    pub fn keys(&self, rows: &Mask) -> Result<Vec<(Scope, &str)>> {
+        let mut keys: Vec<(Scope, &str)> = match &self.closed {
             ClosedPiece::Granule(granule) => {
                 let mut is_used = vec![true; granule.meta.columns.len()];
                 if rows.count() < self.rows()
@@ -176,7 +196,7 @@ impl<'a> Chunk<'a> {
     }
 
     pub(in crate::rows) fn piece(&self) -> Result<&Arc<Piece>> {
-        once(&self.piece, || self.closed.open(self.streams, self.reading).map(Arc::new))
+        once(&self.piece, || self.closed.open(self.table()?, self.reading).map(Arc::new))
     }
 
     fn heads(&self) -> Result<&Arc<RowHeads>> {

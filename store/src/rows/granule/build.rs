@@ -198,7 +198,7 @@ impl GranuleBuilder {
             put_runs(&self.stream_ids, &mut raw);
             self.writer.put(&raw)
         });
-        let (body, tokens, of_lines) = if self.signal == Signal::Logs && self.version == Version::Second {
+        let (body, tokens, of_lines) = if self.signal == Signal::Logs && self.version >= Version::Second {
             let (body, regions) = self.put_lines();
             (body, None, Some(regions))
         } else {

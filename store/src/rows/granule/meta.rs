@@ -1,7 +1,8 @@
 //! The directory entry of a granule: its regions and statistics.
 use crate::codec::{Error, Reader, put_bytes, put_ivarint, put_uvarint};
 use crate::model::attrs::{put_column, read_column};
-use crate::model::{Scope, ValueType};
+use crate::model::{Scope, ValueType, intrinsic};
+use crate::rows::piece::Outline;
 use crate::rows::region::Region;
 
 /// Rows of one stream in a granule. In a granule of logs they follow each other, in this order.
@@ -128,6 +129,30 @@ impl Derived {
 }
 
 impl GranuleMeta {
+    /// No span ends later. For log rows, this is the greatest time.
+    pub(crate) fn end_ns(&self) -> i64 {
+        let longest_ns = self.columns.iter().find_map(|column| match column.stats {
+            ColumnStats::Ints(_, max) if column.is(Scope::Intrinsic, intrinsic::DURATION_NS) => Some(max.max(0)),
+            _ => None,
+        });
+        self.max_ns.saturating_add(longest_ns.unwrap_or_default())
+    }
+
+    /// The outline, without an id.
+    pub(crate) fn outline(&self) -> Outline {
+        let Self { rows, min_ns, max_ns, min_id, .. } = *self;
+        let streams = || self.spans.iter().map(|span| span.stream);
+        let streams = (streams().min().unwrap_or_default(), streams().max().unwrap_or_default());
+        Outline { rows, min_ns, max_ns, end_ns: self.end_ns(), streams, min_id, ..Outline::default() }
+    }
+
+    /// Estimate of the memory that it points to.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        /// The allocations of a column's key and statistics.
+        const TEXTS_BYTES: usize = 96;
+        size_of_val(&self.spans[..]) + self.columns.len() * (size_of::<ColumnMeta>() + TEXTS_BYTES)
+    }
+
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put_uvarint(out, u64::from(self.rows));
         put_ivarint(out, self.min_ns);

@@ -14,6 +14,9 @@ use crate::rows::scan::{AttrCondition, AttrTest};
 use crate::rows::stream::{StreamInfo, StreamRef};
 use crate::rows::stream_table::StreamTable;
 
+/// Gives a table with the streams of a granule. It is called only if a condition needs them.
+pub(crate) type Streams<'a, 't> = &'a dyn Fn() -> Result<&'t Arc<StreamTable>>;
+
 impl Granule {
     /// Whether some body may have the needles.
     pub(crate) fn may_have_needles(&self, needles: &Needles, reading: &Reading) -> Result<bool> {
@@ -31,7 +34,7 @@ impl Granule {
     pub(crate) fn may_satisfy(
         &self,
         alternatives: &[Vec<AttrCondition>],
-        streams: &StreamTable,
+        streams: Streams<'_, '_>,
         reading: &Reading,
     ) -> Result<bool> {
         for all in alternatives {
@@ -63,7 +66,7 @@ impl Granule {
         reading.cached(self.id, Form::Filter(region.at), || Ok((self.read(region, name)?, region.raw_len as usize)))
     }
 
-    fn may_have(&self, condition: &AttrCondition, streams: &StreamTable, reading: &Reading) -> Result<bool> {
+    fn may_have(&self, condition: &AttrCondition, streams: Streams<'_, '_>, reading: &Reading) -> Result<bool> {
         for column in self.meta.columns.iter().filter(|c| c.key == condition.key && wants(condition, c.scope)) {
             if self.column_may_have(column, &condition.test, reading)? {
                 return Ok(true);
@@ -72,7 +75,7 @@ impl Granule {
         if condition.is_of_rows() {
             return Ok(false);
         }
-        let spans = &self.meta.spans;
+        let (spans, streams) = (&self.meta.spans, streams()?);
         Ok(spans.iter().filter_map(|s| streams.get(StreamRef(s.stream))).any(|s| stream_has(s, condition)))
     }
 
@@ -117,9 +120,8 @@ fn wants(condition: &AttrCondition, scope: Scope) -> bool {
 /// Whether an attribute of the stream itself satisfies the condition.
 fn stream_has(stream: &StreamInfo, condition: &AttrCondition) -> bool {
     stream
-        .attrs()
-        .iter()
-        .any(|a| a.key == condition.key && wants(condition, a.scope) && satisfies(&a.value, &condition.test))
+        .attrs_with_key(&condition.key)
+        .any(|(scope, value)| wants(condition, scope) && satisfies(&value, &condition.test))
 }
 
 fn satisfies(value: &Value, test: &AttrTest) -> bool {

@@ -44,7 +44,7 @@ impl<'a> LogChunk<'a> {
 
     /// The same for other needles.
     pub fn may_have(&self, needles: &Needles) -> Result<bool> {
-        match self.chunk.closed {
+        match &self.chunk.closed {
             ClosedPiece::Granule(granule) => granule.may_have_needles(needles, self.chunk.reading),
             ClosedPiece::Tail(_) => Ok(true),
         }
@@ -96,7 +96,7 @@ impl<'a> LogChunk<'a> {
 
     /// The templates of the lines, by position. Only granules of version 2 have them, and only if it pays.
     pub fn templates(&self) -> Result<Option<Arc<Templates>>> {
-        let ClosedPiece::Granule(granule) = self.chunk.closed else { return Ok(None) };
+        let ClosedPiece::Granule(granule) = &self.chunk.closed else { return Ok(None) };
         let templates = granule.templates(self.chunk.reading)?;
         self.chunk.hold(templates.as_ref().map_or(0, |templates| templates.memory_bytes()))?;
         Ok(templates)
@@ -121,7 +121,7 @@ impl<'a> LogChunk<'a> {
 
     /// Keys and types of the structured metadata, sorted.
     pub fn metadata_columns(&self) -> Vec<(&'a str, ValueType)> {
-        let all: Vec<(Scope, &str, ValueType)> = match self.chunk.closed {
+        let all: Vec<(Scope, &str, ValueType)> = match &self.all.listed[self.at].piece {
             ClosedPiece::Granule(granule) => {
                 granule.meta.columns.iter().map(|c| (c.scope, c.key.as_str(), c.value_type)).collect()
             }

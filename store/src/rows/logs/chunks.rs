@@ -63,7 +63,7 @@ pub(super) struct Layout {
 impl LogChunks {
     pub(in crate::rows) fn new(scan: RowScan, sources: Vec<Source>, reading: Arc<Reading>) -> Result<Self> {
         let mut held = scan.memory.charge(Selection::bytes(&sources))?;
-        let selection = Selection::new(&scan.tenant, &scan.streams, &sources);
+        let selection = Selection::new(&scan, &sources);
         let mut listed = Vec::new();
         let mut rows_before = 0;
         let pieces = sources.iter().enumerate().flat_map(|(at, source)| source.pieces.iter().map(move |p| (at, p)));

@@ -14,7 +14,7 @@ use crate::rows::region::Region;
 impl LogChunk<'_> {
     /// The table of the lines' fields. Only sealed lines of version 2 have one.
     pub fn fields(&self) -> Result<Option<Arc<Fields>>> {
-        let ClosedPiece::Granule(granule) = self.chunk.closed else { return Ok(None) };
+        let ClosedPiece::Granule(granule) = &self.chunk.closed else { return Ok(None) };
         let Some(region) = granule.meta.of_lines.as_ref().and_then(|regions| regions.fields) else { return Ok(None) };
         self.chunk.hold(region.raw_len as usize)?;
         let fields = self.chunk.reading.cached(granule.id, Form::Fields, || {
@@ -44,7 +44,7 @@ impl LogChunk<'_> {
     }
 
     fn read(&self, region: &Region, name: &'static str) -> Result<Vec<u8>> {
-        let ClosedPiece::Granule(granule) = self.chunk.closed else { return Err(Error::Mismatch { region: name }) };
+        let ClosedPiece::Granule(granule) = &self.chunk.closed else { return Err(Error::Mismatch { region: name }) };
         granule.read_counted(region, name, self.chunk.reading)
     }
 }

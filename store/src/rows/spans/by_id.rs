@@ -4,18 +4,20 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
 use super::TraceId;
-use super::index::TraceIndex;
+use super::index::pieces_with;
 use super::join::{Joining, rows_by_trace};
+use super::source::SpanSource;
 use crate::memory::Charge;
+use crate::rows::block::Section;
 use crate::rows::error::Result;
-use crate::rows::piece::{ClosedPiece, Piece, Source};
+use crate::rows::piece::{ClosedPiece, Piece};
 use crate::rows::reading::Reading;
 use crate::rows::row::TraceRows;
-use crate::rows::stream_table::StreamTable;
 
 #[derive(Debug)]
 enum Slot {
-    Closed(ClosedPiece, Arc<StreamTable>),
+    /// Numbers of a source and of a piece there.
+    Closed(usize, usize),
     /// The rows to come, by falling trace id.
     Open(Arc<Piece>, Vec<(TraceId, u32)>),
     Done,
@@ -24,6 +26,7 @@ enum Slot {
 /// A running merge. It holds one granule of each source open if the sources are sorted by trace id.
 #[derive(Debug)]
 pub(crate) struct IdMerge {
+    sources: Vec<SpanSource>,
     /// The pieces of all sources, in log order.
     slots: Vec<Slot>,
     /// Least trace id to come, and slot, of each piece.
@@ -36,21 +39,17 @@ pub(crate) struct IdMerge {
 
 impl IdMerge {
     /// `sources` come oldest first. Spans before `expired_ns` are left out.
-    pub(crate) fn new(sources: &[Source], expired_ns: i64, reading: Arc<Reading>) -> Result<Self> {
+    pub(crate) fn new(sources: Vec<SpanSource>, expired_ns: i64, reading: Arc<Reading>) -> Result<Self> {
         let mut slots = Vec::new();
         let mut next = BinaryHeap::new();
-        for source in sources {
-            for piece in source.pieces.iter() {
-                let least = match piece {
-                    ClosedPiece::Tail(_) => [0; 16],
-                    ClosedPiece::Granule(granule) => granule.meta.min_id,
-                };
-                next.push(Reverse((least, slots.len())));
-                slots.push(Slot::Closed(piece.clone(), source.streams.clone()));
+        for (source, pieces) in sources.iter().enumerate() {
+            for (piece, outline) in pieces.outlines.iter().enumerate() {
+                next.push(Reverse((outline.min_id, slots.len())));
+                slots.push(Slot::Closed(source, piece));
             }
         }
         let held = reading.memory.charge(2 * size_of_val(&slots[..]) as u64)?;
-        Ok(Self { slots, next, joining: Joining::default(), expired_ns, reading, _held: held })
+        Ok(Self { sources, slots, next, joining: Joining::default(), expired_ns, reading, _held: held })
     }
 
     /// The next trace, or `None` at the end. A trace may have no rows.
@@ -58,8 +57,8 @@ impl IdMerge {
         let Some(&Reverse((trace_id, _))) = self.next.peek() else { return Ok(None) };
         while let Some(&Reverse((_, at))) = self.next.peek().filter(|next| next.0.0 == trace_id) {
             self.next.pop();
-            if let Slot::Closed(closed, streams) = &self.slots[at] {
-                let piece = closed.open(streams, &self.reading)?;
+            if let Slot::Closed(source, piece) = self.slots[at] {
+                let piece = self.sources[source].open(piece, &self.reading)?;
                 let mut rows = rows_by_trace(&piece)?;
                 rows.reverse();
                 self.slots[at] = Slot::Open(Arc::new(piece), rows);
@@ -79,16 +78,16 @@ impl IdMerge {
 
 /// All spans of some traces, each by start. Every piece is opened at most once.
 pub(crate) fn lookup(
-    sources: &[Source],
+    (sections, heads): (Vec<Section>, impl Iterator<Item = SpanSource>),
     ids: &BTreeSet<TraceId>,
     expired_ns: i64,
     reading: &Arc<Reading>,
 ) -> Result<Vec<TraceRows>> {
     let mut traces: BTreeMap<TraceId, Joining> = ids.iter().map(|id| (*id, Joining::default())).collect();
     let mut rank = 0;
-    for source in sources {
-        for at in candidates(source, ids, reading)? {
-            let piece = Arc::new(source.pieces[at as usize].open(&source.streams, reading)?);
+    let mut take = |source: SpanSource, pieces: Option<BTreeSet<u32>>| -> Result<()> {
+        for at in pieces.map_or_else(|| candidates(&source, ids, reading), Ok)? {
+            let piece = Arc::new(source.open(at as usize, reading)?);
             for row in 0..piece.len() as u32 {
                 if let Some(trace) = traces.get_mut(&piece.trace_id(row)?) {
                     trace.found.push((rank, piece.clone(), row));
@@ -96,29 +95,36 @@ pub(crate) fn lookup(
             }
             rank += 1;
         }
+        Ok(())
+    };
+    for section in sections {
+        let pieces = pieces_with(&section, ids)?;
+        if pieces.as_ref().is_none_or(|pieces| !pieces.is_empty()) {
+            take(SpanSource::stored(section)?, pieces)?;
+        }
     }
+    heads.into_iter().try_for_each(|source| take(source, None))?;
     traces
         .into_iter()
         .map(|(trace_id, mut trace)| Ok(TraceRows { trace_id, rows: trace.finish(expired_ns)? }))
         .collect()
 }
 
-/// Numbers of the pieces that may have spans of the traces.
-fn candidates(source: &Source, ids: &BTreeSet<TraceId>, reading: &Arc<Reading>) -> Result<BTreeSet<u32>> {
+/// Whether a section may have spans of the traces.
+pub(super) fn may_have(section: &Section, ids: &BTreeSet<TraceId>, reading: &Arc<Reading>) -> Result<bool> {
+    let unindexed = || candidates(&SpanSource::stored(section.clone())?, ids, reading);
+    Ok(!pieces_with(section, ids)?.map_or_else(unindexed, Ok)?.is_empty())
+}
+
+/// Numbers of the pieces that may have spans of the traces, in a source without a stored index.
+fn candidates(source: &SpanSource, ids: &BTreeSet<TraceId>, reading: &Arc<Reading>) -> Result<BTreeSet<u32>> {
     let mut found = BTreeSet::new();
-    if source.index.is_some() {
-        let mut index = TraceIndex::new(source, reading);
-        for id in ids {
-            found.extend(index.pieces_of(id)?);
-        }
-        return Ok(found);
-    }
-    for (piece, at) in source.pieces.iter().zip(0..) {
-        let may_have = match piece {
+    for at in 0..source.outlines.len() {
+        let may_have = match source.piece(at)? {
             ClosedPiece::Tail(batch) => batch.trace_ids().iter().any(|id| ids.contains(id)),
             ClosedPiece::Granule(granule) => granule.may_have_traces(ids, reading)?,
         };
-        found.extend(may_have.then_some(at));
+        found.extend(may_have.then_some(at as u32));
     }
     Ok(found)
 }

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use super::TraceId;
 use super::index::{KEY_MAX, TraceIndex, trace_key};
 use super::join::{Joining, rows_by_trace};
+use super::source::SpanSource;
 use crate::memory::Charge;
 use crate::rows::error::Result;
-use crate::rows::piece::{ClosedPiece, Piece, Source};
+use crate::rows::piece::Piece;
 use crate::rows::reading::Reading;
 use crate::rows::row::TraceRows;
-use crate::rows::stream_table::StreamTable;
 
 /// Pieces that stay open ahead of their turn. A decoded granule has about 1 MiB.
 const EARLY_PIECES_MAX: usize = 32;
@@ -27,6 +27,7 @@ const SHARED_BYTES: u64 = 40;
 /// A running merge.
 #[derive(Debug)]
 pub(crate) struct StartMerge {
+    sources: Vec<SpanSource>,
     /// The pieces of all sources, in log order.
     slots: Vec<Slot>,
     /// Start, id and slot of the next trace of each piece whose turn it is.
@@ -45,8 +46,10 @@ pub(crate) struct StartMerge {
 
 #[derive(Debug)]
 struct Slot {
-    closed: ClosedPiece,
-    streams: Arc<StreamTable>,
+    /// Numbers of its source and of its piece there.
+    source: usize,
+    piece: usize,
+    min_ns: i64,
     /// Whether its turn comes after that of the slot before.
     follows: bool,
     open: Option<Open>,
@@ -62,19 +65,20 @@ struct Open {
 
 impl StartMerge {
     /// `sources` come oldest first. Spans before `expired_ns` are left out.
-    pub(crate) fn new(sources: &[Source], expired_ns: i64, reading: Arc<Reading>) -> Result<Self> {
+    pub(crate) fn new(sources: Vec<SpanSource>, expired_ns: i64, reading: Arc<Reading>) -> Result<Self> {
         let mut slots = Vec::new();
-        for source in sources {
-            slots.extend(source.pieces.iter().enumerate().map(|(at, closed)| {
-                let follows = at > 0 && matches!(closed, ClosedPiece::Granule(_));
-                Slot { closed: closed.clone(), streams: source.streams.clone(), follows, open: None, left: None }
+        for (source, pieces) in sources.iter().enumerate() {
+            slots.extend(pieces.outlines.iter().enumerate().map(|(piece, outline)| {
+                let follows = piece > 0 && !outline.is_tail;
+                Slot { source, piece, min_ns: outline.min_ns, follows, open: None, left: None }
             }));
         }
         let mut held = reading.memory.charge(size_of_val(&slots[..]) as u64)?;
         let firsts = slots.iter().enumerate().filter(|(_, slot)| !slot.follows);
         Ok(Self {
             next: firsts.map(|(at, slot)| slot.turn(at)).collect(),
-            shared: shared_keys(sources, &reading, &mut held)?,
+            shared: shared_keys(&sources, &reading, &mut held)?,
+            sources,
             slots,
             done: hashbrown::HashSet::new(),
             early: VecDeque::new(),
@@ -105,7 +109,7 @@ impl StartMerge {
     /// Lists the traces of a piece whose turn has come.
     fn begin(&mut self, at: usize) -> Result<()> {
         self.early.retain(|early| *early != at);
-        let Open { piece, rows } = self.slots[at].open(&self.reading)?;
+        let Open { piece, rows } = self.slots[at].open(&self.sources, &self.reading)?;
         let start = |spans: &[(TraceId, u32)]| spans.iter().map(|(id, row)| (piece.time_ns(*row), *id)).min();
         let mut left: Vec<(i64, TraceId)> = rows.chunk_by(|a, b| a.0 == b.0).filter_map(start).collect();
         left.sort_unstable_by_key(|trace| Reverse(*trace));
@@ -149,7 +153,7 @@ impl StartMerge {
                 self.slots[oldest].open = None;
             }
         }
-        let Open { piece, rows } = self.slots[at].open(&self.reading)?;
+        let Open { piece, rows } = self.slots[at].open(&self.sources, &self.reading)?;
         let spans = rows[rows.partition_point(|span| span.0 < *id)..].iter().take_while(|span| span.0 == *id);
         self.joining.found.extend(spans.map(|(_, row)| (at, piece.clone(), *row)));
         Ok(())
@@ -159,14 +163,14 @@ impl StartMerge {
 impl Slot {
     /// The entry of the queue that comes before all traces of the piece.
     fn turn(&self, at: usize) -> Reverse<(i64, TraceId, usize)> {
-        Reverse((self.closed.times().0, [0; 16], at))
+        Reverse((self.min_ns, [0; 16], at))
     }
 
-    fn open(&mut self, reading: &Arc<Reading>) -> Result<&Open> {
+    fn open(&mut self, sources: &[SpanSource], reading: &Arc<Reading>) -> Result<&Open> {
         let open = match self.open.take() {
             Some(open) => open,
             None => {
-                let piece = Arc::new(self.closed.open(&self.streams, reading)?);
+                let piece = Arc::new(sources[self.source].open(self.piece, reading)?);
                 Open { rows: rows_by_trace(&piece)?, piece }
             }
         };
@@ -175,8 +179,8 @@ impl Slot {
 }
 
 /// Key and slot of all index entries whose key occurs more than once, sorted.
-fn shared_keys(sources: &[Source], reading: &Arc<Reading>, held: &mut Charge) -> Result<Vec<(u64, usize)>> {
-    let mut indexes: Vec<TraceIndex<'_>> = sources.iter().map(|source| TraceIndex::new(source, reading)).collect();
+fn shared_keys(sources: &[SpanSource], reading: &Arc<Reading>, held: &mut Charge) -> Result<Vec<(u64, usize)>> {
+    let mut indexes = sources.iter().map(|source| TraceIndex::new(source, reading)).collect::<Result<Vec<_>>>()?;
     let slices = sources.iter().map(|source| source.rows).sum::<u64>() / SLICE_ROWS + 1;
     let width = KEY_MAX / slices + 1;
     let mut shared = Vec::new();
@@ -189,7 +193,7 @@ fn shared_keys(sources: &[Source], reading: &Arc<Reading>, held: &mut Charge) ->
                 parts.extend(entries.iter().map(|entry| (entry.key(), first_slot + entry.piece() as usize)));
                 Ok(())
             })?;
-            first_slot += source.pieces.len();
+            first_slot += source.outlines.len();
         }
         parts.sort();
         for same_key in parts.chunk_by(|a, b| a.0 == b.0).filter(|same_key| same_key.len() > 1) {

@@ -94,11 +94,11 @@ impl<'a> SpanChunk<'a> {
     /// The columns of the spans' events; `None` if the chunk has events only in their encoded form, or none at all.
     pub fn events(&self) -> Result<Option<EventColumns<'a>>> {
         let Some(events) = self.stored().and_then(|(granule, _)| granule.events.as_ref()) else { return Ok(None) };
-        EventColumns::open(Chunk::new(events, self.chunk.streams, self.chunk.reading), self.rows()).map(Some)
+        EventColumns::open(self.chunk.beside(events), self.rows()).map(Some)
     }
 
-    fn stored(&self) -> Option<(&'a Granule, &'a Derived)> {
-        let ClosedPiece::Granule(granule) = self.chunk.closed else { return None };
+    fn stored(&self) -> Option<(&Granule, &Derived)> {
+        let ClosedPiece::Granule(granule) = &self.chunk.closed else { return None };
         Some((granule, granule.meta.derived.as_ref()?))
     }
 }

@@ -1,26 +1,31 @@
 //! The chunks of spans that a query reads in one shard, and the traces that cross their borders.
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use hashbrown::{HashMap, HashSet};
 
 use super::TraceId;
+use super::by_id::may_have;
 use super::chunk::SpanChunk;
 use super::index::trace_key;
 use super::join::Joining;
-use super::splits::{Address, Splits};
+use super::source::SpanSource;
+use super::splits::{Address, NEAR_ROWS, Splits};
 use crate::memory::Charge;
 use crate::model::{Scope, intrinsic, slot_of_trace};
+use crate::rows::block::Section;
 use crate::rows::columns::{Chunk, Mask};
 use crate::rows::error::Result;
 use crate::rows::granule::init;
-use crate::rows::piece::{ClosedPiece, Source};
+use crate::rows::piece::{ClosedPiece, Outline};
 use crate::rows::reading::{Form, Reading, fingerprint};
 use crate::rows::row::RowBatch;
 use crate::rows::scan::RowScan;
 
+/// Blocks that lie further from the range of a scan are not compared with its chunks.
+const REACH_NS: i64 = 12 * 3600 * 1_000_000_000;
 /// Bytes of a trace in the set of those that were joined.
 const JOINED_BYTES: u64 = 64;
 /// Spans of other chunks that a [`Joiner`] keeps open from one trace to the next.
@@ -30,8 +35,10 @@ const OPEN_ROWS_MAX: u32 = 1 << 16;
 #[derive(Debug)]
 pub struct SpanChunks {
     scan: RowScan,
-    /// All sources of the tenant, in log order.
-    sources: Vec<Source>,
+    /// The sources of the tenant within reach of the range, in log order.
+    sources: Vec<SpanSource>,
+    /// The nearest of the other blocks.
+    distant: Vec<Section>,
     chunks: Vec<Address>,
     /// For each source: its split traces.
     splits: Vec<OnceLock<(Arc<Splits>, Charge)>>,
@@ -43,11 +50,33 @@ pub struct SpanChunks {
 }
 
 impl SpanChunks {
-    pub(in crate::rows) fn new(scan: RowScan, sources: Vec<Source>, reading: Arc<Reading>) -> Result<Self> {
+    /// `sections` and `heads` come in log order.
+    pub(in crate::rows) fn new(
+        scan: RowScan,
+        (sections, heads): (Vec<Section>, impl Iterator<Item = SpanSource>),
+        reading: Arc<Reading>,
+    ) -> Result<Self> {
+        let (mut sources, mut distant) = (Vec::new(), Vec::new());
+        for section in sections {
+            let later_ns = section.entry().min_ns.saturating_sub(scan.max_ns);
+            let gap_ns = if later_ns > 0 { later_ns } else { scan.min_ns.saturating_sub(section.end_ns()?) };
+            if gap_ns <= REACH_NS {
+                sources.push(SpanSource::stored(section)?);
+            } else {
+                distant.push((gap_ns, section));
+            }
+        }
+        sources.extend(heads);
+        distant.sort_by_key(|(gap_ns, _)| *gap_ns);
+        let mut rows = 0u64;
+        let distant = distant.into_iter().map(|(_, section)| section).take_while(|section| {
+            rows = rows.saturating_add(section.entry().rows);
+            rows <= NEAR_ROWS
+        });
+        let distant = distant.collect();
         let mut chunks = Vec::new();
-        for (source, at) in sources.iter().zip(0..).filter(|(source, _)| scan.overlaps((source.min_ns, source.end_ns)))
-        {
-            let inside = source.pieces.iter().zip(0..).filter(|(piece, _)| scan.overlaps(piece.extent()));
+        for (source, at) in sources.iter().zip(0..) {
+            let inside = source.outlines.iter().zip(0..).filter(|(outline, _)| scan.overlaps(outline.extent()));
             chunks.extend(inside.map(|(_, piece)| Address { source: at, piece }));
         }
         Ok(Self {
@@ -56,6 +85,7 @@ impl SpanChunks {
             joined: Mutex::new((HashSet::new(), scan.memory.charge(size_of_val(&chunks[..]) as u64)?)),
             scan,
             sources,
+            distant,
             chunks,
             reading,
         })
@@ -63,12 +93,18 @@ impl SpanChunks {
 
     /// The latest start of a span in each chunk, in ns.
     pub fn latest_starts(&self) -> impl Iterator<Item = i64> + '_ {
-        self.chunks.iter().map(|address| self.piece(*address).times().1)
+        self.chunks.iter().map(|address| self.outline(*address).max_ns)
     }
 
-    /// The chunk at a position of [`Self::latest_starts`]. Reads nothing.
-    pub fn chunk(&self, at: usize) -> SpanChunk<'_> {
+    /// The chunk at a position of [`Self::latest_starts`]. Reads no rows.
+    pub fn chunk(&self, at: usize) -> Result<SpanChunk<'_>> {
         self.open(self.chunks[at])
+    }
+
+    /// Whether a trace may have spans that no [`Joiner`] finds, because they are far from the range.
+    pub fn has_distant_spans(&self, id: &TraceId) -> Result<bool> {
+        let ids = BTreeSet::from([*id]);
+        self.distant.iter().try_fold(false, |has, section| Ok(has || may_have(section, &ids, &self.reading)?))
     }
 
     /// Bytes that were decompressed so far.
@@ -120,8 +156,9 @@ impl SpanChunks {
         let splits = self.splits(source)?;
         let outside = init(&self.outside[source as usize], || {
             let mut outside = Vec::new();
-            for &address in splits.pieces.iter().filter(|address| !self.scan.overlaps(self.piece(**address).extent())) {
-                outside.extend(self.may_match(&self.open(address))?.then_some(address));
+            for &address in splits.pieces.iter().filter(|address| !self.scan.overlaps(self.outline(**address).extent()))
+            {
+                outside.extend(self.may_match(&self.open(address)?)?.then_some(address));
             }
             Ok(outside)
         })?;
@@ -139,7 +176,7 @@ impl SpanChunks {
         if matches!(chunk.closed, ClosedPiece::Granule(_)) && self.splits(source)?.keys_in(piece).next().is_none() {
             return Ok(());
         }
-        let older = self.sources[..source as usize].iter().flat_map(Source::identity);
+        let older = self.sources[..source as usize].iter().flat_map(SpanSource::identity);
         let inputs = fingerprint(older.chain([self.scan.expired_ns as u64]));
         let load = || Ok((self.find_repeats(chunk)?, chunk.rows() as usize / 8));
         rows.subtract(&*self.reading.cached_while(chunk.closed.id(), Form::Repeats, inputs, load)?);
@@ -165,7 +202,7 @@ impl SpanChunks {
             }
         })?;
         for (address, keys) in older {
-            let other = self.open(address);
+            let other = self.open(address)?;
             let rows = rows_with_keys(&other, keys.into_iter())?;
             self.natural_keys(&other, &rows, |key, _| own.get(&key).into_iter().for_each(|row| repeats.insert(*row)))?;
         }
@@ -221,13 +258,13 @@ impl SpanChunks {
         Ok(splits)
     }
 
-    fn piece(&self, address: Address) -> &ClosedPiece {
-        &self.sources[address.source as usize].pieces[address.piece as usize]
+    fn outline(&self, address: Address) -> &Outline {
+        &self.sources[address.source as usize].outlines[address.piece as usize]
     }
 
-    fn open(&self, address: Address) -> SpanChunk<'_> {
-        let streams = &self.sources[address.source as usize].streams;
-        SpanChunk::new(Chunk::new(self.piece(address), streams, &self.reading), address)
+    fn open(&self, address: Address) -> Result<SpanChunk<'_>> {
+        let chunk = Chunk::of(&self.sources[address.source as usize], address.piece as usize, &self.reading)?;
+        Ok(SpanChunk::new(chunk, address))
     }
 }
 
@@ -259,7 +296,7 @@ impl Joiner<'_> {
             let part = match self.others.entry(address) {
                 _ if address == self.chunk.address => self.chunk,
                 Entry::Occupied(open) => open.into_mut(),
-                Entry::Vacant(place) => place.insert(self.chunks.open(address)),
+                Entry::Vacant(place) => place.insert(self.chunks.open(address)?),
             };
             let piece = part.piece()?;
             self.joining.found.extend(part.traces()?.rows_with_id(id).iter().map(|row| (rank, piece.clone(), *row)));

@@ -1,22 +1,25 @@
 //! The index of trace ids of one source: it names the pieces that have spans of a trace.
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use super::TraceId;
+use super::source::SpanSource;
 use crate::codec::{self, Reader, put_uvarint};
 use crate::model::{Scope, intrinsic};
+use crate::rows::block::{Section, TracePages};
 use crate::rows::columns::Chunk;
-use crate::rows::error::{Result, decoding};
+use crate::rows::error::{Error, Result, decoding};
 use crate::rows::filter::value_hash;
-use crate::rows::piece::{ClosedPiece, Source};
+use crate::rows::piece::ClosedPiece;
 use crate::rows::reading::{Form, Reading};
 
 /// Bits of an entry for the number of its piece. The others are the key.
 const PIECE_BITS: u32 = 24;
 /// Greatest key.
 pub(super) const KEY_MAX: u64 = u64::MAX >> PIECE_BITS;
-/// Entries of a stored page, which then has about 5 KiB.
-const PAGE_ENTRIES: usize = 1024;
+/// Entries of a stored page. Each has about 5 bytes.
+const PAGE_ENTRIES: RangeInclusive<usize> = 64..=1024;
 
 /// The upper 40 bits of the id's hash. Two traces with one key cost time, but change no answer.
 pub(super) fn trace_key(id: &TraceId) -> u64 {
@@ -42,30 +45,54 @@ impl IndexEntry {
     }
 }
 
+/// Numbers of the granules of a section that may have spans of some traces. `None` if it has no stored index.
+pub(super) fn pieces_with(section: &Section, ids: &BTreeSet<TraceId>) -> Result<Option<BTreeSet<u32>>> {
+    let Some(pages) = section.trace_pages()? else { return Ok(None) };
+    let mut found = BTreeSet::new();
+    for key in ids.iter().map(trace_key) {
+        found.extend(with_key(&stored_page(section, &pages, page_of(&pages, key))?, key).iter().map(|e| e.piece()));
+    }
+    Ok(Some(found))
+}
+
+fn page_of(pages: &TracePages, key: u64) -> usize {
+    pages.partition_point(|(first_key, _)| *first_key <= key).saturating_sub(1)
+}
+
+fn with_key(page: &[IndexEntry], key: u64) -> &[IndexEntry] {
+    let rest = &page[page.partition_point(|entry| entry.key() < key)..];
+    &rest[..rest.iter().take_while(|entry| entry.key() == key).count()]
+}
+
+fn stored_page(section: &Section, pages: &TracePages, number: usize) -> Result<Arc<Vec<IndexEntry>>> {
+    let Some((first_key, region)) = pages.get(number) else { return Ok(Arc::default()) };
+    section.kept(Form::IndexPage(number), || {
+        let raw = section.read(region, "trace index")?;
+        let entries = decode_page(&raw, *first_key, 1 << PIECE_BITS).map_err(decoding("trace index"))?;
+        let bytes = entries.capacity() * size_of::<IndexEntry>();
+        Ok((entries, bytes))
+    })
+}
+
 /// Reads the index of a source. A source without a stored index has one page, which is built from its trace ids.
 #[derive(Debug)]
 pub(crate) struct TraceIndex<'a> {
-    source: &'a Source,
+    source: &'a SpanSource,
     reading: &'a Arc<Reading>,
+    stored: Option<(&'a Section, Arc<TracePages>)>,
     /// The page that was read last, with its number.
     page: Option<(usize, Arc<Vec<IndexEntry>>)>,
 }
 
 impl<'a> TraceIndex<'a> {
-    pub(crate) fn new(source: &'a Source, reading: &'a Arc<Reading>) -> Self {
-        Self { source, reading, page: None }
-    }
-
-    /// Numbers of the pieces that may have spans of a trace, rising.
-    pub(crate) fn pieces_of(&mut self, id: &TraceId) -> Result<impl Iterator<Item = u32>> {
-        Ok(self.find(trace_key(id))?.iter().map(|entry| entry.piece()))
+    pub(crate) fn new(source: &'a SpanSource, reading: &'a Arc<Reading>) -> Result<Self> {
+        let pages = source.section().map(Section::trace_pages).transpose()?.flatten();
+        Ok(Self { source, reading, stored: source.section().zip(pages), page: None })
     }
 
     /// The entries with a key. Rising keys read each page once.
     pub(super) fn find(&mut self, key: u64) -> Result<&[IndexEntry]> {
-        let page = self.page(self.page_of(key))?;
-        let rest = &page[page.partition_point(|entry| entry.key() < key)..];
-        Ok(&rest[..rest.iter().take_while(|entry| entry.key() == key).count()])
+        Ok(with_key(self.page(self.page_of(key))?, key))
     }
 
     /// Calls `each` with the entries of each key in a range.
@@ -84,30 +111,29 @@ impl<'a> TraceIndex<'a> {
     }
 
     fn page_of(&self, key: u64) -> usize {
-        let Some(stored) = &self.source.index else { return 0 };
-        stored.pages.partition_point(|(first_key, _)| *first_key <= key).saturating_sub(1)
+        self.stored.as_ref().map_or(0, |(_, pages)| page_of(pages, key))
     }
 
     fn page(&mut self, number: usize) -> Result<&[IndexEntry]> {
         let page = match self.page.take() {
             Some((known, page)) if known == number => page,
-            _ => {
-                let [first, pieces] = self.source.identity();
-                self.reading.cached_while(first, Form::IndexPage(number), pieces, || {
-                    let entries = self.load(number)?;
-                    let bytes = entries.capacity() * size_of::<IndexEntry>();
-                    Ok((entries, bytes))
-                })?
-            }
+            _ => self.load(number)?,
         };
         Ok(&self.page.insert((number, page)).1)
     }
 
-    fn load(&self, number: usize) -> Result<Vec<IndexEntry>> {
-        let Some(stored) = &self.source.index else { return self.build() };
-        let Some((first_key, region)) = stored.pages.get(number) else { return Ok(Vec::new()) };
-        let raw = region.read(&*stored.file, stored.base, "trace index")?;
-        decode_page(&raw, *first_key, self.source.pieces.len()).map_err(decoding("trace index"))
+    fn load(&self, number: usize) -> Result<Arc<Vec<IndexEntry>>> {
+        let [first, pieces] = self.source.identity();
+        let Some((section, pages)) = &self.stored else {
+            return self.reading.cached_while(first, Form::IndexPage(number), pieces, || {
+                let entries = self.build()?;
+                let bytes = size_of_val(&entries[..]);
+                Ok((entries, bytes))
+            });
+        };
+        let page = stored_page(section, pages, number)?;
+        let is_sound = page.iter().all(|entry| u64::from(entry.piece()) < pieces);
+        if is_sound { Ok(page) } else { Err(Error::Mismatch { region: "trace index" }) }
     }
 
     fn build(&self) -> Result<Vec<IndexEntry>> {
@@ -115,13 +141,13 @@ impl<'a> TraceIndex<'a> {
         let reading = Reading::new(&self.reading.memory, None);
         let mut held = reading.memory.open();
         let mut entries = Vec::new();
-        for (at, piece) in self.source.pieces.iter().enumerate() {
-            match piece {
+        for at in 0..self.source.outlines.len() {
+            let chunk = Chunk::of(self.source, at, &reading)?;
+            match &chunk.closed {
                 ClosedPiece::Tail(batch) => {
                     entries.extend(batch.trace_ids().chunk_by(|a, b| a == b).map(|ids| IndexEntry::new(&ids[0], at)));
                 }
                 ClosedPiece::Granule(_) => {
-                    let chunk = Chunk::new(piece, &self.source.streams, &reading);
                     let ids = chunk.values(Scope::Intrinsic, intrinsic::TRACE_ID)?;
                     let firsts = (0..chunk.rows())
                         .filter(|&row| row == 0 || ids.ids()[row as usize - 1] != ids.ids()[row as usize]);
@@ -141,9 +167,11 @@ impl<'a> TraceIndex<'a> {
 /// Cuts sorted entries into pages, each with its first key. A page has `uv key - key before, uv piece` for each entry.
 /// All entries of a key are in one page.
 pub(crate) fn encode_pages(mut entries: &[IndexEntry]) -> impl Iterator<Item = (u64, Vec<u8>)> {
+    // A lookup reads the list of all pages and one page, so both get about the same size.
+    let page_entries = (4 * entries.len()).isqrt().clamp(*PAGE_ENTRIES.start(), *PAGE_ENTRIES.end());
     std::iter::from_fn(move || {
         let first_key = entries.first()?.key();
-        let last_key = entries[entries.len().min(PAGE_ENTRIES) - 1].key();
+        let last_key = entries[entries.len().min(page_entries) - 1].key();
         let (page, rest) = entries.split_at(entries.partition_point(|entry| entry.key() <= last_key));
         entries = rest;
         let mut out = Vec::new();
@@ -185,7 +213,7 @@ mod tests {
             (0..3000usize).map(|n| IndexEntry::new(&(n as u128 / 3).to_le_bytes(), n % 3)).collect();
         entries.sort_unstable();
         let pages: Vec<_> = encode_pages(&entries).map(|(key, page)| decode_page(&page, key, 3).unwrap()).collect();
-        assert_eq!(pages.iter().map(Vec::len).collect::<Vec<_>>(), [1026, 1026, 948]);
+        assert_eq!(pages.iter().map(Vec::len).collect::<Vec<_>>(), [[111; 27].as_slice(), &[3]].concat());
         assert_eq!(pages.concat(), entries);
     }
 }

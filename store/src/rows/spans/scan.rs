@@ -4,9 +4,9 @@ use std::sync::atomic::Ordering;
 
 use super::by_id::IdMerge;
 use super::by_start::StartMerge;
+use super::source::SpanSource;
 use crate::rows::error::Result;
 use crate::rows::format::Version;
-use crate::rows::piece::Source;
 use crate::rows::reading::Reading;
 use crate::rows::row::{RowBatch, TraceRows};
 use crate::rows::scan::{RowScan, ScanStats};
@@ -28,11 +28,13 @@ enum Order {
 
 impl TraceScan {
     /// Traces come in the order that `version` stores them in. `sources` come oldest first.
-    pub(in crate::rows) fn new(scan: RowScan, sources: &[Source], version: Version) -> Result<Self> {
+    pub(in crate::rows) fn new(scan: RowScan, sources: Vec<SpanSource>, version: Version) -> Result<Self> {
         let reading = Reading::new(&scan.memory, None);
         let order = match version {
             Version::First => Order::Id(IdMerge::new(sources, scan.expired_ns, reading.clone())?),
-            Version::Second => Order::Start(StartMerge::new(sources, scan.expired_ns, reading.clone())?),
+            Version::Second | Version::Third => {
+                Order::Start(StartMerge::new(sources, scan.expired_ns, reading.clone())?)
+            }
         };
         Ok(Self { scan, order, reading, rows: 0 })
     }

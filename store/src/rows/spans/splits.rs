@@ -2,15 +2,15 @@
 use std::sync::Arc;
 
 use super::index::{IndexEntry, KEY_MAX, TraceIndex};
+use super::source::SpanSource;
 use crate::rows::error::Result;
-use crate::rows::piece::Source;
 use crate::rows::reading::{Form, Reading, fingerprint};
 
 /// Sources are compared if at most this time lies between their spans,
 const NEAR_NS: i64 = 3600 * 1_000_000_000;
 /// or if they and the sources between them have at most this many spans. Without such bounds, a query would cost more
 /// the more old data there is.
-const NEAR_ROWS: u64 = 4 << 20;
+pub(super) const NEAR_ROWS: u64 = 4 << 20;
 
 /// A piece by the number of its source and its own number there. Addresses sort in log order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -32,7 +32,7 @@ pub(super) struct Splits {
 
 impl Splits {
     /// Finds the split traces of source `at`. `sources` come in log order.
-    pub(super) fn find(sources: &[Source], at: usize, reading: &Arc<Reading>) -> Result<Arc<Self>> {
+    pub(super) fn find(sources: &[SpanSource], at: usize, reading: &Arc<Reading>) -> Result<Arc<Self>> {
         let near = neighbours(sources, at);
         let inputs =
             fingerprint(near.iter().flat_map(|&other| sources[other].identity().into_iter().chain([other as u64])));
@@ -87,7 +87,7 @@ impl Splits {
 
 /// The sources that are compared with source `at`, itself included. The relation is symmetric, so both parts of a trace
 /// know of each other or neither does.
-fn neighbours(sources: &[Source], at: usize) -> Vec<usize> {
+fn neighbours(sources: &[SpanSource], at: usize) -> Vec<usize> {
     let mut rows_before = vec![0];
     sources.iter().for_each(|source| rows_before.push(rows_before[rows_before.len() - 1] + source.rows));
     let is_near = |other: &usize| {
@@ -99,14 +99,14 @@ fn neighbours(sources: &[Source], at: usize) -> Vec<usize> {
 }
 
 /// The entries of two sources with keys that both have. For one source: those of keys that it has more than once.
-fn common(older: &Source, newer: &Source, reading: &Arc<Reading>) -> Result<Arc<[Vec<IndexEntry>; 2]>> {
+fn common(older: &SpanSource, newer: &SpanSource, reading: &Arc<Reading>) -> Result<Arc<[Vec<IndexEntry>; 2]>> {
     let ([old_id, old_len], [new_id, new_len]) = (older.identity(), newer.identity());
     reading.cached_while(new_id, Form::Common(old_id), fingerprint([old_len, new_len]), || {
         let sources = [older, newer];
         let (small, large) = if older.rows <= newer.rows { (0, 1) } else { (1, 0) };
         let mut common = [Vec::new(), Vec::new()];
-        let mut probed = TraceIndex::new(sources[large], reading);
-        TraceIndex::new(sources[small], reading).for_each(0..=KEY_MAX, |entries| {
+        let mut probed = TraceIndex::new(sources[large], reading)?;
+        TraceIndex::new(sources[small], reading)?.for_each(0..=KEY_MAX, |entries| {
             let found = if old_id == new_id { &entries[1..] } else { probed.find(entries[0].key())? };
             if !found.is_empty() {
                 common[small].extend_from_slice(entries);
@@ -122,12 +122,15 @@ fn common(older: &Source, newer: &Source, reading: &Arc<Reading>) -> Result<Arc<
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rows::piece::Source;
 
     #[test]
     fn much_old_data_is_not_compared() {
         let source = |hour: i64, rows: u64| {
             let min_ns = hour * NEAR_NS;
-            Source { min_ns, end_ns: min_ns, rows, ..Source::new(Arc::default(), Vec::new()) }
+            let mut source = SpanSource::from(Source::new(Arc::default(), Vec::new()));
+            (source.min_ns, source.end_ns, source.rows) = (min_ns, min_ns, rows);
+            source
         };
         let sources = [source(0, 1), source(10, NEAR_ROWS), source(11, NEAR_ROWS), source(20, 1), source(90, 1)];
         let all: Vec<Vec<usize>> = (0..sources.len()).map(|at| neighbours(&sources, at)).collect();

@@ -2,7 +2,6 @@
 use std::sync::Arc;
 
 use super::slices::{SLICES, may_contain, slice_of};
-use crate::block_cache::BlockCache;
 use crate::codec::{self, Reader, put_uvarint};
 use crate::read_at::ReadAt;
 use crate::rows::error::Result;
@@ -62,10 +61,14 @@ impl PageGroup {
             && self.pages.iter().all(|page| u64::from(page.raw_len) == page_bytes(self.pages.len()))
     }
 
-    /// The filter of each granule of the group, whose section begins at `base`.
-    pub(crate) fn filters(self, file: Arc<dyn ReadAt>, base: u64) -> impl Iterator<Item = WordFilter> {
+    pub(crate) fn page_count(&self) -> usize {
+        self.pages.len()
+    }
+
+    /// The filter of each granule of the group, whose section begins at `base`. `id` names the pages in the cache.
+    pub(crate) fn filters(self, id: u64, file: Arc<dyn ReadAt>, base: u64) -> impl Iterator<Item = WordFilter> {
         let stride = self.widths.iter().map(|width| *width as usize).sum();
-        let pages = Arc::new(Pages { id: BlockCache::register(), file, base, regions: self.pages, stride });
+        let pages = Arc::new(Pages { id, file, base, regions: self.pages, stride });
         let mut end = 0;
         self.widths.into_iter().map(move |width| {
             end += width;
@@ -86,7 +89,7 @@ struct Pages {
 }
 
 /// The share of one granule in the pages of its group.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct WordFilter {
     pages: Arc<Pages>,
     offset: u32,
@@ -181,7 +184,7 @@ mod tests {
 
     /// For each granule, the slices in which a key passes.
     fn passing(groups: Vec<PageGroup>, file: &Bytes) -> Result<Vec<Vec<u64>>> {
-        let filters = groups.into_iter().flat_map(|group| group.filters(Arc::new(file.clone()), 0));
+        let filters = groups.into_iter().flat_map(|group| group.filters(0, Arc::new(file.clone()), 0));
         let of_filter = |filter: WordFilter| {
             let test = |slice: u64| Ok(filter.may_contain(slice << 58, &Reading::default())?.then_some(slice));
             (0..SLICES as u64).map(test).filter_map(Result::transpose).collect()

@@ -126,7 +126,7 @@ fn lines_go_only_after_the_removal_and_with_the_labels_of_their_stream() {
     shard.restart();
     assert_eq!((shard.carry_out(), shard.hiding()), ((4, 0), vec![]));
     assert_eq!(shard.stored(), ["x early", "x behind the window", "y other", "x late"]);
-    assert_eq!(shard.state.view().logs.streams_max(TENANT, (i64::MIN, i64::MAX)).unwrap(), 1);
+    assert_eq!(shard.state.view().logs.streams_max(&RowScan::new(TENANT, i64::MIN, i64::MAX)).unwrap(), 1);
 }
 
 #[test]

@@ -22,7 +22,7 @@ fn spreads() -> Spreads {
 }
 
 /// [`COUNT`] series, as many streams with a line and as many lines of the spread stream, and as many traces.
-fn parts() -> [Vec<u8>; 3] {
+pub(super) fn parts() -> [Vec<u8>; 3] {
     let mut metrics = MetricsPartBuilder::new(TENANT);
     let [mut logs, mut traces] = [Signal::Logs, Signal::Traces].map(|signal| RowsPartBuilder::new(signal, TENANT));
     let (spread, resource) =
@@ -41,12 +41,12 @@ fn parts() -> [Vec<u8>; 3] {
     [metrics.finish(), logs.finish(), traces.finish()]
 }
 
-fn at(index: u64) -> LogPosition {
+pub(super) fn at(index: u64) -> LogPosition {
     LogPosition { term: 1, leader: 1, index }
 }
 
 /// Series, lines and traces that queries see.
-fn seen(view: &ShardView) -> [BTreeSet<String>; 3] {
+pub(super) fn seen(view: &ShardView) -> [BTreeSet<String>; 3] {
     let series =
         view.metrics.select(TENANT, &[], i64::MIN, i64::MAX).unwrap().map(|series| format!("{:?}", series.labels));
     let (scan, mut lines, mut traces) = (RowScan::new(TENANT, i64::MIN, i64::MAX), BTreeSet::new(), BTreeSet::new());
@@ -57,7 +57,7 @@ fn seen(view: &ShardView) -> [BTreeSet<String>; 3] {
         }
     }
     let chunks = view.traces.span_chunks(&scan).unwrap();
-    for chunk in (0..chunks.latest_starts().count()).map(|at| chunks.chunk(at)) {
+    for chunk in (0..chunks.latest_starts().count()).map(|at| chunks.chunk(at).unwrap()) {
         traces.extend(
             chunks.rows_in_range(&chunk).unwrap().iter().map(|row| format!("{:?}", chunk.trace_id(row).unwrap())),
         );
@@ -68,7 +68,7 @@ fn seen(view: &ShardView) -> [BTreeSet<String>; 3] {
     [series.collect(), lines, traces]
 }
 
-fn open(dir: &Path) -> (ShardState, Manifest) {
+pub(super) fn open(dir: &Path) -> (ShardState, Manifest) {
     let (config, manifest) = (ShardConfig::default(), read_manifest(dir).unwrap().unwrap());
     let blocks = config.opener().open_sound(dir, &manifest.blocks).unwrap();
     (ShardState::new(manifest.shard, config, Some((manifest.clone(), blocks))), manifest)

@@ -19,12 +19,14 @@ fn seal_line(world: &mut World, index: u64) -> u8 {
 }
 
 #[test]
-fn logs_have_version_2_after_a_raise_a_seal_and_a_restart() {
+fn logs_have_a_new_version_after_a_raise_a_seal_and_a_restart() {
     let mut world = World::new();
     assert_eq!(seal_line(&mut world, 4), 1);
     world.state.apply(LogPosition { term: 1, leader: 1, index: 6 }, &encode_raise(Level::SECOND)).unwrap();
     assert_eq!([seal_line(&mut world, 7), seal_line(&mut world, 9)], [2, 2]);
     assert!(world.reopen().is_empty());
     assert_eq!(seal_line(&mut world, 11), 2);
-    assert_eq!(world.lines(i64::MIN).unwrap(), 504);
+    world.state.apply(LogPosition { term: 1, leader: 1, index: 13 }, &encode_raise(Level::THIRD)).unwrap();
+    assert_eq!(seal_line(&mut world, 14), 3);
+    assert_eq!(world.lines(i64::MIN).unwrap(), 505);
 }

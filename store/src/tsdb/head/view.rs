@@ -1,4 +1,5 @@
 //! An immutable cut of a head.
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use roaring::RoaringBitmap;
@@ -15,6 +16,8 @@ use crate::model::Labels;
 #[derive(Clone, Debug)]
 pub struct HeadView {
     pub(super) defs: Vec<Arc<DefSegment>>,
+    /// Series of `defs` that are not in this head.
+    pub(super) idle: Arc<RoaringBitmap>,
     /// Oldest first.
     pub(super) runs: Vec<Arc<Run>>,
     /// Oldest first, all newer than the runs.
@@ -41,7 +44,12 @@ impl HeadView {
     pub(in crate::tsdb) fn select(&self, tenant: &str, matchers: &[Matcher]) -> RoaringBitmap {
         let mut ids = RoaringBitmap::new();
         self.defs.iter().for_each(|segment| ids |= segment.select(tenant, matchers));
-        ids
+        ids - &*self.idle
+    }
+
+    /// The tenant's series, or `None` where the segments have no other series of it.
+    pub(in crate::tsdb) fn without_idle(&self, tenant: &str) -> Option<RoaringBitmap> {
+        (!self.idle.is_empty()).then(|| self.select(tenant, &[]))
     }
 
     /// The labels of a series of this head. `buffer` is left with the bytes that were copied for them.
@@ -64,7 +72,9 @@ impl HeadView {
 
     /// Calls `see` with every tenant, some more than once.
     pub(in crate::tsdb) fn tenants(&self, see: &mut dyn FnMut(&Arc<str>)) {
-        self.defs.iter().flat_map(|segment| segment.tenants()).for_each(&mut *see);
+        let defined: BTreeSet<&Arc<str>> = self.defs.iter().flat_map(|segment| segment.tenants()).collect();
+        let has_series = |tenant: &&Arc<str>| self.without_idle(tenant).is_none_or(|series| !series.is_empty());
+        defined.into_iter().filter(has_series).for_each(&mut *see);
         self.metadata.iter().flat_map(|piece| piece.tenants.keys()).for_each(see);
     }
 

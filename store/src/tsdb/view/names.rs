@@ -129,7 +129,11 @@ impl MetricsView {
             let limits = self.limits.frozen.get(at).map(|frozen_at| (&*self.limits, *frozen_at));
             let deleted = Deleted::select(head, tenant, (min_ms, max_ms), limits);
             let is_within = deleted.is_empty() && head.is_within(min_ms, max_ms);
-            let ids = if is_within { None } else { Some(present(head, tenant, at, &deleted, presence)?) };
+            let ids = if is_within {
+                head.without_idle(tenant)
+            } else {
+                Some(present(head, tenant, at, &deleted, presence)?)
+            };
             match wanted {
                 Wanted::Names => head.label_names(tenant, ids.as_ref(), &mut |name| texts.see(name)),
                 Wanted::ValuesOf(name) => {

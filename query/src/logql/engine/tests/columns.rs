@@ -86,7 +86,7 @@ fn rows() -> impl Strategy<Value = Vec<MemoryRow>> {
 
 fn layouts() -> impl Strategy<Value = Layout> {
     let parts = select(vec![1, 3, 1000]);
-    let levels = select(vec![Level::FIRST, Level::SECOND]);
+    let levels = select(vec![Level::FIRST, Level::SECOND, Level::THIRD]);
     (1usize..20, 1usize..40, parts.clone(), parts, levels).prop_map(
         |(part_rows, granule_rows, freeze_parts, seal_parts, level)| Layout {
             part_rows,

@@ -61,7 +61,7 @@ impl MemorySource {
 
     pub(super) fn stored(&self, layout: Layout) -> Arc<ShardView> {
         let Layout { granule_rows: granule_rows_max, freeze_parts: tail_batches_max, .. } = layout;
-        let config = HeadConfig { granule_rows_max, tail_batches_max, ..HeadConfig::default() };
+        let config = HeadConfig { granule_rows_max, tail_batches_max, page_bytes: 200, ..HeadConfig::default() };
         let new_head = || RowsHead::new(Signal::Logs, config.clone()).at(layout.level);
         let (mut head, mut blocks) = (new_head(), Vec::new());
         for (rows, number) in self.rows.chunks(layout.part_rows).zip(1..) {

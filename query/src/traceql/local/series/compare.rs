@@ -129,7 +129,7 @@ impl Visitor for Compare {
             })?;
         }
         let (streams, places) = chunk.streams()?;
-        self.by_id(chunk, masks, places, |id, spans| count_attrs(streams[id as usize].attrs(), spans, counts))?;
+        self.by_id(chunk, masks, places, |id, spans| count_attrs(&streams[id as usize].attrs(), spans, counts))?;
         rows.clear();
         Ok(())
     }

@@ -1,0 +1,215 @@
+//! From level 3 on, each shard ships what it has counted, and one shard keeps the sums (ADR 0036).
+//!
+//! A shipment stays in its shard's state until it is known to be added. The sums remember the last piece from each
+//! shard, so a piece that is sent again changes nothing.
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::numbers::{numbers, put_numbers, put_times, times};
+use super::series::{Cost, Family, Row, SeriesTable};
+use super::settings::Settings;
+use super::{SettingsByTenant, settings_for};
+use crate::codec::{Error, Reader, put_bytes, put_uvarint};
+use crate::model::{Labels, TENANT_BYTES_MAX};
+
+/// A piece ends at this size. With one more row it still fits into an entry.
+const PIECE_BYTES: usize = 48 << 10;
+/// Max memory of the sums. Their encoding then fits into a snapshot.
+const SUMS_BYTES_MAX: u64 = 32 << 20;
+/// Memory of a tenant's table without rows.
+const TENANT_BYTES: u64 = 512;
+
+/// The counts of one shard since its last shipment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Shipment {
+    /// Rises with each shipment of a shard.
+    pub id: u64,
+    pub pieces: Vec<Bytes>,
+}
+
+impl Shipment {
+    /// Adds the counts of one set of labels.
+    pub(super) fn push(
+        pieces: &mut Vec<Vec<u8>>,
+        (tenant, settings): (&str, &Settings),
+        series: (Family, &[u8]),
+        row: &Row,
+    ) {
+        if pieces.last().is_none_or(|piece| piece.len() >= PIECE_BYTES) {
+            pieces.push(Vec::new());
+        }
+        let out = pieces.last_mut().expect("there is a piece");
+        put_bytes(out, tenant.as_bytes());
+        out.push(series.0 as u8);
+        out.extend_from_slice(&series.0.layout(settings).to_le_bytes());
+        put_bytes(out, series.1);
+        row.encode(out);
+    }
+}
+
+/// One piece of a shipment on its way into the sums. Its rows are known to decode.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Piece {
+    shard: u32,
+    /// Id of the shipment, and number of the piece in it.
+    place: (u64, u64),
+    rows: Bytes,
+}
+
+/// The counts of one set of labels in a piece.
+struct Counted<'a> {
+    tenant: &'a str,
+    family: Family,
+    layout: u64,
+    labels: Labels,
+    row: Row,
+}
+
+impl Piece {
+    /// Checks the rows of a piece.
+    pub fn new(shard: u32, (shipment, number): (u64, u64), rows: Bytes) -> Result<Self, Error> {
+        let piece = Self { shard, place: (shipment, number), rows };
+        piece.rows().try_for_each(|counted| counted.map(drop))?;
+        Ok(piece)
+    }
+
+    fn rows(&self) -> impl Iterator<Item = Result<Counted<'_>, Error>> {
+        let mut r = Reader::new(&self.rows);
+        std::iter::from_fn(move || (!r.is_empty()).then(|| Counted::decode(&mut r)))
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        put_numbers(out, [u64::from(self.shard), self.place.0, self.place.1]);
+        put_bytes(out, &self.rows);
+    }
+
+    pub(super) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+        let (shard, [shipment, number]) = (shard_of(r)?, numbers(r)?);
+        Self::new(shard, (shipment, number), Bytes::copy_from_slice(r.bytes("shipped rows")?))
+    }
+}
+
+impl<'a> Counted<'a> {
+    fn decode(r: &mut Reader<'a>) -> Result<Self, Error> {
+        let (at, tenant) = (r.position(), r.str("tenant")?);
+        let family = Family::ALL.get(usize::from(r.u8("family")?));
+        let family = *family
+            .filter(|_| (1..=TENANT_BYTES_MAX).contains(&tenant.len()))
+            .ok_or(Error::Invalid { what: "tenant or family of shipped counts", at })?;
+        let (layout, labels) = (r.u64("layout")?, Labels::decode(r.bytes("series labels")?)?);
+        Ok(Self { tenant, family, layout, labels, row: Row::decode(r)? })
+    }
+}
+
+fn shard_of(r: &mut Reader<'_>) -> Result<u32, Error> {
+    let at = r.position();
+    u32::try_from(r.uvarint("shard")?).map_err(|_| Error::Invalid { what: "shard", at })
+}
+
+/// A shard's part in adding up: its last shipment, and the sums if it keeps them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sums {
+    /// Time of the last command to ship, Unix ms.
+    pub(super) shipped_ms: i64,
+    /// The last shipment. It has no pieces once it is known to be added.
+    pub(super) shipment: Arc<Shipment>,
+    /// The place of the last piece that was added, by its shard.
+    added: BTreeMap<u32, (u64, u64)>,
+    pub(super) tenants: BTreeMap<Arc<str>, (Arc<Settings>, SeriesTable)>,
+}
+
+impl Sums {
+    /// Stored series and memory.
+    pub(super) fn cost(&self) -> Cost {
+        let tables = self.tenants.values().map(|(_, table)| table.cost);
+        tables.fold(Cost { series_count: 0, bytes: self.tenants.len() as u64 * TENANT_BYTES }, Cost::plus)
+    }
+
+    /// Adds a piece, unless that was done before. `collected_ms` is the time of the latest collection.
+    pub(super) fn add(&mut self, piece: &Piece, all: &SettingsByTenant, bytes_max: u64, collected_ms: i64) {
+        if self.added.get(&piece.shard).is_some_and(|last| *last >= piece.place) {
+            return;
+        }
+        self.added.insert(piece.shard, piece.place);
+        let (bytes_max, mut bytes) = (bytes_max.min(SUMS_BYTES_MAX), self.cost().bytes);
+        for Counted { tenant, family, layout, labels, mut row } in piece.rows().map_while(Result::ok) {
+            let Some(settings) = settings_for(all, tenant).filter(|of| family.metrics(of).next().is_some()) else {
+                continue;
+            };
+            if !self.tenants.contains_key(tenant) && bytes + TENANT_BYTES <= bytes_max {
+                self.tenants.insert(tenant.into(), (settings.clone(), SeriesTable::default()));
+                bytes += TENANT_BYTES;
+            }
+            let Some((_, table)) = self.tenants.get_mut(tenant) else { continue };
+            // The shards get new buckets at different times.
+            if layout != family.layout(settings) {
+                row.histograms.clear();
+            }
+            let others = bytes - table.cost.bytes;
+            // A tenant may use three quarters of what the others leave, so that the next one always finds room.
+            let most = Cost { series_count: settings.series_bound(), bytes: bytes_max.saturating_sub(others) / 4 * 3 };
+            table.update(settings, most, (family, labels.as_bytes()), |sum| sum.add(&row, collected_ms));
+            bytes = others + table.cost.bytes;
+        }
+    }
+
+    /// Follows new settings.
+    pub(super) fn configure(&mut self, all: &SettingsByTenant) {
+        let mut bytes = 0;
+        self.tenants.retain(|name, (settings, table)| {
+            let Some(new) = settings_for(all, name) else { return false };
+            if settings != new {
+                table.configure(settings, new);
+                *settings = new.clone();
+            }
+            // New settings can make existing series larger than a snapshot allows.
+            table.shrink(settings, SUMS_BYTES_MAX.saturating_sub(bytes));
+            bytes += table.cost.bytes;
+            true
+        });
+    }
+
+    /// Has no bytes before the first shipment or piece.
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        if self.shipped_ms == 0 && self.added.is_empty() {
+            return out;
+        }
+        put_times(&mut out, [self.shipped_ms]);
+        put_numbers(&mut out, [self.shipment.id, self.shipment.pieces.len() as u64]);
+        self.shipment.pieces.iter().for_each(|piece| put_bytes(&mut out, piece));
+        put_uvarint(&mut out, self.added.len() as u64);
+        for (shard, (shipment, number)) in &self.added {
+            put_numbers(&mut out, [u64::from(*shard), *shipment, *number]);
+        }
+        put_uvarint(&mut out, self.tenants.len() as u64);
+        for (name, (_, table)) in &self.tenants {
+            put_bytes(&mut out, name.as_bytes());
+            table.encode(&mut out);
+        }
+        out
+    }
+
+    pub(super) fn decode(bytes: &[u8], all: &SettingsByTenant) -> Result<Self, Error> {
+        let (r, mut sums) = (&mut Reader::new(bytes), Self::default());
+        if r.is_empty() {
+            return Ok(sums);
+        }
+        [sums.shipped_ms] = times(r)?;
+        let id = r.uvarint("shipment")?;
+        let pieces = (0..r.count(1, "pieces count")?).map(|_| r.bytes("piece").map(Bytes::copy_from_slice));
+        sums.shipment = Arc::new(Shipment { id, pieces: pieces.collect::<Result<_, _>>()? });
+        for _ in 0..r.count(3, "shards count")? {
+            let (shard, [shipment, number]) = (shard_of(r)?, numbers(r)?);
+            sums.added.insert(shard, (shipment, number));
+        }
+        for _ in 0..r.count(5, "tenants count")? {
+            let (at, name) = (r.position(), r.str("tenant")?);
+            let settings = settings_for(all, name).ok_or(Error::Invalid { what: "tenant without settings", at })?;
+            sums.tenants.insert(name.into(), (settings.clone(), SeriesTable::decode(r, settings)?));
+        }
+        Ok(sums)
+    }
+}
