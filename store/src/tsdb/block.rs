@@ -12,10 +12,10 @@ mod tenant;
 use std::sync::Arc;
 
 pub use crate::block_cache::BlockCache;
-pub use compact::compact;
+pub use compact::{compact, recount, verify};
 pub use inspect::contents;
 pub use retain::retain_tenants;
-pub use seal::{recount, seal, seal_counted, seal_view, verify};
+pub use seal::{seal, seal_counted, seal_view};
 pub use sizes::BlockSizes;
 pub(super) use tables::{ChunkRef, Place};
 pub(super) use tenant::TenantIndex;

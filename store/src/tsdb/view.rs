@@ -104,8 +104,11 @@ impl MetricsView {
         let mut sources = Sources { heads: Vec::new(), blocks: Vec::new(), min_ms, max_ms, held: memory.open() };
         for block in self.blocks.iter().filter(|block| block.overlaps(min_ms, max_ms)) {
             if let Some(source) = BlockSource::select(block, tenant, &self.limits)? {
+                let before = found.len();
                 source.list(matchers, (min_ms, max_ms), kinds, sources.blocks.len(), &mut found, &mut held)?;
-                sources.blocks.push(source);
+                if found.len() > before {
+                    sources.blocks.push(source.for_samples(&mut held)?);
+                }
             }
         }
         for (at, head) in self.heads.iter().enumerate().filter(|(_, head)| head.overlaps(min_ms, max_ms)) {

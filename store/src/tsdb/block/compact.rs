@@ -11,7 +11,7 @@ use super::seal::{Encoded, RECORD_KINDS, SectionWriter, SymbolIds};
 use super::tables::ChunkRef;
 use super::tenant::{OwnedSeries, SeriesCursor};
 use super::{Block, BlockSummary};
-use crate::facts::CompactedFacts;
+use crate::facts::{CompactedFacts, SealedFacts};
 use crate::index::compare_labels;
 use crate::limits::Limits;
 use crate::model::Labels;
@@ -47,6 +47,33 @@ pub fn compact(
         counts.push(facts);
     }
     Ok((out.end(&sections)?, counts))
+}
+
+/// Reads a whole block: checks every checksum, decodes everything, and compares with the digest in its footer.
+pub fn verify(block: &Arc<Block>) -> io::Result<()> {
+    recount(block).map(drop)
+}
+
+/// Verifies a block, and counts the facts of each tenant. It is a merge of one block, so it holds one series at a time.
+pub fn recount(block: &Arc<Block>) -> io::Result<Vec<SealedFacts>> {
+    let mut sink = io::sink();
+    let mut out = Output::begin(&mut sink)?;
+    let (mut sections, mut counts) = (Vec::new(), Vec::new());
+    for tenant in block.tenants() {
+        let source = BlockSource::select(block, tenant, &Limits::default()).map_err(io::Error::other)?;
+        let Some(source) = source else { continue };
+        source.index.check_postings().map_err(io::Error::other)?;
+        let families = source.index.metadata().map_err(io::Error::other)?;
+        let mut facts = CompactedFacts::of(tenant);
+        let merge = Merge { sources: &[source], cutoff_ms: i64::MIN, facts: &mut facts, progress: &mut |_| Ok(()) };
+        sections.extend(merge.run(tenant, &families, SectionWriter::new(&mut out))?);
+        counts.push(SealedFacts { tenant: tenant.clone(), facts: facts.facts, folded: facts.folded });
+    }
+    let (found, expected) = (out.end(&sections)?, block.summary());
+    if (found.digest, found.facts, found.series) == (expected.digest, expected.facts, expected.series) {
+        return Ok(counts);
+    }
+    Err(io::Error::new(io::ErrorKind::InvalidData, format!("metrics block {} does not match its digest", block.name())))
 }
 
 fn section(

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use roaring::RoaringBitmap;
 use xxhash_rust::xxh3::Xxh3;
 
+use super::BlockSummary;
 use super::format::{Directory, Extent, PAGE_BYTES, ROWS_PER_PIECE, TenantEntry};
 use super::output::Output;
 use super::tables::{ChunkRef, Place, SeriesRows, Symbols, TimesRef, encode_metadata, encode_postings, encode_times};
-use super::{Block, BlockSummary};
 use crate::codec::{put_bytes, put_ivarint};
 use crate::facts::SealedFacts;
 use crate::model::Labels;
@@ -50,28 +50,6 @@ fn write_view(view: &MetricsView, out: &mut impl Write) -> io::Result<(BlockSumm
         tenants.push(entry);
     }
     Ok((out.end(&tenants)?, counts))
-}
-
-/// Reads a whole block: checks every checksum, decodes everything, and compares with the digest in its footer.
-pub fn verify(block: &Arc<Block>) -> io::Result<()> {
-    recount(block).map(drop)
-}
-
-/// As [`verify`]; the facts of each tenant, counted.
-pub fn recount(block: &Arc<Block>) -> io::Result<Vec<SealedFacts>> {
-    let view = MetricsView { blocks: vec![block.clone()], ..MetricsView::default() };
-    for tenant in block.tenants() {
-        block
-            .tenant(tenant)
-            .and_then(|index| index.map_or(Ok(()), |i| i.check_postings()))
-            .map_err(io::Error::other)?;
-    }
-    let (found, counts) = write_view(&view, &mut io::sink())?;
-    let expected = block.summary();
-    if (found.digest, found.facts, found.series) == (expected.digest, expected.facts, expected.series) {
-        return Ok(counts);
-    }
-    Err(io::Error::new(io::ErrorKind::InvalidData, format!("metrics block {} does not match its digest", block.name())))
 }
 
 /// Gathers bytes into pages and writes those that are full.

@@ -58,12 +58,16 @@ impl<'a> SeriesAt<'a> {
 /// Postings of one label name, by symbol of the value.
 type NamePostings = Vec<(u32, RoaringBitmap)>;
 
+fn directory_bytes(directory: &Directory) -> usize {
+    let extents = directory.value_pages.len() + directory.times_pages.len() + directory.series.len();
+    (extents + directory.times.len()) * size_of::<Extent>() + directory.names.len() * 64
+}
+
 impl TenantIndex {
     pub(super) fn load(block: &Arc<Block>, entry: &TenantEntry) -> Result<Self> {
         let directory = block.piece(entry, entry.directory, "directory", |raw| {
             let directory = Directory::decode(raw)?;
-            let extents = directory.value_pages.len() + directory.times_pages.len() + directory.series.len();
-            let bytes = (extents + directory.times.len()) * size_of::<Extent>() + directory.names.len() * 64;
+            let bytes = directory_bytes(&directory);
             Ok((directory, bytes))
         })?;
         let symbols = block.piece(entry, directory.symbols, "symbols", |raw| {
@@ -73,6 +77,17 @@ impl TenantIndex {
         })?;
         let times = directory.times.iter().map(|_| OnceLock::new()).collect();
         Ok(Self { block: block.clone(), start: entry.start, len: entry.len, directory, symbols, times })
+    }
+
+    /// Leaves the symbols to the cache. Labels and postings cannot be read afterwards.
+    pub(in crate::tsdb) fn drop_symbols(&mut self) {
+        self.symbols = Arc::default();
+    }
+
+    /// Memory of the directory, and of the time columns that were asked for so far.
+    pub(in crate::tsdb) fn held_bytes(&self) -> usize {
+        let times = self.times.iter().filter_map(OnceLock::get).map(|piece| size_of_val(&piece[..]));
+        directory_bytes(&self.directory) + times.sum::<usize>()
     }
 
     fn piece<T: Send + Sync + 'static>(

@@ -53,6 +53,13 @@ impl BlockSource {
         Ok(Some(Self { index, deleted, foreign, pages: Mutex::default() }))
     }
 
+    /// Drops the symbols, which only a listing needs, and charges the rest. A selection keeps a source for each block.
+    pub(super) fn for_samples(mut self, held: &mut Charge) -> Result<Self> {
+        self.index.drop_symbols();
+        held.add(self.index.held_bytes() as u64)?;
+        Ok(self)
+    }
+
     /// Whether samples of any series were deleted.
     pub(super) fn has_deleted(&self) -> bool {
         !self.deleted.is_empty()
