@@ -7,6 +7,7 @@ mod pattern;
 mod select;
 
 pub use label_index::LabelIndex;
+pub(crate) use label_index::postings_bytes;
 pub use matcher::{MatchOp, Matcher, MatcherError};
 pub use order::compare_labels;
 pub use select::{Postings, matches_labels, select};

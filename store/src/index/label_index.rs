@@ -11,6 +11,11 @@ use crate::model::labels::LabelsIter;
 /// Memory of a value besides its text and its ids: its place in the map, and the allocations of its text and bitmap.
 const VALUE_BYTES: usize = 200;
 
+/// Estimate of the memory of one value in an index. Lists of ids have room to grow.
+pub(crate) fn postings_bytes(value: &str, ids: &RoaringBitmap) -> usize {
+    VALUE_BYTES + value.len() + ids.serialized_size() / 2 * 3
+}
+
 /// Postings of label sets, each under an id that its owner chose.
 #[derive(Clone, Debug, Default)]
 pub struct LabelIndex {
@@ -66,10 +71,9 @@ impl LabelIndex {
         self.names.get(name).into_iter().flatten().map(|(value, ids)| (value.as_ref(), ids))
     }
 
-    /// Estimate of the memory held. Lists of ids have room to grow.
+    /// Estimate of the memory held.
     pub fn memory_bytes(&self) -> usize {
-        let values = self.names.values().flatten();
-        values.map(|(value, ids)| VALUE_BYTES + value.len() + ids.serialized_size() / 2 * 3).sum()
+        self.names.values().flatten().map(|(value, ids)| postings_bytes(value, ids)).sum()
     }
 
     pub fn len(&self) -> u64 {

@@ -24,7 +24,7 @@ use self::directory::{Directory, decode_trace_pages};
 use self::footer::{Footer, SectionEntry, decode_header, decode_trailer};
 use self::labels::{LabelPage, add_exceptions};
 use self::section::SECTION_IDS;
-use self::streams::{StreamPage, decode_streams};
+use self::streams::{StreamPage, StreamPages, decode_streams};
 use super::error::{Error, Result, decoding};
 use super::format::{HEADER_BYTES, TRAILER_BYTES, Version};
 use super::piece::Source;
@@ -243,6 +243,7 @@ pub(crate) fn decode_tables(bytes: &[u8]) {
         drop(Directory::decode(bytes, region, STREAMS, (Signal::Traces, version)));
     }
     drop(StreamPage::decode_all(bytes, STREAMS));
+    drop(StreamPages::cut(bytes, STREAMS));
     drop(decode_streams(bytes, STREAMS, Signal::Logs));
     drop(decode_streams(bytes, STREAMS, Signal::Traces));
     drop(LabelPage::decode_all(bytes));

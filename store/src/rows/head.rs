@@ -232,7 +232,9 @@ impl RowsHead {
         let table = Arc::make_mut(&mut self.streams);
         let open = &self.defined[self.indexed_len as usize..];
         if open.len() >= OPEN_STREAMS_MAX {
-            table.replace_from(self.indexed_len, Segment::indexed(self.indexed_len, open.to_vec()));
+            let segment = Segment::indexed(self.indexed_len, open.to_vec());
+            self.stats.bytes += segment.index_bytes() as u64;
+            table.replace_from(self.indexed_len, segment);
             self.indexed_len = self.defined.len() as u32;
         } else {
             let fresh = self.defined[published as usize..].to_vec();

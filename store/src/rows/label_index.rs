@@ -5,7 +5,7 @@ use std::ops::Bound;
 use roaring::{MultiOps, RoaringBitmap};
 
 use super::stream::StreamInfo;
-use crate::index::Matcher;
+use crate::index::{Matcher, postings_bytes};
 
 /// Postings by label name and value, with the references of all streams it covers.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +32,11 @@ impl LabelIndex {
                 }
             }
         }
+    }
+
+    /// Estimate of the memory held.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.names.values().flatten().map(|(value, postings)| postings_bytes(value, postings)).sum()
     }
 
     /// References of the streams that satisfy every matcher.

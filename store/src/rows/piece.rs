@@ -140,6 +140,11 @@ impl ClosedPiece {
 }
 
 impl Piece {
+    /// Replaces the table with one that has other streams of the same source.
+    pub(crate) fn with_streams(self, streams: Arc<StreamTable>) -> Self {
+        Self { streams, ..self }
+    }
+
     pub(crate) fn len(&self) -> usize {
         match &self.rows {
             Rows::Tail(batch) => batch.len(),

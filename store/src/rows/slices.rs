@@ -14,7 +14,7 @@ const CLASSES_MAX: u64 = 64;
 #[derive(Clone, Debug)]
 pub struct Slice {
     pub scan: RowScan,
-    /// Estimate of the memory for its tables, if it selects all streams.
+    /// Estimate of the memory for its tables.
     pub bytes: u64,
 }
 

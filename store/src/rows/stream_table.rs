@@ -41,6 +41,11 @@ impl Segment {
         Self { base, streams, index: Some(index) }
     }
 
+    /// Estimate of the memory of its index.
+    pub(crate) fn index_bytes(&self) -> usize {
+        self.index.iter().flat_map(HashMap::values).map(LabelIndex::memory_bytes).sum()
+    }
+
     fn select(&self, tenant: &str, selector: &StreamSelector, out: &mut Vec<u32>) {
         match (&self.index, selector) {
             (Some(index), StreamSelector::Matching(matchers)) => {

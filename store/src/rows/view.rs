@@ -14,7 +14,7 @@ use super::piece::Source;
 use super::presence::present;
 use super::reading::Reading;
 use super::row::{RowBatch, TraceRows};
-use super::scan::{RowScan, ScanStats};
+use super::scan::{RowScan, ScanStats, StreamSelector};
 use super::select::Selection;
 use super::slices::{self, Extent, Slice};
 use super::spans::{SpanChunks, SpanSource, TraceScan, lookup};
@@ -78,19 +78,27 @@ impl RowsView {
 
     /// Cuts a scan of log lines into slices whose tables fit into the memory of its account. A scan of spans is one slice.
     pub fn slices(&self, scan: &RowScan) -> Result<Vec<Slice>> {
-        let mut extents = Vec::new();
-        if self.signal == Signal::Logs {
-            extents.extend(self.sections(scan, (scan.min_ns, scan.max_ns))?.iter().map(|section| Extent {
-                min_ns: section.entry().min_ns,
-                max_ns: section.entry().max_ns,
-                bytes: section.scan_bytes(),
-            }));
-            extents.extend(self.in_heads(&scan.tenant).map(|source| {
-                let (min_ns, max_ns) = source.times();
-                Extent { min_ns, max_ns, bytes: Selection::bytes(&[source]) }
-            }));
+        if self.signal != Signal::Logs {
+            return Ok(slices::cut(scan, Vec::new()));
         }
-        Ok(slices::cut(scan, extents))
+        let slices = slices::cut(scan, self.extents(scan, &StreamSelector::All)?);
+        // Each class of streams reads the same granules again. Only that is worth a look into the label indexes.
+        if slices.iter().all(|slice| slice.scan.class.count == 1) {
+            return Ok(slices);
+        }
+        Ok(slices::cut(scan, self.extents(scan, &scan.streams)?))
+    }
+
+    fn extents(&self, scan: &RowScan, selector: &StreamSelector) -> Result<Vec<Extent>> {
+        let of_blocks = self.sections(scan, (scan.min_ns, scan.max_ns))?.into_iter().map(|section| {
+            let entry = section.entry();
+            Ok(Extent { min_ns: entry.min_ns, max_ns: entry.max_ns, bytes: section.scan_bytes(selector)? })
+        });
+        let of_heads = self.in_heads(&scan.tenant).map(|source| {
+            let (min_ns, max_ns) = source.times();
+            Ok(Extent { min_ns, max_ns, bytes: Selection::bytes(&[source]) })
+        });
+        of_blocks.chain(of_heads).collect()
     }
 
     /// The streams of a scan that have rows in its range, by key.

@@ -98,7 +98,7 @@ fn logs_come_back_byte_equal_and_small() {
     assert!(ratio >= 8.0, "ratio {ratio:.2}");
     let view = open(file).unwrap();
     for (name, bytes) in &files {
-        let matcher = trine_store::index::Matcher::new("service_name", trine_store::index::MatchOp::Eq, name.as_str());
+        let matcher = Matcher::new("service_name", trine_store::index::MatchOp::Eq, name.as_str());
         let mut scan = RowScan::new(TENANT, i64::MIN, i64::MAX);
         scan.streams = StreamSelector::Matching(vec![matcher.unwrap()]);
         scan.order = RowOrder::Forward;

@@ -20,7 +20,7 @@ use crate::logql::pipeline::{Pattern, Wanted, text_of};
 use crate::logql::templates::{SAMPLE_BYTES, shape, start_of};
 use crate::memory::Charge;
 
-/// Samples of one thread. They fill at most one frame.
+/// Samples of one thread, and of one node. They fill at most one frame.
 const SAMPLES_MAX: usize = 2000;
 /// Chunks, and lines in each stretch of them, that a first look reads.
 const FIRST_CHUNKS: usize = 64;
@@ -46,9 +46,11 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &PatternsAsk) -> Result<()> {
         is_first_look: ask.is_first_look,
         limits: limits.clone(),
     };
+    // The lanes of all rounds share one set of samples, so that the asker's memory does not grow with the rounds.
+    let mut all = search.begin();
     rounds::run(search, (job.shards, &scan), limits, |lane| {
-        let samples = lane.samples.into_values().map(|(line, count)| PatternSample { line, count }).collect();
-        job.replies.send(Reply::Patterns(PatternCounts { unmatched: lane.unmatched, samples, counts: Vec::new() }))?;
+        all.unmatched += lane.unmatched;
+        lane.samples.into_iter().try_for_each(|(shape, (line, count))| all.keep_sample(shape, &line, count))?;
         let levels: HashMap<u32, &String> = lane.levels.iter().map(|(level, number)| (*number, level)).collect();
         let count =
             |(&(pattern, level, step), &count)| PatternCount { pattern, level: levels[&level].clone(), step, count };
@@ -58,7 +60,9 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &PatternsAsk) -> Result<()> {
             job.replies.send(Reply::Patterns(PatternCounts { counts, ..PatternCounts::default() }))?;
         }
         Ok(())
-    })
+    })?;
+    let samples = all.samples.into_values().map(|(line, count)| PatternSample { line, count }).collect();
+    job.replies.send(Reply::Patterns(PatternCounts { unmatched: all.unmatched, samples, counts: Vec::new() }))
 }
 
 /// Numbers of the patterns that match the lines of a template. `None` if it depends on their variables.
@@ -154,11 +158,17 @@ impl Lane {
         self.unmatched += lines;
         if self.samples.len() < SAMPLES_MAX {
             let line = start_of(line, SAMPLE_BYTES);
-            let (_, count) = self.samples.entry(shape(line)).or_insert_with(|| (line.to_owned(), 0));
+            self.keep_sample(shape(line), line, lines)?;
+        }
+        Ok(())
+    }
+
+    fn keep_sample(&mut self, shape: String, line: &str, lines: u64) -> Result<()> {
+        if let Some((_, count)) = self.samples.get_mut(&shape) {
             *count += lines;
-            if *count == lines {
-                self.held.add(2 * line.len() as u64 + COUNT_BYTES)?;
-            }
+        } else if self.samples.len() < SAMPLES_MAX {
+            self.held.add(2 * line.len() as u64 + COUNT_BYTES)?;
+            self.samples.insert(shape, (line.to_owned(), lines));
         }
         Ok(())
     }

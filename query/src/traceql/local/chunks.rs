@@ -55,10 +55,6 @@ impl Chunks {
         (self.order[at].1 as usize, self.order[at].0)
     }
 
-    pub(super) fn shard(&self, shard: usize) -> &SpanChunks {
-        &self.shards[shard]
-    }
-
     /// A chunk with its shard. Reads no rows.
     pub(super) fn get(&self, at: usize) -> Result<(&SpanChunks, SpanChunk<'_>)> {
         let (_, shard, position) = self.order[at];

@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use trine_store::rows::{Mask, SpanChunk, SpanChunks, TraceId};
+use trine_store::shard::ShardView;
 
 use super::Shards;
 use super::chunks::Chunks;
@@ -55,14 +56,15 @@ pub(super) fn search(
         selector: Selector::compile(pipeline)?,
         newest: Mutex::new(Newest { limit: bounds.limit(), hits: BTreeMap::new(), held: limits.memory.open() }),
         limits: limits.clone(),
+        tenant: shards.tenant.into(),
+        views: shards.views.to_vec(),
         tags,
         bounds,
     });
-    let mut readers = lanes::run(&search, limits)?;
-    readers.first_mut().map_or(Ok(()), |reader| search.complete(shards, reader))?;
+    let readers = lanes::run(&search, limits)?;
     let mut metrics = SearchMetrics { inspected_bytes: search.chunks.bytes_decompressed(), ..SearchMetrics::default() };
     readers.into_iter().for_each(|reader| metrics.add(reader.metrics));
-    search.newest().hits.values().rev().try_for_each(|(_, hit)| frames.trace(encode_trace(hit)))?;
+    search.newest().hits.values().rev().try_for_each(|hit| frames.trace(encode_trace(hit)))?;
     frames.metrics(encode_metrics(metrics, false))
 }
 
@@ -77,6 +79,8 @@ struct Search {
     bounds: Bounds,
     newest: Mutex<Newest>,
     limits: FragmentLimits,
+    tenant: String,
+    views: Vec<Arc<ShardView>>,
 }
 
 impl Job for Search {
@@ -111,7 +115,12 @@ impl Job for Search {
         for (_, id) in candidates.into_iter().take_while(|rank| *rank >= self.newest().cutoff()) {
             self.limits.stop.check()?;
             let Some((trace, _held)) = reader.trace(&mut joiner, id, &self.plan)? else { continue };
-            self.evaluate(&trace)?.into_iter().try_for_each(|hit| self.newest().push(position, hit))?;
+            let mut hit = self.evaluate(&trace)?;
+            // Before it takes a place in the answer: the further spans may lower its rank, or fail the query.
+            if hit.is_some() && shard.has_distant_spans(&id)? {
+                hit = self.evaluate_whole(position, id, reader)?;
+            }
+            hit.into_iter().try_for_each(|hit| self.newest().push(hit))?;
         }
         Ok(ControlFlow::Continue(()))
     }
@@ -130,20 +139,10 @@ impl Search {
         }
     }
 
-    /// Evaluates the hits again that have further spans far from the range.
-    fn complete(&self, shards: Shards<'_>, reader: &mut SpanReader) -> Result<()> {
-        let views: Vec<_> = shards.traces().collect();
-        let hits: Vec<(Rank, usize)> = self.newest().hits.iter().map(|(rank, (shard, _))| (*rank, *shard)).collect();
-        for (rank @ (_, id), shard) in hits {
-            self.limits.stop.check()?;
-            if self.chunks.shard(shard).has_distant_spans(&id)? {
-                let rows = views[shard].trace(shards.tenant, &id, &self.limits.memory)?;
-                let Some((trace, _held)) = reader.assemble(&rows, id, &self.plan)? else { continue };
-                self.newest().remove(rank);
-                self.evaluate(&trace)?.into_iter().try_for_each(|hit| self.newest().push(shard, hit))?;
-            }
-        }
-        Ok(())
+    /// Evaluates a trace with all its spans, also those far from the range.
+    fn evaluate_whole(&self, shard: usize, id: TraceId, reader: &mut SpanReader) -> Result<Option<TraceHit>> {
+        let rows = self.views[shard].traces.trace(&self.tenant, &id, &self.limits.memory)?;
+        reader.assemble(&rows, id, &self.plan)?.map_or(Ok(None), |(trace, _held)| self.evaluate(&trace))
     }
 
     /// Adds the traces that may match by their spans in this chunk, each with the best rank that it can have.
@@ -189,23 +188,18 @@ fn add_split(chunk: &SpanChunk<'_>, rows: &Mask, candidates: &mut Vec<Rank>) -> 
 /// The best hits so far. All threads share them.
 struct Newest {
     limit: usize,
-    /// Each with the position of its shard.
-    hits: BTreeMap<Rank, (usize, TraceHit)>,
+    hits: BTreeMap<Rank, TraceHit>,
     held: Charge,
 }
 
 impl Newest {
-    fn push(&mut self, shard: usize, hit: TraceHit) -> Result<()> {
+    fn push(&mut self, hit: TraceHit) -> Result<()> {
         self.held.add(hit.weight())?;
-        self.hits.insert((hit.start_ns, hit.trace_id), (shard, hit));
-        if let Some(&oldest) = self.hits.keys().next().filter(|_| self.hits.len() > self.limit) {
-            self.remove(oldest);
+        self.hits.insert((hit.start_ns, hit.trace_id), hit);
+        if self.hits.len() > self.limit {
+            self.held.sub(self.hits.pop_first().map_or(0, |(_, oldest)| oldest.weight()));
         }
         Ok(())
-    }
-
-    fn remove(&mut self, rank: Rank) {
-        self.held.sub(self.hits.remove(&rank).map_or(0, |(_, hit)| hit.weight()));
     }
 
     /// A trace of a lower rank cannot get into the answer.

@@ -244,9 +244,10 @@ fn a_search_reads_neither_older_spans_nor_more_than_its_limit_needs() {
     }
 }
 
+const DAY_NS: i64 = 24 * 60 * MINUTE_NS;
+
 #[test]
 fn a_search_reads_a_distant_block_only_to_complete_a_trace_that_it_has_found() {
-    const DAY_NS: i64 = 24 * 60 * MINUTE_NS;
     let old = [SpanBuilder::new(1, 1, 0, "root").at(0, 5).build(), SpanBuilder::new(2, 1, 0, "other").at(9, 5).build()];
     let late = [SpanBuilder::new(1, 2, 1, "late").at(3 * DAY_NS, 5).build()];
     for level in [Level::FIRST, Level::SECOND, Level::THIRD] {
@@ -257,5 +258,20 @@ fn a_search_reads_a_distant_block_only_to_complete_a_trace_that_it_has_found() {
         let answer = block_on(search(&node, &context(), &request)).unwrap();
         assert_eq!(answer.traces.iter().map(|trace| trace.start_ns).collect::<Vec<_>>(), [0], "{level:?}");
         assert_eq!(answer.metrics.inspected_spans, 1, "{level:?}");
+    }
+}
+
+#[test]
+fn a_trace_that_distant_spans_rule_out_takes_no_place_in_the_answer() {
+    let old = [SpanBuilder::new(1, 1, 0, "root").at(0, 5).build()];
+    let late =
+        [(1, 20), (2, 10)].map(|(trace, ns)| SpanBuilder::new(trace, 2, 1, "late").at(3 * DAY_NS + ns, 5).build());
+    let sealed = |spans| block(|file| seal(&head(spans, &HeadConfig::default(), Level::THIRD).view(), file));
+    let node = scatter(RowsView { blocks: vec![sealed(&old[..]), sealed(&late)], ..RowsView::new(Signal::Traces) });
+    for text in ["{}", "{} | count() = 1"] {
+        let query = SearchQuery::TraceQl(text.to_owned());
+        let request = SearchRequest { query, start_ns: 3 * DAY_NS, end_ns: 4 * DAY_NS, limit: 1, spans_per_set: 3 };
+        let answer = block_on(search(&node, &context(), &request)).unwrap();
+        assert_eq!(answer.traces.iter().map(|trace| trace.start_ns).collect::<Vec<_>>(), [3 * DAY_NS + 10], "{text}");
     }
 }

@@ -51,7 +51,7 @@ fn of_section(block: &Arc<Block>, entry: &SectionEntry) -> Result<TenantContents
         pages.filter(|page| *page != table).chain([table]).map(|region| u64::from(region.len)).sum()
     };
     out.sections = vec![
-        ("streams", with_pages(entry.streams, &mut section.stream_pages()?.iter().map(|page| page.region))),
+        ("streams", with_pages(entry.streams, &mut section.stream_pages()?.in_file())),
         ("label index", with_pages(entry.labels, &mut section.label_pages()?.iter().map(|page| page.region))),
         ("granule directory", u64::from(entry.granules.len) + section.directory_page_bytes()?),
         ("times", sizes.times),

@@ -7,7 +7,7 @@ use super::Block;
 use super::directory::{Directory, GRANULES_MAX, TracePages, decode_entry, decode_trace_pages};
 use super::footer::SectionEntry;
 use super::labels::{LabelPage, add_exceptions, pages_for};
-use super::streams::{StreamPage, decode_streams};
+use super::streams::{StreamPage, StreamPages, WHOLE_TABLE_BYTES_MAX, decode_streams};
 use crate::codec::Reader;
 use crate::index::Matcher;
 use crate::memory::{Account, Charge};
@@ -83,11 +83,13 @@ impl Section {
         Ok(*entry.end_ns.get_or_init(|| end_ns.unwrap_or(entry.max_ns)))
     }
 
-    /// Estimate of the memory that a scan of all log streams takes for its tables.
-    pub(crate) fn scan_bytes(&self) -> u64 {
+    /// Estimate of the memory that a scan of some log streams takes for its tables. For all streams, it reads nothing.
+    pub(crate) fn scan_bytes(&self, selector: &StreamSelector) -> Result<u64> {
         let SectionEntry { streams_len, stream_bytes, directory_bytes, .. } = *self.entry();
-        let of_streams = u64::from(streams_len) * (STREAM_BYTES as u64 + SCANNED_STREAM_BYTES);
-        of_streams.saturating_add(stream_bytes).saturating_add(directory_bytes.saturating_mul(ENTRY_FACTOR))
+        let key_bytes = stream_bytes / u64::from(streams_len.max(1));
+        let of_stream = key_bytes.saturating_add(STREAM_BYTES as u64 + SCANNED_STREAM_BYTES);
+        let of_streams = self.select(selector)?.len().saturating_mul(of_stream);
+        Ok(of_streams.saturating_add(directory_bytes.saturating_mul(ENTRY_FACTOR)))
     }
 
     /// All streams and granules.
@@ -120,6 +122,9 @@ impl Section {
             }
             Ok(())
         })?;
+        if used.is_empty() {
+            return Ok(None);
+        }
         let streams = self.streams(used, |stream| scan.class.has(stream))?;
         Ok(Some(self.source(streams.holding(held), pieces)))
     }
@@ -215,10 +220,10 @@ impl Section {
         if numbers.peek().is_some() {
             let pages = self.stream_pages()?;
             while let Some(&next) = numbers.peek() {
-                let at = pages.partition_point(|page| page.first + page.count <= next);
-                let page = pages.get(at).ok_or(Error::Mismatch { region: "granule streams" })?;
+                let at = pages.list.partition_point(|page| page.first + page.count <= next);
+                let page = pages.list.get(at).ok_or(Error::Mismatch { region: "granule streams" })?;
                 let _page = self.memory().charge(page_bytes(page) as u64)?;
-                let (streams, mut bytes) = (self.stream_page(page)?, 0);
+                let (streams, mut bytes) = (self.stream_page(&pages, page)?, 0);
                 while let Some(number) = numbers.next_if(|number| *number < page.first + page.count) {
                     let stream = &streams[(number - page.first) as usize];
                     if is_wanted(stream) {
@@ -234,29 +239,39 @@ impl Section {
 
     /// Whether a stream passes a test. Holds one page at a time.
     pub(crate) fn any_stream(&self, test: impl Fn(&StreamInfo) -> bool) -> Result<bool> {
-        for page in self.stream_pages()?.iter() {
-            if self.stream_page(page)?.iter().any(|stream| test(stream)) {
+        let pages = self.stream_pages()?;
+        for page in &pages.list {
+            if self.stream_page(&pages, page)?.iter().any(|stream| test(stream)) {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    pub(super) fn stream_pages(&self) -> Result<Arc<Vec<StreamPage>>> {
+    pub(super) fn stream_pages(&self) -> Result<Arc<StreamPages>> {
         let SectionEntry { streams: region, streams_len: count, .. } = *self.entry();
-        if self.block.version < Version::Third {
-            return Ok(Arc::new(vec![StreamPage { first: 0, count, region }]));
+        let is_paged = self.block.version >= Version::Third;
+        if !is_paged && region.raw_len <= WHOLE_TABLE_BYTES_MAX {
+            return Ok(Arc::new(StreamPages { list: vec![StreamPage { first: 0, count, region }], copy: None }));
         }
         self.reading.cached(self.id(), Form::StreamPages, || {
-            let pages = StreamPage::decode_all(&self.read(&region, "streams")?, count).map_err(decoding("streams"))?;
-            let bytes = size_of_val(&pages[..]);
+            let raw = self.read(&region, "streams")?;
+            let pages = match is_paged {
+                true => StreamPage::decode_all(&raw, count).map(|list| StreamPages { list, copy: None }),
+                false => StreamPages::cut(&raw, count),
+            };
+            let pages = pages.map_err(decoding("streams"))?;
+            let bytes = pages.memory_bytes();
             Ok((pages, bytes))
         })
     }
 
-    fn stream_page(&self, page: &StreamPage) -> Result<Arc<Vec<Arc<StreamInfo>>>> {
+    fn stream_page(&self, pages: &StreamPages, page: &StreamPage) -> Result<Arc<Vec<Arc<StreamInfo>>>> {
         self.reading.cached(self.id(), Form::StreamPage(page.first), || {
-            let raw = self.read(&page.region, "streams")?;
+            let raw = match &pages.copy {
+                Some(copy) => page.region.read(copy, 0, "streams")?,
+                None => self.read(&page.region, "streams")?,
+            };
             Ok((decode_streams(&raw, page.count, self.block.signal).map_err(decoding("streams"))?, page_bytes(page)))
         })
     }

@@ -7,7 +7,7 @@ use roaring::RoaringBitmap;
 use super::decode_tables;
 use super::directory::{Directory, DirectoryWriter};
 use super::labels::{LabelPage, add_exceptions, cut_labels, encode_labels, pages_for};
-use super::streams::{StreamPage, decode_streams, encode_streams};
+use super::streams::{StreamPage, StreamPages, decode_streams, encode_streams};
 use crate::index::{MatchOp, Matcher};
 use crate::model::{Labels, Scope, Signal};
 use crate::rows::format::Version;
@@ -75,6 +75,23 @@ fn tables_come_back() {
     assert_eq!(StreamPage::encode_all(&StreamPage::decode_all(&stream_pages, 3).unwrap()), stream_pages);
     assert!(StreamPage::decode_all(&stream_pages, 4).is_err(), "a stream without a page");
     assert_eq!(LabelPage::encode_all(&LabelPage::decode_all(&label_pages).unwrap()), label_pages);
+}
+
+#[test]
+fn a_large_table_of_an_older_version_is_cut_into_small_pages() {
+    let apps: Vec<String> = (0..20_000).map(|number| format!("app-{number:05}")).collect();
+    let streams = streams(&apps.iter().map(String::as_str).collect::<Vec<_>>());
+    let (count, table) = encode_streams(&streams, usize::MAX).next().unwrap();
+    let pages = StreamPages::cut(&table, count).unwrap();
+    assert!(pages.list.len() > 3 && pages.memory_bytes() < table.len() / 4);
+    let mut read = Vec::new();
+    for page in &pages.list {
+        assert_eq!(page.first as usize, read.len());
+        let raw = page.region.read(pages.copy.as_ref().unwrap(), 0, "streams").unwrap();
+        read.extend(decode_streams(&raw, page.count, Signal::Logs).unwrap());
+    }
+    assert!(read == streams);
+    assert!(StreamPages::cut(&table, count + 1).is_err(), "a missing stream");
 }
 
 proptest! {

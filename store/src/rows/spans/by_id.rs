@@ -87,11 +87,17 @@ pub(crate) fn lookup(
     let mut rank = 0;
     let mut take = |source: SpanSource, pieces: Option<BTreeSet<u32>>| -> Result<()> {
         for at in pieces.map_or_else(|| candidates(&source, ids, reading), Ok)? {
-            let piece = Arc::new(source.open(at as usize, reading)?);
+            let piece = source.piece(at as usize)?.open(&source.streams(std::iter::empty())?, reading)?;
+            let mut rows = Vec::new();
             for row in 0..piece.len() as u32 {
-                if let Some(trace) = traces.get_mut(&piece.trace_id(row)?) {
-                    trace.found.push((rank, piece.clone(), row));
-                }
+                let id = piece.trace_id(row)?;
+                rows.extend(ids.contains(&id).then_some((id, row)));
+            }
+            // A granule may have thousands of resources, and stays open until the end.
+            let streams = source.streams(rows.iter().map(|(_, row)| piece.stream_ref(*row)))?;
+            let piece = Arc::new(piece.with_streams(streams));
+            for (id, row) in rows {
+                traces.entry(id).or_default().found.push((rank, piece.clone(), row));
             }
             rank += 1;
         }
