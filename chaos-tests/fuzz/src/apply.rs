@@ -6,7 +6,7 @@ use trine_store::codec::Error;
 use trine_store::entry::{
     Entry, SealReason, WriteEntryBuilder, check_body, encode_generator, encode_raise, encode_seal,
 };
-use trine_store::generator::{ALL_TENANTS, Clock, Command, Feature, Saved, Settings};
+use trine_store::generator::{ALL_TENANTS, Clock, Command, Feature, Piece, Saved, Settings};
 use trine_store::level::Level;
 use trine_store::part::PartRef;
 use trine_store::rows;
@@ -64,6 +64,17 @@ impl Log {
             log.apply(&entry).expect("an entry that was just built");
         }
         log
+    }
+
+    /// Raises the shard to level 3, counts a part of spans, and adds its counts to the sums. Returns the entries besides the part.
+    pub(crate) fn add_up(&mut self, spans: &[u8]) -> [Vec<u8>; 3] {
+        let [raise, ship] = [encode_raise(Level::THIRD), encode_generator(&Command::Ship { time_ms: 9, added: 0 })];
+        self.apply(&raise).and_then(|_| self.write(spans)).and_then(|_| self.apply(&ship)).expect("valid entries");
+        let rows = self.state.generator().status().shipment.pieces[0].clone();
+        let piece = Piece::new(0, (9, 0), rows).expect("a piece that was just built");
+        let add = encode_generator(&Command::Add { piece, bytes_max: 1 << 20 });
+        self.apply(&add).expect("an entry that was just built");
+        [raise, ship, add]
     }
 
     /// State of the metrics from traces.

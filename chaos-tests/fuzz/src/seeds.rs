@@ -10,7 +10,7 @@ use trine_query::fragment::{Fragment, Language};
 use trine_query::scatter::{Item, QueryContext, Scatter};
 use trine_raft::fuzz as raft;
 use trine_store::codec::put_uvarint;
-use trine_store::entry::{SealReason, WriteEntryBuilder, encode_register, encode_seal};
+use trine_store::entry::{SealReason, WriteEntryBuilder, encode_register, encode_seal, encode_seal_rows};
 use trine_store::level::Level;
 use trine_store::model::{AttrsBuilder, LabelsBuilder, Scope, Signal, Value, intrinsic};
 use trine_store::part::{MetricsPartBuilder, PartRef, RowsPartBuilder, SampleKind};
@@ -35,6 +35,8 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
             include_bytes!("../inputs/rows-block-v2.trnr").to_vec(),
             include_bytes!("../inputs/rows-block-v2-logs.trnr").to_vec(),
             include_bytes!("../inputs/rows-block-v2-templates.trnr").to_vec(),
+            include_bytes!("../inputs/rows-block-v3.trnr").to_vec(),
+            include_bytes!("../inputs/rows-block-v3-logs.trnr").to_vec(),
         ],
         "wal_segment" => wal_segment().into_iter().collect(),
         "promql" | "promql_eval" => texts(&PROMQL),
@@ -166,6 +168,8 @@ fn entries() -> Vec<Vec<u8>> {
     entries.push(encode_seal(SealReason::HeadAge));
     entries.extend(crate::apply::generator_entries());
     entries.push(encode_register(&register_change(0, b"v"), 4));
+    entries.extend(crate::apply::Log::counting().add_up(&rows_part(Signal::Traces)));
+    entries.extend([encode_seal(SealReason::HeadAge), encode_seal_rows(Signal::Logs)]);
     entries
 }
 
@@ -183,7 +187,10 @@ fn manifests() -> Vec<Vec<u8>> {
     let mut log = crate::apply::Log::counting();
     log.write(&rows_part(Signal::Traces)).expect("a part that was just built");
     let second = Manifest { level: Level::SECOND, registers, generator: log.generator(), ..manifest() };
-    vec![manifest().encode(), second.encode()]
+    let mut log = crate::apply::Log::counting();
+    log.add_up(&rows_part(Signal::Traces));
+    let third = Manifest { level: Level::THIRD, ahead: [0, 5, 7], generator: log.generator(), ..manifest() };
+    vec![manifest().encode(), second.encode(), third.encode()]
 }
 
 fn manifest() -> Manifest {
