@@ -10,14 +10,14 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tracing::debug;
 use trine_store::part::{PartRef, PlaceError};
-use trine_store::shard::{Conflict, OverLimit, PartOutcome};
+use trine_store::shard::PartOutcome;
 
 use crate::context::NodeContext;
 use crate::error::{PeerError, WriteError};
 use crate::generator::Generators;
 use crate::limits::Limits;
-use crate::rpc::answer;
-use crate::rpc::proto::{self, part_result};
+use crate::rpc::outcome::from_proto;
+use crate::rpc::{answer, proto};
 use crate::shard::{HotStreams, SubmitError};
 use pieces::{Numbered, Pieces};
 
@@ -204,72 +204,5 @@ impl Router {
             return Err(PeerError::PartsMissing { answered: reply.results.len(), asked: parts.len() });
         }
         Ok(reply.results.into_iter().map(from_proto).collect())
-    }
-}
-
-/// Leader's answer on the wire.
-pub(crate) fn to_proto(result: Result<PartOutcome, SubmitError>) -> proto::PartResult {
-    use part_result::Result as R;
-    let result = match result {
-        Ok(o) => R::Outcome(proto::PartOutcome {
-            accepted: o.accepted,
-            repeated: o.repeated,
-            conflicts_count: o.conflicts_count,
-            conflicts: o
-                .conflicts
-                .iter()
-                .map(|c| proto::Conflict {
-                    series: c.series,
-                    time_ms: c.time_ms,
-                    existing_bits: c.existing_bits,
-                    new_bits: c.new_bits,
-                })
-                .collect(),
-            over_limit: o.over_limit.map(|over| {
-                let OverLimit { facts, series, metric, limit, active, is_of_memory } = *over;
-                proto::OverLimit { facts, series, metric, limit, active, is_of_memory }
-            }),
-        }),
-        Err(SubmitError::NotLeader { leader_node }) => {
-            R::NotLeader(proto::NotLeader { leader_node: leader_node.unwrap_or(0) })
-        }
-        Err(SubmitError::Busy { what }) => R::Busy(what.to_owned()),
-        Err(SubmitError::DiskFull { reason }) => R::DiskFull(reason),
-        Err(SubmitError::Invalid { reason }) => R::Invalid(reason),
-        Err(SubmitError::Unknown { reason }) => R::Unknown(reason),
-    };
-    proto::PartResult { result: Some(result) }
-}
-
-pub(crate) fn from_proto(result: proto::PartResult) -> Result<PartOutcome, SubmitError> {
-    use part_result::Result as R;
-    match result.result {
-        Some(R::Outcome(o)) => Ok(PartOutcome {
-            accepted: o.accepted,
-            repeated: o.repeated,
-            conflicts_count: o.conflicts_count,
-            conflicts: o
-                .conflicts
-                .into_iter()
-                .map(|c| Conflict {
-                    series: c.series,
-                    time_ms: c.time_ms,
-                    existing_bits: c.existing_bits,
-                    new_bits: c.new_bits,
-                })
-                .collect(),
-            over_limit: o.over_limit.map(|over| {
-                let proto::OverLimit { facts, series, metric, limit, active, is_of_memory } = over;
-                Box::new(OverLimit { facts, series, metric, limit, active, is_of_memory })
-            }),
-        }),
-        Some(R::NotLeader(n)) => {
-            Err(SubmitError::NotLeader { leader_node: (n.leader_node != 0).then_some(n.leader_node) })
-        }
-        Some(R::Busy(_)) => Err(SubmitError::Busy { what: "the shard's leader" }),
-        Some(R::DiskFull(reason)) => Err(SubmitError::DiskFull { reason }),
-        Some(R::Invalid(reason)) => Err(SubmitError::Invalid { reason }),
-        Some(R::Unknown(reason)) => Err(SubmitError::Unknown { reason }),
-        None => Err(SubmitError::Unknown { reason: "an answer of an unknown kind".into() }),
     }
 }

@@ -1,5 +1,6 @@
 //! The node-to-node protocol: messages, and clients of peers. `cluster::service` answers them.
 mod client;
+pub(crate) mod outcome;
 mod records;
 mod refusal;
 

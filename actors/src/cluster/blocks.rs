@@ -68,7 +68,7 @@ pub(super) fn tell(handle: &ShardHandle, tenant: &str) -> proto::ListBlocksReply
         Some(proto::BlockRecord { damaged: lost.contains_key(&entry.file), ..record })
     });
     proto::ListBlocksReply {
-        position: manifest.position.index,
+        position: manifest.last_seal(),
         blocks: blocks.collect(),
         compaction: observed.compaction(),
         compactions_pending: pending.len() as u64,

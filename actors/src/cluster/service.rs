@@ -14,8 +14,8 @@ use super::{blocks, flush, settings, upgrade};
 use crate::context::NodeContext;
 use crate::error::chain;
 use crate::meta;
-use crate::router::to_proto;
 use crate::rpc::MESSAGE_BYTES_MAX;
+use crate::rpc::outcome::to_proto;
 use crate::rpc::proto::node_server::{Node, NodeServer};
 use crate::rpc::proto::{
     AccessReply, AccessRequest, AddCountsRequest, Addressed, BlockChunk, DeleteReply, DeleteRequest, FlushReply,

@@ -11,7 +11,7 @@ use trine_store::model::Slot;
 
 use super::{Generators, now_ms};
 use crate::level::Level;
-use crate::rpc::{answer, proto};
+use crate::rpc::{answer, outcome, proto};
 use crate::shard::{ShardHandle, SubmitError};
 
 /// The shard with this slot keeps the sums. A split leaves it its lower slots.
@@ -38,6 +38,8 @@ impl Generators {
     /// Has the shard's last shipment added, and returns its id.
     async fn deliver(&self, handle: &ShardHandle) -> Result<u64, SubmitError> {
         let shipment = handle.observed().generator.load().shipment.clone();
+        // A backup that has this piece in the sums must also have the shipment, or a restore would count it again.
+        handle.observed().marks.released().await;
         let delivered = || self.delivered.lock().unwrap_or_else(PoisonError::into_inner);
         if delivered().get(&handle.shard) != Some(&shipment.id) {
             for (rows, number) in shipment.pieces.iter().zip(0..) {
@@ -72,7 +74,7 @@ impl Generators {
         let mut client = self.context.peers.client(node).map_err(unknown)?;
         let request = proto::AddCountsRequest { to: self.context.peers.to(node), ..request };
         let reply = answer(TIMEOUT, client.add_counts(request)).await.map_err(unknown)?;
-        crate::router::from_proto(reply).map(drop)
+        outcome::from_proto(reply).map(drop)
     }
 
     /// Adds a piece to the sums, if this node leads their shard.
@@ -90,6 +92,9 @@ impl Generators {
             .map_err(|error| SubmitError::Invalid { reason: error.to_string() })?;
         let command = Command::Add { piece, bytes_max: self.context.budget.shares.generator / 4 };
         let added = tokio::time::timeout(TIMEOUT, handle.propose(encode_generator(&command), false)).await;
-        added.unwrap_or_else(|_| Err(SubmitError::Unknown { reason: "no majority has answered".into() })).map(drop)
+        added.map_err(|_| SubmitError::Unknown { reason: "no majority has answered".into() })??;
+        // The sender drops the piece after this answer, so a backup that lacks it here must be cut by then.
+        handle.observed().marks.released().await;
+        Ok(())
     }
 }

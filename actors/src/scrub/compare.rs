@@ -26,7 +26,7 @@ pub(super) fn compare(own: &Manifest, compacted: Option<u64>, others: &[(u64, Li
             for (node, listed) in others {
                 match listed.blocks.iter().find(|b| b.entry.file == entry.file) {
                     Some(theirs) => votes.entry(theirs.entry.digest).or_default().push(*node),
-                    None if listed.position >= own.position.index
+                    None if listed.position >= own.last_seal()
                         && compacted.is_some()
                         && listed.compacted == compacted =>
                     {

@@ -73,8 +73,9 @@ pub(super) async fn keep(
         let pressed = budget.facts_bytes() > budget.shares.heads_soft;
         let holds_log_back = log_pressure.borrow_and_update().contains(&handle.replica);
         if let Some(cause) = policy.decide(head, age, pressed).or(holds_log_back.then_some(SealCause::Log)) {
-            let only =
-                head.rows_to_seal().filter(|_| cause == SealCause::Bytes && !holds_log_back && age < head_age_max);
+            let only = policy
+                .rows_to_seal(head)
+                .filter(|_| cause == SealCause::Bytes && !holds_log_back && age < head_age_max);
             first_fact = first_fact.filter(|_| only.is_some());
             seals.count(if only.is_some() { SealCause::Rows } else { cause });
             if last_cause.replace(cause) != Some(cause) && cause == SealCause::Series {

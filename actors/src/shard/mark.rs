@@ -32,7 +32,7 @@ pub struct Marks {
 
 impl Marks {
     /// Returns once a write may be acknowledged.
-    pub(super) async fn released(&self) {
+    pub(crate) async fn released(&self) {
         let Some(held) = *self.hold.borrow() else { return };
         let mut hold = self.hold.subscribe();
         drop(tokio::time::timeout_at(held.until, hold.wait_for(|now| now.is_none_or(|now| now.id != held.id))).await);

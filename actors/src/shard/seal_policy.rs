@@ -87,17 +87,6 @@ pub(super) struct HeadSize {
     pub(super) keeps_series: bool,
 }
 
-impl HeadSize {
-    /// The signal to seal by itself when the head is full. That pays if a block of metrics would be mostly labels.
-    pub(super) fn rows_to_seal(&self) -> Option<Signal> {
-        let [logs, traces] = self.rows_bytes;
-        let (signal, bytes) = if logs >= traces { (Signal::Logs, logs) } else { (Signal::Traces, traces) };
-        let samples_bytes = self.bytes.saturating_sub(self.series_bytes + logs + traces);
-        let is_worth = self.series_bytes >= bytes / 8 && bytes >= samples_bytes.saturating_sub(self.series_bytes / 2);
-        (self.keeps_series && bytes > 0 && is_worth).then_some(signal)
-    }
-}
-
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SealPolicy {
     /// The head's part of the node's soft share.
@@ -112,6 +101,16 @@ impl SealPolicy {
     pub(super) fn new(shares: &Shares, heads: u64, head_age_max: Duration) -> Self {
         let [share_bytes, series_bytes] = [shares.heads_soft, shares.series].map(|bytes| bytes / heads.max(1));
         Self { share_bytes, series_bytes_max: series_bytes.max(HEAD_BYTES_MIN), head_age_max }
+    }
+
+    /// The signal to seal by itself when the head is full. That pays if a block of metrics would be mostly labels, and if the
+    /// signal takes more of the head's share than the metrics.
+    pub(super) fn rows_to_seal(&self, head: HeadSize) -> Option<Signal> {
+        let [logs, traces] = head.rows_bytes;
+        let (signal, bytes) = if logs >= traces { (Signal::Logs, logs) } else { (Signal::Traces, traces) };
+        let metrics_bytes = head.bytes.saturating_sub(logs + traces);
+        let of_metrics = beyond_series(metrics_bytes, head.series_bytes, series_bytes_limit(self.series_bytes_max));
+        (head.keeps_series && bytes > of_metrics && head.series_bytes >= bytes / 8).then_some(signal)
     }
 
     /// `age` counts from the head's first fact. There is memory pressure while the node's heads exceed their soft share.
@@ -130,7 +129,7 @@ impl SealPolicy {
         if is_full || makes_room {
             let is_of_series = head.series_bytes >= head.bytes / 4
                 && head.facts < FACTS_PER_SERIES_MIN * head.series
-                && head.rows_to_seal().is_none();
+                && self.rows_to_seal(head).is_none();
             return Some(if is_of_series { SealCause::Series } else { SealCause::Bytes });
         }
         if head.keeps_series && head.series_bytes >= limit && age >= ENDED_SERIES_AGE {
@@ -201,11 +200,18 @@ mod tests {
                 ..head(series_mib * MIB, facts_bytes)
             }
         };
-        assert_eq!(of(30, 5, [30, 2]).rows_to_seal(), Some(Signal::Logs));
-        assert_eq!(of(30, 20, [2, 10]).rows_to_seal(), Some(Signal::Traces));
-        assert_eq!(of(30, 40, [1, 0]).rows_to_seal(), None);
-        assert_eq!(of(1, 1, [30, 0]).rows_to_seal(), None);
-        assert_eq!(HeadSize { keeps_series: false, ..of(30, 5, [30, 2]) }.rows_to_seal(), None);
+        let policy = policy(20 * MIB, 1, Duration::MAX);
+        for (head, expected) in [
+            (of(30, 5, [30, 2]), Some(Signal::Logs)),
+            (of(30, 20, [2, 10]), Some(Signal::Traces)),
+            (of(30, 40, [1, 0]), None),
+            (of(1, 1, [30, 0]), None),
+            // Series beyond their share would keep the head full.
+            (of(80, 1, [1, 0]), None),
+            (HeadSize { keeps_series: false, ..of(30, 5, [30, 2]) }, None),
+        ] {
+            assert_eq!(policy.rows_to_seal(head), expected, "{head:?}");
+        }
     }
 
     #[test]
