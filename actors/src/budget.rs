@@ -38,6 +38,10 @@ pub struct Shares {
     pub generator: u64,
     /// Targets with their series, and their pages and samples until they are stored.
     pub scrape: u64,
+    /// Bodies of requests in flight, compressed and decoded.
+    pub requests: u64,
+    /// Identities of series that remote write has brought before, some 250 bytes each.
+    pub series_cache: u64,
 }
 
 impl Shares {
@@ -59,6 +63,8 @@ impl Shares {
             query: budget_bytes / 5,
             generator: budget_bytes / 16,
             scrape: budget_bytes / 10,
+            requests: budget_bytes / 8,
+            series_cache: (budget_bytes / 32).min(512 << 20),
         }
     }
 }
@@ -262,5 +268,12 @@ mod tests {
         let before = tokio::time::Instant::now();
         b.heads_may_grow(max).await;
         assert_eq!(before.elapsed(), SHRINKING_PATIENCE);
+    }
+
+    #[test]
+    fn the_series_cache_follows_the_budget_up_to_a_limit() {
+        let shares = Shares::of(1 << 30);
+        assert_eq!((shares.requests, shares.series_cache), (128 << 20, 32 << 20));
+        assert_eq!(Shares::of(64 << 30).series_cache, 512 << 20);
     }
 }

@@ -1,4 +1,5 @@
 //! What the configuration is to the layers below: each takes the settings that it defines.
+use trine_actors::budget::Shares;
 use trine_actors::collect::live::OperatorSource;
 use trine_actors::{ClusterConfig, Retention, RulerClock, RulerConfig};
 use trine_api::{ApiConfig, HaConfig, OtlpConfig};
@@ -8,15 +9,13 @@ use super::sections::{PrometheusSection, RetentionConfig};
 use super::{CompactionConfig, Config, address};
 use crate::error::{Error, io};
 
-/// Most memory for the identities of series, some 250 bytes each.
-const SERIES_CACHE_BYTES_MAX: usize = 512 << 20;
 impl CompactionConfig {
     fn policy(&self, memory_bytes: u64) -> CompactionPolicy {
         CompactionPolicy {
             windows_ms: self.windows_s.iter().map(|s| s * 1000).collect(),
             settle_ms: self.settle_s.saturating_mul(1000),
             bytes_max: self.block_bytes,
-            table_bytes_max: trine_actors::budget::Shares::of(memory_bytes).compaction,
+            table_bytes_max: Shares::of(memory_bytes).compaction,
             ..CompactionPolicy::default()
         }
     }
@@ -108,13 +107,14 @@ impl Config {
     pub(crate) fn api_config(&self) -> ApiConfig {
         let defaults = ApiConfig::default();
         let ms = |seconds: u64| i64::try_from(seconds.saturating_mul(1000)).unwrap_or(i64::MAX);
-        let share = usize::try_from(self.node.memory_bytes / 8).unwrap_or(usize::MAX);
+        let shares = Shares::of(self.node.memory_bytes);
+        let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
         ApiConfig {
             require_tenant: self.tenancy.require_tenant,
             open_metrics: self.access.open_metrics,
             audit_reads: self.access.audit_reads,
-            inflight_bytes_max: share,
-            series_cache_bytes: (share / 4).min(SERIES_CACHE_BYTES_MAX),
+            inflight_bytes_max: size(shares.requests),
+            series_cache_bytes: size(shares.series_cache),
             retention_ms: ms(self.storage.retention_s),
             tenants_retention_ms: self.retention.tenants_s.iter().map(|(t, s)| (t.clone(), ms(*s))).collect(),
             future_ms_max: i64::try_from(self.limits.future_s * 1000).unwrap_or(i64::MAX),
