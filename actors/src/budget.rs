@@ -42,6 +42,8 @@ pub struct Shares {
     pub requests: u64,
     /// Identities of series that remote write has brought before, some 250 bytes each.
     pub series_cache: u64,
+    /// Sums of metrics with delta temporality.
+    pub deltas: u64,
 }
 
 impl Shares {
@@ -65,6 +67,7 @@ impl Shares {
             scrape: budget_bytes / 10,
             requests: budget_bytes / 8,
             series_cache: (budget_bytes / 32).min(512 << 20),
+            deltas: budget_bytes / 8,
         }
     }
 }

@@ -18,6 +18,8 @@ pub struct ApiConfig {
     pub inflight_bytes_max: usize,
     /// Memory for the identities of series that remote write has brought before; 0 keeps none.
     pub series_cache_bytes: usize,
+    /// Memory for the sums of metrics with delta temporality.
+    pub deltas_bytes_max: usize,
     /// Largest compressed remote write body.
     pub remote_write_bytes_max: usize,
     /// Largest decoded remote write body.
@@ -93,6 +95,7 @@ impl Default for ApiConfig {
             audit_reads: false,
             inflight_bytes_max: 512 * MIB,
             series_cache_bytes: 16 * MIB,
+            deltas_bytes_max: 512 * MIB,
             remote_write_bytes_max: 32 * MIB,
             remote_write_decoded_bytes_max: 32 * MIB,
             loki_push_bytes_max: 100 * MIB,

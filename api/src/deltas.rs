@@ -13,6 +13,14 @@ use crate::histogram::{Histogram, Side, coarser};
 const SERIES_MAX: usize = 200_000;
 /// A series that got nothing for this long is forgotten when there are too many, ms.
 const STALE_MS: i64 = 5 * 60 * 1000;
+/// Shortest time between two searches for stale series, ms.
+const SWEEP_EVERY_MS: u64 = 1000;
+/// Memory of a series in the table.
+const SERIES_BYTES: usize = 72;
+/// Memory of a native histogram, with the first node of both its maps.
+const HISTOGRAM_BYTES: usize = 480;
+/// Memory of a bucket in a map whose nodes are half full.
+const BUCKET_BYTES: usize = 36;
 
 /// Why a difference is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,6 +29,11 @@ pub(crate) enum Refused {
     OutOfOrder,
     #[error("too many series of delta temporality, limit {SERIES_MAX}")]
     TooMany,
+    #[error(
+        "series of delta temporality fill their {} MiB of memory: raise node.memory_bytes, or export cumulative metrics",
+        *bytes_max >> 20
+    )]
+    Memory { bytes_max: usize },
 }
 
 /// Observations of a native histogram so far.
@@ -40,6 +53,14 @@ enum Sum {
     Histogram(Box<Observed>),
 }
 
+impl Sum {
+    /// Estimated memory of a series with this sum.
+    fn bytes(&self) -> usize {
+        let Self::Histogram(observed) = self else { return SERIES_BYTES };
+        SERIES_BYTES + HISTOGRAM_BYTES + (observed.positive.len() + observed.negative.len()) * BUCKET_BYTES
+    }
+}
+
 #[derive(Clone, Debug)]
 struct State {
     last_ms: i64,
@@ -47,9 +68,37 @@ struct State {
     sum: Sum,
 }
 
-/// What was added up so far, by tenant and series.
 #[derive(Debug, Default)]
-pub(crate) struct Deltas(Mutex<HashMap<u128, State>>);
+struct Table {
+    states: HashMap<u128, State>,
+    /// Estimated memory of `states`.
+    bytes: usize,
+    swept_ms: i64,
+}
+
+impl Table {
+    /// Forgets stale series, unless it has just done so.
+    fn sweep(&mut self, now_ms: i64) {
+        if now_ms.abs_diff(self.swept_ms) >= SWEEP_EVERY_MS {
+            self.states.retain(|_, state| now_ms.saturating_sub(state.received_ms) <= STALE_MS);
+            self.bytes = self.states.values().map(|state| state.sum.bytes()).sum();
+            self.swept_ms = now_ms;
+        }
+    }
+}
+
+/// Sums so far, by tenant and series. The default has no limit in bytes.
+#[derive(Debug)]
+pub(crate) struct Deltas {
+    table: Mutex<Table>,
+    bytes_max: usize,
+}
+
+impl Default for Deltas {
+    fn default() -> Self {
+        Self::new(usize::MAX)
+    }
+}
 
 fn id_of(tenant: &str, key: &[u8]) -> u128 {
     let mut name = Vec::with_capacity(tenant.len() + key.len() + 1);
@@ -60,6 +109,11 @@ fn id_of(tenant: &str, key: &[u8]) -> u128 {
 }
 
 impl Deltas {
+    /// The sums exceed `bytes_max` by the buckets of one point at most.
+    pub(crate) fn new(bytes_max: usize) -> Self {
+        Self { table: Mutex::default(), bytes_max }
+    }
+
     /// The sum after `value` was added to it. A repeated point (the same time) adds nothing and has the sum again.
     pub(crate) fn add(
         &self,
@@ -112,20 +166,45 @@ impl Deltas {
         empty: impl FnOnce() -> Sum,
         update: impl FnOnce(&mut Sum, bool) -> T,
     ) -> Result<T, Refused> {
-        let mut states = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if states.len() >= SERIES_MAX && !states.contains_key(&id) {
-            states.retain(|_, state| received_ms.saturating_sub(state.received_ms) <= STALE_MS);
+        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let bytes_max = self.bytes_max;
+        // New series leave room for known histograms to get more buckets.
+        let new_bytes_max = bytes_max / 8 * 7;
+        let is_crowded = table.states.len() >= SERIES_MAX || table.bytes >= new_bytes_max;
+        if table.bytes >= bytes_max || (is_crowded && !table.states.contains_key(&id)) {
+            table.sweep(received_ms);
+        }
+        let Table { states, bytes, .. } = &mut *table;
+        if is_crowded && !states.contains_key(&id) {
             if states.len() >= SERIES_MAX {
                 return Err(Refused::TooMany);
             }
+            if *bytes >= new_bytes_max {
+                return Err(Refused::Memory { bytes_max });
+            }
         }
-        let state = states.entry(id).or_insert_with(|| State { last_ms: i64::MIN, received_ms, sum: empty() });
+        let is_full = *bytes >= bytes_max;
+        let state = states.entry(id).or_insert_with(|| {
+            let sum = empty();
+            *bytes += sum.bytes();
+            State { last_ms: i64::MIN, received_ms, sum }
+        });
         if time_ms < state.last_ms {
             return Err(Refused::OutOfOrder);
         }
         let is_new = time_ms > state.last_ms;
+        let bytes_before = state.sum.bytes();
+        let before = is_full.then(|| state.sum.clone());
+        let updated = update(&mut state.sum, is_new);
+        if let Some(before) = before
+            && state.sum.bytes() > bytes_before
+        {
+            state.sum = before;
+            return Err(Refused::Memory { bytes_max });
+        }
+        *bytes = *bytes - bytes_before + state.sum.bytes();
         (state.last_ms, state.received_ms) = (time_ms, received_ms);
-        Ok(update(&mut state.sum, is_new))
+        Ok(updated)
     }
 }
 
@@ -197,5 +276,22 @@ mod tests {
         assert_eq!((sum.schema, sum.count_int, sum.sum, sum.time_ms), (2, 8, 2.0, 20));
         let counts: Vec<(i64, i64)> = sum.positive.by_index().into_iter().filter(|(_, n)| *n > 0).collect();
         assert_eq!(counts, [(1, 7), (9, 1)]);
+    }
+
+    #[test]
+    fn full_memory_refuses_new_series_and_buckets_until_others_are_stale() {
+        let deltas = Deltas::new(4000);
+        let add = |key: &str, time_ms: i64, buckets: i64| {
+            let positive = Side::of_index(&(0..buckets).map(|index| (index, 1)).collect());
+            let delta = Histogram { count_int: buckets as u64, positive, time_ms, ..Histogram::default() };
+            deltas.add_histogram("t", key.as_bytes(), time_ms, &delta).map(|sum| sum.count_int)
+        };
+        let full = Err(Refused::Memory { bytes_max: 4000 });
+        assert_eq!(add("a", 1, 90), Ok(90));
+        assert_eq!(add("b", 2, 1), full);
+        assert_eq!(add("a", 3, 100), Ok(190));
+        assert_eq!(add("a", 4, 101), full);
+        assert_eq!(add("a", 5, 100), Ok(290));
+        assert_eq!(add("b", 6 + STALE_MS, 1), Ok(1));
     }
 }

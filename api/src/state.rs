@@ -73,6 +73,7 @@ impl Api {
         let budget = Budget::new(config.inflight_bytes_max);
         let registry = Registry::default();
         let series_cache = SeriesCache::new(config.series_cache_bytes);
+        let deltas = Deltas::new(config.deltas_bytes_max);
         Self(Arc::new(Inner {
             backend,
             config,
@@ -81,7 +82,7 @@ impl Api {
             sources,
             clock,
             started_ns: clock(),
-            deltas: Deltas::default(),
+            deltas,
             buffers: Buffers::default(),
             series_cache,
             notifications: Notifications::default(),

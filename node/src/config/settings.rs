@@ -115,6 +115,7 @@ impl Config {
             audit_reads: self.access.audit_reads,
             inflight_bytes_max: size(shares.requests),
             series_cache_bytes: size(shares.series_cache),
+            deltas_bytes_max: size(shares.deltas),
             retention_ms: ms(self.storage.retention_s),
             tenants_retention_ms: self.retention.tenants_s.iter().map(|(t, s)| (t.clone(), ms(*s))).collect(),
             future_ms_max: i64::try_from(self.limits.future_s * 1000).unwrap_or(i64::MAX),
