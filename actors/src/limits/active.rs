@@ -1,4 +1,5 @@
 //! Active series or log streams of one tenant in one shard. Pure: the time comes in.
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -11,8 +12,15 @@ pub(super) const ACTIVE_MINUTES: u32 = 20;
 #[derive(Debug)]
 struct Seen {
     minute: u32,
-    /// Empty unless series are counted by metric.
-    metric: Arc<str>,
+    /// Id of the metric; 0 unless series are counted by metric.
+    metric: u32,
+}
+
+/// A metric with active series.
+#[derive(Debug)]
+struct Metric {
+    id: u32,
+    count: u64,
 }
 
 /// Series by the hash of tenant and labels: a collision would only miss one of many.
@@ -20,7 +28,9 @@ struct Seen {
 pub(super) struct Active {
     by_metric: bool,
     series: HashMap<u64, Seen>,
-    metrics: HashMap<Arc<str>, u64>,
+    metrics: HashMap<Arc<str>, Metric>,
+    /// Id of the newest metric.
+    last_id: u32,
     /// Metrics that have lost series since the last report.
     shrunk: BTreeSet<Arc<str>>,
     /// Last count of the whole cluster, by metric; the empty name stands for all series.
@@ -42,7 +52,11 @@ impl Active {
 
     /// Active series, all or of one metric.
     pub(super) fn count(&self, metric: &str) -> u64 {
-        if metric.is_empty() { self.series.len() as u64 } else { self.metrics.get(metric).copied().unwrap_or(0) }
+        if metric.is_empty() {
+            self.series.len() as u64
+        } else {
+            self.metrics.get(metric).map_or(0, |known| known.count)
+        }
     }
 
     /// Last count of the whole cluster.
@@ -67,7 +81,11 @@ impl Active {
     }
 
     fn metric_of(&self, key: &[u8]) -> Arc<str> {
-        let labels = self.by_metric.then(|| Labels::decode(key).ok()).flatten();
+        if !self.by_metric {
+            // The empty default is static, so it allocates nothing.
+            return Arc::default();
+        }
+        let labels = Labels::decode(key).ok();
         let name = labels.as_ref().and_then(|labels| labels.get("__name__")).unwrap_or_default();
         match self.metrics.get_key_value(name) {
             Some((known, _)) => known.clone(),
@@ -77,9 +95,20 @@ impl Active {
 
     /// Adds a series that may be stored.
     pub(super) fn add(&mut self, hash: u64, metric: Arc<str>, minute: u32) {
-        let before = self.series.insert(hash, Seen { minute, metric: metric.clone() });
-        if self.by_metric && before.is_none() {
-            *self.metrics.entry(metric).or_default() += 1;
+        let seen = match self.series.entry(hash) {
+            Entry::Vacant(place) => place.insert(Seen { minute, metric: 0 }),
+            Entry::Occupied(mut known) => {
+                known.get_mut().minute = minute;
+                return;
+            }
+        };
+        if self.by_metric {
+            let metric = self.metrics.entry(metric).or_insert_with(|| {
+                self.last_id = self.last_id.wrapping_add(1);
+                Metric { id: self.last_id, count: 0 }
+            });
+            metric.count += 1;
+            seen.metric = metric.id;
         }
     }
 
@@ -92,19 +121,27 @@ impl Active {
     /// Forgets series that are not active any more.
     pub(super) fn prune(&mut self, minute: u32) {
         let Self { series, metrics, shrunk, by_metric, .. } = self;
+        let mut lost: HashMap<u32, u64> = HashMap::new();
         series.retain(|_, seen| {
             let is_active = seen.minute + ACTIVE_MINUTES > minute;
             if !is_active && *by_metric {
-                shrunk.insert(seen.metric.clone());
-                if let Some(count) = metrics.get_mut(&seen.metric) {
-                    *count -= 1;
-                }
+                *lost.entry(seen.metric).or_default() += 1;
             }
             is_active
         });
-        metrics.retain(|_, count| *count > 0);
+        metrics.retain(|name, metric| {
+            if let Some(count) = lost.get(&metric.id) {
+                shrunk.insert(name.clone());
+                metric.count = metric.count.saturating_sub(*count);
+            }
+            metric.count > 0
+        });
+        // Some room stays, so that steady churn does not rebuild the tables each time.
+        series.shrink_to(series.len() * 3 / 2);
+        metrics.shrink_to(metrics.len() * 3 / 2);
         let is_silent = series.is_empty();
         self.known.retain(|metric, _| !is_silent && (metric.is_empty() || metrics.contains_key(metric)));
+        self.known.shrink_to(self.known.len() * 3 / 2);
     }
 
     /// Metrics whose count the other node does not know: those that lost series, or all of them.
@@ -142,5 +179,16 @@ mod tests {
         assert_eq!(active.due_for_report(false), ["m0".into(), "m1".into()]);
         assert!(active.due_for_report(false).is_empty());
         assert_eq!(active.due_for_report(true).len(), 2);
+    }
+
+    #[test]
+    fn series_are_small_and_their_table_shrinks() {
+        assert_eq!(size_of::<(u64, Seen)>(), 16);
+        let mut active = Active::new(false);
+        (0..10_000).for_each(|hash| active.add_stored(hash, b"", 0));
+        active.add_stored(7, b"", 1);
+        active.prune(ACTIVE_MINUTES);
+        assert_eq!(active.count(""), 1);
+        assert!(active.series.capacity() < 16);
     }
 }
