@@ -44,6 +44,8 @@ pub struct Shares {
     pub series_cache: u64,
     /// Sums of metrics with delta temporality.
     pub deltas: u64,
+    /// Alerts and recorded series that rules keep from one evaluation to the next.
+    pub rules: u64,
 }
 
 impl Shares {
@@ -68,6 +70,7 @@ impl Shares {
             requests: budget_bytes / 8,
             series_cache: (budget_bytes / 32).min(512 << 20),
             deltas: budget_bytes / 8,
+            rules: (budget_bytes / 5).max(64 << 20),
         }
     }
 }
@@ -78,6 +81,8 @@ pub struct Budget {
     pub shares: Shares,
     /// The account of all queries on the node.
     pub queries: QueryMemory,
+    /// The account of the states of all rules on the node.
+    pub rules: QueryMemory,
     /// The cache of all blocks on the node.
     pub block_cache: Arc<BlockCache>,
     inflight: Arc<Semaphore>,
@@ -128,6 +133,7 @@ impl Budget {
         Self {
             shares,
             queries,
+            rules: QueryMemory::new(shares.rules, shares.rules),
             block_cache: Arc::new(BlockCache::new(shares.block_cache as usize)),
             inflight: Arc::new(Semaphore::new(permits)),
             seals: Arc::new(Semaphore::new(seal_permits(shares.seals) as usize)),

@@ -361,6 +361,7 @@ impl Ruler {
             overlay: Arc::new(Overlay::before(Arc::new(self.scatter.clone()))),
             external_labels: around.external_labels.clone(),
             external_url: around.external_url.clone(),
+            state_memory: self.context.budget.rules.account(),
         }
     }
 

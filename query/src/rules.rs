@@ -3,6 +3,7 @@
 //! Nothing here has a clock, a schedule or a socket: the ruler in `actors` decides when a group is evaluated, and stores and
 //! sends the results. `trine rules` uses the same code on a file.
 pub mod alerts;
+pub mod charge;
 pub mod evaluate;
 mod expression;
 pub mod group;

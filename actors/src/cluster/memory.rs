@@ -21,6 +21,7 @@ impl Services {
             ("writes", budget.inflight_bytes(), Some(shares.inflight)),
             ("seals", budget.seals_bytes(), Some(shares.seals)),
             ("scraping", self.scraper.memory_bytes(), Some(shares.scrape)),
+            ("rules", budget.rules.held_bytes(), Some(shares.rules)),
             ("span_metrics", sum(&|handle| handle.observed().generator.load().bytes), Some(shares.generator / 4 * 5)),
             ("block_lists", sum(&|handle| footer_bytes(&handle.view())), None),
         ];

@@ -195,6 +195,7 @@ impl<G: Ground> Drive<G> {
         let last = self.evaluate(&state, state.evaluated_ms, Which::All).await?.evaluation;
         for (state, last) in state.rules.iter_mut().zip(last.state.rules) {
             state.written = last.written;
+            state.charge = last.charge;
             (state.health, state.error, state.elapsed_s) = (last.health, last.error, last.elapsed_s);
             for (labels, alert) in &mut state.alerts {
                 if let Some(found) = last.alerts.get(labels).filter(|_| alert.resolved_ms.is_none()) {

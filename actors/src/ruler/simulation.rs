@@ -189,6 +189,7 @@ impl Ground for Node {
             overlay: Arc::new(Overlay::before(Arc::new(self.clone()))),
             external_labels: around.external_labels.clone(),
             external_url: around.external_url.clone(),
+            state_memory: Account::unbounded(),
         }
     }
 

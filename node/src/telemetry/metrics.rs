@@ -26,8 +26,10 @@ use trine_store::wal::WalStats;
 const KINDS: Label = ("kind", "replica, block, wal, metadata");
 
 /// Shares of the memory budget.
-const SHARES: Label =
-    ("share", "series, heads, queries, block_cache, answer_cache, writes, seals, scraping, span_metrics, block_lists");
+const SHARES: Label = (
+    "share",
+    "series, heads, queries, block_cache, answer_cache, writes, seals, scraping, rules, span_metrics, block_lists",
+);
 
 /// An open operation.
 const OPERATION: &[Label] =

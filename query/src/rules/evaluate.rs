@@ -10,11 +10,13 @@ use trine_store::model::Labels;
 
 use super::Sample;
 use super::alerts::{self, Alerts, Found};
+use super::charge::{NoRoom, StateCharge, alert_bytes, state_bytes};
 use super::expression::{self, Element};
 use super::group::{Alert, Group, Kind, Language, Rule};
 use super::overlay::Overlay;
 use super::status::{AlertingStatus, GroupStatus, Health, RuleStatus};
 use super::waves::waves;
+use crate::memory::Account;
 use crate::scatter::{QueryContext, Scatter};
 use crate::template::{self, AlertScope, Queries, QuerySample};
 
@@ -53,6 +55,8 @@ pub struct RuleState {
     pub health: Health,
     pub error: Option<String>,
     pub elapsed_s: f64,
+    /// Memory charged for `alerts` and `written`.
+    pub charge: StateCharge,
 }
 
 /// Everything besides the group that an evaluation depends on.
@@ -65,6 +69,8 @@ pub struct Surroundings {
     pub overlay: Arc<Overlay>,
     pub external_labels: Arc<BTreeMap<String, String>>,
     pub external_url: Arc<str>,
+    /// Account for the states of rules. A rule whose state does not fit fails.
+    pub state_memory: Account,
 }
 
 impl Surroundings {
@@ -192,17 +198,29 @@ impl PlannedGroup {
         let rule = &self.group.rules[position];
         #[expect(clippy::disallowed_methods, reason = "clients see how long a rule takes")]
         let started = Instant::now();
-        let results = self.results(rule, &before.alerts, (evaluation_ms, time_ms), around).await;
+        before.charge.open(&around.state_memory);
+        let bytes_before = state_bytes(&before.alerts, &before.written);
+        let results = self.results(rule, &before, (evaluation_ms, time_ms), around).await;
+        let results = results.and_then(|(samples, alerts)| {
+            let written: BTreeSet<Labels> = samples.iter().map(|sample| sample.labels.clone()).collect();
+            let bytes = state_bytes(&alerts, &written);
+            match before.charge.grow_to(bytes) {
+                // Alerts from another owner may never have fitted, and must still be able to end.
+                Err(error) if bytes > bytes_before => Err(Failure::from(error)),
+                _ => Ok((samples, alerts, written, bytes)),
+            }
+        });
         before.elapsed_s = started.elapsed().as_secs_f64();
         match results {
-            Ok((mut samples, alerts)) => {
-                let written: BTreeSet<Labels> = samples.iter().map(|sample| sample.labels.clone()).collect();
+            Ok((mut samples, alerts, written, bytes)) => {
+                before.charge.shrink_to(bytes);
                 let ended = before.written.difference(&written);
                 samples.extend(ended.map(|labels| Sample::stale(labels.clone(), time_ms)));
-                let state = RuleState { alerts, written, health: Health::Ok, error: None, elapsed_s: before.elapsed_s };
+                let state = RuleState { alerts, written, health: Health::Ok, error: None, ..before };
                 Outcome { state, samples, is_passing_failure: false }
             }
             Err(Failure { message, is_passing }) => {
+                before.charge.shrink_to(bytes_before);
                 let state = RuleState { health: Health::Err, error: Some(message), ..before };
                 Outcome { state, samples: Vec::new(), is_passing_failure: is_passing }
             }
@@ -213,7 +231,7 @@ impl PlannedGroup {
     async fn results(
         &self,
         rule: &Rule,
-        before: &Alerts,
+        before: &RuleState,
         (evaluation_ms, time_ms): (i64, i64),
         around: &Surroundings,
     ) -> Result<(Vec<Sample>, Alerts), Failure> {
@@ -223,8 +241,12 @@ impl PlannedGroup {
         match &rule.kind {
             Kind::Record(name) => Ok((self.recorded(name, rule, found, time_ms)?, Alerts::new())),
             Kind::Alert(alert) => {
-                let found = self.expanded(alert, rule, found, time_ms, around).await?;
-                let alerts = alerts::advance(before, found, alert, self.group.limit, evaluation_ms)?;
+                // Far too many alerts fail here, before any template is expanded.
+                before
+                    .charge
+                    .grow_to(found.iter().map(|element| alert_bytes(&element.labels, &BTreeMap::new())).sum())?;
+                let found = self.expanded(alert, rule, found, time_ms, around, before.charge.clone()).await?;
+                let alerts = alerts::advance(&before.alerts, found, alert, self.group.limit, evaluation_ms)?;
                 Ok((series_of(&alert.name, &alerts, time_ms), alerts))
             }
         }
@@ -259,7 +281,7 @@ impl PlannedGroup {
         self.group.labels.iter().chain(&rule.labels).map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
-    /// The elements of an alert with its labels and annotations.
+    /// The elements of an alert with its labels and annotations. `charge` grows with each of them.
     pub(super) async fn expanded(
         &self,
         alert: &Alert,
@@ -267,6 +289,7 @@ impl PlannedGroup {
         found: Vec<Element>,
         time_ms: i64,
         around: &Surroundings,
+        charge: StateCharge,
     ) -> Result<Vec<Found>, Failure> {
         if found.is_empty() {
             return Ok(Vec::new());
@@ -277,10 +300,17 @@ impl PlannedGroup {
         let around = around.clone();
         let expand = move |runtime: Option<tokio::runtime::Handle>| -> Result<Vec<Found>, Failure> {
             let queries = Asker { around: &around, runtime, time_ms, passing: Mutex::default() };
-            let found = found.into_iter().map(|element| texts.expand(&element, &queries)).collect();
+            let mut out = Vec::with_capacity(found.len());
+            let mut bytes = 0;
+            for element in found {
+                let one = texts.expand(&element, &queries);
+                bytes += alert_bytes(&one.labels, &one.annotations);
+                charge.grow_to(bytes)?;
+                out.push(one);
+            }
             let passing = queries.passing.into_inner().unwrap_or_else(PoisonError::into_inner);
             // A label with the text of such an error would be another alert.
-            passing.map_or(Ok(found), |message| Err(Failure { message, is_passing: true }))
+            passing.map_or(Ok(out), |message| Err(Failure { message, is_passing: true }))
         };
         // The function `query` waits for the shards, which a thread that serves others must not do.
         match tokio::runtime::Handle::try_current() {
@@ -361,6 +391,12 @@ pub(super) struct Failure {
 impl Failure {
     fn lasting(message: String) -> Self {
         Self { message, is_passing: false }
+    }
+}
+
+impl From<NoRoom> for Failure {
+    fn from(error: NoRoom) -> Self {
+        Self::lasting(error.to_string())
     }
 }
 
@@ -462,7 +498,7 @@ impl Queries for Asker<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::memory::Account;
+    use crate::memory::QueryMemory;
     use crate::rules::group::{ReadOptions, read_file};
 
     const RULES: &str = "groups:
@@ -472,16 +508,8 @@ mod tests {
   - {record: 'x:sum', expr: sum(x)}
 ";
 
-    #[tokio::test]
-    async fn a_rule_that_fails_keeps_its_alerts_and_the_others_go_on() {
-        let groups = read_file(RULES, Language::PromQl, ReadOptions::default()).unwrap();
-        let group = PlannedGroup::new(groups.into_iter().next().unwrap(), Language::PromQl);
-        let data = Arc::new(Overlay::alone());
-        let add = |id: &str, time_ms| {
-            let labels = |name| Labels::from_pairs([("__name__", name), ("id", id), ("job", "j")]).unwrap();
-            data.add(["x", "y"].map(|name| Sample::float(labels(name), time_ms, 1.0)));
-        };
-        let around = || Surroundings {
+    fn surroundings(data: &Arc<Overlay>, state_memory: Account) -> Surroundings {
+        Surroundings {
             ctx: QueryContext {
                 tenant: Arc::from("t"),
                 deadline: Instant::now(),
@@ -494,7 +522,20 @@ mod tests {
             overlay: Arc::new(Overlay::before(data.clone())),
             external_labels: Arc::default(),
             external_url: Arc::from(""),
+            state_memory,
+        }
+    }
+
+    #[tokio::test]
+    async fn a_rule_that_fails_keeps_its_alerts_and_the_others_go_on() {
+        let groups = read_file(RULES, Language::PromQl, ReadOptions::default()).unwrap();
+        let group = PlannedGroup::new(groups.into_iter().next().unwrap(), Language::PromQl);
+        let data = Arc::new(Overlay::alone());
+        let add = |id: &str, time_ms| {
+            let labels = |name| Labels::from_pairs([("__name__", name), ("id", id), ("job", "j")]).unwrap();
+            data.add(["x", "y"].map(|name| Sample::float(labels(name), time_ms, 1.0)));
         };
+        let around = || surroundings(&data, Account::unbounded());
         add("1", 1_000);
         let first = group.evaluate(&GroupState::default(), 1_000, &around(), Which::All).await;
         assert_eq!(first.state.rules[0].alerts.len(), 1);
@@ -506,5 +547,30 @@ mod tests {
         assert_eq!((alert.health, &alert.alerts), (Health::Err, &first.state.rules[0].alerts));
         assert_eq!((sum.health, second.is_passing_failure), (Health::Ok, false));
         assert!(second.samples.iter().any(|sample| sample.labels.get("__name__") == Some("x:sum")));
+    }
+
+    #[tokio::test]
+    async fn rules_whose_state_does_not_fit_fail_alone() {
+        let rules =
+            "groups: [{name: g, rules: [{alert: a, expr: x}, {record: r, expr: x}, {record: s, expr: sum(x)}]}]";
+        let groups = read_file(rules, Language::PromQl, ReadOptions::default()).unwrap();
+        let group = PlannedGroup::new(groups.into_iter().next().unwrap(), Language::PromQl);
+        let data = Arc::new(Overlay::alone());
+        let memory = QueryMemory::new(32 << 10, 32 << 10);
+        let labels = |id: u32| Labels::from_pairs([("__name__", "x"), ("id", id.to_string().as_str())]).unwrap();
+        let mut state = GroupState::default();
+        for (time_ms, series) in [(1_000, 2), (2_000, 1_000)] {
+            data.add((0..series).map(|id| Sample::float(labels(id), time_ms, 1.0)));
+            let around = surroundings(&data, memory.account());
+            state = group.evaluate(&state, time_ms, &around, Which::All).await.state;
+        }
+        let [alert, record, sum] = &state.rules[..] else { panic!("three rules") };
+        for rule in [alert, record] {
+            assert!(rule.error.as_ref().is_some_and(|error| error.contains("node.memory_bytes")), "{:?}", rule.error);
+        }
+        assert_eq!((alert.alerts.len(), record.written.len(), sum.health), (2, 2, Health::Ok));
+        assert!(memory.held_bytes() > 0);
+        drop(state);
+        assert_eq!(memory.held_bytes(), 0);
     }
 }

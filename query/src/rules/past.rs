@@ -14,7 +14,7 @@ mod tests;
 use std::sync::Arc;
 
 use crate::error::{Error, Result};
-use crate::memory::Charge;
+use crate::memory::{Account, Charge};
 use crate::promql::{self, MatrixSeries};
 use crate::scatter::Scatter;
 
@@ -132,7 +132,8 @@ impl Past {
         let held = around.ctx.memory.open();
         Self {
             groups: running.collect(),
-            around: Surroundings { overlay: Arc::new(overlay), ..around },
+            // Past times must not take the memory of the rules that run now.
+            around: Surroundings { overlay: Arc::new(overlay), state_memory: Account::unbounded(), ..around },
             purpose,
             next_ms: start_ms,
             start_ms,

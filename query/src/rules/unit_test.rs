@@ -13,6 +13,7 @@ use super::expression::{self, Element};
 use super::group::{Kind, Language};
 use super::overlay::Overlay;
 use super::status::AlertState;
+use crate::memory::Account;
 use crate::promql::format_duration_ms;
 use crate::promql::histogram::Histogram;
 use crate::promql::notation::{self, Item};
@@ -38,6 +39,7 @@ impl TestGroup {
             overlay: Arc::new(Overlay::alone()),
             external_labels: Arc::new(self.external_labels.clone()),
             external_url: Arc::from(self.external_url.as_str()),
+            state_memory: Account::unbounded(),
         };
         let run = Run { file, test: self, groups, around, start_ms: self.start_ms(), input };
         run.finish().await

@@ -7,6 +7,7 @@ use super::report::Episode;
 use crate::promql::MatrixSeries;
 use crate::rules::Sample;
 use crate::rules::alerts::{self, Alerts, Found};
+use crate::rules::charge::StateCharge;
 use crate::rules::evaluate::{PlannedGroup, Surroundings, series_of};
 use crate::rules::expression::Element;
 use crate::rules::group::{Alert, Rule};
@@ -59,7 +60,10 @@ impl AlertRule<'_> {
                 Ok(elements.into_iter().map(found).collect())
             } else {
                 let elements = elements.into_iter().map(|(_, element)| element).collect();
-                self.planned.expanded(&bare, self.rule, elements, time_ms, self.around).await.map_err(|f| f.message)
+                self.planned
+                    .expanded(&bare, self.rule, elements, time_ms, self.around, StateCharge::default())
+                    .await
+                    .map_err(|f| f.message)
             };
             let next = found.and_then(|found| alerts::advance(state, found, &bare, self.planned.group.limit, at_ms));
             match next {
@@ -80,7 +84,10 @@ impl AlertRule<'_> {
     async fn labelled(&self, bare: &Alert, found: &[MatrixSeries]) -> Vec<Found> {
         let element = |series: &MatrixSeries| Element { labels: series.labels.clone(), value: 0.0, histogram: None };
         let elements = found.iter().map(element).collect();
-        let expanded = self.planned.expanded(bare, self.rule, elements, self.steps.first_ms, self.around).await;
+        let expanded = self
+            .planned
+            .expanded(bare, self.rule, elements, self.steps.first_ms, self.around, StateCharge::default())
+            .await;
         // Only templates can fail.
         expanded.unwrap_or_default()
     }

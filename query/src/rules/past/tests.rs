@@ -99,6 +99,7 @@ fn around() -> Surroundings {
         overlay: Arc::new(Overlay::alone()),
         external_labels: Arc::default(),
         external_url: "http://trine.example".into(),
+        state_memory: Account::unbounded(),
     }
 }
 
