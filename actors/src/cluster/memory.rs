@@ -2,6 +2,7 @@
 use trine_store::shard::ShardView;
 
 use super::services::Services;
+use crate::collect::discovery::kubernetes_bytes;
 use crate::context::NodeContext;
 use crate::rpc::proto::{MemoryShare, StatusReply};
 use crate::shard::ShardHandle;
@@ -21,6 +22,7 @@ impl Services {
             ("writes", budget.inflight_bytes(), Some(shares.inflight)),
             ("seals", budget.seals_bytes(), Some(shares.seals)),
             ("scraping", self.scraper.memory_bytes(), Some(shares.scrape)),
+            ("discovery", kubernetes_bytes(), None),
             ("rules", budget.rules.held_bytes(), Some(shares.rules)),
             ("span_metrics", sum(&|handle| handle.observed().generator.load().bytes), Some(shares.generator / 4 * 5)),
             ("block_lists", sum(&|handle| footer_bytes(&handle.view())), None),

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
+pub(crate) use self::counters::kubernetes_bytes;
 pub use self::counters::{Counter, counters};
 pub use self::kubernetes::pod_watch::{NoNamespace, PodChange, PodWatch, PodWatchState};
 use super::config::discovery::StaticConfig;

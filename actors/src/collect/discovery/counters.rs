@@ -12,6 +12,7 @@ pub type Counter = (&'static str, Vec<(&'static str, String)>, u64);
 pub(super) static HTTP_FAILURES: AtomicU64 = AtomicU64::new(0);
 pub(super) static DNS_FAILURES: AtomicU64 = AtomicU64::new(0);
 pub(super) static FILE_ERRORS: AtomicU64 = AtomicU64::new(0);
+pub(super) static KUBERNETES_BYTES: AtomicU64 = AtomicU64::new(0);
 /// Failed refreshes by kind of discovery and job. A counter ends with the last source that uses it.
 static REFRESH_FAILURES: Mutex<BTreeMap<(&str, String), Weak<AtomicU64>>> = Mutex::new(BTreeMap::new());
 
@@ -23,6 +24,11 @@ pub(super) fn refresh_failures(mechanism: &'static str, job: &str) -> Arc<Atomic
     let counter = known.upgrade().unwrap_or_default();
     *known = Arc::downgrade(&counter);
     counter
+}
+
+/// Estimated memory of all groups of targets from Kubernetes.
+pub(crate) fn kubernetes_bytes() -> u64 {
+    KUBERNETES_BYTES.load(Relaxed)
 }
 
 /// Returns all counters. Rows with one name follow each other.

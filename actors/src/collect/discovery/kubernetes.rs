@@ -1,7 +1,7 @@
 //! Targets from the objects of a Kubernetes cluster, with the meta labels of Prometheus 3.
 //!
 //! Each object of the role's kind becomes one group. A group is built again only if an object that it was built from
-//! has changed.
+//! has changed. Jobs with equal configurations share their groups.
 mod endpoints;
 mod groups;
 mod ingress;
@@ -16,25 +16,78 @@ mod tests;
 mod view;
 
 use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
+
+use tokio::runtime::{self, Handle};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 
 use self::groups::Groups;
 use self::view::Stores;
-use super::Publisher;
+use super::{Publisher, Source};
 use crate::collect::config::discovery::{KubernetesRole, KubernetesSdConfig};
 use crate::collect::kubernetes::{Access, Error, Kind, Query, Watch, any_change, decode, own_namespace};
 use crate::error::chain;
 
 /// Shortest time between two updates of the targets. The changes of a rollout are taken together.
 const UPDATE_EVERY: Duration = Duration::from_millis(500);
-/// Time between two tries to read the namespace of this pod.
+/// Time between two tries to read the namespace of this pod, or to build groups that were too large.
 const RETRY_EVERY: Duration = Duration::from_secs(10);
 
+/// Sources of this process. Jobs have no common owner that could hold them.
+static RUNNING: Mutex<Vec<Weak<Shared>>> = Mutex::new(Vec::new());
+
+/// The task that builds the groups of one configuration. It ends with its last job.
+struct Shared {
+    /// Runtime of the task. Jobs on another runtime get their own task, because this runtime may stop first.
+    runtime: runtime::Id,
+    config: KubernetesSdConfig,
+    source: watch::Receiver<Source>,
+    _task: JoinSet<()>,
+}
+
+impl Shared {
+    /// Joins the task for this configuration, or starts it.
+    fn join(config: KubernetesSdConfig) -> Arc<Self> {
+        let runtime = Handle::current().id();
+        let mut running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
+        running.retain(|shared| shared.strong_count() > 0);
+        let is_same = |shared: &Arc<Self>| shared.runtime == runtime && shared.config == config;
+        if let Some(shared) = running.iter().filter_map(Weak::upgrade).find(is_same) {
+            return shared;
+        }
+        let (sender, source) = watch::channel(Source::default());
+        let mut task = JoinSet::new();
+        task.spawn(follow(config.clone(), sender));
+        let shared = Arc::new(Self { runtime, config, source, _task: task });
+        running.push(Arc::downgrade(&shared));
+        shared
+    }
+}
+
 pub(super) async fn run(config: KubernetesSdConfig, publisher: Publisher) {
+    let shared = Shared::join(config);
+    let mut source = shared.source.clone();
+    loop {
+        let Source { groups, error } = source.borrow_and_update().clone();
+        publisher.report(error.as_deref().map(str::to_owned));
+        if let Some(groups) = groups {
+            publisher.publish(groups.to_vec());
+        }
+        if source.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Keeps the groups and the error of a source up to date.
+async fn follow(config: KubernetesSdConfig, sender: watch::Sender<Source>) {
+    let report = |error: Option<String>| sender.send_modify(|source| source.error = error.map(Arc::from));
     let namespaces = loop {
         match namespaces(&config).await {
             Ok(namespaces) => break namespaces,
-            Err(error) => publisher.report(Some(chain(&error))),
+            Err(error) => report(Some(chain(&error))),
         }
         tokio::time::sleep(RETRY_EVERY).await;
     };
@@ -43,15 +96,26 @@ pub(super) async fn run(config: KubernetesSdConfig, publisher: Publisher) {
     let mut groups = Groups::new(&config);
     loop {
         let stores = Stores(watches.iter_mut().map(|watch| (watch.query().clone(), watch.read())).collect());
-        publisher.report(stores.0.iter().find_map(|(_, store)| store.error.clone()));
+        let error = stores.0.iter().find_map(|(_, store)| store.error.clone());
         // Targets would lack labels, and so become other targets, if one kind were missing.
         if stores.0.iter().all(|(_, store)| store.is_listed) {
             let built = tokio::task::spawn_blocking(move || (groups.update(&stores), groups));
             // The task only ends early when the runtime stops.
             let Ok((current, known)) = built.await else { return };
             groups = known;
-            publisher.publish(current);
-            tokio::time::sleep(UPDATE_EVERY).await;
+            let pause = match current {
+                Ok(current) => {
+                    sender.send_replace(Source { groups: Some(current.into()), error: error.map(Arc::from) });
+                    UPDATE_EVERY
+                }
+                Err(too_large) => {
+                    report(Some(too_large.to_string()));
+                    RETRY_EVERY
+                }
+            };
+            tokio::time::sleep(pause).await;
+        } else {
+            report(error);
         }
         any_change(&mut watches).await;
     }

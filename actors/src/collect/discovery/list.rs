@@ -41,6 +41,13 @@ impl Entry {
     }
 }
 
+/// Estimated memory of a group.
+pub(super) fn memory_bytes(group: &TargetGroup) -> u64 {
+    let sets = group.targets.iter().chain([&group.labels]);
+    let labels: usize = sets.flatten().map(|(name, value)| 2 * ITEM_BYTES + name.len() + value.len()).sum();
+    ((group.targets.len() + 1) * SET_BYTES + labels) as u64
+}
+
 /// Reads a list in JSON.
 pub(super) fn json(bytes: &[u8], source: &str, meta: (&str, &str)) -> Result<Vec<TargetGroup>, ListError> {
     // Short items take far more memory than text, so their number is checked before any of them is read.

@@ -179,3 +179,17 @@ async fn namespaces_and_selectors_narrow_the_targets() {
     server.apply_yaml("{kind: Node, metadata: {name: n2}}");
     finds(&by_node, &[]).await;
 }
+
+#[tokio::test]
+async fn jobs_with_equal_configurations_share_their_groups() {
+    let server = ApiServer::start().await;
+    server.apply(pod("a", "one"));
+    let group = |found: Found| found.shared_groups().next().unwrap().1.clone();
+    let first = discover(&server, json!({"role": "pod"}));
+    let of_first = group(finds(&first, &["one"]).await);
+    let second = discover(&server, json!({"role": "pod"}));
+    assert!(Arc::ptr_eq(&of_first, &group(finds(&second, &["one"]).await)));
+    drop(first);
+    server.apply(pod("a", "two"));
+    finds(&second, &["two"]).await;
+}
