@@ -268,7 +268,7 @@ fn export(bytes: &[u8]) {
 
 fn message_seeds() -> Vec<Vec<u8>> {
     let outcome = PartOutcome { accepted: 1, ..PartOutcome::default() };
-    let results = vec![crate::rpc::outcome::to_proto(Ok(outcome))];
+    let results = vec![rpc::outcome::to_proto(Ok(outcome))];
     let block = proto::BlockRecord {
         signal: 2,
         file: "0000000001-logs.trnb".to_owned(),
@@ -300,7 +300,7 @@ fn message_seeds() -> Vec<Vec<u8>> {
 /// Whatever message these bytes can be.
 fn messages(bytes: &[u8]) {
     if let Ok(reply) = proto::SubmitReply::decode(bytes) {
-        reply.results.into_iter().for_each(|result| drop(crate::rpc::outcome::from_proto(result)));
+        reply.results.into_iter().for_each(|result| drop(rpc::outcome::from_proto(result)));
     }
     if let Ok(reply) = proto::FragmentReply::decode(bytes) {
         drop(scatter::Reply::from_proto(reply));
