@@ -10,4 +10,5 @@ pub use label_index::LabelIndex;
 pub(crate) use label_index::postings_bytes;
 pub use matcher::{MatchOp, Matcher, MatcherError};
 pub use order::compare_labels;
+pub(crate) use select::SeeValue;
 pub use select::{Postings, matches_labels, select};

@@ -59,13 +59,6 @@ impl LabelIndex {
         self.names.keys().map(AsRef::as_ref)
     }
 
-    /// Label names that any of `ids` has, in order.
-    pub fn names_of<'a>(&'a self, ids: &'a RoaringBitmap) -> impl Iterator<Item = &'a str> {
-        let has =
-            |values: &BTreeMap<Box<str>, RoaringBitmap>| values.values().any(|of_value| !of_value.is_disjoint(ids));
-        self.names.iter().filter(move |(_, values)| has(values)).map(|(name, _)| name.as_ref())
-    }
-
     /// Values of `name` in order, with their ids.
     pub fn values(&self, name: &str) -> impl Iterator<Item = (&str, &RoaringBitmap)> {
         self.names.get(name).into_iter().flatten().map(|(value, ids)| (value.as_ref(), ids))

@@ -7,6 +7,9 @@ use super::pattern::Pattern;
 use super::{MatchOp, Matcher};
 use crate::model::labels::LabelBytesIter;
 
+/// Gets a label value, and ids that have it.
+pub(crate) type SeeValue<'a> = dyn FnMut(&str, &mut dyn Iterator<Item = u32>) + 'a;
+
 /// An inverted index: which ids carry which label value.
 pub trait Postings {
     type Error;

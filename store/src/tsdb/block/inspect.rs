@@ -40,7 +40,7 @@ fn of_tenant(block: &Arc<Block>, tenant: &str, entry: &TenantEntry) -> Result<Te
     ];
     for (name, extent) in &directory.names {
         let mut values = 0;
-        index.label_values(name, None, &mut |_| values += 1)?;
+        index.label_values(name, &mut |_, _| values += 1)?;
         let bytes = u64::from(extent.len);
         out.columns.push(Weight { name: name.clone(), members: values, facts: 0, bytes });
     }

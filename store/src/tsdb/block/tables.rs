@@ -179,8 +179,8 @@ impl SeriesRows {
 pub(super) struct SeriesRow<'a> {
     /// Symbols of names and values, by name.
     pub(super) pairs: &'a [(u32, u32)],
-    /// What they spell, once somebody has asked.
-    pub(super) labels: &'a OnceLock<Labels>,
+    /// The place for their texts, if the piece keeps them.
+    pub(super) labels: Option<&'a OnceLock<Labels>>,
     /// By kind and time.
     pub(super) chunks: &'a [ChunkRef],
 }
@@ -216,7 +216,6 @@ impl SeriesPiece {
                 piece.pairs.push((read_u32(&mut labels, "name")?, read_u32(&mut labels, "value")?));
             }
             piece.pairs_ends.push(piece.pairs.len() as u32);
-            piece.labels.push(OnceLock::new());
             for _ in 0..chunks.count(2, "chunks count")? {
                 let at = chunks.position();
                 let tag = chunks.u8("sample kind")?;
@@ -227,7 +226,13 @@ impl SeriesPiece {
             }
             piece.chunks_ends.push(piece.chunks.len() as u32);
         }
+        piece.pairs.shrink_to_fit();
         Ok(piece)
+    }
+
+    /// Makes room for the labels of its series.
+    pub(super) fn keep_labels(&mut self) {
+        self.labels.resize_with(self.slots.len(), OnceLock::new);
     }
 
     /// The series at `row`.
@@ -237,7 +242,7 @@ impl SeriesPiece {
             Some(row.checked_sub(1).map_or(0, |before| ends[before] as usize)..to)
         };
         let (pairs, chunks) = (range(&self.pairs_ends)?, range(&self.chunks_ends)?);
-        Some(SeriesRow { pairs: &self.pairs[pairs], labels: self.labels.get(row)?, chunks: &self.chunks[chunks] })
+        Some(SeriesRow { pairs: &self.pairs[pairs], labels: self.labels.get(row), chunks: &self.chunks[chunks] })
     }
 
     pub(super) fn slot(&self, row: usize) -> Option<u16> {
@@ -246,9 +251,9 @@ impl SeriesPiece {
 
     /// About the memory that it takes once all its labels were asked for.
     pub(super) fn bytes(&self) -> usize {
-        let of_series = 10 + size_of::<OnceLock<Labels>>() + LABELS_BYTES;
-        let of_pair = size_of::<(u32, u32)>() + PAIR_BYTES;
-        self.slots.len() * of_series + self.pairs.len() * of_pair + self.chunks.len() * size_of::<ChunkRef>()
+        let texts = if self.labels.is_empty() { 0 } else { self.pairs.len() * PAIR_BYTES };
+        let labels = self.labels.len() * (size_of::<OnceLock<Labels>>() + LABELS_BYTES) + texts;
+        self.slots.len() * 10 + size_of_val(&self.pairs[..]) + size_of_val(&self.chunks[..]) + labels
     }
 }
 

@@ -10,9 +10,12 @@ use super::tables::{
     ChunkRef, PAIR_BYTES, SeriesPiece, SeriesRow, Symbols, TimesRef, decode_metadata, decode_postings, decode_times,
 };
 use crate::codec;
-use crate::index::Postings;
+use crate::index::{Postings, SeeValue, postings_bytes};
 use crate::model::Labels;
 use crate::tsdb::{Error, FamilyMetadata, Result};
+
+/// A section with more series does not keep their labels in the cache, where they take four times the room of its table.
+const KEPT_LABELS_SERIES_MAX: u32 = 16 << 10;
 
 /// A tenant's section. Holds its directory and symbols; other pieces come from the cache.
 #[derive(Clone, Debug)]
@@ -44,14 +47,15 @@ impl<'a> SeriesAt<'a> {
     /// Its labels, made once for as long as its piece of the table is in the cache, unless they are longer than what the piece
     /// is charged for. `buffer` is overwritten.
     pub(in crate::tsdb) fn labels(&self, buffer: &mut Vec<u8>) -> Result<Labels> {
-        if let Some(labels) = self.row.labels.get() {
+        let Some(kept) = self.row.labels else { return self.index.labels(self.row.pairs, buffer) };
+        if let Some(labels) = kept.get() {
             return Ok(labels.clone());
         }
         let labels = self.index.labels(self.row.pairs, buffer)?;
         if labels.as_bytes().len() > self.row.pairs.len() * PAIR_BYTES {
             return Ok(labels);
         }
-        Ok(self.row.labels.get_or_init(|| labels).clone())
+        Ok(kept.get_or_init(|| labels).clone())
     }
 }
 
@@ -114,7 +118,7 @@ impl TenantIndex {
         let series_count = self.directory.series_count;
         let postings = self.piece(names[at].1, "postings", |raw| {
             let values = decode_postings(raw, series_count)?;
-            let bytes = values.iter().map(|(_, ids)| ids.serialized_size() + 48).sum();
+            let bytes = values.iter().map(|(_, ids)| postings_bytes("", ids)).sum();
             Ok((values, bytes))
         })?;
         Ok(Some(postings))
@@ -124,38 +128,21 @@ impl TenantIndex {
         self.symbols.get(at).map_err(|source| self.decode_error("symbols", source))
     }
 
-    /// Calls `see` with every label name of the series that are among `ids`. `None` stands for all series.
-    pub(in crate::tsdb) fn label_names(&self, ids: Option<&RoaringBitmap>, see: &mut dyn FnMut(&str)) -> Result<()> {
-        for (name, _) in &self.directory.names {
-            let is_present = match ids {
-                None => true,
-                Some(ids) => self.postings_of(name)?.is_some_and(|p| p.iter().any(|(_, of)| !ids.is_disjoint(of))),
-            };
-            if is_present {
-                see(name);
-            }
-        }
-        Ok(())
+    pub(in crate::tsdb) fn label_names(&self) -> Vec<&str> {
+        self.directory.names.iter().map(|(name, _)| name.as_str()).collect()
     }
 
-    /// Calls `see` with every value of the label `name` of the series that are among `ids`. `None` stands for all series.
-    pub(in crate::tsdb) fn label_values(
-        &self,
-        name: &str,
-        ids: Option<&RoaringBitmap>,
-        see: &mut dyn FnMut(&str),
-    ) -> Result<()> {
-        if let Some(postings) = self.postings_of(name)? {
-            for (value, _) in postings.iter().filter(|(_, of)| ids.is_none_or(|ids| !ids.is_disjoint(of))) {
-                see(self.symbol(*value)?);
-            }
+    /// Calls `see` with every value of the label `name`.
+    pub(in crate::tsdb) fn label_values(&self, name: &str, see: &mut SeeValue<'_>) -> Result<()> {
+        for (value, ids) in self.postings_of(name)?.as_deref().into_iter().flatten() {
+            see(self.symbol(*value)?, &mut ids.iter());
         }
         Ok(())
     }
 
     /// Reads the postings of every name: all else is read by reading all samples.
     pub(super) fn check_postings(&self) -> Result<()> {
-        self.directory.names.iter().try_for_each(|(name, _)| self.label_values(name, None, &mut |_| ()))
+        self.directory.names.iter().try_for_each(|(name, _)| self.label_values(name, &mut |_, _| ()))
     }
 
     pub(super) fn metadata(&self) -> Result<Vec<(String, FamilyMetadata)>> {
@@ -192,7 +179,10 @@ impl TenantIndex {
     fn series_piece(&self, at: usize) -> Result<Arc<SeriesPiece>> {
         let extent = self.directory.series.get(at).ok_or_else(|| self.damaged("series", "a piece is missing"))?;
         self.piece(*extent, "series", |raw| {
-            let piece = SeriesPiece::decode(raw)?;
+            let mut piece = SeriesPiece::decode(raw)?;
+            if self.series_count() <= KEPT_LABELS_SERIES_MAX {
+                piece.keep_labels();
+            }
             let bytes = piece.bytes();
             Ok((piece, bytes))
         })

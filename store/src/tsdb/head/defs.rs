@@ -6,7 +6,7 @@ use roaring::RoaringBitmap;
 
 use super::packed::{PackedLabels, Packer};
 use super::pieces::Piece;
-use crate::index::{LabelIndex, Matcher, matches_labels, select};
+use crate::index::{LabelIndex, Matcher, SeeValue, matches_labels, select};
 use crate::model::Labels;
 
 /// Memory of a series without an index besides its labels: its place in the list, and the allocation of its labels.
@@ -135,39 +135,30 @@ impl DefSegment {
         }
     }
 
-    /// Calls `see` with every label name of the tenant's series that are among `ids`, some more than once. `None` stands for
-    /// all series.
-    pub(super) fn label_names(&self, tenant: &str, ids: Option<&RoaringBitmap>, see: &mut dyn FnMut(&str)) {
-        match (&self.index, ids) {
-            (Some(index), None) => index.get(tenant).into_iter().flat_map(LabelIndex::names).for_each(see),
-            (Some(index), Some(ids)) => {
-                index.get(tenant).into_iter().flat_map(|of_tenant| of_tenant.names_of(ids)).for_each(see);
-            }
-            (None, _) => self.of_tenant(tenant, ids).flat_map(|def| def.labels.iter()).for_each(|(name, _)| see(name)),
+    /// Calls `see` with every label name of the tenant's series, some more than once.
+    pub(super) fn label_names<'a>(&'a self, tenant: &str, see: &mut dyn FnMut(&'a str)) {
+        match &self.index {
+            Some(index) => index.get(tenant).into_iter().flat_map(LabelIndex::names).for_each(see),
+            None => self.of_tenant(tenant).flat_map(|(_, labels)| labels.iter()).for_each(|(name, _)| see(name)),
         }
     }
 
-    /// Calls `see` with every value that the tenant's label `name` has in series among `ids`, some more than once. `None` stands
-    /// for all series.
-    pub(super) fn label_values(
-        &self,
-        tenant: &str,
-        name: &str,
-        ids: Option<&RoaringBitmap>,
-        see: &mut dyn FnMut(&str),
-    ) {
+    /// Calls `see` with every value of the tenant's label `name`, some more than once.
+    pub(super) fn label_values(&self, tenant: &str, name: &str, see: &mut SeeValue<'_>) {
         match &self.index {
             Some(index) => {
                 let values = index.get(tenant).into_iter().flat_map(|of_tenant| of_tenant.values(name));
-                let wanted = values.filter(|(_, of_value)| ids.is_none_or(|ids| !ids.is_disjoint(of_value)));
-                wanted.for_each(|(value, _)| see(value));
+                values.for_each(|(value, ids)| see(value, &mut ids.iter()));
             }
-            None => self.of_tenant(tenant, ids).filter_map(|def| def.labels.get(name)).for_each(see),
+            None => {
+                let values = self.of_tenant(tenant).filter_map(|(id, labels)| Some((labels.get(name)?, id)));
+                values.for_each(|(value, id)| see(value, &mut std::iter::once(id)));
+            }
         }
     }
 
-    fn of_tenant(&self, tenant: &str, ids: Option<&RoaringBitmap>) -> impl Iterator<Item = &SeriesDef> {
+    fn of_tenant(&self, tenant: &str) -> impl Iterator<Item = (u32, &Labels)> {
         let of_tenant = (self.first..).zip(&self.defs).filter(move |(_, def)| &*def.tenant == tenant);
-        of_tenant.filter(move |(id, _)| ids.is_none_or(|ids| ids.contains(*id))).map(|(_, def)| def)
+        of_tenant.map(|(id, def)| (id, &def.labels))
     }
 }

@@ -9,7 +9,7 @@ use super::batch::Batch;
 use super::defs::{self, DefSegment};
 use super::metadata::MetadataPiece;
 use super::run::Run;
-use crate::index::Matcher;
+use crate::index::{Matcher, SeeValue};
 use crate::model::Labels;
 
 /// A head at one log position. Never changes; cheap to hold.
@@ -47,9 +47,9 @@ impl HeadView {
         ids - &*self.idle
     }
 
-    /// The tenant's series, or `None` where the segments have no other series of it.
-    pub(in crate::tsdb) fn without_idle(&self, tenant: &str) -> Option<RoaringBitmap> {
-        (!self.idle.is_empty()).then(|| self.select(tenant, &[]))
+    /// Series of earlier heads that this one lacks.
+    pub(in crate::tsdb) fn idle(&self) -> &RoaringBitmap {
+        &self.idle
     }
 
     /// The labels of a series of this head. `buffer` is left with the bytes that were copied for them.
@@ -73,7 +73,7 @@ impl HeadView {
     /// Calls `see` with every tenant, some more than once.
     pub(in crate::tsdb) fn tenants(&self, see: &mut dyn FnMut(&Arc<str>)) {
         let defined: BTreeSet<&Arc<str>> = self.defs.iter().flat_map(|segment| segment.tenants()).collect();
-        let has_series = |tenant: &&Arc<str>| self.without_idle(tenant).is_none_or(|series| !series.is_empty());
+        let has_series = |tenant: &&Arc<str>| self.idle.is_empty() || !self.select(tenant, &[]).is_empty();
         defined.into_iter().filter(has_series).for_each(&mut *see);
         self.metadata.iter().flat_map(|piece| piece.tenants.keys()).for_each(see);
     }
@@ -85,21 +85,15 @@ impl HeadView {
         all.filter(|(series, _)| of_tenant.contains(*series)).map(|(_, n)| n).sum()
     }
 
-    /// Calls `see` with every label name of the tenant's series that are among `ids`, some more than once. `None` stands for
-    /// all series.
-    pub(in crate::tsdb) fn label_names(&self, tenant: &str, ids: Option<&RoaringBitmap>, see: &mut dyn FnMut(&str)) {
-        self.defs.iter().for_each(|segment| segment.label_names(tenant, ids, see));
+    /// Label names of the tenant's series, idle ones included.
+    pub(in crate::tsdb) fn label_names(&self, tenant: &str) -> Vec<&str> {
+        let mut names = hashbrown::HashSet::<&str>::new();
+        self.defs.iter().for_each(|segment| segment.label_names(tenant, &mut |name| names.extend([name])));
+        names.into_iter().collect()
     }
 
-    /// Calls `see` with every value that the tenant's label has in series among `ids`, some more than once. `None` stands for
-    /// all series.
-    pub(in crate::tsdb) fn label_values(
-        &self,
-        tenant: &str,
-        name: &str,
-        ids: Option<&RoaringBitmap>,
-        see: &mut dyn FnMut(&str),
-    ) {
-        self.defs.iter().for_each(|segment| segment.label_values(tenant, name, ids, see));
+    /// Calls `see` with every value of the tenant's label, some more than once. Idle series are included.
+    pub(in crate::tsdb) fn label_values(&self, tenant: &str, name: &str, see: &mut SeeValue<'_>) {
+        self.defs.iter().for_each(|segment| segment.label_values(tenant, name, see));
     }
 }

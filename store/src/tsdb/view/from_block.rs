@@ -104,12 +104,10 @@ impl BlockSource {
         })
     }
 
-    /// Series with records of any kind in the presence's range; `None` stands for all series of the section.
-    pub(super) fn present(&self, source: usize, presence: &mut Presence) -> Result<Option<RoaringBitmap>> {
-        let mut all = RoaringBitmap::new();
-        all.insert_range(0..self.index.series_count());
+    /// The series among `ids` with records of any kind in the presence's range.
+    pub(super) fn present(&self, ids: &RoaringBitmap, source: usize, presence: &mut Presence) -> Result<RoaringBitmap> {
         let mut present = RoaringBitmap::new();
-        self.index.series(&all, &mut |series| {
+        self.index.series(ids, &mut |series| {
             for chunk in series.chunks() {
                 if self.has_records((source, series.id), chunk, presence)? {
                     present.insert(series.id);
@@ -118,7 +116,7 @@ impl BlockSource {
             }
             Ok(())
         })?;
-        Ok((present.len() < all.len()).then_some(present))
+        Ok(present)
     }
 
     /// Whether a chunk of the series has a record in the presence's range that was not deleted. The chunk's times are read only

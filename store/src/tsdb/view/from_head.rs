@@ -277,44 +277,38 @@ fn run_has_records(
     }
 }
 
-/// Series of the tenant with records of any kind in the presence's range.
+/// The series among `ids` with records of any kind in the presence's range.
 pub(super) fn present(
     head: &HeadView,
-    tenant: &str,
+    ids: &RoaringBitmap,
     source: usize,
     deleted: &Deleted,
     presence: &mut Presence,
 ) -> Result<RoaringBitmap> {
-    let of_tenant = head.select(tenant, &[]);
-    let mut present = RoaringBitmap::new();
-    let mut last = None;
-    let mut see = |series: u32| {
-        // Neighbours often are of one series.
-        if last.replace(series) != Some(series) {
-            present.insert(series);
-        }
-    };
-    for batch in head.batches() {
-        let floats = batch.series.iter().copied().zip(batch.times_ms.iter().copied());
-        let blobs = batch.blobs.iter().map(|blob| (blob.series, blob.time_ms));
-        let in_range = floats.chain(blobs).filter(|(_, time_ms)| presence.contains(*time_ms));
-        let wanted =
-            in_range.filter(|(series, time_ms)| of_tenant.contains(*series) && !deleted.has(*series, *time_ms));
-        wanted.for_each(|(series, _)| see(series));
-    }
-    for (number, run) in head.runs().iter().enumerate() {
-        let by_series = run.chunks().chunk_by(|a, b| a.series == b.series);
-        for of_series in by_series.filter(|of_series| of_tenant.contains(of_series[0].series)) {
-            let series = of_series[0].series;
-            for chunk in of_series {
+    let mut is_missing = vec![false; head.stats().defined as usize];
+    let mut missing: Vec<u32> = ids.iter().collect();
+    missing.iter().for_each(|series| is_missing[*series as usize] = true);
+    // Newest first, because most ranges end now.
+    for (number, run) in head.runs().iter().enumerate().rev() {
+        for (&series, (from, to)) in missing.iter().zip(run.spans_of(&missing)) {
+            for chunk in &run.chunks()[from as usize..to as usize] {
                 if run_has_records(run, (source, number), chunk, presence, deleted.of(series))? {
-                    see(series);
+                    is_missing[series as usize] = false;
                     break;
                 }
             }
         }
+        missing.retain(|series| is_missing[*series as usize]);
     }
-    Ok(present)
+    for batch in head.batches().iter().filter(|_| !missing.is_empty()) {
+        let floats = batch.series.iter().copied().zip(batch.times_ms.iter().copied());
+        floats.chain(batch.blobs.iter().map(|blob| (blob.series, blob.time_ms))).for_each(|(series, time_ms)| {
+            if is_missing[series as usize] && presence.contains(time_ms) && !deleted.has(series, time_ms) {
+                is_missing[series as usize] = false;
+            }
+        });
+    }
+    Ok(ids.iter().filter(|series| !is_missing[*series as usize]).collect())
 }
 
 fn in_head(source: codec::Error) -> Error {

@@ -5,7 +5,7 @@ use super::from_block::BlockSource;
 use super::from_head::{Deleted, present};
 use super::presence::Presence;
 use super::{MetricsView, SAMPLES, TextSet};
-use crate::index::Matcher;
+use crate::index::{Matcher, SeeValue};
 use crate::memory::Account;
 use crate::model::Labels;
 use crate::tsdb::Result;
@@ -105,12 +105,13 @@ impl MetricsView {
             let is_within = block.tenant_summary(tenant).is_some_and(|(_, _, first_ms, last_ms)| {
                 presence.contains(first_ms) && presence.contains(last_ms) && !source.has_deleted()
             });
-            let ids: Option<RoaringBitmap> = if is_within { None } else { source.present(at, presence)? };
-            match wanted {
-                Wanted::Names => source.index.label_names(ids.as_ref(), &mut |name| texts.see(name))?,
-                Wanted::ValuesOf(name) => {
-                    source.index.label_values(name, ids.as_ref(), &mut |value| texts.see(value))?;
-                }
+            let index = Index {
+                names: &|| source.index.label_names(),
+                values: &|name, see| source.index.label_values(name, see),
+            };
+            match is_within {
+                true => index.add_all(wanted, texts)?,
+                false => index.add_present(wanted, texts, |ids| source.present(ids, at, presence))?,
             }
             texts.check()?;
         }
@@ -129,19 +130,84 @@ impl MetricsView {
             let limits = self.limits.frozen.get(at).map(|frozen_at| (&*self.limits, *frozen_at));
             let deleted = Deleted::select(head, tenant, (min_ms, max_ms), limits);
             let is_within = deleted.is_empty() && head.is_within(min_ms, max_ms);
-            let ids = if is_within {
-                head.without_idle(tenant)
-            } else {
-                Some(present(head, tenant, at, &deleted, presence)?)
+            let index = Index {
+                names: &|| head.label_names(tenant),
+                values: &|name, see| {
+                    head.label_values(tenant, name, see);
+                    Ok(())
+                },
             };
-            match wanted {
-                Wanted::Names => head.label_names(tenant, ids.as_ref(), &mut |name| texts.see(name)),
-                Wanted::ValuesOf(name) => {
-                    head.label_values(tenant, name, ids.as_ref(), &mut |value| texts.see(value));
-                }
+            match is_within {
+                true if head.idle().is_empty() => index.add_all(wanted, texts)?,
+                true => index.add_present(wanted, texts, |ids| Ok(ids - head.idle()))?,
+                false => index.add_present(wanted, texts, |ids| present(head, ids, at, &deleted, presence))?,
             }
             texts.check()?;
         }
         Ok(())
+    }
+}
+
+/// Lists the values of the label with a name.
+type ListValues<'a> = dyn Fn(&str, &mut SeeValue<'_>) -> Result<()> + 'a;
+
+/// The labels of one tenant in a block or head.
+struct Index<'a> {
+    names: &'a dyn Fn() -> Vec<&'a str>,
+    values: &'a ListValues<'a>,
+}
+
+impl Index<'_> {
+    fn add_all(&self, wanted: Wanted<'_>, texts: &mut TextSet) -> Result<()> {
+        match wanted {
+            Wanted::Names => (self.names)().into_iter().for_each(|name| texts.see(name)),
+            Wanted::ValuesOf(name) => (self.values)(name, &mut |value, _| texts.see(value))?,
+        }
+        Ok(())
+    }
+
+    /// Adds the texts of the series that `present` keeps. It asks only for series whose text is still missing.
+    fn add_present(
+        &self,
+        wanted: Wanted<'_>,
+        texts: &mut TextSet,
+        mut present: impl FnMut(&RoaringBitmap) -> Result<RoaringBitmap>,
+    ) -> Result<()> {
+        // Most series are present, so one series of each value decides most texts.
+        for ids_max in [1, usize::MAX] {
+            let mut asked = Vec::new();
+            self.for_each_missing(wanted, texts, |ids| {
+                asked.extend(ids.take(ids_max));
+                false
+            })?;
+            if asked.is_empty() {
+                break;
+            }
+            asked.sort_unstable();
+            let found = present(&asked.into_iter().collect())?;
+            self.for_each_missing(wanted, texts, |ids| ids.take(ids_max).any(|id| found.contains(id)))?;
+        }
+        Ok(())
+    }
+
+    /// Calls `adds` with series of each text that is missing. It says whether to add the text.
+    fn for_each_missing(
+        &self,
+        wanted: Wanted<'_>,
+        texts: &mut TextSet,
+        mut adds: impl FnMut(&mut dyn Iterator<Item = u32>) -> bool,
+    ) -> Result<()> {
+        let names: Vec<&str> = match wanted {
+            Wanted::Names => (self.names)().into_iter().filter(|name| !texts.has(name)).collect(),
+            Wanted::ValuesOf(name) => vec![name],
+        };
+        names.into_iter().try_for_each(|name| {
+            (self.values)(name, &mut |value, ids| {
+                let text = if matches!(wanted, Wanted::Names) { name } else { value };
+                if !texts.has(text) && adds(ids) {
+                    texts.see(text);
+                }
+            })
+        })
     }
 }

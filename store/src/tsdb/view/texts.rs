@@ -39,6 +39,11 @@ impl TextSet {
         }
     }
 
+    /// Whether a text is there.
+    pub(super) fn has(&self, text: &str) -> bool {
+        self.positions.find(self.hasher.hash_one(text), |at| self.texts[*at as usize] == text).is_some()
+    }
+
     fn look_for(&mut self, text: &str) {
         let Self { texts, positions, hasher, held, .. } = self;
         let hash = hasher.hash_one(text);
