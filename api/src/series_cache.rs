@@ -111,13 +111,17 @@ impl SeriesCache {
         Self { seed: rand::random(), series: RwLock::default(), bytes_max: bytes_max / 2, age_min: GENERATION_AGE_MIN }
     }
 
+    /// Whether more series arrive than fit. Most lookups would then fail, and cost more than the others save.
+    pub(crate) fn is_overrun(&self) -> bool {
+        self.series.read().unwrap_or_else(PoisonError::into_inner).waits()
+    }
+
     /// Looks for the series of one request of a tenant.
     pub(crate) fn open(&self, tenant: &str) -> Lookup<'_> {
         Lookup {
             cache: self,
             seed: xxh3_64_with_seed(tenant.as_bytes(), self.seed),
             series: None,
-            learns: !self.series.read().unwrap_or_else(PoisonError::into_inner).waits(),
             finds_left: 0,
             learned: Generation::default(),
             aged: Vec::new(),
@@ -134,8 +138,6 @@ pub(crate) struct Lookup<'c> {
     series: Option<RwLockReadGuard<'c, Generations>>,
     /// Series that are looked for before the lock is given back.
     finds_left: u32,
-    /// Whether the cache takes anything new.
-    learns: bool,
     learned: Generation,
     /// Found in the old generation.
     aged: Vec<LabelDigest>,
@@ -150,7 +152,7 @@ impl Lookup<'_> {
 
     /// Hash and canonical labels, if they are known.
     pub(crate) fn find(&mut self, digest: LabelDigest) -> Option<(u64, &[u8])> {
-        let Self { cache, series, finds_left, aged, learns, .. } = self;
+        let Self { cache, series, finds_left, aged, .. } = self;
         if *finds_left == 0 {
             // Given back first: a lock that is taken twice by one may wait for a writer that waits for the first.
             drop(series.take());
@@ -162,7 +164,7 @@ impl Lookup<'_> {
             Some(known) => known,
             None => {
                 let known = series.old.find(digest)?;
-                if *learns && aged.len() < AGED_MAX {
+                if aged.len() < AGED_MAX {
                     aged.push(digest);
                 }
                 known
@@ -174,7 +176,7 @@ impl Lookup<'_> {
     /// Notes what was found for a digest, as long as there is room for it.
     pub(crate) fn learn(&mut self, digest: LabelDigest, hash: u64, key: &[u8]) {
         let bytes = self.learned.bytes + key.len() + ENTRY_BYTES;
-        if self.learns && bytes <= self.cache.bytes_max.min(LEARNED_BYTES_MAX) && self.learned.find(digest).is_none() {
+        if bytes <= self.cache.bytes_max.min(LEARNED_BYTES_MAX) && self.learned.find(digest).is_none() {
             self.learned.add(Known { digest, hash, key: key.into() });
         }
     }
@@ -268,6 +270,7 @@ mod tests {
         let missing = scrape();
         assert!(missing.len() < 950, "{}", missing.len());
         assert_eq!(scrape(), missing);
+        assert!(cache.is_overrun());
     }
 
     #[test]

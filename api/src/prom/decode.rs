@@ -66,7 +66,7 @@ pub(crate) struct Context<'a> {
 pub(crate) fn decode(context: Context<'_>, message: &[u8], held: &mut Held) -> Result<Decoded, ApiError> {
     let Context { tenant, limits, shard_of, cache } = context;
     // Without their replica label series are others than their bytes say.
-    let mut lookup = limits.replica_label.is_none().then(|| cache.open(tenant));
+    let mut lookup = (limits.replica_label.is_none() && !cache.is_overrun()).then(|| cache.open(tenant));
     let mut split = MetricsSplit::new(tenant, shard_of, held).demoting(limits.demotions.as_ref());
     split.expect(message.len());
     let mut decoded = Decoded::default();
@@ -123,7 +123,8 @@ fn decode_series<'a>(
         split.add_hashed(hash, key, &scratch.floats, &scratch.blobs);
         return Ok(());
     }
-    let bad_labels = identify(series, limits, scratch)?;
+    let is_usual = !scattered && usual_key(labels, limits, &mut scratch.key);
+    let bad_labels = if is_usual { None } else { identify(series, limits, scratch)? };
     let kept = (scratch.floats.len() + scratch.blobs.iter().filter(|b| b.kind != SampleKind::Exemplar).count()) as u64;
     if let Some(why) = bad_labels {
         decoded.bad_series.add(why, kept, series)?;
@@ -140,6 +141,38 @@ fn decode_series<'a>(
         split.add_hashed(hash, &scratch.key, &scratch.floats, &scratch.blobs);
     }
     Ok(())
+}
+
+/// Makes the canonical form of labels as nearly every client writes them: sorted, short, in ASCII, and with a metric name.
+/// Returns whether they were such.
+fn usual_key(mut labels: &[u8], limits: &WriteLimits, key: &mut Vec<u8>) -> bool {
+    const FIRST: u8 = 1 << 3 | 2;
+    const SECOND: u8 = 2 << 3 | 2;
+    // This covers the lengths, too. Each is then one byte, here and in the canonical form.
+    if !labels.is_ascii() {
+        return false;
+    }
+    key.clear();
+    let mut last: &[u8] = &[];
+    let mut named = false;
+    while let [FIRST, len, rest @ ..] = labels {
+        let Some(([FIRST, label @ ..], rest)) = rest.split_at_checked(usize::from(*len)) else { return false };
+        let fields = label.first().and_then(|len| label.split_at_checked(1 + usize::from(*len)));
+        let Some((name, [SECOND, value @ ..])) = fields else { return false };
+        // Most names differ in their first byte.
+        let rises = last.first() < name.get(1) || last < &name[1..];
+        if !rises || value.len() < 2 || usize::from(value[0]) != value.len() - 1 {
+            return false;
+        }
+        last = &name[1..];
+        if limits.replica_label.as_deref().map(str::as_bytes) != Some(last) {
+            named = named || last == b"__name__";
+            key.extend_from_slice(name);
+            key.extend_from_slice(value);
+        }
+        labels = rest;
+    }
+    named && labels.is_empty()
 }
 
 /// Makes the series' canonical labels, or returns the reason why there are none.
@@ -338,6 +371,27 @@ pub(crate) mod tests {
             message(&mut out, 1, s);
         }
         out
+    }
+
+    proptest! {
+        #[test]
+        fn usual_labels_have_the_key_that_any_labels_get(
+            pairs in prop::collection::vec(("[ab]{0,2}|A", "[xy]{1,3}|[xé]{0,2}|x{120,130}"), 0..3),
+            damage: Option<(prop::sample::Index, u8)>,
+        ) {
+            let pairs = pairs.iter().map(|(name, value)| (&**name, &**value));
+            let mut bytes = series(&[("__name__", "m")].into_iter().chain(pairs).collect::<Vec<_>>(), &[]);
+            if let Some((at, byte)) = damage {
+                *at.get_mut(&mut bytes) = byte % 24;
+            }
+            let limits = WriteLimits { replica_label: Some("b".into()), ..limits() };
+            let (mut key, mut scratch) = (Vec::new(), Scratch::default());
+            prop_assert!(usual_key(&series(&[("__name__", "m"), ("a", "x"), ("ab", "y")], &[]), &limits, &mut key));
+            if usual_key(&bytes, &limits, &mut key) {
+                prop_assert!(identify(&bytes, &limits, &mut scratch).unwrap().is_none());
+                prop_assert_eq!(key, scratch.key);
+            }
+        }
     }
 
     fn limits() -> WriteLimits {

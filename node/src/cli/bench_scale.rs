@@ -7,7 +7,7 @@ use crate::moment::seconds;
 
 const EXAMPLES: &str = "Examples:
   trine bench scale --series 2000000 --restart                   20 minutes of a mid-sized Kubernetes cluster
-  trine bench scale --series 0 --days 90 --streams 11000 --resources 2000 --set storage.retention_s=8640000
+  trine bench scale --series 0 --days 90 --streams 11000 --resources 2000
   trine bench scale --series 200000 --victoria-metrics ./victoria-metrics";
 
 #[derive(Debug, Args)]

@@ -23,6 +23,8 @@ pub struct Wants {
     pub starts: bool,
     /// Of histograms only count and sum.
     pub stats_only: bool,
+    /// The series need not come in label order. Many of them then take less memory.
+    pub any_order: bool,
 }
 
 /// The series of one tenant on one shard.
@@ -180,25 +182,36 @@ impl SeriesSource for StoreSource<'_> {
         visit: &mut Visit<'_>,
     ) -> Result<()> {
         let mut samples = Samples::default();
-        let (mut reader, mut decoded) = (FloatReader::new(memory), memory.open());
+        let mut decoded = memory.open();
         let mut native = native::Reader::new(self, matchers, range, wants, memory);
-        for series in self.view.select_charged(self.tenant, matchers, range, memory).map_err(read_error)? {
-            // The columns keep the size of the longest series so far.
-            let bytes = series.samples_max().map_err(read_error)? * SAMPLE_BYTES;
-            decoded.set(bytes.max(decoded.bytes()))?;
-            samples.clear();
-            series.read(&mut reader, &mut samples.times_ms, &mut samples.values).map_err(read_error)?;
-            if native::HISTOGRAMS.iter().any(|kind| series.has(*kind)) {
-                native.histograms_into(&series, &mut samples)?;
+        let mut read = |selected: tsdb::Result<tsdb::SeriesSet>| -> Result<()> {
+            let mut reader = FloatReader::new(memory);
+            for series in selected.map_err(read_error)? {
+                // The columns keep the size of the longest series so far.
+                let bytes = series.samples_max().map_err(read_error)? * SAMPLE_BYTES;
+                decoded.set(bytes.max(decoded.bytes()))?;
+                samples.clear();
+                series.read(&mut reader, &mut samples.times_ms, &mut samples.values).map_err(read_error)?;
+                if native::HISTOGRAMS.iter().any(|kind| series.has(*kind)) {
+                    native.histograms_into(&series, &mut samples)?;
+                }
+                if wants.starts && series.has(SampleKind::StartTimestamp) {
+                    native::starts_into(&series, &mut samples)?;
+                }
+                if !samples.is_empty() {
+                    visit(&series.labels, &mut samples)?;
+                }
             }
-            if wants.starts && series.has(SampleKind::StartTimestamp) {
-                native::starts_into(&series, &mut samples)?;
-            }
-            if !samples.is_empty() {
-                visit(&series.labels, &mut samples)?;
-            }
+            Ok(())
+        };
+        match wants.any_order {
+            true => self
+                .view
+                .select_in_batches(self.tenant, matchers, range, memory)
+                .map_err(read_error)?
+                .try_for_each(read),
+            false => read(self.view.select_charged(self.tenant, matchers, range, memory)),
         }
-        Ok(())
     }
 
     fn sealed(&self, range: (i64, i64)) -> Option<Vec<u8>> {

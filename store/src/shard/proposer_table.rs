@@ -17,7 +17,35 @@ pub struct ProposerTable {
     /// References so far, forgotten ones included.
     len: u32,
     /// By signal.
-    refs: [HashTable<Known>; Signal::ALL.len()],
+    refs: [Refs; Signal::ALL.len()],
+}
+
+/// The definitions of one signal.
+#[derive(Debug, Default)]
+struct Refs {
+    /// In the order of their references.
+    known: Vec<Known>,
+    /// Positions in `known`.
+    positions: HashTable<u32>,
+    /// Position behind the definition that was found last.
+    next: usize,
+}
+
+impl Refs {
+    fn find(&mut self, digest: Digest) -> Option<u32> {
+        // Each scrape brings its series in the same order, and a lookup among millions would miss the CPU's caches.
+        if self.known.get(self.next).is_none_or(|next| next.digest != digest) {
+            self.next = *self.positions.find(digest.0[0], |at| self.known[*at as usize].digest == digest)? as usize;
+        }
+        self.next += 1;
+        Some(self.known[self.next - 1].reference)
+    }
+
+    fn push(&mut self, new: Known) {
+        let Self { known, positions, .. } = self;
+        positions.insert_unique(new.digest.0[0], known.len() as u32, |at| known[*at as usize].digest.0[0]);
+        known.push(new);
+    }
 }
 
 /// A definition that is in the log.
@@ -57,7 +85,7 @@ impl ProposerTable {
 
     /// Forgets the definitions of a signal that is sealed by itself.
     pub fn forget(&mut self, signal: Signal) {
-        self.refs[signal as usize - 1].clear();
+        self.refs[signal as usize - 1] = Refs::default();
     }
 
     /// Adds a part to an entry: known definitions become references, new ones are checked and defined in the entry. An
@@ -87,15 +115,14 @@ impl ProposerTable {
         Ok(())
     }
 
-    fn find(&self, signal: Signal, digest: Digest) -> Option<u32> {
-        self.refs[signal as usize - 1].find(digest.0[0], |known| known.digest == digest).map(|known| known.reference)
+    fn find(&mut self, signal: Signal, digest: Digest) -> Option<u32> {
+        self.refs[signal as usize - 1].find(digest)
     }
 
     fn define(&mut self, signal: Signal, digest: Digest) -> u32 {
         let reference = self.len;
         self.len += 1;
-        self.refs[signal as usize - 1]
-            .insert_unique(digest.0[0], Known { digest, reference }, |known| known.digest.0[0]);
+        self.refs[signal as usize - 1].push(Known { digest, reference });
         reference
     }
 }

@@ -25,6 +25,7 @@ pub use view::HeadView;
 use crate::codec;
 use crate::level::Level;
 use crate::model::Labels;
+use crate::model::signal::slot_of_hash;
 use defs::DefSegment;
 use metadata::{KnownMetadata, MetadataPiece};
 
@@ -230,7 +231,7 @@ impl MetricsHead {
         let id = u32::try_from(self.series.len()).map_err(|_| codec::Error::Invalid { what: "series count", at: 0 })?;
         self.labels_bytes += key.len() as u64;
         let (tenant, tenant_ref) = self.enter_tenant(tenant);
-        self.defs_open.push(tenant, labels);
+        self.defs_open.push(tenant, labels, slot_of_hash(hash));
         self.series.push(SeriesState {
             hash,
             last_ms: 0,

@@ -210,6 +210,30 @@ fn a_part_that_does_not_decode_changes_nothing() {
     assert_eq!(head.append(&a, 1, &[series], &good).unwrap().accepted, 1);
 }
 
+#[test]
+fn many_series_come_in_batches_that_fit_where_all_do_not() {
+    let labels = |i: u32| Labels::from_pairs([("__name__", "m".to_owned()), ("i", i.to_string())]).unwrap();
+    let series: Vec<Labels> = (0..30_000).map(labels).collect();
+    let [older, newer] = [1, 2].map(|time_ms| {
+        let mut world = World::default();
+        world.samples("a", series[..20_000].iter().map(|labels| (labels, time_ms, 0)));
+        assert!(world.take_job());
+        world.finish_job();
+        world.samples("a", series[20_000..].iter().map(|labels| (labels, time_ms, 0)));
+        world.view()
+    });
+    let view = MetricsView { blocks: model::sealed(&older).blocks, ..newer };
+    let memory = QueryMemory::new(3 << 20, 3 << 20).account();
+    assert!(view.select_charged("a", &[], (0, 9), &memory).is_err());
+    let mut seen = std::collections::BTreeSet::new();
+    for series in view.select_in_batches("a", &[], (0, 9), &memory).unwrap().flat_map(Result::unwrap) {
+        let mut times_ms = Vec::new();
+        series.samples_into(&mut times_ms, &mut Vec::new()).unwrap();
+        assert!(times_ms == [1, 2] && seen.insert(series.labels));
+    }
+    assert_eq!(seen.len(), series.len());
+}
+
 /// More than one page, piece of each table, chunk a series.
 #[test]
 fn a_large_head_seals_into_what_it_was() {

@@ -5,6 +5,7 @@ mod from_head;
 mod names;
 mod presence;
 mod reader;
+mod selection;
 mod series;
 mod texts;
 
@@ -18,14 +19,12 @@ pub use series::{Series, SeriesSet};
 pub use texts::TextSet;
 
 use super::{Block, HeadView, Result};
-use crate::index::{Matcher, compare_labels};
+use crate::index::Matcher;
 use crate::limits::Limits;
 use crate::memory::Account;
-use crate::model::Labels;
 use crate::part::SampleKind;
 pub(super) use from_block::{BlockSource, forget};
-use from_head::HeadSource;
-use series::{Part, Sources};
+use selection::{Batch, Selection};
 
 /// Heads being sealed, the open head, and sealed blocks of one shard: a consistent cut.
 ///
@@ -72,7 +71,7 @@ const ALL_KINDS: [SampleKind; 5] = [
 
 impl MetricsView {
     /// Series of `tenant` that satisfy all matchers and have records of any kind in chunks that overlap
-    /// `min_ms..=max_ms`, in the order of [`compare_labels`]. Samples are decoded series by series, when asked for.
+    /// `min_ms..=max_ms`, in the order of [`crate::index::compare_labels`]. Samples are decoded series by series, when asked for.
     pub fn select(&self, tenant: &str, matchers: &[Matcher], min_ms: i64, max_ms: i64) -> Result<SeriesSet> {
         self.select_kinds(tenant, matchers, (min_ms, max_ms), &ALL_KINDS, &Account::unbounded())
     }
@@ -94,36 +93,24 @@ impl MetricsView {
         &self,
         tenant: &str,
         matchers: &[Matcher],
-        (min_ms, max_ms): (i64, i64),
+        range: (i64, i64),
         kinds: &[SampleKind],
         memory: &Account,
     ) -> Result<SeriesSet> {
-        let (min_ms, max_ms) = self.kept(tenant, (min_ms, max_ms));
-        let mut found: Vec<(Labels, Part)> = Vec::new();
-        let mut held = memory.open();
-        let mut sources = Sources { heads: Vec::new(), blocks: Vec::new(), min_ms, max_ms, held: memory.open() };
-        for block in self.blocks.iter().filter(|block| block.overlaps(min_ms, max_ms)) {
-            if let Some(source) = BlockSource::select(block, tenant, &self.limits)? {
-                let before = found.len();
-                source.list(matchers, (min_ms, max_ms), kinds, sources.blocks.len(), &mut found, &mut held)?;
-                if found.len() > before {
-                    sources.blocks.push(source.for_samples(&mut held)?);
-                }
-            }
-        }
-        for (at, head) in self.heads.iter().enumerate().filter(|(_, head)| head.overlaps(min_ms, max_ms)) {
-            let deleted = self.limits.frozen.get(at).map(|frozen_at| (&*self.limits, *frozen_at));
-            let source = HeadSource::select(head, tenant, matchers, (min_ms, max_ms), deleted, &mut held)?;
-            source.list((min_ms, max_ms), kinds, sources.heads.len(), &mut found, &mut held)?;
-            sources.heads.push(source);
-        }
-        // Stable, so the parts of one series stay in log order; the sources come sorted or nearly so, a block is in order.
-        let is_one_block = sources.heads.is_empty() && sources.blocks.len() < 2;
-        if !is_one_block {
-            found.sort_by(|a, b| compare_labels(a.0.as_bytes(), b.0.as_bytes()));
-        }
-        sources.held = held;
-        Ok(SeriesSet::new(found, Arc::new(sources)))
+        Selection::new(self, tenant, matchers, range, memory)?.list(Batch::WHOLE, kinds)
+    }
+
+    /// Selects like [`Self::select_charged`], but many series come in batches, so that few labels are in memory at a time.
+    /// Each series is in one batch, and only the series within a batch are in order.
+    pub fn select_in_batches<'a>(
+        &'a self,
+        tenant: &'a str,
+        matchers: &[Matcher],
+        range: (i64, i64),
+        memory: &Account,
+    ) -> Result<impl Iterator<Item = Result<SeriesSet>> + use<'a>> {
+        let selection = Selection::new(self, tenant, matchers, range, memory)?;
+        Ok(selection.batches().map(move |batch| selection.list(batch, &ALL_KINDS)))
     }
 
     /// The numbers of the blocks in which the tenant's samples of a range are, none of which any other block of this process ever

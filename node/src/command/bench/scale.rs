@@ -18,7 +18,7 @@ use self::report::{Days, Report, Restart, Scrapes};
 use super::Scratch;
 use super::load::Signal;
 use super::local::Local;
-use super::process::{cpu_seconds, peak_memory_bytes, resident_bytes};
+use super::process::{cpu_seconds, peak_memory_bytes, resident_bytes, wait_idle};
 use super::report::Machine;
 use super::target::Target;
 use crate::cli::BenchScale;
@@ -33,8 +33,12 @@ const REQUESTS_AT_ONCE: usize = 4;
 const PODS_PER_WRITE: usize = 10;
 /// Pods in one push of log lines or spans.
 const PODS_PER_PUSH: usize = 500;
+/// The nodes keep so many days more than the load has.
+const SPARE_DAYS: i64 = 30;
 /// Compactions are over once none has begun or ended for so long. Leaders plan them every five seconds.
 const COMPACTIONS_QUIET: Duration = Duration::from_secs(7);
+/// Part of a core that a server may use without any work.
+const REST_SHARE: f64 = 0.25;
 
 pub(super) fn run(flags: &BenchScale) -> Result<(), Error> {
     if flags.series < SERIES_PER_POD && flags.days == 0 {
@@ -67,7 +71,10 @@ pub(super) fn run(flags: &BenchScale) -> Result<(), Error> {
 async fn start_and_measure(flags: &BenchScale, dir: &Path) -> Result<Report, Error> {
     let (mut local, target) = match &flags.victoria_metrics {
         Some(program) => Local::victoria_metrics(dir, program).await?,
-        None => Local::trine(dir, flags.local, Signal::Metrics, &flags.set).await?,
+        None => {
+            let retention = format!("storage.retention_s={}", (i64::from(flags.days) + SPARE_DAYS) * DAY_S);
+            Local::trine(dir, flags.local, Signal::Metrics, &[&[retention], &flags.set[..]].concat()).await?
+        }
     };
     let report = measure(flags, &mut local, target).await;
     local.stop_after(async { report }).await
@@ -104,6 +111,7 @@ async fn measure(flags: &BenchScale, local: &mut Local, mut target: Target) -> R
             None => None,
         };
         restart = Some(Restart { ready_s, answer_s });
+        wait_for_seals(&target).await?;
     }
     let mut queries = Vec::new();
     for question in &questions {
@@ -149,10 +157,11 @@ async fn send_scrapes(
         bar.inc(1);
     }
     bar.finish_and_clear();
+    client.make_visible().await?;
+    wait_for_seals(target).await?;
     let series = fleet.pods().len() as u64 * u64::from(SERIES_PER_POD) * u64::from(flags.tenants);
     let samples = series * u64::from(flags.scrapes);
     let cpu_s_per_million = (cpu_seconds(&target.pids)? - cpu_before) * 1e6 / samples as f64;
-    client.make_visible().await?;
     let (refused_writes, first_refusal) = client.refusals();
     Ok(Scrapes {
         series,
@@ -167,6 +176,10 @@ async fn send_scrapes(
 }
 
 async fn send_days(flags: &BenchScale, client: &Client, target: &Target, now_s: i64) -> Result<Days, Error> {
+    // Like Loki and Tempo, Trine refuses queries over months by default.
+    let length = format!("{}d", flags.days + 1);
+    let limits = serde_json::json!({"logs.max_query_length": length, "traces.max_search_duration": length});
+    target.change_settings(&client.http, limits).await?;
     let bar = bar(flags.days, "days");
     let cpu_before = cpu_seconds(&target.pids)?;
     for day in 0..flags.days {
@@ -178,9 +191,7 @@ async fn send_days(flags: &BenchScale, client: &Client, target: &Target, now_s: 
         let spans = pushes(flags.resources).map(|pods| Ok(pods::spans(day * flags.resources, pods, start_s)));
         send(client, flags.tenants, Signal::Traces, spans).await?;
         if let (_, Some(refusal)) = client.refusals() {
-            return Err(Error::Bench(format!(
-                "day {day} was refused: {refusal}; --set storage.retention_s keeps more days"
-            )));
+            return Err(Error::Bench(format!("day {day} was refused: {refusal}")));
         }
         client.flush().await?;
         bar.inc(1);
@@ -210,6 +221,11 @@ async fn send(
         Ok(())
     };
     futures::stream::iter(bodies).map(write).buffer_unordered(REQUESTS_AT_ONCE).try_collect().await
+}
+
+/// Waits until the servers are idle. One that stays busy is measured as it is.
+async fn wait_for_seals(target: &Target) -> Result<(), Error> {
+    wait_idle(&target.pids, &vec![REST_SHARE; target.pids.len()]).await.map(drop)
 }
 
 async fn wait_for_compactions(client: &Client) -> Result<(), Error> {

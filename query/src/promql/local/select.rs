@@ -174,7 +174,7 @@ impl Prepared {
             question: if is_grouped { segments::question(select) } else { Vec::new() },
             matchers: fragment::get_matchers(&select.matchers)?,
             range: (select.min_ms, select.max_ms),
-            wants: Wants { starts, stats_only: select.stats_only },
+            wants: Wants { starts, stats_only: select.stats_only, any_order: is_grouped },
             pushed,
             group: select.group.clone(),
         })

@@ -177,6 +177,7 @@ impl SeriesRows {
 /// One series of a piece.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SeriesRow<'a> {
+    pub(super) slot: u16,
     /// Symbols of names and values, by name.
     pub(super) pairs: &'a [(u32, u32)],
     /// The place for their texts, if the piece keeps them.
@@ -242,7 +243,12 @@ impl SeriesPiece {
             Some(row.checked_sub(1).map_or(0, |before| ends[before] as usize)..to)
         };
         let (pairs, chunks) = (range(&self.pairs_ends)?, range(&self.chunks_ends)?);
-        Some(SeriesRow { pairs: &self.pairs[pairs], labels: self.labels.get(row), chunks: &self.chunks[chunks] })
+        Some(SeriesRow {
+            slot: self.slot(row)?,
+            pairs: &self.pairs[pairs],
+            labels: self.labels.get(row),
+            chunks: &self.chunks[chunks],
+        })
     }
 
     pub(super) fn slot(&self, row: usize) -> Option<u16> {

@@ -11,7 +11,7 @@ use super::tables::{
 };
 use crate::codec;
 use crate::index::{Postings, SeeValue, postings_bytes};
-use crate::model::Labels;
+use crate::model::{Labels, Slot};
 use crate::tsdb::{Error, FamilyMetadata, Result};
 
 /// A section with more series does not keep their labels in the cache, where they take four times the room of its table.
@@ -39,6 +39,10 @@ pub(in crate::tsdb) struct SeriesAt<'a> {
 }
 
 impl<'a> SeriesAt<'a> {
+    pub(in crate::tsdb) fn slot(&self) -> Slot {
+        Slot(self.row.slot)
+    }
+
     /// By kind and time.
     pub(in crate::tsdb) fn chunks(&self) -> &'a [ChunkRef] {
         self.row.chunks

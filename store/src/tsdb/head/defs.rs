@@ -7,7 +7,7 @@ use roaring::RoaringBitmap;
 use super::packed::{PackedLabels, Packer};
 use super::pieces::Piece;
 use crate::index::{LabelIndex, Matcher, SeeValue, matches_labels, select};
-use crate::model::Labels;
+use crate::model::{Labels, Slot};
 
 /// Memory of a series without an index besides its labels: its place in the list, and the allocation of its labels.
 const PLAIN_BYTES: usize = 64;
@@ -27,6 +27,8 @@ pub(in crate::tsdb) struct DefSegment {
     defs: Vec<SeriesDef>,
     /// The labels of the series, once there is an index.
     packed: PackedLabels,
+    /// The slot of each series.
+    slots: Vec<Slot>,
     index: Option<BTreeMap<Arc<str>, LabelIndex>>,
     bytes: usize,
 }
@@ -45,6 +47,7 @@ impl Piece for DefSegment {
         debug_assert!(self.index.is_none() && newer.index.is_none());
         debug_assert_eq!(self.first as usize + self.len(), newer.first as usize);
         self.defs.extend(newer.defs);
+        self.slots.extend(newer.slots);
         self.bytes += newer.bytes;
     }
 }
@@ -69,10 +72,16 @@ impl DefSegment {
     }
 
     /// Adds a series to a segment without an index.
-    pub(super) fn push(&mut self, tenant: Arc<str>, labels: Labels) {
+    pub(super) fn push(&mut self, tenant: Arc<str>, labels: Labels, slot: Slot) {
         debug_assert!(self.index.is_none());
         self.bytes += PLAIN_BYTES + labels.as_bytes().len();
         self.defs.push(SeriesDef { tenant, labels });
+        self.slots.push(slot);
+    }
+
+    /// The series among `ids` that are here, with their slots.
+    pub(super) fn slots(&self, ids: &RoaringBitmap) -> impl Iterator<Item = (u32, Slot)> {
+        ids.range(self.first..self.first + self.len() as u32).map(|id| (id, self.slots[(id - self.first) as usize]))
     }
 
     /// The labels of a series, if it is here. `buffer` is left with the bytes that were copied for them.
@@ -108,9 +117,12 @@ impl DefSegment {
             }
         }
         let packed = packer.finish();
-        let bytes = packed.memory_bytes() + index.values().map(LabelIndex::memory_bytes).sum::<usize>();
+        let slots = segments.iter().map(|segment| &segment.slots[..]).collect::<Vec<_>>().concat();
+        let bytes = packed.memory_bytes()
+            + size_of_val(&slots[..])
+            + index.values().map(LabelIndex::memory_bytes).sum::<usize>();
         let first = segments.first().map_or(0, |segment| segment.first);
-        Self { first, defs: Vec::new(), packed, index: Some(index), bytes }
+        Self { first, defs: Vec::new(), packed, slots, index: Some(index), bytes }
     }
 
     /// References of the tenant's series that satisfy all matchers.

@@ -10,7 +10,7 @@ use super::defs::{self, DefSegment};
 use super::metadata::MetadataPiece;
 use super::run::Run;
 use crate::index::{Matcher, SeeValue};
-use crate::model::Labels;
+use crate::model::{Labels, Slot};
 
 /// A head at one log position. Never changes; cheap to hold.
 #[derive(Clone, Debug)]
@@ -45,6 +45,11 @@ impl HeadView {
         let mut ids = RoaringBitmap::new();
         self.defs.iter().for_each(|segment| ids |= segment.select(tenant, matchers));
         ids - &*self.idle
+    }
+
+    /// Some series with their slots, in order.
+    pub(in crate::tsdb) fn slots(&self, ids: &RoaringBitmap) -> impl Iterator<Item = (u32, Slot)> {
+        self.defs.iter().flat_map(move |segment| segment.slots(ids))
     }
 
     /// Series of earlier heads that this one lacks.

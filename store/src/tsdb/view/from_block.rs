@@ -6,9 +6,10 @@ use smallvec::SmallVec;
 
 use super::presence::{Known, Presence, is_seen};
 use super::reader::FloatReader;
+use super::selection::Batch;
 use super::series::{PART_BYTES, Part};
 use crate::codec;
-use crate::index::{Matcher, select};
+use crate::index::select;
 use crate::limits::Limits;
 use crate::memory::Charge;
 use crate::model::Labels;
@@ -73,19 +74,21 @@ impl BlockSource {
             .map(|(_, min_ms, max_ms)| (*min_ms, *max_ms))
     }
 
-    /// Appends the series that match and have records of one of `kinds` in chunks overlapping the range.
+    /// Appends the series of a batch that are among `ids` and have records of one of `kinds` in chunks overlapping the range.
     pub(super) fn list(
         &self,
-        matchers: &[Matcher],
+        (ids, batch): (&RoaringBitmap, Batch),
         (min_ms, max_ms): (i64, i64),
         kinds: &[SampleKind],
         source: usize,
         found: &mut Vec<(Labels, Part)>,
         held: &mut Charge,
     ) -> Result<()> {
-        let ids = select(&self.index, matchers)? - &self.foreign;
         let mut buffer = Vec::new();
-        self.index.series(&ids, &mut |series| {
+        self.index.series(ids, &mut |series| {
+            if !batch.has(series.slot()) || self.foreign.contains(series.id) {
+                return Ok(());
+            }
             let mut overlapping: SmallVec<[ChunkRef; 1]> = SmallVec::new();
             for chunk in series.chunks() {
                 let times = self.index.times(chunk.times)?;

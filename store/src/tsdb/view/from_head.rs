@@ -8,7 +8,6 @@ use super::presence::{Known, Presence, is_seen};
 use super::reader::FloatReader;
 use super::series::{PART_BYTES, Part};
 use crate::codec;
-use crate::index::Matcher;
 use crate::limits::Limits;
 use crate::memory::Charge;
 use crate::model::Labels;
@@ -79,17 +78,16 @@ impl HeadSource {
     pub(super) fn select(
         head: &Arc<HeadView>,
         tenant: &str,
-        matchers: &[Matcher],
+        ids: &RoaringBitmap,
         (min_ms, max_ms): (i64, i64),
         limits: Option<(&Limits, u64)>,
         held: &mut Charge,
     ) -> Result<Self> {
         let deleted = Deleted::select(head, tenant, (min_ms, max_ms), limits);
-        let ids = head.select(tenant, matchers);
         // Position and offset of each series, and the table of positions between the first and the last.
         let span = ids.max().zip(ids.min()).map_or(0, |(last, first)| u64::from(last - first) + 1);
         held.add(ids.len() * 12 + span * 4)?;
-        let tail = Tail::pick(head, &ids, (min_ms, max_ms), &deleted, held)?;
+        let tail = Tail::pick(head, ids, (min_ms, max_ms), &deleted, held)?;
         let selected: Vec<u32> = ids.iter().collect();
         held.add((selected.len() * head.runs().len() * size_of::<(u32, u32)>()) as u64)?;
         let spans = head.runs().iter().flat_map(|run| run.spans_of(&selected)).collect();

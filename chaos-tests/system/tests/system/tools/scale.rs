@@ -11,7 +11,7 @@ const BUDGET_BYTES: u64 = 128 << 20;
 fn bench(arguments: &str) -> Json {
     let budget = format!("node.memory_bytes={BUDGET_BYTES}");
     let mut command = Command::new(binary());
-    command.args(["bench", "scale", "--json", "--set", &budget, "--set", "storage.retention_s=8640000"]);
+    command.args(["bench", "scale", "--json", "--set", &budget]);
     let output = command.args(arguments.split(' ')).output().unwrap();
     let (out, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{out}\n{errors}");

@@ -14,7 +14,7 @@ const OVERLOAD_TIMEOUT: Duration = Duration::from_secs(300);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct Client {
-    http: reqwest::Client,
+    pub(super) http: reqwest::Client,
     bases: Vec<String>,
     pub(super) is_trine: bool,
     writes: Cell<usize>,

@@ -129,12 +129,12 @@ pub(super) fn of_days(flags: &BenchScale, now_s: i64) -> Vec<Question> {
 
 pub(super) async fn ask(client: &Client, target: &Target, question: &Question) -> Result<Answered, Error> {
     let read = || client.metric("trine_store_index_read_bytes_total");
-    let mut answered = Answered { name: question.name, least_ms: f64::INFINITY, ..Answered::default() };
+    let mut answered = Answered { name: question.name, min_ms: f64::INFINITY, ..Answered::default() };
     for time in 0..TIMES {
         let (read_before, cpu_before, began) = (read().await?, cpu_seconds(&target.pids)?, Instant::now());
         let (status, text) = client.get(question.path, &question.query).await?;
         let (ms, cpu_s) = (began.elapsed().as_secs_f64() * 1000.0, cpu_seconds(&target.pids)? - cpu_before);
-        answered.least_ms = answered.least_ms.min(ms);
+        answered.min_ms = answered.min_ms.min(ms);
         if time == 0 {
             (answered.first_ms, answered.first_cpu_s) = (ms, cpu_s);
             answered.first_index_bytes = read().await? - read_before;

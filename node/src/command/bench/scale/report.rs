@@ -24,7 +24,7 @@ pub(super) struct Report {
 pub(super) struct Scrapes {
     pub(super) series: u64,
     pub(super) samples: u64,
-    /// CPU of all nodes until the last answer.
+    /// CPU of all nodes until they are idle again.
     pub(super) cpu_s_per_million: f64,
     /// Seals of all shards that the load has caused.
     pub(super) seals: f64,
@@ -58,7 +58,7 @@ pub(super) struct Restart {
 pub(super) struct Answered {
     pub(super) name: &'static str,
     pub(super) first_ms: f64,
-    pub(super) least_ms: f64,
+    pub(super) min_ms: f64,
     pub(super) first_cpu_s: f64,
     /// Raw bytes that the first run has read from the indexes of blocks of log lines and spans.
     pub(super) first_index_bytes: f64,
@@ -77,7 +77,7 @@ impl Report {
             if let Some(bytes) = scrapes.bytes_per_sample {
                 add("seals; bytes per sample", format!("{}; {bytes:.2}", scrapes.seals));
             }
-            add("writes repeated; refused", format!("{}; {}", scrapes.repeated_writes, scrapes.refused_writes));
+            add("writes retried; refused", format!("{}; {}", scrapes.repeated_writes, scrapes.refused_writes));
         }
         if let Some(days) = &self.days {
             add("streams; CPU s of their load", format!("{}; {:.0}", days.streams, days.cpu_s));
@@ -94,7 +94,7 @@ impl Report {
             "memory at its peak; after the queries",
             format!("{}; {}", short(self.peak_bytes), short(self.resident_bytes)),
         );
-        let head = ["query", "first ms", "least ms", "index bytes read", "answer"].map(str::to_owned).to_vec();
+        let head = ["query", "first ms", "min ms", "index bytes read", "answer"].map(str::to_owned).to_vec();
         let queries: Vec<_> = std::iter::once(head).chain(self.queries.iter().map(Answered::row)).collect();
         let refusal = self.scrapes.iter().flat_map(|scrapes| &scrapes.first_refusal);
         let refusal: String = refusal.map(|text| format!("\nFirst refusal: {}\n", printable(text))).collect();
@@ -107,7 +107,7 @@ impl Answered {
         let answer = self.answer.map(|answer| answer.to_string());
         let problem = self.problem.iter().map(|problem| printable(problem).to_string());
         let answer = answer.into_iter().chain(problem).collect::<Vec<_>>().join(", ");
-        let [first, least] = [self.first_ms, self.least_ms].map(|ms| format!("{ms:.1}"));
+        let [first, least] = [self.first_ms, self.min_ms].map(|ms| format!("{ms:.1}"));
         vec![self.name.to_owned(), first, least, short(self.first_index_bytes as u64), answer]
     }
 }

@@ -1,0 +1,104 @@
+//! The series that match in each block and head, and their listing in batches.
+use std::sync::Arc;
+
+use roaring::RoaringBitmap;
+
+use super::from_block::BlockSource;
+use super::from_head::HeadSource;
+use super::series::{Part, Sources};
+use super::{MetricsView, SeriesSet};
+use crate::index::{Matcher, compare_labels, select};
+use crate::memory::{Account, Charge};
+use crate::model::{Labels, Slot};
+use crate::part::SampleKind;
+use crate::tsdb::{Block, Result};
+
+/// Series of a batch, counted once for each block or head that has them. With usual labels they take 8 MB.
+const BATCH_PARTS: u64 = 16 << 10;
+/// Each batch reads the same pages again.
+const BATCHES_MAX: u64 = 32;
+
+/// The series whose slots leave one remainder. A series has the same slot in every block and head.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Batch {
+    number: u16,
+    count: u16,
+}
+
+impl Batch {
+    pub(super) const WHOLE: Self = Self { number: 0, count: 1 };
+
+    pub(super) fn has(self, slot: Slot) -> bool {
+        slot.0 % self.count == self.number
+    }
+}
+
+/// The ids of the matching series, in the blocks and heads that have any.
+pub(super) struct Selection<'a> {
+    view: &'a MetricsView,
+    tenant: &'a str,
+    range: (i64, i64),
+    blocks: Vec<(&'a Arc<Block>, RoaringBitmap)>,
+    /// With the position of each head.
+    heads: Vec<(usize, RoaringBitmap)>,
+    held: Charge,
+}
+
+impl<'a> Selection<'a> {
+    pub(super) fn new(
+        view: &'a MetricsView,
+        tenant: &'a str,
+        matchers: &[Matcher],
+        range: (i64, i64),
+        memory: &Account,
+    ) -> Result<Self> {
+        let range = view.kept(tenant, range);
+        let mut held = memory.open();
+        let mut blocks = Vec::new();
+        for block in view.blocks.iter().filter(|block| block.overlaps(range.0, range.1)) {
+            let Some(index) = block.tenant(tenant)? else { continue };
+            let ids = select(&index, matchers)?;
+            if !ids.is_empty() {
+                held.add(ids.serialized_size() as u64)?;
+                blocks.push((block, ids));
+            }
+        }
+        let heads = view.heads.iter().enumerate().filter(|(_, head)| head.overlaps(range.0, range.1));
+        let heads = heads.map(|(at, head)| (at, head.select(tenant, matchers))).filter(|(_, ids)| !ids.is_empty());
+        Ok(Self { view, tenant, range, blocks, heads: heads.collect(), held })
+    }
+
+    pub(super) fn batches(&self) -> impl Iterator<Item = Batch> + use<> {
+        let ids = self.blocks.iter().map(|(_, ids)| ids).chain(self.heads.iter().map(|(_, ids)| ids));
+        let count = ids.map(RoaringBitmap::len).sum::<u64>().div_ceil(BATCH_PARTS).min(BATCHES_MAX) as u16;
+        (0..count).map(move |number| Batch { number, count })
+    }
+
+    /// The series of a batch that have records of one of `kinds` in chunks that overlap the range.
+    pub(super) fn list(&self, batch: Batch, kinds: &[SampleKind]) -> Result<SeriesSet> {
+        let Self { view, tenant, range, .. } = *self;
+        let mut found: Vec<(Labels, Part)> = Vec::new();
+        let mut held = self.held.account().open();
+        let mut blocks = Vec::new();
+        for (block, ids) in &self.blocks {
+            let Some(source) = BlockSource::select(block, tenant, &view.limits)? else { continue };
+            source.list((ids, batch), range, kinds, blocks.len(), &mut found, &mut held)?;
+            blocks.push(source.for_samples(&mut held)?);
+        }
+        let mut heads = Vec::new();
+        for (at, ids) in &self.heads {
+            let head = &view.heads[*at];
+            let in_batch = || head.slots(ids).filter(|(_, slot)| batch.has(*slot)).map(|(id, _)| id).collect();
+            let in_batch: Option<RoaringBitmap> = (batch != Batch::WHOLE).then(in_batch);
+            let deleted = view.limits.frozen.get(*at).map(|frozen_at| (&*view.limits, *frozen_at));
+            let source = HeadSource::select(head, tenant, in_batch.as_ref().unwrap_or(ids), range, deleted, &mut held)?;
+            source.list(range, kinds, heads.len(), &mut found, &mut held)?;
+            heads.push(source);
+        }
+        // Stable, so the parts of one series stay in log order. One block is in order already.
+        if !heads.is_empty() || blocks.len() > 1 {
+            found.sort_by(|a, b| compare_labels(a.0.as_bytes(), b.0.as_bytes()));
+        }
+        Ok(SeriesSet::new(found, Arc::new(Sources { heads, blocks, min_ms: range.0, max_ms: range.1, held })))
+    }
+}
