@@ -172,8 +172,9 @@ fn add_stored(view: &MetricsView, hashes: &mut Vec<u64>) -> tsdb::Result<()> {
     let newest_ms = view.newest_ms().unwrap_or(now_ms).clamp(now_ms - RECENT_MS, now_ms);
     let range = (newest_ms - i64::from(KEPT_MINUTES) * MINUTE_MS as i64, i64::MAX);
     for tenant in view.tenants()? {
-        let labels = view.series_labels(&tenant, &[], range, &Account::unbounded())?;
-        hashes.extend(labels.iter().map(|labels| key_hash(&tenant, labels.as_bytes())));
+        view.for_each_labels(&tenant, &[], range, &Account::unbounded(), &mut |labels| {
+            hashes.push(key_hash(&tenant, labels.as_bytes()));
+        })?;
     }
     Ok(())
 }

@@ -350,9 +350,9 @@ fn add_stored(
     let (memory, minute) = (Account::unbounded(), minute());
     match signal {
         Signal::Metrics => {
-            for labels in view.metrics.series_labels(tenant, &[], (from_ms, i64::MAX), &memory)? {
+            view.metrics.for_each_labels(tenant, &[], (from_ms, i64::MAX), &memory, &mut |labels| {
                 active.add_stored(key_hash(tenant, labels.as_bytes()), labels.as_bytes(), minute);
-            }
+            })?;
         }
         Signal::Logs => {
             for slice in view.logs.slices(&RowScan::new(tenant, from_ms.saturating_mul(1_000_000), i64::MAX))? {

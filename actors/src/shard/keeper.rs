@@ -21,6 +21,8 @@ const TICK: Duration = Duration::from_millis(250);
 const SEAL_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time for which the log of the newest seal stays, so that a slow follower needs no snapshot.
 const FOLLOWERS_PATIENCE: Duration = Duration::from_secs(10);
+/// Time until a purge shows in the list of the replicas that hold the log back.
+const PURGE_DELAY: Duration = Duration::from_secs(1);
 
 /// Runs until `stop` changes.
 pub(super) async fn keep(
@@ -41,6 +43,7 @@ pub(super) async fn keep(
     let mut changed_meta = meta.clone();
     let mut heads = heads_count(&meta.borrow(), handle.shard);
     let mut last_cause = None;
+    let mut unpurged_at = Instant::now();
     let unarchived = || handle.observed().unarchived.get(meta.borrow().backups.archive(unix_ms()).is_some());
     loop {
         tokio::select! {
@@ -54,6 +57,9 @@ pub(super) async fn keep(
             _ = ticks.tick() => {}
         }
         let status = handle.group.status();
+        if sealing.is_some() || !is_purged(&status, *handle.sealed.borrow()) {
+            unpurged_at = Instant::now();
+        }
         if is_purge_due(&status, newest_seal.0, newest_seal.1.elapsed()) {
             forget(&handle, newest_seal.0, unarchived()).await;
         }
@@ -71,7 +77,9 @@ pub(super) async fn keep(
         first_fact = if head.facts == 0 { None } else { first_fact.or_else(|| Some(Instant::now())) };
         let age = first_fact.map_or(Duration::ZERO, |at| at.elapsed());
         let pressed = budget.facts_bytes() > budget.shares.heads_soft;
-        let holds_log_back = log_pressure.borrow_and_update().contains(&handle.replica);
+        // The replica stays in the list until the log of its last seal is purged. Another seal would not help.
+        let holds_log_back =
+            unpurged_at.elapsed() >= PURGE_DELAY && log_pressure.borrow_and_update().contains(&handle.replica);
         if let Some(cause) = policy.decide(head, age, pressed).or(holds_log_back.then_some(SealCause::Log)) {
             let only = policy
                 .rows_to_seal(head)
@@ -105,12 +113,14 @@ pub(super) async fn keep(
 fn head_size(handle: &ShardHandle) -> HeadSize {
     let view = handle.view();
     let metrics = view.metrics.heads.last().map(|open| open.stats());
+    let rows_bytes = [&view.logs, &view.traces].map(|rows| rows.heads.last().map_or(0, |open| open.bytes));
     HeadSize {
-        bytes: handle.observed().head_bytes.load(Ordering::Relaxed),
+        // All sizes are of one view. With an older total, series that were just packed would count as samples.
+        bytes: metrics.map_or(0, |stats| stats.bytes) + rows_bytes.iter().sum::<u64>(),
         series_bytes: metrics.map_or(0, |stats| stats.series_bytes),
         series: metrics.map_or(0, |stats| stats.series),
         facts: handle.observed().head_facts.load(Ordering::Relaxed),
-        rows_bytes: [&view.logs, &view.traces].map(|rows| rows.heads.last().map_or(0, |open| open.bytes)),
+        rows_bytes,
         keeps_series: handle.observed().level() >= Level::THIRD,
     }
 }
@@ -118,8 +128,11 @@ fn head_size(handle: &ShardHandle) -> HeadSize {
 /// Whether the log up to the seal at `index` is still there, and no follower is waited for any more.
 fn is_purge_due(status: &GroupStatus, index: u64, age: Duration) -> bool {
     let is_alone = status.voters.len() + status.learners.len() == 1;
-    let is_purged = status.purged.map_or(0, |purged| purged.index) >= index;
-    !is_purged && (is_alone || age >= FOLLOWERS_PATIENCE)
+    !is_purged(status, index) && (is_alone || age >= FOLLOWERS_PATIENCE)
+}
+
+fn is_purged(status: &GroupStatus, index: u64) -> bool {
+    status.purged.map_or(0, |purged| purged.index) >= index
 }
 
 /// Lets raft offer the manifest as its snapshot, and purge the log up to `index`, as far as it is archived.

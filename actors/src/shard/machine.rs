@@ -81,7 +81,11 @@ impl Machine for ShardMachine {
         self.observed.load.add(bytes as u64);
         let applied = self.addr.send(Apply { batch }).await;
         if is_replay {
-            let is_long = || self.addr.connected() && self.observed.view.load().tail_len() > REPLAY_TAIL_BATCHES_MAX;
+            let is_long = || {
+                let view = self.observed.view.load();
+                let has_backlog = view.metrics.heads.last().is_some_and(|open| open.has_backlog());
+                self.addr.connected() && (view.tail_len() > REPLAY_TAIL_BATCHES_MAX || has_backlog)
+            };
             self.budget.wait_while(is_long).await;
         }
         match applied {

@@ -22,6 +22,8 @@ pub(crate) enum Pattern {
     Literals(Vec<String>),
     /// Texts that begin so; with `more`, by at least one character more.
     Prefix { prefix: String, more: bool },
+    /// Texts that contain this one.
+    Infix(String),
     /// Whatever the regex accepts; all of it begins with `prefix`.
     Regex { prefix: String, regex: Regex },
 }
@@ -47,9 +49,12 @@ impl Pattern {
     fn build(pattern: &str, (program_bytes, automaton_bytes): Limits) -> Result<Self, Refused> {
         let anchored = re2::translate(&format!("^(?s:{pattern})$")).map_err(Refused::Pattern)?;
         let hir = regex_syntax::parse(&anchored).map_err(|e| Refused::Pattern(re2::refusal(&e)))?;
-        if let Some(simple) = between_anchors(&hir)
-            .and_then(|inner| alternatives(&inner).or_else(|| literals(&inner)).or_else(|| prefix_of_any(&inner)))
-        {
+        if let Some(simple) = between_anchors(&hir).and_then(|inner| {
+            alternatives(&inner)
+                .or_else(|| literals(&inner))
+                .or_else(|| prefix_of_any(&inner))
+                .or_else(|| infix(&inner))
+        }) {
             return Ok(simple);
         }
         let regex = RegexBuilder::new(&anchored).size_limit(program_bytes).dfa_size_limit(automaton_bytes).build();
@@ -64,6 +69,7 @@ impl Pattern {
             Self::Prefix { prefix, more } => {
                 text.strip_prefix(&**prefix).is_some_and(|rest| !(*more && rest.is_empty()))
             }
+            Self::Infix(infix) => text.contains(&**infix),
             Self::Regex { prefix, regex } => text.starts_with(&**prefix) && regex.is_match(text),
         }
     }
@@ -71,7 +77,7 @@ impl Pattern {
     /// What every text that matches begins with.
     pub(crate) fn prefix(&self) -> &str {
         match self {
-            Self::Literals(_) => "",
+            Self::Literals(_) | Self::Infix(_) => "",
             Self::Prefix { prefix, .. } | Self::Regex { prefix, .. } => prefix,
         }
     }
@@ -146,6 +152,16 @@ fn prefix_of_any(inner: &Hir) -> Option<Pattern> {
     unbounded.then(|| Pattern::Prefix { prefix: prefix.to_owned(), more: repeated.min == 1 })
 }
 
+/// A literal with `.*` on both sides.
+fn infix(inner: &Hir) -> Option<Pattern> {
+    let HirKind::Concat(parts) = inner.kind() else { return None };
+    let [before, middle, after] = parts.as_slice() else { return None };
+    let HirKind::Literal(literal) = middle.kind() else { return None };
+    let is_any =
+        |part| matches!(prefix_of_any(part), Some(Pattern::Prefix { prefix, more: false }) if prefix.is_empty());
+    String::from_utf8(literal.0.to_vec()).ok().filter(|_| is_any(before) && is_any(after)).map(Pattern::Infix)
+}
+
 fn common_prefix(inner: &Hir) -> String {
     let sequence = Extractor::new().extract(inner);
     let bytes = sequence.longest_common_prefix().unwrap_or_default();
@@ -166,6 +182,7 @@ mod tests {
         match Pattern::new(pattern).unwrap() {
             Pattern::Literals(literals) => literals.join(","),
             Pattern::Prefix { prefix, more } => format!("{prefix}{}", if more { "+" } else { "*" }),
+            Pattern::Infix(infix) => format!("*{infix}*"),
             Pattern::Regex { prefix, .. } => format!("{prefix}?"),
         }
     }
@@ -186,6 +203,8 @@ mod tests {
             ("ab(c|d).*", "ab?"),
             ("ab.*c", "ab?"),
             (".*ab", "?"),
+            (".*ab.*", "*ab*"),
+            (".+ab.*", "?"),
             ("a*", "?"),
             // What the anchors do not enclose.
             ("a)|(b", "?"),
@@ -203,7 +222,7 @@ mod tests {
         /// A pattern accepts what the regex accepts, and nothing without its prefix.
         #[test]
         fn it_accepts_what_the_regex_accepts(
-            pattern in r"([ab.é]|[.][*+?]|\[ab\]|\(a\|bé\)|\||[(](a[.]\*|b)[)]|\^|\$|a\{1,2\}|\\b){0,6}",
+            pattern in r"([ab.é]|[.][*+?]|\[ab\]|\(a\|bé\)|\||[(](a[.]\*|b)[)]|\^|\$|a\{1,2\}|\\b){0,6}|[.][*+][abé]{1,2}[.][*+]",
             texts in prop::collection::vec("[abé\n]{0,5}", 1..20),
         ) {
             let regex = re2::compile(&format!("^(?s:{pattern})$"));

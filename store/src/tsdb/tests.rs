@@ -217,8 +217,9 @@ fn many_series_come_in_batches_that_fit_where_all_do_not() {
     let [older, newer] = [1, 2].map(|time_ms| {
         let mut world = World::default();
         world.samples("a", series[..20_000].iter().map(|labels| (labels, time_ms, 0)));
-        assert!(world.take_job());
+        assert!(world.view().heads[0].has_backlog() && world.take_job());
         world.finish_job();
+        assert!(!world.view().heads[0].has_backlog());
         world.samples("a", series[20_000..].iter().map(|labels| (labels, time_ms, 0)));
         world.view()
     });

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use roaring::RoaringBitmap;
 
-use super::HeadStats;
 use super::batch::Batch;
 use super::defs::{self, DefSegment};
 use super::metadata::MetadataPiece;
 use super::run::Run;
+use super::{DEFS_UNINDEXED_MAX, HeadConfig, HeadStats, TAIL_SAMPLES_PER_SERIES};
 use crate::index::{Matcher, SeeValue};
 use crate::model::{Labels, Slot};
 
@@ -45,6 +45,15 @@ impl HeadView {
         let mut ids = RoaringBitmap::new();
         self.defs.iter().for_each(|segment| ids |= segment.select(tenant, matchers));
         ids - &*self.idle
+    }
+
+    /// Whether far more series or samples wait for a freeze than one usually takes. They need several times the memory until then.
+    pub fn has_backlog(&self) -> bool {
+        let unindexed: usize =
+            self.defs.iter().filter(|segment| !segment.is_indexed()).map(|segment| segment.len()).sum();
+        let samples: usize = self.batches.iter().map(|batch| batch.len()).sum();
+        let usual = HeadConfig::default().tail_samples_max.max(self.stats.defined as usize * TAIL_SAMPLES_PER_SERIES);
+        unindexed > 4 * DEFS_UNINDEXED_MAX || samples > 3 * usual
     }
 
     /// Some series with their slots, in order.

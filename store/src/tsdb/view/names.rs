@@ -4,7 +4,7 @@ use roaring::RoaringBitmap;
 use super::from_block::BlockSource;
 use super::from_head::{Deleted, present};
 use super::presence::Presence;
-use super::{MetricsView, SAMPLES, TextSet};
+use super::{MetricsView, SAMPLES, SeriesSet, TextSet};
 use crate::index::{Matcher, SeeValue};
 use crate::memory::Account;
 use crate::model::Labels;
@@ -27,18 +27,22 @@ impl MetricsView {
         range: (i64, i64),
         memory: &Account,
     ) -> Result<Vec<Labels>> {
-        let selected = self.select_kinds(tenant, matchers, range, &SAMPLES, memory)?;
-        let mut presence = selected.presence();
-        let mut found = Vec::with_capacity(selected.len());
-        for series in selected {
-            for kind in SAMPLES {
-                if series.has_records(kind, &mut presence)? {
-                    found.push(series.labels);
-                    break;
-                }
-            }
+        with_samples(self.select_kinds(tenant, matchers, range, &SAMPLES, memory)?)
+    }
+
+    /// Calls `see` with the same labels in no order. It holds few of them at a time.
+    pub fn for_each_labels(
+        &self,
+        tenant: &str,
+        matchers: &[Matcher],
+        range: (i64, i64),
+        memory: &Account,
+        see: &mut dyn FnMut(&Labels),
+    ) -> Result<()> {
+        for batch in self.select_in_batches(tenant, matchers, range, memory)? {
+            with_samples(batch?)?.iter().for_each(&mut *see);
         }
-        Ok(found)
+        Ok(())
     }
 
     /// Adds to `names` the names of labels of the series that match and have samples in the range. Without matchers, a series
@@ -82,12 +86,10 @@ impl MetricsView {
             self.texts_of_blocks(tenant, wanted, &mut presence, texts)?;
             return self.texts_of_heads(tenant, wanted, &mut presence, texts);
         }
-        for labels in self.series_labels(tenant, matchers, range, memory)? {
-            match wanted {
-                Wanted::Names => labels.iter().for_each(|(name, _)| texts.see(name)),
-                Wanted::ValuesOf(name) => labels.get(name).into_iter().for_each(|value| texts.see(value)),
-            }
-        }
+        self.for_each_labels(tenant, matchers, range, memory, &mut |labels| match wanted {
+            Wanted::Names => labels.iter().for_each(|(name, _)| texts.see(name)),
+            Wanted::ValuesOf(name) => labels.get(name).into_iter().for_each(|value| texts.see(value)),
+        })?;
         Ok(texts.check()?)
     }
 
@@ -146,6 +148,21 @@ impl MetricsView {
         }
         Ok(())
     }
+}
+
+/// Labels of the selected series that have a sample in the range of the selection.
+fn with_samples(selected: SeriesSet) -> Result<Vec<Labels>> {
+    let mut presence = selected.presence();
+    let mut found = Vec::with_capacity(selected.len());
+    for series in selected {
+        for kind in SAMPLES {
+            if series.has_records(kind, &mut presence)? {
+                found.push(series.labels);
+                break;
+            }
+        }
+    }
+    Ok(found)
 }
 
 /// Lists the values of the label with a name.
