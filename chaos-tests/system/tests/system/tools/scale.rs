@@ -2,13 +2,14 @@
 use std::process::Command;
 
 use serde_json::Value as Json;
-use trine_test_kit::binary;
+use trine_test_kit::{Turn, binary};
 
 /// A sixteenth of the chart's budget.
 const BUDGET_BYTES: u64 = 128 << 20;
 
 /// Runs the bench, which checks each answer.
 fn bench(arguments: &str) -> Json {
+    let _turn = Turn::take_blocking(1);
     let budget = format!("node.memory_bytes={BUDGET_BYTES}");
     let mut command = Command::new(binary());
     command.args(["bench", "scale", "--json", "--set", &budget]);
@@ -37,8 +38,10 @@ fn series_beyond_the_memory_are_refused_by_name_and_the_known_ones_lose_nothing(
     assert!(refusal.contains("no memory for new series") && refusal.contains("add memory or nodes"), "{refusal}");
     let [first, whole] =
         ["its series", "its series with all samples"].map(|name| query(&report, name)["answer"].as_u64().unwrap());
+    // The metric has a series in each pod. The budget must hold 625 pods, and 1,500 were offered.
+    assert!((625..1500).contains(&whole), "{report:#}");
     // Room that a full index gives back goes to further series.
-    assert!((600..1000).contains(&whole) && whole * 10 >= first * 9, "{report:#}");
+    assert!(whole * 10 >= first * 9, "{report:#}");
 }
 
 #[test]
