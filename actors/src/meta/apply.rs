@@ -102,7 +102,7 @@ impl MetaState {
                     Err(refusal) => Reply::Refused(refusal),
                 }
             }
-            Command::ClaimReplica(claim) => match self.elections.claim(claim) {
+            Command::ClaimReplica(claim) => match self.elections.claim(claim, self.level) {
                 Ok(elected) => Reply::Elected(elected.replica.clone()),
                 Err(refusal) => Reply::Refused(refusal),
             },

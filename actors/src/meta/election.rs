@@ -5,10 +5,15 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::level::Level;
 use crate::words::Refusal;
 
 /// Pairs of a tenant that are remembered.
 const PAIRS_MAX: usize = 100;
+/// Max memory of the pairs of all tenants, from level 3 on. That is about 15,000 pairs.
+const BYTES_MAX: usize = 4 << 20;
+/// Memory of a pair without its names.
+const PAIR_BYTES: usize = 200;
 /// Longest name of a pair or replica, bytes.
 const NAME_BYTES_MAX: usize = 1024;
 /// A pair that is silent for this long is forgotten when there are too many, ms.
@@ -48,14 +53,17 @@ impl Elections {
 
     /// Takes a claim: renews the lease of the elected replica, or elects this one where there is none or its lease has
     /// run out. Who is elected then.
-    pub(super) fn claim(&mut self, claim: Claim) -> Result<&Elected, Refusal> {
+    pub(super) fn claim(&mut self, claim: Claim, level: Level) -> Result<&Elected, Refusal> {
         let Claim { tenant, cluster, replica, received_ms, failover_ms } = claim;
         if cluster.len().max(replica.len()).max(tenant.len()) > NAME_BYTES_MAX {
             return Err(Refusal::PairNameTooLong { bytes_max: NAME_BYTES_MAX });
         }
+        if level >= Level::THIRD && self.of(&tenant, &cluster).is_none() && !self.make_room(received_ms) {
+            return Err(Refusal::TooManyPairs { pairs_max: self.0.get(&tenant).map_or(0, BTreeMap::len) });
+        }
         let pairs = self.0.entry(tenant).or_default();
         if pairs.len() >= PAIRS_MAX && !pairs.contains_key(&cluster) {
-            pairs.retain(|_, elected| received_ms.saturating_sub(elected.received_ms) < FORGOTTEN_MS);
+            forget_silent(pairs, received_ms);
             if pairs.len() >= PAIRS_MAX {
                 return Err(Refusal::TooManyPairs { pairs_max: PAIRS_MAX });
             }
@@ -70,6 +78,25 @@ impl Elections {
         }
         Ok(elected)
     }
+
+    /// Forgets the silent pairs of all tenants if the memory is full. Returns whether another pair fits.
+    fn make_room(&mut self, now_ms: i64) -> bool {
+        if self.bytes() < BYTES_MAX {
+            return true;
+        }
+        self.0.values_mut().for_each(|pairs| forget_silent(pairs, now_ms));
+        self.0.retain(|_, pairs| !pairs.is_empty());
+        self.bytes() < BYTES_MAX
+    }
+
+    fn bytes(&self) -> usize {
+        let pairs = self.0.iter().flat_map(|(tenant, pairs)| pairs.iter().map(move |pair| (tenant, pair)));
+        pairs.map(|(tenant, (name, elected))| PAIR_BYTES + tenant.len() + name.len() + elected.replica.len()).sum()
+    }
+}
+
+fn forget_silent(pairs: &mut BTreeMap<String, Elected>, now_ms: i64) {
+    pairs.retain(|_, elected| now_ms.saturating_sub(elected.received_ms) < FORGOTTEN_MS);
 }
 
 #[cfg(test)]
@@ -93,7 +120,7 @@ mod tests {
             ("b", 50_000, "b", 50_000),
             ("a", 50_001, "b", 50_000),
         ] {
-            let now = elections.claim(claim("c", replica, received_ms)).unwrap();
+            let now = elections.claim(claim("c", replica, received_ms), Level::THIRD).unwrap();
             assert_eq!((now.replica.as_str(), now.received_ms), (elected, until), "{replica} {received_ms}");
         }
         assert_eq!(elections.of("t", "c").unwrap().since_ms, 50_000);
@@ -101,15 +128,30 @@ mod tests {
     }
 
     #[test]
+    fn the_pairs_of_all_tenants_are_bounded_from_level_3_on() {
+        let (mut elections, name) = (Elections::default(), "x".repeat(NAME_BYTES_MAX));
+        let of_tenant = |number: usize, ms| Claim { tenant: number.to_string(), ..claim(&name, &name, ms) };
+        let taken = (0..3000).take_while(|&number| elections.claim(of_tenant(number, 0), Level::THIRD).is_ok()).count();
+        assert!((1800..2000).contains(&taken), "{taken}");
+        assert!(elections.claim(of_tenant(0, 1), Level::THIRD).is_ok(), "a known pair stays");
+        assert!(elections.claim(of_tenant(taken, 0), Level::SECOND).is_ok(), "0.2.0 takes it, too");
+        assert!(elections.claim(of_tenant(taken + 1, FORGOTTEN_MS), Level::THIRD).is_ok());
+        assert_eq!(elections.0.len(), 2);
+    }
+
+    #[test]
     fn pairs_are_bounded_and_silent_ones_forgotten() {
         let mut elections = Elections::default();
         for n in 0..PAIRS_MAX {
-            elections.claim(claim(&n.to_string(), "a", 0)).unwrap();
+            elections.claim(claim(&n.to_string(), "a", 0), Level::THIRD).unwrap();
         }
-        assert_eq!(elections.claim(claim("more", "a", 1)), Err(Refusal::TooManyPairs { pairs_max: PAIRS_MAX }));
-        assert!(elections.claim(claim("7", "a", FORGOTTEN_MS - 1)).is_ok());
-        assert!(elections.claim(claim("more", "a", FORGOTTEN_MS)).is_ok());
-        let too_long = elections.claim(claim(&"x".repeat(2000), "a", 1));
+        assert_eq!(
+            elections.claim(claim("more", "a", 1), Level::THIRD),
+            Err(Refusal::TooManyPairs { pairs_max: PAIRS_MAX })
+        );
+        assert!(elections.claim(claim("7", "a", FORGOTTEN_MS - 1), Level::THIRD).is_ok());
+        assert!(elections.claim(claim("more", "a", FORGOTTEN_MS), Level::THIRD).is_ok());
+        let too_long = elections.claim(claim(&"x".repeat(2000), "a", 1), Level::THIRD);
         assert_eq!(too_long, Err(Refusal::PairNameTooLong { bytes_max: NAME_BYTES_MAX }));
         assert!(elections.of("t", "7").is_some() && elections.of("t", "8").is_none());
     }
