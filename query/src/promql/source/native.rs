@@ -86,19 +86,22 @@ impl<'a> Reader<'a> {
         let StoreSource { view, tenant } = self.source;
         let mut out = HashMap::new();
         let (mut times, mut values) = (Vec::new(), Vec::new());
-        for series in view.select_charged(tenant, self.matchers, range, self.memory).map_err(read_error)? {
-            if !HISTOGRAMS.iter().any(|kind| series.has(*kind)) {
-                continue;
+        for batch in view.select_in_batches(tenant, self.matchers, range, self.memory).map_err(read_error)? {
+            for series in batch.map_err(read_error)? {
+                if !HISTOGRAMS.iter().any(|kind| series.has(*kind)) {
+                    continue;
+                }
+                let Some((time_ms, h, _)) = decode(&series)?.pop() else { continue };
+                series.samples_into(&mut times, &mut values).map_err(read_error)?;
+                let before = match times.last() {
+                    Some(float_ms) if *float_ms >= time_ms => (*float_ms, None),
+                    _ => (time_ms, Some(h)),
+                };
+                let weight =
+                    before.1.as_ref().map_or(0, Histogram::bytes) + crate::memory::labels_bytes(&series.labels);
+                self.held_before.add(weight)?;
+                out.insert(series.labels, before);
             }
-            let Some((time_ms, h, _)) = decode(&series)?.pop() else { continue };
-            series.samples_into(&mut times, &mut values).map_err(read_error)?;
-            let before = match times.last() {
-                Some(float_ms) if *float_ms >= time_ms => (*float_ms, None),
-                _ => (time_ms, Some(h)),
-            };
-            let weight = before.1.as_ref().map_or(0, Histogram::bytes) + crate::memory::labels_bytes(&series.labels);
-            self.held_before.add(weight)?;
-            out.insert(series.labels, before);
         }
         Ok(out)
     }

@@ -82,8 +82,11 @@ impl<'a> Selection<'a> {
         let mut blocks = Vec::new();
         for (block, ids) in &self.blocks {
             let Some(source) = BlockSource::select(block, tenant, &view.limits)? else { continue };
+            let before = found.len();
             source.list((ids, batch), range, kinds, blocks.len(), &mut found, &mut held)?;
-            blocks.push(source.for_samples(&mut held)?);
+            if found.len() > before {
+                blocks.push(source.for_samples(&mut held)?);
+            }
         }
         let mut heads = Vec::new();
         for (at, ids) in &self.heads {
