@@ -163,6 +163,11 @@ async fn send_scrapes(
     let samples = series * u64::from(flags.scrapes);
     let cpu_s_per_million = (cpu_seconds(&target.pids)? - cpu_before) * 1e6 / samples as f64;
     let (refused_writes, first_refusal) = client.refusals();
+    let writes =
+        fleet.pods().len().div_ceil(PODS_PER_WRITE) as u64 * u64::from(flags.scrapes) * u64::from(flags.tenants);
+    if let Some(refusal) = first_refusal.as_ref().filter(|_| refused_writes >= writes) {
+        return Err(Error::Bench(format!("all writes were refused: {refusal}")));
+    }
     Ok(Scrapes {
         series,
         samples,

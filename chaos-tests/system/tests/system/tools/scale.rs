@@ -36,12 +36,11 @@ fn series_beyond_the_memory_are_refused_by_name_and_the_known_ones_lose_nothing(
     let report = bench("--series 300000 --scrapes 3 --churn 0 --set cluster.shards=2");
     let refusal = report["scrapes"]["first_refusal"].as_str().unwrap();
     assert!(refusal.contains("no memory for new series") && refusal.contains("add memory or nodes"), "{refusal}");
-    let [first, whole] =
-        ["its series", "its series with all samples"].map(|name| query(&report, name)["answer"].as_u64().unwrap());
+    let [first, whole] = ["its series in the first scrape", "its series with all samples"]
+        .map(|name| query(&report, name)["answer"].as_u64().unwrap());
     // The metric has a series in each pod. The budget must hold 625 pods, and 1,500 were offered.
     assert!((625..1500).contains(&whole), "{report:#}");
-    // Room that a full index gives back goes to further series.
-    assert!(whole * 10 >= first * 9, "{report:#}");
+    assert_eq!(whole, first, "{report:#}");
 }
 
 #[test]

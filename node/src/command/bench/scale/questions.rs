@@ -48,6 +48,7 @@ impl Measure {
 pub(super) fn of_series(fleet: &Fleet, scrapes: u32, end_ms: i64, is_whole: bool) -> Vec<Question> {
     let (end_s, pods) = (end_ms / 1000, fleet.pods().len() as u64);
     let all_s = i64::from(scrapes + 1) * SCRAPE_MS / 1000;
+    let first_s = (end_ms - i64::from(scrapes) * SCRAPE_MS) / 1000 + 1;
     let instant = |name, query: String, measure, expected: Option<u64>| Question {
         name,
         path: "/api/v1/query",
@@ -67,6 +68,7 @@ pub(super) fn of_series(fleet: &Fleet, scrapes: u32, end_ms: i64, is_whole: bool
     vec![
         instant("samples of one metric", format!("sum({counts})"), Measure::Sum, Some(pods * u64::from(scrapes))),
         instant("its series", format!("count({counts})"), Measure::Sum, Some(fleet.ever().into())),
+        instant("its series in the first scrape", format!("count({GAUGE} @ {first_s})"), Measure::Sum, Some(pods)),
         instant("its series with all samples", format!("count({counts} == {scrapes})"), Measure::Sum, None),
         instant("one series", format!(r#"{GAUGE}{{pod="{one}"}}"#), Measure::Items, Some(1)),
         items("one app by regex", r#"sum by (code) (rate(http_requests_total{pod=~"app-007-.*"}[5m]))"#),
