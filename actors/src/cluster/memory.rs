@@ -13,8 +13,11 @@ impl Services {
         let (budget, shares, handles) = (&context.budget, &context.budget.shares, context.handles());
         let sum = |of: &dyn Fn(&ShardHandle) -> u64| handles.values().map(of).sum::<u64>();
         let facts_bytes = budget.facts_bytes();
+        let series_bytes =
+            sum(&|handle| handle.view().metrics.heads.last().map_or(0, |open| open.stats().series_bytes));
         let memory_shares = [
-            ("series", budget.heads_bytes().saturating_sub(facts_bytes), Some(shares.series / 2 * 3)),
+            ("series", series_bytes, Some(shares.series)),
+            ("samples", budget.heads_bytes().saturating_sub(facts_bytes + series_bytes), Some(shares.series / 2)),
             ("heads", facts_bytes, Some(shares.heads_hard)),
             ("queries", budget.queries.held_bytes(), Some(shares.query)),
             ("block_cache", budget.block_cache.bytes() as u64, Some(shares.block_cache)),

@@ -122,7 +122,7 @@ impl Limits {
         if self.rooms.warned_minute.swap(minute(), Ordering::Relaxed) != minute() {
             warn!(
                 shard = handle.shard,
-                active, "no memory for new series, refusing them; add memory or nodes, or drop series"
+                active, "no memory for new series, refusing them; add memory or nodes beyond three, or drop series"
             );
         }
         left_out.extend(refused);

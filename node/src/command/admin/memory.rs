@@ -45,8 +45,8 @@ fn table(node: &AdminNode) -> String {
             .map(|AdminMemoryShare { name, used_bytes, max_bytes }| row(name, *used_bytes, *max_bytes)),
     );
     rows.push(row("other", node.memory_bytes.saturating_sub(counted), None));
-    rows.push(row("resident", node.memory_bytes, Some(node.memory_budget_bytes)));
-    format!("{name}\n{}", aligned(&rows))
+    rows.push(row("resident", node.memory_bytes, None));
+    format!("{name}, with a budget of {}\n{}", bytes(node.memory_budget_bytes), aligned(&rows))
 }
 
 #[cfg(test)]
