@@ -28,7 +28,7 @@ const KINDS: Label = ("kind", "replica, block, wal, metadata");
 /// Shares of the memory budget.
 const SHARES: Label = (
     "share",
-    "series, heads, queries, block_cache, answer_cache, writes, seals, scraping, discovery, rules, \
+    "series, samples, heads, queries, block_cache, answer_cache, writes, seals, scraping, discovery, rules, \
      span_metrics, block_lists",
 );
 
