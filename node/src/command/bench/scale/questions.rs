@@ -48,7 +48,8 @@ impl Measure {
 pub(super) fn of_series(fleet: &Fleet, scrapes: u32, end_ms: i64, is_whole: bool) -> Vec<Question> {
     let (end_s, pods) = (end_ms / 1000, fleet.pods().len() as u64);
     let all_s = i64::from(scrapes + 1) * SCRAPE_MS / 1000;
-    let first_s = (end_ms - i64::from(scrapes) * SCRAPE_MS) / 1000 + 1;
+    // The pods are scraped at different times within an interval.
+    let first_s = (end_ms - i64::from(scrapes - 1) * SCRAPE_MS - 1) as f64 / 1000.0;
     let instant = |name, query: String, measure, expected: Option<u64>| Question {
         name,
         path: "/api/v1/query",
