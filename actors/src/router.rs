@@ -61,7 +61,8 @@ impl Router {
         let handle = self.context.handles.load().get(&shard).cloned();
         match (handle, self.context.closed.load().get(&shard)) {
             (Some(handle), _) => {
-                let (part, left_out) = self.limits.admit_series(&handle, part).await?;
+                let unchecked = self.limits.unchecked(&handle);
+                let (part, left_out) = self.limits.admit_series(&handle, part, unchecked.as_ref()).await?;
                 self.generators.before_part(&handle, &part);
                 let outcome = match &left_out {
                     // Nothing is left to store.

@@ -4,8 +4,9 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, watch};
 use tracing::warn;
 use trine_store::memory::Account;
 use trine_store::model::signal::key_hash;
@@ -24,16 +25,23 @@ const KEPT_MINUTES: u32 = 10;
 const RECENT_MS: i64 = 60 * MINUTE_MS as i64;
 /// Memory of a series until a head tells it.
 const USUAL_SERIES_BYTES: u64 = 230;
+/// Max wait of a listing for the parts that were not checked.
+const UNCHECKED_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The lists of the shards that this node leads and that are nearly full.
 #[derive(Default)]
 pub(super) struct Rooms {
     /// With the term: another leader may have taken new series since.
     shards: Mutex<HashMap<u32, (u64, SharedRoom)>>,
+    /// By shard, with a receiver for each [`Unchecked`].
+    unchecked: Mutex<HashMap<u32, watch::Sender<()>>>,
     /// Held while stored series are listed, which takes memory.
     pub(super) listing: tokio::sync::Mutex<()>,
     warned_minute: AtomicU32,
 }
+
+/// Held by a part that no list has noted, until it is stored. A listing waits for it, or it would miss the part's series.
+pub(crate) type Unchecked = watch::Receiver<()>;
 
 /// Empty until the series that the shard stores are listed.
 type SharedRoom = Arc<OnceCell<Mutex<Room>>>;
@@ -81,7 +89,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// The bytes that a shard has for series, if its active series may take most of them.
-pub(super) fn scarce_bytes(handle: &ShardHandle) -> Option<u64> {
+fn scarce_bytes(handle: &ShardHandle) -> Option<u64> {
     let bytes_max = handle.observed().series_bytes_max.load(Ordering::Relaxed);
     if bytes_max == 0 || handle.observed().level() < Level::THIRD {
         return None;
@@ -96,16 +104,23 @@ pub(super) fn scarce_bytes(handle: &ShardHandle) -> Option<u64> {
 }
 
 impl Limits {
-    /// Adds the positions of the new series for which a shard with `bytes_max` has no memory. Says why, if there are any.
+    /// Lets a part pass without a check of the memory, unless its shard is nearly full or has a list.
+    pub(crate) fn unchecked(&self, handle: &ShardHandle) -> Option<Unchecked> {
+        if scarce_bytes(handle).is_some() { None } else { self.rooms.pass(handle.shard) }
+    }
+
+    /// Adds the positions of the new series for which a shard has no memory. Says why, if there are any.
     pub(super) async fn without_memory(
         &self,
         handle: &ShardHandle,
         series: &[(u32, u64)],
-        bytes_max: u64,
         left_out: &mut BTreeSet<u32>,
     ) -> Result<Option<OverLimit>, SubmitError> {
         let cell = self.rooms.of(handle.shard, handle.group.status().term);
+        let bytes_max = handle.observed().series_bytes_max.load(Ordering::Relaxed);
         let list = async || {
+            let waited = tokio::time::timeout(UNCHECKED_TIMEOUT, self.rooms.wait_for_unchecked(handle.shard)).await;
+            waited.map_err(|_| SubmitError::Unknown { reason: "earlier writes are not stored yet".into() })?;
             let view = self.context.confirmed_views(&[handle.shard]).await.0.pop();
             let view = view.ok_or(SubmitError::NotLeader { leader_node: None })?;
             let _only = self.rooms.listing.lock().await;
@@ -144,6 +159,17 @@ impl Limits {
 }
 
 impl Rooms {
+    fn pass(&self, shard: u32) -> Option<Unchecked> {
+        // The lock keeps a list from being made in between.
+        let shards = locked(&self.shards);
+        (!shards.contains_key(&shard)).then(|| locked(&self.unchecked).entry(shard).or_default().subscribe())
+    }
+
+    async fn wait_for_unchecked(&self, shard: u32) {
+        let unchecked = locked(&self.unchecked).entry(shard).or_default().clone();
+        unchecked.closed().await;
+    }
+
     fn of(&self, shard: u32, term: u64) -> SharedRoom {
         let mut shards = locked(&self.shards);
         let known = shards.entry(shard).or_insert_with(|| (term, Arc::default()));
@@ -189,6 +215,18 @@ mod tests {
 
     fn head(defined: u64, series_bytes: u64) -> HeadStats {
         HeadStats { defined, series_bytes, ..tsdb::MetricsHead::new(tsdb::HeadConfig::default()).stats() }
+    }
+
+    #[test]
+    fn a_listing_waits_for_unchecked_parts_and_no_later_one_passes() {
+        let (rooms, mut context) = (Rooms::default(), std::task::Context::from_waker(std::task::Waker::noop()));
+        let (earlier, _of_other_shard) = (rooms.pass(0).unwrap(), rooms.pass(1).unwrap());
+        rooms.of(0, 1);
+        assert!(rooms.pass(0).is_none());
+        let mut waiting = std::pin::pin!(rooms.wait_for_unchecked(0));
+        assert!(waiting.as_mut().poll(&mut context).is_pending());
+        drop(earlier);
+        assert!(waiting.poll(&mut context).is_ready());
     }
 
     #[test]

@@ -17,7 +17,7 @@ use trine_store::shard::{OverLimit, PartOutcome, ShardView};
 
 use super::active::{ACTIVE_MINUTES, Active, NewSeries};
 use super::counts::Wish;
-use super::room::scarce_bytes;
+use super::room::Unchecked;
 use super::{Limits, signal_of};
 use crate::clock::unix_ms;
 use crate::rpc::proto;
@@ -88,27 +88,27 @@ impl Limits {
         &self,
         handle: &ShardHandle,
         part: Bytes,
+        unchecked: Option<&Unchecked>,
     ) -> Result<(Bytes, Option<LeftOut>), SubmitError> {
-        let scarce = scarce_bytes(handle);
         // Nearly all clusters stop here. A node that does not lead refuses everything.
-        if self.table.load().is_empty() && scarce.is_none() || !handle.group.status().is_leader {
+        if self.table.load().is_empty() && unchecked.is_some() || !handle.group.status().is_leader {
             return Ok((part, None));
         }
         // The shard refuses what cannot be read.
         let Ok(head) = PartHead::decode(&part) else { return Ok((part, None)) };
         let limits = self.of(head.tenant).map_or((0, 0), |limits| limits.series(head.signal));
-        let scarce = scarce.filter(|_| head.signal == Signal::Metrics);
-        let is_limited = limits != (0, 0) || scarce.is_some();
+        let is_scarce = unchecked.is_none() && head.signal == Signal::Metrics;
+        let is_limited = limits != (0, 0) || is_scarce;
         let Some(Ok(decoded)) = is_limited.then(|| PartRef::decode(&part)) else { return Ok((part, None)) };
         // The tenant's limit comes first, so that its surplus takes no memory from the other tenants.
         let mut refused =
             if limits == (0, 0) { None } else { self.over_tenant_limit(handle, &decoded, limits).await? };
-        if let Some(bytes_max) = scarce {
+        if is_scarce {
             let (mut left_out, over) =
                 refused.map_or((BTreeSet::new(), None), |(left_out, over)| (left_out, Some(over)));
             let series = (0..).zip(&decoded.defs).filter(|(position, _)| !left_out.contains(position));
             let series: Vec<(u32, u64)> = series.map(|(position, def)| (position, def.hash)).collect();
-            let more = self.without_memory(handle, &series, bytes_max, &mut left_out).await?;
+            let more = self.without_memory(handle, &series, &mut left_out).await?;
             refused = over.or(more).map(|over| (left_out, over));
         }
         let Some((left_out, over)) = refused else { return Ok((part, None)) };
