@@ -9,7 +9,7 @@ use futures::stream::FuturesOrdered;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tracing::{debug, warn};
 use trine_raft::{Group, ProposeError, Proposed};
-use trine_store::entry::{ENTRY_BYTES_MAX, Stamp, WriteEntryBuilder, check_body};
+use trine_store::entry::{ENTRY_BYTES_MAX, Stamp, WriteEntryBuilder, check_body, encode_raise};
 use trine_store::model::Spreads;
 use trine_store::part::PartRef;
 use trine_store::shard::{PartOutcome, ProposerTable};
@@ -139,8 +139,17 @@ impl Proposer {
         }
     }
 
+    /// The first writes of a new shard may come before the steward has raised it. They need the cluster's level, too.
+    fn raise_if_behind(&mut self) {
+        let level = self.meta.borrow().level;
+        if self.observed.level() < level {
+            self.enqueue(Carried::Entry { done: oneshot::channel().0 }, encode_raise(level), None);
+        }
+    }
+
     fn propose_waiting(&mut self) {
         self.check_term();
+        self.raise_if_behind();
         let share = self.observed.view.load().logs.share.clone();
         // Nodes that have not heard of a restore yet route by the slots of the empty cluster.
         let restored = || Some(self.meta.borrow()).filter(|meta| meta.open_restore().is_some())?.slots_of(self.shard);
