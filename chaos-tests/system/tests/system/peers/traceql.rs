@@ -4,6 +4,7 @@ mod odd;
 mod streaming;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use serde_json::{Value, json};
 use trine_test_kit::{Cluster, Http, now_ms, until};
@@ -88,11 +89,21 @@ async fn traceql_is_answered_as_grafana_expects() {
     }
     odd::parameters_are_refused(&hours[0]).await;
     verdicts_are_those_of_tempo(&hours).await;
-    let log =
-        std::fs::read_to_string(cluster.dir().join(format!("node-{}.log", hours.len()))).expect("the node has a log");
-    for part in ["rate()", "select("] {
-        let is_logged = |line: &str| ["slow query", "inspected_spans", part].iter().all(|word| line.contains(word));
-        assert!(log.lines().any(is_logged), "no slow query with {part}");
+    slow_queries_are_logged(&odd_hour, &cluster.dir().join(format!("node-{}.log", hours.len()))).await;
+}
+
+/// A release build answers a usual query within the limit of 1 ms. These try 40 patterns on 10,000 events.
+async fn slow_queries_are_logged(hour: &Hour<'_>, log: &Path) {
+    let spansets: Vec<String> = (0..40).map(|n| format!("{{ event:name =~ `\\w+-{n}\\w+` }}")).collect();
+    for (path, stage) in [("/api/metrics/query_range", "rate()"), ("/api/search", "select(name)")] {
+        hour.json(path, &format!("({}) | {stage}", spansets.join(" || ")), &[("step", "600")]).await;
+        let words = ["slow query", "inspected_spans", "event:name =~", stage];
+        until(&format!("a slow query with {stage}"), TIMEOUT, || async {
+            let text = std::fs::read_to_string(log).expect("the node has a log");
+            let is_logged = text.lines().any(|line| words.iter().all(|word| line.contains(word)));
+            if is_logged { Ok(()) } else { Err("the log has none".to_owned()) }
+        })
+        .await;
     }
 }
 
