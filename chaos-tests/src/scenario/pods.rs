@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use super::check::{check_everything, no_misses, sound_answers};
-use super::stand_down::wait_holds;
+use super::stand_down::{drain, wait_holds};
 use crate::balancer::Balancer;
 use crate::binary;
 use crate::client::Client;
@@ -33,8 +33,7 @@ pub async fn pods(settings: Settings) -> Result<Report> {
     }
     let all = [0, 1, 2, 3, 4, 5];
     // New nodes get replicas once another one has to go.
-    cluster.admin(0).drain_node(cluster.name(1)).await?;
-    wait_holds(&cluster, 1, "a drained pod", |_, holds| holds == 0).await?;
+    drain(&cluster, 1).await?;
     let service = Balancer::start(cluster.https(&all), LATE).await?;
     let writing = Writers::start(&ledger, &client, &[service.at], &[]);
     let reading = Readers::start(&ledger, &client, &[service.at]);

@@ -58,6 +58,16 @@ pub(super) async fn wait_holds(cluster: &Cluster, n: usize, what: &str, is: impl
     .await
 }
 
+/// Drains a node onto new ones. These can be ready before gossip has told the first node of them.
+pub(super) async fn drain(cluster: &Cluster, n: usize) -> Result<()> {
+    let admin = cluster.admin(0);
+    let dry_run = serde_json::json!({ "kind": "drain", "nodes": [cluster.name(n)], "dry_run": true });
+    let plan = || async { admin.operate(&dry_run).await.map_err(|error| error.to_string()) };
+    wait::until("a plan for the drain", PATIENCE, plan).await?;
+    admin.drain_node(cluster.name(n)).await?;
+    wait_holds(cluster, n, "a drained node", |_, holds| holds == 0).await
+}
+
 async fn maintenance(cluster: &Cluster) -> Result<()> {
     let (admin, name) = (cluster.admin(0), cluster.name(1));
     admin.may_stop(name).await?;
@@ -73,8 +83,7 @@ async fn maintenance(cluster: &Cluster) -> Result<()> {
 
 /// A drained node runs on, and runs again after a restart.
 async fn drained(cluster: &mut Cluster, n: usize) -> Result<()> {
-    cluster.admin(0).drain_node(cluster.name(n)).await?;
-    wait_holds(cluster, n, "a drained node", |_, holds| holds == 0).await?;
+    drain(cluster, n).await?;
     for _ in 0..2 {
         cluster.stop(n).await?;
         cluster.restart(n)?;
