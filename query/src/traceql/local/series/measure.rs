@@ -38,8 +38,15 @@ pub(super) struct Measure {
 struct Tally {
     /// Key and labels of each group.
     groups: Vec<(Vec<u8>, Labels)>,
-    /// Group, row of the example, and spans.
-    cells: Vec<(u32, u32, Spans)>,
+    cells: Vec<Cell>,
+}
+
+/// Group, row of the example, and spans.
+type Cell = (u32, u32, Spans);
+
+/// One span that stands for `count` spans, for a function without a measured field.
+fn unmeasured(time_ns: i64, count: f64) -> Spans {
+    Spans { count, value: 0.0, power: 0, example: (time_ns, 0.0) }
 }
 
 impl Measure {
@@ -58,7 +65,7 @@ impl Measure {
     /// the span does not count.
     #[inline]
     fn one_span(&self, time_ns: i64, count: f64, found: Option<Val<'_>>) -> Option<Spans> {
-        let Some(found) = found else { return Some(Spans { count, value: 0.0, power: 0, example: (time_ns, 0.0) }) };
+        let Some(found) = found else { return Some(unmeasured(time_ns, count)) };
         let number = found.number().filter(|number| !number.is_nan())?;
         // Durations are shown in seconds.
         let value = if matches!(found, Val::Duration(_)) { number / 1e9 } else { number };
@@ -93,25 +100,35 @@ impl Measure {
         let groups = self.group(by, chunk, rows, &mut tally)?;
         let times = chunk.times()?;
         let weight = self.weights.of_rows(chunk)?;
+        // Plain counts get their own copy of the loop, which then moves no value through memory.
+        tally.cells = match measured.first() {
+            None => self.cells(rows, &groups, |row| Ok(Some(unmeasured(times[row as usize], weight(row)))))?,
+            Some(column) => self.cells(rows, &groups, |row| {
+                Ok(self.one_span(times[row as usize], weight(row), Some(column.at(row)?)))
+            })?,
+        };
+        Ok(Some(tally))
+    }
+
+    /// Adds up the spans of each group, power and step.
+    fn cells(&self, rows: &Mask, groups: &[u32], span_of: impl Fn(u32) -> Result<Option<Spans>>) -> Result<Vec<Cell>> {
+        let mut cells: Vec<Cell> = Vec::new();
         let mut positions: HashMap<(u32, i32, u32), usize> = HashMap::new();
         for row in rows.iter() {
-            let time_ns = times[row as usize];
-            let found = measured.first().map(|column| column.at(row)).transpose()?;
-            let (Some(bucket), Some(span)) = (self.grid.bucket(time_ns), self.one_span(time_ns, weight(row), found))
-            else {
-                continue;
-            };
+            let Some(span) = span_of(row)? else { continue };
+            let (time_ns, _) = span.example;
+            let Some(bucket) = self.grid.bucket(time_ns) else { continue };
             let group = groups[row as usize];
-            let position = *positions.entry((group, span.power, bucket)).or_insert(tally.cells.len());
-            match tally.cells.get_mut(position) {
+            let position = *positions.entry((group, span.power, bucket)).or_insert(cells.len());
+            match cells.get_mut(position) {
                 Some((.., spans)) => {
                     spans.count += span.count;
                     spans.value = self.sum.add(spans.value, span.value);
                 }
-                None => tally.cells.push((group, row, span)),
+                None => cells.push((group, row, span)),
             }
         }
-        Ok(Some(tally))
+        Ok(cells)
     }
 
     /// Lists the groups in `tally`, and returns the group of each row. Values are read once for each combination of ids.
