@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use tokio::sync::watch;
 use trine_raft::OwnCertificate;
+use trine_store::limits::StreamAge;
 use trine_store::model::Signal;
 use trine_store::shard::CompactionPolicy;
 
@@ -88,6 +89,8 @@ pub struct ClusterConfig {
     pub stop_delay_ms: u64,
     /// Time from the wish to stop until the process is killed, in ms.
     pub stop_grace_ms: u64,
+    /// Name of the StatefulSet that this node is a pod of; empty for none.
+    pub stateful_set: String,
     /// Settings of rules that Prometheus' configuration has no place for.
     pub ruler: RulerConfig,
     /// Software version shown to peers.
@@ -100,6 +103,8 @@ pub struct NamedSettings {
     /// Retention of tenants without one of their own.
     pub retention: bool,
     pub replication_factor: bool,
+    /// Value of the setting `access.mode` in a cluster that this node founds. 0 is `off`.
+    pub first_access_mode: u64,
 }
 
 /// Age and size limits for stored facts.
@@ -113,6 +118,8 @@ pub struct Retention {
     pub bytes_max: u64,
     /// Bytes of a node's blocks by signal, in the order of [`Signal::ALL`]; 0: unbounded.
     pub signals_bytes_max: [u64; Signal::ALL.len()],
+    /// Streams of the audit trail in [`ClusterConfig::own_tenant`], with a retention that no setting shortens.
+    pub audit_trail: Option<StreamAge>,
 }
 
 /// Settings that Prometheus' configuration has no place for.

@@ -104,7 +104,7 @@ impl Limits {
     fn follow_settings(&self) {
         let meta = self.context.meta();
         let rows = meta.settings.as_ref().map(|table| &table.rows);
-        let table = rows.map(LimitsTable::from).unwrap_or_default();
+        let table = rows.map(LimitsTable::from).unwrap_or_default().with_trail_in(&self.context.config.own_tenant);
         if **self.table.load() != table {
             self.table.store(Arc::new(table));
         }

@@ -5,6 +5,7 @@
 //! (`declared`).
 mod estimate;
 mod notice;
+mod trail;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,11 +17,12 @@ use tracing::{info, warn};
 pub(crate) use estimate::frees_bytes;
 
 use crate::ages::{Ages, RulesByTenant};
+use crate::config::ClusterConfig;
 use crate::context::NodeContext;
 use crate::declared::Declared;
 use crate::error::chain;
 use crate::level::Level;
-use crate::meta::{Command, MetaState, SettingsRows, SettingsTable};
+use crate::meta::{Command, MetaState, Setting, SettingValue, SettingsRows, SettingsTable};
 use crate::rpc::proto;
 use crate::shard::Expiry;
 
@@ -31,6 +33,14 @@ const ASK_EVERY: Duration = Duration::from_secs(10);
 const PATIENCE: Duration = Duration::from_secs(1);
 /// Longest wait of a new cluster for nodes that are about to join it.
 const JOIN_PATIENCE: Duration = Duration::from_secs(60);
+
+/// The settings that a cluster is founded with. `None` for an open cluster, whose table can wait for the files of all nodes.
+pub(crate) fn founding_rows(config: &ClusterConfig) -> Option<SettingsRows> {
+    let mode = Some(config.named.first_access_mode).filter(|mode| *mode > 0)?;
+    let mut rows = SettingsRows::new(&Ages::from(&config.retention), config.replication_factor as u64);
+    rows.cluster.insert(Setting::AccessMode, SettingValue::Number(mode));
+    Some(rows)
+}
 
 /// Keeps the settings of this node up to date.
 pub(crate) async fn keep(context: Arc<NodeContext>, expiry: Arc<Expiry>) {
@@ -72,7 +82,7 @@ struct Keeper {
 impl Keeper {
     async fn round(&mut self) {
         let meta = self.context.meta();
-        let members: BTreeSet<u64> = meta.nodes.keys().copied().collect();
+        let members: BTreeSet<u64> = meta.nodes.keys().copied().filter(|node| !meta.is_drained(*node)).collect();
         let live: BTreeSet<u64> = self.context.live().into_keys().collect();
         let is_complete = meta.settings.is_some() && self.context.declared.load().is_some();
         if !is_complete || self.asked.is_none_or(|at| at.elapsed() >= ASK_EVERY) {
@@ -85,14 +95,21 @@ impl Keeper {
         let declared = Declared::agree(&self.known, &members, &live).map(Arc::new);
         self.context.declared.store(declared.clone());
         let now_ms = self.context.clocks.median_ms(meta.nodes_in_use());
-        let ages = declared.filter(|_| is_current && !meta.is_unconfirmed()).map(|declared| match &meta.settings {
+        let mut ages = declared.filter(|_| is_current && !meta.is_unconfirmed()).map(|declared| match &meta.settings {
             Some(table) => table.rows.ages(),
             None => declared.ages.clone(),
         });
         if let Some(table) = meta.settings.as_ref().filter(|table| table.rows != self.streams.0) {
             self.streams = (table.rows.clone(), Arc::new(table.rows.stream_rules()));
         }
-        self.expiry.set(ages.map(Arc::<Ages>::new).zip(now_ms), self.streams.1.clone());
+        let mut rules = self.streams.1.clone();
+        let ClusterConfig { own_tenant, retention, .. } = &self.context.config;
+        if let Some((ages, streams)) = ages.as_mut().zip(retention.audit_trail.as_ref())
+            && trail::has_begun(&meta)
+        {
+            trail::keep(own_tenant, streams, ages, Arc::make_mut(&mut rules));
+        }
+        self.expiry.set(ages.map(Arc::<Ages>::new).zip(now_ms), rules);
         if let Some(table) = &meta.settings
             && !std::mem::replace(&mut self.told, true)
         {

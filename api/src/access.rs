@@ -17,17 +17,21 @@ use http::{HeaderMap, HeaderValue, Method};
 pub(crate) use cookie::routes;
 
 use crate::connection::Connection;
-use crate::credentials::{AccessMode, AuditRecord, CertifiedNames, Changed, READING_TOKENS, Refused, short};
+use crate::credentials::{AccessMode, AccessTable, AuditRecord, CertifiedNames, Changed, READING_TOKENS, Refused, short};
 use crate::error::{ApiError, Family};
 use crate::state::Api;
 use crate::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 use crate::ui;
 #[doc(hidden)]
 pub use rules::{RULES, Rule, rule_of};
-use rules::{family_of, is_change};
+pub(crate) use rules::family_of;
+use rules::{is_change};
 
 /// Paths below which a cluster's tokens and settings change.
 const CONFIGURING: [&str; 2] = ["/admin/v1/tokens", "/admin/v1/settings"];
+
+/// Status in the record of a request that ended without an answer, as in the logs of nginx.
+const NO_ANSWER: u16 = 499;
 
 /// Middleware around all routes.
 pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Next) -> Response {
@@ -49,29 +53,34 @@ pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Ne
         return ApiError::Forbidden(reason).respond(family);
     }
     let table = api.access();
+    let from = request.extensions().get::<Connection>().and_then(Connection::peer);
+    let changes = is_change(path, request.method());
     match table.mode {
         _ if rule == Rule::Open => return next.run(request).await,
         AccessMode::Off => {
             // A cluster that nobody has configured stores nothing of its own. Tokens and settings are how one is configured.
-            let is_recorded =
-                is_change(path, request.method()) && CONFIGURING.iter().any(|start| path.starts_with(start));
-            let from = request.extensions().get::<Connection>().and_then(Connection::peer);
-            let record = is_recorded.then(|| recorded(&request, from, api.now_ns()));
+            let is_recorded = changes && CONFIGURING.iter().any(|start| path.starts_with(start));
+            let record = is_recorded.then(|| recorded(&table, &request, from, api.now_ns()));
             return run(&api, next, request, record).await;
         }
-        // A node that does not serve yet refuses by itself, and tells operators why.
-        AccessMode::Unknown if !table.was_required && api.check_ready().is_err() => return next.run(request).await,
         AccessMode::Unknown => {
-            // The tokens of this node's configuration need no metadata.
-            let now_ms = api.now_ms();
-            if check::admit(&table, rule, request.headers_mut(), None, now_ms, false).is_ok() {
+            // A node that does not serve yet tells operators why. It may begin to serve at any moment, so requests for
+            // data and changes never get as far as their routes.
+            let serving = api.check_ready();
+            let is_about_node = !changes && matches!(rule, Rule::AnyToken | Rule::AllTenants | Rule::Admin);
+            if is_about_node && !table.starts_closed && serving.is_err() {
                 return next.run(request).await;
             }
-            return ApiError::NotReady { reason: READING_TOKENS.to_owned() }.respond(family);
+            // The tokens of this node's configuration need no metadata.
+            if check::admit(&table, rule, request.headers_mut(), None, api.now_ms(), false).is_ok() {
+                let record = changes.then(|| recorded(&table, &request, from, api.now_ns()));
+                return run(&api, next, request, record).await;
+            }
+            let reading = || ApiError::NotReady { reason: READING_TOKENS.to_owned() };
+            return serving.err().unwrap_or_else(reading).respond(family);
         }
         AccessMode::Observe | AccessMode::Required => {}
     }
-    let from = request.extensions().get::<Connection>().and_then(Connection::peer);
     let (now_ms, require_tenant) = (api.now_ms(), api.config().require_tenant);
     let certified = request.extensions().get::<CertifiedNames>().cloned();
     let names_tenant = request.headers().contains_key(TENANT_HEADER);
@@ -82,29 +91,20 @@ pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Ne
                 // Such a route checks the token once more if it shows a tenant's data.
                 request.extensions_mut().insert(holder.clone());
             }
-            holder.name.clone()
         });
-    let is_recorded = is_change(request.uri().path(), request.method()) || api.config().audit_reads;
-    let record = is_recorded.then(|| recorded(&request, from, api.now_ns()));
+    let record = (changes || api.config().audit_reads).then(|| recorded(&table, &request, from, api.now_ns()));
     if table.mode == AccessMode::Observe && !names_tenant {
         // Data stay where they were until requests need a token.
         request.headers_mut().remove(TENANT_HEADER);
     }
-    let refusal = match admitted {
-        Ok(user) => {
-            return run(&api, next, request, record.map(|new| AuditRecord { user: user.to_string(), ..new })).await;
-        }
-        Err(refusal) => refusal,
-    };
+    let Err(refusal) = admitted else { return run(&api, next, request, record).await };
     let is_new = api.refused().note(described(&request, from, &refusal), now_ms);
     if table.mode == AccessMode::Observe {
         return run(&api, next, request, record).await;
     }
     if is_new {
         let (status, reason) = (refusal.status(family).as_u16(), short(&refusal.to_string()));
-        let known = check::identify(&table, request.headers(), certified.as_ref());
-        let user = known.map(|holder| holder.name.to_string()).unwrap_or_default();
-        api.record(AuditRecord { user, status, reason, ..recorded(&request, from, api.now_ns()) });
+        api.record(AuditRecord { status, reason, ..recorded(&table, &request, from, api.now_ns()) });
     }
     if request.method() == Method::GET && ui::wants_html(request.headers()) {
         return ui::to_login(request.uri().path());
@@ -130,23 +130,40 @@ pub(crate) fn may_still_read(
 
 /// Answers a request, and records it if it is to be.
 async fn run(api: &Api, next: Next, request: Request, record: Option<AuditRecord>) -> Response {
+    let mut pending = Pending { api, record };
     let mut answer = next.run(request).await;
     let change = answer.extensions_mut().remove::<Changed>().map(|Changed(text)| short(&text)).unwrap_or_default();
-    if let Some(record) = record {
-        api.record(AuditRecord { status: answer.status().as_u16(), change, ..record });
+    if let Some(record) = &mut pending.record {
+        record.status = answer.status().as_u16();
+        record.change = change;
     }
     answer
 }
 
+/// Records a request when it ends. A change may take effect although its client hangs up before the answer.
+struct Pending<'a> {
+    api: &'a Api,
+    record: Option<AuditRecord>,
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        if let Some(record) = self.record.take() {
+            self.api.record(record);
+        }
+    }
+}
+
 /// The record of a request without its outcome.
-fn recorded(request: &Request, from: Option<IpAddr>, time_ns: i64) -> AuditRecord {
+fn recorded(table: &AccessTable, request: &Request, from: Option<IpAddr>, time_ns: i64) -> AuditRecord {
+    let holder = check::identify(table, request.headers(), request.extensions().get());
     AuditRecord {
         time_ns,
-        user: String::new(),
+        user: holder.map(|holder| holder.name.to_string()).unwrap_or_default(),
         from,
         action: short(&format!("{} {}", request.method(), request.uri().path())),
         tenant: short(header(request.headers(), TENANT_HEADER)),
-        status: 0,
+        status: NO_ANSWER,
         change: String::new(),
         reason: String::new(),
     }

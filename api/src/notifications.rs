@@ -108,6 +108,9 @@ fn texts(is_ready: bool, troubles: &Troubles) -> Vec<String> {
     if troubles.is_open {
         texts.push(Troubles::OPEN_PORT.to_owned());
     }
+    if troubles.is_backup_damaged {
+        texts.push(Troubles::DAMAGED_BACKUP.to_owned());
+    }
     if troubles.is_restore_unconfirmed {
         texts.push(Troubles::UNCONFIRMED_RESTORE.to_owned());
     }
@@ -115,6 +118,7 @@ fn texts(is_ready: bool, troubles: &Troubles) -> Vec<String> {
         texts
             .push(format!("The token {token} expires within two weeks. Make another one, and give it to its clients."));
     }
+    texts.extend(troubles.certificates.iter().map(|warning| format!("TLS: {warning}.")));
     if !troubles.other_files.is_empty() {
         let nodes = troubles.other_files.join(", ");
         texts.push(format!(

@@ -20,7 +20,7 @@ pub use udp::{Packets, receive};
 use crate::budget::Held;
 use crate::call::{Call, Outcome, decode_off_thread, ingest};
 use crate::config::ApiConfig;
-use crate::credentials::AccessMode;
+use crate::credentials::{AccessMode, READING_TOKENS};
 use crate::error::{ApiError, Family};
 use crate::limits::Piece;
 use crate::otlp::{self, Export};
@@ -80,7 +80,11 @@ pub(crate) fn with_tenant(router: Router, tenant: &str) -> Router {
 
 /// The tenant of a port whose senders have no credentials: its own, or the default one while requests need none.
 pub(crate) fn tenant_without_credentials(api: &Api, of_port: Option<Arc<str>>) -> Result<Arc<str>, ApiError> {
-    let is_open = api.access().mode != AccessMode::Required && !api.config().require_tenant;
+    let mode = api.access().mode;
+    if mode == AccessMode::Unknown && of_port.is_none() {
+        return Err(ApiError::NotReady { reason: READING_TOKENS.to_owned() });
+    }
+    let is_open = mode != AccessMode::Required && !api.config().require_tenant;
     of_port.or_else(|| is_open.then(|| TENANT_DEFAULT.into())).ok_or_else(|| {
         ApiError::Unauthorized(
             "packets have no credentials: name their tenant in the section `receiver_tenants`".to_owned(),

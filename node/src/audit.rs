@@ -1,13 +1,17 @@
-//! The audit trail: records become log lines of the tenant `trine`.
+//! The audit trail: records become log lines of the tenant `trine`, and perhaps lines of a file.
+mod file;
+
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tracing::warn;
 use trine_api::credentials::{AUDIT_SOURCE, AuditRecord};
 use trine_api::{Api, Backend, Ingest, ShardPart};
 use trine_store::model::signal::{key_hash, slot_of_hash};
 use trine_store::model::{Labels, Scope, Signal, Value};
 use trine_store::part::RowsPartBuilder;
+
+pub(crate) use file::AuditFile;
 
 use crate::telemetry::TENANT;
 
@@ -18,23 +22,53 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Tries to write a batch: for ten minutes.
 const TRIES: u32 = 40;
 
-/// Stores the records of this node. After `closing`, returns once those that wait are stored.
-pub(crate) async fn keep(backend: Backend, api: Api, node: String, mut closing: watch::Receiver<bool>) {
-    let Some(mut records) = api.audit() else { return };
-    let mut batch = Vec::new();
-    loop {
-        let count = tokio::select! {
-            count = records.recv_many(&mut batch, BATCH_RECORDS) => count,
-            _ = closing.wait_for(|closes| *closes), if !records.is_closed() => {
-                records.close();
-                continue;
+/// Collects this node's records from now on. The future stores them, and ends after `closing` once none waits.
+pub(crate) fn keep(
+    backend: Backend,
+    api: &Api,
+    node: String,
+    file: Option<AuditFile>,
+    closing: &watch::Receiver<bool>,
+) -> impl Future<Output = ()> + use<> {
+    let queue = || Some(Queue { records: api.audit()?, closing: closing.clone() });
+    let inside = queue();
+    let outside = file.and_then(|file| Some((file, queue()?)));
+    async move {
+        let copying = async {
+            let Some((file, mut queue)) = outside else { return };
+            while let Some(batch) = queue.next_batch().await {
+                file.append(&node, &batch).await;
             }
         };
-        if count == 0 {
-            return;
+        if let Some(queue) = inside {
+            tokio::join!(copying, store(&backend, &node, queue));
         }
+    }
+}
+
+struct Queue {
+    records: mpsc::Receiver<AuditRecord>,
+    closing: watch::Receiver<bool>,
+}
+
+impl Queue {
+    /// `None` once the node closes and no record waits.
+    async fn next_batch(&mut self) -> Option<Vec<AuditRecord>> {
+        let Self { records, closing } = self;
+        let mut batch = Vec::new();
+        loop {
+            tokio::select! {
+                count = records.recv_many(&mut batch, BATCH_RECORDS) => return (count > 0).then_some(batch),
+                _ = closing.wait_for(|closes| *closes), if !records.is_closed() => records.close(),
+            }
+        }
+    }
+}
+
+async fn store(backend: &Backend, node: &str, mut queue: Queue) {
+    while let Some(batch) = queue.next_batch().await {
         let mut tries = 0;
-        while let Some(part) = part(&*backend.ingest, &node, &batch) {
+        while let Some(part) = part(&*backend.ingest, node, &batch) {
             // Repeating a part stores nothing twice.
             let Err(error) = backend.ingest.write(vec![part]).await else { break };
             tries += 1;
@@ -44,7 +78,6 @@ pub(crate) async fn keep(backend: Backend, api: Api, node: String, mut closing: 
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
-        batch.clear();
     }
 }
 

@@ -122,6 +122,7 @@ impl Config {
         let named = NamedSettings {
             retention: figment.contains("storage.retention_s"),
             replication_factor: figment.contains("cluster.replication_factor"),
+            ..NamedSettings::default()
         };
         let figment = figment.join(Serialized::defaults(Self::default()));
         let mut config: Self = figment.extract().map_err(|e| refusal::refusal(&e))?;
@@ -218,6 +219,7 @@ mod tests {
             ("cluster.replication_factor=2", ["`cluster.replication_factor`", "2 must be 1, 3 or 5"]),
             ("listen.http=nowhere", ["`listen.http`", "\"nowhere\" is not an IP address with a port"]),
             ("listen.http=localhost:9191", ["127.0.0.1:9191", "host names are not supported"]),
+            ("prometheus.rule_selector=\"a: b\"", ["`prometheus.rule_selector`", "write `all`"]),
             ("listen.rpc=\"\"", ["`listen.rpc`", "cannot be turned off"]),
             ("listen.loki=0.0.0.0:9090", ["`listen.loki`", "already used by listen.http"]),
             ("ha.renew_s=30", ["`ha.renew_s`", "30 must be less than ha.failover_s"]),

@@ -36,7 +36,11 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     let _data_lock = data_lock::take(&config.node.data_dir)?;
     let connections = server::Connections::new(descriptors::raise());
     memory::warn_if_small(config.node.memory_bytes);
-    let tls = tls::load(&config.tls)?;
+    let expiry = tls::Ends::default();
+    let tls = tls::load(&config.tls, &expiry)?;
+    // Before the cluster starts, because a mistake in these files must not leave a founded cluster behind.
+    let own_tokens = config.own_tokens()?;
+    let audit_file = audit::AuditFile::open(&config.access.audit_file)?;
     let (mut listeners, mut sockets) = (Vec::new(), Vec::new());
     let (mut syslog_tcp, mut syslog_udp) = (None, None);
     for (key, value) in config.listeners() {
@@ -60,18 +64,17 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     let mut hangups = signal(SignalKind::hangup()).map_err(io("wait for SIGHUP"))?;
     let cluster = Cluster::start(config.cluster_config()?).await?;
     let external_labels = config.metrics.external_labels.clone();
-    let backend = Backend::new(Arc::new(ClusterBackend::new(cluster.clone(), external_labels)));
-    let metrics = Arc::new(telemetry::metrics::NodeMetrics::new(cluster.clone()));
+    let backend = Backend::new(Arc::new(ClusterBackend::new(cluster.clone(), external_labels, expiry.clone())));
+    let metrics = Arc::new(telemetry::metrics::NodeMetrics::new(cluster.clone(), expiry.clone()));
     let api = Api::new(backend.clone(), config.api_config(), vec![metrics.clone()]);
-    let own_tokens = config.own_tokens()?;
     // Before any listener serves: nobody is let in by accident.
     api.set_access(backend::access::at_start(&cluster, &own_tokens));
     let (end_trail, ends) = watch::channel(false);
-    let mut auditing = tokio::spawn(audit::keep(backend.clone(), api.clone(), config.node.name.clone(), ends));
+    let mut auditing = tokio::spawn(audit::keep(backend.clone(), &api, config.node.name.clone(), audit_file, &ends));
     let following =
-        tokio::spawn(backend::access::follow(cluster.clone(), api.clone(), own_tokens, config.weak_points()));
-    let between_nodes = tokio::spawn(tls::follow_between_nodes(config.cluster.clone(), cluster.clone()));
-    let certificates = tls.clone().map(|tls| tokio::spawn(tls::follow(config.tls.clone(), tls)));
+        tokio::spawn(backend::access::follow(cluster.clone(), api.clone(), own_tokens, config.weak_points(), expiry.clone()));
+    let between_nodes = tokio::spawn(tls::follow_between_nodes(config.cluster.clone(), cluster.clone(), expiry.clone()));
+    let certificates = tls.clone().map(|tls| tokio::spawn(tls::follow(config.tls.clone(), tls, expiry)));
     let connections = connections.ending(cluster.leaving());
     let (close, closing) = watch::channel(false);
     let mut serving = JoinSet::new();

@@ -1,4 +1,6 @@
 //! Certificates of the listeners for clients, read again when their files change.
+mod ends;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,8 +11,11 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use tracing::{info, warn};
 use trine_actors::Cluster;
+use trine_actors::certificate::presented;
 use trine_api::server::Tls;
 use x509_parser::parse_x509_certificate;
+
+pub(crate) use ends::{EXPIRY_NOTICE_MS, Ends};
 
 use crate::config::{ClusterSection, TlsSection};
 use crate::error::{Error, chain, io};
@@ -45,6 +50,11 @@ impl Files {
         })
     }
 
+    fn note_in(&self, ends: &Ends) {
+        ends.note_chain("tls.certificate_file", &self.certificate);
+        ends.note_authorities("tls.client_authority_file", &self.authority);
+    }
+
     fn config(&self) -> Result<ServerConfig, Error> {
         let pem = |key, text: &[u8]| {
             let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text).collect();
@@ -76,17 +86,18 @@ impl Files {
             for certificate in pem("client_authority_file", &self.authority)? {
                 roots.add(certificate).map_err(|error| bad("client_authority_file", &error.to_string()))?;
             }
-            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
+            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
             let verifier = verifier.allow_unauthenticated().build();
             tls.with_client_cert_verifier(verifier.map_err(|error| bad("client_authority_file", &error.to_string()))?)
         };
-        let mut tls = tls.with_single_cert(certificates, key).map_err(|error| match error {
+        let own = presented(certificates, key, &provider).map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 let reason = "the first certificate does not belong to the key in tls.key_file; the server's own certificate comes first";
                 bad("certificate_file", reason)
             }
             error => wrong(error),
         })?;
+        let mut tls = tls.with_cert_resolver(own);
         tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(tls)
     }
@@ -106,19 +117,21 @@ fn check_time(certificate: &CertificateDer<'_>) -> Result<(), Error> {
 }
 
 /// Encryption of the listeners, if the configuration names a certificate.
-pub(crate) fn load(section: &TlsSection) -> Result<Option<Tls>, Error> {
+pub(crate) fn load(section: &TlsSection, ends: &Ends) -> Result<Option<Tls>, Error> {
     if section.certificate_file.as_os_str().is_empty() && section.key_file.as_os_str().is_empty() {
         return Ok(None);
     }
     if section.certificate_file.as_os_str().is_empty() || section.key_file.as_os_str().is_empty() {
         return Err(bad("key_file", "name both tls.certificate_file and tls.key_file"));
     }
-    Ok(Some(Tls::new(Files::read(section)?.config()?, section.allow_plain)))
+    let files = Files::read(section)?;
+    files.note_in(ends);
+    Ok(Some(Tls::new(files.config()?, section.allow_plain)))
 }
 
 /// Shows the certificate of changed files to new connections. Files that do not fit together leave the old one in force. Never
 /// returns.
-pub(crate) async fn follow(section: TlsSection, tls: Tls) {
+pub(crate) async fn follow(section: TlsSection, tls: Tls, ends: Ends) {
     let (mut in_force, mut refused) = (Files::read(&section).ok(), None);
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
@@ -131,6 +144,7 @@ pub(crate) async fn follow(section: TlsSection, tls: Tls) {
         match loaded {
             Ok((files, config)) => {
                 tls.set(config);
+                files.note_in(&ends);
                 (in_force, refused) = (Some(files), None);
                 info!("new connections get the changed certificate");
             }
@@ -154,9 +168,11 @@ pub(crate) async fn follow(section: TlsSection, tls: Tls) {
 const NODES_EVERY: Duration = Duration::from_secs(60);
 
 /// Shows the certificate of changed files to other nodes. Never returns.
-pub(crate) async fn follow_between_nodes(section: ClusterSection, cluster: Cluster) {
+pub(crate) async fn follow_between_nodes(section: ClusterSection, cluster: Cluster, ends: Ends) {
     let mut in_force = cluster.config().node_certificate.clone();
-    while in_force.is_some() {
+    while let Some(own) = &in_force {
+        ends.note_chain("cluster.certificate_file", &own.certificate);
+        ends.note_authorities("cluster.certificate_authority_file", &own.authority);
         tokio::time::sleep(NODES_EVERY).await;
         let found = section.certificate().ok().flatten().filter(|found| in_force.as_ref() != Some(found));
         let Some(found) = found else { continue };

@@ -2,7 +2,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 
 use super::upgrade::{UpgradeError, unfinished};
 use super::{ADMIN_TIMEOUT, Cluster};
@@ -15,7 +14,7 @@ use crate::rpc::{answer, proto};
 /// Reason for not changing a token.
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
-    /// The cluster's level has no tokens yet.
+    /// The cluster's level has no tokens yet, or not these scopes.
     #[error(transparent)]
     Unfinished(#[from] UpgradeError),
     #[error(transparent)]
@@ -59,20 +58,20 @@ impl Cluster {
 
     /// Stores a new token. Returns once this node knows it; the others do a moment later.
     pub async fn store_token(&self, token: TokenRecord) -> Result<(), TokenError> {
-        self.change_tokens(&Command::StoreToken(token)).await
+        self.change_tokens(token.level(), &Command::StoreToken(token)).await
     }
 
     /// Gives a token a new value.
     pub async fn rotate_token(&self, rotation: Rotation) -> Result<(), TokenError> {
-        self.change_tokens(&Command::RotateToken(rotation)).await
+        self.change_tokens(Level::SECOND, &Command::RotateToken(rotation)).await
     }
 
     pub async fn revoke_token(&self, name: &str) -> Result<(), TokenError> {
-        self.change_tokens(&Command::RevokeToken { name: name.to_owned() }).await
+        self.change_tokens(Level::SECOND, &Command::RevokeToken { name: name.to_owned() }).await
     }
 
-    async fn change_tokens(&self, command: &Command) -> Result<(), TokenError> {
-        if self.context.meta().level < Level::SECOND {
+    async fn change_tokens(&self, level: Level, command: &Command) -> Result<(), TokenError> {
+        if self.context.meta().level < level {
             return Err(unfinished(&self.context).await.into());
         }
         self.change_table(command, |state| state.tokens.changes()).await?;
@@ -86,15 +85,13 @@ impl Cluster {
 
     /// What each node knows of the use of tokens, by its name.
     pub async fn access_of_all(&self) -> Vec<(String, Result<Vec<u8>, PeerError>)> {
-        let (meta, me) = (self.context.meta(), self.context.node_id());
-        let asks = meta.nodes.values().map(|record| async move {
-            let told = match record.id == me {
+        let ask = |node| async move {
+            match node == self.node_id() {
                 true => Ok(self.context.access.get().map(|tell| tell()).unwrap_or_default()),
-                false => self.ask_access(record.id).await,
-            };
-            (record.name.clone(), told)
-        });
-        join_all(asks).await
+                false => self.ask_access(node).await,
+            }
+        };
+        super::roll_call::by_name(self.ask_nodes(ask).await)
     }
 
     async fn ask_access(&self, node: u64) -> Result<Vec<u8>, PeerError> {

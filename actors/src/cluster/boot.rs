@@ -15,7 +15,7 @@ use trine_store::wal::{OnFatal, OpenProgress, Wal, WalConfig};
 use super::founding::{Move, Sight, next_move};
 use super::membership::Standing;
 use super::services::Services;
-use super::{Cluster, leave, listen, preflight, snapshots, watches};
+use super::{Cluster, first_voters, leave, listen, preflight, releases, scale_in, snapshots, watches};
 use crate::balancer;
 use crate::clock::unix_ms;
 use crate::config::ClusterConfig;
@@ -216,7 +216,9 @@ async fn refuse_the_past(context: &NodeContext, seeds: &Seeds) -> Result<Standin
     if standing.is_none() {
         // The export may be older than some members, or missing. Gossip knows them too, a moment later.
         let mut others = first_peers(context, seeds, began).await;
-        others.retain(|other| !nodes.contains(other));
+        // A node that is ready was silent only because DNS did not lead to it.
+        let live = context.live();
+        others.retain(|other| !nodes.contains(other) || live.get(&other.id).is_some_and(|peer| peer.ready));
         standing = context.standing(&others).await;
         nodes.extend(others);
     }
@@ -226,7 +228,10 @@ async fn refuse_the_past(context: &NodeContext, seeds: &Seeds) -> Result<Standin
             context.end_as_gone(&refusal);
             Err(Error::Gone(refusal))
         }
-        Some(Ok(standing)) => Ok(standing),
+        Some(Ok(standing)) => {
+            releases::check_before_returning(context, &nodes).await;
+            Ok(standing)
+        }
         None => Ok(Standing::Member),
     }
 }
@@ -239,7 +244,7 @@ async fn first_peers(context: &NodeContext, seeds: &Seeds, began: tokio::time::I
     tokio::time::sleep_until(began + GOSSIP_PATIENCE.0).await;
     if let Some(gossip) = context.gossip.get() {
         let (cluster, me, mut live) = (context.cluster_id(), context.node_id(), gossip.live());
-        let seeds_count = seeds.borrow().as_ref().map_or(0, |seeds| seeds.len());
+        let seeds_count = seeds.borrow().as_ref().map_or(usize::MAX, |seeds| seeds.len());
         let found = live.wait_for(|peers| {
             peers.len() >= seeds_count || peers.values().any(|peer| peer.cluster == cluster && peer.node.id != me)
         });
@@ -338,6 +343,7 @@ async fn find_cluster(context: &Arc<NodeContext>, rejoin: &str, mut found: Seeds
 }
 
 async fn join(context: &Arc<NodeContext>, member: &Peer) -> Result<Identity, Error> {
+    releases::check_before_joining(context, &member.cluster);
     let reply = ask_to_join(context, member).await?;
     let identity = become_member(context, &reply.cluster, reply.meta_replica)?;
     info!(cluster = identity.cluster, via = member.node.name, "joining a cluster");
@@ -358,6 +364,7 @@ async fn ask_to_join(context: &NodeContext, member: &Peer) -> Result<proto::Join
 }
 
 fn create(context: &NodeContext) -> Result<Identity, Error> {
+    releases::check_before_joining(context, "");
     let cluster = format!("{:032x}", rand::random::<u128>());
     let identity = become_member(context, &cluster, FOUNDER_META_REPLICA)?;
     info!(cluster, "creating a cluster");
@@ -451,14 +458,19 @@ async fn found(
     let mut created = created.clone();
     loop {
         let status = group.status();
+        let state = created.borrow_and_update().clone();
+        // The first level has no settings, so a crash has interrupted such a founding.
+        let is_founded = !state.cluster.is_empty() && (state.settings.is_none() || state.level > Level::FIRST);
         // Others are taken in by the cluster's metadata, so there is one.
-        if status.voters.len() > 1 || !created.borrow_and_update().cluster.is_empty() {
+        if status.voters.len() > 1 || is_founded {
             return Ok(());
         }
         if *context.stopping.borrow() {
             return Err(Error::Stopping);
         }
+        // An entry that is not applied yet may have created the cluster.
         if status.is_leader
+            && status.applied.map(|position| position.index) == status.last_log
             && let Ok(founder) = own_record(context)
         {
             let command = Command::CreateCluster {
@@ -468,16 +480,20 @@ async fn found(
                 shards_count: context.config.shards_count,
             };
             let level = founding_level(context);
+            // The access mode comes first, so that no node ever sees the cluster without it.
+            let start = settings::founding_rows(&context.config).map(|rows| Command::StartSettings { rows });
+            let close = first_voters::are_expected(&context.config, level).then_some(Command::BeginFounding);
+            // Nothing is there yet that an older release could lose.
+            let raise = (level > Level::FIRST).then_some(Command::RaiseLevel { level: level.number() });
             let done = async {
-                group.propose(crate::meta::encode(&command).into())?.await?;
-                // Nothing is there yet that an older release could lose.
-                if level > Level::FIRST {
-                    let raise = Command::RaiseLevel { level: level.number() };
-                    group.propose(crate::meta::encode(&raise).into())?.await?;
+                for command in start.iter().chain(&close).chain([&command]).chain(&raise) {
+                    group.propose(crate::meta::encode(command).into())?.await?;
                 }
                 Ok::<_, trine_raft::ProposeError>(())
             };
-            if let Err(error) = done.await {
+            if start.is_some() && raise.is_none() {
+                warn!("access.first_mode needs feature level 2, so the founding waits; stop all nodes of 0.1.0");
+            } else if let Err(error) = done.await {
                 warn!(%error, "the cluster could not be created yet, retrying");
             }
         }
@@ -558,6 +574,9 @@ async fn run_services(context: Arc<NodeContext>, services: Arc<Services>, log: A
         tokio::spawn(watches::watch_membership(context.clone())),
         tokio::spawn(watches::purge_metadata_log(context.clone())),
         tokio::spawn(leave::lead_nothing_when_asked(context.clone())),
+        tokio::spawn(leave::return_permits(context.clone())),
+        tokio::spawn(scale_in::watch(context.clone())),
+        tokio::spawn(first_voters::open_when_there(context.clone())),
         tokio::spawn(watches::measure_disk(context.clone())),
         tokio::spawn(balancer::run(context.clone())),
         tokio::spawn(crate::tasks::run(context.clone())),

@@ -7,6 +7,23 @@ use trine_store::model::Signal;
 use super::bucket::Rate;
 use crate::meta::{LogSettings, Row, Setting, SettingsRows};
 
+/// Limits that could drop records of the audit trail, or hide them from queries.
+const AGAINST_THE_TRAIL: [Setting; 12] = [
+    Setting::LogsStreams,
+    Setting::LogsQueryRange,
+    Setting::LogsQueryLookback,
+    Setting::LogsQueryInterval,
+    Setting::LogsQueryTimeout,
+    Setting::LogsQuerySeries,
+    Setting::LogsQueryBytes,
+    Setting::LogsQueryEntries,
+    Setting::LogsRequiredLabels,
+    Setting::LogsMatchers,
+    Setting::LogsBlockedQueries,
+    // It bounds the queries of all signals.
+    Setting::MetricsQueryBytes,
+];
+
 /// Limits of one tenant.
 #[derive(Clone, Debug, Default)]
 pub struct TenantLimits {
@@ -86,6 +103,17 @@ impl From<&SettingsRows> for LimitsTable {
 }
 
 impl LimitsTable {
+    /// Frees the tenant of the audit trail from the limits that would work against it.
+    pub(super) fn with_trail_in(mut self, tenant: &str) -> Self {
+        if let Some(limits) = self.of(tenant) {
+            let mut limits = TenantLimits::clone(limits);
+            limits.numbers.retain(|limit, _| !AGAINST_THE_TRAIL.contains(limit));
+            limits.logs.retain(|limit, _| !AGAINST_THE_TRAIL.contains(limit));
+            self.tenants.insert(tenant.to_owned(), Some(Arc::new(limits)));
+        }
+        self
+    }
+
     pub(super) fn of(&self, tenant: &str) -> Option<&Arc<TenantLimits>> {
         self.tenants.get(tenant).unwrap_or(&self.others).as_ref()
     }
@@ -119,5 +147,8 @@ mod tests {
         assert_eq!((rate("a"), rate("b")), (None, Some(Rate { per_second: 20, burst: 20 })));
         let streams = |tenant: &str| table.of(tenant).unwrap().series(Signal::Logs).0;
         assert_eq!((streams("other"), streams("a"), streams("b")), (7, 7, 0));
+        let table = table.with_trail_in("own");
+        let own = table.of("own").unwrap();
+        assert_eq!((own.series(Signal::Logs).0, own.get(Setting::MetricsRate)), (0, 1000));
     }
 }

@@ -15,6 +15,8 @@ const TENANTS_MAX: usize = 256;
 const NAME_BYTES_MAX: usize = 100;
 /// Values of a token that count at a time: the newest, and older ones until their overlap ends.
 const VALUES_MAX: usize = 4;
+/// Bits of the scopes that nodes of level 2 know.
+const SECOND_LEVEL_SCOPES: u8 = 0b111;
 
 /// A value that clients send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +40,13 @@ pub struct TokenRecord {
     pub ends_ms: u64,
     /// Oldest first.
     pub values: Vec<TokenValue>,
+}
+
+impl TokenRecord {
+    /// The lowest level at which every node knows the token's scopes.
+    pub(crate) fn level(&self) -> Level {
+        if self.scopes & !SECOND_LEVEL_SCOPES == 0 { Level::SECOND } else { Level::THIRD }
+    }
 }
 
 /// A new value of a token.

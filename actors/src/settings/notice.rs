@@ -65,7 +65,7 @@ mod tests {
         config.retention = Retention { signals_ms: [30 * day_ms, 60_000, 30 * day_ms], ..Retention::default() };
         config.replication_factor = 1;
         assert_eq!(differences(&config, &rows), [], "defaults are no wish of the operator");
-        config.named = NamedSettings { retention: true, replication_factor: true };
+        config.named = NamedSettings { retention: true, replication_factor: true, first_access_mode: 0 };
         config.retention.tenants_ms = [("a".to_owned(), 0), ("b".to_owned(), 30 * day_ms)].into();
         let command = |text: &str| format!("trine admin settings set {text}");
         let expected = [

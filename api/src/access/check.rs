@@ -46,20 +46,25 @@ pub(super) fn admit<'t>(
     if now_ms >= holder.ends_ms {
         return Err(ApiError::Unauthorized(format!("this value of the token {name:?} has expired")));
     }
-    let lacks = |scope| ApiError::Forbidden(format!("the token {name:?} does not have the scope {scope}"));
-    let scope = match rule {
+    let lacks = |scope: &str| ApiError::Forbidden(format!("the token {name:?} does not have the scope {scope}"));
+    let named = headers.get(TENANT_HEADER).filter(|value| !value.is_empty());
+    let scopes: &[&str] = match rule {
         Rule::Open | Rule::AnyToken => return Ok(holder),
         Rule::Admin if holder.has("admin") => return Ok(holder),
         Rule::Admin => return Err(lacks("admin")),
         Rule::AllTenants if holder.has("admin") || (holder.has("read") && holder.covers_all()) => return Ok(holder),
         Rule::AllTenants => return Err(lacks("admin, and not the scope read for all tenants")),
-        Rule::Read | Rule::ReadOrWrite => "read",
-        Rule::Write | Rule::Export => "write",
+        // A token with both scopes stands for its own tenant if the request names none.
+        Rule::Delete if holder.has("admin") && (named.is_some() || !holder.has("delete")) => return Ok(holder),
+        Rule::Delete => &["admin", "delete"],
+        Rule::Read => &["read"],
+        Rule::ReadRules => &["read", "rules"],
+        Rule::Rules => &["write", "rules"],
+        Rule::Write | Rule::Export => &["write", "ingest"],
     };
-    if !holder.has(scope) {
-        return Err(lacks(scope));
+    if !scopes.iter().any(|scope| holder.has(scope)) {
+        return Err(lacks(&scopes.join(" or ")));
     }
-    let named = headers.get(TENANT_HEADER).filter(|value| !value.is_empty());
     let foreign = |tenant: &str| ApiError::Forbidden(format!("the token {name:?} is not for the tenant {tenant:?}"));
     match named {
         // A header that is no text, or is repeated, is refused in the words of the tenant's check.

@@ -14,12 +14,16 @@ pub enum Rule {
     AnyToken,
     /// `read` for the request's tenants.
     Read,
-    /// `write` for the request's tenant.
+    /// `write` or `ingest` for the request's tenant.
     Write,
     /// The same, and pages of other sites may send it from browsers.
     Export,
-    /// `read` to look, and `write` to change.
-    ReadOrWrite,
+    /// `read` or `rules` for the request's tenant. It stands for [`Self::Rules`] in a request that changes nothing.
+    ReadRules,
+    /// `write` or `rules` for the request's tenant.
+    Rules,
+    /// `delete` for the request's tenant, or `admin`.
+    Delete,
     /// `read` for all tenants, or `admin`: the answer is about the whole node.
     AllTenants,
     /// `admin`.
@@ -56,6 +60,7 @@ pub const RULES: &[(&str, Rule, Family)] = {
         // Prometheus and Mimir.
         ("/api/v1/write", R::Write, F::RemoteWrite),
         ("/api/v1/push", R::Write, F::RemoteWrite),
+        ("/api/v1/admin/tsdb/delete_series", R::Delete, F::Prometheus),
         ("/api/v1/admin/*", R::Admin, F::Prometheus),
         ("/api/v1/notifications*", R::AllTenants, F::Prometheus),
         ("/api/v1/status/tsdb*", R::Read, F::Prometheus),
@@ -63,8 +68,8 @@ pub const RULES: &[(&str, Rule, Family)] = {
         ("/api/v1/targets*", R::AllTenants, F::Prometheus),
         ("/api/v1/scrape_pools*", R::AllTenants, F::Prometheus),
         ("/api/v1/alertmanagers", R::AllTenants, F::Prometheus),
-        ("/config/v1/rules*", R::ReadOrWrite, F::Ruler),
-        ("/rules*", R::ReadOrWrite, F::Ruler),
+        ("/config/v1/rules*", R::Rules, F::Ruler),
+        ("/rules*", R::Rules, F::Ruler),
         ("/api/v1/otlp/*", R::Write, F::Otlp { json: false }),
         ("/federate", R::Read, F::RemoteWrite),
         ("/api/v1/read", R::Read, F::RemoteWrite),
@@ -73,9 +78,9 @@ pub const RULES: &[(&str, Rule, Family)] = {
         ("/loki/api/v1/push", R::Write, F::Loki),
         ("/logproto.Pusher/*", R::Write, F::Grpc),
         ("/api/prom/push", R::Write, F::Loki),
-        ("/loki/api/v1/rules*", R::ReadOrWrite, F::Ruler),
-        ("/api/prom/rules*", R::ReadOrWrite, F::Ruler),
-        ("/loki/api/v1/delete*", R::Admin, F::Loki),
+        ("/loki/api/v1/rules*", R::Rules, F::Ruler),
+        ("/api/prom/rules*", R::Rules, F::Ruler),
+        ("/loki/api/v1/delete*", R::Delete, F::Loki),
         ("/loki/api/v1/*", R::Read, F::Loki),
         ("/api/prom/*", R::Read, F::Loki),
         ("/config/tenant/v1/limits", R::Read, F::Loki),
@@ -114,20 +119,19 @@ pub fn rule_of(path: &str, method: &Method) -> Rule {
     match rule {
         // A browser asks what it may send, without credentials. Services of gRPC answer calls by any method.
         _ if *method == Method::OPTIONS && family != Family::Grpc => Rule::Open,
-        Rule::ReadOrWrite if matches!(*method, Method::GET | Method::HEAD) => Rule::Read,
-        Rule::ReadOrWrite => Rule::Write,
+        Rule::Rules if matches!(*method, Method::GET | Method::HEAD) => Rule::ReadRules,
         rule => rule,
     }
 }
 
-/// Whether a request changes the cluster, or the rules of a tenant. Data that agents send are no change.
+/// Whether a request changes the cluster or the rules of a tenant, or deletes data. Data that agents send are no change.
 pub(super) fn is_change(path: &str, method: &Method) -> bool {
-    let is_of_interest = row_of(path).is_none_or(|(_, rule, _)| matches!(rule, Rule::Admin | Rule::ReadOrWrite));
+    let is_of_interest = row_of(path).is_none_or(|(_, rule, _)| matches!(rule, Rule::Admin | Rule::Rules | Rule::Delete));
     is_of_interest && !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
 }
 
 /// The protocol that words a refusal.
-pub(super) fn family_of(path: &str, headers: &HeaderMap) -> Family {
+pub(crate) fn family_of(path: &str, headers: &HeaderMap) -> Family {
     let is_json = || headers.get(CONTENT_TYPE).is_some_and(|value| value.as_bytes().starts_with(b"application/json"));
     match row_of(path).map(|(.., family)| *family) {
         _ if is_grpc(headers) => Family::Grpc,

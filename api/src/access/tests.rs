@@ -27,7 +27,7 @@ fn table() -> AccessTable {
     ];
     let holders = holders.into_iter().map(|(value, holder)| (hash_of(value), holder)).collect();
     let certified = [("host.example".to_owned(), holder("host.example", 1, &["c"], i64::MAX))].into();
-    AccessTable { mode: AccessMode::Required, holders, certified, was_required: false }
+    AccessTable { mode: AccessMode::Required, holders, certified, starts_closed: false }
 }
 
 /// The tenant's header afterwards, or the refusal.
@@ -108,7 +108,8 @@ fn a_path_without_a_rule_is_for_admins() {
     assert_eq!(rule("/prometheus/api/v1/query"), Rule::Read);
     assert_eq!(rule("/prometheus/api/v1/admin/tsdb/snapshot"), Rule::Admin);
     assert_eq!(rule("/prometheusapi"), Rule::Admin);
-    assert_eq!((rule("/loki/api/v1/rules/n"), rule_of("/rules", &Method::GET)), (Rule::Write, Rule::Read));
+    assert_eq!((rule("/loki/api/v1/rules/n"), rule_of("/rules", &Method::GET)), (Rule::Rules, Rule::ReadRules));
+    assert_eq!([rule("/loki/api/v1/delete"), rule("/prometheus/api/v1/admin/tsdb/delete_series")], [Rule::Delete; 2]);
     assert_eq!(rule_of("/api/v1/write", &Method::OPTIONS), Rule::Open);
     assert_eq!(rule_of("/tempopb.StreamingQuerier/Search", &Method::OPTIONS), Rule::Read);
 }
@@ -148,7 +149,7 @@ fn records_keep_the_beginning_of_long_texts() {
     let long = "a".repeat(60_000);
     let request = Request::builder().uri(format!("/{long}")).header(TENANT_HEADER, &long);
     let request = request.body(axum::body::Body::empty()).unwrap();
-    let record = recorded(&request, None, 0);
+    let record = recorded(&table(), &request, None, 0);
     assert!(record.action.len() + record.tenant.len() < 1000);
     let refused = described(&request, None, &ApiError::Forbidden(long));
     assert!(refused.path.len() + refused.tenant.len() + refused.reason.len() < 1000);

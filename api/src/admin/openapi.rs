@@ -1,5 +1,6 @@
 //! The OpenAPI document of the admin REST.
 use axum::Json;
+use serde_json::{Value, json};
 use utoipa::OpenApi;
 
 use super::{
@@ -46,6 +47,8 @@ use crate::admin_model::{
         cluster::export_metadata,
         node_state::change,
         node_state::may_stop,
+        node_state::reserve_stop,
+        node_state::release_stop,
         operations::operations,
         operations::operation,
         operations::start,
@@ -161,6 +164,19 @@ use crate::admin_model::{
 struct Document;
 
 /// `GET /admin/v1/openapi.json`.
-pub(super) async fn document() -> Json<utoipa::openapi::OpenApi> {
-    Json(Document::openapi())
+pub(super) async fn document() -> Json<Value> {
+    let mut document = json!(Document::openapi());
+    document["components"]["securitySchemes"] = json!({
+        "token": {"type": "http", "scheme": "bearer", "description": "A token with the scope admin."},
+        "password": {"type": "http", "scheme": "basic", "description": "Any user, with such a token as the password."},
+    });
+    // The empty requirement stands for a cluster whose `access.mode` is not `required`.
+    document["security"] = json!([{"token": []}, {"password": []}, {}]);
+    let paths = document["paths"].as_object_mut().into_iter().flat_map(|paths| paths.values_mut());
+    let operations = paths.filter_map(Value::as_object_mut).flat_map(|methods| methods.values_mut());
+    for responses in operations.filter_map(|operation| operation.get_mut("responses")) {
+        responses["401"] = json!({"description": "the token is missing, unknown or expired"});
+        responses["403"] = json!({"description": "the token lacks the scope or the tenant"});
+    }
+    Json(document)
 }

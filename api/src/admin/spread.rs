@@ -5,11 +5,12 @@ use axum::{Json, Router};
 
 use super::known::Known;
 use crate::admin_model::{AdminSpread, AdminSpreads, SpreadRequest};
+use crate::credentials::AUDIT_SOURCE;
 use crate::error::{ApiError, Family};
 use crate::json_body;
 use crate::log_entries::stream_labels;
 use crate::state::Api;
-use crate::tenant::{TENANT_DEFAULT, check_name};
+use crate::tenant::{TENANT_DEFAULT, TENANT_OWN, check_name};
 
 const NS_PER_MS: i64 = 1_000_000;
 
@@ -43,6 +44,9 @@ async fn decide(api: &Api, body: &[u8]) -> Result<AdminSpread, String> {
     check_name(tenant).map_err(|e| e.to_string())?;
     let labels = stream_labels(&request.stream, &api.log_policy(tenant))
         .map_err(|e| format!("stream {:?}: {e}", request.stream))?;
+    if tenant == TENANT_OWN && labels.get("source") == Some(AUDIT_SOURCE) {
+        return Err("the audit trail cannot be spread, because each node writes it to one slot".to_owned());
+    }
     let from_ns = match request.from_unix_ms {
         None => 0,
         Some(ms) if ms > 0 => ms.checked_mul(NS_PER_MS).ok_or_else(|| format!("from_unix_ms is too large: {ms}"))?,

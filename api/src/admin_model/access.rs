@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AdminToken {
     pub name: String,
-    /// `read` and `write` for the tenants, `admin` for the cluster.
+    /// `read`, `ingest`, `rules`, `write` and `delete` for the tenants, `admin` for the cluster.
     pub scopes: Vec<String>,
     /// Names of tenants, or patterns with `*`.
     pub tenants: Vec<String>,
@@ -67,7 +67,7 @@ pub struct AdminAccess {
     pub refused: Vec<AdminRefused>,
     /// Nodes that did not answer.
     pub silent: Vec<String>,
-    /// Listeners without TLS, and keys that are missing or can be guessed, with the name of the node.
+    /// Open receivers, listeners without TLS, weak keys and certificates that end soon, with the name of the node.
     #[serde(default)]
     pub weak_points: Vec<String>,
 }

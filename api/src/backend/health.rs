@@ -30,8 +30,12 @@ pub struct Troubles {
     pub is_open: bool,
     /// The cluster was restored from a backup, and no operator has confirmed that yet.
     pub is_restore_unconfirmed: bool,
+    /// A verification has found damage in the backups, and it is not mended yet.
+    pub is_backup_damaged: bool,
     /// Names of tokens that expire within two weeks.
     pub expiring: Vec<String>,
+    /// Warnings about certificates that end within two weeks, or have ended.
+    pub certificates: Vec<String>,
     /// Names of nodes whose files of Prometheus' configuration have differed from this node's for a while.
     pub other_files: Vec<String>,
     /// Parts of Prometheus' configuration that cannot run here, with the reasons.
@@ -48,6 +52,10 @@ impl Troubles {
     /// What to do about a node that believes everybody.
     pub const OPEN_PORT: &str = "Everybody who reaches the node-to-node port (listen.rpc) can read and change all data. \
         Give all nodes the same cluster.key.";
+
+    /// Advice for a cluster with damaged backups.
+    pub const DAMAGED_BACKUP: &str = "Files of the backups are damaged, and `trine backup list` names them. Make a backup, \
+        which copies damaged blocks again.";
 
     /// Advice for a cluster whose restore waits for its confirmation.
     pub const UNCONFIRMED_RESTORE: &str = "This cluster was restored from a backup. It sends no alerts and accepts no \

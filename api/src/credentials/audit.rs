@@ -23,7 +23,7 @@ pub struct AuditRecord {
     pub action: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub tenant: String,
-    /// HTTP status of the answer.
+    /// HTTP status of the answer, or 499 if the request ended without one.
     pub status: u16,
     /// New values, or the token that changed.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -37,26 +37,25 @@ pub struct AuditRecord {
 #[derive(Clone, Debug)]
 pub(crate) struct Changed(pub(crate) String);
 
-/// The way of records to whoever stores them.
+/// Queues of records: one for the cluster and one for a place outside, so that neither holds up the other.
 #[derive(Debug, Default)]
-pub(crate) struct Audit(OnceLock<mpsc::Sender<AuditRecord>>);
+pub(crate) struct Audit([OnceLock<mpsc::Sender<AuditRecord>>; 2]);
 
 impl Audit {
-    /// Records from now on. `None` for all calls but the first.
+    /// Records from now on. `None` once both queues are taken.
     pub(crate) fn open(&self) -> Option<mpsc::Receiver<AuditRecord>> {
         let (sender, records) = mpsc::channel(QUEUE_RECORDS);
-        self.0.set(sender).is_ok().then_some(records)
+        self.0.iter().any(|queue| queue.set(sender.clone()).is_ok()).then_some(records)
     }
 
     pub(crate) fn record(&self, record: AuditRecord) {
-        if let Some(sender) = self.0.get()
-            && let Err(mpsc::error::TrySendError::Full(record)) = sender.try_send(record)
-        {
+        for queue in self.0.iter().filter_map(OnceLock::get) {
+            let Err(mpsc::error::TrySendError::Full(_)) = queue.try_send(record.clone()) else { continue };
             tracing::warn!(
                 user = record.user,
                 action = record.action,
                 status = record.status,
-                "the audit trail is full; this record is only here"
+                "a queue of the audit trail is full, so it lacks this record"
             );
         }
     }

@@ -7,8 +7,9 @@ use arc_swap::ArcSwapOption;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 
-/// Scopes with their bits.
-pub const SCOPES: [(&str, u8); 3] = [("read", 1), ("write", 2), ("admin", 4)];
+/// Scopes with their bits, which are on disk. The last three need feature level 3.
+pub const SCOPES: [(&str, u8); 6] =
+    [("read", 1), ("write", 2), ("admin", 4), ("ingest", 8), ("rules", 16), ("delete", 32)];
 /// Beginning of each token, so that scanners of source code find those that were committed.
 const PREFIX: &str = "trine_";
 /// Uses of one value are noted this often, in ms.
@@ -17,7 +18,7 @@ const USES_EVERY_MS: i64 = 1000;
 /// Treatment of requests without credentials.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AccessMode {
-    /// They are accepted. Nobody looks at credentials.
+    /// They are accepted. Credentials only name the user in the audit trail.
     #[default]
     Off,
     /// They are accepted, and listed.
@@ -112,8 +113,9 @@ pub struct AccessTable {
     pub holders: HashMap<[u8; 32], Holder>,
     /// Holders by the name of their token, for clients that show a certificate of this name.
     pub certified: HashMap<String, Holder>,
-    /// Requests needed a token when this node ran last. Only counts in [`AccessMode::Unknown`].
-    pub was_required: bool,
+    /// Requests needed a token when this node ran last, or its configuration expects that they do. It applies only in
+    /// [`AccessMode::Unknown`].
+    pub starts_closed: bool,
 }
 
 impl AccessTable {

@@ -1,12 +1,17 @@
 //! `/loki/api/v1/delete`: requests to delete log lines, their list, and their cancellation.
 use http::{HeaderValue, StatusCode};
 use serde_json::{Value, json};
+use trine_query::logql::ast::Expr;
 use trine_query::logql::local::check_deletion;
+use trine_query::logql::parse;
+use trine_store::index::{MatchOp, Matcher};
 
 use crate::backend::{DeleteProgress, DeleteRequest};
 use crate::call::{Call, Outcome};
+use crate::credentials::{AUDIT_SOURCE, Changed};
 use crate::error::ApiError;
 use crate::reply;
+use crate::tenant::TENANT_OWN;
 use crate::time::{go_duration_ns, rfc3339_time_ns};
 
 const ID_HEADER: &str = "x-delete-request-id";
@@ -42,11 +47,29 @@ pub(super) async fn request(call: Call) -> Outcome {
     if interval.is_some_and(|text| go_duration_ns(text).is_none_or(|ns| ns < 1_000_000_000)) {
         return Err(bad("invalid max_interval: valid time units are 's', 'm', 'h'"));
     }
-    let id = call.api.admin().delete_lines(&call.tenant, query, (start_ns, end_ns)).await?;
+    let query = if *call.tenant == *TENANT_OWN { without_audit_trail(query)? } else { query.to_owned() };
+    let id = call.api.admin().delete_lines(&call.tenant, &query, (start_ns, end_ns)).await?;
     let mut response = reply::empty(StatusCode::NO_CONTENT);
+    // The record leaves out the query, because it may contain the very text that must go.
+    response.extensions_mut().insert(Changed(format!("request {}", id_text(id))));
     let id = HeaderValue::try_from(id_text(id)).map_err(|error| ApiError::Internal(error.to_string()))?;
     response.headers_mut().insert(ID_HEADER, id);
     Ok(response)
+}
+
+/// Narrows a checked query, so that it finds no stream of the audit trail. Shards of every release obey such a request.
+fn without_audit_trail(query: &str) -> Result<String, ApiError> {
+    let Ok(Expr::Log(mut log)) = parse(query) else { return Err(bad("invalid query expression")) };
+    if log.matchers.contains(&Matcher::equal("source", AUDIT_SOURCE)) {
+        let reason = "the audit trail cannot be deleted; it expires by access.audit_retention_s of the nodes";
+        return Err(ApiError::Forbidden(reason.to_owned()));
+    }
+    let others = Matcher::new("source", MatchOp::NotEq, AUDIT_SOURCE);
+    log.matchers.push(others.map_err(|error| ApiError::Internal(error.to_string()))?);
+    let narrowed = log.to_string();
+    // A request that shards cannot read would fail every query of its tenant.
+    check_deletion(&narrowed).map_err(|error| bad(&format!("invalid query expression: {error}")))?;
+    Ok(narrowed)
 }
 
 /// The tenant's requests, oldest first. With `start` and `end`, only those that overlap this range.

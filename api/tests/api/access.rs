@@ -51,7 +51,10 @@ pub(crate) fn table(mode: AccessMode) -> AccessTable {
     let holders = [
         holder("reader", 1, &["a"], i64::MAX),
         holder("writer", 2, &["a"], i64::MAX),
-        holder("foreign", 3, &["b"], i64::MAX),
+        holder("agent", 8, &["a"], i64::MAX),
+        holder("ruler", 16, &["a"], i64::MAX),
+        holder("deleter", 32, &["a"], i64::MAX),
+        holder("foreign", 0b11_1011, &["b"], i64::MAX),
         holder("admin", 4, &[], i64::MAX),
         holder("proxy", 7, &["*"], i64::MAX),
         holder("expired", 7, &["*"], now_ns() / 1_000_000 - 1),
@@ -72,6 +75,7 @@ async fn asked(router: &axum::Router, method: &Method, path: &str, token: Option
     match response.headers().get("grpc-status").map(|status| status.as_bytes()) {
         Some(b"16") => 401,
         Some(b"7") => 403,
+        Some(b"14") => 503,
         _ => response.status().as_u16(),
     }
 }
@@ -103,9 +107,12 @@ async fn each_route_asks_for_the_right_that_it_declares() {
                 (Some("wrong"), false),
                 (Some("expired"), false),
                 (Some("foreign"), false),
-                (Some("reader"), matches!(rule, Rule::Read)),
-                (Some("writer"), matches!(rule, Rule::Write | Rule::Export)),
-                (Some("admin"), matches!(rule, Rule::Admin | Rule::AllTenants)),
+                (Some("reader"), matches!(rule, Rule::Read | Rule::ReadRules)),
+                (Some("writer"), matches!(rule, Rule::Write | Rule::Export | Rule::Rules)),
+                (Some("agent"), matches!(rule, Rule::Write | Rule::Export)),
+                (Some("ruler"), matches!(rule, Rule::Rules | Rule::ReadRules)),
+                (Some("deleter"), matches!(rule, Rule::Delete)),
+                (Some("admin"), matches!(rule, Rule::Admin | Rule::AllTenants | Rule::Delete)),
             ] {
                 let status = asked(router, method, path, token).await;
                 let is_known = !matches!(token, None | Some("wrong" | "expired"));
@@ -113,7 +120,8 @@ async fn each_route_asks_for_the_right_that_it_declares() {
                 match (rule, is_right) {
                     // Whether there is such a method is no secret.
                     (Rule::AnyToken, _) => assert_eq!(status == 401, !is_known, "{what}"),
-                    (Rule::Open, _) | (_, true) => assert!(!matches!(status, 401), "{what}"),
+                    (Rule::Open, _) | (Rule::Admin, true) => assert_ne!(status, 401, "{what}"),
+                    (_, true) => assert!(!matches!(status, 401 | 403), "{what}"),
                     _ => assert_eq!(status, if is_known { 403 } else { 401 }, "{what}"),
                 }
             }
@@ -161,6 +169,7 @@ async fn other_listeners_ask_for_credentials_too() {
         assert_eq!(asked(&router, &Method::POST, path, None).await, 401);
         assert_eq!(asked(&router, &Method::POST, path, Some("reader")).await, 403);
         assert_ne!(asked(&router, &Method::POST, path, Some("writer")).await, 401);
+        assert!(!matches!(asked(&router, &Method::POST, path, Some("agent")).await, 401 | 403));
     }
 }
 
@@ -206,4 +215,46 @@ async fn tokens_have_a_rest_api() {
     let wrong = client.post("/admin/v1/tokens", &[], r#"{"nam": "a"}"#).await;
     assert!(wrong.status == 400 && wrong.text().contains("nam"), "{}", wrong.text());
     assert_eq!(client.post("/admin/v1/tokens/x/rotate", &[], "").await.status, 404);
+}
+
+#[tokio::test]
+async fn a_node_that_starts_closed_answers_only_its_own_tokens() {
+    let client = Client::new();
+    client.api.set_access(AccessTable { starts_closed: true, ..table(AccessMode::Unknown) });
+    *client.cluster.ready.lock().unwrap() = Err("joining".to_owned());
+    let router = server::main_router(&client.api);
+    for path in paths() {
+        for method in [Method::GET, Method::POST].iter().filter(|method| rule_of(&path, method) != Rule::Open) {
+            assert_eq!(asked(&router, method, &path, None).await, 503, "{method} {path}");
+        }
+    }
+    assert_eq!(asked(&router, &Method::GET, "/metrics", Some("proxy")).await, 200);
+}
+
+#[tokio::test]
+async fn a_record_names_its_token_in_every_mode_even_if_the_client_hangs_up() {
+    let client = Client::new();
+    let mut records = client.api.audit().unwrap();
+    let router = server::main_router(&client.api);
+    for mode in [AccessMode::Off, AccessMode::Observe, AccessMode::Required, AccessMode::Unknown] {
+        client.api.set_access(table(mode));
+        asked(&router, &Method::POST, "/admin/v1/tokens", Some("admin")).await;
+        let endless = Body::from_stream(futures::stream::pending::<std::io::Result<Vec<u8>>>());
+        let request = Request::post("/admin/v1/tokens").header("authorization", "Bearer admin").body(endless);
+        assert!(futures::FutureExt::now_or_never(router.clone().oneshot(request.unwrap())).is_none());
+        for status in [400, 499] {
+            let record = records.try_recv().unwrap();
+            assert_eq!((record.status, record.user.as_str()), (status, "admin"), "{mode:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_openapi_document_describes_credentials() {
+    let document = Client::new().get("/admin/v1/openapi.json").await.json();
+    assert_eq!(document["components"]["securitySchemes"]["token"]["scheme"], "bearer");
+    assert!(document["security"][0]["token"].is_array());
+    for (path, methods) in document["paths"].as_object().unwrap() {
+        assert!(methods.as_object().unwrap().values().all(|call| call["responses"]["401"].is_object()), "{path}");
+    }
 }

@@ -12,6 +12,7 @@ use trine_api::Api;
 use trine_api::credentials::{AccessMode, AccessTable, Holder, Refused, Uses, hash_of};
 
 use super::admin::access::hex;
+use crate::tls::Ends;
 
 /// File that says that requests needed a token when the node ran last. It is there from feature level 2 on, if at all.
 const NOTE: &str = "access.required";
@@ -35,33 +36,43 @@ pub(crate) struct Told {
     pub(crate) weak_points: Vec<String>,
 }
 
-fn told(api: &Api, weak_points: &[String]) -> Told {
+fn told(api: &Api, weak_points: Vec<String>) -> Told {
     let table = api.access();
     let uses = table.holders.iter().filter_map(|(hash, holder)| {
         let last = holder.uses.last()?;
         Some((hex(hash), u64::try_from(last.at_ms).unwrap_or(0), last.from))
     });
-    Told { uses: uses.collect(), refused: api.refused().all(), weak_points: weak_points.to_vec() }
+    Told { uses: uses.collect(), refused: api.refused().all(), weak_points }
 }
 
 /// The table of a node that does not know the cluster's tokens yet.
 pub(crate) fn at_start(cluster: &Cluster, own: &[(&'static str, String)]) -> AccessTable {
-    let was_required = cluster.config().data_dir.join(NOTE).exists();
+    let config = cluster.config();
+    let starts_closed = config.named.first_access_mode == REQUIRED || config.data_dir.join(NOTE).exists();
     let table = table(&Tokens::default(), REQUIRED, &AccessTable::default(), own);
-    AccessTable { mode: AccessMode::Unknown, was_required, ..table }
+    AccessTable { mode: AccessMode::Unknown, starts_closed, ..table }
 }
 
 /// Keeps the surfaces' table of tokens up to date. `own` are values with all rights that this node's configuration names, and
 /// `weak_points` are those of the configuration. Never returns.
-pub(crate) async fn follow(cluster: Cluster, api: Api, own: Vec<(&'static str, String)>, weak_points: Vec<String>) {
+pub(crate) async fn follow(cluster: Cluster, api: Api, own: Vec<(&'static str, String)>, weak_points: Vec<String>, ends: Ends) {
     let note = cluster.config().data_dir.join(NOTE);
     let asked = api.clone();
-    cluster.tell_access(Arc::new(move || serde_json::to_vec(&told(&asked, &weak_points)).unwrap_or_default()));
-    let is_strict = api.access().was_required;
+    cluster.tell_access(Arc::new(move || {
+        let weak_points = [weak_points.clone(), ends.warnings()].concat();
+        serde_json::to_vec(&told(&asked, weak_points)).unwrap_or_default()
+    }));
+    let is_strict = api.access().starts_closed;
     cluster.catch_up(if is_strict { STRICT_PATIENCE } else { PATIENCE }).await;
     let mut known = None;
     loop {
         let (tokens, mode) = cluster.tokens_after(known).await;
+        if known.is_none() && mode < cluster.config().named.first_access_mode {
+            warn!(
+                "access.first_mode applies only to a new cluster, and this one accepts requests without a token; \
+                 `trine admin settings set access.mode=required` closes it"
+            );
+        }
         known = Some((tokens.changes(), mode));
         let noted = match mode {
             REQUIRED => std::fs::write(&note, ""),
@@ -100,5 +111,5 @@ fn table(tokens: &Tokens, mode: u64, before: &AccessTable, own: &[(&'static str,
         1 => AccessMode::Observe,
         _ => AccessMode::Required,
     };
-    AccessTable { mode, holders, certified, was_required: false }
+    AccessTable { mode, holders, certified, starts_closed: false }
 }

@@ -219,9 +219,15 @@ pub(crate) enum AdminCommand {
         /// Name of the node.
         #[arg(value_name = "NODE", env = "TRINE__NODE__NAME")]
         name: String,
-        /// Time to wait while another replica catches up, such as 90s or 5m.
+        /// Time to wait while another node restarts or catches up, such as 90s or 5m.
         #[arg(long, value_name = "TIME", value_parser = seconds)]
         wait: Option<f64>,
+        /// Reserve the stop, so that other nodes wait until this one has restarted or this time is over, such as 10m.
+        #[arg(long, value_name = "TIME", value_parser = seconds)]
+        reserve: Option<f64>,
+        /// End the reservation.
+        #[arg(long, conflicts_with_all = ["wait", "reserve"])]
+        release: bool,
     },
     /// Show the release of each node and the cluster's feature level, or end an upgrade.
     #[command(after_help = UPGRADE_EXAMPLES)]
@@ -253,13 +259,17 @@ const UPGRADE_EXAMPLES: &str = "Examples:
 #[derive(Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {
     /// Raise the cluster to the newest feature level. No node can return to the release before.
-    Finalize,
+    Finalize {
+        /// Lost nodes, with commas between them. They need not answer, and can only return with the new release.
+        #[arg(long, value_name = "NODES", value_delimiter = ',')]
+        lost: Vec<String>,
+    },
     /// Keep the cluster at its level. Otherwise it rises once all nodes have run the new release for a day.
     Hold,
 }
 
 const TOKEN_EXAMPLES: &str = "Examples:
-  trine admin token create agents --scope write --tenant team-a        for Prometheus and other agents of a team
+  trine admin token create agents --scope ingest --tenant team-a       for Prometheus and other agents of a team
   trine admin token create grafana --scope read --tenant '*'
   trine admin token create ops --scope admin --expires 90d
   trine admin token rotate agents --overlap 7d                         the old value counts for a week
@@ -272,7 +282,7 @@ pub(crate) enum TokenCommand {
     Create {
         /// Name of the token: letters, digits, `-`, `_`, `.` and `@`.
         name: String,
-        /// Scope: `read` and `write` for tenants, `admin` for the cluster. May be repeated.
+        /// Scope: `read`, `ingest`, `rules`, `write` and `delete` for tenants, `admin` for the cluster. May be repeated.
         #[arg(long = "scope", value_name = "SCOPE", required = true)]
         scopes: Vec<String>,
         /// Tenant, or a pattern such as `team-*`. May be repeated.
@@ -335,7 +345,7 @@ pub(crate) enum LimitsCommand {
     },
     /// Read the `overrides` of Mimir, Loki or Tempo. Sets all of their limits at once, or none if the file has a mistake.
     Import {
-        /// File with the `overrides`, in YAML.
+        /// File with the limits in YAML: a configuration, its `overrides`, ConfigMaps, or the values of a Helm chart.
         file: PathBuf,
         /// System that the file is for [default: the one that knows its keys].
         #[arg(long)]

@@ -2,7 +2,7 @@
 use trine_actors::discovery::Source;
 use trine_api::tenant::check_name;
 
-use super::{Config, NodeConfig, ReceiverTenants, UDP_LISTENERS, address};
+use super::{Config, FirstMode, NodeConfig, ReceiverTenants, UDP_LISTENERS, address};
 use crate::error::Error;
 
 /// No duration is longer: 100 years. In ms and in ns it fits 63 bits.
@@ -63,11 +63,14 @@ impl Config {
                 return bad(key, error.to_string());
             }
         }
-        if self.operator().is_some_and(|source| source.namespace_and_name().is_none()) {
-            return bad("prometheus.object", format!("{:?} must be NAMESPACE/NAME", self.prometheus.object));
-        }
+        self.operator()?;
         if self.node.name.is_empty() || self.node.name.len() > 200 || self.node.name.contains(char::is_whitespace) {
             return bad("node.name", format!("{:?} must have 1 to 200 characters and no spaces", self.node.name));
+        }
+        let secrets = [self.access.token_file.as_os_str(), self.cluster.key_file.as_os_str(), self.cluster.key.as_ref()];
+        if self.access.first_mode == FirstMode::Required && secrets.iter().all(|secret| secret.is_empty()) {
+            let reason = "`required` needs access.token_file or cluster.key, to make the first token with";
+            return bad("access.first_mode", reason.into());
         }
         // 0 asks for half of the machine's memory.
         if (1..128 << 20).contains(&self.node.memory_bytes) {
@@ -78,6 +81,7 @@ impl Config {
         }
         for (key, seconds, least, most) in [
             ("storage.retention_s", self.storage.retention_s, 1, SECONDS_MAX),
+            ("access.audit_retention_s", self.access.audit_retention_s, 1, SECONDS_MAX),
             ("storage.head_age_s", self.storage.head_age_s, 1, SECONDS_MAX),
             ("limits.query_timeout_s", self.limits.query_timeout_s, 0, SECONDS_MAX),
             ("limits.future_s", self.limits.future_s, 0, AHEAD_MAX_S),

@@ -1,8 +1,11 @@
 //! What the configuration is to the layers below: each takes the settings that it defines.
 use trine_actors::budget::Shares;
-use trine_actors::collect::live::OperatorSource;
-use trine_actors::{ClusterConfig, Retention, RulerClock, RulerConfig};
+use trine_actors::collect::live::{LabelSelector, OperatorSource, Selection, Selectors};
+use trine_actors::{ClusterConfig, NamedSettings, Retention, RulerClock, RulerConfig};
+use trine_api::credentials::AUDIT_SOURCE;
 use trine_api::{ApiConfig, HaConfig, OtlpConfig};
+use trine_store::index::Matcher;
+use trine_store::limits::StreamAge;
 use trine_store::shard::CompactionPolicy;
 
 use super::sections::{PrometheusSection, RetentionConfig};
@@ -22,11 +25,30 @@ impl CompactionConfig {
 }
 
 impl Config {
-    /// The `Prometheus` object in Kubernetes, if one is named.
-    pub(super) fn operator(&self) -> Option<OperatorSource> {
-        let PrometheusSection { object, .. } = &self.prometheus;
-        let kubeconfig_file = self.kubeconfig_file();
-        (!object.is_empty()).then(|| OperatorSource { prometheus: object.clone(), kubeconfig_file })
+    /// The choice of monitors and rules in Kubernetes, if the configuration makes one.
+    pub(super) fn operator(&self) -> Result<Option<OperatorSource>, Error> {
+        let PrometheusSection { object, monitor_selector, rule_selector, namespace_selector, .. } = &self.prometheus;
+        let bad = |key: &str, why: &str| Error::Config { key: format!("prometheus.{key}"), reason: format!(": {why}") };
+        let read = |key: &str, text: &str| text.parse::<LabelSelector>().map_err(|error| bad(key, &error.to_string()));
+        let selection = match (object.is_empty(), monitor_selector.is_empty() && rule_selector.is_empty()) {
+            (true, true) => return Ok(None),
+            (false, true) => Selection::Object(object.clone()),
+            (true, false) if namespace_selector.trim().is_empty() => {
+                return Err(bad("namespace_selector", "write `all`, or a selector of labels"));
+            }
+            (true, false) => Selection::Selectors(Selectors {
+                monitors: read("monitor_selector", monitor_selector)?,
+                rules: read("rule_selector", rule_selector)?,
+                namespaces: read("namespace_selector", namespace_selector)?,
+            }),
+            (false, false) => {
+                return Err(bad("object", "it has its own selectors; remove it, or monitor_selector and rule_selector"));
+            }
+        };
+        if !object.is_empty() && selection.namespace_and_name().is_none() {
+            return Err(bad("object", &format!("{object:?} must be NAMESPACE/NAME")));
+        }
+        Ok(Some(OperatorSource { selection, kubeconfig_file: self.kubeconfig_file() }))
     }
 
     fn kubeconfig_file(&self) -> Option<std::path::PathBuf> {
@@ -41,6 +63,10 @@ impl Config {
             tenants_ms: tenants_s.iter().map(|(tenant, s)| (tenant.clone(), s * 1000)).collect(),
             bytes_max: *bytes,
             signals_bytes_max: [*metrics_bytes, *logs_bytes, *traces_bytes],
+            audit_trail: Some(StreamAge {
+                matchers: vec![Matcher::equal("source", AUDIT_SOURCE)],
+                kept_ms: self.access.audit_retention_s * 1000,
+            }),
         }
     }
 
@@ -74,7 +100,7 @@ impl Config {
             compaction: self.compaction.policy(self.node.memory_bytes),
             compaction_bytes_per_second: self.compaction.bytes_per_s,
             retention: self.retention(),
-            named: self.named,
+            named: NamedSettings { first_access_mode: self.access.first_mode as u64, ..self.named },
             quarantine_keep_ms: self.recovery.quarantine_s.saturating_mul(1000),
             quarantine_bytes_max: self.recovery.quarantine_bytes,
             fetch_bytes_per_second: self.recovery.fetch_bytes_per_s,
@@ -84,6 +110,7 @@ impl Config {
             spread_bytes_per_second: self.spread.bytes_per_s,
             spread_after_ms: self.spread.after_s * 1000,
             stop_delay_ms: self.node.stop_delay_s.saturating_mul(1000),
+            stateful_set: self.cluster.stateful_set.clone(),
             stop_grace_ms: self.node.stop_grace_s.saturating_mul(1000),
             ruler: RulerConfig {
                 config_file: match self.prometheus.config_file.as_str() {
@@ -91,7 +118,7 @@ impl Config {
                     // Clients tell rule files by their absolute paths.
                     path => Some(std::path::absolute(path).map_err(io(format!("find {path}")))?),
                 },
-                operator: self.operator(),
+                operator: self.operator()?,
                 kubeconfig_file: self.kubeconfig_file(),
                 tenant: self.prometheus.tenant.clone(),
                 external_url: self.prometheus.external_url.clone(),

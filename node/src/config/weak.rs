@@ -1,15 +1,17 @@
 //! Weak points of a node's configuration, for `trine admin check`.
 use super::{Config, UDP_LISTENERS, address};
 
-/// Keys that stand in examples. `deploy/compose` has the first one.
+/// Keys that stand in examples.
 const KNOWN_KEYS: [&str; 8] = ["change-me", "changeme", "change me", "secret", "password", "trine", "test", "key"];
 /// Shortest key that nobody guesses.
 const KEY_BYTES_MIN: usize = 16;
 /// Listeners that only nodes use.
 const OF_NODES: [&str; 2] = ["listen.rpc", "listen.gossip"];
+/// Beginnings of the listeners for older protocols, which few clusters need.
+const OLD_RECEIVERS: [&str; 3] = ["listen.jaeger_", "listen.zipkin", "listen.syslog_"];
 
 impl Config {
-    /// Listeners without TLS, and keys that are missing or can be guessed. Each text says what to do.
+    /// Open receivers, listeners without TLS, and keys that are missing or can be guessed. Each text says what to do.
     pub(crate) fn weak_points(&self) -> Vec<String> {
         let mut found = Vec::new();
         let is_reachable = |key: &str, value: &str| {
@@ -17,6 +19,14 @@ impl Config {
         };
         let reachable = self.listeners().into_iter().filter(|(key, value)| is_reachable(key, value));
         let (of_nodes, of_clients): (Vec<_>, Vec<_>) = reachable.partition(|(key, _)| OF_NODES.contains(key));
+        let old = of_clients.iter().filter(|(key, _)| OLD_RECEIVERS.iter().any(|start| key.starts_with(start)));
+        let old = old.map(|(key, value)| format!("{key} ({value})")).collect::<Vec<_>>().join(", ");
+        if !old.is_empty() {
+            found.push(format!(
+                "open ports of Jaeger, Zipkin or syslog: {old}; syslog and UDP carry no token; close each unused one by \
+                 setting its key to \"\", or with Helm as in docs/operations/helm.md"
+            ));
+        }
         let of_clients = of_clients.iter().filter(|(key, _)| !UDP_LISTENERS.contains(key));
         let listed = of_clients.map(|(key, value)| format!("{key} ({value})")).collect::<Vec<_>>().join(", ");
         if !listed.is_empty() && self.tls.certificate_file.as_os_str().is_empty() {
@@ -65,6 +75,8 @@ mod tests {
             open.starts_with("without TLS: listen.http (0.0.0.0:9090);") && !open.contains("cluster.key"),
             "{open}"
         );
+        let old = weak(|config| config.listen.syslog_udp = "0.0.0.0:1514".to_owned());
+        assert!(old.contains("syslog: listen.syslog_udp (0.0.0.0:1514);") && old.contains("key to \"\""), "{old}");
         assert!(weak(|config| config.listen.rpc = "0.0.0.0:7070".to_owned()).starts_with("cluster.key is missing"));
         assert!(weak(|config| config.cluster.key = "Change-Me".to_owned()).contains("from an example"));
         assert!(weak(|config| config.cluster.key = "0123456789".to_owned()).contains("less than 16"));

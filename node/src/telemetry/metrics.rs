@@ -3,6 +3,7 @@
 mod backups;
 #[cfg(test)]
 mod document;
+mod expiry;
 mod generator;
 mod rules;
 mod scraping;
@@ -22,6 +23,8 @@ use trine_api::metrics::{Label, Metric, MetricFamily, Reading};
 use trine_store::model::Signal;
 use trine_store::wal::WalStats;
 
+use crate::tls::Ends;
+
 /// Kinds of things that can be damaged.
 const KINDS: Label = ("kind", "replica, block, wal, metadata");
 
@@ -40,6 +43,16 @@ const OPERATION: &[Label] =
 const METRICS: &[Metric<Snapshot>] = &[
     // The process and its disk.
     Metric::gauge("trine_node_ready", "1 while the node serves requests, otherwise 0.", |s| flag(s.status.ready)),
+    Metric::labelled(Gauge, "trine_node_info", &[("node_name", "")], "Always 1. The label names this node.", |s| {
+        vec![reading([&*s.cluster.config().node_name], 1)]
+    }),
+    Metric::labelled(
+        Gauge,
+        "trine_cluster_drained_node",
+        &[("node_name", "")],
+        "1 for each node that is drained or removed. The cluster does not miss these nodes.",
+        |s| s.cluster.meta().drained_names().into_iter().map(|name| reading([name], 1)).collect(),
+    ),
     Metric::gauge("trine_node_start_time_seconds", "Start of the process, in seconds of Unix time.", |s| {
         seconds(s.status.started_unix_ms)
     }),
@@ -151,6 +164,13 @@ const METRICS: &[Metric<Snapshot>] = &[
     ),
     Metric::labelled(
         Gauge,
+        "trine_shard_at_risk",
+        &[("shard", "number of the shard")],
+        "1 if the majority of the shard needs draining nodes that stop or have stopped, otherwise 0.",
+        |s| s.cluster.shard_risks().into_iter().map(|(shard, is)| (vec![shard.to_string()], flag(is))).collect(),
+    ),
+    Metric::labelled(
+        Gauge,
         "trine_store_room_from_seconds",
         &[("signal", "metrics, logs, traces")],
         "Oldest timestamp still kept under the size limit of `[retention]`, in seconds of Unix time. A signal has no sample \
@@ -178,6 +198,11 @@ const METRICS: &[Metric<Snapshot>] = &[
         "trine_store_compactions_failed_total",
         "Compactions that failed on this node. The node tries them again. Alert if it keeps rising.",
         |s| s.merged.failed as f64,
+    ),
+    Metric::counter(
+        "trine_store_expiries_failed_total",
+        "Failed searches for data to expire or to compact. The node tries them again. Alert if it keeps rising.",
+        |s| s.cluster.expiries_failed() as f64,
     ),
     Metric::gauge("trine_store_compactions_pending", "Compactions that this node has yet to carry out.", |s| {
         s.cluster.compactions_pending() as f64
@@ -437,11 +462,12 @@ fn reading<const N: usize>(labels: [&str; N], count: u64) -> Reading {
 /// Families of the cluster layer.
 pub(crate) struct NodeMetrics {
     cluster: Cluster,
+    certificates: Ends,
 }
 
 impl NodeMetrics {
-    pub(crate) fn new(cluster: Cluster) -> Self {
-        Self { cluster }
+    pub(crate) fn new(cluster: Cluster, certificates: Ends) -> Self {
+        Self { cluster, certificates }
     }
 }
 
@@ -453,7 +479,8 @@ impl MetricsSource for NodeMetrics {
             .chain(scraping::METRICS)
             .chain(generator::METRICS)
             .chain(backups::METRICS)
-            .map(|metric| metric.family(&self.cluster));
+            .map(|metric| metric.family(&self.cluster))
+            .chain(expiry::METRICS.iter().map(|metric| metric.family(self)));
         METRICS.iter().map(|metric| metric.family(&snapshot)).chain(others).collect()
     }
 }

@@ -78,17 +78,18 @@ pub(super) async fn create(cluster: &Cluster, request: TokenRequest) -> Result<T
         );
         return Err(NotChanged::Invalid(reason));
     }
+    let all = SCOPES.map(|(name, _)| name).join(", ");
     let mut bits = 0;
     for scope in &scopes {
         let known = SCOPES.iter().find(|(name, _)| name == scope);
-        let reason = || format!("{scope:?} is not a scope; the scopes are read, write and admin");
+        let reason = || format!("{scope:?} is not a scope; the scopes are {all}");
         bits |= known.ok_or_else(|| NotChanged::Invalid(reason()))?.1;
     }
     if bits == 0 {
-        return Err(NotChanged::Invalid("name at least one scope: read, write or admin".to_owned()));
+        return Err(NotChanged::Invalid(format!("name at least one scope: {all}")));
     }
     if tenants.is_empty() && bits != 4 {
-        let reason = "the scopes read and write need tenants: names, patterns such as team-*, or * for all".to_owned();
+        let reason = "all scopes but admin need tenants: names, patterns such as team-*, or * for all".to_owned();
         return Err(NotChanged::Invalid(reason));
     }
     if bits == 4 && tenants.iter().any(|tenant| tenant != "*") {

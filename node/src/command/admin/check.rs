@@ -5,6 +5,7 @@ use super::super::out;
 use super::Client;
 use crate::error::Error;
 use crate::moment::now_ms;
+use crate::tls::EXPIRY_NOTICE_MS;
 
 /// Age from which a token counts as unused: one day.
 const UNUSED_MS: u64 = 86_400_000;
@@ -28,6 +29,9 @@ fn findings(access: &AdminAccess, tokens: &[AdminToken], now_ms: u64) -> Vec<Str
         let revoke = format!("`trine admin token revoke {name}` removes it");
         if expires_unix_ms.is_some_and(|end| end <= now_ms) {
             found.push(format!("token {name} has expired; {revoke}"));
+        } else if expires_unix_ms.is_some_and(|end| end < now_ms + EXPIRY_NOTICE_MS) {
+            let rotate = format!("`trine admin token rotate {name} --expires 90d` renews it");
+            found.push(format!("token {name} expires within two weeks; {rotate}"));
         } else if values.iter().all(|v| v.last_used_unix_ms.is_none() && v.made_unix_ms + UNUSED_MS < now_ms) {
             found.push(format!("token {name} was not used since the nodes started; {revoke}"));
         }
@@ -56,6 +60,7 @@ mod tests {
         let found = findings(&access, &tokens, UNUSED_MS + 10);
         let parts = ["token old has expired", "token idle was not used", "node n3 does not answer"];
         assert!(found.len() == 3 && found.iter().zip(parts).all(|(text, part)| text.starts_with(part)), "{found:?}");
+        assert!(findings(&access, &tokens, 8)[0].starts_with("token old expires within"));
         assert!(findings(&AdminAccess::default(), &[], 10)[0].contains("requests need no token"));
     }
 }

@@ -1,7 +1,7 @@
 //! `docs/metrics.md`, made from the tables of metrics.
 use trine_api::metrics::{Definition, Label, definitions};
 
-use super::{METRICS, backups, generator, rules, scraping};
+use super::{METRICS, backups, expiry, generator, rules, scraping};
 use crate::document::{Page, cell};
 
 /// Beginning of the names that Trine chose itself.
@@ -25,6 +25,7 @@ fn the_page_says_what_the_tables_say() {
         .chain(METRICS.iter().map(|metric| metric.definition))
         .chain(rules::METRICS.iter().chain(scraping::METRICS).chain(generator::METRICS).map(|metric| metric.definition))
         .chain(backups::METRICS.iter().map(|metric| metric.definition))
+        .chain(expiry::METRICS.iter().map(|metric| metric.definition))
         .collect();
     all.sort_by_key(|definition| definition.name);
     assert!(all.windows(2).all(|pair| pair[0].name != pair[1].name), "a name is in the tables twice");

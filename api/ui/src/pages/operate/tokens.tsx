@@ -129,7 +129,7 @@ function NewToken({ busy, onCreate }: { busy: boolean; onCreate(request: object)
         <Field label="Days until it expires">
           <input name="days" type="number" min="1" placeholder="never" />
         </Field>
-        {['read', 'write', 'admin'].map((scope) => (
+        {['read', 'ingest', 'rules', 'write', 'delete', 'admin'].map((scope) => (
           <label key={scope} class="check">
             <input type="checkbox" name="scope" value={scope} />
             {scope}

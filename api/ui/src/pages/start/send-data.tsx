@@ -58,7 +58,7 @@ export function SendData({ overview }: { overview: Overview }) {
           <strong>
             <Text value={tenant} />
           </strong>
-          . {needsToken && 'The token needs the scope write. '}
+          . {needsToken && 'The token needs the scope ingest. '}
           {overview.require_tenant && 'Every request needs the header X-Scope-OrgID.'}
         </p>
       </Card>

@@ -77,7 +77,7 @@ impl Secured {
 
     /// Makes a token for writes, and returns its value.
     async fn token(&self, name: &str) -> String {
-        let token = json!({"name": name, "scopes": ["write"], "tenants": ["default"]});
+        let token = json!({"name": name, "scopes": ["ingest"], "tenants": ["default"]});
         let request = self.authority.client(None).post(format!("{}/admin/v1/tokens", self.url)).bearer_auth(TOKEN);
         let made: Value = request.json(&token).send().await.unwrap().json().await.unwrap();
         made["token"].as_str().unwrap().to_owned()

@@ -31,7 +31,7 @@ async fn write_signals(http: &Http, stage: usize) {
 }
 
 /// Writes all signals twice, and uses what level 2 has brought. Returns the value of a token.
-async fn write_all(nodes: &Nodes) -> String {
+pub(super) async fn write_all(nodes: &Nodes) -> String {
     let http = nodes.http(1);
     until("settings", TIMEOUT, || http.try_json("/admin/v1/settings", &[])).await;
     write_signals(&http, 0).await;
@@ -45,7 +45,7 @@ async fn write_all(nodes: &Nodes) -> String {
 }
 
 /// Checks all that [`write_all`] has written, with the signals of so many writes.
-async fn check_all(nodes: &Nodes, token: &str, writes_count: usize) {
+pub(super) async fn check_all(nodes: &Nodes, token: &str, writes_count: usize) {
     let (http, strict) = (nodes.http(1), [("x-trine-strict", "true")]);
     for (path, query) in
         [("/api/v1/query", "last_over_time(written[1h])"), ("/loki/api/v1/query_range", r#"{id=~".+"}"#)]
@@ -74,6 +74,9 @@ async fn the_second_release_reads_data_and_backups_until_the_upgrade_is_finalise
     let mut nodes = Nodes::found(&[&old]);
     nodes.replace(1, &today).await;
     let token = write_all(&nodes).await;
+    let with_new_scope = "admin token create agents --scope ingest --tenant a";
+    let refusal = nodes.run(with_new_scope).unwrap_err();
+    assert!(refusal.contains("upgrade"), "{refusal}");
     nodes.run(&format!("backup create --to {dir}")).unwrap();
     // The backup has sealed all heads, so these facts are only in the log.
     write_signals(&nodes.http(1), 2).await;
@@ -90,6 +93,7 @@ async fn the_second_release_reads_data_and_backups_until_the_upgrade_is_finalise
 
     nodes.replace(1, &today).await;
     nodes.finalize(1).await;
+    nodes.run(with_new_scope).unwrap();
     nodes.run("backup create").unwrap();
     let log = nodes.fail(1, &old).await;
     assert!(log.contains("feature level 3 is not known"), "{log}");
