@@ -25,6 +25,9 @@ pub struct MajorityLoss {
 /// Replica that the majority lacks.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Missing {
+    /// The node has a permit to stop, or was asked to stop earlier.
+    #[error("{on} is stopping; wait until it is ready again")]
+    Stopping { on: String },
     /// It may take over soon.
     #[error("its replica on {on} is still catching up")]
     Behind { on: String },
@@ -39,14 +42,45 @@ pub enum Missing {
 }
 
 impl MajorityLoss {
-    /// Whether waiting helps, because a replica is about to take over.
-    pub fn is_passing(&self) -> bool {
-        matches!(self.missing, Missing::Behind { .. })
-    }
-
     /// Whether waiting may help: a node that does not answer may be on its way back.
     pub fn may_pass(&self) -> bool {
-        matches!(self.missing, Missing::Behind { .. } | Missing::Silent { .. })
+        self.awaited().is_some()
+    }
+
+    /// Returns the name of the node that is worth waiting for.
+    pub(crate) fn awaited(&self) -> Option<&str> {
+        match &self.missing {
+            Missing::Stopping { on } | Missing::Behind { on } | Missing::Silent { on } => Some(on),
+            Missing::Maintenance { .. } | Missing::Nothing | Missing::Majority => None,
+        }
+    }
+}
+
+/// Nodes that a majority cannot count on, even if they answer.
+#[derive(Debug, Default)]
+pub(crate) struct Absent {
+    pub(crate) stopping: BTreeSet<u64>,
+    pub(crate) maintenance: BTreeSet<u64>,
+}
+
+impl Absent {
+    /// Finds the nodes whose turn to stop comes before that of `node`: those with a permit, and then those that were asked
+    /// to stop, by time and id.
+    pub(crate) fn ahead_of(state: &MetaState, statuses: &Statuses, node: u64, now_ms: u64) -> Self {
+        let status = |id: u64| statuses.get(&id)?.as_ref().ok();
+        let has_permit = |id: u64| {
+            state.stops.permits.get(&id).is_some_and(|permit| {
+                now_ms < permit.until_ms && status(id).is_none_or(|status| status.started_unix_ms == permit.started_ms)
+            })
+        };
+        let turn = |id: u64| Some((status(id)?.stopping_unix_ms?, id));
+        let is_earlier = |id: u64| turn(id).is_some_and(|other| turn(node).is_none_or(|own| other < own));
+        let is_ahead = |id: &u64| *id != node && (has_permit(*id) || (!has_permit(node) && is_earlier(*id)));
+        Self { stopping: state.nodes.keys().copied().filter(is_ahead).collect(), maintenance: BTreeSet::new() }
+    }
+
+    fn contains(&self, node: &u64) -> bool {
+        self.stopping.contains(node) || self.maintenance.contains(node)
     }
 }
 
@@ -67,13 +101,13 @@ pub(crate) fn loss_without(
     state: &MetaState,
     statuses: &Statuses,
     node: u64,
-    absent: &BTreeSet<u64>,
+    absent: &Absent,
 ) -> Option<MajorityLoss> {
     let losses = state.records().filter_map(|(shard, record)| {
         let missing = Group::new(shard, record, statuses).missing_without(state, node, absent)?;
         Some(MajorityLoss { shard, node: name_of(state, node), missing })
     });
-    losses.min_by_key(|loss| !loss.is_passing())
+    losses.min_by_key(|loss| (!loss.may_pass(), !matches!(loss.missing, Missing::Behind { .. })))
 }
 
 /// Finds a shard that cannot replace its replica on a dead node, because another one does not answer either, and the rest are no
@@ -115,7 +149,7 @@ impl<'a> Group<'a> {
         Self { statuses, shard, record, nodes, newest }
     }
 
-    fn missing_without(&self, state: &MetaState, node: u64, absent: &BTreeSet<u64>) -> Option<Missing> {
+    fn missing_without(&self, state: &MetaState, node: u64, absent: &Absent) -> Option<Missing> {
         let Some(newest) = self.newest else {
             // No node that is ready has a replica.
             return self.record.on_node(node).map(|_| Missing::Majority);
@@ -131,6 +165,10 @@ impl<'a> Group<'a> {
         if voters.iter().filter(serves).count() > voters.len() / 2 {
             return None;
         }
+        let is_silent = |replica: &&u64| on(replica).is_none_or(|at| !self.is_reached(at));
+        if voters.iter().filter(is_silent).count() * 2 > voters.len() {
+            return Some(Missing::Majority);
+        }
         let mut others: Vec<(u64, u64)> =
             self.nodes.iter().map(|(r, n)| (*r, *n)).filter(|(_, n)| *n != node).collect();
         // The newest replica first: it takes the place of a lost one.
@@ -138,11 +176,15 @@ impl<'a> Group<'a> {
         let find =
             |is: &dyn Fn(u64, u64) -> bool| others.iter().find(|(r, n)| is(*r, *n)).map(|(_, n)| name_of(state, *n));
         let is_changing = self.is_changing(voters);
-        let is_behind = |replica, at| self.is_reached(at) && (is_changing || !self.is_current(replica));
-        let behind = find(&|replica, at| !absent.contains(&at) && is_behind(replica, at));
-        let maintenance = || find(&|_, at| absent.contains(&at));
-        let silent = || find(&|replica, at| voters.contains(&replica) && !self.is_reached(at));
-        Some(if let Some(on) = behind {
+        let votes = |replica: u64| voters.contains(&replica);
+        let is_behind = |replica| is_changing || (votes(replica) && !self.is_current(replica));
+        let stopping = find(&|replica, at| votes(replica) && absent.stopping.contains(&at));
+        let behind = || find(&|replica, at| !absent.contains(&at) && self.is_reached(at) && is_behind(replica));
+        let maintenance = || find(&|replica, at| votes(replica) && absent.maintenance.contains(&at));
+        let silent = || find(&|replica, at| votes(replica) && !self.is_reached(at));
+        Some(if let Some(on) = stopping {
+            Missing::Stopping { on }
+        } else if let Some(on) = behind() {
             Missing::Behind { on }
         } else if let Some(on) = silent() {
             Missing::Silent { on }
@@ -181,7 +223,7 @@ impl<'a> Group<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::meta::{Command, NodeRecord};
+    use crate::meta::{Command, NodeRecord, StopPermit};
 
     /// Three nodes with a replica each of shard 0 and of the metadata: ids 2, 4, 5, and 1, 6, 7.
     fn cluster() -> MetaState {
@@ -236,10 +278,11 @@ mod tests {
         let state = cluster();
         let ask = |third: Result<StatusReply, PeerError>, absent: &[u64]| {
             let statuses = [(1, status(&state, 1, 1000)), (2, status(&state, 2, 990)), (3, third)].into();
-            loss_without(&state, &statuses, 2, &absent.iter().copied().collect()).map(|loss| loss.to_string())
+            let absent = Absent { maintenance: absent.iter().copied().collect(), ..Absent::default() };
+            loss_without(&state, &statuses, 2, &absent).map(|loss| loss.to_string())
         };
         assert_eq!(ask(status(&state, 3, 999), &[]), None);
-        let nobody = loss_without(&state, &Statuses::new(), 2, &BTreeSet::new()).unwrap();
+        let nobody = loss_without(&state, &Statuses::new(), 2, &Absent::default()).unwrap();
         assert_eq!((nobody.missing.clone(), nobody.may_pass()), (Missing::Majority, false));
         for (third, absent, said) in [
             (
@@ -258,15 +301,50 @@ mod tests {
     }
 
     #[test]
+    fn nodes_stop_by_their_permits_and_then_in_the_order_of_the_requests() {
+        // Returns the nodes that may stop, when each was asked at these times and n3 may have a permit.
+        let free = |asked_ms: [Option<u64>; 3], permit: Option<StopPermit>| {
+            let mut state = cluster();
+            state.stops.permits.extend(permit.map(|permit| (3, permit)));
+            let report = |(node, stopping_unix_ms)| {
+                (node, status(&state, node, 9).map(|status| StatusReply { stopping_unix_ms, ..status }))
+            };
+            let statuses: Statuses = (1..).zip(asked_ms).map(report).collect();
+            let loss = |node| loss_without(&state, &statuses, node, &Absent::ahead_of(&state, &statuses, node, 50));
+            assert!((1..=3).filter_map(loss).all(|loss| matches!(loss.missing, Missing::Stopping { .. })));
+            (1..=3).filter(|node| loss(*node).is_none()).collect::<Vec<u64>>()
+        };
+        let permit = StopPermit { started_ms: 0, granted_ms: 1, until_ms: 51 };
+        assert_eq!(free([None; 3], None), [1, 2, 3]);
+        assert_eq!(free([None, Some(8), Some(7)], None), [3]);
+        assert_eq!(free([None, Some(7), Some(7)], None), [2]);
+        assert_eq!(free([None, Some(7), None], Some(permit)), [3]);
+        assert_eq!(free([None; 3], Some(StopPermit { until_ms: 50, ..permit })), [1, 2, 3], "expired");
+        assert_eq!(free([None; 3], Some(StopPermit { started_ms: 1, ..permit })), [1, 2, 3], "restarted");
+    }
+
+    #[test]
+    fn the_metadata_counts_and_a_lost_majority_is_not_waited_for() {
+        let mut state = cluster();
+        state.shards.clear();
+        let ask = |second| {
+            let statuses = [(1, status(&state, 1, 9)), (2, second), (3, Err(PeerError::Silent))].into();
+            loss_without(&state, &statuses, 1, &Absent::default()).map(|loss| (loss.shard, loss.may_pass()))
+        };
+        assert_eq!(ask(status(&state, 2, 9)), Some((META_SHARD, true)));
+        assert_eq!(ask(Err(PeerError::Silent)), Some((META_SHARD, false)));
+    }
+
+    #[test]
     fn the_only_voter_waits_for_nobody() {
         let mut state = cluster();
         state
             .shards
             .insert(0, ShardRecord { replicas: state.shards[&0].replicas[..1].to_vec(), ..state.shards[&0].clone() });
         let statuses = (1..=3).map(|node| (node, status(&state, node, 9))).collect();
-        let loss = loss_without(&state, &statuses, 1, &BTreeSet::new()).unwrap();
-        assert_eq!((loss.shard, &loss.missing, loss.is_passing()), (0, &Missing::Nothing, false));
-        assert_eq!(loss_without(&state, &statuses, 2, &BTreeSet::new()), None);
+        let loss = loss_without(&state, &statuses, 1, &Absent::default()).unwrap();
+        assert_eq!((loss.shard, &loss.missing, loss.may_pass()), (0, &Missing::Nothing, false));
+        assert_eq!(loss_without(&state, &statuses, 2, &Absent::default()), None);
     }
 
     #[test]
@@ -280,8 +358,8 @@ mod tests {
         // Once it has the data, it still waits for the vote of the lost one.
         for third in [empty, status(&state, 3, 1000).unwrap()] {
             let statuses = before.clone().into_iter().chain([(3, Ok(third))]).collect();
-            let loss = loss_without(&state, &statuses, 2, &BTreeSet::new()).unwrap();
-            assert!(loss.is_passing(), "{loss}");
+            let loss = loss_without(&state, &statuses, 2, &Absent::default()).unwrap();
+            assert!(matches!(loss.missing, Missing::Behind { .. }), "{loss}");
         }
     }
 }

@@ -15,10 +15,12 @@ mod origins;
 mod replace;
 mod restore;
 mod rules;
+mod scale_in;
 mod settings;
 mod splits;
 mod spread;
 mod state;
+mod stops;
 mod tasks;
 mod tokens;
 
@@ -47,6 +49,7 @@ pub use settings::{
 pub use splits::{DoneSplit, Splits, even_cuts};
 pub use spread::{SpreadRecord, StreamPlaces};
 pub use state::{GoneNode, LeavingReplica, MetaState, NodeRecord, ReplicaRecord, ShardRecord};
+pub use stops::{StopPermit, Stops};
 pub use tasks::{Outcome, Task, TaskKind};
 pub use tokens::{Rotation, TokenRecord, TokenValue, Tokens};
 

@@ -47,6 +47,7 @@ pub(crate) fn status(context: &NodeContext) -> proto::StatusReply {
         tasks: tasks(context, &meta),
         opening,
         memory_shares: Vec::new(),
+        stopping_unix_ms: context.leaving_unix_ms.get().copied(),
     }
 }
 

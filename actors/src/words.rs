@@ -159,6 +159,8 @@ worded! {
         NeedsLevel { level: u32 } = "finish the upgrade first: this needs feature level {level}",
         /// Another request has put a node into maintenance meanwhile.
         OtherMaintenance { name: String } = "node {name:?} has gone into maintenance at the same time; ask again",
+        /// Another request has changed the permits to stop meanwhile.
+        OtherStop = "another node has asked to stop at the same time; ask again",
         OperationExists { id: String } = "operation {id} exists already and does something else; choose another id",
         OperationRuns { id: String, kind: String } =
             "operation {id} ({kind}) is open already; wait for its end, or cancel it first",

@@ -2,7 +2,7 @@
 use std::io::Read;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::oneshot;
+use tokio::sync::watch;
 
 use crate::error::{Error, io};
 
@@ -12,7 +12,7 @@ pub(crate) struct Stop {
     terminate: Signal,
     interrupt: Signal,
     /// Ends when standard input does; `None` where that means nothing.
-    orphaned: Option<oneshot::Receiver<()>>,
+    orphaned: Option<watch::Receiver<()>>,
 }
 
 impl Stop {
@@ -27,7 +27,7 @@ impl Stop {
 
     /// As [`Stop::by_signals`], and when standard input ends: the process at its other end is gone, however it ended.
     pub(crate) fn by_signals_and_stdin() -> Result<Self, Error> {
-        let (ended, orphaned) = oneshot::channel::<()>();
+        let (ended, orphaned) = watch::channel(());
         // A thread of its own, which the process's end takes along: a runtime would wait for its blocking read.
         let watch = move || {
             let mut bytes = [0; 64];
@@ -40,11 +40,11 @@ impl Stop {
         Ok(Self { orphaned: Some(orphaned), ..Self::by_signals()? })
     }
 
-    /// Returns once this process has been asked to stop.
+    /// Returns once this process has been asked to stop. A second call waits for a second signal, unless the input has ended.
     pub(crate) async fn asked(&mut self) {
         let orphaned = async {
             match &mut self.orphaned {
-                Some(orphaned) => drop(orphaned.await),
+                Some(orphaned) => drop(orphaned.changed().await),
                 None => std::future::pending().await,
             }
         };

@@ -42,7 +42,8 @@ pub(crate) fn pause_of(meta: &MetaState, now_ms: u64, is_repair: bool) -> Option
     if value(Setting::BalanceMode) < if is_repair { REPAIR } else { FULL } {
         return Some(Pause::Off);
     }
-    let levels: BTreeSet<u32> = meta.nodes.values().map(|node| number_of(&node.version)).collect();
+    let in_use = meta.nodes.values().filter(|node| !meta.is_drained(node.id));
+    let levels: BTreeSet<u32> = in_use.map(|node| number_of(&node.version)).collect();
     if levels.len() > 1 {
         return Some(Pause::Upgrade);
     }

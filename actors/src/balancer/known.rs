@@ -23,6 +23,13 @@ impl Known {
         let statuses = statuses(context).await;
         let mut known = Self { shards: shard_facts(&statuses), statuses, nodes: BTreeMap::new() };
         known.look(context);
+        // Gossip tells of a new node only after a moment.
+        for (node, facts) in known.nodes.iter_mut().filter(|(_, facts)| !facts.is_alive) {
+            if let Some(Ok(status)) = known.statuses.get(node) {
+                facts.is_alive = true;
+                facts.for_ms = unix_ms().saturating_sub(status.started_unix_ms);
+            }
+        }
         known
     }
 

@@ -47,6 +47,11 @@ pub enum NotReady {
         size(replayed.total)
     )]
     Replaying { ready: usize, shards: usize, replayed: Replayed },
+    #[error(
+        "the new cluster waits until every shard has three voters: three nodes must reach each other at listen.rpc and have \
+         free disk space; this node sees {seen}"
+    )]
+    Founding { seen: LiveNodes },
     #[error("the metadata is catching up with its leader")]
     OldMetadata,
     #[error("shard {shard} has no leader")]
@@ -59,6 +64,8 @@ pub enum NotReady {
     CatchingUp { shard: u32 },
     #[error("the replica of shard {shard}, which replaces a lost one, has no vote yet: it is fetching the data")]
     NoVote { shard: u32 },
+    #[error("{reason}; DNS does not resolve {names} of cluster.join: check the names and the DNS server")]
+    NoDns { reason: Box<NotReady>, names: String },
     /// The clocks of most other nodes show another time.
     #[error(
         "this node's clock is {} s {} those of the other nodes: set it right, for example with NTP",
@@ -72,9 +79,7 @@ impl NotReady {
     /// Reason of a node that does not know its shards yet. `cluster` is the node's own, empty while it has none;
     /// `expect` is how many nodes a new cluster begins with.
     fn without_metadata(live: &Peers, cluster: &str, expect: usize) -> Self {
-        let mut names: Vec<String> = live.values().map(|p| p.node.name.clone()).collect();
-        names.sort_unstable();
-        let seen = LiveNodes(names);
+        let seen = LiveNodes::of(live);
         if !cluster.is_empty() {
             return Self::NoMetadata { cluster: cluster.to_owned(), seen };
         }
@@ -122,9 +127,14 @@ impl NodeContext {
         }
         match self.clocks.wrong_s() {
             Some(ahead_s) => Err(NotReady::WrongClock { ahead_s }),
-            None if self.has_served() || !self.meta().shards.is_empty() => Ok(()),
+            None if self.has_served() || self.is_founded() => Ok(()),
             None => self.ready(),
         }
+    }
+
+    fn is_founded(&self) -> bool {
+        let meta = self.meta();
+        !meta.shards.is_empty() && !meta.is_founding
     }
 
     fn ready_first(&self) -> Result<(), NotReady> {
@@ -135,6 +145,9 @@ impl NodeContext {
         let meta = self.meta();
         if meta.shards.is_empty() {
             return Err(NotReady::without_metadata(&self.live(), &self.cluster_id(), self.config.bootstrap_expect));
+        }
+        if meta.is_founding {
+            return Err(NotReady::Founding { seen: LiveNodes::of(&self.live()) });
         }
         // The copy of the metadata may be from before this node got its replicas.
         if self.meta.get().is_some_and(|meta| !meta.group.has_caught_up() && meta.group.leaderless_for() < LOST_AFTER) {
@@ -213,6 +226,14 @@ fn judge(here: &[ReplicaHere]) -> Result<(), NotReady> {
 /// Names of the nodes that gossip finds alive, this one included.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LiveNodes(pub Vec<String>);
+
+impl LiveNodes {
+    fn of(live: &Peers) -> Self {
+        let mut names: Vec<String> = live.values().map(|p| p.node.name.clone()).collect();
+        names.sort_unstable();
+        Self(names)
+    }
+}
 
 impl fmt::Display for LiveNodes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

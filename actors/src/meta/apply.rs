@@ -170,6 +170,15 @@ impl MetaState {
                 self.aside.remove(&replica);
                 Reply::Done
             }
+            Command::SetStopPermit { node, permit, changes } => replied(self.set_stop_permit(node, permit, changes)),
+            Command::BeginFounding => {
+                self.is_founding |= self.cluster.is_empty();
+                Reply::Done
+            }
+            Command::EndFounding => {
+                self.is_founding = false;
+                Reply::Done
+            }
             Command::StoreRules(group) => replied(self.store_rules(group)),
             Command::DeleteRules { tenant, language, namespace, name } => {
                 replied(self.delete_rules(&tenant, language, &namespace, name.as_deref()))

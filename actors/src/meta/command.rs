@@ -13,6 +13,7 @@ use super::rules::StoredGroup;
 use super::settings::{SettingsChange, SettingsRows};
 use super::splits::DoneSplit;
 use super::state::NodeRecord;
+use super::stops::StopPermit;
 use super::tasks::Outcome;
 use super::tokens::{Rotation, TokenRecord};
 use crate::words::Refusal;
@@ -202,6 +203,17 @@ pub enum Command {
     Contributed {
         replica: u64,
     },
+    /// Grants a permit to stop, or takes it back. `changes` is the [`super::Stops::changes`] that the request has judged by.
+    /// This and what follows is of level 3.
+    SetStopPermit {
+        node: u64,
+        permit: Option<StopPermit>,
+        changes: u64,
+    },
+    /// Keeps a new cluster closed until [`Self::EndFounding`]. It has no effect after [`Self::CreateCluster`].
+    BeginFounding,
+    /// Every group has its first three voters.
+    EndFounding,
 }
 
 /// Answer to a command.

@@ -27,6 +27,7 @@ use super::rules::StoredGroups;
 use super::settings::SettingsTable;
 use super::splits::Splits;
 use super::state::MetaState;
+use super::stops::Stops;
 use super::tokens::Tokens;
 use crate::level::{Level, shut_first_release_out};
 
@@ -62,6 +63,21 @@ struct Last {
     aside: BTreeMap<u64, Aside>,
 }
 
+/// Fields of level 3, which stand behind [`Last`] unless all of them are empty.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Third {
+    stops: Stops,
+    is_founding: bool,
+}
+
+/// Decodes the parts of version 7. The last two may be missing.
+fn decode_parts(body: &[u8]) -> io::Result<(Export, Later, Last, Third)> {
+    decode("export", body)
+        .or_else(|_| decode("export", body).map(|(export, later, last)| (export, later, last, Third::default())))
+        .or_else(|_| decode("export", body).map(|(export, later)| (export, later, Last::default(), Third::default())))
+        .map_err(corrupt)
+}
+
 /// Content of the file besides magic, version and checksum.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Export {
@@ -86,10 +102,9 @@ pub(crate) fn decode_export(bytes: &[u8]) -> io::Result<Export> {
     match body.first() {
         Some(&VERSION) => decode("export", &enveloped(body)).map_err(corrupt),
         Some(&LEVELLED_VERSION) => {
-            let body = enveloped(body);
-            let whole = decode("export", &body)
-                .or_else(|_| decode("export", &body).map(|(export, later)| (export, later, Last::default())));
-            let (mut export, later, last): (Export, Later, Last) = whole.map_err(corrupt)?;
+            let (mut export, later, last, third) = decode_parts(&enveloped(body))?;
+            export.state.stops = third.stops;
+            export.state.is_founding = third.is_founding;
             let Last { backups, restored, splits, origins, aside } = last;
             export.state = MetaState { backups, restored, splits, origins, aside, ..export.state };
             export.state.level = Level::new(later.level).ok_or_else(|| {
@@ -139,7 +154,14 @@ pub(crate) fn encode_export(export: &Export) -> Vec<u8> {
         };
         let MetaState { backups, restored, splits, origins, aside, .. } = export.state.clone();
         let last = Last { backups, restored, splits, origins, aside };
-        body = if last == Last::default() { encode(&(export, later)) } else { encode(&(export, later, last)) };
+        let third = Third { stops: export.state.stops.clone(), is_founding: export.state.is_founding };
+        body = if *level >= Level::THIRD && third != Third::default() {
+            encode(&(export, later, last, third))
+        } else if last != Last::default() {
+            encode(&(export, later, last))
+        } else {
+            encode(&(export, later))
+        };
         body[0] = LEVELLED_VERSION;
     }
     let hash = blake3::hash(&body);
@@ -207,8 +229,9 @@ mod tests {
         Claim, Command, DemotionRecord, DemotionTable, Elections, GoneNode, LeavingReplica, LineDelete,
         LineDeleteChange, LineDeleteState, MoveRecord, MoveState, NodeOptions, NodeRecord, Operation, OperationState,
         ReplicaRecord, Reply, SettingsChange, SettingsRows, ShardRecord, SpreadRecord, StoredGroup, StreamPlaces,
-        TokenRecord, TokenValue, Why, Work,
+        StopPermit, TokenRecord, TokenValue, Why, Work,
     };
+    use crate::words::Refusal;
 
     fn sample() -> Export {
         let record = |replica| ShardRecord {
@@ -342,6 +365,26 @@ mod tests {
             hex(&bytes[..bytes.len() - 32]),
             format!("54524e5807{state}030000{NO_BALANCE}{NO_RULES}{NO_TOKENS}0000")
         );
+        assert_eq!(decode_export(&bytes).unwrap(), export);
+    }
+
+    #[test]
+    fn permits_to_stop_are_of_level_3_and_stand_last() {
+        let mut export = sample();
+        let permit = Some(StopPermit { started_ms: 4, granted_ms: 5, until_ms: 6 });
+        let command = Command::SetStopPermit { node: 7, permit, changes: 0 };
+        export.state.level = Level::SECOND;
+        assert_eq!(export.state.apply(command.clone()), Reply::Refused(Refusal::NeedsLevel { level: 3 }));
+        let mut export = decode_export(&encode_export(&export)).unwrap();
+        export.state.level = Level::THIRD;
+        assert_eq!(export.state.apply(command.clone()), Reply::Done);
+        assert_eq!(export.state.apply(command), Reply::Refused(Refusal::OtherStop));
+        export.state.apply(Command::BeginFounding);
+        assert!(!export.state.is_founding, "the cluster exists");
+        export.state.is_founding = true;
+        let bytes = encode_export(&export);
+        // One permit (node, start, grant, end), one change, founding.
+        assert!(hex(&bytes[..bytes.len() - 32]).ends_with("01070405060101"), "{}", hex(&bytes));
         assert_eq!(decode_export(&bytes).unwrap(), export);
     }
 

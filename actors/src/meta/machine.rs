@@ -137,6 +137,7 @@ impl Machine for MetaMachine {
         let mut replies = Vec::with_capacity(batch.len());
         let mut changed = false;
         let level_before = inner.live.state.level;
+        let was_founding = inner.live.state.is_founding;
         for entry in batch {
             replies.push(match entry.payload {
                 Payload::Blank => Bytes::new(),
@@ -166,8 +167,10 @@ impl Machine for MetaMachine {
             inner.live.position = Some(triple(entry.position));
             inner.since_export += 1;
         }
+        // A start or a recovery from the export must not close the cluster again.
+        let is_founded = was_founding && !inner.live.state.is_founding;
         // From a new level on, the data directory must be closed to releases that do not know it. An export does that.
-        if inner.is_export_due() || inner.live.state.level > level_before {
+        if inner.is_export_due() || inner.live.state.level > level_before || is_founded {
             self.export(&mut inner)?;
         }
         if changed {

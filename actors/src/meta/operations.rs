@@ -445,6 +445,10 @@ impl MetaState {
             let surplus = times.len().saturating_sub(TIMES_MAX);
             times.drain(..surplus);
         }
+        if new.why == Why::Draining && self.level >= Level::THIRD {
+            // A drain undoes the balancing, so a cluster that grows again must not wait for the shard to rest.
+            self.balance.moved_ms.remove(&new.shard);
+        }
         let operation = &mut self.balance.open[operation];
         operation.moves_begun += 1;
         operation.bytes_begun = operation.bytes_begun.saturating_add(new.bytes);

@@ -16,6 +16,7 @@ use super::operations::Balance;
 use super::rules::StoredGroups;
 use super::settings::SettingsTable;
 use super::spread::StreamPlaces;
+use super::stops::Stops;
 use super::tokens::Tokens;
 use crate::level::Level;
 use crate::words::Refusal;
@@ -205,6 +206,12 @@ pub struct MetaState {
     /// Replicas that their shards have gone on without, by id.
     #[serde(skip)]
     pub aside: BTreeMap<u64, Aside>,
+    /// Permits to stop. The export has this and what follows from level 3 on.
+    #[serde(skip)]
+    pub stops: Stops,
+    /// Whether the cluster is new and waits for the first three voters of each group.
+    #[serde(skip)]
+    pub is_founding: bool,
 }
 
 impl MetaState {

@@ -50,8 +50,27 @@ impl Layout<'_> {
         }
     }
 
+    /// Gives up a shard's replicas on pods that are scaled in, once every other node has one. The pods end in any case, and
+    /// their votes would be missed.
+    fn shrink(&mut self, shard: usize, scaled_in: &[usize]) {
+        let held = &self.shards[shard];
+        let (going, staying): (Vec<usize>, Vec<usize>) = held.places.iter().partition(|place| scaled_in.contains(place));
+        let is_everywhere = !staying.is_empty() && staying.len() + scaled_in.len() == self.places.len();
+        let has_leader = self.situation.shards.get(&held.number).is_some_and(|facts| facts.leader.is_some());
+        let is_sound = |place: &usize| self.is_alive(*place) && !self.places[*place].is_full;
+        if is_everywhere && has_leader && held.left.is_empty() && staying.iter().all(is_sound) {
+            // The first replica of the rest gets the vote, so the last ones go first and the vote moves only once.
+            going.into_iter().rev().for_each(|place| self.make(shard, Some(place), None, Why::Surplus));
+        }
+    }
+
     /// Moves replicas away from draining nodes.
     pub(super) fn drain(&mut self) {
+        let is_scaled_in = |place: &usize| self.situation.meta.scale_in_of(self.places[*place].node).is_some();
+        let scaled_in: Vec<usize> = (0..self.places.len()).filter(is_scaled_in).collect();
+        if !scaled_in.is_empty() {
+            (0..self.shards.len()).for_each(|shard| self.shrink(shard, &scaled_in));
+        }
         for place in 0..self.places.len() {
             if self.places[place].standing != Standing::Draining {
                 continue;
@@ -65,7 +84,9 @@ impl Layout<'_> {
                     continue;
                 }
                 let fits = |to: &usize| self.may_take(held, *to, true) && self.has_room(held, *to, true);
-                let target = by.filter(fits).map_or_else(|| self.target(shard, Some(place), false), Ok);
+                // A pod that ends cannot wait until another node has settled.
+                let is_urgent = scaled_in.contains(&place);
+                let target = by.filter(fits).map_or_else(|| self.target(shard, Some(place), is_urgent), Ok);
                 match target {
                     Ok(to) => self.make(shard, Some(place), Some(to), Why::Draining),
                     Err(lack) => self.note(shard, place, lack),

@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 
 use super::layout::SMALL_BYTES;
 use super::{Move, Plan, Situation, near_sources, odd};
-use crate::meta::{ReplicaRecord, ShardRecord};
+use crate::meta::{ReplicaRecord, ShardRecord, Why};
 
 /// Small copies at a time. Each takes less than a second, so they have no other limit.
 const SMALL_AT_ONCE: usize = 32;
@@ -42,7 +42,8 @@ pub fn copies_max(nodes_count: usize) -> usize {
     nodes_count.div_ceil(4)
 }
 
-/// Chooses the moves that begin now, in the plan's order.
+/// Chooses the moves that begin now, in the plan's order. Shards whose majority is on draining nodes come first, because those
+/// nodes may end before they are empty.
 pub fn next_moves(situation: &Situation<'_>, plan: &Plan) -> Vec<Move> {
     let facts_of = |node: u64| situation.nodes.get(&node).copied().unwrap_or_default();
     let source = |shard: u32, to: u64| {
@@ -67,7 +68,11 @@ pub fn next_moves(situation: &Situation<'_>, plan: &Plan) -> Vec<Move> {
         arriving.into_iter().for_each(|to| copies.add(facts.map_or(0, |facts| facts.bytes), to, source(*shard, to)));
     }
     let mut chosen: Vec<Move> = Vec::new();
-    for next in &plan.moves {
+    let meta = situation.meta;
+    let is_urgent = |next: &Move| meta.shards.get(&next.shard).is_some_and(|record| meta.is_at_risk(record, |_| true));
+    let (urgent, others): (Vec<&Move>, Vec<&Move>) = plan.moves.iter().partition(|next| is_urgent(next));
+    let mut does_urgent_wait = false;
+    for next in urgent.into_iter().chain(others) {
         // Replicas that a shard lacks or has too many of come and go together: two voters are less available than one.
         let is_alone = next.from.is_some() && next.to.is_some();
         let mut begun = chosen.iter().filter(|other| other.shard == next.shard);
@@ -78,7 +83,9 @@ pub fn next_moves(situation: &Situation<'_>, plan: &Plan) -> Vec<Move> {
             continue;
         }
         if let Some(to) = next.to {
-            if !copies.allow(next.bytes, to, source(next.shard, to), situation.meta.nodes.len()) {
+            let gives_way = does_urgent_wait && next.why == Why::Draining && !is_urgent(next);
+            if gives_way || !copies.allow(next.bytes, to, source(next.shard, to), meta.nodes.len()) {
+                does_urgent_wait |= is_urgent(next);
                 // Later moves of the shard are planned for the time after this one.
                 busy.insert(next.shard);
                 continue;

@@ -1,5 +1,6 @@
 //! Plans for small clusters, goal by goal.
 mod changes;
+mod scale_in;
 
 use super::*;
 use crate::balancer::decide;

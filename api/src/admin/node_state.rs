@@ -1,13 +1,13 @@
-//! `PATCH /admin/v1/nodes/{name}` and `/admin/v1/nodes/{name}/may-stop`: maintenance of a node.
+//! `/admin/v1/nodes/{name}`, with `may-stop` and `stop-permit` below it: maintenance and stops of a node.
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, patch};
+use axum::routing::{get, patch, put};
 use axum::{Json, Router};
-use http::HeaderValue;
 use http::header::RETRY_AFTER;
+use http::{HeaderValue, StatusCode};
 
 use super::known::Known;
-use crate::admin_model::{MayStop, NodeMaintenance, NodeRequest, NodeState};
+use crate::admin_model::{MayStop, NodeMaintenance, NodeRequest, NodeState, StopRequest};
 use crate::backend::NotAllowed;
 use crate::error::{ApiError, Family};
 use crate::json_body;
@@ -15,11 +15,14 @@ use crate::state::Api;
 
 /// Longest maintenance: a week. A node that is away for longer is better removed.
 const MAINTENANCE_S_MAX: u64 = 7 * 24 * 3600;
+/// Longest reservation of a stop: a day.
+const PERMIT_S_MAX: u64 = 24 * 3600;
 const WEIGHT_MAX: u32 = 1000;
 const ZONE_BYTES_MAX: usize = 256;
 
 pub(super) fn routes() -> Router<Api> {
     Router::new().route("/admin/v1/nodes/{name}", patch(change)).route("/admin/v1/nodes/{name}/may-stop", get(may_stop))
+        .route("/admin/v1/nodes/{name}/stop-permit", put(reserve_stop).delete(release_stop))
 }
 
 /// Changes the zone or the weight of a node, and begins or ends its maintenance. A node in maintenance leads nothing and gets no new
@@ -115,6 +118,54 @@ pub(super) async fn may_stop(Known(api): Known, Path(name): Path<String>) -> Res
     }
 }
 
+/// Reserves the stop of a node. Nodes that a majority then needs may not stop until it has restarted or the permit expires.
+/// A refusal has `Retry-After` if waiting helps.
+#[utoipa::path(
+    put,
+    path = "/admin/v1/nodes/{name}/stop-permit",
+    params(("name" = String, Path, description = "name of the node")),
+    request_body = StopRequest,
+    responses(
+        (status = 200, body = MayStop),
+        (status = 400, description = "the request is not valid"),
+        (status = 404, description = "no node has this name"),
+        (status = 409, description = "a shard would lose its majority, or the cluster has to finish an upgrade first"),
+        (status = 503, description = "the metadata group has no leader")
+    )
+)]
+pub(super) async fn reserve_stop(Known(api): Known, Path(name): Path<String>, body: axum::body::Bytes) -> Response {
+    let for_s = match parse_reservation(&body) {
+        Ok(for_s) => for_s,
+        Err(reason) => return ApiError::BadRequest(reason).respond(Family::Admin),
+    };
+    let reserved = api.admin().reserve_stop(&name, for_s).await;
+    reserved.map_or_else(respond, |()| Json(MayStop { may_stop: true }).into_response())
+}
+
+fn parse_reservation(body: &[u8]) -> Result<u64, String> {
+    let request: StopRequest = json_body::parse_object(body).map_err(|e| format!("not a reservation of a stop: {e}"))?;
+    match request.for_s {
+        for_s @ 1..=PERMIT_S_MAX => Ok(for_s),
+        _ => Err(format!("a reservation lasts at most a day; for_s is its length, from 1 to {PERMIT_S_MAX} seconds")),
+    }
+}
+
+/// Ends the reservation of a stop.
+#[utoipa::path(
+    delete,
+    path = "/admin/v1/nodes/{name}/stop-permit",
+    params(("name" = String, Path, description = "name of the node")),
+    responses(
+        (status = 204, description = "the node has no permit to stop"),
+        (status = 404, description = "no node has this name"),
+        (status = 409, description = "the cluster has to finish an upgrade first"),
+        (status = 503, description = "the metadata group has no leader")
+    )
+)]
+pub(super) async fn release_stop(Known(api): Known, Path(name): Path<String>) -> Response {
+    api.admin().reserve_stop(&name, 0).await.map_or_else(respond, |()| StatusCode::NO_CONTENT.into_response())
+}
+
 fn respond(refused: NotAllowed) -> Response {
     let (error, is_passing) = match refused {
         NotAllowed::Unknown(reason) => (ApiError::NotFound(reason), false),
@@ -131,6 +182,14 @@ fn respond(refused: NotAllowed) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reservation_needs_a_length() {
+        assert_eq!(parse_reservation(br#"{"for_s":600}"#), Ok(600));
+        for body in ["{}", r#"{"for_s":0}"#, r#"{"for_s":86401}"#, r#"{"for":1}"#] {
+            assert!(parse_reservation(body.as_bytes()).unwrap_err().contains("for_s"), "{body}");
+        }
+    }
 
     #[test]
     fn changes_are_read_and_refusals_name_the_field() {

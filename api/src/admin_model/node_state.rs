@@ -42,3 +42,11 @@ pub struct MayStop {
     /// Always true: a node that may not stop gets a refusal with the reason.
     pub may_stop: bool,
 }
+
+/// Reservation of a stop.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct StopRequest {
+    /// Time in seconds after which the permit expires, at most a day.
+    pub for_s: u64,
+}

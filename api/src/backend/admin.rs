@@ -126,11 +126,15 @@ pub trait Admin: Send + Sync + 'static {
     /// Says whether a node can stop without costing a shard its majority.
     async fn may_stop(&self, name: &str) -> Result<(), NotAllowed>;
 
+    /// Gives a node that may stop the permit for that, for so many seconds. 0 takes the permit back.
+    async fn reserve_stop(&self, name: &str, for_s: u64) -> Result<(), NotAllowed>;
+
     /// Returns the releases of all nodes, and what keeps the cluster at its feature level.
     async fn upgrade(&self) -> AdminUpgrade;
 
     /// Raises the cluster to the newest feature level.
-    async fn finalize_upgrade(&self) -> Result<(), NotFinalized>;
+    /// The nodes with the names in `lost` need not answer.
+    async fn finalize_upgrade(&self, lost: &[String]) -> Result<(), NotFinalized>;
 
     /// Keeps the cluster at its feature level until it is told to rise. `Err` says why no node has noted that.
     async fn hold_upgrade(&self) -> Result<(), String>;
@@ -173,6 +177,8 @@ fn no_disks() -> NotChanged {
 /// Reason for not finalising an upgrade.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NotFinalized {
+    /// The request names a node that the cluster does not have.
+    UnknownNode(String),
     /// A node keeps the cluster at its level. The text says which, and why.
     Blocked(String),
     /// The same request may work later.

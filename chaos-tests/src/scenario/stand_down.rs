@@ -61,9 +61,6 @@ pub(super) async fn wait_holds(cluster: &Cluster, n: usize, what: &str, is: impl
 /// Drains a node onto new ones. These can be ready before gossip has told the first node of them.
 pub(super) async fn drain(cluster: &Cluster, n: usize) -> Result<()> {
     let admin = cluster.admin(0);
-    let dry_run = serde_json::json!({ "kind": "drain", "nodes": [cluster.name(n)], "dry_run": true });
-    let plan = || async { admin.operate(&dry_run).await.map_err(|error| error.to_string()) };
-    wait::until("a plan for the drain", PATIENCE, plan).await?;
     admin.drain_node(cluster.name(n)).await?;
     wait_holds(cluster, n, "a drained node", |_, holds| holds == 0).await
 }

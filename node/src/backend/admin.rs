@@ -67,6 +67,9 @@ fn not_allowed(error: StandDownError) -> NotAllowed {
         | StandDownError::Meta(meta::Error::Refused(Refusal::OperationRuns { .. })) => {
             NotAllowed::Conflict { reason: chain(&error), is_passing }
         }
+        StandDownError::Meta(meta::Error::Refused(Refusal::OtherStop)) => {
+            NotAllowed::Conflict { reason: chain(&error), is_passing: true }
+        }
         StandDownError::Meta(_) => NotAllowed::Unavailable(chain(&error)),
     }
 }
@@ -77,7 +80,7 @@ impl Admin for ClusterBackend {
         let (meta, nodes) = (self.cluster.meta(), self.cluster.nodes().await);
         let leader_of = |shard: u32| replicas_of(&nodes, shard).into_iter().find(|(_, r)| r.leads);
         let warnings =
-            [(self.cluster.is_open(), Troubles::OPEN_PORT), (meta.is_unconfirmed(), Troubles::UNCONFIRMED_RESTORE)];
+            [(self.cluster.is_open(), Troubles::OPEN_PORT), (meta.is_unconfirmed(), Troubles::UNCONFIRMED_RESTORE), (self.cluster.backup_health().damaged_files > 0, Troubles::DAMAGED_BACKUP)];
         AdminCluster {
             id: meta.cluster.clone(),
             node: self.cluster.config().node_name.clone(),
@@ -141,6 +144,10 @@ impl Admin for ClusterBackend {
         recovery::recover(&self.cluster, request).await
     }
 
+    async fn reserve_stop(&self, name: &str, for_s: u64) -> Result<(), NotAllowed> {
+        self.cluster.reserve_stop(name, Duration::from_secs(for_s)).await.map_err(not_allowed)
+    }
+
     async fn may_stop(&self, name: &str) -> Result<(), NotAllowed> {
         self.cluster.may_stop(name).await.map_err(not_allowed)
     }
@@ -162,10 +169,11 @@ impl Admin for ClusterBackend {
         }
     }
 
-    async fn finalize_upgrade(&self) -> Result<(), NotFinalized> {
-        match self.cluster.finalize_upgrade().await {
+    async fn finalize_upgrade(&self, lost: &[String]) -> Result<(), NotFinalized> {
+        match self.cluster.finalize_upgrade(lost).await {
             Ok(_) => Ok(()),
             Err(error @ UpgradeError::Blocked { .. }) => Err(NotFinalized::Blocked(error.to_string())),
+            Err(error @ UpgradeError::UnknownNode { .. }) => Err(NotFinalized::UnknownNode(error.to_string())),
             Err(error) => Err(NotFinalized::Unavailable(chain(&error))),
         }
     }
@@ -204,7 +212,7 @@ impl Admin for ClusterBackend {
                 AdminNode {
                     maintenance_until_unix_ms: maintenance(n.record.id),
                     draining: meta.retiring.contains(&n.record.id) && holds(n.record.id),
-                    drained: meta.retiring.contains(&n.record.id) && !holds(n.record.id),
+                    drained: meta.is_drained(n.record.id),
                     weight: meta.balance.options.get(&n.record.id).and_then(|options| options.weight).unwrap_or(100),
                     zone: meta.zone_of(n.record.id).to_owned(),
                     id: n.record.id,

@@ -124,6 +124,7 @@ impl Nodes {
                 spread_after_ms: 60_000,
                 stop_delay_ms: 0,
                 stop_grace_ms: 0,
+                stateful_set: String::new(),
                 ruler: ruler.clone(),
                 version: version.into(),
             })

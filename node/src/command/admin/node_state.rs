@@ -3,7 +3,7 @@ use std::time::{Duration, Instant};
 
 use reqwest::StatusCode;
 use reqwest::header::RETRY_AFTER;
-use trine_api::admin_model::{NodeMaintenance, NodeRequest, NodeState};
+use trine_api::admin_model::{NodeMaintenance, NodeRequest, NodeState, StopRequest};
 
 use super::super::out;
 use super::Client;
@@ -44,13 +44,34 @@ pub(super) async fn configure(
     out::line(format_args!("{name} is changed; `trine admin rebalance --dry-run` shows what that moves"))
 }
 
-/// Succeeds if a node can stop, and waits for that as long as waiting helps.
-pub(super) async fn may_stop(client: &Client, name: &str, wait: Duration) -> Result<(), Error> {
+fn permit_url(client: &Client, name: &str) -> String {
+    format!("{}/admin/v1/nodes/{name}/stop-permit", client.url)
+}
+
+fn no_answer(client: &Client, error: &reqwest::Error) -> Error {
+    Error::Admin(format!("no answer from {}: {}", client.url, chain(error)))
+}
+
+/// Ends the reservation of a stop.
+pub(super) async fn release_stop(client: &Client, name: &str) -> Result<(), Error> {
+    let failed = |error| no_answer(client, &error);
+    let reply = client.http.delete(permit_url(client, name)).timeout(PATIENCE).send().await.map_err(failed)?;
+    match reply.status() {
+        StatusCode::NO_CONTENT => out::line(format_args!("{name} has no permit to stop")),
+        status => Err(client.refused(status, &reply.bytes().await.map_err(failed)?).await),
+    }
+}
+
+/// Succeeds if a node can stop, and waits for that as long as waiting helps. With `reserve_s`, it also reserves the stop.
+pub(super) async fn may_stop(client: &Client, name: &str, wait: Duration, reserve_s: Option<u64>) -> Result<(), Error> {
     let began = Instant::now();
     loop {
-        let request = client.http.get(format!("{}/admin/v1/nodes/{name}/may-stop", client.url)).timeout(PATIENCE);
-        let failed = |e: reqwest::Error| Error::Admin(format!("no answer from {}: {}", client.url, chain(&e)));
-        let reply = request.send().await.map_err(failed)?;
+        let request = match reserve_s {
+            Some(for_s) => client.http.put(permit_url(client, name)).json(&StopRequest { for_s }),
+            None => client.http.get(format!("{}/admin/v1/nodes/{name}/may-stop", client.url)),
+        };
+        let failed = |error| no_answer(client, &error);
+        let reply = request.timeout(PATIENCE).send().await.map_err(failed)?;
         let status = reply.status();
         // Another status says that the node serves nobody, so its end costs nothing.
         let is_passing = status == StatusCode::CONFLICT && reply.headers().contains_key(RETRY_AFTER);
@@ -59,7 +80,7 @@ pub(super) async fn may_stop(client: &Client, name: &str, wait: Duration) -> Res
         }
         let body = reply.bytes().await.map_err(failed)?;
         if !is_passing || began.elapsed() >= wait {
-            return Err(client.refusal(status, &body));
+            return Err(client.refused(status, &body).await);
         }
         tokio::time::sleep(ASK_EVERY).await;
     }
