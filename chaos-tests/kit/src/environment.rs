@@ -38,7 +38,7 @@ fn build() -> Result<PathBuf, String> {
     if status.success() { Ok(target_dir().join("debug/trine")) } else { Err(format!("{command:?}: {status}")) }
 }
 
-fn workspace() -> &'static Path {
+pub(crate) fn workspace() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the kit lies two levels below the workspace")
 }
 

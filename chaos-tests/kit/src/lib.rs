@@ -15,6 +15,7 @@
 //! | a condition | [`until`], [`try_until`], [`until_blocking`] |
 //! | an outside program | [`installed`] or [`find_program`], then [`Program`] or [`output_of`] |
 //! | a server that the product calls | [`Mock`] |
+//! | Kubernetes | [`ApiServer`] in a slice; [`ScriptedApi`] for answers that a real server cannot be made to give |
 //! | the variables of a run | [`binary`], [`seed`], [`skip`], [`judges_time`], [`target_dir`] |
 //!
 //! Nodes have 4 shards and no stop delay, unless a setting says otherwise. Each has its own address in 127.0.0.0/8, so
@@ -23,6 +24,7 @@ mod address;
 mod cluster;
 mod environment;
 mod http;
+mod kubernetes;
 pub mod mock;
 mod node;
 mod process;
@@ -34,6 +36,7 @@ pub use address::{Addresses, localhost_ports, own_address, own_ip, own_ports};
 pub use cluster::{Cluster, ClusterBuilder, Node, SETTLE_TIMEOUT, is_settled};
 pub use environment::{binary, judges_time, memory_dir, seed, skip, target_dir, try_binary};
 pub use http::{Http, Pairs, Reply};
+pub use kubernetes::{ApiRequest, ApiServer, Call, Events, ScriptedApi};
 pub use mock::Mock;
 pub use node::NodeCommand;
 pub use process::{Program, find_program, installed, output_of};

@@ -8,9 +8,6 @@ mod folder_watch;
 mod folders;
 mod host;
 mod listed;
-#[cfg(test)]
-#[path = "../../../actors/src/collect/kubernetes/mock.rs"]
-pub(crate) mod mock;
 mod pod_source;
 mod pods;
 mod relabelling;

@@ -21,14 +21,6 @@ pub(super) enum Format {
     Plain,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
-    /// The pod has no address yet.
-    Pending,
-    Running,
-    Succeeded,
-}
-
 #[derive(Clone, Debug)]
 pub(super) struct Pod {
     pub(super) name: String,
@@ -45,10 +37,13 @@ impl Pod {
     pub(super) fn new(pods_dir: &Path, index: usize, format: Format, noise_bytes: u64) -> Self {
         let name = format!("writer-{index:04}");
         let first_ns = (now_ms() - BACK_MS) * 1_000_000;
-        let mut pod = Self { name, format, log_path: PathBuf::new(), first_ns, index, noise_bytes };
-        let folder = format!("{NAMESPACE}_{}_{}", pod.name, pod.uid());
-        pod.log_path = pods_dir.join(folder).join(pod.container()).join("0.log");
-        pod
+        Self { name, format, log_path: PathBuf::new(), first_ns, index, noise_bytes }.with_uid(pods_dir, "new")
+    }
+
+    /// Names the pod's folder after the uid that Kubernetes has given it.
+    pub(super) fn with_uid(self, pods_dir: &Path, uid: &str) -> Self {
+        let folder = pods_dir.join(format!("{NAMESPACE}_{}_{uid}", self.name));
+        Self { log_path: folder.join(self.container()).join("0.log"), ..self }
     }
 
     /// Folder with the log files of the container.
@@ -61,8 +56,8 @@ impl Pod {
         self.container_dir().parent().expect("the path has two folders")
     }
 
-    fn uid(&self) -> String {
-        format!("5f0c7a52-91de-4c3b-8a6e-{:012x}", self.index)
+    pub(super) fn address(&self) -> String {
+        format!("127.9.{}.{}", self.index / 250, self.index % 250 + 1)
     }
 
     fn container(&self) -> &'static str {
@@ -76,25 +71,17 @@ impl Pod {
         format!("app-{}", self.index % 7)
     }
 
-    /// The pod as Kubernetes' API reports it.
-    pub(super) fn object(&self, phase: Phase, version: usize) -> Value {
+    /// The pod as its owner creates it.
+    pub(super) fn object(&self) -> Value {
         let labels = json!({
             "app.kubernetes.io/name": self.app(),
             "app.kubernetes.io/instance": "blue",
             "app.kubernetes.io/component": "worker",
         });
-        let address = format!("127.9.{}.{}", self.index / 250, self.index % 250 + 1);
+        let containers = json!([{"name": self.container(), "image": "writer"}]);
         json!({
-            "kind": "Pod",
-            "metadata": {
-                "name": self.name,
-                "namespace": NAMESPACE,
-                "uid": self.uid(),
-                "resourceVersion": version.to_string(),
-                "labels": labels,
-            },
-            "spec": {"nodeName": NODE, "containers": [{"name": self.container(), "image": "writer"}]},
-            "status": {"phase": format!("{phase:?}"), "podIP": if phase == Phase::Pending { "" } else { &address }},
+            "metadata": {"name": self.name, "labels": labels},
+            "spec": {"automountServiceAccountToken": false, "containers": containers},
         })
     }
 

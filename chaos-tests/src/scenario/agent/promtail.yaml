@@ -3,7 +3,7 @@ scrape_configs:
   - job_name: pods
     kubernetes_sd_configs:
       - role: pod
-        api_server: http://@API@
+        kubeconfig_file: "@API@"
     relabel_configs:
       - {source_labels: [__meta_kubernetes_namespace], target_label: namespace}
       - {source_labels: [__meta_kubernetes_pod_name], target_label: pod}

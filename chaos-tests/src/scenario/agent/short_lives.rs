@@ -3,11 +3,12 @@ use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use rand::Rng;
 use rand::rngs::StdRng;
 
 use super::api::Api;
-use super::pod::{Format, Phase, Pod};
+use super::pod::{Format, Pod};
 use super::process::Agent;
 use super::stage::check_ledger;
 use super::stored::{self, Verdict};
@@ -34,14 +35,16 @@ const WAVE_PAUSE: Duration = Duration::from_millis(50);
 pub async fn agent_short_lives(settings: Settings) -> Result<Report> {
     let mut report = Report::new("agent_short_lives", settings);
     let cluster = Cluster::start(one_node()).await?;
-    let api = Api::start().await?;
+    let api = Api::start().await;
     let mut agent = Agent::new(&cluster)?;
-    agent.add_file("--kubeconfig", &api.kubeconfig())?;
+    agent.add_arguments(&["--kubeconfig", &api.kubeconfig.to_string_lossy()]);
     agent.start().await?;
-    let watches = || std::future::ready(if api.is_watched() { Ok(()) } else { Err("no watch".to_owned()) });
-    wait::until("the agent watches the pods", PATIENCE, watches).await?;
+    api.server.watches_are(1).await;
 
-    let pods: Vec<Pod> = (0..PODS).map(|index| Pod::new(&agent.pods_dir(), index, Format::Cri, 40)).collect();
+    let mut pods = Vec::new();
+    for index in 0..PODS {
+        pods.push(api.create(&agent.pods_dir(), index, Format::Cri, 40).await);
+    }
     let opened = if settings.is_long() && settings.judges_time { None } else { Some(BTreeSet::new()) };
     let mut node = Kubelet { api: &api, agent: &agent, rng: settings.rng(), opened, late_count: 0 };
     node.run(&pods).await?;
@@ -96,22 +99,22 @@ impl Kubelet<'_> {
 
     /// Writes the lines of new pods. The seed decides whether the API reports a pod before or after that.
     async fn begin(&mut self, wave: &[Pod]) -> Result<()> {
+        let (early, late): (Vec<&Pod>, Vec<&Pod>) = wave.iter().partition(|_| self.rng.random_bool(0.5));
+        join_all(early.iter().map(|pod| self.api.schedule(pod))).await;
         for pod in wave {
-            if self.rng.random_bool(0.5) {
-                self.api.put(pod, Phase::Pending);
-            }
             let lines: String = (0..LINES).map(|number| pod.written(number)).collect();
             let written =
                 std::fs::create_dir_all(pod.container_dir()).and_then(|()| std::fs::write(&pod.log_path, lines));
             written.map_err(io(format!("write {}", pod.log_path.display())))?;
         }
         tokio::time::sleep(WAVE_PAUSE).await;
-        wave.iter().for_each(|pod| self.api.put(pod, Phase::Running));
+        join_all(late.iter().map(|pod| self.api.schedule(pod))).await;
+        join_all(wave.iter().map(|pod| self.api.run(pod))).await;
         Ok(())
     }
 
     async fn end(&mut self, wave: &[Pod]) -> Result<()> {
-        wave.iter().for_each(|pod| self.api.delete(pod));
+        join_all(wave.iter().map(|pod| self.api.delete(pod))).await;
         self.wait_opened(wave).await?;
         let remove =
             |pod: &Pod| std::fs::remove_dir_all(pod.dir()).map_err(io(format!("remove {}", pod.dir().display())));

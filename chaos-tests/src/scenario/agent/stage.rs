@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use super::PATIENCE;
 use super::api::Api;
 use super::log_file::Progress;
-use super::pod::{Format, Phase, Pod};
+use super::pod::{Format, Pod};
 use super::process::{Agent, Status};
 use super::stored::{self, Verdict};
 use super::writers::Writers;
@@ -17,7 +17,7 @@ use crate::report::Report;
 use crate::scenario::check::require;
 use crate::{audit, wait};
 
-/// The job of the pods. `@API@` and `@PODS@` stand for the address of Kubernetes and the folder of the logs.
+/// The job of the pods. `@API@` and `@PODS@` stand for the kubeconfig file and the folder of the logs.
 const CONFIG: &str = include_str!("promtail.yaml");
 /// Pause between two counts of the stored lines. It keeps the counts from taking the nodes' time.
 const COUNT_PAUSE: std::time::Duration = std::time::Duration::from_millis(500);
@@ -46,15 +46,21 @@ impl Stage {
     /// Starts the cluster and the agent. The writers are not started yet. Every third one writes plain text.
     pub(super) async fn start(options: Options, load: Load, arguments: &[&str]) -> Result<Self> {
         let cluster = Cluster::start(options).await?;
-        let api = Api::start().await?;
+        let api = Api::start().await;
         let mut agent = Agent::new(&cluster)?;
         let pods_dir = agent.pods_dir();
         let format = |index| if index % 3 == 2 { Format::Plain } else { Format::Cri };
-        let pods: Vec<Pod> =
-            (0..load.pods_count).map(|n| Pod::new(&pods_dir, n, format(n), load.noise_bytes)).collect();
-        pods.iter().for_each(|pod| api.put(pod, Phase::Running));
+        let mut pods = Vec::new();
+        for index in 0..load.pods_count {
+            let pod = api.create(&pods_dir, index, format(index), load.noise_bytes).await;
+            api.schedule(&pod).await;
+            api.run(&pod).await;
+            pods.push(pod);
+        }
         let writers = Writers::create(&pods, load.file_bytes)?;
-        let config = CONFIG.replace("@API@", &api.at.to_string()).replace("@PODS@", &pods_dir.display().to_string());
+        let config = CONFIG
+            .replace("@API@", &api.kubeconfig.to_string_lossy())
+            .replace("@PODS@", &pods_dir.display().to_string());
         agent.add_file("--config-file", &config)?;
         agent.add_arguments(arguments);
         let mut stage = Self { writers, agent, cluster, pods, client: Client::new(), _api: api };

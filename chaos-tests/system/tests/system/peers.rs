@@ -7,12 +7,11 @@ mod access;
 mod deletion;
 mod grafana_first_contact;
 mod ha_pairs;
+mod kubernetes;
 mod limits;
 mod log_agents;
 mod log_clients;
 mod loghub_push;
-#[path = "../../../../actors/src/collect/kubernetes/mock.rs"]
-mod mock;
 mod monitors;
 mod otel_sdk_traces;
 mod patterns;

@@ -1,6 +1,4 @@
 //! Tests of a whole agent: its pages, reloads and restarts.
-mod chart;
-
 use std::io::Write;
 use std::path::PathBuf;
 

@@ -1,5 +1,4 @@
 //! Scrapes from targets on loopback, through real outboxes, to a receiver.
-mod kubernetes;
 mod site;
 
 use std::collections::BTreeSet;

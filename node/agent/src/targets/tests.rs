@@ -1,8 +1,6 @@
 //! Tests of targets from Promtail's file, and the helpers for all tests of targets.
 mod kubernetes;
-mod short_lives;
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +8,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use tokio::sync::watch;
-use trine_actors::collect::config::discovery::{FileSdConfig, KubernetesSdConfig, StaticConfig};
+use trine_actors::collect::config::discovery::{FileSdConfig, StaticConfig};
 use trine_actors::collect::config::{Discovery, settle_log_job};
 use trine_actors::collect::relabel::Rule;
 use trine_query::yaml;
@@ -27,7 +25,6 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 struct Job {
     static_configs: Vec<StaticConfig>,
     file_sd_configs: Vec<FileSdConfig>,
-    kubernetes_sd_configs: Vec<KubernetesSdConfig>,
     relabel_configs: Vec<Rule>,
     #[serde(rename = "job_name")]
     _name: Option<IgnoredAny>,
@@ -39,7 +36,6 @@ impl Job {
         let mut discovery = Discovery::default();
         discovery.supported.static_configs = self.static_configs;
         discovery.supported.file_sd_configs = self.file_sd_configs;
-        discovery.supported.kubernetes_sd_configs = self.kubernetes_sd_configs;
         assert_eq!(settle_log_job(&mut discovery, &mut self.relabel_configs), []);
         Targets::start("test", &discovery, &self.relabel_configs, host, board)
     }
@@ -47,23 +43,6 @@ impl Job {
 
 fn start(job: &str, host: &Host, board: &Board) -> Targets {
     yaml::read::<Job>(job).unwrap().start(host, board)
-}
-
-/// A host whose folders and cluster are those of the test.
-pub(crate) fn host_in(dir: &Path, server: &super::mock::ApiServer) -> Host {
-    let pods_dir = dir.join("pods");
-    std::fs::create_dir_all(&pods_dir).unwrap();
-    Host { pods_dir, kubeconfig: Some(server.write_kubeconfig(dir)), ..Host::new(NODE) }
-}
-
-/// A running pod of the namespace `shop` with the container `main`.
-pub(crate) fn pod(name: &str, uid: &str, node: &str) -> Value {
-    json!({
-        "kind": "Pod",
-        "metadata": {"namespace": "shop", "name": name, "uid": uid},
-        "spec": {"nodeName": node, "containers": [{"name": "main"}]},
-        "status": {"phase": "Running", "podIP": "127.0.0.1", "hostIP": "127.0.0.2"},
-    })
 }
 
 pub(crate) fn labels(pairs: &[(&str, &str)]) -> Labels {

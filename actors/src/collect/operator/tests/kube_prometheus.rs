@@ -1,7 +1,7 @@
 //! The objects of kube-prometheus, and kubelets in a cluster without the operator.
 use trine_samples::outside;
 
-use super::{Cluster, Discoverer, Found, discovered, job, loaded, names, relabelled, targets, until};
+use super::{Finder, Objects, discovered, job, load, names, relabelled, set_server, targets};
 
 const NODE: &str = "{kind: Node, metadata: {name: n1}, status: {addresses: [{type: InternalIP, address: ip-1}],
                      conditions: [{type: Ready, status: 'True'}]}}";
@@ -18,12 +18,16 @@ const PODS: &str = "
  ports: [{name: web, port: 9093}, {name: reloader-web, port: 8080}],
  endpoints: [{addresses: [am-1]}, {addresses: [am-2]}]}";
 
-#[tokio::test]
-async fn kube_prometheus_gives_its_jobs_rules_and_alertmanagers() {
+#[test]
+fn kube_prometheus_gives_its_jobs_rules_and_alertmanagers() {
     let Some(directory) = outside("data/kube-prometheus", "left out") else { return };
-    let mut cluster = Cluster::start(&format!("{NODE}---{PODS}")).await;
-    cluster.server.apply_directory(&directory);
-    let loaded = loaded(&cluster.follow(None), |_| true).await;
+    let mut objects = Objects::parse(&format!("{NODE}---{PODS}"));
+    for path in std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.extension().is_some_and(|extension| extension == "yaml") {
+            objects.put_yaml(&std::fs::read_to_string(path).unwrap());
+        }
+    }
+    let loaded = load(&objects);
     assert_eq!(loaded.unsupported, []);
     let monitors = "alertmanager-main:2 blackbox-exporter:1 coredns:1 grafana:1 kube-apiserver:2 \
                     kube-controller-manager:2 kube-scheduler:2 kube-state-metrics:2 kubelet:4 node-exporter:1 \
@@ -42,59 +46,50 @@ async fn kube_prometheus_gives_its_jobs_rules_and_alertmanagers() {
         serde_json::json!({"prometheus": "monitoring/k8s"})
     );
 
-    let jobs = loaded.config.scrape_configs.iter();
-    let running: Vec<_> = jobs.map(|job| Discoverer::start_for(&job.job_name, &job.discovery)).collect();
-    for discoverer in &running {
-        until(discoverer, Found::is_complete).await;
-    }
-    // Six kinds of the operator, three kinds in each of three namespaces, and the nodes.
-    cluster.server.watches_are(6 + 3 * 3 + 1).await;
-
     let cadvisor = job(&loaded, "serviceMonitor/monitoring/kubelet/1");
     let kubelet = "ip-1:10250 endpoint=https-metrics job=kubelet metrics_path=/metrics/cadvisor namespace=kube-system \
                    node=n1 service=kubelet";
-    assert_eq!(targets(cadvisor).await, [kubelet]);
+    assert_eq!(targets(&objects, cadvisor), [kubelet]);
     assert_eq!((cadvisor.honor_labels, cadvisor.honor_timestamps, cadvisor.scheme.as_str()), (true, false, "https"));
     assert!(cadvisor.http.authorization.as_ref().unwrap().credentials_file.ends_with("serviceaccount/token"));
     let exporter = "ip-1:9100 container=proxy endpoint=https instance=n1 job=node-exporter namespace=monitoring \
                     pod=exporter service=node-exporter";
-    assert_eq!(targets(job(&loaded, "serviceMonitor/monitoring/node-exporter/0")).await, [exporter]);
+    assert_eq!(targets(&objects, job(&loaded, "serviceMonitor/monitoring/node-exporter/0")), [exporter]);
     let [section] = &loaded.config.alerting.alertmanagers[..] else { panic!("one section of Alertmanagers") };
     assert_eq!(
-        relabelled(&discovered(&section.discovery).await, &section.relabel_configs, &[]),
+        relabelled(discovered(&objects, &section.discovery), &section.relabel_configs, &[]),
         ["am-1:9093", "am-2:9093"]
     );
 }
 
-#[tokio::test]
-async fn nodes_stand_in_for_the_service_of_the_kubelets_while_it_does_not_exist() {
-    let mut cluster = Cluster::start(NODE).await;
-    cluster.set_server("serviceMonitorSelector: {}");
-    cluster.server.apply_yaml(
+#[test]
+fn nodes_stand_in_for_the_service_of_the_kubelets_while_it_does_not_exist() {
+    let mut objects = Objects::parse(NODE);
+    set_server(&mut objects, "serviceMonitorSelector: {}");
+    objects.put_yaml(
         "{kind: ServiceMonitor, metadata: {namespace: monitoring, name: k}, spec: {namespaceSelector: {any: true},
           selector: {matchLabels: {k8s-app: kubelet}}, endpoints: [{port: https-metrics}]}}",
     );
-    let loaded = loaded(&cluster.follow(None), |_| true).await;
+    let loaded = load(&objects);
     let job = &loaded.config.scrape_configs[0];
-    let discoverer = Discoverer::start(&job.discovery);
-    let finds = async |nodes: &[(&str, &str)]| {
+    let mut finder = Finder::new(&job.discovery.kubernetes_sd_configs[0]);
+    let mut finds = |objects: &Objects, nodes: &[(&str, &str)]| {
         let labels = "endpoint=https-metrics job=kubelet namespace=kube-system";
         let expected: Vec<_> =
             nodes.iter().map(|(ip, name)| format!("{ip}:10250 {labels} node={name} service=kubelet")).collect();
-        until(&discoverer, |found| relabelled(found, &job.relabel_configs, &[]) == expected).await
+        assert_eq!(relabelled(finder.targets(objects), &job.relabel_configs, &[]), expected);
     };
-    finds(&[("ip-1", "n1")]).await;
+    finds(&objects, &[("ip-1", "n1")]);
     // A node that is gone has left its address to `n1`.
-    cluster.server.apply_yaml(&NODE.replace("n1", "gone").replace("True", "Unknown"));
-    cluster.server.apply_yaml(&NODE.replace("n1", "n2").replace("ip-1", "ip-2"));
-    finds(&[("ip-1", "n1"), ("ip-2", "n2")]).await;
+    objects.put_yaml(&NODE.replace("n1", "gone").replace("True", "Unknown"));
+    objects.put_yaml(&NODE.replace("n1", "n2").replace("ip-1", "ip-2"));
+    finds(&objects, &[("ip-1", "n1"), ("ip-2", "n2")]);
 
     let metadata = "metadata: {namespace: kube-system, name: kubelet, labels: {k8s-app: kubelet}}";
     let subset =
         "{ports: [{name: https-metrics, port: 10250}], addresses: [{ip: ip-3, targetRef: {kind: Node, name: n3}}]}";
-    cluster.server.apply_yaml(&format!("{{kind: Service, {metadata}}}"));
-    cluster.server.apply_yaml(&format!("{{kind: Endpoints, {metadata}, subsets: [{subset}]}}"));
-    finds(&[("ip-3", "n3")]).await;
-    cluster.server.delete("Service", "kube-system", "kubelet");
-    finds(&[("ip-1", "n1"), ("ip-2", "n2")]).await;
+    objects.put_yaml(&format!("{{kind: Service, {metadata}}}"));
+    objects.put_yaml(&format!("{{kind: Endpoints, {metadata}, subsets: [{subset}]}}"));
+    finds(&objects, &[("ip-3", "n3")]);
+    finds(&Objects::parse(NODE), &[("ip-1", "n1")]);
 }

@@ -1,20 +1,12 @@
 //! Each kind of monitor, its Secrets, and its errors.
-use std::time::Duration;
-
-use super::{Cluster, job, loaded, names, targets};
+use super::{Objects, apply, job, load, names, set_secret, set_server, targets};
 
 const ALL: &str = "serviceMonitorSelector: {}, podMonitorSelector: {}, probeSelector: {}, scrapeConfigSelector: {}, \
                    ruleSelector: {}";
 
-fn apply(cluster: &Cluster, kind: &str, name: &str, spec: &str) {
-    cluster
-        .server
-        .apply_yaml(&format!("{{kind: {kind}, metadata: {{namespace: monitoring, name: {name}}}, spec: {spec}}}"));
-}
-
-#[tokio::test]
-async fn targets_have_the_labels_that_the_operator_gives_them() {
-    let mut cluster = Cluster::start(
+#[test]
+fn targets_have_the_labels_that_the_operator_gives_them() {
+    let mut objects = Objects::parse(
         "{kind: Pod, metadata: {namespace: monitoring, name: p, labels: {app: web, a.b/tier: gold}},
           spec: {containers: [{name: c, ports: [{name: m, containerPort: 1}, {containerPort: 2}]}]},
           status: {podIP: ip}}
@@ -24,36 +16,35 @@ async fn targets_have_the_labels_that_the_operator_gives_them() {
          ---{kind: Endpoints, metadata: {namespace: monitoring, name: s}, subsets: [{ports: [{name: http, port: 2}],
           addresses: [{ip: ip, targetRef: {kind: Pod, namespace: monitoring, name: p}}]}]}
          ---{kind: Ingress, metadata: {namespace: shop, name: i}, spec: {rules: [{host: h}]}}",
-    )
-    .await;
-    cluster.set_server(ALL);
+    );
+    set_server(&mut objects, ALL);
     let exists = "selector: {matchExpressions: [{key: team, operator: Exists}]}";
     apply(
-        &cluster,
+        &mut objects,
         "ServiceMonitor",
         "a",
         &format!("{{{exists}, targetLabels: [team], endpoints: [{{targetPort: 2}}]}}"),
     );
     let pods = "{selector: {matchLabels: {app: web}}, podTargetLabels: [a.b/tier], podMetricsEndpoints: [{port: m}]}";
-    apply(&cluster, "PodMonitor", "b", pods);
+    apply(&mut objects, "PodMonitor", "b", pods);
     apply(
-        &cluster,
+        &mut objects,
         "Probe",
         "c",
         "{prober: {url: 'bb:1'}, module: m, targets: {staticConfig: {static: ['http://a/']}}}",
     );
     apply(
-        &cluster,
+        &mut objects,
         "Probe",
         "d",
         "{prober: {url: bb}, jobName: j, targets: {ingress: {namespaceSelector: {any: true}}}}",
     );
     let own = "{jobName: j, scheme: HTTPS, nativeHistogramMinBucketFactor: 1100m, staticConfigs: [{targets: ['t:1']}], \
-               kubernetesSDConfigs: [{role: Ingress, namespaces: {names: [shop]}, \
-               selectors: [{role: Ingress, label: x}]}], \
                relabelings: [{action: Replace, targetLabel: a, replacement: \"b\\u0085c\"}]}";
-    apply(&cluster, "ScrapeConfig", "e", own);
-    let loaded = loaded(&cluster.follow(None), |_| true).await;
+    apply(&mut objects, "ScrapeConfig", "e", own);
+    let source = "{role: Ingress, namespaces: {names: [shop]}, selectors: [{role: Ingress, label: x}]}";
+    apply(&mut objects, "ScrapeConfig", "f", &format!("{{kubernetesSDConfigs: [{source}]}}"));
+    let loaded = load(&objects);
     for (name, expected) in [
         (
             "serviceMonitor/monitoring/a/0",
@@ -70,20 +61,22 @@ async fn targets_have_the_labels_that_the_operator_gives_them() {
         ("probe/monitoring/d", "bb __param_target=http://h/ ingress=i instance=http://h/ job=j namespace=shop"),
         ("scrapeConfig/monitoring/e", "t:1 a=b\u{85}c job=j"),
     ] {
-        assert_eq!(targets(job(&loaded, name)).await, [expected]);
+        assert_eq!(targets(&objects, job(&loaded, name)), [expected]);
     }
     let probe = job(&loaded, "probe/monitoring/c");
     assert_eq!((probe.metrics_path.as_str(), probe.params["module"].concat().as_str()), ("/probe", "m"));
     let own = job(&loaded, "scrapeConfig/monitoring/e");
     assert_eq!((own.scheme.as_str(), own.native_histogram_min_bucket_factor), ("https", 1.1));
+    let source = &job(&loaded, "scrapeConfig/monitoring/f").discovery.kubernetes_sd_configs[0];
+    assert_eq!((source.selectors[0].role, source.selectors[0].label.as_str()), (source.role, "x"));
 }
 
-#[tokio::test]
-async fn a_bad_object_is_named_with_its_reason_and_the_others_run() {
-    let mut cluster = Cluster::start("").await;
-    cluster.set_server(ALL);
-    cluster.set_secret("monitoring", "known", "text");
-    cluster.set_secret("shop", "absent", "belongs to another namespace");
+#[test]
+fn a_bad_object_is_named_with_its_reason_and_the_others_run() {
+    let mut objects = Objects::default();
+    set_server(&mut objects, ALL);
+    set_secret(&mut objects, "monitoring", "known", "text");
+    set_secret(&mut objects, "shop", "absent", "belongs to another namespace");
     let upwards = "{tlsConfig: {caFile: /var/run/secrets/kubernetes.io/serviceaccount/../x}}";
     let endpoints = [
         ("{bearerTokenSecret: {name: absent, key: k}}", "the Secret monitoring/absent does not exist"),
@@ -97,20 +90,20 @@ async fn a_bad_object_is_named_with_its_reason_and_the_others_run() {
     ];
     let mut expected = Vec::new();
     for (number, (endpoint, reason)) in endpoints.into_iter().enumerate() {
-        apply(&cluster, "ServiceMonitor", &format!("m{number}"), &format!("{{endpoints: [{{}}, {endpoint}]}}"));
+        apply(&mut objects, "ServiceMonitor", &format!("m{number}"), &format!("{{endpoints: [{{}}, {endpoint}]}}"));
         expected.push((format!("serviceMonitor/monitoring/m{number}"), reason));
     }
-    apply(&cluster, "ServiceMonitor", "good", "{endpoints: [{bearerTokenSecret: {name: '', key: ''}}]}");
-    apply(&cluster, "ScrapeConfig", "a", "{consulSDConfigs: [{server: x}]}");
-    apply(&cluster, "ScrapeConfig", "b", "{fileSDConfigs: [{files: [/etc/a.json]}]}");
-    apply(&cluster, "PrometheusRule", "bad", "{groups: [{name: g, rules: [{record: a, expr: 'up +'}]}]}");
+    apply(&mut objects, "ServiceMonitor", "good", "{endpoints: [{bearerTokenSecret: {name: '', key: ''}}]}");
+    apply(&mut objects, "ScrapeConfig", "a", "{consulSDConfigs: [{server: x}]}");
+    apply(&mut objects, "ScrapeConfig", "b", "{fileSDConfigs: [{files: [/etc/a.json]}]}");
+    apply(&mut objects, "PrometheusRule", "bad", "{groups: [{name: g, rules: [{record: a, expr: 'up +'}]}]}");
     let good = "{groups: [{name: g, partial_response_strategy: warn, rules: [{record: a, expr: 1}]}]}";
-    apply(&cluster, "PrometheusRule", "good", good);
+    apply(&mut objects, "PrometheusRule", "good", good);
     expected.push(("scrapeConfig/monitoring/a".to_owned(), "kind consul is not supported"));
     expected.push(("scrapeConfig/monitoring/b".to_owned(), "is outside"));
     expected.push(("prometheusRule/monitoring/bad".to_owned(), "parse"));
 
-    let loaded = loaded(&cluster.follow(None), |_| true).await;
+    let loaded = load(&objects);
     assert_eq!(names(&loaded), ["serviceMonitor/monitoring/good/0"]);
     assert_eq!(loaded.rule_files[0].path.to_str(), Some("prometheusRule/monitoring/good"));
     assert_eq!(loaded.unsupported.len(), expected.len(), "{:#?}", loaded.unsupported);
@@ -119,61 +112,33 @@ async fn a_bad_object_is_named_with_its_reason_and_the_others_run() {
     }
 }
 
-#[tokio::test]
-async fn secrets_are_read_by_name_and_outlast_a_failing_server() {
-    let mut cluster =
-        Cluster::start("{kind: ConfigMap, metadata: {namespace: monitoring, name: trust}, data: {k: one}}").await;
-    cluster.set_server(ALL);
-    let spec =
-        "{authorization: {credentials: {name: token, key: k}}, tlsConfig: {ca: {configMap: {name: trust, key: k}}}}";
-    apply(&cluster, "ScrapeConfig", "a", spec);
-    let configuration = cluster.follow(None);
-    loaded(&configuration, |loaded| loaded.unsupported.len() == 1).await;
-    let has = async |token: &str, authority: &str| {
-        tokio::time::pause();
-        tokio::time::advance(Duration::from_secs(31)).await;
-        tokio::time::resume();
-        let holds = |loaded: &super::Loaded| {
-            loaded.config.scrape_configs.first().is_some_and(|job| {
-                job.http.authorization.as_ref().unwrap().credentials.expose() == token
-                    && job.http.tls_config.as_ref().unwrap().ca == authority
-            })
-        };
-        loaded(&configuration, holds).await
-    };
-    cluster.set_secret("monitoring", "token", "first\n");
-    has("first", "one").await;
-    cluster.server.refuse("Secret", Some(503));
-    cluster.server.apply_yaml("{kind: ConfigMap, metadata: {namespace: monitoring, name: trust}, data: {k: two}}");
-    assert!(!has("first", "two").await.config.to_yaml().unwrap().contains("first"));
-    let requests = cluster.server.requests();
-    assert!(requests.iter().filter(|path| path.contains("secrets")).all(|path| path.ends_with("/secrets/token")));
-}
-
-#[tokio::test]
-async fn the_prometheus_object_sets_limits_classes_and_additional_parts() {
-    let mut cluster = Cluster::start("").await;
-    cluster.set_server(&format!(
-        "{ALL}, scrapeInterval: 20s, sampleLimit: 50, enforcedSampleLimit: 100, enforcedBodySizeLimit: 1MB, \
+#[test]
+fn the_prometheus_object_sets_limits_classes_and_additional_parts() {
+    let mut objects = Objects::default();
+    set_server(
+        &mut objects,
+        &format!(
+            "{ALL}, scrapeInterval: 20s, sampleLimit: 50, enforcedSampleLimit: 100, enforcedBodySizeLimit: 1MB, \
          overrideHonorLabels: true, enforcedNamespaceLabel: owner, remoteWrite: [{{url: x}}], \
          scrapeClasses: [{{name: c, default: true, tlsConfig: {{caFile: /etc/mesh/ca, insecureSkipVerify: true}}, \
            relabelings: [{{targetLabel: class, replacement: c}}]}}], \
          additionalScrapeConfigs: {{name: jobs, key: k}}, additionalAlertRelabelConfigs: {{name: rules, key: k}}, \
          additionalAlertManagerConfigs: {{name: absent, key: k, optional: true}}"
-    ));
-    cluster.set_secret("monitoring", "jobs", "- job_name: more\n- {job_name: other, consul_sd_configs: [{}]}");
-    cluster.set_secret("monitoring", "rules", "- {action: labeldrop, regex: a}");
+        ),
+    );
+    set_secret(&mut objects, "monitoring", "jobs", "- job_name: more\n- {job_name: other, consul_sd_configs: [{}]}");
+    set_secret(&mut objects, "monitoring", "rules", "- {action: labeldrop, regex: a}");
     let spec = "{sampleLimit: 500, honorLabels: true, staticConfigs: [{targets: [t]}], tlsConfig: {serverName: t}, \
                 relabelings: [{targetLabel: owner, replacement: other}]}";
-    apply(&cluster, "ScrapeConfig", "a", spec);
-    apply(&cluster, "PrometheusRule", "r", "{}");
-    let loaded = loaded(&cluster.follow(None), |_| true).await;
+    apply(&mut objects, "ScrapeConfig", "a", spec);
+    apply(&mut objects, "PrometheusRule", "r", "{}");
+    let loaded = load(&objects);
     let (own, more) = (job(&loaded, "scrapeConfig/monitoring/a"), job(&loaded, "more"));
     assert_eq!((own.sample_limit, own.body_size_limit.0, own.honor_labels), (100, 1 << 20, false));
     assert_eq!((more.sample_limit, more.scrape_interval.0), (50, 20_000));
     let tls = own.http.tls_config.as_ref().unwrap();
     assert_eq!((tls.ca_file.as_str(), tls.insecure_skip_verify), ("/etc/mesh/ca", false));
-    assert_eq!(targets(own).await, ["t class=c job=scrapeConfig/monitoring/a owner=monitoring"]);
+    assert_eq!(targets(&objects, own), ["t class=c job=scrapeConfig/monitoring/a owner=monitoring"]);
     let refused: Vec<_> = loaded.unsupported.iter().map(|(name, _)| name).collect();
     assert_eq!(refused, ["prometheusRule/monitoring/r", "other of prometheus/monitoring/k8s"]);
     assert_eq!((loaded.config.alerting.alert_relabel_configs.len(), loaded.notices.len()), (1, 1));

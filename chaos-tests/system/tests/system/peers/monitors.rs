@@ -1,13 +1,12 @@
-//! Nodes run the monitors and rules of kube-prometheus from a mock API server, beside monitors with errors.
+//! Nodes run the monitors and rules of kube-prometheus from a real API server, beside monitors with errors.
 mod kubernetes;
-mod servers;
+pub(super) mod servers;
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use trine_test_kit::{Http, now_ms, output_of, until};
+use trine_test_kit::{ApiServer, Http, now_ms, output_of, until};
 
 use self::kubernetes::{ALERTMANAGERS, Endpoint, Kubernetes, NODE};
 use super::{TIMEOUT, data, items, protocol_cluster, text, trine};
@@ -45,12 +44,11 @@ prometheus-operator/0     prometheus-operator prometheus-operator     https http
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn kube_prometheus_runs_without_the_operator_and_monitors_with_errors_are_left_out() {
     let Some(corpus) = trine_samples::outside("data/kube-prometheus", "left out") else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let kubernetes = Kubernetes::start(&corpus).await;
-    let refusals = add_bad_monitors(&kubernetes, dir.path());
-    let kubeconfig_file = format!("prometheus.kubeconfig_file={:?}", kubernetes.api.write_kubeconfig(dir.path()));
+    let Some(api) = ApiServer::around_test() else { return };
+    let kubernetes = Kubernetes::start(api, &corpus).await;
+    let refusals = add_bad_monitors(&kubernetes.api).await;
     // Each query of a rule asks all shards, so the usual number of shards would overload a debug build.
-    let settings = ["prometheus.object=\"monitoring/k8s\"", &kubeconfig_file, "cluster.shards=3"];
+    let settings = ["prometheus.object=\"monitoring/k8s\"", "cluster.shards=3"];
     let cluster = protocol_cluster(&settings).await;
     let first = &cluster.http;
 
@@ -64,6 +62,8 @@ async fn kube_prometheus_runs_without_the_operator_and_monitors_with_errors_are_
     until_value(first, "count(orders_total == 3)", "24").await;
     until_value(first, "count(process_start_time_seconds)", "20").await;
     let scraped_ms = now_ms();
+    // Six kinds of the operator, three kinds in each of three namespaces, and the nodes.
+    kubernetes.api.watches_are((6 + 3 * 3 + 1) * cluster.nodes.len()).await;
 
     for node in &cluster.nodes {
         let shown = output_of(&mut trine(node, &["targets"]));
@@ -84,30 +84,32 @@ async fn kube_prometheus_runs_without_the_operator_and_monitors_with_errors_are_
     // Three jobs for `/metrics/slis` have the labels of the job for `/metrics`, so they share its series `up`.
     until_value(first, "sum(count:up1)", "21").await;
     assert!(kubernetes.servers.requests().iter().all(|request| request.path != REFUSED_PATH));
+    kubernetes.api.assert_nothing_forbidden();
 }
 
 /// Adds monitors for Grafana's Service whose second endpoint has an error. Returns their names and the reasons.
-fn add_bad_monitors(kubernetes: &Kubernetes, dir: &Path) -> [(String, String); 3] {
+async fn add_bad_monitors(api: &ApiServer) -> Vec<(String, String)> {
     // The file exists, so that its place is the only reason to refuse it.
-    let file = dir.join("token");
-    std::fs::write(&file, "not for monitors").expect("the directory of the test takes a file");
+    let file = api.write("token", "not for monitors");
     let outside = format!("the file {} is outside", file.display());
-    [
+    let mut refusals = Vec::new();
+    for (name, setting, value, reason) in [
         ("no-secret", "bearerTokenSecret", json!({"name": "absent", "key": "k"}), "monitoring/absent does not exist"),
         ("bad-regex", "metricRelabelings", json!([{"action": "drop", "regex": "("}]), "error parsing regexp"),
         ("other-file", "bearerTokenFile", json!(file), outside.as_str()),
-    ]
-    .map(|(name, setting, value, reason)| {
+    ] {
         let good = json!({"port": "http", "path": REFUSED_PATH});
         let mut bad = good.clone();
         bad[setting] = value;
-        kubernetes.api.apply(json!({
+        api.apply(json!({
             "kind": "ServiceMonitor",
             "metadata": {"namespace": "monitoring", "name": name},
             "spec": {"selector": {"matchLabels": {"app.kubernetes.io/name": "grafana"}}, "endpoints": [good, bad]},
-        }));
-        (format!("serviceMonitor/monitoring/{name}"), reason.to_owned())
-    })
+        }))
+        .await;
+        refusals.push((format!("serviceMonitor/monitoring/{name}"), reason.to_owned()));
+    }
+    refusals
 }
 
 /// The targets that the operator's configuration would give, in the form of [`describe`].

@@ -3,11 +3,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use prost::Message;
-use rustls::pki_types::PrivatePkcs8KeyDer;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
 use trine_query::promql::histogram::wire::HistogramMessage;
 
 use crate::line::Labels;
@@ -42,34 +40,15 @@ pub(super) struct Site {
 
 impl Site {
     pub(super) async fn plain(answer: impl Fn(&Request) -> Answer + Send + Sync + 'static) -> Self {
-        Self::start(None, Arc::new(answer)).await
-    }
-
-    /// A server with a certificate that it has signed itself, as a kubelet's is.
-    pub(super) async fn secure(answer: impl Fn(&Request) -> Answer + Send + Sync + 'static) -> Self {
-        let identity = rcgen::generate_simple_self_signed(["kubelet".to_owned()]).unwrap();
-        let key = PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
-        #[allow(deprecated, reason = "a test needs no keys that outlast quantum computers")]
-        let tls = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-        let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-        let tls = tls.with_single_cert(vec![identity.cert.der().clone()], key.into()).unwrap();
-        Self::start(Some(TlsAcceptor::from(Arc::new(tls))), Arc::new(answer)).await
-    }
-
-    async fn start(tls: Option<TlsAcceptor>, answer: Arc<dyn Fn(&Request) -> Answer + Send + Sync>) -> Self {
+        let answer = Arc::new(answer);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let mut task = JoinSet::new();
         task.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
-                let (tls, answer) = (tls.clone(), answer.clone());
-                connections.spawn(async move {
-                    match tls {
-                        Some(tls) => serve(tls.accept(stream).await?, &*answer).await,
-                        None => serve(stream, &*answer).await,
-                    }
-                });
+                let answer = answer.clone();
+                connections.spawn(async move { serve(stream, &*answer).await });
             }
         });
         Self { port, _task: task }

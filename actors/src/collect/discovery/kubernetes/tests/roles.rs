@@ -1,10 +1,8 @@
 //! Labels of the targets of each role.
 use serde_json::{Value, json};
 
-use super::discover;
-use crate::collect::discovery::tests::until;
-use crate::collect::discovery::{Found, Labels, TargetGroup};
-use crate::collect::kubernetes::mock::ApiServer;
+use super::{Finder, Objects};
+use crate::collect::discovery::Labels;
 
 const OBJECTS: &str = "
 {kind: Namespace, metadata: {name: shop, labels: {team: red}}}
@@ -76,10 +74,7 @@ const DNS: &str = "__address__=ip:53 pod_container_name=main pod_container_image
 const NODE: &str = "node_name=n1 node_annotation_a_b_c=d node_annotationpresent_a_b_c=true";
 
 /// Checks all labels of all targets. The names lack `__meta_kubernetes_`.
-async fn check(source: Value, common: &[&str], targets: &[&[&str]]) {
-    let server = ApiServer::start().await;
-    OBJECTS.split("---").for_each(|object| server.apply_yaml(object));
-    let found = until(&discover(&server, source), Found::is_complete).await;
+fn check(source: &Value, common: &[&str], targets: &[&[&str]]) {
     let label = |pair: &str| {
         let (name, value) = pair.split_once('=').unwrap();
         let prefix = if matches!(name, "__address__" | "instance") { "" } else { "__meta_kubernetes_" };
@@ -87,65 +82,61 @@ async fn check(source: Value, common: &[&str], targets: &[&[&str]]) {
     };
     let labels = |own: &&[&str]| common.iter().chain(*own).flat_map(|text| text.split(' ')).map(label).collect();
     let expected: Vec<Labels> = targets.iter().map(labels).collect();
-    assert_eq!(found.groups().flat_map(TargetGroup::targets).collect::<Vec<_>>(), expected);
+    assert_eq!(Finder::from_json(source).targets(&Objects::parse(OBJECTS)), expected);
 }
 
-#[tokio::test]
-async fn pods_have_a_target_for_each_port_and_each_container_without_one() {
+#[test]
+fn pods_have_a_target_for_each_port_and_each_container_without_one() {
     let source = json!({"role": "pod", "attach_metadata": {"node": true, "namespace": true, "deployment": true}});
     let attached = "namespace=shop namespace_label_team=red namespace_labelpresent_team=true pod_deployment_name=web";
     let init = "__address__=ip pod_container_name=setup pod_container_image=j pod_container_init=true";
     let id = "pod_container_id=id";
-    check(source, &[POD, NODE, attached], &[&[WEB, id], &[DNS, id], &[init]]).await;
+    check(&source, &[POD, NODE, attached], &[&[WEB, id], &[DNS, id], &[init]]);
 }
 
-#[tokio::test]
-async fn pods_name_their_job_and_its_cronjob() {
-    let server = ApiServer::start().await;
+#[test]
+fn pods_name_their_job_and_its_cronjob() {
     let owned = |kind: &str, name: &str, owner_kind: &str, owner: &str| {
         let owners = json!([{"kind": owner_kind, "name": owner, "controller": true}]);
         let metadata = json!({"name": name, "namespace": "n", "ownerReferences": owners});
-        server
-            .apply(json!({"kind": kind, "metadata": metadata, "spec": {"containers": [{}]}, "status": {"podIP": "a"}}));
+        json!({"kind": kind, "metadata": metadata, "spec": {"containers": [{}]}, "status": {"podIP": "a"}})
     };
-    owned("Pod", "p", "Job", "backup-1");
-    let discoverer = discover(&server, json!({"role": "pod", "attach_metadata": {"job": true, "cronjob": true}}));
-    let has = |name: &'static str, value: &'static str| {
-        move |found: &Found| found.groups().any(|group| group.labels.get(name).is_some_and(|found| found == value))
-    };
-    until(&discoverer, has("__meta_kubernetes_pod_job_name", "backup-1")).await;
-    owned("Job", "backup-1", "CronJob", "backup");
-    until(&discoverer, has("__meta_kubernetes_pod_cronjob_name", "backup")).await;
+    let mut objects = Objects::default();
+    let mut finder = Finder::from_json(&json!({"role": "pod", "attach_metadata": {"job": true, "cronjob": true}}));
+    objects.put(owned("Pod", "p", "Job", "backup-1"));
+    assert_eq!(finder.targets(&objects)[0]["__meta_kubernetes_pod_job_name"], "backup-1");
+    objects.put(owned("Job", "backup-1", "CronJob", "backup"));
+    assert_eq!(finder.targets(&objects)[0]["__meta_kubernetes_pod_cronjob_name"], "backup");
 }
 
-#[tokio::test]
-async fn nodes_have_the_address_of_their_kubelet() {
+#[test]
+fn nodes_have_the_address_of_their_kubelet() {
     let own = "__address__=[::1]:10250 instance=n1 node_provider_id=cloud://1 node_condition_diskpressure=false \
                node_address_Hostname=h node_address_InternalIP=::1";
-    check(json!({"role": "node"}), &[NODE], &[&[own]]).await;
+    check(&json!({"role": "node"}), &[NODE], &[&[own]]);
 }
 
-#[tokio::test]
-async fn services_have_their_dns_name() {
+#[test]
+fn services_have_their_dns_name() {
     let own = "__address__=s.shop.svc:8 namespace=shop service_name=s service_type=LoadBalancer \
                service_cluster_ip=cluster service_loadbalancer_ip=one,two service_port_name=http \
                service_port_number=8 service_port_protocol=TCP";
-    check(json!({"role": "service"}), &[], &[&[own]]).await;
+    check(&json!({"role": "service"}), &[], &[&[own]]);
 }
 
-#[tokio::test]
-async fn endpoints_have_the_labels_and_the_other_ports_of_their_pods() {
+#[test]
+fn endpoints_have_the_labels_and_the_other_ports_of_their_pods() {
     let port = "endpoint_port_name=http endpoint_port_protocol=TCP";
     let ready = "endpoint_ready=true endpoint_hostname=h endpoint_node_name=n1 endpoint_address_target_kind=Pod \
                  endpoint_address_target_name=p";
     let targets: [&[&str]; 3] =
         [&[port, ready, POD, WEB, NODE], &[port, "__address__=bare:80 endpoint_ready=false"], &[POD, DNS]];
     let source = json!({"role": "endpoints", "attach_metadata": {"node": true}});
-    check(source, &["namespace=shop endpoints_name=s service_name=s"], &targets).await;
+    check(&source, &["namespace=shop endpoints_name=s service_name=s"], &targets);
 }
 
-#[tokio::test]
-async fn slices_of_the_first_address_family_have_targets() {
+#[test]
+fn slices_of_the_first_address_family_have_targets() {
     let common = "namespace=shop service_name=s endpointslice_name=s-4 endpointslice_address_type=IPv4 \
                   endpointslice_label_kubernetes_io_service_name=s \
                   endpointslice_labelpresent_kubernetes_io_service_name=true";
@@ -154,13 +145,13 @@ async fn slices_of_the_first_address_family_have_targets() {
                endpoint_node_name=n1 endpoint_zone=z endpoint_topology_a_b=c endpoint_topology_present_a_b=true \
                address_target_kind=Pod address_target_name=p";
     let own = format!("endpointslice_{}", own.replace(' ', " endpointslice_"));
-    check(json!({"role": "endpointslice"}), &[common, POD], &[&[&own, WEB], &[DNS]]).await;
+    check(&json!({"role": "endpointslice"}), &[common, POD], &[&[&own, WEB], &[DNS]]);
 }
 
-#[tokio::test]
-async fn ingresses_have_a_target_for_each_path() {
+#[test]
+fn ingresses_have_a_target_for_each_path() {
     let secure = "__address__=a.example ingress_host=a.example ingress_scheme=https ingress_path=/x";
     let plain = "__address__=a.b.example ingress_host=a.b.example ingress_scheme=http ingress_path=/";
     let common = "namespace=shop ingress_name=i ingress_class_name=nginx";
-    check(json!({"role": "ingress"}), &[common], &[&[secure], &[plain]]).await;
+    check(&json!({"role": "ingress"}), &[common], &[&[secure], &[plain]]);
 }

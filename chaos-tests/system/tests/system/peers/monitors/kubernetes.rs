@@ -1,17 +1,15 @@
-//! A mock cluster with the objects of kube-prometheus, and with pods behind their Services.
+//! A cluster with the objects of kube-prometheus, and with pods behind their Services.
 //!
-//! An object gets an address or a port only after a server of the test listens there. No object names a file of the
-//! service account, because a machine that runs the test may have a real one.
+//! An object gets an address or a port only after a server of the test listens there.
 use std::net::SocketAddr;
 use std::path::Path;
 
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
+use trine_test_kit::ApiServer;
 
-use super::servers::{Servers, TOKEN};
+use super::servers::Servers;
 use super::{items, text};
-use crate::peers::mock::ApiServer;
+use crate::peers::kubernetes::{become_node, define_operator_kinds};
 
 /// Name of the only node.
 pub(super) const NODE: &str = "worker";
@@ -22,8 +20,7 @@ const SCRAPE_INTERVAL: &str = "3s";
 const EVALUATION_INTERVAL: &str = "10s";
 /// Services that the monitors expect from Kubernetes itself.
 const CONTROL_PLANE: [&str; 4] = [
-    "{metadata: {namespace: default, name: kubernetes, labels: {component: apiserver, provider: kubernetes}},
-      spec: {ports: [{name: https}]}}",
+    "{metadata: {namespace: default, name: kubernetes}, spec: {ports: [{name: https}]}}",
     "{metadata: {namespace: kube-system, name: kube-dns, labels: {k8s-app: kube-dns}},
       spec: {ports: [{name: metrics}]}}",
     "{metadata: {namespace: kube-system, name: manager, labels: {app.kubernetes.io/name: kube-controller-manager}},
@@ -49,13 +46,11 @@ pub(super) struct Kubernetes {
 
 impl Kubernetes {
     /// Starts the servers, and applies the files of `corpus` with shorter intervals.
-    pub(super) async fn start(corpus: &Path) -> Self {
-        let mut this = Self { api: ApiServer::start().await, servers: Servers::new(), endpoints: Vec::new() };
+    pub(super) async fn start(api: ApiServer, corpus: &Path) -> Self {
+        define_operator_kinds(&api, &[]).await;
+        let servers = Servers::new(&api, &become_node(&api).await);
+        let mut this = Self { api, servers, endpoints: Vec::new() };
         this.add_node().await;
-        let metadata = json!({"namespace": "monitoring", "name": "account"});
-        let token = json!({"token": BASE64_STANDARD.encode(TOKEN)});
-        this.api.apply(json!({"kind": "Secret", "metadata": metadata, "data": token}));
-        this.api.apply(json!({"kind": "ConfigMap", "metadata": metadata, "data": {"ca": this.servers.authority}}));
         for service in CONTROL_PLANE {
             this.add_service(parse(service)).await;
         }
@@ -86,17 +81,17 @@ impl Kubernetes {
             }
             other => panic!("an object of the kind {other} may lead to an address that is not the test's"),
         }
-        self.api.apply(object);
+        self.api.apply(object).await;
     }
 
     /// Adds the node, but not the Service that the operator would maintain for its kubelet.
     async fn add_node(&mut self) {
-        let address = self.servers.start_kubelet().await;
+        let address = self.servers.start_kubelet("10.77.0.11").await;
         let status = json!({
             "addresses": [{"type": "InternalIP", "address": address.ip()}],
             "conditions": [{"type": "Ready", "status": "True"}],
         });
-        self.api.apply(json!({"kind": "Node", "metadata": {"name": NODE}, "status": status}));
+        self.api.apply(json!({"kind": "Node", "metadata": {"name": NODE}, "status": status})).await;
         let [namespace, service, port_name] = ["kube-system", "kubelet", "https-metrics"].map(str::to_owned);
         self.endpoints.push(Endpoint { namespace, service, pod: None, port_name, address });
     }
@@ -107,7 +102,10 @@ impl Kubernetes {
             service["spec"]["ports"] = self.add_pod(&service, &format!("{name}-{replica}")).await;
         }
         service["kind"] = "Service".into();
-        self.api.apply(service);
+        // The API server maintains this one itself.
+        if name != "kubernetes" {
+            self.api.apply(service).await;
+        }
     }
 
     /// Adds a pod with a server for each port of the Service, and a slice for this pod. Returns the ports.
@@ -123,33 +121,31 @@ impl Kubernetes {
             self.endpoints.push(Endpoint { namespace, service, pod: Some(pod.to_owned()), port_name, address });
         }
         let ip = self.endpoints.last().map(|endpoint| endpoint.address.ip());
-        self.api.apply(json!({
-            "kind": "Pod",
-            "metadata": {"namespace": namespace, "name": pod},
-            "spec": {"nodeName": NODE, "containers": [{"name": "main", "ports": container_ports}]},
-            "status": {"phase": "Running", "podIP": ip},
-        }));
-        self.api.apply(json!({
-            "kind": "EndpointSlice",
-            "metadata": {"namespace": namespace, "name": pod, "labels": {"kubernetes.io/service-name": name}},
-            "addressType": "IPv4",
-            "ports": ports,
-            "endpoints": [{"addresses": [ip], "targetRef": {"kind": "Pod", "namespace": namespace, "name": pod}}],
-        }));
+        self.api
+            .apply(json!({
+                "kind": "Pod",
+                "metadata": {"namespace": namespace, "name": pod},
+                "spec": {"nodeName": NODE, "containers": [{"name": "main", "image": "shop", "ports": container_ports}]},
+                "status": {"phase": "Running", "podIP": ip},
+            }))
+            .await;
+        self.api
+            .apply(json!({
+                "kind": "EndpointSlice",
+                "metadata": {"namespace": namespace, "name": pod, "labels": {"kubernetes.io/service-name": name}},
+                "addressType": "IPv4",
+                "ports": ports,
+                "endpoints": [{"addresses": [ip], "targetRef": {"kind": "Pod", "namespace": namespace, "name": pod}}],
+            }))
+            .await;
         ports.into()
     }
 }
 
-/// Gives an endpoint of a monitor the common interval, and the test's credentials in place of the account's files.
+/// Gives an endpoint of a monitor the common interval.
 fn adapt_endpoint(endpoint: &mut Value) {
     remove(endpoint, "interval");
     remove(endpoint, "scrapeTimeout");
-    if remove(endpoint, "bearerTokenFile").is_some() {
-        endpoint["bearerTokenSecret"] = json!({"name": "account", "key": "token"});
-    }
-    if endpoint.get_mut("tlsConfig").and_then(|tls| remove(tls, "caFile")).is_some() {
-        endpoint["tlsConfig"]["ca"] = json!({"configMap": {"name": "account", "key": "ca"}});
-    }
 }
 
 fn parse(yaml: &str) -> Value {

@@ -1,4 +1,4 @@
-//! Servers on loopback that stand in for the pods and the kubelet. Each one is both a target and an Alertmanager.
+//! Servers that stand in for the pods and the kubelet. Each one is both a target and an Alertmanager.
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
-use trine_test_kit::own_ip;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use trine_test_kit::ApiServer;
 
-/// Token that a client must send over TLS.
-pub(super) const TOKEN: &str = "token-of-the-monitors";
+const POD_IP: Ipv4Addr = Ipv4Addr::new(10, 77, 1, 1);
 /// Ports that Trine gives to every node, like the operator. The monitors keep only the first one.
 const KUBELET_PORTS: [u16; 3] = [10250, 10255, 4194];
 /// First byte that a client of TLS sends.
@@ -30,36 +30,36 @@ pub(super) struct Request {
 type Requests = watch::Sender<Vec<Request>>;
 
 /// The servers. They end when they are dropped.
-pub(super) struct Servers {
-    /// Certificate for the name `kubernetes`, as PEM.
-    pub(super) authority: String,
+pub(crate) struct Servers {
+    /// Token that a client must send over TLS.
+    token: String,
     tls: TlsAcceptor,
     requests: Requests,
     tasks: JoinSet<()>,
 }
 
 impl Servers {
-    pub(super) fn new() -> Self {
-        let identity = rcgen::generate_simple_self_signed(["kubernetes".to_owned()]).expect("the name is valid");
-        let key = PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
+    /// The servers have the certificate of the API server, so the account's `ca.crt` fits them.
+    pub(crate) fn new(api: &ApiServer, token: &str) -> Self {
+        let certificate = CertificateDer::from_pem_file(api.dir().join("api-server.crt")).unwrap();
+        let key = PrivateKeyDer::from_pem_file(api.dir().join("api-server.key")).unwrap();
         #[expect(deprecated, reason = "a test needs no keys that outlast quantum computers")]
         let provider = rustls::crypto::ring::default_provider();
         let tls = rustls::ServerConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()
-            .and_then(|tls| tls.with_no_client_auth().with_single_cert(vec![identity.cert.der().clone()], key.into()));
+            .and_then(|tls| tls.with_no_client_auth().with_single_cert(vec![certificate], key));
         let tls = TlsAcceptor::from(Arc::new(tls.expect("the key fits the certificate")));
-        Self { authority: identity.cert.pem(), tls, requests: Requests::default(), tasks: JoinSet::new() }
+        Self { token: token.to_owned(), tls, requests: Requests::default(), tasks: JoinSet::new() }
     }
 
     /// Starts a server on a free port.
     pub(super) async fn start(&mut self) -> SocketAddr {
-        self.listen((Ipv4Addr::LOCALHOST, 0).into()).await.expect("a port on loopback is free")
+        self.listen((POD_IP, 0).into()).await.expect("a port is free")
     }
 
-    /// Starts a kubelet, and returns its address for metrics. Its ports are fixed, so it has an IP address of its own.
-    pub(super) async fn start_kubelet(&mut self) -> SocketAddr {
-        let ip = own_ip();
-        let addresses = KUBELET_PORTS.map(|port| SocketAddr::from((ip, port)));
+    /// Starts a kubelet, and returns its address for metrics.
+    pub(crate) async fn start_kubelet(&mut self, ip: &str) -> SocketAddr {
+        let addresses = KUBELET_PORTS.map(|port| SocketAddr::new(ip.parse().unwrap(), port));
         for address in addresses {
             self.listen(address).await.unwrap_or_else(|e| panic!("listen on {address}: {e}"));
         }
@@ -74,12 +74,12 @@ impl Servers {
     async fn listen(&mut self, address: SocketAddr) -> io::Result<SocketAddr> {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
-        let tls = self.tls.clone();
+        let (tls, token) = (self.tls.clone(), self.token.clone());
         let requests = self.requests.clone();
         self.tasks.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
-                connections.spawn(accept(stream, tls.clone(), requests.clone()));
+                connections.spawn(accept(stream, tls.clone(), token.clone(), requests.clone()));
             }
         });
         Ok(address)
@@ -87,12 +87,12 @@ impl Servers {
 }
 
 /// Serves a connection with or without TLS, as its client begins.
-async fn accept(stream: TcpStream, tls: TlsAcceptor, requests: Requests) -> io::Result<()> {
+async fn accept(stream: TcpStream, tls: TlsAcceptor, token: String, requests: Requests) -> io::Result<()> {
     let server = stream.local_addr()?;
     let mut first = [0];
     stream.peek(&mut first).await?;
     if first == [HANDSHAKE] {
-        serve(tls.accept(stream).await?, server, Some(TOKEN), &requests).await
+        serve(tls.accept(stream).await?, server, Some(&token), &requests).await
     } else {
         serve(stream, server, None, &requests).await
     }

@@ -1,4 +1,4 @@
-//! The usual job `kubernetes-pods` follows the pods of a mock API server.
+//! The usual job `kubernetes-pods` follows the pods of a real API server.
 //!
 //! Debian's Prometheus has no Kubernetes discovery, so it gets the same meta labels from files. Its relabelling must
 //! lead to the same targets.
@@ -7,10 +7,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use trine_test_kit::{Http, Mock, own_address, until};
+use trine_test_kit::{ApiServer, Http, Mock, own_address, until};
 
 use super::{GLOBAL, config_file, ensure, page, start_prometheus, until_series, write};
-use crate::peers::mock::{ApiServer, Fault};
 use crate::peers::{TIMEOUT, data, items, protocol_cluster, text};
 
 /// The discovery of the job. Prometheus gets files in its place.
@@ -22,7 +21,7 @@ fn pod(name: &str, address: SocketAddr, ports: &[u16], annotations: &[(&str, &st
     let ports: Vec<Value> = ports.iter().map(|port| json!({"containerPort": port, "protocol": "TCP"})).collect();
     json!({
         "kind": "Pod",
-        "metadata": {"namespace": "shop", "name": name, "uid": name, "annotations": annotations},
+        "metadata": {"namespace": "shop", "name": name, "annotations": annotations},
         "spec": {"nodeName": "worker", "containers": [{"name": "main", "image": "shop:1", "ports": ports}]},
         "status": {"phase": "Running", "podIP": address.ip()},
     })
@@ -31,36 +30,37 @@ fn pod(name: &str, address: SocketAddr, ports: &[u16], annotations: &[(&str, &st
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_job_kubernetes_pods_has_the_targets_of_prometheus_while_pods_change() {
     let Some(seed) = trine_samples::outside("data/seeds/prometheus.yml", "left out") else { return };
+    let Some(api) = ApiServer::around_test() else { return };
     let job = std::fs::read_to_string(&seed).unwrap();
     assert!(job.contains(DISCOVERY), "{job}");
-    let site = |n| Mock::start_at(([127, 0, 0, n], 0).into(), |_| async { page("orders_total 3\n") });
+    let site = |n| Mock::start_at(([10, 77, 1, n], 0).into(), |_| async { page("orders_total 3\n") });
     let sites = [2, 3, 4].map(site);
     let [a, b, c] = sites.each_ref().map(|site| site.address);
     let [b_port, c_port] = [b, c].map(|address| address.port().to_string());
     let scrape = ("scrape", "true");
-    let api = ApiServer::start().await;
+    api.install_roles("monitoring", &["rbac.monitors=true"]).await;
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("trine.yml");
     write(&file, &format!("{GLOBAL}scrape_config_files: [{:?}]\n", std::path::absolute(seed).unwrap()));
-    let kubeconfig = format!("prometheus.kubeconfig_file={:?}", api.write_kubeconfig(dir.path()));
+    let kubeconfig = format!("prometheus.kubeconfig_file={:?}", api.kubeconfig("monitoring", "trine").await);
 
-    api.apply(pod("plain", a, &[a.port()], &[scrape]));
-    api.apply(pod("two-ports", b, &[b.port(), b.port() - 1], &[scrape, ("port", &b_port), ("path", "/stats")]));
-    api.apply(pod("no-port", c, &[], &[scrape, ("port", &c_port)]));
-    api.apply(pod("unwatched", c, &[c.port()], &[]));
+    api.apply(pod("plain", a, &[a.port()], &[scrape])).await;
+    api.apply(pod("two-ports", b, &[b.port(), b.port() - 1], &[scrape, ("port", &b_port), ("path", "/stats")])).await;
+    api.apply(pod("no-port", c, &[], &[scrape, ("port", &c_port)])).await;
+    api.apply(pod("unwatched", c, &[c.port()], &[])).await;
     let cluster = protocol_cluster(&[&config_file(&file), &kubeconfig]).await;
     let node = &cluster.http;
     let mut stages = vec![until_urls(node, &[(a, "/metrics"), (b, "/stats"), (c, "/metrics")], 1).await];
     until_series(node, "orders_total{job='kubernetes-pods'}", 3).await;
 
-    api.inject(Fault::Break);
-    api.apply(pod("plain", a, &[a.port()], &[scrape, ("path", "/other")]));
-    api.apply(pod("no-port", c, &[], &[("scrape", "false"), ("port", &c_port)]));
+    api.apply(pod("plain", a, &[a.port()], &[scrape, ("path", "/other")])).await;
+    api.apply(pod("no-port", c, &[], &[("scrape", "false"), ("port", &c_port)])).await;
     stages.push(until_urls(node, &[(a, "/other"), (b, "/stats")], 2).await);
 
-    api.inject(Fault::Gone);
-    api.delete("Pod", "shop", "two-ports");
-    api.apply(pod("plain", c, &[c.port()], &[scrape, ("path", "/other")]));
+    api.restart();
+    api.delete("Pod", "shop", "plain").await;
+    api.delete("Pod", "shop", "two-ports").await;
+    api.apply(pod("plain", c, &[c.port()], &[scrape, ("path", "/other")])).await;
     stages.push(until_urls(node, &[(c, "/other")], 2).await);
 
     prometheus_agrees(&job, &stages, dir.path()).await;

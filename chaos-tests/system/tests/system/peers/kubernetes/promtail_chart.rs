@@ -1,12 +1,14 @@
 //! The file that Promtail's Helm chart makes by default, and the default job, against the same pods.
 use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Command;
 
-use clap::Parser;
 use serde_json::json;
+use trine_agent::line::Labels;
+use trine_conformance::receiver::Receiver;
+use trine_test_kit::{ApiServer, Http, Program, binary};
 
-use super::*;
-use crate::targets::mock::ApiServer;
-use crate::targets::tests::{NODE, labels, pod};
+use super::{NODE, create, eventually, labels, owned_by, pod};
 
 /// The chart's settings and rules, with the places of this test for its addresses and folders.
 const CHART: &str = r"
@@ -60,29 +62,25 @@ tracing:
   enabled: false
 ";
 
-#[derive(Parser)]
-enum Line {
-    Agent(Options),
-}
-
 /// Makes the pods with their logs, and returns the labels that each line must get.
-fn create_pods(site: &Site, api: &ApiServer) -> BTreeMap<String, crate::line::Labels> {
-    let mut named = pod("web-0", "u1", NODE);
+async fn create_pods(dir: &Path, api: &ApiServer) -> BTreeMap<String, Labels> {
+    let mut named = pod("web-0", NODE);
     named["metadata"]["labels"] =
         json!({"app.kubernetes.io/name": "web", "app": "old", "instance": "blue", "component": "ui"});
-    let mut deployed = pod("cart-5d9f8c7b6d-x1", "u2", NODE);
-    deployed["metadata"]["ownerReferences"] =
-        json!([{"kind": "ReplicaSet", "name": "cart-5d9f8c7b6d", "controller": true}]);
-    let mut mirror = pod("etcd", "u3", NODE);
+    let mut deployed = pod("cart-5d9f8c7b6d-x1", NODE);
+    deployed["metadata"]["ownerReferences"] = owned_by("cart-5d9f8c7b6d");
+    let mut mirror = pod("etcd", NODE);
     mirror["metadata"]["annotations"] = json!({"kubernetes.io/config.hash": "hash"});
-    [named, deployed, mirror, pod("elsewhere", "u4", "node-2")].into_iter().for_each(|pod| api.apply(pod));
+    let (named, deployed) = (create(api, named).await, create(api, deployed).await);
+    api.apply(mirror).await;
+    api.apply(pod("elsewhere", "node-2")).await;
     let mut expected = BTreeMap::new();
     for (name, uid, app, more) in [
-        ("web-0", "u1", "web", &[("instance", "blue"), ("component", "ui")][..]),
-        ("cart-5d9f8c7b6d-x1", "u2", "cart", &[]),
+        ("web-0", named.as_str(), "web", &[("instance", "blue"), ("component", "ui")][..]),
+        ("cart-5d9f8c7b6d-x1", deployed.as_str(), "cart", &[]),
         ("etcd", "hash", "etcd", &[]),
     ] {
-        let file = site.path(&format!("pods/shop_{name}_{uid}/main/0.log"));
+        let file = dir.join(format!("pods/shop_{name}_{uid}/main/0.log"));
         std::fs::create_dir_all(file.parent().unwrap()).unwrap();
         std::fs::write(&file, format!("2026-01-02T03:04:05Z stderr P from \n2026-01-02T03:04:05Z stderr F {name}\n"))
             .unwrap();
@@ -94,37 +92,40 @@ fn create_pods(site: &Site, api: &ApiServer) -> BTreeMap<String, crate::line::La
     expected
 }
 
-fn by_text(lines: Vec<Received>) -> BTreeMap<String, crate::line::Labels> {
-    lines.into_iter().map(|line| (String::from_utf8(line.text).unwrap(), line.labels)).collect()
+/// Starts an agent that reads only in `dir`, and waits for three lines.
+async fn start(arguments: &[&str], dir: &Path, receiver: &Receiver) -> Program {
+    let mut command = Command::new(binary());
+    command.args(arguments).env("HOSTNAME", NODE).current_dir(dir);
+    for name in ["pods", "journal", "docker"] {
+        command.arg(format!("--{name}-dir")).arg(dir.join(name));
+    }
+    let agent = Program::start("agent", &mut command, dir);
+    eventually("three lines", || (receiver.entries().len() >= 3).then_some(())).await;
+    agent
 }
 
-#[tokio::test]
-async fn the_chart_and_the_default_job_give_the_same_labels() {
-    let (site, api) = (Site::new(), ApiServer::start().await);
-    let expected = create_pods(&site, &api);
-    let kubeconfig = Some(api.write_kubeconfig(site.0.path()));
-    let pods_dir = Some(site.path("pods"));
-    let variables = |name: &str| (name == "HOSTNAME").then(|| NODE.to_owned());
+fn by_text(receiver: &Receiver) -> Vec<(String, Labels)> {
+    let entries = receiver.entries().into_iter();
+    let mut lines: Vec<_> =
+        entries.map(|((_, labels), entry)| (String::from_utf8(entry.line).unwrap(), labels)).collect();
+    lines.sort();
+    lines
+}
 
-    let receiver = Mock::start();
-    let text = CHART.replace("@URL@", &receiver.url()).replace("@DIR@", site.0.path().to_str().unwrap());
-    std::fs::write(site.path("promtail.yaml"), text.replace("@POD@", "__meta_kubernetes_pod")).unwrap();
-    let flag = format!("-config.file={}", site.path("promtail.yaml").display());
-    let Line::Agent(options) = Line::parse_from(crate::arguments(vec!["trine".into(), flag.into()]));
-    let mut plan =
-        Plan::load_with(&Options { kubeconfig: kubeconfig.clone(), pods_dir: pods_dir.clone(), ..options }, &variables)
-            .unwrap();
-    assert_eq!(plan.server.address.take().map(|address| (address.host, address.port)), Some((String::new(), 3101)));
-    assert!(plan.state_dir.starts_with(site.path("run")), "the chart has no other folder that can be written");
-    let agent = Agent::start(plan).await.unwrap();
-    receiver.until_lines(3).await;
-    agent.stop().await;
-    assert_eq!((receiver.lines().len(), &by_text(receiver.lines())), (3, &expected));
+pub(super) async fn the_chart_and_the_default_job_give_the_same_labels(api: &ApiServer) {
+    let dir = api.dir().join("host");
+    let expected = Vec::from_iter(create_pods(&dir, api).await);
 
-    let receiver = Mock::start();
-    let options = Options { url: vec![receiver.url()], config_file: None, kubeconfig, pods_dir, ..site.options() };
-    let agent = Agent::start(Plan::load_with(&options, &variables).unwrap()).await.unwrap();
-    receiver.until_lines(3).await;
+    let receiver = Receiver::start();
+    let text = CHART.replace("@URL@", &receiver.url).replace("@DIR@", dir.to_str().unwrap());
+    std::fs::write(dir.join("promtail.yaml"), text.replace("@POD@", "__meta_kubernetes_pod")).unwrap();
+    let mut agent = start(&["-config.file=promtail.yaml"], &dir, &receiver).await;
+    assert_eq!(Http::new(&format!("http://{}:3101", super::POD_IP)).get("/metrics", &[]).await.status, 200);
     agent.stop().await;
-    assert_eq!((receiver.lines().len(), &by_text(receiver.lines())), (3, &expected));
+    assert!(dir.join("run").is_dir(), "the chart has no other folder that can be written");
+    assert_eq!(by_text(&receiver), expected);
+
+    let receiver = Receiver::start();
+    start(&["agent", "--url", &receiver.url, "--state-dir", "state"], &dir, &receiver).await.stop().await;
+    assert_eq!(by_text(&receiver), expected);
 }
