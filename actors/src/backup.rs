@@ -1,26 +1,36 @@
 //! A backup directory: its files, its catalogue, and the checks of both. Bytes: `docs/formats/backup.md`.
 //!
 //! A backup is one manifest for each shard, all at one cut, with the metadata of that time. Blocks are stored once, under
-//! their digests, so a later backup copies only blocks that are new. Between two backups the directory also gets the
-//! shards' logs, which lets a restore go to any time between them.
+//! their digests, so a later backup copies only blocks that are new. Behind each backup the directory also gets the
+//! shards' logs, which lets a restore go to any time up to which they are whole.
 //!
 //! Everything here blocks, and knows no cluster. The services are in `tasks`.
 
 mod catalogue;
 mod copy;
+mod deletions;
 mod directory;
 mod error;
 mod expire;
 pub(crate) mod fuzz;
+mod overview;
 mod point;
+mod tail;
 #[cfg(test)]
 mod tests;
+mod verified;
 mod verify;
 
 pub use catalogue::{BackupSummary, Catalogue, Listing};
 pub(crate) use catalogue::{Mark, id_of};
 pub(crate) use copy::{Stored, copy_checked};
+pub use deletions::{LaterDeletion, LaterDeletions};
 pub(crate) use directory::Directory;
 pub use error::BackupError;
+pub use overview::Overview;
 pub(crate) use point::Point;
+pub use point::RestoreWish;
+pub(crate) use tail::{Tail, TailSplit};
+pub use verified::BackupHealth;
+pub(crate) use verified::Verified;
 pub(crate) use verify::{Meter, Verification};

@@ -94,11 +94,18 @@ pub(crate) async fn finish(context: Arc<NodeContext>) {
     let mut turns = LeaderTurns::every(FINISH_TICK);
     loop {
         turns.next(&context).await;
-        let requests = context.meta().deletes.clone();
-        for (id, delete) in requests {
-            if let Err(error) = finish_one(&context, id, &delete, Instant::now() + PATIENCE).await {
-                warn!(id, error = chain(&error), "a request to delete series is not done yet, retrying");
-            }
+        // A restore does this itself, once its shards are there.
+        if context.meta().open_restore().is_none() {
+            finish_all(&context).await;
+        }
+    }
+}
+
+/// Tries each recorded request once.
+pub(crate) async fn finish_all(context: &Arc<NodeContext>) {
+    for (id, delete) in context.meta().deletes.clone() {
+        if let Err(error) = finish_one(context, id, &delete, Instant::now() + PATIENCE).await {
+            warn!(id, error = chain(&error), "a request to delete series is not done yet, retrying");
         }
     }
 }
@@ -180,6 +187,9 @@ pub(crate) async fn answer_delete(
     };
     let (handles, mut reply) = (context.handles(), proto::DeleteReply::default());
     let led = request.shards.iter().filter_map(|s| handles.get(s)).filter(|h| h.group.status().is_leader);
+    // A replica that a restore has replaced may still lead its old group.
+    let meta = context.meta();
+    let led = led.filter(|h| meta.shards.get(&h.shard).is_some_and(|record| record.knows(h.replica)));
     // A shard reaches the cluster's level a moment after the metadata.
     let (able, behind): (Vec<_>, Vec<_>) = led.partition(|h| lines.is_none() || h.observed().level() >= Level::SECOND);
     reply.errors.extend(behind.iter().map(|h| format!("shard {}: its feature level is still 1", h.shard)));

@@ -27,7 +27,12 @@ pub(crate) async fn finish(context: Arc<NodeContext>) {
     let mut turns = LeaderTurns::every(TICK);
     loop {
         turns.next(&context).await;
-        let table = context.meta().line_deletes.clone();
+        let meta = context.meta();
+        // A restore hides the lines itself, once its shards are there.
+        if meta.open_restore().is_some() {
+            continue;
+        }
+        let table = &meta.line_deletes;
         let open: Vec<u64> =
             table.requests().iter().filter(|r| r.state != LineDeleteState::Processed).map(|r| r.id).collect();
         // Together, so that a request that waits for a shard does not hold up the others.

@@ -6,10 +6,12 @@
 mod archiver;
 mod backup;
 mod cut;
+mod heal;
 mod progress;
 mod requests;
 mod restore;
 mod steps;
+mod verify;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,12 +25,11 @@ pub use requests::BackupWish;
 pub(crate) use requests::{directory_of, plan_backup, plan_restore, plan_verify};
 pub(crate) use steps::answer_step;
 
-use crate::backup::{BackupError, Directory, Verification};
+use crate::backup::BackupError;
 use crate::clock::unix_ms;
 use crate::context::NodeContext;
 use crate::error::chain;
 use crate::meta::{Command, MetaState, NewOperation, OperationState, Outcome, TaskKind};
-use progress::Shown;
 
 const TICK: Duration = Duration::from_millis(500);
 
@@ -75,7 +76,7 @@ async fn begin_scheduled(context: &NodeContext, meta: &MetaState) {
 async fn carry_out(context: Arc<NodeContext>, id: String, kind: TaskKind) {
     let done = match &kind {
         TaskKind::Backup { to, .. } => backup::make(&context, &id, to).await,
-        TaskKind::Verify { from, backup } => verify(&context, &id, from, backup.clone()).await,
+        TaskKind::Verify { from, backup } => verify::on_request(&context, &id, from, backup.clone()).await,
         TaskKind::Restore { from, backup, .. } => Ok(restore::watch(&context, &id, (from, backup)).await),
         TaskKind::Split { .. } => return,
     };
@@ -91,18 +92,6 @@ async fn carry_out(context: Arc<NodeContext>, id: String, kind: TaskKind) {
     }
     // This task is aborted once the metadata here has the end. Until then, it must not begin again.
     std::future::pending::<()>().await;
-}
-
-async fn verify(context: &NodeContext, id: &str, from: &str, only: Option<String>) -> Result<Outcome, BackupError> {
-    let (directory, shown) = (Directory::new(from)?, Shown::new(context, id));
-    let meter = shown.meter();
-    blocking(move || {
-        let mut verification = Verification::of(&directory, only.as_deref())?;
-        verification.run(&meter, u64::MAX)?;
-        let problems = verification.damage.iter().map(ToString::to_string).collect();
-        Ok(Outcome { bytes: meter.bytes.load(std::sync::atomic::Ordering::Relaxed), problems, ..Outcome::default() })
-    })
-    .await
 }
 
 /// Does work on the backup directory. That may be slow or hang, so it never uses the pool of the shards.

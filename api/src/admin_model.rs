@@ -13,7 +13,7 @@ mod spread;
 mod upgrade;
 
 pub use access::{AdminAccess, AdminRefused, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret};
-pub use backups::{AdminBackup, AdminBackupSchedule, AdminBackups, AdminRestore};
+pub use backups::{AdminBackup, AdminBackupSchedule, AdminBackups, AdminLaterDeletion, AdminRestore};
 pub use blocks::{AdminBlock, AdminBlockWindow, AdminBlocks, AdminCompaction, AdminRoom, AdminShardBlocks};
 pub use cardinality::{
     AdminCardinality, AdminLabelCardinality, AdminMetricCardinality, AdminOffender, AdminPairCardinality,
@@ -24,7 +24,7 @@ pub use ledger::{
     AdminBooks, AdminBooksRow, AdminImbalance, AdminIntake, AdminIntakeRow, AdminLedger, AdminLedgerRow, AdminRejected,
     AdminVerification, AdminVerificationNode, AdminVerifiedRow,
 };
-pub use node_state::{MayStop, NodeMaintenance, NodeRequest, NodeState};
+pub use node_state::{MayStop, NodeMaintenance, NodeRequest, NodeState, StopRequest};
 pub use operations::{
     AdminBackfill, AdminMove, AdminMoveState, AdminOperation, AdminOperationState, AdminOperations, AdminShare,
     OperationKind, OperationRequest,
@@ -33,7 +33,7 @@ pub use recovery::{AdminKeptReplica, AdminLostShard, AdminRecovery, AdminSurvivo
 use serde::{Deserialize, Serialize};
 pub use settings::{AdminChangeState, AdminLimit, AdminLimits, AdminSettings, AdminSettingsChange, SettingsRequest};
 pub use spread::{AdminSpread, AdminSpreads, SpreadRequest};
-pub use upgrade::{AdminUpgrade, AdminUpgradeNode};
+pub use upgrade::{AdminUpgrade, AdminUpgradeNode, FinalizeRequest};
 use utoipa::ToSchema;
 
 /// State of the cluster, as the answering node sees it.

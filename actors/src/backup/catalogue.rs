@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use trine_store::shard::ArchivedLog;
 
-use super::directory::{Directory, names, read, read_document, write_document};
+use super::copy::read_checked;
+use super::directory::{Directory, names, read_document, read_entries, write_document};
 use super::error::BackupError;
+use super::verify::Meter;
 
 /// One backup. Times are Unix ms.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +70,8 @@ pub struct BackupSummary {
     pub log_bytes: u64,
     /// Every time from this one up to `time_ms` can be restored.
     pub restorable_from_ms: u64,
+    /// Whether a verification has found damage in a file of its cut.
+    pub is_damaged: bool,
 }
 
 /// The id of a backup of this time. Ids sort by time, and every file system takes them.
@@ -86,7 +90,7 @@ impl Listing {
         self.backups.iter().find(|earlier| Some(&earlier.id) == backup.previous.as_ref())
     }
 
-    pub fn summaries(&self) -> Vec<BackupSummary> {
+    pub(super) fn summaries(&self) -> Vec<BackupSummary> {
         let summary = |backup: &Catalogue| BackupSummary {
             id: backup.id.clone(),
             time_ms: backup.time_ms,
@@ -96,12 +100,13 @@ impl Listing {
             copied_bytes: backup.copied_bytes,
             log_bytes: self.previous(backup).map_or(0, |_| backup.log_bytes),
             restorable_from_ms: self.previous(backup).unwrap_or(backup).time_ms,
+            is_damaged: false,
         };
         self.backups.iter().map(summary).collect()
     }
 
     /// The times that can be restored, for a refusal.
-    pub(super) fn available(&self) -> String {
+    pub(super) fn available(&self, archived_until_ms: u64) -> String {
         const SHOWN_MAX: usize = 8;
         let mut spans: Vec<(u64, u64)> = Vec::new();
         for backup in self.summaries() {
@@ -109,6 +114,9 @@ impl Listing {
                 Some((_, to_ms)) if *to_ms == backup.restorable_from_ms => *to_ms = backup.time_ms,
                 _ => spans.push((backup.restorable_from_ms, backup.time_ms)),
             }
+        }
+        if let Some((_, to_ms)) = spans.last_mut() {
+            *to_ms = archived_until_ms.max(*to_ms);
         }
         let text = |(from_ms, to_ms): &(u64, u64)| match from_ms == to_ms {
             true => time_text(*to_ms),
@@ -155,7 +163,9 @@ impl Directory {
     }
 
     /// Completes a backup whose manifests and metadata are there: adds the logs since the last one, and writes the catalogue.
-    pub(crate) fn complete(&self, mut backup: Catalogue) -> Result<Catalogue, BackupError> {
+    /// Also returns the blocks that it lacks.
+    pub(crate) fn complete(&self, mut backup: Catalogue) -> Result<(Catalogue, Vec<BackupError>), BackupError> {
+        let (mut missing, damaged) = (Vec::new(), self.damaged_files());
         let previous = self.list()?.backups.pop();
         let mut logs = Some(Vec::new());
         for mark in &backup.marks {
@@ -163,7 +173,11 @@ impl Directory {
             // A shard may have risen before this node's metadata.
             backup.level = backup.level.max(manifest.level.number());
             for block in &manifest.blocks {
-                super::directory::open(&self.block(block))?;
+                let path = self.block(block);
+                missing.extend(match damaged.contains(&path) {
+                    true => read_checked(&path, (block.crc, block.bytes), &Meter::new(0), &mut |_| Ok(())).err(),
+                    false => super::directory::open(&path).err(),
+                });
                 backup.bytes += block.bytes;
             }
             let earlier = previous.iter().flat_map(|previous| &previous.marks).find(|other| other.shard == mark.shard);
@@ -179,7 +193,7 @@ impl Directory {
             (backup.previous, backup.logs) = (Some(previous.id), logs);
         }
         write_document(&self.catalogue(&backup.id), backup.level, &backup)?;
-        Ok(backup)
+        Ok((backup, missing))
     }
 
     pub(super) fn table_times(&self) -> Result<Vec<u64>, BackupError> {
@@ -219,15 +233,20 @@ impl Directory {
     }
 
     /// Files with the entries `first..end` of a shard; `None` if some are missing.
-    fn cover(&self, shard: u32, mut first: u64, end: u64) -> Result<Option<Vec<LogFile>>, BackupError> {
+    fn cover(&self, shard: u32, first: u64, end: u64) -> Result<Option<Vec<LogFile>>, BackupError> {
+        let (files, is_whole) = self.chain(shard, first, end)?;
+        Ok((first <= end && is_whole).then_some(files))
+    }
+
+    /// Files with the entries `first..end` of a shard up to the first gap, and whether there is no gap.
+    pub(super) fn chain(&self, shard: u32, mut first: u64, end: u64) -> Result<(Vec<LogFile>, bool), BackupError> {
         let mut files = self.log_files(shard)?;
-        let is_forward = first <= end;
         files.retain(|file| {
             let continues = first < end && (file.first..file.end).contains(&first);
             first = if continues { file.end } else { first };
             continues
         });
-        Ok((is_forward && first >= end).then_some(files))
+        Ok((files, first >= end))
     }
 
     pub(crate) fn write_log(&self, log: &ArchivedLog) -> Result<(), BackupError> {
@@ -237,7 +256,7 @@ impl Directory {
 
     pub(crate) fn read_log(&self, file: LogFile) -> Result<ArchivedLog, BackupError> {
         let path = self.log(file);
-        let log = ArchivedLog::decode(&read(&path)?).map_err(|error| BackupError::damaged(&path, error))?;
+        let log = read_entries(&path)?;
         let found = LogFile { shard: log.shard, first: log.first_index, end: log.end_index() };
         if found == file {
             Ok(log)

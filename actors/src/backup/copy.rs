@@ -12,7 +12,7 @@ use super::verify::Meter;
 
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// The blocks that a directory has: checksum and length, by signal and digest.
+/// The blocks that a directory has, without those that a verification has found damaged: checksum and length, by signal and digest.
 #[derive(Debug, Default)]
 pub(crate) struct Stored(HashMap<(String, u128), (u32, u64)>);
 
@@ -25,7 +25,9 @@ pub(super) fn parse_name(name: &str) -> Option<((String, u128), (u32, u64))> {
 
 impl Stored {
     pub(crate) fn list(directory: &Directory) -> Result<Self, BackupError> {
-        Ok(Self(names(&directory.blocks())?.iter().filter_map(|name| parse_name(name)).collect()))
+        let (blocks, damaged) = (directory.blocks(), directory.damaged_files());
+        let sound = names(&blocks)?.into_iter().filter(|name| !damaged.contains(&blocks.join(name)));
+        Ok(Self(sound.filter_map(|name| parse_name(&name)).collect()))
     }
 
     pub(crate) fn bytes(&self) -> u64 {

@@ -5,6 +5,9 @@
 //! backups/ID/{catalogue,metadata,shard-N.manifest}
 //! blocks/SIGNAL-DIGEST-CRC-BYTES.trnb
 //! log/SHARD/FIRST-END.log
+//! tails/SHARD                                    the newest entries of a log
+//! deletions/TIME-SHARD-INDEX.log                 an entry that deletes series
+//! verified                                       the result of the verifications
 //! metadata/TIME.state                            the metadata after a change of its tables
 //! ```
 //! A file has its name only once it is whole. A backup exists once it has its catalogue.
@@ -15,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use trine_store::shard::{BlockEntry, Manifest};
+use trine_store::shard::{ArchivedLog, BlockEntry, Manifest};
 
 use super::error::BackupError;
 use crate::level::Level;
@@ -64,6 +67,14 @@ impl Directory {
 
     pub(super) fn logs(&self) -> PathBuf {
         self.root.join("log")
+    }
+
+    pub(super) fn tails(&self) -> PathBuf {
+        self.root.join("tails")
+    }
+
+    pub(super) fn deletions(&self) -> PathBuf {
+        self.root.join("deletions")
     }
 
     pub(super) fn tables(&self) -> PathBuf {
@@ -195,15 +206,22 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, BackupError> {
     Ok(content)
 }
 
+pub(super) fn read_entries(path: &Path) -> Result<ArchivedLog, BackupError> {
+    ArchivedLog::decode(&read(path)?).map_err(|error| BackupError::damaged(path, error))
+}
+
 pub(super) fn read_export(path: &Path) -> Result<Export, BackupError> {
     decode_export(&read(path)?).map_err(|error| BackupError::damaged(path, error))
 }
 
-/// Three lines: the level that a reader must know, JSON, and the crc32 of both.
 pub(super) fn write_document(path: &Path, level: u32, value: &impl Serialize) -> Result<(), BackupError> {
-    let json = serde_json::to_string(value).map_err(|error| BackupError::io("write", path)(error.into()))?;
-    let body = format!("{HEAD}{level}\n{json}\n");
-    Directory::write(path, format!("{body}{:08x}\n", crc32fast::hash(body.as_bytes())).as_bytes())
+    Directory::write(path, &encode_document(level, value).map_err(BackupError::io("write", path))?)
+}
+
+/// Three lines: the level that a reader must know, JSON, and the crc32 of both.
+pub(super) fn encode_document(level: u32, value: &impl Serialize) -> io::Result<Vec<u8>> {
+    let body = format!("{HEAD}{level}\n{}\n", serde_json::to_string(value)?);
+    Ok(format!("{body}{:08x}\n", crc32fast::hash(body.as_bytes())).into_bytes())
 }
 
 pub(super) fn read_document<T: DeserializeOwned>(path: &Path) -> Result<T, BackupError> {

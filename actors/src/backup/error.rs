@@ -35,6 +35,10 @@ pub enum BackupError {
     AboveCluster { backup: String, level: u32, cluster: Level },
     #[error("{path} is damaged: {reason}")]
     Damaged { path: String, reason: String },
+    #[error("{damage}. Replace the file from a copy, restore another time, or go on without the block with `--allow-missing`")]
+    DamagedBlock { damage: Box<Self> },
+    #[error("the directory knows no deletion {id:?} after the restored time; `--dry-run` lists them")]
+    UnknownDeletion { id: String },
     #[error("{directory} has no backup {name:?}; it has {available}")]
     UnknownBackup { directory: String, name: String, available: String },
     #[error("{directory} cannot restore {time}; the available times are {available}")]
@@ -72,8 +76,15 @@ impl BackupError {
                 | Self::NotABackup { .. }
                 | Self::UnknownBackup { .. }
                 | Self::OutsideTimes { .. }
+                | Self::UnknownDeletion { .. }
                 | Self::Interval
         )
+    }
+
+    /// The file that is damaged, or cannot be read or written.
+    pub(crate) fn file(&self) -> Option<&Path> {
+        let (Self::Damaged { path, .. } | Self::Io { path, .. }) = self else { return None };
+        Some(Path::new(path))
     }
 
     pub(crate) fn check_interval(every_ms: Option<u64>) -> Result<(), Self> {

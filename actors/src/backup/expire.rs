@@ -55,11 +55,13 @@ impl Directory {
                 needed.extend(backup.tables.iter().map(|time_ms| self.tables_at(*time_ms)));
             }
         }
+        needed.extend(self.deletion_files(listing.backups.first().map_or(0, |oldest| oldest.time_ms))?);
         // The next backup needs what has come since the newest one.
-        let mut dirs = vec![self.backups(), self.blocks(), self.tables()];
+        let mut dirs = vec![self.backups(), self.blocks(), self.tables(), self.tails(), self.deletions()];
         for mark in &newest.marks {
             let later = self.log_files(mark.shard)?.into_iter().filter(|file| file.end > mark.index + 1);
             needed.extend(later.map(|file| self.log(file)));
+            needed.insert(self.tail(mark.shard));
             dirs.push(self.logs().join(mark.shard.to_string()));
         }
         needed.extend(self.table_times()?.into_iter().filter(|ms| *ms >= newest.time_ms).map(|ms| self.tables_at(ms)));

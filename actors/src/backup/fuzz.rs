@@ -6,18 +6,22 @@ use trine_store::shard::ArchivedLog;
 
 use super::catalogue::{Catalogue, Listing};
 use super::directory::decode_document;
+use super::tail::Tail;
+use super::verified::Verified;
 
+/// Has the fields of all documents of a directory.
 pub(crate) const CATALOGUE: &str = r#"trine-backup level 2
-{"id":"b","time_ms":2000,"level":2,"marks":[{"shard":0,"index":20}],"bytes":32,"copied_bytes":16,"previous":"b",
-"logs":[{"shard":0,"first":9,"end":21}],"log_bytes":40,"tables":[1500]}
+{"id":"b","time_ms":2000,"level":2,"marks":[{"shard":0,"index":20}],"bytes":32,"copied_bytes":16,"previous":"b","logs":[{"shard":0,"first":9,"end":21}],"log_bytes":40,"tables":[1500],"last":"a","damaged":["b"],"splits":[{"child":1,"at":9,"index":21,"time_ms":5}]}
 "#;
 
 pub(crate) fn catalogue(bytes: &[u8]) {
     let document = [bytes, format!("{:08x}\n", crc32fast::hash(bytes)).as_bytes()].concat();
     if let Ok(backup) = decode_document::<Catalogue>(Path::new("catalogue"), &document) {
         let (directory, cluster, unreadable) = Default::default();
-        drop(Listing { directory, cluster, backups: vec![backup], unreadable }.available());
+        drop(Listing { directory, cluster, backups: vec![backup], unreadable }.available(0));
     }
+    drop(decode_document::<Verified>(Path::new("verified"), &document));
+    drop(Tail::decode(Path::new("tail"), &[&document, bytes].concat()));
 }
 
 pub(crate) fn log(bytes: &[u8]) {

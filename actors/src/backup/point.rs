@@ -1,15 +1,17 @@
 //! A point in time that a directory can restore: its shards, its tables, and the state of each shard.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use trine_store::entry::{Stamp, split_of};
-use trine_store::model::Slot;
-use trine_store::shard::{Manifest, Replay, ReplayError, ShardConfig};
+use trine_store::model::{Signal, Slot};
+use trine_store::shard::{BlockEntry, Manifest, Replay, ReplayError, ShardConfig};
 use trine_store::slots::SlotRange;
 
-use super::catalogue::{Catalogue, time_text};
-use super::directory::{Directory, read_export};
+use super::catalogue::{Catalogue, Listing, time_text};
+use super::directory::{Directory, read_document, read_export};
 use super::error::BackupError;
+use super::tail::{Archive, Stretch};
 use super::verify::{Meter, Verification};
 use crate::error::chain;
 use crate::level::Level;
@@ -18,77 +20,145 @@ use crate::meta::{Export, MetaState};
 /// Bytes that are read back before a restore begins. Damage in the rest shows while the cluster fills up.
 const CHECKED_BYTES_MAX: u64 = 1 << 30;
 
+/// Request for a restore.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RestoreWish {
+    pub from: String,
+    /// Unix ms. `None`: the newest time that the directory has.
+    pub at_ms: Option<u64>,
+    /// Ids of the later deletions that are not to be repeated, or `all`.
+    pub skip_deletions: Vec<String>,
+    /// Whether the restore goes on without damaged blocks.
+    pub allows_missing: bool,
+}
+
 /// A backup, and perhaps the logs from there up to a later time.
 #[derive(Clone, Debug)]
 pub(crate) struct Point {
-    directory: Directory,
+    pub(super) directory: Directory,
     pub(crate) base: Catalogue,
-    /// The next backup, which names the logs. `None` for the time of `base` itself.
-    next: Option<Catalogue>,
+    logs: Logs,
     /// Unix ms.
     pub(crate) at_ms: u64,
 }
 
+/// The way from a backup to a time.
+#[derive(Clone, Debug)]
+enum Logs {
+    /// The time is that of the backup.
+    None,
+    /// The next backup names the logs.
+    Listed(Catalogue),
+    Behind(Archive),
+}
+
 impl Point {
-    /// Finds a time among the backups, or the newest backup.
+    /// Finds a time, or the newest one.
     pub(crate) fn find(directory: &Directory, at_ms: Option<u64>) -> Result<Self, BackupError> {
         let mut listing = directory.list()?;
-        let newest = listing.backups.last();
-        let wanted_ms = at_ms.or(newest.map(|backup| backup.time_ms)).unwrap_or(0);
-        let found = listing.backups.iter().find(|backup| backup.time_ms >= wanted_ms).and_then(|next| {
-            let base = listing.previous(next).filter(|base| base.time_ms < wanted_ms);
-            if next.time_ms == wanted_ms {
-                Some((next.clone(), None))
-            } else {
-                Some((base?.clone(), Some(next.clone())))
-            }
-        });
+        let unreadable = listing.unreadable.pop();
         // A backup that cannot be read may be the one that is meant.
-        let is_hidden =
-            listing.unreadable.last().is_some_and(|(id, _)| at_ms.is_none() && Some(id) > newest.map(|b| &b.id));
-        match (found.filter(|_| !is_hidden), listing.unreadable.pop()) {
-            (Some((base, next)), _) => Ok(Self { directory: directory.clone(), base, next, at_ms: wanted_ms }),
-            (None, Some((_, error))) => Err(error),
-            (None, None) if listing.backups.is_empty() => Err(BackupError::Empty { directory: directory.name() }),
-            (None, None) => {
-                let (time, available) = (time_text(wanted_ms), listing.available());
-                Err(BackupError::OutsideTimes { directory: directory.name(), time, available })
+        let is_hidden = |newest: &Catalogue| at_ms.is_none() && unreadable.as_ref().is_some_and(|(id, _)| *id > newest.id);
+        let Some(newest) = listing.backups.last().filter(|newest| !is_hidden(newest)) else {
+            return Err(unreadable.map_or(BackupError::Empty { directory: directory.name() }, |(_, error)| error));
+        };
+        let point = |(base, logs), at_ms| Ok(Self { directory: directory.clone(), base, logs, at_ms });
+        if let Some((found, at_ms)) = at_ms.and_then(|at_ms| listed(&listing, at_ms)).zip(at_ms) {
+            return point(found, at_ms);
+        }
+        let archive = directory.archive_behind(newest)?;
+        match at_ms.unwrap_or(archive.until_ms) {
+            at_ms if at_ms == newest.time_ms => point((newest.clone(), Logs::None), at_ms),
+            at_ms if (newest.time_ms..=archive.until_ms).contains(&at_ms) => point((newest.clone(), Logs::Behind(archive)), at_ms),
+            at_ms => {
+                let (time, available) = (time_text(at_ms), listing.available(archive.until_ms));
+                let outside = BackupError::OutsideTimes { directory: directory.name(), time, available };
+                Err(unreadable.map_or(outside, |(_, error)| error))
             }
         }
+    }
+
+    /// Finds the point of a restore that has begun, for [`Self::shard`]. `behind` names the backup that was the newest one
+    /// then, if the time lies behind it. All replicas must begin with it, although the old cluster may have made another.
+    pub(crate) fn resume(directory: Directory, at_ms: u64, behind: Option<&str>) -> Result<Self, BackupError> {
+        let Some(backup) = behind else { return Self::find(&directory, Some(at_ms)) };
+        let base = read_document(&directory.catalogue(backup))?;
+        Ok(Self { directory, base, logs: Logs::Behind(Archive::default()), at_ms })
+    }
+
+    /// Whether the time lies behind the newest backup.
+    pub(crate) fn is_behind(&self) -> bool {
+        matches!(self.logs, Logs::Behind(_))
     }
 
     /// Fails if the restore would bring files or tables of a higher level into a cluster.
     pub(crate) fn check_level(&self, cluster: Level) -> Result<(), BackupError> {
-        match std::iter::once(&self.base).chain(&self.next).find(|backup| backup.level > cluster.number()) {
-            Some(above) => Err(BackupError::AboveCluster { backup: above.id.clone(), level: above.level, cluster }),
-            None => Ok(()),
+        let (backup, level) = match &self.logs {
+            Logs::None => (&self.base, self.base.level),
+            Logs::Listed(next) => (next, next.level.max(self.base.level)),
+            Logs::Behind(_) => (&self.base, self.base.level.max(Level::THIRD.number())),
+        };
+        match level > cluster.number() {
+            true => Err(BackupError::AboveCluster { backup: backup.id.clone(), level, cluster }),
+            false => Ok(()),
         }
     }
 
-    /// Fails with the first damage among the files that the restore needs.
-    pub(crate) fn check(&self) -> Result<(), BackupError> {
+    /// Fails with the first damage among the files that the restore needs. If blocks may be missing, returns a sentence for
+    /// each block that a shard will lack.
+    pub(crate) fn check(&self, tables: &MetaState, allows_missing: bool) -> Result<Vec<String>, BackupError> {
         let mut verification = Verification::new(&self.directory);
         verification.add_cut(&self.base);
-        self.next.iter().for_each(|next| verification.add_logs(next));
+        match &self.logs {
+            Logs::None => {}
+            Logs::Listed(next) => verification.add_logs(&next.logs, &next.tables),
+            Logs::Behind(archive) => verification.add_logs(&archive.logs, &[]),
+        }
         verification.run(&Meter::new(0), CHECKED_BYTES_MAX)?;
-        verification.damage.into_iter().next().map_or(Ok(()), Err)
+        let mut damaged = BTreeMap::new();
+        for damage in verification.damage {
+            match damage.file().filter(|path| path.starts_with(self.directory.blocks())) {
+                Some(path) if allows_missing => damaged.insert(path.to_owned(), damage.to_string()),
+                Some(_) => return Err(BackupError::DamagedBlock { damage: Box::new(damage) }),
+                None => return Err(damage),
+            };
+        }
+        let mut missing = Vec::new();
+        let base = read_export(&self.directory.metadata(&self.base.id))?.state;
+        for (first, shard) in tables.slots.iter().filter(|_| !damaged.is_empty()) {
+            for block in &self.directory.read_manifest(&self.base.id, base.shard_of(Slot(*first)))?.blocks {
+                let Some(damage) = damaged.get(&self.directory.block(block)) else { continue };
+                missing.push(format!("shard {shard} lacks a block with {}, because {damage}", content(block)));
+            }
+        }
+        Ok(missing)
     }
 
     /// The metadata with the slots and tables of the time.
     pub(crate) fn tables(&self) -> Result<Export, BackupError> {
         let base = read_export(&self.directory.metadata(&self.base.id))?;
-        let Some(next) = &self.next else { return Ok(base) };
-        let MetaState { places, splits, .. } = read_export(&self.directory.metadata(&next.id))?.state;
+        let (places, since, times) = match &self.logs {
+            Logs::None => return Ok(base),
+            Logs::Listed(next) => {
+                let MetaState { places, splits, .. } = read_export(&self.directory.metadata(&next.id))?.state;
+                (places, splits.done.into_iter().skip(base.state.splits.done.len()).collect(), next.tables.clone())
+            }
+            Logs::Behind(archive) => {
+                let mut times = self.directory.table_times()?;
+                times.retain(|time_ms| *time_ms >= self.base.time_ms);
+                let newest = times.last().map(|time_ms| read_export(&self.directory.tables_at(*time_ms))).transpose()?;
+                (newest.as_ref().unwrap_or(&base).state.places.clone(), archive.splits.clone(), times)
+            }
+        };
         let mut slots = base.state.slots.clone();
-        let since = splits.done.iter().skip(base.state.splits.done.len());
         // Splits of different shards may have ended in another order than their times. A new shard's own splits need it.
-        for split in since.filter(|split| split.time_ms <= self.at_ms) {
+        for split in since.iter().filter(|split| split.time_ms <= self.at_ms) {
             let at = slots.partition_point(|(first, _)| *first < split.at);
             if at > 0 && slots[at - 1].1 == split.shard {
                 slots.insert(at, (split.at, split.child));
             }
         }
-        let mut export = match next.tables.iter().rfind(|time_ms| **time_ms <= self.at_ms) {
+        let mut export = match times.iter().rfind(|time_ms| **time_ms <= self.at_ms) {
             Some(time_ms) => read_export(&self.directory.tables_at(*time_ms))?,
             None => base,
         };
@@ -119,15 +189,26 @@ impl Point {
     /// Applies one shard's log. Returns whether the walk goes on in the log of a new shard.
     fn follow(&self, walk: &mut Walk, dir: &Path) -> Result<bool, BackupError> {
         let shard = walk.shard;
-        for file in self.next.iter().flat_map(|next| &next.logs).filter(|file| file.shard == shard) {
-            let log = self.directory.read_log(*file)?;
+        let (files, tail) = match &self.logs {
+            Logs::None => return Ok(false),
+            Logs::Listed(next) => (next.logs.iter().copied().filter(|file| file.shard == shard).collect(), None),
+            Logs::Behind(_) => {
+                let Stretch { files, tail, .. } = self.directory.stretch(shard, walk.replay.index() + 1)?;
+                (files, tail)
+            }
+        };
+        for log in files.into_iter().map(|file| self.directory.read_log(file)).chain(tail.map(Ok)) {
+            let log = log?;
             let applied = walk.replay.index();
             for (index, entry) in log.entries().filter(|(index, _)| *index > applied) {
                 let split = split_of(entry).filter(|split| Some(split.before) == walk.has);
                 // A split that the slots of the time show is applied, whatever another leader's clock said before it.
                 let is_late = Stamp::read(entry).is_some_and(|stamp| stamp.time_ms > self.at_ms);
-                if walk.has == Some(walk.wanted) && (is_late || split.is_some()) {
+                if walk.has == Some(walk.wanted) && is_late {
                     return Ok(false);
+                }
+                if walk.has == Some(walk.wanted) && split.is_some() {
+                    return self.end_early(shard);
                 }
                 walk.replay.apply(index, entry).map_err(failed(dir))?;
                 let Some(split) = split else { continue };
@@ -139,8 +220,35 @@ impl Point {
                 walk.has = Some(split.kept());
             }
         }
-        Ok(false)
+        self.end_early(shard)
     }
+
+    /// Ends a walk that has met no later entry. Only a catalogue can vouch that nothing is missing then.
+    fn end_early(&self, shard: u32) -> Result<bool, BackupError> {
+        let reason = format!("the log of shard {shard} ends before {}", time_text(self.at_ms));
+        if self.is_behind() { Err(BackupError::damaged(&self.directory.logs(), reason)) } else { Ok(false) }
+    }
+}
+
+/// Finds a time that is no later than the newest backup.
+fn listed(listing: &Listing, at_ms: u64) -> Option<(Catalogue, Logs)> {
+    let next = listing.backups.iter().find(|backup| backup.time_ms >= at_ms)?;
+    if next.time_ms == at_ms {
+        return Some((next.clone(), Logs::None));
+    }
+    let base = listing.previous(next).filter(|base| base.time_ms < at_ms)?;
+    Some((base.clone(), Logs::Listed(next.clone())))
+}
+
+/// The facts of a block in words.
+fn content(block: &BlockEntry) -> String {
+    let (facts, per_ms) = match block.signal {
+        Signal::Metrics => ("samples", 1),
+        Signal::Logs => ("log lines", 1_000_000),
+        Signal::Traces => ("spans", 1_000_000),
+    };
+    let [first, last] = [block.min_time, block.max_time].map(|time| time_text((time / per_ms).max(0) as u64));
+    format!("{} {facts} from {first} to {last}", block.facts)
 }
 
 /// A replay on its way from a shard of the backup to one of the restored time.

@@ -1,5 +1,7 @@
 //! A directory with small backups: its times, its expiry, and damage in each of its files.
 
+mod behind;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -162,4 +164,39 @@ fn a_directory_of_another_cluster_or_level_is_refused_by_name() {
     assert!(matches!(Point::find(&directory, None), Err(BackupError::NewerLevel { level: 99, .. })));
     fs::remove_file(root.path().join("trine-backup")).unwrap();
     assert!(matches!(directory.check_for("c"), Err(BackupError::NotABackup { .. })));
+}
+
+#[test]
+fn shares_reach_every_file_and_a_damaged_block_is_not_reused_until_it_is_sound() {
+    let (root, directory) = three_backups();
+    let share = |bytes_min| {
+        let mut share = Verification::of(&directory, None).unwrap();
+        share.keep_share(0.0, bytes_min).unwrap();
+        share.run(&Meter::new(0), u64::MAX).unwrap();
+        share.record(7).unwrap();
+        directory.damaged_files().len()
+    };
+    let block = directory.read_manifest(&id_of(1_000), 0).unwrap().blocks.remove(1);
+    let is_reused = || Stored::list(&directory).unwrap().find(&directory, &block).is_some();
+    let sound = fs::read(directory.block(&block)).unwrap();
+    fs::write(directory.block(&block), [1; 16]).unwrap();
+    let found: Vec<usize> = files(root.path()).iter().map(|_| share(1)).collect();
+    assert!(found.is_sorted() && found[0] == 0 && found.ends_with(&[1]), "{found:?}");
+    assert!(!is_reused());
+    let shown = directory.overview().unwrap().backups;
+    let shown: Vec<_> = shown.iter().map(|backup| (backup.is_damaged, backup.restorable_from_ms)).collect();
+    assert_eq!(shown, [(true, 1_000), (false, 2_000), (false, 3_000)]);
+    fs::write(directory.block(&block), sound).unwrap();
+    assert_eq!((share(0), is_reused()), (0, true));
+}
+
+#[test]
+fn the_result_of_verifications_keeps_its_bytes() {
+    let (root, directory) = three_backups();
+    assert_eq!(directory.verified().unwrap(), Verified::default());
+    let kept = "trine-backup level 3\n{\"time_ms\":7,\"last\":\"blocks/a\",\"damaged\":[\"blocks/b\"]}\n378aaf61\n";
+    fs::write(root.path().join("verified"), kept).unwrap();
+    assert_eq!(directory.damaged_files(), [root.path().join("blocks/b")].into());
+    directory.note_damage(&[], |_| {}).unwrap();
+    assert_eq!(fs::read_to_string(root.path().join("verified")).unwrap(), kept);
 }

@@ -1,13 +1,13 @@
 //! Reading backups back. Every file has a checksum over all its bytes, so damage anywhere is found.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use super::catalogue::{Catalogue, LogFile};
 use super::copy::{parse_name, read_checked};
-use super::directory::{Directory, names, open, read_export};
+use super::directory::{Directory, names, open, read_entries, read_export};
 use super::error::BackupError;
 
 /// Longest sleep at a time, so that work ends soon when it is cancelled.
@@ -53,20 +53,31 @@ impl Meter {
     }
 }
 
-/// Files that are still to be read, and the damage that was found so far.
+/// The way to check a file.
+#[derive(Clone, Copy, Debug)]
+enum Content {
+    Block { crc: u32, bytes: u64 },
+    Log(LogFile),
+    Tail { shard: u32 },
+    Deletion,
+    Export,
+}
+
+/// Files that are to be read, and the damage that was found so far.
 #[derive(Debug)]
 pub(crate) struct Verification<'d> {
     directory: &'d Directory,
-    /// Checksum and length of each block.
-    blocks: BTreeMap<PathBuf, (u32, u64)>,
-    logs: BTreeSet<LogFile>,
-    exports: BTreeSet<PathBuf>,
+    files: BTreeMap<PathBuf, Content>,
+    /// Whether it has every damaged file that the directory still needs.
+    has_all_damaged: bool,
+    /// The end of a share, relative to the directory.
+    last: Option<PathBuf>,
     pub(crate) damage: Vec<BackupError>,
 }
 
 impl<'d> Verification<'d> {
     pub(super) fn new(directory: &'d Directory) -> Self {
-        Self { directory, blocks: BTreeMap::new(), logs: BTreeSet::new(), exports: BTreeSet::new(), damage: Vec::new() }
+        Self { directory, files: BTreeMap::new(), has_all_damaged: false, last: None, damage: Vec::new() }
     }
 
     /// Lists the files of one backup, or all files of the directory. Reads catalogues and manifests.
@@ -76,24 +87,25 @@ impl<'d> Verification<'d> {
         for backup in listing.backups.iter().filter(|backup| is_wanted(&backup.id)) {
             all.add_cut(backup);
             if listing.previous(backup).is_some() {
-                all.add_logs(backup);
+                all.add_logs(&backup.logs, &backup.tables);
             }
         }
         all.damage.extend(listing.unreadable.into_iter().filter(|(id, _)| is_wanted(id)).map(|(_, error)| error));
         if only.is_none() {
             all.add_unlisted()?;
+            all.has_all_damaged = true;
         }
         Ok(all)
     }
 
     pub(super) fn add_cut(&mut self, backup: &Catalogue) {
-        self.exports.insert(self.directory.metadata(&backup.id));
+        self.files.insert(self.directory.metadata(&backup.id), Content::Export);
         for mark in &backup.marks {
             match self.directory.read_manifest(&backup.id, mark.shard) {
                 Ok(manifest) if manifest.position.index == mark.index => {
-                    self.blocks.extend(
-                        manifest.blocks.iter().map(|block| (self.directory.block(block), (block.crc, block.bytes))),
-                    );
+                    for block in &manifest.blocks {
+                        self.files.insert(self.directory.block(block), Content::Block { crc: block.crc, bytes: block.bytes });
+                    }
                 }
                 Ok(_) => {
                     let path = self.directory.manifest(&backup.id, mark.shard);
@@ -104,46 +116,96 @@ impl<'d> Verification<'d> {
         }
     }
 
-    pub(super) fn add_logs(&mut self, backup: &Catalogue) {
-        self.logs.extend(&backup.logs);
-        self.exports.extend(backup.tables.iter().map(|time_ms| self.directory.tables_at(*time_ms)));
+    /// Adds archived logs, and the tables of these times.
+    pub(super) fn add_logs(&mut self, logs: &[LogFile], tables: &[u64]) {
+        self.files.extend(logs.iter().map(|file| (self.directory.log(*file), Content::Log(*file))));
+        self.files.extend(tables.iter().map(|time_ms| (self.directory.tables_at(*time_ms), Content::Export)));
     }
 
-    /// Adds the files that the next backup will name.
+    /// Adds the files that no catalogue names.
     fn add_unlisted(&mut self) -> Result<(), BackupError> {
         let (directory, blocks) = (self.directory, self.directory.blocks());
-        self.blocks.extend(names(&blocks)?.iter().filter_map(|name| Some((blocks.join(name), parse_name(name)?.1))));
-        for shard in names(&directory.logs())?.iter().filter_map(|name| name.parse().ok()) {
-            self.logs.extend(directory.log_files(shard)?);
+        for name in names(&blocks)? {
+            self.files.extend(parse_name(&name).map(|(_, (crc, bytes))| (blocks.join(&name), Content::Block { crc, bytes })));
         }
-        self.exports.extend(directory.table_times()?.into_iter().map(|time_ms| directory.tables_at(time_ms)));
+        for shard in names(&directory.logs())?.iter().filter_map(|name| name.parse().ok()) {
+            self.add_logs(&directory.log_files(shard)?, &[]);
+        }
+        for shard in names(&directory.tails())?.iter().filter_map(|name| name.parse().ok()) {
+            self.files.insert(directory.tail(shard), Content::Tail { shard });
+        }
+        self.files.extend(directory.deletion_files(0)?.into_iter().map(|path| (path, Content::Deletion)));
+        self.add_logs(&[], &directory.table_times()?);
         Ok(())
     }
 
-    /// Reads files until it has read `bytes_max`, and checks only the lengths of the others. Fails only if it is cancelled.
-    pub(crate) fn run(&mut self, meter: &Meter, bytes_max: u64) -> Result<(), BackupError> {
-        let length = |path: &PathBuf| open(path).map(|(_, bytes)| bytes);
-        let logs: Vec<_> = self.logs.iter().map(|file| (*file, length(&self.directory.log(*file)))).collect();
-        let bytes = logs.iter().flat_map(|(_, bytes)| bytes).chain(self.blocks.values().map(|(_, bytes)| bytes));
-        meter.bytes.store(bytes.sum(), Ordering::Relaxed);
-        let has_room = |bytes: u64| meter.bytes_done.load(Ordering::Relaxed).saturating_add(bytes) <= bytes_max;
+    pub(super) fn has_any(&self, files: &BTreeSet<PathBuf>) -> bool {
+        files.iter().any(|path| self.files.contains_key(path))
+    }
 
-        self.damage.extend(self.exports.iter().filter_map(|path| read_export(path).err()));
-        for (file, bytes) in logs {
-            match bytes {
-                Ok(bytes) if has_room(bytes) => {
-                    self.damage.extend(self.directory.read_log(file).err());
-                    meter.add(bytes)?;
-                }
-                other => self.damage.extend(other.err()),
+    /// Keeps the files that are known to be damaged, and the next ones in turn: a share of all bytes, or `bytes_min`.
+    pub(crate) fn keep_share(&mut self, share: f64, bytes_min: u64) -> Result<(), BackupError> {
+        let (root, mut kept) = (self.directory.root(), self.directory.damaged_files());
+        let (last, mut files) = (root.join(self.directory.verified()?.last), self.lengths());
+        let done_count = files.partition_point(|(path, ..)| *path <= last);
+        files.rotate_left(done_count);
+        let all: u64 = files.iter().map(|(.., bytes)| bytes).sum();
+        let mut left = ((all as f64 * share).ceil() as u64).max(bytes_min);
+        for (path, _, bytes) in files {
+            if left == 0 {
+                break;
             }
+            left = left.saturating_sub(bytes);
+            self.last = path.strip_prefix(root).ok().map(PathBuf::from);
+            kept.insert(path);
         }
-        for (path, (crc, bytes)) in &self.blocks {
-            if has_room(*bytes) || !length(path).is_ok_and(|found| found == *bytes) {
-                self.damage.extend(read_checked(path, (*crc, *bytes), meter, &mut |_| Ok(())).err());
-                meter.add(0)?;
+        self.files.retain(|path, _| kept.contains(path));
+        Ok(())
+    }
+
+    fn lengths(&self) -> Vec<(PathBuf, Content, u64)> {
+        let length = |path: &Path, content| match content {
+            Content::Block { bytes, .. } => bytes,
+            _ => open(path).map_or(0, |(_, bytes)| bytes),
+        };
+        self.files.iter().map(|(path, content)| (path.clone(), *content, length(path, *content))).collect()
+    }
+
+    /// Reads files until it has read `bytes_max`. Of the others, it reads only those that are known to be damaged or have a
+    /// wrong length. Fails only if it is cancelled.
+    pub(crate) fn run(&mut self, meter: &Meter, bytes_max: u64) -> Result<(), BackupError> {
+        let (mut files, known) = (self.lengths(), self.directory.damaged_files());
+        // Blocks come last, because a restore can do without one.
+        files.sort_by_key(|(_, content, _)| matches!(content, Content::Block { .. }));
+        meter.bytes.store(files.iter().map(|(.., bytes)| bytes).sum(), Ordering::Relaxed);
+        for (path, content, bytes) in files {
+            let before = meter.bytes_done.load(Ordering::Relaxed);
+            let is_suspect = || known.contains(&path) || !open(&path).is_ok_and(|(_, found)| found == bytes);
+            if before.saturating_add(bytes) > bytes_max && !is_suspect() {
+                continue;
             }
+            self.damage.extend(match content {
+                Content::Block { crc, bytes } => read_checked(&path, (crc, bytes), meter, &mut |_| Ok(())).err(),
+                Content::Log(file) => self.directory.read_log(file).err(),
+                // A leader may replace the file during the first read, which NFS reports as an error.
+                Content::Tail { shard } => self.directory.read_tail(shard).or_else(|_| self.directory.read_tail(shard)).err(),
+                Content::Deletion => read_entries(&path).err(),
+                Content::Export => read_export(&path).err(),
+            });
+            meter.add(if matches!(content, Content::Block { .. }) { 0 } else { bytes })?;
         }
         Ok(())
+    }
+
+    /// Writes the result of a run without a limit into the directory.
+    pub(crate) fn record(&self, now_ms: u64) -> Result<(), BackupError> {
+        self.directory.note_damage(&self.damage, |verified| {
+            let root = self.directory.root();
+            verified.damaged.retain(|file| !self.has_all_damaged && !self.files.contains_key(&root.join(file)));
+            verified.time_ms = now_ms;
+            if let Some(last) = &self.last {
+                verified.last.clone_from(last);
+            }
+        })
     }
 }

@@ -3,15 +3,20 @@
 use tracing::info;
 
 use super::{Cluster, OperationError};
-use crate::backup::Listing;
+use crate::backup::{BackupHealth, Overview};
 use crate::meta::Command;
 use crate::tasks::{blocking, directory_of};
 
 impl Cluster {
     /// The backups in a directory, or in that of the last backup or restore.
-    pub async fn backups(&self, from: Option<&str>) -> Result<Listing, OperationError> {
+    pub async fn backups(&self, from: Option<&str>) -> Result<Overview, OperationError> {
         let directory = directory_of(&self.context.meta(), from)?;
-        Ok(blocking(move || directory.list()).await?)
+        Ok(blocking(move || directory.overview()).await?)
+    }
+
+    /// The state of the cluster's backup directory, as this node has last seen it.
+    pub fn backup_health(&self) -> BackupHealth {
+        self.context.work().backups
     }
 
     /// Ends the schedule and the archive of logs. The backups stay.

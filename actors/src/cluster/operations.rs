@@ -7,7 +7,7 @@ use tracing::info;
 use super::maintenance::loss_by_removal;
 use super::upgrade::unfinished;
 use super::{Cluster, RecoveryError, UpgradeError};
-use crate::backup::BackupError;
+use crate::backup::{BackupError, LaterDeletions, RestoreWish};
 use crate::balancer::{Known, Pause, able_nodes, move_rate, operation_of, pause_of, policy_of};
 use crate::clock::unix_ms;
 use crate::context::size;
@@ -50,11 +50,7 @@ pub enum Wish {
         from: Option<String>,
         backup: Option<String>,
     },
-    /// Without a time, the newest backup.
-    Restore {
-        from: String,
-        at_ms: Option<u64>,
-    },
+    Restore(RestoreWish),
     Split {
         shard: u32,
         into: u32,
@@ -70,6 +66,8 @@ pub struct WishOptions {
     pub bytes_per_s: u64,
     /// Generation of the layout that a dry run has shown.
     pub generation: Option<u64>,
+    /// Whether a replica may go to a zone that has more replicas of its shard than the one that it leaves.
+    pub may_crowd_zone: bool,
 }
 
 /// An operation with its progress, or one that a dry run has planned.
@@ -97,6 +95,8 @@ pub struct OperationView {
     pub task_bytes: u64,
     /// Problems of a task: those of now while it is open, and the reasons of its failure afterwards.
     pub task_problems: Vec<String>,
+    /// Only the answer to the request for a restore has them.
+    pub deletions: LaterDeletions,
 }
 
 /// A request that has passed its checks.
@@ -105,6 +105,7 @@ struct Checked {
     command: Command,
     /// Size of the backup that is made or restored.
     bytes: u64,
+    deletions: LaterDeletions,
 }
 
 /// Data and leaders of a node.
@@ -127,6 +128,11 @@ pub enum OperationError {
     Changing { shard: u32 },
     #[error("{name} has a replica of shard {shard} already; name another node")]
     HasReplica { name: String, shard: u32 },
+    #[error(
+        "{name} is in zone {zone:?}, which has a replica of shard {shard} already; name a node in another zone, or \
+         send the request with \"force\": true. A repair takes a forced move back, unless balance.mode is off"
+    )]
+    CrowdsZone { name: String, zone: String, shard: u32 },
     #[error(
         "{by} cannot take the place of {name}: name a node that runs, is not being drained and lacks shards of {name}"
     )]
@@ -170,6 +176,24 @@ pub fn reason(shard: u32, lack: Lack, bytes: u64) -> String {
         }
     };
     format!("shard {shard} {lack}")
+}
+
+/// Refuses a move or a replacement after which the loss of one zone costs a shard more replicas than before.
+fn check_zones(meta: &MetaState, work: &Work) -> Result<(), OperationError> {
+    let (only, from, to) = match work {
+        Work::Move { shard, from, to } => (Some(*shard), *from, *to),
+        Work::Drain { nodes, by: Some(by) } => (None, nodes.first().copied().unwrap_or_default(), *by),
+        _ => return Ok(()),
+    };
+    for (shard, record) in meta.shards.iter().filter(|(shard, _)| only.is_none_or(|only| only == **shard)) {
+        let staying = || record.replicas.iter().filter(|held| held.node != from);
+        let beside = |node: u64| staying().filter(|held| meta.zone_of(held.node) == meta.zone_of(node)).count();
+        if record.on_node(from).is_some() && record.on_node(to).is_none() && beside(to) > beside(from) {
+            let zone = meta.zone_of(to).to_owned();
+            return Err(OperationError::CrowdsZone { name: meta.name_of(to), zone, shard: *shard });
+        }
+    }
+    Ok(())
 }
 
 fn plan_split(meta: &MetaState, (shard, into): (u32, u32), is_repeated: bool) -> Result<TaskKind, OperationError> {
@@ -236,7 +260,7 @@ impl Cluster {
     /// Plans an operation, and changes nothing.
     pub async fn plan_operation(&self, wish: &Wish, options: &WishOptions) -> Result<OperationView, OperationError> {
         let known = Known::ask(&self.context).await;
-        let Checked { mut meta, command, bytes } = self.checked(wish, options, &known, true).await?;
+        let Checked { mut meta, command, bytes, deletions } = self.checked(wish, options, &known, true).await?;
         let mut planned = MetaState::clone(&meta);
         let id = match planned.apply(command) {
             Reply::Operation(id) => id,
@@ -245,20 +269,20 @@ impl Cluster {
         };
         meta = planned.into();
         let operation = meta.balance.find(&id).cloned().ok_or_else(|| meta::Error::from(Refusal::LayoutChanged))?;
-        Ok(OperationView { task_bytes: bytes, ..self.view(&meta, &known, &operation) })
+        Ok(OperationView { task_bytes: bytes, deletions, ..self.view(&meta, &known, &operation) })
     }
 
     /// Starts an operation.
     pub async fn start_operation(&self, wish: &Wish, options: &WishOptions) -> Result<OperationView, OperationError> {
         let known = Known::ask(&self.context).await;
-        let Checked { command, .. } = self.checked(wish, options, &known, false).await?;
+        let Checked { command, deletions, .. } = self.checked(wish, options, &known, false).await?;
         let id = match self.context.meta_command(&command).await? {
             Reply::Operation(id) => id,
             other => return Err(meta::Error::unexpected(other).into()),
         };
         info!(id, ?wish, "started an operation on request");
         self.arrived(|meta| meta.balance.find(&id).is_some()).await?;
-        self.operation(&id).await
+        Ok(OperationView { deletions, ..self.operation(&id).await? })
     }
 
     /// Pauses, resumes or cancels an operation.
@@ -314,14 +338,14 @@ impl Cluster {
         is_dry_run: bool,
     ) -> Result<Checked, OperationError> {
         self.check_level().await?;
-        if matches!(wish, Wish::Restore { .. }) {
+        if matches!(wish, Wish::Restore(_)) {
             // A script starts a cluster and restores at once, but a new cluster agrees on its settings only after a moment.
             let has_settings = self.arrived(|meta| meta.settings.is_some()).await;
             has_settings.map_err(|_| meta::Error::from(Refusal::NoSettings))?;
         }
         let meta = self.context.meta();
         let is_repeated = options.id.as_ref().is_some_and(|id| meta.balance.find(id).is_some());
-        let (mut bytes, mut restore) = (0, None);
+        let (mut bytes, mut restore, mut deletions) = (0, None, LaterDeletions::default());
         let work = match wish {
             Wish::Backup(wish) => {
                 let kind;
@@ -329,11 +353,11 @@ impl Cluster {
                 kind.into()
             }
             Wish::Verify { from, backup } => plan_verify(&self.context, from.as_deref(), backup.clone()).await?.into(),
-            Wish::Restore { from, at_ms } => {
+            Wish::Restore(wish) => {
                 let books = if is_repeated { Vec::new() } else { self.ledger(false, true).await };
-                let planned = plan_restore(&self.context, (from, *at_ms), &books).await?;
-                (bytes, restore) = (planned.bytes, Some((planned.tables, planned.nodes)));
-                planned.kind.into()
+                let planned = plan_restore(&self.context, wish, &books).await?;
+                (bytes, restore, deletions) = (planned.bytes, Some((planned.tables, planned.nodes)), planned.deletions);
+                Work::Task(Box::new(planned.task))
             }
             Wish::Split { shard, into } => plan_split(&meta, (*shard, *into), is_repeated)?.into(),
             Wish::Rebalance => Work::Rebalance,
@@ -378,18 +402,21 @@ impl Cluster {
             let bytes = known.shards.get(&shard).map_or(0, |facts| facts.bytes);
             return Err(OperationError::CannotDrain { name: meta.name_of(node), shard, lack, bytes });
         }
+        if !is_repeated && !options.may_crowd_zone {
+            check_zones(&meta, &work)?;
+        }
         let dead = drained.iter().copied().filter(|node| known.nodes.get(node).is_none_or(|facts| !facts.is_alive));
         if !is_repeated && let Some(loss) = loss_by_removal(&self.context, &dead.collect()).await {
             return Err(loss.into());
         }
-        let WishOptions { id, bytes_per_s, generation } = options.clone();
+        let WishOptions { id, bytes_per_s, generation, .. } = options.clone();
         let (at_ms, beside) = (unix_ms(), meta.retiring.clone());
         let operation = NewOperation { id, work, is_automatic: false, bytes_per_s, at_ms, generation, beside };
         let command = match restore {
             Some((tables, nodes)) => Command::BeginRestore(Box::new(NewRestore { operation, tables, nodes })),
             None => Command::StartOperation(operation),
         };
-        Ok(Checked { meta, command, bytes })
+        Ok(Checked { meta, command, bytes, deletions })
     }
 
     fn situation<'a>(&self, meta: &'a MetaState, known: &'a Known) -> Situation<'a> {
@@ -415,6 +442,7 @@ impl Cluster {
             allowed_bytes_per_s: None,
             task_bytes: 0,
             task_problems: Vec::new(),
+            deletions: LaterDeletions::default(),
             nodes: BTreeMap::new(),
             done: if operation.state == OperationState::Done { 1000 } else { 0 },
         };

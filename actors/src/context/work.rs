@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use super::NodeContext;
-use crate::backup::Meter;
+use crate::backup::{BackupHealth, Meter};
 
 #[derive(Debug, Default)]
 pub(crate) struct OwnWork {
@@ -14,6 +14,7 @@ pub(crate) struct OwnWork {
     pub(crate) unprepared: BTreeMap<u64, String>,
     /// Replicas that are being prepared or opened.
     pub(crate) opening: Vec<u64>,
+    pub(crate) backups: BackupHealth,
 }
 
 impl OwnWork {

@@ -122,6 +122,11 @@ impl LineDeletes {
         self.changes
     }
 
+    /// Adds a request to the tables of a restore. The old cluster has checked it.
+    pub(crate) fn adopt(&mut self, request: LineDelete) {
+        self.requests.insert(self.requests.partition_point(|known| known.made_ms <= request.made_ms), request);
+    }
+
     fn request(&mut self, new: LineDelete) -> Result<(), Refusal> {
         if self.get(new.id).is_some() {
             return Ok(());

@@ -36,7 +36,7 @@ pub enum TaskKind {
 /// Result of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// Id and time of the backup that was made.
+    /// Id and time of the backup that was made. A restore of a time behind the newest backup begins with that backup here.
     pub backup: Option<(String, u64)>,
     /// Size of the backup, or of all that was read back or restored.
     pub bytes: u64,
@@ -44,7 +44,7 @@ pub struct Outcome {
     pub copied_bytes: u64,
     /// Shards that a split has made so far.
     pub new_shards: Vec<u32>,
-    /// Reasons of a failure. Empty after a success.
+    /// Reasons of a failure. A restore begins with the blocks that it may lack, and keeps them after a success.
     pub problems: Vec<String>,
 }
 
@@ -92,6 +92,12 @@ impl MetaState {
         self.open_tasks().find(|(_, kind)| matches!(kind, TaskKind::Restore { .. })).map(|(id, _)| id)
     }
 
+    /// The last restore, unless it has ended long ago.
+    pub(crate) fn last_restore(&self) -> Option<&Task> {
+        let mut tasks = self.balance.past.iter().chain(&self.balance.open).filter_map(|operation| operation.work.task());
+        tasks.rfind(|task| matches!(task.kind, TaskKind::Restore { .. }))
+    }
+
     pub(super) fn check_task(&self, new: &TaskKind) -> Result<(), Refusal> {
         let excludes = |open: &TaskKind| match (open, new) {
             (TaskKind::Split { shard, .. }, TaskKind::Split { shard: other, .. }) => shard == other,
@@ -117,6 +123,10 @@ impl MetaState {
     pub(super) fn end_task(&mut self, id: &str, at_ms: u64, mut outcome: Outcome) -> Reply {
         let Some(at) = self.balance.open.iter().position(|operation| operation.id == id) else { return Reply::Done };
         let Work::Task(task) = &mut self.balance.open[at].work else { return Reply::Done };
+        let state = if outcome.problems.is_empty() { OperationState::Done } else { OperationState::Failed };
+        // Only level 3 begins a task with an outcome.
+        outcome.problems.append(&mut task.outcome.problems);
+        outcome.backup = outcome.backup.or(task.outcome.backup.take());
         outcome.problems.truncate(PROBLEMS_MAX);
         for problem in &mut outcome.problems {
             problem.truncate(problem.floor_char_boundary(PROBLEM_BYTES_MAX));
@@ -124,7 +134,6 @@ impl MetaState {
         if matches!(task.kind, TaskKind::Backup { .. }) {
             self.backups.note(&outcome);
         }
-        let state = if outcome.problems.is_empty() { OperationState::Done } else { OperationState::Failed };
         task.outcome = outcome;
         self.balance.close(at, state, at_ms);
         Reply::Done

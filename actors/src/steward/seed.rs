@@ -115,10 +115,10 @@ impl Steward {
                 if state.open_restore().is_none() && has_begun {
                     return Seed::Empty;
                 }
+                let behind = state.last_restore().and_then(|task| task.outcome.backup.clone()).map(|(id, _)| id);
                 Seed::Run(Box::new(move |context, work| {
-                    let point =
-                        Directory::new(&restored.from).and_then(|from| Point::find(&from, Some(restored.at_ms)));
-                    point
+                    Directory::new(&restored.from)
+                        .and_then(|from| Point::resume(from, restored.at_ms, behind.as_deref()))
                         .and_then(|point| point.shard(SlotRange { first, end }, work, context.config.clone()))
                         .map_err(other)
                 }))

@@ -1,4 +1,4 @@
-//! One backup: the cut, the copies of all leaders, the catalogue, and the expiry of older backups.
+//! One backup: a verification, the cut, the copies of all leaders, the catalogue, and the expiry of older backups.
 
 use std::time::{Duration, Instant};
 
@@ -8,9 +8,11 @@ use tracing::{info, warn};
 use super::blocking;
 use super::cut::{Cut, cut};
 use super::steps::{Done, Step, ask};
+use super::verify::{Files, for_backup};
 use crate::backup::{BackupError, Catalogue, Directory, id_of};
 use crate::clock::unix_ms;
 use crate::context::NodeContext;
+use crate::level::Level;
 use crate::meta::{Export, MetaState, Outcome, TaskKind, encode_export};
 
 /// A backup fails after tries for so long. An election, a restart or a split is over long before.
@@ -23,8 +25,12 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from
 /// Makes a backup. It begins again after a change of leaders, and keeps the blocks that were copied.
 pub(super) async fn make(context: &NodeContext, operation: &str, to: &str) -> Result<Outcome, BackupError> {
     let directory = Directory::new(to)?;
+    // The verification comes first, so that this backup already replaces the damaged blocks.
+    if let Some(plan) = context.meta().backups.plan.clone().filter(|plan| plan.to == to && plan.every_ms > 0) {
+        for_backup(context, operation, &directory, Files::Share { every_ms: plan.every_ms }).await;
+    }
     let (began, mut tries) = (Instant::now(), 0);
-    let backup = loop {
+    let (backup, missing) = loop {
         tries += 1;
         match try_once(context, operation, &directory).await {
             Err(BackupError::Interrupted { reason }) if tries < TRIES_MIN || began.elapsed() < PATIENCE => {
@@ -34,12 +40,20 @@ pub(super) async fn make(context: &NodeContext, operation: &str, to: &str) -> Re
             done => break done.map_err(|error| error.on_node(to, &context.config.node_name))?,
         }
     };
-    expire(context, directory, backup.time_ms).await;
+    if missing.is_empty() {
+        expire(context, directory.clone(), backup.time_ms).await;
+    }
+    for_backup(context, operation, &directory, Files::Damaged).await;
     let Catalogue { id, time_ms, bytes, copied_bytes, .. } = backup;
-    Ok(Outcome { backup: Some((id, time_ms)), bytes, copied_bytes, ..Outcome::default() })
+    let problem = |damage| {
+        format!("backup {id} lacks a block, so its restore needs `--allow-missing`; see `trine admin healing`: {damage}")
+    };
+    let problems = missing.iter().map(problem).collect();
+    Ok(Outcome { backup: Some((id, time_ms)), bytes, copied_bytes, problems, ..Outcome::default() })
 }
 
-async fn try_once(context: &NodeContext, operation: &str, directory: &Directory) -> Result<Catalogue, BackupError> {
+/// Also returns the blocks that the backup lacks.
+async fn try_once(context: &NodeContext, operation: &str, directory: &Directory) -> Result<(Catalogue, Vec<BackupError>), BackupError> {
     // A directory without its marker is not mounted any more. A backup into the mount point would fill the node's disk.
     let (listed, cluster) = (directory.clone(), context.cluster_id());
     let listing = blocking(move || listed.list()).await?;
@@ -70,7 +84,11 @@ async fn try_once(context: &NodeContext, operation: &str, directory: &Directory)
     let directory = directory.clone();
     blocking(move || {
         Directory::write(&directory.metadata(&backup.id), &encode_export(&Export { state, ..Export::default() }))?;
-        directory.complete(backup)
+        let (backup, missing) = directory.complete(backup)?;
+        if !missing.is_empty() && level >= Level::THIRD.number() {
+            directory.note_damage(&missing, |_| {})?;
+        }
+        Ok((backup, missing))
     })
     .await
 }

@@ -8,14 +8,17 @@ use futures::future::join_all;
 
 use super::blocking;
 use super::steps::{PROBE, Step, ask};
-use crate::backup::{BackupError, Directory, Point, Stored};
+use crate::backup::{BackupError, Directory, LaterDeletions, Point, RestoreWish, Stored};
 use crate::balancer::{Known, policy_of};
 use crate::context::NodeContext;
 use crate::error::PeerError;
-use crate::meta::{MetaState, TaskKind, encode_export};
+use crate::level::Level;
+use crate::meta::{MetaState, Outcome, Task, TaskKind, encode_export};
 use crate::rpc::proto;
 
 const PROBE_PATIENCE: Duration = Duration::from_secs(5);
+/// Blocks that a restore may lack. With more, it ends as failed.
+const MISSING_MAX: usize = 1024;
 
 /// Request for a backup. Times are ms.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -98,7 +101,7 @@ async fn check_shared(context: &NodeContext, directory: &Directory) -> Result<()
 /// The first node that answers and refuses a step.
 async fn refusing_node(context: &NodeContext, step: Step) -> Option<String> {
     let (meta, live) = (context.meta(), context.live());
-    let nodes: Vec<_> = meta.nodes.values().filter(|node| live.contains_key(&node.id)).collect();
+    let nodes: Vec<_> = meta.nodes.values().filter(|node| live.contains_key(&node.id) && !meta.is_drained(node.id)).collect();
     let answers = join_all(nodes.iter().map(|node| ask(context, node.id, step.clone(), Some(PROBE_PATIENCE)))).await;
     let refused = nodes.iter().zip(answers).find(|(_, answer)| matches!(answer, Err(BackupError::Remote { .. })));
     refused.map(|(node, _)| node.name.clone())
@@ -122,7 +125,8 @@ pub(crate) async fn plan_verify(
 
 /// A restore that has passed its checks.
 pub(crate) struct PlannedRestore {
-    pub(crate) kind: TaskKind,
+    pub(crate) task: Task,
+    pub(crate) deletions: LaterDeletions,
     pub(crate) bytes: u64,
     pub(crate) tables: Vec<u8>,
     pub(crate) nodes: Vec<Vec<u64>>,
@@ -131,10 +135,10 @@ pub(crate) struct PlannedRestore {
 /// `books` are the ledgers of all nodes, by name; none for a request that is repeated.
 pub(crate) async fn plan_restore(
     context: &NodeContext,
-    (from, at_ms): (&str, Option<u64>),
+    wish: &RestoreWish,
     books: &[(String, Result<proto::LedgerReply, PeerError>)],
 ) -> Result<PlannedRestore, BackupError> {
-    let (directory, meta) = (Directory::new(from)?, context.meta());
+    let (directory, meta) = (Directory::new(&wish.from)?, context.meta());
     for (node, reply) in books {
         let reply = reply.as_ref().map_err(|_| BackupError::Silent { node: node.clone() })?;
         // The nodes write their own telemetry from the first second on.
@@ -143,22 +147,30 @@ pub(crate) async fn plan_restore(
             return Err(BackupError::HasData { cluster: meta.cluster.clone(), tenant: row.tenant.clone() });
         }
     }
-    let (read, level) = (directory.clone(), meta.level);
-    let (point, tables) = blocking(move || {
-        let point = Point::find(&read, at_ms)?;
+    let (read, level, wish) = (directory.clone(), meta.level, wish.clone());
+    let (point, tables, mut problems, deletions) = blocking(move || {
+        let point = Point::find(&read, wish.at_ms)?;
         point.check_level(level)?;
-        point.check()?;
-        point.tables().map(|tables| (point, tables))
+        let mut tables = point.tables()?;
+        let missing = point.check(&tables.state, wish.allows_missing)?;
+        let deletions = point.repeat_deletions(&mut tables.state, &wish.skip_deletions)?;
+        Ok((point, tables, missing, deletions))
     })
     .await?;
-    let (from, backup) = (directory.name(), point.base.id);
+    let (from, backup) = (directory.name(), point.base.id.clone());
+    if !problems.is_empty() && level < Level::THIRD {
+        return Err(BackupError::AboveCluster { backup, level: Level::THIRD.number(), cluster: level });
+    }
+    problems.truncate(MISSING_MAX);
+    let behind = point.is_behind().then(|| (backup.clone(), point.base.time_ms));
+    let outcome = Outcome { backup: behind, problems, ..Outcome::default() };
     if let Some(node) = refusing_node(context, Step::Look { from: from.clone(), backup: backup.clone() }).await {
         return Err(BackupError::NotShared { directory: from, node });
     }
     let shards = tables.state.slots.len();
     let nodes = place(&meta, shards, policy_of(context, &meta).replication_factor);
     let kind = TaskKind::Restore { from, backup, at_ms: point.at_ms, shards: shards as u32 };
-    Ok(PlannedRestore { kind, bytes: point.base.bytes, tables: encode_export(&tables), nodes })
+    Ok(PlannedRestore { task: Task { kind, outcome }, deletions, bytes: point.base.bytes, tables: encode_export(&tables), nodes })
 }
 
 /// Nodes for each shard: in zones of their own as far as there are some, and else those with the fewest replicas.

@@ -1,5 +1,6 @@
 //! Watches a restored cluster fill up. The stewards make the replicas, and their healers fetch the blocks.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tracing::debug;
@@ -7,7 +8,9 @@ use tracing::debug;
 use super::blocking;
 use crate::backup::Directory;
 use crate::context::NodeContext;
-use crate::meta::{META_SHARD, Outcome};
+use crate::deletions::finish_all;
+use crate::line_deletes::advance;
+use crate::meta::{LineDeleteState, META_SHARD, Outcome};
 use crate::rpc::proto;
 use crate::status::statuses;
 
@@ -17,8 +20,8 @@ const PIN_EVERY: Duration = Duration::from_secs(60);
 /// The restore fails once a replica could not be prepared for so long. Its node goes on trying.
 const UNPREPARED_PATIENCE: Duration = Duration::from_secs(30);
 
-/// Returns once each shard has a leader, and each replica on a node that answers has all blocks that can be had.
-pub(super) async fn watch(context: &NodeContext, id: &str, (from, backup): (&str, &str)) -> Outcome {
+/// Returns once each shard has a leader and all deletions, and each replica on a node that answers has all blocks that can be had.
+pub(super) async fn watch(context: &Arc<NodeContext>, id: &str, (from, backup): (&str, &str)) -> Outcome {
     let (mut pinned, mut troubled) = (None::<Instant>, None::<Instant>);
     loop {
         if pinned.is_none_or(|at| at.elapsed() >= PIN_EVERY) {
@@ -43,6 +46,9 @@ pub(super) async fn watch(context: &NodeContext, id: &str, (from, backup): (&str
             replicas().any(|held| held.leads && record.knows(held.replica))
                 && reachable.all(|held| is_open(held.replica))
         });
+        if is_there && !delete(context).await {
+            continue;
+        }
         let has_trouble = !is_there && tasks.iter().any(|task| !task.problems.is_empty());
         troubled = has_trouble.then(|| troubled.unwrap_or_else(Instant::now));
         let is_stuck = troubled.is_some_and(|since| since.elapsed() >= UNPREPARED_PATIENCE);
@@ -50,8 +56,29 @@ pub(super) async fn watch(context: &NodeContext, id: &str, (from, backup): (&str
             let mut problems: Vec<String> = tasks.iter().flat_map(|task| task.problems.clone()).collect();
             problems.sort_unstable();
             problems.dedup();
+            let allowed = meta.last_restore().map_or(&[][..], |task| &task.outcome.problems);
+            let lost: u64 = replicas().filter(|held| held.leads).map(|held| held.blocks_lost).sum();
+            if is_there && !allowed.is_empty() && lost <= allowed.len() as u64 {
+                problems.clear();
+            }
             let bytes = replicas().filter(|held| held.leads).map(|held| held.blocks_bytes).sum();
             return Outcome { bytes, problems, ..Outcome::default() };
         }
     }
+}
+
+/// Has the shards apply the open requests to delete. Returns whether none was left.
+async fn delete(context: &Arc<NodeContext>) -> bool {
+    let meta = context.meta();
+    let mut is_done = meta.deletes.is_empty();
+    finish_all(context).await;
+    for request in meta.line_deletes.requests() {
+        if matches!(request.state, LineDeleteState::Hiding | LineDeleteState::Cancelled) {
+            is_done = false;
+            if let Err(error) = advance(context, request.id).await {
+                debug!(id = request.id, %error, "a request to delete log lines is not applied yet, trying again");
+            }
+        }
+    }
+    is_done
 }

@@ -1,16 +1,18 @@
 //! The steps of a backup that the driver asks of each node, and their way between nodes.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use trine_store::shard::{BLOCKS_DIR, Manifest};
 
 use super::archiver::Archiver;
 use super::blocking;
 use super::cut::HOLD_MAX;
+use super::heal::{heal, is_hopeless};
 use super::progress::Shown;
 use crate::backup::{BackupError, Directory, Mark, Stored, copy_checked};
 use crate::clock::unix_ms;
@@ -164,13 +166,19 @@ async fn copy(
             let marked = handle.marked(mark.index, SEAL_PATIENCE).await;
             let manifest =
                 marked.map_err(|error| BackupError::interrupted(format!("shard {}: {error}", mark.shard)))?;
-            shards.push((directory(&context.config.data_dir, handle.shard, handle.replica), manifest));
+            shards.push((handle.clone(), directory(&context.config.data_dir, handle.shard, handle.replica), manifest));
             if context.meta().backups.archive(unix_ms()) == Some(to) {
                 archiver.archive(handle, &target, mark.index).await?;
             }
         }
         let (target, meter) = (target.clone(), shown.meter());
-        blocking(move || copy_shards(&target, &backup, &shards, &meter)).await
+        let unread = blocking(move || copy_shards(&target, &backup, &shards, &meter)).await?;
+        join_all(unread.iter().map(|block| heal(&block.handle, &block.file, &block.path))).await;
+        // A healed block may be encoded in another way than the mark's manifest says, so the backup needs a new cut.
+        match unread.first() {
+            Some(block) => Err(BackupError::interrupted(format!("{}; see `trine admin healing`", block.error))),
+            None => Ok(shown.meter().bytes_done.load(Ordering::Relaxed)),
+        }
     };
     let pin = async {
         loop {
@@ -184,33 +192,44 @@ async fn copy(
     }
 }
 
-/// Copies the blocks that the directory lacks, and then each manifest. Returns the bytes of these blocks.
+/// Blocks that one try of a backup has healed on a node.
+const UNREAD_MAX: usize = 64;
+
+/// A block that is damaged or being healed, or whose replica has moved.
+struct Unread {
+    handle: ShardHandle,
+    file: String,
+    path: PathBuf,
+    error: BackupError,
+}
+
+/// Copies the blocks that the directory lacks, and then each manifest. Leaves out blocks that no replica has any more.
 fn copy_shards(
     target: &Directory,
     backup: &str,
-    shards: &[(std::path::PathBuf, Arc<Manifest>)],
+    shards: &[(ShardHandle, PathBuf, Arc<Manifest>)],
     meter: &crate::backup::Meter,
-) -> Result<u64, BackupError> {
-    let mut stored = Stored::list(target)?;
-    let blocks = shards.iter().flat_map(|(_, manifest)| &manifest.blocks);
+) -> Result<Vec<Unread>, BackupError> {
+    let (mut stored, mut unread) = (Stored::list(target)?, Vec::new());
+    let blocks = shards.iter().flat_map(|(.., manifest)| &manifest.blocks);
     let missing = blocks.filter(|block| stored.find(target, block).is_none()).map(|block| block.bytes).sum();
     meter.bytes.store(missing, Ordering::Relaxed);
-    for (dir, manifest) in shards {
+    for (handle, dir, manifest) in shards {
         let mut manifest = Manifest::clone(manifest);
         for block in &mut manifest.blocks {
             if let Some(copy) = stored.find(target, block) {
                 *block = copy;
                 continue;
             }
-            let from = dir.join(BLOCKS_DIR).join(&block.file);
-            match copy_checked(&from, &target.block(block), block, meter) {
-                // The block is being healed, or its replica has moved.
-                Err(damage @ BackupError::Damaged { .. }) => return Err(BackupError::interrupted(damage)),
-                copied => copied?,
+            let path = dir.join(BLOCKS_DIR).join(&block.file);
+            match copy_checked(&path, &target.block(block), block, meter) {
+                Ok(()) => stored.add(block),
+                Err(error) if error.file() != Some(path.as_path()) => return Err(error),
+                Err(_) if is_hopeless(handle, &block.file) || unread.len() >= UNREAD_MAX => {}
+                Err(error) => unread.push(Unread { handle: handle.clone(), file: block.file.clone(), path, error }),
             }
-            stored.add(block);
         }
         Directory::write(&target.manifest(backup, manifest.shard), &manifest.encode())?;
     }
-    Ok(meter.bytes_done.load(Ordering::Relaxed))
+    Ok(unread)
 }

@@ -15,6 +15,12 @@ pub struct AdminBackups {
     pub backups: Vec<AdminBackup>,
     /// Reasons why other backups in the directory cannot be read.
     pub problems: Vec<String>,
+    /// Newest time behind the newest backup that can be restored, in Unix ms; null if there is none.
+    #[serde(default)]
+    pub archived_until_ms: Option<u64>,
+    /// The first 100 files in which verifications have found damage.
+    #[serde(default)]
+    pub damaged_files: Vec<String>,
 }
 
 /// Schedule of backups.
@@ -46,6 +52,23 @@ pub struct AdminBackup {
     pub log_bytes: u64,
     /// First time that can be restored, in Unix ms. Every time from then until `time_ms` can.
     pub restorable_from_ms: u64,
+    /// Whether the backup needs one of the damaged files.
+    #[serde(default)]
+    pub damaged: bool,
+}
+
+/// A deletion that came after the time of a restore.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdminLaterDeletion {
+    pub id: String,
+    /// Time of the request, in Unix ms.
+    pub time_ms: u64,
+    /// `metrics` or `logs`.
+    pub signal: String,
+    pub tenant: String,
+    pub query: String,
+    /// Whether the restore leaves it out, and so brings the data back.
+    pub skipped: bool,
 }
 
 /// State of a cluster after a restore.

@@ -2,6 +2,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::backups::AdminLaterDeletion;
+
 /// Purpose of an operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -64,9 +66,15 @@ pub struct OperationRequest {
     /// Id or time of the backup to verify [default: all].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
-    /// Time to restore, in RFC 3339 with or without seconds [default: that of the newest backup].
+    /// Time to restore, in RFC 3339 with or without seconds [default: the newest archived time].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
+    /// Ids of later deletions that a restore is not to repeat, or `all`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skip_deletions: Vec<String>,
+    /// Restore without the blocks that are damaged in the backup. `problems` names them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_missing: bool,
     /// Number of shards that a split makes of one [default: 2].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub into: Option<u32>,
@@ -91,6 +99,9 @@ pub struct OperationRequest {
     /// Delete the stored results of the rules first. Otherwise they stay.
     #[serde(default)]
     pub replace: bool,
+    /// For `move` and `replace`: accept that a zone gets one more replica of a shard.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
     /// Generation that a dry run has shown. The request is refused if replicas have moved since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
@@ -171,7 +182,7 @@ pub struct AdminOperation {
     pub bytes_per_s: u64,
     /// Estimate of the remaining time, in seconds; null if nothing is being copied.
     pub eta_s: Option<u64>,
-    /// Replicas that cannot move, and the reasons of a failure.
+    /// Replicas that cannot move, blocks that a restore lacks, and the reasons of a failure.
     pub problems: Vec<String>,
     /// Moves, the latest ones last. An ended operation lists its last 64 moves.
     pub moves: Vec<AdminMove>,
@@ -192,6 +203,12 @@ pub struct AdminOperation {
     /// Time that is restored, in Unix ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_ms: Option<u64>,
+    /// Deletions after the restored time, oldest first. Only the answer to the request for a restore has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deletions: Vec<AdminLaterDeletion>,
+    /// Reasons why `deletions` may be incomplete.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// Number of shards that are restored, or that a split makes of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shards: Option<u64>,

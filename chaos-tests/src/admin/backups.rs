@@ -38,7 +38,13 @@ impl Admin {
         })
     }
 
-    /// Restores the state of a time in Unix ms, or the newest backup.
+    /// The newest time behind the newest backup that can be restored, in Unix ms.
+    pub async fn archived_until_ms(&self) -> Result<Option<i64>> {
+        let list: serde_json::Value = self.call(self.http.get(self.url("backups")).timeout(PATIENCE)).await?;
+        Ok(list["archived_until_ms"].as_i64())
+    }
+
+    /// Restores the state of a time in Unix ms, or of the newest archived time.
     pub async fn restore(&self, from: &Path, at_ms: Option<i64>) -> Result<()> {
         self.run(&json!({ "kind": "restore", "from": from, "at": at_ms.map(rfc3339) })).await.map(drop)
     }

@@ -1,4 +1,4 @@
-//! A restore gives the state of a backup or of a time between two backups, in a cluster of any size.
+//! A restore gives the state of a backup or of any archived time, in a cluster of any size.
 mod answers;
 mod held_back;
 mod history;
@@ -24,7 +24,7 @@ use history::Point;
 
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
-/// Writes a history with two backups and a split between them, and restores four points of it.
+/// Writes a history with two backups and a split behind each, and restores five points of it.
 ///
 /// The long form restores each point to 1, 3 and 5 nodes. The short form restores one to 3 nodes and the others to 1.
 pub async fn restore(settings: Settings) -> Result<Report> {

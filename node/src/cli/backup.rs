@@ -48,7 +48,7 @@ pub(crate) enum BackupCommand {
         /// Directory that all nodes share [default: that of the last backup].
         #[arg(long, value_name = "DIR")]
         to: Option<String>,
-        /// Repeat the backup at this interval, such as 15m.
+        /// Repeat the backup at this interval, such as 15m. Each one also verifies a share of the directory.
         #[arg(long, value_name = "TIME", value_parser = duration)]
         every: Option<String>,
         /// Age at which backups expire, such as 30d, or `forever` [default: 7d for a new schedule].
@@ -77,15 +77,21 @@ pub(crate) enum BackupCommand {
         #[command(flatten)]
         follow: FollowFlags,
     },
-    /// Fill an empty cluster of any size from a backup. The cluster answers requests meanwhile.
+    /// Fill an empty cluster of any size from a backup, and repeat later deletions. The cluster answers requests meanwhile.
     #[command(after_help = EXAMPLES)]
     Restore {
         /// Backup directory that all nodes share.
         #[arg(long, value_name = "DIR")]
         from: String,
-        /// Time to restore, such as 2026-12-01T14:05Z or -2h [default: that of the newest backup].
+        /// Time to restore, such as 2026-12-01T14:05Z or -2h [default: the newest archived time].
         #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
         at: Option<Moment>,
+        /// Do not repeat this deletion, which came after the restored time, or `all`. `--dry-run` lists them. Repeatable.
+        #[arg(long, value_name = "ID")]
+        skip_deletion: Vec<String>,
+        /// Go on without the blocks that are damaged in the backup, and name them.
+        #[arg(long)]
+        allow_missing: bool,
         #[command(flatten)]
         follow: FollowFlags,
     },

@@ -12,6 +12,7 @@ use crate::error::Result;
 use crate::fact::now_ms;
 use crate::oracle::Oracle;
 use crate::scenario::check::no_misses;
+use crate::wait;
 use crate::writers::{Ledger, Writers};
 
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -19,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// A state that a restore must give.
 pub(super) struct Point {
     pub(super) name: &'static str,
-    /// Time in Unix ms, or none for the newest backup.
+    /// Time in Unix ms, or none for the newest archived time.
     pub(super) at_ms: Option<i64>,
     pub(super) oracle: Oracle,
     pub(super) answers: Vec<Answer>,
@@ -57,8 +58,16 @@ pub(super) async fn write(
     write().await?;
     points.push(point("time after a split", Some(now_ms())).await?);
     write().await?;
-    admin.back_up(to).await?;
-    points.push(point("newest backup", None).await?);
+    points.push(point("newest backup", Some(admin.back_up(to).await?.time_ms)).await?);
     write().await?;
+    admin.run(&json!({ "kind": "split", "shard": split, "into": 2 })).await?;
+    write().await?;
+    let written_ms = now_ms();
+    points.push(point("end of the archive", None).await?);
+    wait::until("the archive of the last write", PATIENCE, || async {
+        let until_ms = admin.archived_until_ms().await.map_err(|error| error.to_string())?;
+        if until_ms >= Some(written_ms) { Ok(()) } else { Err(format!("{until_ms:?}")) }
+    })
+    .await?;
     Ok(points)
 }

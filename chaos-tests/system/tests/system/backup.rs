@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 use trine_test_kit::{Cluster, binary, now_ms, now_ns, until};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// Streams of each push. They reach all shards.
-const STREAMS: usize = 20;
+pub(crate) const STREAMS: usize = 20;
 
 /// Runs a command that must end with `status` and print all `parts`. Returns its standard output.
-async fn trine(node: &Cluster, line: &str, status: i32, parts: &[&str]) -> String {
+pub(crate) async fn trine(node: &Cluster, line: &str, status: i32, parts: &[&str]) -> String {
     let mut command = Command::new(binary());
     command.args(line.split(' ')).env("TRINE_URL", &node.url).kill_on_drop(true);
     let done = tokio::time::timeout(PATIENCE, command.output()).await.expect(line).unwrap();
@@ -22,21 +22,24 @@ async fn trine(node: &Cluster, line: &str, status: i32, parts: &[&str]) -> Strin
     for part in parts {
         assert!(all.contains(part), "{line}: {part:?} is not in:\n{all}");
     }
+    if parts.contains(&"done") {
+        assert!(all.lines().last().is_some_and(|last| last.contains("done")), "{line}: the result is not last:\n{all}");
+    }
     printed
 }
 
-async fn document(node: &Cluster, line: &str) -> Value {
+pub(crate) async fn document(node: &Cluster, line: &str) -> Value {
     serde_json::from_str(&trine(node, &format!("{line} --json"), 0, &[]).await).unwrap()
 }
 
-async fn push(node: &Cluster, line: &str) {
+pub(crate) async fn push(node: &Cluster, line: &str) {
     let stream = |n: usize| json!({"stream": {"app": format!("a{n}")}, "values": [[now_ns().to_string(), line]]});
     let body = json!({"streams": (0..STREAMS).map(stream).collect::<Vec<_>>()}).to_string();
     node.http.post("/loki/api/v1/push", &[("content-type", "application/json")], body.into()).await.success().unwrap();
 }
 
 /// Numbers of the stored lines of the first and of the second push.
-async fn lines(node: &Cluster) -> [usize; 2] {
+pub(crate) async fn lines(node: &Cluster) -> [usize; 2] {
     let query = [("query", r#"{app=~"a.+"}"#)];
     let answer = node.http.get_with("/loki/api/v1/query_range", &query, &[("x-trine-strict", "true")]).await.json();
     let streams = answer["data"]["result"].as_array().unwrap();
@@ -44,7 +47,7 @@ async fn lines(node: &Cluster) -> [usize; 2] {
     ["first", "second"].map(|line| values().filter(|value| value[1] == line).count())
 }
 
-fn files(dir: &Path) -> Vec<PathBuf> {
+pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }

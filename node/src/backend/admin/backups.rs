@@ -1,21 +1,23 @@
 //! The catalogue of backups, their schedule and the state of a restore, in the words of the admin API.
 use trine_actors::Cluster;
-use trine_actors::backup::{BackupError, BackupSummary};
+use trine_actors::backup::{BackupError, BackupSummary, LaterDeletion, Overview};
 use trine_actors::meta::BackupPlan;
-use trine_api::admin_model::{AdminBackup, AdminBackupSchedule, AdminBackups, AdminRestore};
+use trine_api::admin_model::{AdminBackup, AdminBackupSchedule, AdminBackups, AdminLaterDeletion, AdminRestore};
 use trine_api::backend::NotChanged;
 
 use super::operations;
 use crate::error::chain;
 
 pub(super) async fn list(cluster: &Cluster, from: Option<&str>) -> Result<AdminBackups, NotChanged> {
-    let listing = cluster.backups(from).await.map_err(operations::refused)?;
+    let Overview { listing, backups, archived_until_ms, damaged_files } = cluster.backups(from).await.map_err(operations::refused)?;
     Ok(AdminBackups {
         schedule: schedule(cluster),
-        backups: listing.summaries().into_iter().map(document).collect(),
+        backups: backups.into_iter().map(document).collect(),
         problems: listing.unreadable.iter().map(|(_, error)| chain(error)).collect(),
         directory: listing.directory,
         cluster: listing.cluster,
+        archived_until_ms,
+        damaged_files,
     })
 }
 
@@ -55,6 +57,11 @@ fn schedule(cluster: &Cluster) -> Option<AdminBackupSchedule> {
 }
 
 fn document(backup: BackupSummary) -> AdminBackup {
-    let BackupSummary { id, time_ms, level, shards, bytes, copied_bytes, log_bytes, restorable_from_ms } = backup;
-    AdminBackup { id, time_ms, level, shards: shards.into(), bytes, copied_bytes, log_bytes, restorable_from_ms }
+    let BackupSummary { id, time_ms, level, shards, bytes, copied_bytes, log_bytes, restorable_from_ms, is_damaged } = backup;
+    AdminBackup { id, time_ms, level, shards: shards.into(), bytes, copied_bytes, log_bytes, restorable_from_ms, damaged: is_damaged }
+}
+
+pub(super) fn deletion(deletion: LaterDeletion) -> AdminLaterDeletion {
+    let LaterDeletion { id, time_ms, signal, tenant, query, is_skipped } = deletion;
+    AdminLaterDeletion { id, time_ms, signal: signal.as_str().to_owned(), tenant, query, skipped: is_skipped }
 }

@@ -40,6 +40,7 @@ pub(super) async fn start(cluster: &Cluster, request: OperationRequest) -> Resul
         id: request.id.clone(),
         bytes_per_s: request.bytes_per_s.unwrap_or(0),
         generation: request.generation,
+        may_crowd_zone: request.force,
     };
     let wish = wish(request).map_err(NotChanged::Invalid)?;
     if is_dry_run {
@@ -62,6 +63,14 @@ pub(super) async fn change(cluster: &Cluster, id: &str, change: OperationChange)
 }
 
 fn wish(request: OperationRequest) -> Result<Wish, String> {
+    if request.force && !matches!(request.kind, OperationKind::Move | OperationKind::Replace) {
+        return Err("only move and replace take force".to_owned());
+    }
+    // The lowest rate among the open operations applies to all moves.
+    let rate_min = meta::Setting::RATE_BYTES_MIN;
+    if let Some(rate) = request.bytes_per_s.filter(|rate| (1..rate_min).contains(rate)) {
+        return Err(format!("bytes_per_s must be {rate_min} or more, got {rate}"));
+    }
     match request.kind {
         OperationKind::Backup => tasks::backup(request),
         OperationKind::Verify => tasks::verify(request),
@@ -135,6 +144,7 @@ pub(super) fn refused(error: OperationError) -> NotChanged {
         | OperationError::CannotReplace { .. }
         | OperationError::Changing { .. }
         | OperationError::HasReplica { .. }
+        | OperationError::CrowdsZone { .. }
         | OperationError::Level(_) => NotChanged::Conflict(text),
         OperationError::Backfill(BackfillError::Unreadable(_)) => NotChanged::Unavailable(text),
         OperationError::Backup(error) => backups::refused(error),
@@ -252,6 +262,8 @@ fn document(meta: &MetaState, view: OperationView) -> AdminOperation {
         shares,
         backfill,
         id: Some(operation.id),
+        deletions: view.deletions.known.into_iter().map(backups::deletion).collect(),
+        warnings: view.deletions.warnings,
         ..AdminOperation::default()
     };
     if let Some(task) = operation.work.task() {

@@ -1,4 +1,5 @@
 //! Operations that move no replicas, in the words of the admin API: backups, verifications, restores and splits.
+use trine_actors::backup::RestoreWish;
 use trine_actors::cluster::{BackupWish, Wish};
 use trine_actors::meta::{Task, TaskKind};
 use trine_api::admin_model::{AdminOperation, OperationKind, OperationRequest};
@@ -18,9 +19,11 @@ pub(super) fn verify(request: OperationRequest) -> Result<Wish, String> {
 }
 
 pub(super) fn restore(request: OperationRequest) -> Result<Wish, String> {
-    takes_only(&request, "restore", &["from", "at"])?;
+    takes_only(&request, "restore", &["from", "at", "skip_deletions", "allow_missing"])?;
     let from = request.from.ok_or("restore takes from, the backup directory")?;
-    Ok(Wish::Restore { from, at_ms: request.at.as_deref().map(time_ms).transpose()? })
+    let at_ms = request.at.as_deref().map(time_ms).transpose()?;
+    let (skip_deletions, allows_missing) = (request.skip_deletions, request.allow_missing);
+    Ok(Wish::Restore(RestoreWish { from, at_ms, skip_deletions, allows_missing }))
 }
 
 pub(super) fn split(request: OperationRequest) -> Result<Wish, String> {
@@ -34,7 +37,7 @@ pub(super) fn split(request: OperationRequest) -> Result<Wish, String> {
 
 /// Refuses the fields that only these kinds have.
 pub(super) fn check_unused(request: &OperationRequest) -> Result<(), String> {
-    let is_of_tasks = |name: &&str| ["every", "keep", "backup", "at", "into"].contains(name);
+    let is_of_tasks = |name: &&str| ["every", "keep", "backup", "at", "into", "skip_deletions", "allow_missing"].contains(name);
     given(request).find(is_of_tasks).map_or(Ok(()), |name| Err(format!("this kind does not take {name}")))
 }
 
@@ -58,6 +61,8 @@ fn given(request: &OperationRequest) -> impl Iterator<Item = &'static str> {
         ("keep", request.keep.is_some()),
         ("backup", request.backup.is_some()),
         ("at", request.at.is_some()),
+        ("skip_deletions", !request.skip_deletions.is_empty()),
+        ("allow_missing", request.allow_missing),
         ("into", request.into.is_some()),
         ("rules", request.rules.is_some()),
         ("language", request.language.is_some()),
@@ -126,7 +131,7 @@ mod tests {
         let wish = BackupWish { to: None, every_ms: Some(900_000), keep_ms: Some(0) };
         assert_eq!(backup(request(r#""every": "15m", "keep": "forever""#)), Ok(Wish::Backup(wish)));
         let at = restore(request(r#""from": "/b", "at": "1970-01-01T01:05+01:00""#));
-        assert_eq!(at, Ok(Wish::Restore { from: "/b".into(), at_ms: Some(300_000) }));
+        assert_eq!(at, Ok(Wish::Restore(RestoreWish { from: "/b".into(), at_ms: Some(300_000), ..RestoreWish::default() })));
         assert_eq!(split(request(r#""shard": 3"#)), Ok(Wish::Split { shard: 3, into: 2 }));
         for (refused, part) in [
             (backup(request(r#""keep": "0""#)), "keep: \"0\" is not a duration"),

@@ -5,17 +5,18 @@ use std::time::Duration;
 
 use serde::Serialize;
 use trine_api::admin_model::{
-    AdminBackupSchedule, AdminBackups, AdminOperationState, AdminRestore, OperationKind, OperationRequest,
+    AdminBackupSchedule, AdminBackups, AdminLaterDeletion, AdminRestore, OperationKind, OperationRequest,
 };
 
 use super::super::client::block_on;
-use super::super::columns::printable;
+use super::super::columns::{listed, printable};
 use super::super::out;
-use super::operations::carry_out;
+use super::operations::{begin, carry_out, finish};
+use super::outcome::time;
 use super::{Client, READY_PATIENCE};
 use crate::cli::{BackupCommand, BackupFlags, FollowFlags};
 use crate::error::Error;
-use crate::moment::{Moment, now_ms, utc};
+use crate::moment::{now_ms, utc};
 
 /// Longest wait for a change of the metadata.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -43,7 +44,11 @@ pub(crate) fn run(flags: BackupFlags) -> Result<(), Error> {
                 let request = OperationRequest { backup, from, ..request(OperationKind::Verify, follow) };
                 carry_out(&client, &request, follow).await.map(drop)
             }
-            BackupCommand::Restore { from, at, follow } => restore(&client, from, at, follow).await,
+            BackupCommand::Restore { from, at, skip_deletion: skip_deletions, allow_missing, follow } => {
+                let (from, at) = (Some(from), at.map(|at| utc(at.resolve(now_ms()), "%FT%T%.fZ")));
+                let request = OperationRequest { from, at, skip_deletions, allow_missing, ..request(OperationKind::Restore, follow) };
+                restore(&client, &request, follow).await
+            }
             BackupCommand::Confirm { json } => confirm(&client, json).await,
             BackupCommand::Stop { json } => stop(&client, json).await,
         }
@@ -63,25 +68,41 @@ fn tell(document: &impl Serialize, json: bool, text: &str) -> Result<(), Error> 
 
 /// Makes a backup, and names the schedule if the request has changed it.
 async fn create(client: &Client, request: &OperationRequest, follow: FollowFlags) -> Result<(), Error> {
-    let operation = carry_out(client, request, follow).await?;
-    let is_scheduling = request.every.is_some() || request.keep.is_some();
-    if !is_scheduling || operation.state == AdminOperationState::Planned || follow.json {
-        return Ok(());
+    let operation = begin(client, request).await?;
+    if (request.every.is_some() || request.keep.is_some()) && !follow.dry_run && !follow.json {
+        let backups: AdminBackups = client.get("/admin/v1/backups").await?;
+        backups.schedule.iter().try_for_each(|schedule| out::line(list::schedule(schedule)))?;
     }
-    let backups: AdminBackups = client.get("/admin/v1/backups").await?;
-    backups.schedule.as_ref().map_or(Ok(()), |schedule| out::line(list::schedule(schedule)))
+    finish(client, operation, follow).await.map(drop)
 }
 
-async fn restore(client: &Client, from: String, at: Option<Moment>, follow: FollowFlags) -> Result<(), Error> {
-    let at = at.map(|at| utc(at.resolve(now_ms()), "%FT%T%.fZ"));
-    let request = OperationRequest { from: Some(from), at, ..request(OperationKind::Restore, follow) };
-    let operation = carry_out(client, &request, follow).await?;
-    if operation.state == AdminOperationState::Planned || follow.json {
-        return Ok(());
+async fn restore(client: &Client, request: &OperationRequest, follow: FollowFlags) -> Result<(), Error> {
+    let operation = begin(client, request).await?;
+    if !follow.json {
+        out::line(deletions(&operation.deletions))?;
+        operation.warnings.iter().try_for_each(|warning| out::line(format_args!("WARNING: {}", printable(warning))))?;
+        out::line(
+            "A restored cluster sends no alerts and accepts no restored token, and no data expire. Make sure that the old \
+             cluster is stopped and that the retention is long enough, and then run `trine backup confirm`.",
+        )?;
     }
-    out::line(
-        "The cluster sends no alerts and accepts no restored token yet, and no data expire. Make sure that the old cluster \
-         is stopped and that the retention is long enough, and then run `trine backup confirm`",
+    finish(client, operation, follow).await.map(drop)
+}
+
+fn deletions(deletions: &[AdminLaterDeletion]) -> String {
+    const OTHERS: &str = "Repeat any that were made after its archive ends.";
+    if deletions.is_empty() {
+        return format!("The directory knows no deletion after the restored time. {OTHERS}");
+    }
+    let mut rows = vec![["ID", "TIME", "RESTORE", "SIGNAL", "TENANT", "QUERY"].map(str::to_owned).to_vec()];
+    rows.extend(deletions.iter().map(|AdminLaterDeletion { id, time_ms, signal, tenant, query, skipped }| {
+        let action = if *skipped { "skips it" } else { "repeats it" };
+        [id.as_str(), &time(*time_ms), action, signal, tenant, query].map(printable).to_vec()
+    }));
+    format!(
+        "The directory knows these deletions after the restored time. {OTHERS}\n\n{}\n\
+         To get the data of a deletion back, restore into an empty cluster with `--skip-deletion ID`.",
+        listed(&rows)
     )
 }
 

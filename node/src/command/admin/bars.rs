@@ -8,7 +8,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use super::bytes;
 
 const BAR: &str = "{prefix:<16} [{bar:32}] {bytes:>10} of {total_bytes:>10}  {msg}";
-/// Between two lines about a node where there is no terminal.
+/// Before the first line, and between two lines about a node where there is no terminal.
 const TELL_EVERY: Duration = Duration::from_secs(5);
 
 /// One bar a node.
@@ -22,7 +22,7 @@ pub(super) struct Bars {
 
 impl Bars {
     pub(super) fn new() -> Self {
-        let lines = (!stderr().is_terminal()).then(Lines::default);
+        let lines = (!stderr().is_terminal()).then(|| Lines::new(Instant::now()));
         Self { all: MultiProgress::default(), by_node: BTreeMap::new(), lines }
     }
 
@@ -48,24 +48,36 @@ impl Bars {
         bar.set_message(message);
     }
 
-    pub(super) fn clear(&self) {
+    /// Removes the bars. Lines cannot be removed, so the result follows them: a log may have the two outputs in any order.
+    pub(super) fn end(self, result: &str) {
+        for node in self.lines.iter().flat_map(|lines| lines.told.keys()) {
+            drop(writeln!(stderr(), "{node}: {result}"));
+        }
         for bar in self.by_node.values() {
             bar.finish_and_clear();
         }
     }
 }
 
-/// The last line about each node.
-#[derive(Debug, Default)]
-struct Lines(BTreeMap<String, (Instant, String)>);
+/// Progress without a terminal. Short work prints none.
+#[derive(Debug)]
+struct Lines {
+    began: Instant,
+    /// The last line about each node.
+    told: BTreeMap<String, (Instant, String)>,
+}
 
 impl Lines {
+    fn new(began: Instant) -> Self {
+        Self { began, told: BTreeMap::new() }
+    }
+
     /// Whether to tell `text` now: not too often, and nothing twice in a row.
     fn is_news(&mut self, node: &str, text: &str, now: Instant) -> bool {
-        let told = self.0.get(node);
-        let news = told.is_none_or(|(at, last)| now.duration_since(*at) >= TELL_EVERY && last != text);
+        let (at, last) = self.told.get(node).map_or((self.began, ""), |(at, last)| (*at, last.as_str()));
+        let news = now.duration_since(at) >= TELL_EVERY && last != text;
         if news {
-            self.0.insert(node.to_owned(), (now, text.to_owned()));
+            self.told.insert(node.to_owned(), (now, text.to_owned()));
         }
         news
     }
@@ -77,8 +89,9 @@ mod tests {
 
     #[test]
     fn a_node_is_told_of_now_and_then_and_only_what_is_new() {
-        let mut lines = Lines::default();
-        let start = Instant::now();
+        let mut lines = Lines::new(Instant::now());
+        assert!(!lines.is_news("n1", "a", lines.began));
+        let start = lines.began + TELL_EVERY;
         for (node, text, after_s, told) in [
             ("n1", "a", 0, true),
             ("n2", "a", 0, true),

@@ -56,7 +56,7 @@ pub(super) async fn follow<T: DeserializeOwned>(
         };
         if nodes.iter().all(has_ended) {
             drop(nodes);
-            bars.clear();
+            bars.end("ended");
             return Ok(reply);
         }
         tokio::time::sleep(POLL).await;

@@ -73,11 +73,21 @@ pub(super) async fn carry_out(
     request: &OperationRequest,
     flags: FollowFlags,
 ) -> Result<AdminOperation, Error> {
+    finish(client, begin(client, request).await?, flags).await
+}
+
+/// The first half of [`carry_out`]. A command prints its notes between both, so that the result comes last.
+pub(super) async fn begin(client: &Client, request: &OperationRequest) -> Result<AdminOperation, Error> {
     let post = client.http.post(format!("{}/admin/v1/operations", client.url)).timeout(CHECKS_PATIENCE);
-    let mut operation: AdminOperation = client.call(post.json(request)).await?;
+    client.call(post.json(request)).await
+}
+
+/// The second half of [`carry_out`].
+pub(super) async fn finish(client: &Client, mut operation: AdminOperation, flags: FollowFlags) -> Result<AdminOperation, Error> {
     if let Some(id) = operation.id.clone().filter(|_| !flags.no_wait) {
         let then = format!("Use `trine admin operations {id}` to look again");
-        operation = unless_interrupted(follow(client, &id), &then).await?;
+        let ended = unless_interrupted(follow(client, &id), &then).await?;
+        operation = AdminOperation { deletions: operation.deletions, warnings: operation.warnings, ..ended };
     }
     tell(&operation, flags.json)?;
     if operation.ended_unix_ms.is_some() {
@@ -88,7 +98,7 @@ pub(super) async fn carry_out(
 
 /// Next step after a verification that has failed.
 const MEND: &str =
-    ". Remove a damaged file of `blocks/` and make a backup, which copies it again. Replace other files from a copy";
+    ". Make a backup, which copies damaged blocks again; during an upgrade, remove their files first. Replace other files from a copy";
 
 /// An error unless the operation is done: the next command of a script may end the nodes that it was to empty.
 fn ended_well(operation: &AdminOperation) -> Result<(), Error> {
@@ -109,15 +119,15 @@ async fn follow(client: &Client, id: &str) -> Result<AdminOperation, Error> {
     let mut bars = Bars::new();
     loop {
         let operation: AdminOperation = client.get(&format!("/admin/v1/operations/{id}")).await?;
+        if operation.ended_unix_ms.is_some() {
+            bars.end(state(operation.state));
+            return Ok(operation);
+        }
         let copying = operation.moves.iter().filter(|m| m.state == AdminMoveState::Copying).count();
         let left = operation.eta_s.map(|seconds| format!(", {seconds} s left")).unwrap_or_default();
         let work = outcome::activity(&operation).unwrap_or_else(|| format!("{copying} replicas are being copied"));
         let problem = operation.problems.first().map(|problem| format!("; {}", printable(problem))).unwrap_or_default();
         bars.show(id, operation.bytes_done, operation.bytes, format!("{work}{left}{problem}"));
-        if operation.ended_unix_ms.is_some() {
-            bars.clear();
-            return Ok(operation);
-        }
         tokio::time::sleep(LOOK_EVERY).await;
     }
 }

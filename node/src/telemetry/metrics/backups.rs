@@ -1,4 +1,4 @@
-//! Metrics about backups, restores and recoveries. They come from the metadata, so every node reports the same values.
+//! Metrics about backups, restores and recoveries.
 use trine_actors::Cluster;
 use trine_api::metrics::Metric;
 
@@ -17,6 +17,21 @@ pub(super) const METRICS: &[Metric<Cluster>] = &[
         "trine_backup_interval_seconds",
         "Interval between the cluster's scheduled backups, in seconds. 0 without a schedule.",
         |cluster| seconds(cluster.meta().backups.plan.as_ref().map_or(0, |plan| plan.every_ms)),
+    ),
+    Metric::gauge(
+        "trine_backup_verified_time_seconds",
+        "Time of the last verification of the cluster's backups, in seconds of Unix time. 0 if there was none.",
+        |cluster| seconds(cluster.backup_health().verified_ms),
+    ),
+    Metric::gauge(
+        "trine_backup_damaged_files",
+        "Files of the cluster's backups in which verifications have found damage, and that are not replaced yet.",
+        |cluster| cluster.backup_health().damaged_files as f64,
+    ),
+    Metric::gauge(
+        "trine_backup_archive_failed",
+        "1 if this node cannot write its shards' logs into the backup directory, otherwise 0.",
+        |cluster| flag(cluster.backup_health().has_archive_failed),
     ),
     Metric::gauge(
         "trine_restore_unconfirmed",

@@ -21,10 +21,12 @@ pub(super) fn text(all: &AdminBackups) -> String {
         let [data, copied, logs] = [backup.bytes, backup.copied_bytes, backup.log_bytes].map(bytes);
         vec![backup.id.clone(), time(backup.time_ms), backup.shards.to_string(), data, copied, logs]
     }));
-    let spans: String = spans(&all.backups).into_iter().map(span).collect();
+    let spans: String = spans(all).into_iter().map(span).collect();
+    let damaged = all.backups.iter().filter(|backup| backup.damaged).map(|backup| format!("backup {}", backup.id));
+    let damage: String = damaged.chain(all.damaged_files.clone()).map(|what| format!("DAMAGED: {}\n", printable(&what))).collect();
     let cluster = printable(&all.cluster);
-    let (table, line) = (listed(&rows), time_line(&all.backups));
-    format!("backups of cluster {cluster} in {directory}\n{schedule}\n\n{table}\n{line}{spans}{problems}")
+    let (table, line) = (listed(&rows), time_line(all));
+    format!("backups of cluster {cluster} in {directory}\n{schedule}\n\n{table}\n{line}{spans}{damage}{problems}")
 }
 
 pub(super) fn schedule(AdminBackupSchedule { to, every_ms, keep_ms }: &AdminBackupSchedule) -> String {
@@ -37,12 +39,15 @@ pub(super) fn schedule(AdminBackupSchedule { to, every_ms, keep_ms }: &AdminBack
 }
 
 /// First and last time of each stretch that can be restored without a gap, oldest first.
-fn spans(backups: &[AdminBackup]) -> Vec<(u64, u64)> {
+fn spans(all: &AdminBackups) -> Vec<(u64, u64)> {
+    // The times before a damaged backup need only the logs.
+    let span = |backup: &AdminBackup| (backup.restorable_from_ms, backup.time_ms.saturating_sub(backup.damaged.into()));
+    let archive = all.backups.last().map(|newest| newest.time_ms).zip(all.archived_until_ms);
     let mut spans: Vec<(u64, u64)> = Vec::new();
-    for backup in backups {
+    for (from_ms, to_ms) in all.backups.iter().map(span).chain(archive).filter(|(from_ms, to_ms)| from_ms <= to_ms) {
         match spans.last_mut() {
-            Some((_, last_ms)) if backup.restorable_from_ms <= *last_ms => *last_ms = backup.time_ms,
-            _ => spans.push((backup.restorable_from_ms, backup.time_ms)),
+            Some((_, last_ms)) if from_ms <= *last_ms => *last_ms = to_ms,
+            _ => spans.push((from_ms, to_ms)),
         }
     }
     spans
@@ -58,9 +63,10 @@ fn span((first_ms, last_ms): (u64, u64)) -> String {
 }
 
 /// Draws backups as dots, and the times between them as a solid line if they can be restored. Empty for a single time.
-fn time_line(backups: &[AdminBackup]) -> String {
+fn time_line(all: &AdminBackups) -> String {
+    let backups = &all.backups;
     let first_ms = backups.iter().map(|backup| backup.restorable_from_ms.min(backup.time_ms)).min().unwrap_or(0);
-    let last_ms = backups.iter().map(|backup| backup.time_ms).max().unwrap_or(0);
+    let last_ms = backups.iter().map(|backup| backup.time_ms).chain(all.archived_until_ms).max().unwrap_or(0);
     if first_ms >= last_ms {
         return String::new();
     }
@@ -69,8 +75,8 @@ fn time_line(backups: &[AdminBackup]) -> String {
         (share * (WIDTH - 1) as f64).round() as usize
     };
     let mut cells = ['·'; WIDTH];
-    for backup in backups {
-        cells[column(backup.restorable_from_ms.min(backup.time_ms))..=column(backup.time_ms)].fill('━');
+    for (from_ms, to_ms) in spans(all) {
+        cells[column(from_ms)..=column(to_ms.max(from_ms))].fill('━');
     }
     for backup in backups {
         cells[column(backup.time_ms)] = '●';
@@ -104,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_single_backup_has_no_line() {
-        assert_eq!(time_line(&[backup(5, 5)]), "");
+        assert_eq!(time_line(&AdminBackups { backups: vec![backup(5, 5)], ..AdminBackups::default() }), "");
         assert!(text(&AdminBackups::default()).contains("no complete backup"));
     }
 }

@@ -1,0 +1,199 @@
+//! Deletions that came after the time of a restore. The restored cluster gets them as open requests.
+//!
+//! The archived tables have the requests to delete lines. Those to delete series pass through the metadata too quickly, so
+//! they come from the logs. From level 3 on, `deletions/` has a copy of each such entry, and no log must be searched.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use trine_store::entry::{Entry, Stamp};
+use trine_store::limits::DeleteSeries;
+use trine_store::model::Signal;
+use trine_store::shard::ArchivedLog;
+
+use super::catalogue::{Catalogue, time_text};
+use super::directory::{Directory, names, read_entries, read_export};
+use super::error::BackupError;
+use super::point::Point;
+use crate::level::Level;
+use crate::meta::{LineDelete, LineDeleteState, MetaState};
+
+/// Kind of an entry that deletes series: its second byte.
+const DELETE_KIND: u8 = 5;
+/// An entry behind a mark may be so much older than the time of the cut, because the leaders' clocks differ.
+const SKEW_MS: u64 = 600_000;
+/// Bytes of entries that are searched in an archive of level 2.
+const SEARCHED_BYTES_MAX: usize = 2 << 30;
+const WARNINGS_MAX: usize = 16;
+/// Stands for the ids of all deletions.
+const ALL: &str = "all";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LaterDeletion {
+    /// Sixteen hex digits.
+    pub id: String,
+    /// Unix ms. If only a backup knows the deletion, the time of that backup.
+    pub time_ms: u64,
+    pub signal: Signal,
+    pub tenant: String,
+    pub query: String,
+    pub is_skipped: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct LaterDeletions {
+    /// Oldest first.
+    pub known: Vec<LaterDeletion>,
+    /// Reasons why there may be more.
+    pub warnings: Vec<String>,
+}
+
+fn deletion_of(entry: &[u8]) -> Option<(u64, DeleteSeries)> {
+    let stamp = Stamp::read(entry).filter(|_| entry.get(1) == Some(&DELETE_KIND))?;
+    if let Ok(Entry::Delete(delete)) = Entry::decode(entry) { Some((stamp.time_ms, delete)) } else { None }
+}
+
+impl Directory {
+    /// Keeps a copy of an entry if it deletes series.
+    pub(crate) fn note_deletion(&self, shard: u32, index: u64, entry: &[u8]) -> Result<(), BackupError> {
+        let Some((time_ms, _)) = deletion_of(entry) else { return Ok(()) };
+        let (path, mut log) = (self.deletions().join(format!("{time_ms}-{shard}-{index}.log")), ArchivedLog::new(shard, index));
+        log.push(entry);
+        Self::write(&path, &log.encode().map_err(BackupError::io("compress", &path))?)
+    }
+
+    /// The copies that a restore of this time may need.
+    pub(super) fn deletion_files(&self, at_ms: u64) -> Result<Vec<PathBuf>, BackupError> {
+        let time = |name: &str| name.split_once('-')?.0.parse::<u64>().ok();
+        let is_needed = |name: &String| time(name).is_some_and(|time_ms| time_ms >= at_ms.saturating_sub(SKEW_MS));
+        Ok(names(&self.deletions())?.into_iter().filter(is_needed).map(|name| self.deletions().join(name)).collect())
+    }
+}
+
+impl Point {
+    /// Adds the later deletions to the tables of the time, except for those with the ids in `skipped`.
+    pub(crate) fn repeat_deletions(&self, tables: &mut MetaState, skipped: &[String]) -> Result<LaterDeletions, BackupError> {
+        let mut later = self.directory.list()?.backups;
+        later.retain(|backup| backup.time_ms > self.at_ms);
+        let mut search = Search { point: self, later: &later, series: BTreeMap::new(), warnings: Vec::new() };
+        let lines = search.lines()?;
+        search.series_in_logs()?;
+        search.series_in_gaps()?;
+        let mut known = Vec::new();
+        let mut list = |id: u64, time_ms, signal, tenant: &str, query| {
+            let id = format!("{id:016x}");
+            let is_skipped = skipped.iter().any(|skipped| *skipped == id || skipped == ALL);
+            known.push(LaterDeletion { id, time_ms, signal, tenant: tenant.to_owned(), query, is_skipped });
+            is_skipped
+        };
+        for request in lines.into_values() {
+            if tables.line_deletes.get(request.id).is_none() {
+                let is_skipped = list(request.id, request.made_ms, Signal::Logs, &request.tenant, request.query.clone());
+                // Tables are archived a moment after their change, so a shard may hide the lines of a skipped request.
+                let state = if is_skipped { LineDeleteState::Cancelled } else { LineDeleteState::Hiding };
+                Arc::make_mut(&mut tables.line_deletes).adopt(LineDelete { state, ..request });
+            }
+        }
+        for (id, (time_ms, delete)) in search.series {
+            let matchers: Vec<String> = delete.matchers.iter().map(ToString::to_string).collect();
+            tables.deletes.remove(&id);
+            if !list(id, time_ms, Signal::Metrics, &delete.tenant, format!("{{{}}}", matchers.join(", "))) {
+                delete.encode(tables.deletes.entry(id).or_default());
+            }
+        }
+        if let Some(id) = skipped.iter().find(|id| *id != ALL && !known.iter().any(|deletion| deletion.id == **id)) {
+            return Err(BackupError::UnknownDeletion { id: id.clone() });
+        }
+        known.sort_by_key(|deletion| deletion.time_ms);
+        search.warnings.truncate(WARNINGS_MAX);
+        Ok(LaterDeletions { known, warnings: search.warnings })
+    }
+}
+
+/// A search of the files behind a point. Their damage does not stop the restore of an earlier time.
+struct Search<'a> {
+    point: &'a Point,
+    /// The backups behind the point, oldest first.
+    later: &'a [Catalogue],
+    /// Time and request, by id.
+    series: BTreeMap<u64, (u64, DeleteSeries)>,
+    warnings: Vec<String>,
+}
+
+impl Search<'_> {
+    fn sound<T>(&mut self, read: Result<T, BackupError>) -> Option<T> {
+        read.inspect_err(|error| self.warnings.push(format!("later deletions may be missing, because {error}"))).ok()
+    }
+
+    /// The requests in all later tables, by id, without those that were cancelled.
+    fn lines(&mut self) -> Result<BTreeMap<u64, LineDelete>, BackupError> {
+        let Point { directory, at_ms, .. } = self.point;
+        let times = directory.table_times()?.into_iter().filter(|time_ms| time_ms > at_ms);
+        let mut exports: Vec<_> = times.map(|time_ms| (time_ms, directory.tables_at(time_ms))).collect();
+        exports.extend(self.later.iter().map(|backup| (backup.time_ms, directory.metadata(&backup.id))));
+        exports.sort_unstable();
+        let mut requests = BTreeMap::<u64, LineDelete>::new();
+        for (_, path) in exports {
+            let Some(export) = self.sound(read_export(&path)) else { continue };
+            // A table forgets old requests that are processed. Any other one that is gone was cancelled.
+            requests.retain(|_, request| request.state == LineDeleteState::Processed);
+            requests.extend(export.state.line_deletes.requests().iter().map(|request| (request.id, request.clone())));
+        }
+        requests.retain(|_, request| request.state != LineDeleteState::Cancelled);
+        Ok(requests)
+    }
+
+    fn series_in_logs(&mut self) -> Result<(), BackupError> {
+        let Point { directory, base, at_ms, .. } = self.point;
+        for path in directory.deletion_files(*at_ms)? {
+            self.add_entries(read_entries(&path));
+        }
+        // Every shard gets every deletion, so one log is enough. The copies are whole behind the first backup of level 3.
+        let has_copies = |backup: &Catalogue| backup.level >= Level::THIRD.number();
+        let Some(mark) = base.marks.first().filter(|_| !has_copies(base)) else { return Ok(()) };
+        let last = self.later.iter().find(|backup| has_copies(backup)).and_then(|backup| backup.marks.first());
+        let mut files = directory.log_files(mark.shard)?;
+        files.retain(|file| file.end > mark.index + 1 && last.is_none_or(|last| file.first <= last.index));
+        let mut bytes = 0;
+        for file in files {
+            if bytes > SEARCHED_BYTES_MAX {
+                self.warnings.push("later deletions of series may be missing, because the logs of level 2 are too long to search".into());
+                break;
+            }
+            self.add_entries(directory.read_log(file).inspect(|log| bytes += log.raw_bytes()));
+        }
+        Ok(())
+    }
+
+    fn add_entries(&mut self, read: Result<ArchivedLog, BackupError>) {
+        let Some(log) = self.sound(read) else { return };
+        let Point { base, at_ms, .. } = self.point;
+        // The time of a backup gives its marks, whatever the entries' times are.
+        let mark = base.marks.iter().find(|mark| mark.shard == log.shard && *at_ms == base.time_ms);
+        for (index, entry) in log.entries() {
+            let Some((time_ms, delete)) = deletion_of(entry) else { continue };
+            if mark.map_or(time_ms > *at_ms, |mark| index > mark.index) {
+                self.series.entry(delete.id).or_insert((time_ms, delete));
+            }
+        }
+    }
+
+    /// A backup behind a gap in the logs knows the deletions that no compaction has carried out yet.
+    fn series_in_gaps(&mut self) -> Result<(), BackupError> {
+        let Point { directory, base, .. } = self.point;
+        let Some(first) = base.marks.first() else { return Ok(()) };
+        let earlier = directory.read_manifest(&base.id, first.shard)?.limits.deletes;
+        for backup in self.later.iter().filter(|backup| backup.previous.is_none()) {
+            let time = time_text(backup.time_ms);
+            self.warnings.push(format!("later deletions of series may be missing, because the logs have a gap before {time}"));
+            for mark in &backup.marks {
+                let Some(manifest) = self.sound(directory.read_manifest(&backup.id, mark.shard)) else { continue };
+                for tombstone in manifest.limits.tombstones.iter().filter(|known| !earlier.contains(&known.delete.id)) {
+                    self.series.entry(tombstone.delete.id).or_insert((backup.time_ms, tombstone.delete.clone()));
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,123 @@
+//! The archive behind the newest backup, which no catalogue names yet.
+//!
+//! ```text
+//! tails/SHARD, from level 3 on:   document with the shard's splits, archived log
+//! ```
+//! A leader replaces its shard's tail every few seconds. A time can be restored once every shard's archive has a later
+//! entry. Each replica then stops at the same entry, even while the old cluster adds more.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use trine_store::entry::Stamp;
+use trine_store::shard::ArchivedLog;
+
+use super::catalogue::{Catalogue, LogFile};
+use super::directory::{Directory, decode_document, encode_document, read};
+use super::error::BackupError;
+use crate::level::Level;
+use crate::meta::DoneSplit;
+
+/// The newest entries of a shard's log, which are too few for a file of their own.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Tail {
+    /// All splits of the shard up to the end of `log`, and perhaps later ones.
+    pub(crate) splits: Vec<TailSplit>,
+    pub(crate) log: ArchivedLog,
+}
+
+/// The entry at `index` has given the slots from `at` on to a new shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TailSplit {
+    pub(crate) child: u32,
+    pub(crate) at: u16,
+    pub(crate) index: u64,
+    pub(crate) time_ms: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct TailHead {
+    splits: Vec<TailSplit>,
+}
+
+impl Tail {
+    pub(super) fn encode(&self) -> io::Result<Vec<u8>> {
+        let head = encode_document(Level::THIRD.number(), &TailHead { splits: self.splits.clone() })?;
+        Ok([head, self.log.encode()?].concat())
+    }
+
+    pub(super) fn decode(path: &Path, bytes: &[u8]) -> Result<Self, BackupError> {
+        let (head, log) = bytes.split_at(bytes.split_inclusive(|byte| *byte == b'\n').take(3).map(<[u8]>::len).sum());
+        let TailHead { splits } = decode_document(path, head)?;
+        Ok(Self { splits, log: ArchivedLog::decode(log).map_err(|error| BackupError::damaged(path, error))? })
+    }
+}
+
+/// One shard's archive from an index on, up to its first gap.
+#[derive(Debug, Default)]
+pub(super) struct Stretch {
+    pub(super) files: Vec<LogFile>,
+    /// Follows the files. `None` if a gap lies between them.
+    pub(super) tail: Option<ArchivedLog>,
+    splits: Vec<TailSplit>,
+}
+
+/// The archive of all shards behind a backup.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Archive {
+    /// The newest time that can be restored, Unix ms.
+    pub(super) until_ms: u64,
+    pub(super) logs: Vec<LogFile>,
+    /// A shard's own splits follow the one that has made it.
+    pub(super) splits: Vec<DoneSplit>,
+}
+
+impl Directory {
+    pub(super) fn tail(&self, shard: u32) -> PathBuf {
+        self.tails().join(shard.to_string())
+    }
+
+    pub(crate) fn write_tail(&self, tail: &Tail) -> Result<(), BackupError> {
+        let path = self.tail(tail.log.shard);
+        Self::write(&path, &tail.encode().map_err(BackupError::io("compress", &path))?)
+    }
+
+    pub(super) fn read_tail(&self, shard: u32) -> Result<Option<Tail>, BackupError> {
+        let path = self.tail(shard);
+        if !path.try_exists().map_err(BackupError::io("look for", &path))? {
+            return Ok(None);
+        }
+        let tail = Tail::decode(&path, &read(&path)?)?;
+        if tail.log.shard == shard { Ok(Some(tail)) } else { Err(BackupError::damaged(&path, "it is of another shard")) }
+    }
+
+    /// Files beyond the tail do not count, because they may have a split that it does not name.
+    pub(super) fn stretch(&self, shard: u32, first: u64) -> Result<Stretch, BackupError> {
+        // The tail is read first, because its leader has written it after the files.
+        let Some(Tail { mut splits, log }) = self.read_tail(shard)? else { return Ok(Stretch::default()) };
+        let (files, is_whole) = self.chain(shard, first, log.first_index)?;
+        splits.retain(|split| (first..log.end_index()).contains(&split.index));
+        Ok(Stretch { files, tail: is_whole.then_some(log), splits })
+    }
+
+    pub(super) fn archive_behind(&self, backup: &Catalogue) -> Result<Archive, BackupError> {
+        let (mut archive, mut reached) = (Archive::default(), Vec::new());
+        // Each shard with its first entry, and the time up to which a restore does not need its log.
+        let mut left: Vec<_> = backup.marks.iter().map(|mark| (mark.shard, mark.index + 1, backup.time_ms)).collect();
+        while let Some((shard, first, unneeded_ms)) = left.pop() {
+            let Stretch { files, tail, splits } = self.stretch(shard, first)?;
+            let last = tail.map(Ok).or_else(|| files.last().map(|file| self.read_log(*file))).transpose()?;
+            let entries = last.iter().flat_map(ArchivedLog::entries).filter(|(index, _)| *index >= first);
+            let last_ms = entries.filter_map(|(_, entry)| Stamp::read(entry)).last().map_or(0, |stamp| stamp.time_ms);
+            reached.push(last_ms.saturating_sub(1).max(unneeded_ms));
+            archive.logs.extend(files);
+            for TailSplit { child, at, index, time_ms } in splits {
+                archive.splits.push(DoneSplit { shard, child, at, time_ms });
+                left.push((child, index + 1, time_ms.saturating_sub(1)));
+            }
+        }
+        archive.until_ms = reached.into_iter().min().unwrap_or(0).max(backup.time_ms);
+        Ok(archive)
+    }
+}
