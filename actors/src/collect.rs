@@ -6,7 +6,7 @@ pub mod config;
 pub mod discovery;
 pub mod exposition;
 pub mod http;
-mod kubernetes;
+pub mod kubernetes;
 pub mod live;
 pub mod names;
 mod operator;

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
-use trine_raft::{Credentials, CredentialsError, Group, GroupId, Multi, NodeId, OwnCertificate, PeerBook};
+use trine_raft::{Address, Credentials, CredentialsError, Group, GroupId, Multi, NodeId, OwnCertificate, PeerBook};
 use trine_store::model::{Demotions, SLOTS, Slot, Spreads};
 use trine_store::shard::ShardView;
 use trine_store::wal::Wal;
@@ -76,6 +76,8 @@ pub(crate) struct NodeContext {
     /// Set once the log is open; nothing needs it before.
     pub(crate) log: OnceLock<Arc<NodeLog>>,
     pub(crate) gossip: OnceLock<Gossip>,
+    /// Entries of `join` that DNS did not resolve at the last lookup.
+    pub(crate) unresolved: ArcSwap<Vec<String>>,
     /// Set once the metadata group is open.
     pub(crate) meta: OnceLock<MetaGroup>,
     /// Replicas that run on this node, by shard.
@@ -106,6 +108,8 @@ pub(crate) struct NodeContext {
     pub(crate) healing: Healing,
     /// Turns true when the node is asked to stop. It leads nothing and is not ready from then on, but answers every request.
     pub(crate) leaving: watch::Sender<bool>,
+    /// Time of the request to stop. Nodes take their turns in this order.
+    pub(crate) leaving_unix_ms: OnceLock<u64>,
     /// Turns true when the node closes its replicas. Every wait for another node ends then.
     pub(crate) stopping: watch::Sender<bool>,
     pub(crate) started_unix_ms: u64,
@@ -125,6 +129,7 @@ impl NodeContext {
             book,
             log: OnceLock::new(),
             gossip: OnceLock::new(),
+            unresolved: ArcSwap::default(),
             meta: OnceLock::new(),
             handles: ArcSwap::default(),
             closed: ArcSwap::default(),
@@ -145,6 +150,7 @@ impl NodeContext {
             access: OnceLock::new(),
             healing,
             leaving: watch::Sender::new(false),
+            leaving_unix_ms: OnceLock::new(),
             stopping: watch::Sender::new(false),
             started_unix_ms: unix_ms(),
             served: AtomicBool::new(false),
@@ -306,6 +312,20 @@ impl NodeContext {
         let live = self.live();
         let mut nodes = meta.nodes.values().chain(live.values().map(|peer| &peer.node));
         self.accepts_open_nodes() || meta.level == Level::FIRST && nodes.any(|node| !speaks_tls(&node.version))
+    }
+
+    /// Address for a call to a node. It needs no DNS while gossip finds the node alive.
+    pub(crate) fn address_of(&self, node: &NodeRecord) -> Address {
+        let live = self.live();
+        let own = live.get(&self.node_id()).and_then(|own| own.gossip);
+        live.get(&node.id).map_or_else(|| node.address(), |peer| peer.address(own))
+    }
+
+    /// Adds a failure of DNS to the reason why this node is not ready, because it may be the cause.
+    pub(crate) fn with_dns(&self, reason: NotReady) -> NotReady {
+        let names = self.unresolved.load().join(", ");
+        let is_local = matches!(reason, NotReady::Stopping | NotReady::OpeningLog { .. } | NotReady::WrongClock { .. });
+        if is_local || names.is_empty() { reason } else { NotReady::NoDns { reason: Box::new(reason), names } }
     }
 
     /// Notes the addresses of live nodes.

@@ -9,10 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tracing::debug;
+use tokio::time::Instant;
+use tracing::{debug, warn};
 
 pub use source::{Source, SourceError};
 
+use self::kubernetes::Lister;
+use self::source::Found;
 use crate::context::NodeContext;
 
 /// Time limit for one entry.
@@ -20,6 +23,10 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// Interval between two looks while this node has no cluster, and afterwards.
 const LOOK_OFTEN: Duration = Duration::from_millis(500);
 const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// Longest interval between two requests to Kubernetes while a peer is missing.
+const ASK_EVERY_MAX: Duration = Duration::from_secs(60);
+/// Shortest interval between two warnings about DNS.
+const WARN_EVERY: Duration = Duration::from_secs(60);
 /// Longest wait for Kubernetes to name the zone of a new pod.
 const ZONE_PATIENCE: Duration = Duration::from_secs(15);
 
@@ -43,63 +50,121 @@ impl Seed {
 /// Seeds of all entries. `None` until they have been looked up once.
 pub(crate) type Seeds = watch::Receiver<Option<Arc<Vec<Seed>>>>;
 
-/// Looks all entries up again and again, and greets those nodes that gossip does not know. Gossip itself would look again only after
-/// a minute.
+/// An entry of `join`, with the result of its last lookup.
+struct Entry {
+    name: String,
+    source: Source,
+    lister: Lister,
+    found: Found,
+}
+
+impl Entry {
+    fn read_all(names: &[String]) -> Vec<Self> {
+        let read = |name: &String| {
+            let source = Source::parse(name).ok()?;
+            Some(Self { name: name.clone(), source, lister: Lister::default(), found: Found::default() })
+        };
+        names.iter().filter_map(read).collect()
+    }
+
+    fn asks_kubernetes(&self) -> bool {
+        matches!(self.source, Source::Kubernetes { .. })
+    }
+
+    fn lacks_dns(&self) -> bool {
+        matches!(self.source, Source::Host(_) | Source::Srv(_)) && !self.found.is_complete
+    }
+
+    async fn look_up(&mut self, gossip_port: u16) {
+        let found = self.source.addresses(&mut self.lister, gossip_port);
+        self.found = tokio::time::timeout(PATIENCE, found).await.unwrap_or_default();
+    }
+}
+
+/// Looks all entries up again and again, and greets those nodes that gossip does not know.
 pub(crate) fn start(context: &Arc<NodeContext>) -> Seeds {
     let (sender, found) = watch::channel(None);
     let context = context.clone();
-    tokio::spawn(async move {
-        let mut stopping = context.stopping.subscribe();
-        let look = async {
-            loop {
-                let seeds = look_up(&context.config.join, context.config.gossip_listen.port()).await;
-                greet(&context, &seeds);
-                sender.send_replace(Some(Arc::new(seeds)));
-                let is_member = context.meta.get().is_some();
-                tokio::time::sleep(if is_member { LOOK_EVERY } else { LOOK_OFTEN }).await;
-            }
-        };
-        tokio::select! {
-            () = look => {}
-            _ = stopping.wait_for(|stopping| *stopping) => {}
-        }
-    });
+    tokio::spawn(async move { context.unless_stopped(follow(&context, sender)).await });
     found
+}
+
+async fn follow(context: &NodeContext, sender: watch::Sender<Option<Arc<Vec<Seed>>>>) {
+    let mut entries = Entry::read_all(&context.config.join);
+    let (mut all_seen, mut asked) = (Instant::now(), Instant::now());
+    let mut warned: Option<(Vec<String>, Instant)> = None;
+    loop {
+        // A member asks Kubernetes only while a peer is missing, and ever less often. A pod that starts asks by itself.
+        let (meta, live) = (context.meta(), context.live());
+        let lacks_peer = meta.nodes.keys().any(|node| !live.contains_key(node));
+        let is_due = asked.elapsed() >= (all_seen.elapsed() / 4).min(ASK_EVERY_MAX);
+        let asks = meta.nodes.is_empty() || lacks_peer && is_due;
+        if !lacks_peer {
+            all_seen = Instant::now();
+        }
+        if asks {
+            asked = Instant::now();
+        }
+        let due = entries.iter_mut().filter(|entry| asks || !entry.asks_kubernetes());
+        let looks: Vec<_> = due.map(|entry| look_up_and_greet(context, entry)).collect();
+        futures::future::join_all(looks).await;
+        sender.send_replace(Some(Arc::new(seeds(&entries))));
+
+        let names: Vec<_> = entries.iter().filter(|entry| entry.lacks_dns()).map(|entry| entry.name.clone()).collect();
+        if let Some((known, _)) = &mut warned {
+            known.retain(|name| names.contains(name));
+        }
+        let is_news = warned.as_ref().is_none_or(|(known, time)| *known != names && time.elapsed() >= WARN_EVERY);
+        if !names.is_empty() && is_news {
+            warn!(?names, "DNS does not resolve entries of cluster.join, retrying; check the names and the DNS server");
+            warned = Some((names.clone(), Instant::now()));
+        }
+        context.unresolved.store(Arc::new(names));
+        let is_member = context.meta.get().is_some();
+        tokio::time::sleep(if is_member { LOOK_EVERY } else { LOOK_OFTEN }).await;
+    }
+}
+
+/// Greets at once, because another entry may wait for a DNS server that is down.
+async fn look_up_and_greet(context: &NodeContext, entry: &mut Entry) {
+    entry.look_up(context.config.gossip_listen.port()).await;
+    let Some(gossip) = context.gossip.get() else { return };
+    let known: BTreeSet<SocketAddr> = context.live().into_values().filter_map(|peer| peer.gossip).collect();
+    entry.found.addresses.difference(&known).for_each(|address| gossip.greet(*address));
 }
 
 /// Returns the seeds that the entries lead to now. `gossip_port` applies where a source names no port.
 pub async fn look_up(entries: &[String], gossip_port: u16) -> Vec<Seed> {
-    let look = async |entry: &String| {
-        let Ok(source) = Source::parse(entry) else { return Vec::new() };
-        let found = tokio::time::timeout(PATIENCE, source.addresses(gossip_port)).await.unwrap_or_default();
-        // Another entry names the same pods, so nobody has to wait for the API of Kubernetes.
-        let is_needless = matches!(source, Source::Kubernetes { .. }) && entries.len() > 1;
-        let seed = |addresses| Seed { name: entry.clone(), addresses };
-        let known = (!found.addresses.is_empty() || found.is_complete).then(|| seed(found.addresses));
-        // One without addresses stands for the nodes that could not be found.
-        let missing = (!found.is_complete && !is_needless).then(|| seed(BTreeSet::new()));
-        known.into_iter().chain(missing).collect()
-    };
-    futures::future::join_all(entries.iter().map(look)).await.into_iter().flatten().collect()
+    let mut entries = Entry::read_all(entries);
+    futures::future::join_all(entries.iter_mut().map(|entry| entry.look_up(gossip_port))).await;
+    seeds(&entries)
 }
 
-fn greet(context: &NodeContext, seeds: &[Seed]) {
-    let Some(gossip) = context.gossip.get() else { return };
-    let known: BTreeSet<SocketAddr> = context.live().into_values().filter_map(|peer| peer.gossip).collect();
-    for address in seeds.iter().flat_map(|seed| &seed.addresses).filter(|address| !known.contains(address)) {
-        gossip.greet(*address);
+fn seeds(entries: &[Entry]) -> Vec<Seed> {
+    let mut seeds = Vec::new();
+    for entry in entries {
+        // DNS only repeats the EndpointSlices of a Service, and may be down or stale.
+        let origin = entries.iter().find(|other| other.found.is_complete && other.lister.covers(&entry.name));
+        let found = &origin.unwrap_or(entry).found;
+        // Another entry names the same pods, so no node has to wait for the API of Kubernetes.
+        let is_needless = entry.asks_kubernetes() && entries.len() > 1;
+        let seed = |addresses| Seed { name: entry.name.clone(), addresses };
+        seeds.extend((!found.addresses.is_empty() || found.is_complete).then(|| seed(found.addresses.clone())));
+        // One without addresses stands for the nodes that could not be found.
+        seeds.extend((!found.is_complete && !is_needless).then(|| seed(BTreeSet::new())));
     }
+    seeds
 }
 
 /// The zone of this node as Kubernetes knows it, if an entry asks Kubernetes. Pods learn it this way where the API for their own
 /// labels does not tell it.
 pub(crate) async fn zone_of(entries: &[String], node_name: &str) -> Option<String> {
-    let sources: Vec<Source> = entries.iter().filter_map(|entry| Source::parse(entry).ok()).collect();
-    let asks = sources.iter().any(|source| matches!(source, Source::Kubernetes { .. }));
+    let mut entries = Entry::read_all(entries);
+    let asks = entries.iter().any(Entry::asks_kubernetes);
     let look = async {
         loop {
-            for source in &sources {
-                if let Some(zone) = source.zone_of(node_name).await {
+            for Entry { source, lister, .. } in &mut entries {
+                if let Some(zone) = source.zone_of(lister, node_name).await {
                     return zone;
                 }
             }

@@ -30,7 +30,7 @@ pub enum Error {
     Raft { group: u64, source: Box<trine_raft::Error> },
     #[error(transparent)]
     Recover(#[from] RecoverError),
-    #[error("the advertised host {host:?} does not resolve; set --advertise")]
+    #[error("the advertised host {host:?} does not resolve; check DNS and /etc/hosts, or set --advertise")]
     Advertise { host: String },
     #[error("gossip")]
     Gossip(#[source] Box<dyn std::error::Error + Send + Sync>),

@@ -169,7 +169,8 @@ async fn spawn(own: &Own, transport: &KeyedTransport) -> Result<ChitchatHandle, 
         cluster_id: "trine".to_owned(),
         gossip_interval: INTERVAL,
         listen_addr: own.listen,
-        seed_nodes: own.seeds.clone(),
+        // chitchat would not start before DNS has answered. `discovery` greets the nodes behind names.
+        seed_nodes: own.seeds.iter().filter(|seed| seed.parse::<SocketAddr>().is_ok()).cloned().collect(),
         failure_detector_config: FailureDetectorConfig {
             initial_interval: INTERVAL * 5,
             dead_node_grace_period: Duration::from_secs(3600),

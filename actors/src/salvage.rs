@@ -124,7 +124,7 @@ impl Salvage {
 pub(crate) async fn hand_over(context: &NodeContext, members: &[NodeRecord]) -> io::Result<()> {
     let me = context.node_id();
     for member in members.iter().filter(|member| member.id != me) {
-        let Ok(client) = context.peers.connect(&member.address()) else { continue };
+        let Ok(client) = context.peers.connect(&context.address_of(member)) else { continue };
         let call = |ask: Ask| {
             let to = Some(proto::Addressed { cluster: context.cluster_id(), target_node: member.id });
             let (mut client, request) = (client.clone(), proto::StepRequest { to, step: encode(&ask).into() });

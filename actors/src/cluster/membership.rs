@@ -1,7 +1,7 @@
 //! Membership of nodes: takes them in, lets them go, and finds out whether this node still belongs to the cluster.
 use std::collections::BTreeSet;
 use std::sync::PoisonError;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -20,6 +20,8 @@ use crate::words::Refusal;
 
 /// Time limit for a node to show that it is alive.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(3);
+/// Shortest interval between two warnings about this node's record.
+const WARN_EVERY: Duration = Duration::from_secs(30);
 
 /// Standing of a node in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +55,8 @@ fn advice(name: &str, is_alive: bool) -> String {
 }
 
 /// A node whose address or version has changed says so through the metadata group's leader.
-pub(super) async fn update_own_record(context: &NodeContext) {
+/// `warned` is the time of the last warning.
+pub(super) async fn update_own_record(context: &NodeContext, warned: &mut Option<Instant>) {
     let Ok(own) = super::boot::own_record(context) else { return };
     let known = context.meta().nodes.get(&own.id).cloned();
     if known.as_ref() == Some(&own) || known.is_none() {
@@ -63,8 +66,11 @@ pub(super) async fn update_own_record(context: &NodeContext) {
     if let Err(error) = tokio::time::timeout(Duration::from_secs(2), context.join(record))
         .await
         .unwrap_or(Ok(proto::JoinReply::default()))
+        && warned.is_none_or(|time| time.elapsed() >= WARN_EVERY)
     {
-        warn!(error = chain(&error), "the metadata does not have this node's new address yet, retrying");
+        *warned = Some(Instant::now());
+        let not_ready = context.ready().err().map(|reason| context.with_dns(reason).to_string());
+        warn!(error = chain(&error), not_ready, "the metadata does not have this node's new address or version yet, retrying");
     }
 }
 
@@ -72,6 +78,7 @@ impl NodeContext {
     /// Takes a node into the cluster, or asks the metadata leader to. One that has the name of a dead node, but another
     /// id, is that node with a new disk: it takes its place and all its replicas' places.
     pub(crate) async fn join(&self, node: proto::NodeRecord) -> Result<proto::JoinReply, meta::Error> {
+        super::releases::check_newcomer(&node)?;
         let meta = self.meta.get().ok_or(Refusal::NoCluster)?;
         let status = meta.group.status();
         if !status.is_leader {
@@ -118,7 +125,7 @@ impl NodeContext {
 
     /// Whether a node is reached under its id: addresses get reused, so another one there is no answer.
     async fn answers(&self, node: &NodeRecord) -> bool {
-        let Ok(mut client) = self.peers.connect(&node.address()) else { return false };
+        let Ok(mut client) = self.peers.connect(&self.address_of(node)) else { return false };
         let ask = client.status(proto::StatusRequest { to: self.peers.to(node.id) });
         tokio::time::timeout(ANSWER_PATIENCE, ask).await.is_ok_and(|reply| reply.is_ok())
     }
@@ -166,9 +173,10 @@ impl NodeContext {
         let (me, cluster) = (self.node_id(), self.cluster_id());
         let meta_replica = self.identity.lock().unwrap_or_else(PoisonError::into_inner).meta_replica;
         let asks = nodes.iter().filter(|n| n.id != me).map(|node| {
-            let request = proto::StandingRequest { cluster: cluster.clone(), node: me, meta_replica };
+            let level = Level::NEWEST.number();
+            let request = proto::StandingRequest { cluster: cluster.clone(), node: me, meta_replica, level };
             async move {
-                let mut client = self.peers.connect(&node.address()).ok()?;
+                let mut client = self.peers.connect(&self.address_of(node)).ok()?;
                 let reply = tokio::time::timeout(ANSWER_PATIENCE, client.standing(request)).await.ok()?;
                 let reply = reply.ok()?;
                 if let Some(date) = reply.metadata().get("date").and_then(|date| date.to_str().ok()) {
@@ -214,7 +222,8 @@ impl NodeContext {
                 Some(Ok(_)) | None => {}
             }
         }
-        self.clocks.decide(meta.nodes.len());
+        self.clocks.decide(meta.nodes_in_use());
+        super::releases::check_while_running(self);
     }
 
     /// A shard may have gone on without this node's replica. The node stays until its facts are handed over.

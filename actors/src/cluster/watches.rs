@@ -87,10 +87,11 @@ impl Syncs {
 pub(super) async fn watch_membership(context: Arc<NodeContext>) {
     let mut ticks = tokio::time::interval(LOOK_EVERY);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut warned = None;
     let mut gone_checked = Instant::now();
     loop {
         ticks.tick().await;
-        update_own_record(&context).await;
+        update_own_record(&context, &mut warned).await;
         let check_every = if context.clocks.differ() { CLOCK_CHECK_EVERY } else { GONE_CHECK_EVERY };
         if gone_checked.elapsed() >= check_every {
             gone_checked = Instant::now();

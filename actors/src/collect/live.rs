@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::config::{Loaded, load, load_right_files};
-pub use super::operator::OperatorSource;
+pub use super::operator::{LabelSelector, OperatorSource, Selection, SelectorError, Selectors};
 use super::operator::{self, Update};
 
 /// Interval at which the files are looked at.
@@ -56,7 +56,7 @@ impl Configuration {
         Self { kubeconfig_file, ..self }
     }
 
-    /// Adds the objects that a `Prometheus` object selects. [`Self::follow`] watches them.
+    /// Adds the objects that the source selects. [`Self::follow`] watches them.
     pub fn with_kubernetes(self, source: OperatorSource) -> Self {
         Self { kubernetes: Some(source), ..self }
     }

@@ -14,6 +14,7 @@ mod probe;
 mod references;
 mod relabelling;
 mod scrape_config;
+mod selection;
 mod selector;
 mod service_monitor;
 mod spec;
@@ -24,22 +25,12 @@ mod translate;
 use std::path::PathBuf;
 
 pub(super) use self::follow::{Update, follow};
+pub use self::selection::{LabelSelector, Selection, SelectorError, Selectors};
 
-/// The `Prometheus` object whose selectors and settings apply, and the way to its cluster.
+/// The choice of monitors and rules, and the way to their cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperatorSource {
-    /// Namespace and name of the object, such as `monitoring/k8s`.
-    pub prometheus: String,
+    pub selection: Selection,
     /// `None`: the cluster that this node runs in, with the service account of its pod.
     pub kubeconfig_file: Option<PathBuf>,
-}
-
-impl OperatorSource {
-    /// Splits `prometheus` into namespace and name. Returns `None` if it has another form.
-    pub fn namespace_and_name(&self) -> Option<(&str, &str)> {
-        let is_name = |name: &str| {
-            !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.'))
-        };
-        self.prometheus.split_once('/').filter(|(namespace, name)| is_name(namespace) && is_name(name))
-    }
 }

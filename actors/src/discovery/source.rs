@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use tracing::debug;
 
-use super::{kubernetes, srv};
+use super::kubernetes::{Lister, Pod};
+use super::srv;
 use crate::error::chain;
 
 /// Place that names nodes.
@@ -56,7 +57,7 @@ impl Source {
     }
 
     /// Addresses that the entry leads to now. `gossip_port` counts where the source names no port.
-    pub(super) async fn addresses(&self, gossip_port: u16) -> Found {
+    pub(super) async fn addresses(&self, lister: &mut Lister, gossip_port: u16) -> Found {
         match self {
             Self::Host(host) => self.resolve(vec![host.clone()]).await,
             Self::Srv(name) => match told(self, srv::targets(name).await) {
@@ -64,8 +65,8 @@ impl Source {
                 None => Found::default(),
             },
             Self::Kubernetes { namespace, service } => {
-                let pods = told(self, kubernetes::pods(namespace.as_deref(), service).await);
-                let address = |pod: kubernetes::Pod| SocketAddr::new(pod.ip, pod.gossip_port.unwrap_or(gossip_port));
+                let pods = told(self, lister.pods(namespace.as_deref(), service).await);
+                let address = |pod: Pod| SocketAddr::new(pod.ip, pod.gossip_port.unwrap_or(gossip_port));
                 let is_complete = pods.is_some();
                 Found { addresses: pods.into_iter().flatten().map(address).collect(), is_complete }
             }
@@ -90,9 +91,9 @@ impl Source {
     }
 
     /// Zone of the pod with this name, if Kubernetes knows one. `None`: ask again.
-    pub(super) async fn zone_of(&self, pod: &str) -> Option<Option<String>> {
+    pub(super) async fn zone_of(&self, lister: &mut Lister, pod: &str) -> Option<Option<String>> {
         let Self::Kubernetes { namespace, service } = self else { return None };
-        match kubernetes::pods(namespace.as_deref(), service).await {
+        match lister.pods(namespace.as_deref(), service).await {
             Ok(pods) => Some(pods.into_iter().find(|known| known.name == pod)?.zone),
             Err(error) => {
                 debug!(source = ?self, error = chain(&error), "Kubernetes does not tell the zone of this pod");
@@ -163,13 +164,13 @@ mod tests {
         let write = |text: &str| std::fs::write(file.path(), text).unwrap();
         let at = |last: u8| SocketAddr::from(([127, 0, 0, last], 7071));
         write("# nodes\n127.0.0.1:7071\n\n  127.0.0.2:7071  \r\n");
-        assert_eq!(source.addresses(7071).await, Found { addresses: [at(1), at(2)].into(), is_complete: true });
+        assert_eq!(source.addresses(&mut Lister::default(), 7071).await, Found { addresses: [at(1), at(2)].into(), is_complete: true });
         write("127.0.0.3:7071");
-        assert_eq!(source.addresses(7071).await, Found { addresses: [at(3)].into(), is_complete: true });
+        assert_eq!(source.addresses(&mut Lister::default(), 7071).await, Found { addresses: [at(3)].into(), is_complete: true });
         write("127.0.0.3:7071\nno address\n127.0.0.2:7071");
         let found = Found { addresses: [at(3), at(2)].into(), is_complete: false };
-        assert_eq!(source.addresses(7071).await, found, "one bad line hides no other");
+        assert_eq!(source.addresses(&mut Lister::default(), 7071).await, found, "one bad line hides no other");
         drop(file);
-        assert_eq!(source.addresses(7071).await, Found::default(), "a node that is not known may belong to a cluster");
+        assert_eq!(source.addresses(&mut Lister::default(), 7071).await, Found::default(), "a node that is not known may belong to a cluster");
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct RulesFlags {
 pub(crate) enum RulesCommand {
     /// Check files of recording and alerting rules. Needs no node.
     Check {
-        /// Rule files of Prometheus, Mimir or Loki.
+        /// Rule files of Prometheus, Mimir or Loki, PrometheusRules, ConfigMaps, or values of Helm charts.
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
         /// Language of the expressions.

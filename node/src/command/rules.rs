@@ -6,8 +6,10 @@ mod list;
 pub(super) mod node;
 mod test;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
+use trine_actors::manifests::{RuleText, rule_texts};
 use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
 use trine_query::yaml;
 
@@ -26,21 +28,21 @@ pub(crate) fn run(flags: &RulesFlags) -> Result<(), Error> {
     }
 }
 
-/// Groups of a rule file and their language, or all errors of the file.
+/// Groups and their language, or all their errors.
 type Read = Result<(Language, Vec<Group>), Vec<yaml::Error>>;
 
-/// Reads a rule file.
-fn read(path: &Path, language: RulesLanguage, options: ReadOptions) -> Result<Read, Error> {
-    let text = match text(path)? {
-        Ok(text) => text,
-        Err(error) => return Ok(Err(vec![error])),
-    };
-    if text.lines().any(|line| line.trim_end() == "kind: PrometheusRule") {
-        let why = "this is an object of Kubernetes; check the text below its `spec` as a file of its own";
-        return Ok(Err(vec![yaml::Error::new((1, 1), why)]));
-    }
-    let read = |language| read_file(&text, language, options).map(|groups| (language, groups));
-    Ok(match language {
+/// Reads each rule file that a file holds, with the name of its place.
+fn read_each(path: &Path, language: RulesLanguage, options: ReadOptions) -> Result<Vec<(String, Read)>, Error> {
+    let bytes = std::fs::read(path).map_err(io(format!("read {}", path.display())))?;
+    Ok(match yaml::decode(bytes).and_then(|text| rule_texts(&text)) {
+        Ok(texts) => texts.iter().map(|found| (found.name.clone(), read_text(found, language, options))).collect(),
+        Err(error) => vec![(String::new(), Err(vec![error]))],
+    })
+}
+
+fn read_text(found: &RuleText, language: RulesLanguage, options: ReadOptions) -> Read {
+    let read = |language| read_file(&found.text, language, options).map(|groups| (language, groups));
+    let read = match language {
         RulesLanguage::Promql => read(Language::PromQl),
         RulesLanguage::Logql => read(Language::LogQl),
         RulesLanguage::Auto => read(Language::PromQl).or_else(|errors| {
@@ -48,7 +50,25 @@ fn read(path: &Path, language: RulesLanguage, options: ReadOptions) -> Result<Re
             let is_logql = errors.iter().any(|error| error.message.contains("unexpected character: '|'"));
             read(Language::LogQl).map_err(|others| if is_logql { others } else { errors })
         }),
-    })
+    };
+    read.map_err(|errors| errors.into_iter().map(|error| found.locate(error)).collect())
+}
+
+/// Reads the groups of a file for an evaluation. A plain rule file ends with its first document, as in Prometheus.
+fn read(path: &Path, language: RulesLanguage, options: ReadOptions) -> Result<Read, Error> {
+    let mut parts = read_each(path, language, options)?;
+    if parts.iter().all(|(name, _)| name.is_empty()) {
+        parts.truncate(1);
+    }
+    let join = |all: Read, next: Read| {
+        let ((language, mut groups), (other, more)) = (all?, next?);
+        if language != other {
+            return Err(vec![yaml::Error::new((1, 1), "the file has rules in PromQL and in LogQL; use a file for each")]);
+        }
+        groups.extend(more);
+        Ok((language, groups))
+    };
+    Ok(parts.into_iter().map(|(_, read)| read).reduce(join).unwrap_or(Ok((Language::PromQl, Vec::new()))))
 }
 
 fn check_times(start_ms: i64, end_ms: i64, now_ms: i64) -> Result<(), Error> {
@@ -69,14 +89,11 @@ struct File {
 fn read_for_node(path: &Path, language: RulesLanguage) -> Result<File, Error> {
     let name = path.display().to_string();
     let located = |error: &yaml::Error| format!("{name}:{}:{}: {}", error.line, error.column, error.message);
-    match (read(path, language, ReadOptions::default())?, text(path)?) {
-        (Ok((language, _)), Ok(text)) => {
-            let language = if language == Language::PromQl { "promql" } else { "logql" };
-            Ok(File { name, language, text })
-        }
-        (Err(errors), _) => Err(Error::Rules(errors.iter().map(located).collect::<Vec<_>>().join("\n"))),
-        (_, Err(error)) => Err(Error::Rules(located(&error))),
-    }
+    let read = read(path, language, ReadOptions::default())?;
+    let (language, groups) =
+        read.map_err(|errors| Error::Rules(errors.iter().map(located).collect::<Vec<_>>().join("\n")))?;
+    let text = yaml::write(&BTreeMap::from([("groups", groups)])).map_err(|error| Error::Rules(located(&error)))?;
+    Ok(File { name, language: if language == Language::PromQl { "promql" } else { "logql" }, text })
 }
 
 /// The first document of a file, in any encoding that the server reads.

@@ -10,6 +10,7 @@ use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use trine_actors::certificate::presented;
 use trine_api::credentials::admin_token_of;
 
 use crate::cli::SignIn;
@@ -17,6 +18,13 @@ use crate::cli::SignIn;
 /// Environment variable with a token itself.
 const TOKEN: &str = "TRINE_TOKEN";
 const TOKEN_FILE: &str = "TRINE_TOKEN_FILE";
+/// Variable of the chart's pods. It names a file that exists only if the cluster has made a key.
+const GENERATED_KEY_FILE: &str = "TRINE_GENERATED_KEY_FILE";
+
+fn token_of_generated_key() -> Result<Option<String>, String> {
+    let file = std::env::var_os(GENERATED_KEY_FILE).map(PathBuf::from).filter(|file| file.exists());
+    file.map(|file| read(&file).map(|key| admin_token_of(&key))).transpose()
+}
 
 fn read(path: &Path) -> Result<String, String> {
     let text = std::fs::read_to_string(path).map_err(|error| match path.to_str() {
@@ -112,7 +120,10 @@ impl SignIn {
         match (token_file, &self.cluster_key_file) {
             (Some(file), _) => read(file).map(Some),
             (None, Some(file)) => read(file).map(|key| Some(admin_token_of(&key))),
-            (None, None) => Ok(std::env::var(TOKEN).ok().filter(|token| !token.is_empty())),
+            (None, None) => match std::env::var(TOKEN).ok().filter(|token| !token.is_empty()) {
+                Some(token) => Ok(Some(token)),
+                None => token_of_generated_key(),
+            },
         }
     }
 
@@ -156,7 +167,7 @@ impl SignIn {
             tls.with_root_certificates(roots)
         } else {
             let origin = self.ca_file.as_ref().map_or_else(|| "this system".to_owned(), |f| f.display().to_string());
-            let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
+            let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build();
             let authorities = authorities.map_err(|error| format!("make a client: {error}"))?;
             tls.dangerous().with_custom_certificate_verifier(Arc::new(Trusted { authorities, known, origin }))
         };
@@ -168,7 +179,8 @@ impl SignIn {
             ),
             error => format!("{name}: {error}"),
         })?;
-        tls.with_client_auth_cert(certificates(file)?, key).map_err(|error| match error {
+        let own = presented(certificates(file)?, key, &provider);
+        own.map(|own| tls.with_client_cert_resolver(own)).map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 format!("the certificate and the key in {name} do not belong together")
             }

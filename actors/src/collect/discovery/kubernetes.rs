@@ -12,7 +12,7 @@ mod pod;
 pub(super) mod pod_watch;
 mod service;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod view;
 
 use std::collections::BTreeSet;

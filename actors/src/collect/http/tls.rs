@@ -6,10 +6,11 @@ use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signat
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme, SupportedProtocolVersion};
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme, SupportedProtocolVersion};
 
 use super::HttpError;
 use super::file::read;
+use crate::certificate::presented;
 use crate::collect::config::http::{TlsConfig, TlsVersion};
 
 /// Authorities that the operating system trusts.
@@ -48,7 +49,7 @@ impl Material {
         let tls = ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&versions(config)?);
         let tls = tls.map_err(|source| HttpError::Tls { what: "min_version", source })?;
         let tls = if config.insecure_skip_verify {
-            tls.dangerous().with_custom_certificate_verifier(Arc::new(Unverified(provider)))
+            tls.dangerous().with_custom_certificate_verifier(Arc::new(Unverified(provider.clone())))
         } else {
             tls.with_root_certificates(self.roots()?)
         };
@@ -58,7 +59,9 @@ impl Material {
         let key =
             PrivateKeyDer::from_pem_slice(&self.key).map_err(|source| HttpError::Pem { what: "the key", source })?;
         let chain = certificates(&self.certificate, "the certificate")?;
-        tls.with_client_auth_cert(chain, key).map_err(|source| HttpError::Tls { what: "the certificate", source })
+        let own = presented(chain, key, &provider);
+        let own = own.map_err(|source| HttpError::Tls { what: "the key of this client's certificate", source })?;
+        Ok(tls.with_client_cert_resolver(own))
     }
 
     fn roots(&self) -> Result<Arc<RootCertStore>, HttpError> {
@@ -96,6 +99,41 @@ pub(super) fn versions(config: &TlsConfig) -> Result<Vec<&'static SupportedProto
 #[derive(Debug)]
 struct Unverified(Arc<CryptoProvider>);
 
+impl Unverified {
+    /// Checks the signature again if `error` says that rustls cannot read the certificate, as with X.509 version 1.
+    fn verify_by_key(
+        &self,
+        error: Error,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        if !matches!(error, Error::InvalidCertificate(CertificateError::Other(_))) {
+            return Err(error);
+        }
+        // rustls reads the key of such a certificate only for an authority.
+        let mut store = RootCertStore::empty();
+        store.add(certificate.clone())?;
+        let parts = store.roots.first().and_then(|root| algorithm_and_key(&root.subject_public_key_info));
+        let (id, key) = parts.ok_or(error)?;
+        let schemes = self.0.signature_verification_algorithms.mapping.iter();
+        let is_valid = schemes
+            .filter(|(scheme, _)| *scheme == signed.scheme)
+            .flat_map(|(_, algorithms)| *algorithms)
+            .filter(|algorithm| *algorithm.public_key_alg_id() == *id)
+            .any(|algorithm| algorithm.verify_signature(key, message, signed.signature()).is_ok());
+        if is_valid { Ok(HandshakeSignatureValid::assertion()) } else { Err(CertificateError::BadSignature.into()) }
+    }
+}
+
+/// Splits the content of a `SubjectPublicKeyInfo` (RFC 5280): a short sequence, and a string of whole bytes.
+fn algorithm_and_key(info: &[u8]) -> Option<(&[u8], &[u8])> {
+    let [0x30, length @ ..0x80, rest @ ..] = info else { return None };
+    let (algorithm, [0x03, length, rest @ ..]) = rest.split_at_checked(usize::from(*length))? else { return None };
+    let length_bytes = usize::from(length.saturating_sub(0x80));
+    Some((algorithm, rest.get(length_bytes..)?.strip_prefix(&[0])?))
+}
+
 impl ServerCertVerifier for Unverified {
     fn verify_server_cert(
         &self,
@@ -115,6 +153,7 @@ impl ServerCertVerifier for Unverified {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         verify_tls12_signature(message, certificate, signed, &self.0.signature_verification_algorithms)
+            .or_else(|error| self.verify_by_key(error, message, certificate, signed))
     }
 
     fn verify_tls13_signature(
@@ -124,6 +163,7 @@ impl ServerCertVerifier for Unverified {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         verify_tls13_signature(message, certificate, signed, &self.0.signature_verification_algorithms)
+            .or_else(|error| self.verify_by_key(error, message, certificate, signed))
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

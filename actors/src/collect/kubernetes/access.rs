@@ -24,6 +24,8 @@ pub(crate) enum Access {
 pub(crate) struct Server {
     pub(super) url: String,
     pub(super) http: HttpClientConfig,
+    /// Namespace of the context of a kubeconfig file.
+    pub(super) namespace: Option<String>,
 }
 
 impl Access {
@@ -41,7 +43,7 @@ impl Access {
                 "http://"
             };
             let url = format!("{scheme}{}", config.api_server);
-            Self::Server(Box::new(Server { url, http: config.http.clone() }))
+            Self::Server(Box::new(Server { url, http: config.http.clone(), namespace: None }))
         }
     }
 
@@ -79,26 +81,5 @@ fn in_cluster(host: &str, port: &str, account: &Path) -> Server {
         tls_config: Some(TlsConfig { ca_file: file("ca.crt"), ..TlsConfig::default() }),
         ..HttpClientConfig::default()
     };
-    Server { url, http }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::mock::ApiServer;
-    use super::super::{Api, Kind, Query};
-    use super::*;
-
-    #[tokio::test]
-    async fn a_service_account_is_accepted_once_its_token_is_renewed() {
-        let server = ApiServer::start().await;
-        let account = tempfile::tempdir().unwrap();
-        server.write_account(account.path(), "shop");
-        let access = Access::Server(Box::new(in_cluster("127.0.0.1", &server.port().to_string(), account.path())));
-        let api = Api::connect(&access).await.unwrap();
-        std::fs::write(account.path().join("token"), "expired").unwrap();
-        let refused = api.list(&Query::new(Kind::Pod, "")).await.unwrap_err();
-        assert_eq!(refused.status(), Some(401));
-        server.write_account(account.path(), "shop");
-        api.list(&Query::new(Kind::Pod, "")).await.unwrap();
-    }
+    Server { url, http, namespace: None }
 }

@@ -1,27 +1,24 @@
 //! Requests to an API server: one object, a list in pages, a watch.
-use std::io;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use http::header::ACCEPT;
+use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 use tokio::time::timeout;
 
-use super::decode::{self, Event, Status};
-use super::kubeconfig::KubeconfigError;
-use super::object::{Data, Object};
-use super::{Access, Kind, Query};
-use crate::collect::http::{HttpClient, HttpError, HttpLimits};
+use super::access::Server;
+use super::decode::{self, Event};
+use super::error::{OBJECTS_MAX, PAGES_MAX};
+use super::object::Object;
+use super::{Access, Error, Kind, Query};
+use crate::collect::http::{HttpClient, HttpLimits};
 
 /// Objects of one page.
 const PAGE_OBJECTS: &str = "500";
-/// Objects of one list. Kubernetes is made for 150,000 pods.
-pub(super) const OBJECTS_MAX: usize = 500_000;
-/// Pages of one list. A page may be empty, because the server applies the selectors after the limit.
-const PAGES_MAX: usize = 10_000;
 const PAGE: HttpLimits = HttpLimits { timeout: Duration::from_secs(60), answer_bytes_max: 64 << 20 };
 /// Limits for one object. Kubernetes stores none above 1.5 MiB.
 const OBJECT: HttpLimits = HttpLimits { timeout: Duration::from_secs(15), answer_bytes_max: 8 << 20 };
@@ -29,55 +26,16 @@ const OBJECT: HttpLimits = HttpLimits { timeout: Duration::from_secs(15), answer
 const WATCH_SECONDS: &str = "50";
 /// Time without a byte after which a watch counts as dead. It is longer than a whole watch.
 const SILENCE: Duration = Duration::from_secs(60);
-/// Characters of a server's message that are kept.
-const MESSAGE_CHARS_MAX: usize = 500;
 
-/// Reason why objects are not known.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
-    #[error("this process runs in no pod, so a kubeconfig file or an api_server must name the cluster")]
-    NoPod,
-    #[error("read the namespace of this pod")]
-    OwnNamespace(#[source] io::Error),
-    #[error("read the kubeconfig file {}", path.display())]
-    Kubeconfig { path: PathBuf, source: KubeconfigError },
-    #[error("the address of the API server is not a URL")]
-    Url(#[from] http::Error),
-    #[error(transparent)]
-    Http(#[from] HttpError),
-    #[error("the API server answered {code}: {message}")]
-    Refused { code: u16, message: String },
-    #[error("read the answer of the API server")]
-    Answer(#[from] serde_json::Error),
-    #[error("the watch broke")]
-    Broken(#[from] hyper::Error),
-    #[error("the watch was silent for {SILENCE:?}")]
-    Silent,
-    #[error("an event of the watch is longer than {} bytes", OBJECT.answer_bytes_max)]
-    LongEvent,
-    #[error("the list has more than {OBJECTS_MAX} objects or {PAGES_MAX} pages")]
-    LongList,
-    #[error("the process is stopping")]
-    Stopping(#[from] tokio::task::JoinError),
-}
-
-impl Error {
-    /// HTTP status of a refusal.
-    pub(crate) fn status(&self) -> Option<u16> {
-        if let Self::Refused { code, .. } = self { Some(*code) } else { None }
-    }
-
-    pub(super) fn from_status(Status { code, message }: Status) -> Self {
-        Self::Refused { code, message: message.chars().take(MESSAGE_CHARS_MAX).collect() }
-    }
-
-    fn from_answer(status: StatusCode, body: &[u8]) -> Self {
-        let Status { mut message, .. } = serde_json::from_slice(body).unwrap_or_default();
-        if message.is_empty() {
-            status.canonical_reason().unwrap_or_default().clone_into(&mut message);
-        }
-        Self::from_status(Status { code: status.as_u16(), message })
-    }
+/// Age that a list may have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Freshness {
+    /// The server answers from its cache, in one page.
+    Any,
+    /// The server answers from its cache, once that has reached this version.
+    NotOlderThan(String),
+    /// The server answers in pages, and may have to read all objects of the kind from etcd.
+    Newest,
 }
 
 /// Client of one API server.
@@ -89,22 +47,47 @@ pub(crate) struct Api {
 impl Api {
     /// Finds the server and the credentials. No request is sent yet.
     pub(crate) async fn connect(access: &Access) -> Result<Self, Error> {
-        let server = access.server().await?;
+        Self::new(&access.server().await?)
+    }
+
+    pub(super) fn new(server: &Server) -> Result<Self, Error> {
         Ok(Self { url: server.url.trim_end_matches('/').to_owned(), client: HttpClient::new(&server.http)? })
     }
 
-    /// Reads a Secret or a ConfigMap.
-    pub(crate) async fn data(&self, kind: Kind, namespace: &str, name: &str) -> Result<Data, Error> {
-        let body = self.get(&Query::new(kind, namespace).object_path(name), OBJECT).await?;
-        Ok(serde_json::from_slice(&body)?)
+    /// Reads one object. Returns `None` if it does not exist.
+    pub(crate) async fn object<T: DeserializeOwned>(
+        &self,
+        kind: Kind,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<T>, Error> {
+        let request = self.request(&Query::new(kind, namespace).object_path(name))?;
+        match self.send(request, OBJECT).await {
+            Ok(body) => Ok(Some(serde_json::from_slice(&body)?)),
+            Err(Error::Refused { code: 404, .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) async fn replace(&self, kind: Kind, namespace: &str, name: &str, object: &Value) -> Result<(), Error> {
+        let request = Request::put(format!("{}{}", self.url, Query::new(kind, namespace).object_path(name)))
+            .header(ACCEPT, "application/json")
+            .header(CONTENT_TYPE, "application/json")
+            .body(Bytes::from(object.to_string()))?;
+        self.send(request, OBJECT).await.map(drop)
     }
 
     /// Reads all pages of a list. Returns the objects and the version of the list.
-    pub(super) async fn list(&self, query: &Query) -> Result<(Vec<Object>, String), Error> {
+    pub(crate) async fn list(&self, query: &Query, freshness: &Freshness) -> Result<(Vec<Object>, String), Error> {
         let mut objects = Vec::new();
-        let mut next = String::new();
+        let mut path = match freshness {
+            Freshness::Any => query.list_path(&[("limit", PAGE_OBJECTS), ("resourceVersion", "0")]),
+            // With a limit, the server would read exactly this version from etcd.
+            Freshness::NotOlderThan(version) => query.list_path(&[("resourceVersion", version)]),
+            Freshness::Newest => query.list_path(&[("limit", PAGE_OBJECTS)]),
+        };
         for _ in 0..PAGES_MAX {
-            let body = self.get(&query.list_path(&[("limit", PAGE_OBJECTS), ("continue", &next)]), PAGE).await?;
+            let body = self.send(self.request(&path)?, PAGE).await?;
             let kind = query.kind;
             let page = tokio::task::spawn_blocking(move || decode::page(kind, &body)).await??;
             objects.extend(page.objects);
@@ -114,7 +97,7 @@ impl Api {
             if page.next.is_empty() {
                 return Ok((objects, page.version));
             }
-            next = page.next;
+            path = query.list_path(&[("limit", PAGE_OBJECTS), ("continue", &page.next)]);
         }
         Err(Error::LongList)
     }
@@ -132,14 +115,14 @@ impl Api {
             // The status is the error. The body only adds words to it.
             let body = timeout(OBJECT.timeout, Limited::new(body, OBJECT.answer_bytes_max).collect()).await;
             let body = body.ok().and_then(Result::ok).unwrap_or_default();
-            return Err(Error::from_answer(head.status, &body.to_bytes()));
+            return Err(Error::from_answer(&head, &body.to_bytes()));
         }
         Ok(Events { kind: query.kind, body, buffer: BytesMut::new(), searched_bytes: 0 })
     }
 
-    async fn get(&self, path: &str, limits: HttpLimits) -> Result<Bytes, Error> {
-        let (head, body) = self.client.send(self.request(path)?, limits).await?.into_parts();
-        if head.status == StatusCode::OK { Ok(body) } else { Err(Error::from_answer(head.status, &body)) }
+    async fn send(&self, request: Request<Bytes>, limits: HttpLimits) -> Result<Bytes, Error> {
+        let (head, body) = self.client.send(request, limits).await?.into_parts();
+        if head.status.is_success() { Ok(body) } else { Err(Error::from_answer(&head, &body)) }
     }
 
     fn request(&self, path: &str) -> Result<Request<Bytes>, Error> {
@@ -169,10 +152,10 @@ impl Events {
             }
             self.searched_bytes = self.buffer.len();
             if self.buffer.len() > OBJECT.answer_bytes_max {
-                return Err(Error::LongEvent);
+                return Err(Error::LongEvent { bytes_max: OBJECT.answer_bytes_max });
             }
             // Half a line at the end is dropped. The next watch begins before its event.
-            let frame = timeout(SILENCE, self.body.frame()).await.map_err(|_| Error::Silent)?;
+            let frame = timeout(SILENCE, self.body.frame()).await.map_err(|_| Error::Silent(SILENCE))?;
             let Some(frame) = frame else { return Ok(None) };
             if let Some(data) = frame?.data_ref() {
                 self.buffer.extend_from_slice(data);

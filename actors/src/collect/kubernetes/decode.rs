@@ -42,6 +42,31 @@ pub(crate) enum Event {
 pub(crate) struct Status {
     pub(crate) code: u16,
     pub(crate) message: String,
+    #[serde(deserialize_with = "nullable")]
+    pub(super) details: Details,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Details {
+    pub(super) retry_after_seconds: u64,
+    pub(super) causes: Vec<Cause>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Cause {
+    pub(super) reason: Reason,
+}
+
+/// Reason for a refusal that its HTTP status does not tell.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+pub enum Reason {
+    /// The server has not reached the version, such as after a restore of the cluster.
+    ResourceVersionTooLarge,
+    #[default]
+    #[serde(other)]
+    Other,
 }
 
 #[derive(Deserialize)]

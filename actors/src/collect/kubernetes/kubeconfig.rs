@@ -18,7 +18,7 @@ const BYTES_MAX: u64 = 4 << 20;
 
 /// Reason why a file cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum KubeconfigError {
+pub enum KubeconfigError {
     #[error(transparent)]
     Read(#[from] io::Error),
     #[error(transparent)]
@@ -54,6 +54,7 @@ struct Named<T> {
 struct Context {
     cluster: String,
     user: String,
+    namespace: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -128,7 +129,8 @@ fn parse(text: &str, directory: &Path) -> Result<Server, KubeconfigError> {
         proxy: ProxyConfig { proxy_url: cluster.proxy_url, ..ProxyConfig::default() },
         ..HttpClientConfig::default()
     };
-    Ok(Server { url: cluster.server, http })
+    let namespace = if context.namespace.is_empty() { "default".to_owned() } else { context.namespace };
+    Ok(Server { url: cluster.server, http, namespace: Some(namespace) })
 }
 
 fn find<T>(entries: Option<Vec<Named<T>>>, kind: &'static str, name: &str) -> Result<T, KubeconfigError> {
@@ -153,7 +155,10 @@ users:
 
     #[test]
     fn the_current_context_names_server_and_user() {
-        let Server { url, http } = parse(FILE, Path::new("/etc")).unwrap();
+        let Server { url, http, namespace } = parse(FILE, Path::new("/etc")).unwrap();
+        assert_eq!(namespace.unwrap(), "default");
+        let named = parse(&FILE.replace("user: u}", "user: u, namespace: shop}"), Path::new("")).unwrap();
+        assert_eq!(named.namespace.unwrap(), "shop");
         let TlsConfig { ca_file, cert, cert_file, key_file, .. } = http.tls_config.unwrap();
         assert_eq!([url, ca_file, cert, cert_file, key_file], ["https://y", "/etc/ca.crt", "cert", "", "/keys/u"]);
         let with = |context| parse(&FILE.replace("context: b", context), Path::new("")).unwrap_err();

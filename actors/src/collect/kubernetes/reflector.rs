@@ -4,9 +4,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::api::OBJECTS_MAX;
 use super::decode::Event;
-use super::{Access, Api, Error, Query, Store, counters};
+use super::error::OBJECTS_MAX;
+use super::{Access, Api, Error, Freshness, Query, Store, counters};
 use crate::error::chain;
 
 /// First pause between two tries. The pause doubles with each try that ends early.
@@ -15,8 +15,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(20);
 /// Age from which a watch counts as a success, however it ends.
 const STEADY: Duration = Duration::from_secs(10);
 const NOT_FOUND: u16 = 404;
-/// Status for a version that the server has forgotten.
-const GONE: u16 = 410;
 
 struct Reflector {
     access: Access,
@@ -26,23 +24,29 @@ struct Reflector {
     api: Option<Api>,
     /// Version up to which the store is complete; `None` if a list must come first.
     version: Option<String>,
+    /// Age that the next list may have.
+    freshness: Freshness,
     /// Start of the watch of this try.
     opened: Option<Instant>,
 }
 
 /// Lists and watches until the task is aborted.
 pub(super) async fn run(access: Access, query: Query, store: watch::Sender<Store>) {
-    let mut reflector = Reflector { access, query, store, api: None, version: None, opened: None };
+    let mut reflector =
+        Reflector { access, query, store, api: None, version: None, freshness: Freshness::Any, opened: None };
     let mut pause = PAUSE_MIN;
     loop {
+        let mut asked = Duration::ZERO;
         if let Err(error) = reflector.follow().await {
+            asked = error.retry_after();
             reflector.recover(&error);
         }
         if reflector.opened.take().is_some_and(|opened| opened.elapsed() >= STEADY) {
             pause = PAUSE_MIN;
         }
         // The random part keeps the nodes from returning to a restarted server at the same moment.
-        tokio::time::sleep(pause.mul_f64(rand::random_range(0.5..1.0))).await;
+        let share: f64 = rand::random_range(0.5..1.0);
+        tokio::time::sleep(pause.mul_f64(share).max(asked.mul_f64(0.5 + share))).await;
         pause = (pause * 2).min(PAUSE_MAX);
     }
 }
@@ -58,7 +62,7 @@ impl Reflector {
         let version = match &mut self.version {
             Some(version) => version,
             unknown => {
-                let (objects, version) = api.list(&self.query).await?;
+                let (objects, version) = api.list(&self.query, &self.freshness).await?;
                 self.store.send_if_modified(|store| {
                     // An error from before the first list says nothing about these objects.
                     if !store.is_listed {
@@ -94,13 +98,20 @@ impl Reflector {
     /// Decides whether the next try begins with a list, and reports the error unless it is part of normal work.
     fn recover(&mut self, error: &Error) {
         let kind = self.query.kind;
-        // A watch continues at its version after trouble with the connection. The version itself may be the reason for
-        // any other failure, such as after a restore of the cluster.
-        if !matches!(error, Error::Broken(_) | Error::Http(_)) && error.status() != Some(429) {
-            self.version = None;
+        // A watch continues at its version after trouble with the connection, the token or the server. Lists of many
+        // clients would add to that trouble.
+        let is_passing = matches!(error, Error::Broken(_) | Error::Http(_) | Error::Kubeconfig { .. })
+            || matches!(error.status(), Some(401 | 408 | 429 | 500..));
+        let needs_pages = error.is_long_answer() && self.freshness != Freshness::Newest;
+        match self.version.take() {
+            Some(version) if is_passing && !error.is_unknown_version() => self.version = Some(version),
+            // Another server's cache may be behind, and must not bring deleted objects back.
+            Some(version) => self.freshness = Freshness::NotOlderThan(version),
+            None if error.is_unknown_version() || needs_pages => self.freshness = Freshness::Newest,
+            None => {}
         }
         match error.status() {
-            Some(GONE) => {}
+            _ if error.is_unknown_version() || needs_pages => {}
             // The cluster has no definition of this kind, and therefore no such objects.
             Some(NOT_FOUND) if kind.is_custom() => {
                 self.store.send_if_modified(|store| store.replace(kind, Vec::new()) | store.error.take().is_some());
@@ -115,3 +126,6 @@ impl Reflector {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

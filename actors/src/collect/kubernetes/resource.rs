@@ -3,7 +3,7 @@ use std::fmt;
 
 /// Kind of object that Trine reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
+pub enum Kind {
     Pod,
     Service,
     Endpoints,
@@ -12,7 +12,9 @@ pub(crate) enum Kind {
     Ingress,
     Namespace,
     ReplicaSet,
+    StatefulSet,
     Job,
+    PersistentVolumeClaim,
     Secret,
     ConfigMap,
     Prometheus,
@@ -38,6 +40,8 @@ impl Kind {
             Self::Ingress => ("apis/networking.k8s.io/v1", "ingresses"),
             Self::Namespace => (CORE, "namespaces"),
             Self::ReplicaSet => ("apis/apps/v1", "replicasets"),
+            Self::StatefulSet => ("apis/apps/v1", "statefulsets"),
+            Self::PersistentVolumeClaim => (CORE, "persistentvolumeclaims"),
             Self::Job => ("apis/batch/v1", "jobs"),
             Self::Secret => (CORE, "secrets"),
             Self::ConfigMap => (CORE, "configmaps"),

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::OperatorSource;
 use super::choice::Choice;
 use super::references::References;
 use super::translate::translate;
+use super::{OperatorSource, Selection};
 use crate::collect::config::{Invalid, Loaded};
 use crate::collect::kubernetes::object::Object;
 use crate::collect::kubernetes::{Access, Kind, Query, Store, Watch, any_change};
@@ -28,19 +28,24 @@ pub(crate) struct Update {
 
 /// Calls `changed` after each change of the objects, until the future is dropped.
 pub(crate) async fn follow(source: &OperatorSource, mut changed: impl FnMut(Update)) {
-    let Some((namespace, name)) = source.namespace_and_name() else {
-        let error = format!("the Prometheus object {:?} must have the form namespace/name", source.prometheus);
-        return changed(Update { loaded: None, error: Some(error) });
-    };
     let access = source.kubeconfig_file.clone().map_or(Access::InCluster, Access::Kubeconfig);
-    let query = Query { fields: format!("metadata.name={name}"), ..Query::new(Kind::Prometheus, namespace) };
-    let server = Watch::join(&access, query);
+    let (title, server) = match &source.selection {
+        Selection::Selectors(selectors) => ("the selectors".to_owned(), Server::Own(Store::from_iter([selectors.server()]))),
+        Selection::Object(object) => {
+            let Some((namespace, name)) = source.selection.namespace_and_name() else {
+                let error = format!("the Prometheus object {object:?} must have the form namespace/name");
+                return changed(Update { loaded: None, error: Some(error) });
+            };
+            let query = Query { fields: format!("metadata.name={name}"), ..Query::new(Kind::Prometheus, namespace) };
+            (format!("the Prometheus object {object}"), Server::Watched(Watch::join(&access, query)))
+        }
+    };
     let mut follower = Follower { source, access, server, chosen: Vec::new(), references: References::default() };
     let mut next_read = Instant::now() + READ_EVERY;
     loop {
         let update = follower.look().await.unwrap_or_else(|why| Update {
             loaded: None,
-            error: Some(format!("the Prometheus object {}: {why}", source.prometheus)),
+            error: Some(format!("{title}: {why}")),
         });
         if update.loaded.is_some() || update.error.is_some() {
             changed(update);
@@ -50,11 +55,17 @@ pub(crate) async fn follow(source: &OperatorSource, mut changed: impl FnMut(Upda
     }
 }
 
+/// The `Prometheus` object.
+enum Server {
+    Watched(Watch),
+    /// Made from the node's own selectors.
+    Own(Store),
+}
+
 struct Follower<'f> {
     source: &'f OperatorSource,
     access: Access,
-    /// Watch for the `Prometheus` object.
-    server: Watch,
+    server: Server,
     /// Watches for the objects that it can choose.
     chosen: Vec<Watch>,
     references: References,
@@ -63,10 +74,13 @@ struct Follower<'f> {
 impl Follower<'_> {
     /// Translates the objects as they are now, once all lists have arrived.
     async fn look(&mut self) -> Result<Update, Invalid> {
-        let Store { objects, is_listed, error, .. } = self.server.read();
+        let Store { objects, is_listed, error, .. } = match &mut self.server {
+            Server::Watched(watch) => watch.read(),
+            Server::Own(store) => store.clone(),
+        };
         let Some(server) = objects.values().next() else {
             return if is_listed && error.is_none() {
-                Err("it does not exist".into())
+                Err("it does not exist; prometheus.monitor_selector and prometheus.rule_selector need no such object".into())
             } else {
                 Ok(Update { loaded: None, error })
             };
@@ -106,8 +120,9 @@ impl Follower<'_> {
     /// Waits until an object, a Secret or a ConfigMap has changed.
     async fn wait(&mut self, next_read: &mut Instant) {
         loop {
+            let server = if let Server::Watched(watch) = &mut self.server { Some(watch) } else { None };
             tokio::select! {
-                () = any_change(self.chosen.iter_mut().chain([&mut self.server])) => return,
+                () = any_change(self.chosen.iter_mut().chain(server)) => return,
                 () = sleep_until(*next_read) => {}
             }
             *next_read = Instant::now() + READ_EVERY;

@@ -63,6 +63,11 @@ impl References {
         unread
     }
 
+    #[cfg(test)]
+    pub(super) fn insert(&mut self, name: Name, content: Result<Data, Invalid>) {
+        self.known.insert(name, content);
+    }
+
     pub(super) fn names(&self) -> Vec<Name> {
         self.known.keys().cloned().collect()
     }
@@ -95,9 +100,9 @@ enum Answer {
 async fn read(api: Result<&Api, &Invalid>, name: Name) -> (Name, Answer) {
     let answer = match api {
         Err(why) => Answer::Failed(why.clone()),
-        Ok(api) => match api.data(name.0, &name.1, &name.2).await {
-            Ok(data) => Answer::Final(Ok(data)),
-            Err(Error::Refused { code: 404, .. }) => Answer::Final(Err("does not exist".into())),
+        Ok(api) => match api.object(name.0, &name.1, &name.2).await {
+            Ok(Some(data)) => Answer::Final(Ok(data)),
+            Ok(None) => Answer::Final(Err("does not exist".into())),
             Err(error @ Error::Refused { code: 403, .. }) => Answer::Final(Err(unreadable(&error))),
             Err(error) => Answer::Failed(unreadable(&error)),
         },

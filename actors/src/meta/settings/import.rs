@@ -1,4 +1,6 @@
 //! Limits out of the files of Mimir, Loki and Tempo: `overrides` by tenant, and the limits of all tenants.
+mod places;
+
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
@@ -10,6 +12,8 @@ use super::Setting;
 const EDITS_MAX: usize = 2;
 /// Sections with the limits of all tenants, in the main files of Mimir and Loki.
 const SECTIONS: [&str; 2] = ["limits", "limits_config"];
+/// Sections with limits by tenant. Tempo's charts have all three.
+const OVERRIDES: [&str; 3] = ["global_overrides", "overrides", "per_tenant_overrides"];
 /// Entries of Tempo's `overrides` that hold for all tenants.
 const ALL_TENANTS: [&str; 2] = ["defaults", "*"];
 
@@ -30,6 +34,8 @@ pub enum LimitsSource {
 
 /// Values by setting, as texts.
 type Texts = BTreeMap<String, String>;
+/// Limits of a tenant, or of all tenants.
+type Row = (Option<String>, Texts);
 
 /// Contents of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,6 +45,8 @@ pub struct ImportedLimits {
     pub tenants: BTreeMap<String, BTreeMap<String, String>>,
     /// Keys that Trine has no limit for, with the tenant.
     pub unused: Vec<String>,
+    /// Keys whose limits were not read, because they hold a template of Helm.
+    pub templates: Vec<String>,
 }
 
 /// Refusal of a file. Nothing of it is used.
@@ -47,9 +55,12 @@ pub enum ImportError {
     #[error(transparent)]
     Yaml(#[from] yaml::Error),
     #[error(
-        "the file has neither `overrides` nor `limits`; name the runtime configuration of Mimir or Loki, or the overrides of Tempo"
+        "the file has neither `overrides` nor `limits`; name the configuration, the overrides or the Helm values of \
+         Mimir, Loki or Tempo, or the output of `helm template`"
     )]
     NoLimits,
+    #[error("the text of {key}: {error}")]
+    Embedded { key: String, error: yaml::Error },
     #[error("{place}: expected a mapping of limits")]
     NoMapping { place: String },
     #[error("{place}: unknown limit {key:?}; did you mean {near:?}?")]
@@ -118,30 +129,58 @@ impl LimitsSource {
     }
 }
 
-/// Reads a file of limits. Without a `source`, the file's keys tell which system it is for.
+/// Reads a file of limits. Without a `source`, the file's keys and names tell which system each part is for.
 pub fn import_limits(text: &str, source: Option<LimitsSource>) -> Result<ImportedLimits, ImportError> {
-    let document: Map<String, Value> = yaml::read(text)?;
-    let mut rows: Vec<(Option<String>, Texts)> = Vec::new();
+    let places::Places { configurations, templates } = places::find(text)?;
+    let mut found = ImportedLimits { templates, ..ImportedLimits::default() };
+    let mut systems = Vec::new();
+    for (system, configuration) in configurations {
+        let rows = rows_of(&configuration)?;
+        if !rows.is_empty() {
+            let system = system.map_or_else(|| source_of(&rows, source), Ok)?;
+            systems.push(system);
+            if source.is_none_or(|named| named == system) {
+                add_rows(&mut found, rows, system)?;
+            }
+        }
+    }
+    match (systems.first(), source) {
+        (None, _) => Err(ImportError::NoLimits),
+        (Some(better), Some(named)) if !systems.contains(&named) => Err(ImportError::OfOther { better: better.name() }),
+        _ => Ok(found),
+    }
+}
+
+fn rows_of(configuration: &Map<String, Value>) -> Result<Vec<Row>, ImportError> {
+    let mut rows = Vec::new();
     for section in SECTIONS {
-        if let Some(limits) = document.get(section) {
+        if let Some(limits) = configuration.get(section) {
             rows.push((None, flat(section, limits)?));
         }
     }
-    match document.get("overrides") {
-        None | Some(Value::Null) => {}
-        Some(Value::Object(tenants)) => {
-            for (tenant, limits) in tenants.iter().filter(|(tenant, _)| !NO_TENANTS.contains(&tenant.as_str())) {
-                let is_all = ALL_TENANTS.contains(&tenant.as_str());
-                rows.push(((!is_all).then(|| tenant.clone()), flat(&place_of(Some(tenant)), limits)?));
-            }
+    for section in OVERRIDES {
+        let mut entries = match configuration.get(section) {
+            None | Some(Value::Null) => continue,
+            Some(Value::Object(entries)) => entries.clone(),
+            Some(_) => return Err(ImportError::NoMapping { place: section.to_owned() }),
+        };
+        entries.retain(|key, _| !NO_TENANTS.contains(&key.as_str()));
+        // Tempo's older form has the limits of all tenants right here.
+        let is_flat = section == "global_overrides" && !entries.contains_key("defaults")
+            || entries.iter().any(|(key, value)| !value.is_object() && LimitsSource::Tempo.knows(key));
+        if is_flat {
+            rows.push((None, flat(section, &entries.into())?));
+            continue;
         }
-        Some(_) => return Err(ImportError::NoMapping { place: "overrides".to_owned() }),
+        for (tenant, limits) in &entries {
+            let is_all = ALL_TENANTS.contains(&tenant.as_str());
+            rows.push(((!is_all).then(|| tenant.clone()), flat(&place_of(Some(tenant)), limits)?));
+        }
     }
-    if rows.is_empty() {
-        return Err(ImportError::NoLimits);
-    }
-    let source = source_of(&rows, source)?;
-    let mut found = ImportedLimits::default();
+    Ok(rows)
+}
+
+fn add_rows(found: &mut ImportedLimits, rows: Vec<Row>, source: LimitsSource) -> Result<(), ImportError> {
     for (tenant, limits) in rows {
         let place = place_of(tenant.as_deref());
         let mut texts = Texts::new();
@@ -156,11 +195,11 @@ pub fn import_limits(text: &str, source: Option<LimitsSource>) -> Result<Importe
         }
         match tenant {
             None => found.cluster.extend(texts),
-            Some(tenant) if !texts.is_empty() => drop(found.tenants.insert(tenant, texts)),
+            Some(tenant) if !texts.is_empty() => found.tenants.entry(tenant).or_default().extend(texts),
             Some(_) => {}
         }
     }
-    Ok(found)
+    Ok(())
 }
 
 fn place_of(tenant: Option<&str>) -> String {
@@ -211,7 +250,7 @@ fn flat(place: &str, limits: &Value) -> Result<Texts, ImportError> {
 }
 
 /// The system that knows the most keys of a file. `named` counts unless another one knows more.
-fn source_of(rows: &[(Option<String>, Texts)], named: Option<LimitsSource>) -> Result<LimitsSource, ImportError> {
+fn source_of(rows: &[Row], named: Option<LimitsSource>) -> Result<LimitsSource, ImportError> {
     let keys = || rows.iter().flat_map(|(_, texts)| texts.keys());
     let known = |source: LimitsSource| keys().filter(|key| source.knows(key)).count();
     let most = LimitsSource::ALL.into_iter().map(known).max().unwrap_or(0);

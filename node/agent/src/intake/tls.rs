@@ -10,6 +10,7 @@ use rustls::{RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
+use trine_actors::certificate::presented;
 
 use super::error::Error;
 
@@ -51,13 +52,14 @@ impl Material {
             Some(authority) => {
                 let mut roots = RootCertStore::empty();
                 certificates(authority, "the authority")?.into_iter().try_for_each(|root| roots.add(root))?;
-                let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
+                let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
                 let verifier = if self.allows_anonymous { verifier.allow_unauthenticated() } else { verifier };
                 builder.with_client_cert_verifier(verifier.build()?)
             }
         };
         let key = PrivateKeyDer::from_pem_slice(&self.key).map_err(|source| Error::Pem { what: "the key", source })?;
-        let mut config = builder.with_single_cert(certificates(&self.certificate, "the certificate")?, key)?;
+        let own = presented(certificates(&self.certificate, "the certificate")?, key, &provider)?;
+        let mut config = builder.with_cert_resolver(own);
         // A sender of syslog never reads. An unread ticket would make it reset the connection, and lose its last bytes.
         config.send_tls13_tickets = 0;
         Ok(Arc::new(config).into())

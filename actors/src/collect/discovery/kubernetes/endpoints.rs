@@ -11,6 +11,14 @@ use crate::collect::kubernetes::object::{Body, Endpoint, EndpointSlice, Endpoint
 
 /// Label by which a slice names its Service.
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
+/// Annotation of Endpoints that Kubernetes has cut at 1,000 addresses.
+const OVER_CAPACITY: &str = "endpoints.kubernetes.io/over-capacity";
+
+/// Whether Kubernetes leaves addresses out of the object, and did not in its `earlier` state.
+pub(super) fn is_newly_cut(earlier: Option<&Object>, object: &Object) -> bool {
+    let is_cut = |object: &Object| object.metadata.annotations.get(OVER_CAPACITY).is_some_and(|value| value == "truncated");
+    is_cut(object) && !earlier.is_some_and(is_cut)
+}
 
 pub(super) fn group(object: &Object, endpoints: &Endpoints, view: &mut View<'_>) -> TargetGroup {
     let mut labels = view.common_labels("endpoints", object);

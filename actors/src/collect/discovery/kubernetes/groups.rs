@@ -3,6 +3,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use tracing::warn;
+
 use super::kubelet::Kubelets;
 use super::view::{Lookups, Stores, View};
 use super::{endpoints, ingress, kind, node, pod, service};
@@ -82,6 +84,13 @@ impl Groups {
             && known.lookups.are_current(stores)
         {
             return known.clone();
+        }
+        if endpoints::is_newly_cut(known.map(|known| &*known.object), object) {
+            warn!(
+                endpoints = key,
+                "targets are missing, because Kubernetes cuts Endpoints at 1,000 addresses (over-capacity); use the role \
+                 endpointslice, or serviceDiscoveryRole: EndpointSlice in a monitor"
+            );
         }
         let mut view = View::new(stores, &self.attach);
         let group = TargetGroup { source: format!("{}/{key}", self.role.name()), ..build(object, &mut view) };

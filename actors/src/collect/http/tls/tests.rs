@@ -123,3 +123,51 @@ fn versions_that_no_client_speaks_are_refused() {
     assert!(matches!(versions(&config), Err(HttpError::TlsVersions)));
     assert_eq!(versions(&TlsConfig::default()).unwrap().len(), 2);
 }
+
+/// A certificate without the field of its version, which means version 1. No test checks its signature.
+fn first_version(key: &KeyPair) -> CertificateDer<'static> {
+    let mut params = rcgen::CertificateParams::default();
+    // The long name makes both outer lengths two bytes wide.
+    params.distinguished_name.push(rcgen::DnType::CommonName, "n".repeat(100));
+    let mut der = params.self_signed(key).unwrap().der().to_vec();
+    assert_eq!(der.drain(8..13).as_slice(), [0xa0, 3, 2, 1, 2]);
+    for offset in [2, 6] {
+        let length = u16::from_be_bytes([der[offset], der[offset + 1]]) - 5;
+        der[offset..offset + 2].copy_from_slice(&length.to_be_bytes());
+    }
+    der.into()
+}
+
+#[test]
+fn a_client_presents_version_1_but_only_with_its_own_key() {
+    let key = KeyPair::generate().unwrap();
+    let own = first_version(&key);
+    let text = base64::Engine::encode(&base64::prelude::BASE64_STANDARD, &own);
+    let config = |key: &KeyPair| {
+        let certificate = format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n").into();
+        Material { certificate, key: key.serialize_pem().into(), ..Material::default() }
+            .client_config(&TlsConfig::default())
+    };
+    assert_eq!(config(&key).unwrap().client_auth_cert_resolver.resolve(&[], &[]).unwrap().cert, [own]);
+    let error = crate::error::chain(&config(&KeyPair::generate().unwrap()).unwrap_err());
+    assert!(error.contains("this client's certificate") && !error.contains("peer"), "{error}");
+}
+
+#[tokio::test]
+async fn an_unverified_server_may_have_version_1_but_must_hold_the_key() {
+    #[expect(deprecated, reason = "a test")]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let own = KeyPair::generate().unwrap();
+    for (key, expected) in [(&own, true), (&KeyPair::generate().unwrap(), false)] {
+        let key = provider.key_provider.load_private_key(key.serialize_der().try_into().unwrap()).unwrap();
+        let shown = rustls::sign::SingleCertAndKey::from(rustls::sign::CertifiedKey::new(vec![first_version(&own)], key));
+        let tls = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions().unwrap();
+        let tls = Arc::new(tls.with_no_client_auth().with_cert_resolver(Arc::new(shown)));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let server = Mock::serve(listener, Some(tls.into()), async |_| Response::default());
+        for version in [TlsVersion::Tls12, TlsVersion::Tls13] {
+            let config = TlsConfig { insecure_skip_verify: true, max_version: Some(version), ..TlsConfig::default() };
+            assert_eq!(is_answered(&client(&config), &server.address).await, expected, "{version:?}");
+        }
+    }
+}
