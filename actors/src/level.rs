@@ -7,6 +7,8 @@ pub use trine_store::level::Level;
 
 /// Stands between a release and its level in the version that a node announces.
 const MARK: &str = "+level.";
+/// Follows the release of a node that the cluster has risen without.
+const ABSENT: &str = "-absent";
 /// File that the first release creates when it starts. It ends if it cannot.
 const PROBE_OF_FIRST_RELEASE: &str = "write.probe";
 
@@ -18,6 +20,21 @@ pub fn announced(release: &str) -> String {
 /// The level that an announced version has. The first release names none.
 pub fn number_of(version: &str) -> u32 {
     version.rsplit_once(MARK).and_then(|(_, number)| number.parse().ok()).unwrap_or(Level::FIRST.number())
+}
+
+/// The release in an announced version, such as `0.2.0`.
+pub fn release_of(version: &str) -> &str {
+    version.rsplit_once(MARK).map_or(version, |(release, _)| release).trim_end_matches(ABSENT)
+}
+
+/// The version in the record of a node that the cluster rises without. It has the level that the node needs to return.
+pub(crate) fn as_absent(version: &str) -> String {
+    announced(&format!("{}{ABSENT}", release_of(version)))
+}
+
+/// Whether a version is that of release 0.1.0.
+pub fn is_first_release(version: &str) -> bool {
+    version == "0.1.0"
 }
 
 /// Whether a node that announces this version knows encryption between nodes.
@@ -57,6 +74,9 @@ mod tests {
         let versions = [("0.1.0", 1), ("0.2.0+level.2", 2), ("0.3.0-rc.1+level.12", 12), ("", 1), ("x+level.y", 1)];
         versions.into_iter().for_each(|(version, level)| assert_eq!(number_of(version), level, "{version}"));
         assert_eq!(number_of(&announced("0.3.0")), Level::NEWEST.number());
+        let absent = as_absent("0.2.0+level.2");
+        assert_eq!((release_of(&absent), number_of(&absent)), ("0.2.0", Level::NEWEST.number()));
+        assert_eq!(as_absent(&absent), absent);
     }
 
     #[test]

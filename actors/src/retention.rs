@@ -67,7 +67,7 @@ pub(crate) async fn keep(context: Arc<NodeContext>, room: Arc<Room>) {
         ticks.tick().await;
         let Some(gossip) = context.gossip.get() else { continue };
         // This node's own clock may be wrong, and would let the newest data go.
-        let Some(now_ms) = context.clocks.median_ms(context.meta().nodes.len()) else { continue };
+        let Some(now_ms) = context.clocks.median_ms(context.meta().nodes_in_use()) else { continue };
         let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
         let mut from_ms = [i64::MIN; Signal::ALL.len()];
         if retention.is_by_size() {

@@ -247,7 +247,8 @@ impl Node for NodeService {
             return Err(Status::failed_precondition(Refusal::OtherCluster { cluster }.words()));
         }
         let meta = self.context.meta();
-        let gone = meta.refusal(request.node).map(|refusal| refusal.words()).unwrap_or_default();
+        let refusal = meta.refusal(request.node).or_else(|| super::releases::refusal(&self.context, &request));
+        let gone = refusal.map(|refusal| refusal.words()).unwrap_or_default();
         let member = meta.nodes.contains_key(&request.node);
         Ok(Response::new(StandingReply { member, gone, meta_gone: meta.has_dropped_meta(request.meta_replica) }))
     }

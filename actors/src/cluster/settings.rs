@@ -1,7 +1,6 @@
 //! The cluster's settings for operators, and what nodes tell each other of them.
 use std::time::Duration;
 
-use futures::future::join_all;
 use tracing::info;
 use trine_store::model::Signal;
 
@@ -100,13 +99,11 @@ impl Cluster {
 
     /// Disk space that a change frees on all nodes, and the names of those that did not answer.
     async fn estimate(&self, change: &SettingsChange) -> (u64, Vec<String>) {
-        let meta = self.context.meta();
-        let asks = meta.nodes.values().map(|node| async move { (&node.name, self.estimate_of(node.id, change).await) });
         let (mut bytes, mut silent) = (0u64, Vec::new());
-        for (name, answer) in join_all(asks).await {
+        for (node, answer) in self.ask_nodes(|node| self.estimate_of(node, change)).await {
             match answer {
                 Ok(frees) => bytes = bytes.saturating_add(frees),
-                Err(_) => silent.push(name.clone()),
+                Err(_) => silent.push(node.name),
             }
         }
         (bytes, silent)

@@ -1,7 +1,7 @@
 //! The end of an upgrade: the cluster rises to the feature level that all its nodes know.
 //!
 //! Until then each node can return to the release before. No message of level 2 is needed for that: who holds an upgrade is
-//! asked of every node.
+//! asked of every node. The cluster rises without stopped nodes that are drained, or that an operator declares lost.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::{ADMIN_TIMEOUT, Cluster};
 use crate::clock::unix_ms;
 use crate::context::NodeContext;
 use crate::error::{Error, PeerError, chain, io_error};
-use crate::level::{Level, let_first_release_in, number_of, shut_first_release_out};
+use crate::level::{Level, as_absent, let_first_release_in, number_of, shut_first_release_out};
 use crate::meta::{self, Command, NodeRecord};
 use crate::rpc::{answer, proto};
 
@@ -49,7 +49,7 @@ pub struct UpgradeNode {
 pub enum Blocks {
     #[error("runs {version}; install the new release there")]
     OldRelease { version: String },
-    #[error("does not answer; start it, or remove it with `trine admin remove-node` if it is lost for good")]
+    #[error("does not answer; start it, or name all lost nodes in `trine admin upgrade finalize --lost NODE,NODE`")]
     NoAnswer(#[source] PeerError),
 }
 
@@ -58,6 +58,8 @@ pub enum Blocks {
 pub enum UpgradeError {
     #[error("finish the upgrade first: {name} {blocks}")]
     Blocked { name: String, blocks: Blocks },
+    #[error("the cluster has no node named {name:?}; it has {}", existing.join(", "))]
+    UnknownNode { name: String, existing: Vec<String> },
     /// Every node is ready for the new level.
     #[error("finish the upgrade first: run `trine admin upgrade finalize`")]
     NotFinalized,
@@ -70,12 +72,18 @@ pub enum UpgradeError {
 impl Cluster {
     /// Releases of all nodes, and what keeps the cluster at its level.
     pub async fn upgrade(&self) -> UpgradeView {
-        view(&self.context).await
+        view(&self.context, &[]).await
     }
 
     /// Raises the cluster to the newest level. No node can return to the release before afterwards.
-    pub async fn finalize_upgrade(&self) -> Result<Level, UpgradeError> {
-        finalize(&self.context, true).await
+    ///
+    /// The nodes with the names in `lost` need not answer. They stay members, and can return with this release.
+    pub async fn finalize_upgrade(&self, lost: &[String]) -> Result<Level, UpgradeError> {
+        let existing = self.context.meta().node_names();
+        if let Some(name) = lost.iter().find(|name| !existing.contains(name)) {
+            return Err(UpgradeError::UnknownNode { name: name.clone(), existing });
+        }
+        finalize(&self.context, true, lost).await
     }
 
     /// Keeps the cluster from rising by itself. One node that knows it is enough, because all are asked before that.
@@ -144,18 +152,26 @@ pub(super) fn answer_upgrade(
     Ok(proto::UpgradeReply { is_held: held.exists(), started_unix_ms: context.started_unix_ms })
 }
 
-async fn view(context: &NodeContext) -> UpgradeView {
-    let meta = context.meta();
+/// Leaves out the nodes that do not answer, if they are drained or `lost` names them.
+async fn view(context: &NodeContext, lost: &[String]) -> UpgradeView {
+    let (meta, live) = (context.meta(), &context.live());
     let asks = meta.nodes.values().map(|record| async move {
         let request = proto::UpgradeRequest { to: context.peers.to(record.id), prepare: 0, hold: None };
-        let reply = if number_of(&record.version) < Level::NEWEST.number() {
-            Err(Blocks::OldRelease { version: record.version.clone() })
-        } else {
-            ask(context, record, request).await.map_err(Blocks::NoAnswer)
+        // The record of a node that has just gone back to the old release still has the new one.
+        let announced = live.get(&record.id).map_or(&record.version, |peer| &peer.node.version);
+        let old = [&record.version, announced].into_iter().find(|version| number_of(version) < Level::NEWEST.number());
+        let reply = match (ask(context, record, request).await, old) {
+            (Err(error), _) => Err(Blocks::NoAnswer(error)),
+            (Ok(_), Some(version)) => Err(Blocks::OldRelease { version: version.clone() }),
+            (Ok(reply), None) => Ok(reply),
         };
         (record, reply)
     });
-    let replies = join_all(asks).await;
+    let mut replies = join_all(asks).await;
+    replies.retain(|(record, reply)| {
+        let is_excused = meta.is_drained(record.id) || lost.contains(&record.name);
+        !(is_excused && matches!(reply, Err(Blocks::NoAnswer(_))))
+    });
     let started_ms = replies.iter().filter_map(|(_, reply)| Some(reply.as_ref().ok()?.started_unix_ms)).max();
     let is_held =
         meta.level < Level::NEWEST && replies.iter().any(|(_, reply)| reply.as_ref().is_ok_and(|reply| reply.is_held));
@@ -178,20 +194,22 @@ async fn view(context: &NodeContext) -> UpgradeView {
 
 /// The refusal of a feature that the cluster's level does not have.
 pub(super) async fn unfinished(context: &NodeContext) -> UpgradeError {
-    let blocking = view(context).await.nodes.into_iter().find_map(|node| Some((node.name, node.blocks?)));
+    let blocking = view(context, &[]).await.nodes.into_iter().find_map(|node| Some((node.name, node.blocks?)));
     blocking.map_or(UpgradeError::NotFinalized, |(name, blocks)| UpgradeError::Blocked { name, blocks })
 }
 
 /// `is_asked` by an operator, which ends a hold.
-async fn finalize(context: &NodeContext, is_asked: bool) -> Result<Level, UpgradeError> {
+async fn finalize(context: &NodeContext, is_asked: bool, lost: &[String]) -> Result<Level, UpgradeError> {
     let meta = context.meta();
     if meta.level >= Level::NEWEST {
         return Ok(meta.level);
     }
-    let view = view(context).await;
+    let view = view(context, lost).await;
     if view.is_held && !is_asked {
         return Ok(meta.level);
     }
+    let (present, absent): (Vec<&NodeRecord>, Vec<&NodeRecord>) =
+        meta.nodes.values().partition(|record| view.nodes.iter().any(|node| node.name == record.name));
     for UpgradeNode { name, blocks, .. } in view.nodes {
         if let Some(blocks) = blocks {
             return Err(UpgradeError::Blocked { name, blocks });
@@ -199,11 +217,19 @@ async fn finalize(context: &NodeContext, is_asked: bool) -> Result<Level, Upgrad
     }
     // Before anything of the new level is written anywhere, the metadata's log included.
     let raised = async {
-        for record in meta.nodes.values() {
+        for record in present {
             let prepare = Level::NEWEST.number();
             let request = proto::UpgradeRequest { to: context.peers.to(record.id), prepare, hold: None };
             let prepared = ask(context, record, request).await;
             prepared.map_err(|source| UpgradeError::NotPrepared { name: record.name.clone(), source })?;
+        }
+        // Every release raises the level only if all records have it, and the old level has no command to skip a node.
+        for record in absent {
+            warn!(node = record.name, "finalising without a node; it can only return with the new release");
+            if number_of(&record.version) < Level::NEWEST.number() {
+                let record = NodeRecord { version: as_absent(&record.version), ..record.clone() };
+                context.meta_command(&Command::UpsertNode(record)).await?;
+            }
         }
         context.meta_command(&Command::RaiseLevel { level: Level::NEWEST.number() }).await?;
         Ok(Level::NEWEST)
@@ -230,8 +256,8 @@ pub(super) async fn finalize_in_time(context: Arc<NodeContext>) {
         if !leads || context.meta().level >= Level::NEWEST {
             continue;
         }
-        let due = view(&context).await.finalize_at_ms.is_some_and(|at_ms| at_ms <= unix_ms());
-        if due && let Err(error) = finalize(&context, false).await {
+        let due = view(&context, &[]).await.finalize_at_ms.is_some_and(|at_ms| at_ms <= unix_ms());
+        if due && let Err(error) = finalize(&context, false, &[]).await {
             warn!(error = chain(&error), "the upgrade could not be finalised, trying again");
         }
     }

@@ -1,11 +1,28 @@
 //! Replacing replicas and nodes, as commands ask for it.
+use std::collections::BTreeSet;
+
 use super::META_SHARD;
 use super::command::Reply;
 use super::state::{GoneNode, LeavingReplica, MetaState, NodeRecord, ReplicaRecord, ShardRecord};
 use crate::level::{Level, number_of};
 use crate::words::Refusal;
 
+/// Bound of [`MetaState::drained_names`], because each name becomes a series.
+const DRAINED_NAMES_MAX: usize = 1024;
+
 impl MetaState {
+    /// Whether a node has given all its shards away. The cluster does not miss it when it stops.
+    pub fn is_drained(&self, node: u64) -> bool {
+        self.retiring.contains(&node) && !self.holds_data(node)
+    }
+
+    /// Names of the drained nodes, and of the removed ones whose name no member has.
+    pub fn drained_names(&self) -> BTreeSet<&str> {
+        let drained = self.nodes.values().filter(|node| self.is_drained(node.id)).map(|node| node.name.as_str());
+        let removed = self.gone.iter().filter(|(id, gone)| self.namesake(**id, &gone.name).is_none());
+        drained.chain(removed.map(|(_, gone)| gone.name.as_str())).take(DRAINED_NAMES_MAX).collect()
+    }
+
     pub(super) fn replace_replica(&mut self, shard: u32, replica: u64, node: u64, lost: bool) -> Reply {
         if !self.nodes.contains_key(&node) {
             return Reply::Refused(Refusal::UnknownNode { node });

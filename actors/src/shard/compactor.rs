@@ -1,9 +1,11 @@
 //! The task beside a replica that, while it leads, moves the cut-offs of retention and plans compactions. The log carries
 //! what it decides.
 use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use tokio::sync::watch;
 use tracing::{debug, warn};
 use trine_store::entry::{encode_age_streams, encode_compact, encode_expire};
@@ -72,9 +74,11 @@ pub(super) async fn compact(handle: ShardHandle, config: Arc<CompactorConfig>, m
             () = tokio::time::sleep(SHARED_TICK), if handle.has_shared_blocks() => {}
         }
         if handle.group.status().is_leader && !handle.disk.is_full() {
-            match look(&handle, &config, &mut searched).await {
-                Ok(()) | Err(SubmitError::NotLeader { .. }) => {}
-                Err(error) => warn!(shard = handle.shard, %error, "an expiry or compaction could not be proposed"),
+            // Nothing starts this task again, so a panic must not end it.
+            match AssertUnwindSafe(look(&handle, &config, &mut searched)).catch_unwind().await {
+                Ok(Ok(()) | Err(SubmitError::NotLeader { .. })) => {}
+                Ok(Err(error)) => warn!(shard = handle.shard, %error, "an expiry or compaction could not be proposed"),
+                Err(_panic) => config.expiry.report_failure(handle.shard, "the compactor panicked"),
             }
         }
     }
@@ -94,9 +98,16 @@ async fn look(handle: &ShardHandle, config: &CompactorConfig, searched: &mut Sea
         // This node's own settings or clock may be wrong, and what it expired here would be gone on every node.
         let wanted = agreed.as_ref().map_or_else(Cutoffs::default, |(ages, now_ms)| ages.cutoffs(signal, *now_ms));
         let looked_at = view.clone();
-        let Ok(mut wanted) = tokio::task::spawn_blocking(move || needed(&looked_at, signal, wanted)).await else {
-            continue;
-        };
+        let search = tokio::task::spawn_blocking(move || {
+            // Tests put this bug back in debug builds.
+            debug_assert!(std::env::var_os("TRINE_TEST_BUG").is_none_or(|bug| bug != "expiry-panics"));
+            needed(&looked_at, signal, wanted)
+        });
+        let mut wanted = search.await.unwrap_or_else(|error| {
+            config.expiry.report_failure(handle.shard, &error.to_string());
+            // The size limit still applies.
+            Cutoffs::default()
+        });
         let (now, room) = (cutoffs_of(&view, signal), config.room.cutoffs(signal));
         let for_age = agreed.as_ref().is_some_and(|(ages, _)| is_behind(&now, &wanted, signal, ages.step_ms()));
         // By size they move a block at a time.
@@ -114,7 +125,7 @@ async fn look(handle: &ShardHandle, config: &CompactorConfig, searched: &mut Sea
         return Ok(());
     }
     let view = handle.view();
-    let with_expired_stream = searched.expired_block(&view).await;
+    let with_expired_stream = searched.expired_block(&view, &config.expiry).await;
     let lost = handle.observed().lost.load_full();
     let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
     for signal in Signal::ALL {

@@ -1,10 +1,10 @@
 //! The leader's part in the retention of log streams: it puts the rules and the time into the log, and finds blocks to rewrite.
 use std::collections::BTreeSet;
 
-use tracing::warn;
 use trine_store::limits::{AgesChange, StreamAges};
 use trine_store::shard::ShardView;
 
+use super::expiry::Expiry;
 use crate::ages::RulesByTenant;
 use crate::error::chain;
 
@@ -41,7 +41,7 @@ pub(super) struct Searched {
 
 impl Searched {
     /// The name of a block with such a stream. Each block is searched once for each time of the rules.
-    pub(super) async fn expired_block(&mut self, view: &ShardView) -> Option<String> {
+    pub(super) async fn expired_block(&mut self, view: &ShardView, expiry: &Expiry) -> Option<String> {
         let ages = &view.logs.hidden.ages;
         if ages.rules.is_empty() {
             return None;
@@ -54,12 +54,12 @@ impl Searched {
                 continue;
             }
             let (searched, ages) = (block.clone(), ages.clone());
-            match tokio::task::spawn_blocking(move || searched.has_expired_stream(&ages)).await.ok()? {
-                Ok(true) => return Some(block.name().to_owned()),
-                Ok(false) => {}
-                Err(error) => {
-                    warn!(block = block.name(), error = chain(&error), "the streams of a block cannot be read")
-                }
+            let report = |error: String| expiry.report_failure(view.shard, &format!("{}: {error}", block.name()));
+            match tokio::task::spawn_blocking(move || searched.has_expired_stream(&ages)).await {
+                Ok(Ok(true)) => return Some(block.name().to_owned()),
+                Ok(Ok(false)) => {}
+                Ok(Err(error)) => report(chain(&error)),
+                Err(panic) => report(chain(&panic)),
             }
             self.clean.insert(block.name().to_owned());
         }

@@ -4,9 +4,10 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 
 use super::known::Known;
-use crate::admin_model::AdminUpgrade;
+use crate::admin_model::{AdminUpgrade, FinalizeRequest};
 use crate::backend::NotFinalized;
 use crate::error::{ApiError, Family};
+use crate::json_body;
 use crate::state::Api;
 
 pub(super) fn routes() -> Router<Api> {
@@ -26,15 +27,25 @@ pub(super) async fn upgrade(Known(api): Known) -> Json<AdminUpgrade> {
 #[utoipa::path(
     post,
     path = "/admin/v1/upgrade/finalize",
+    request_body = Option<FinalizeRequest>,
     responses(
         (status = 200, body = AdminUpgrade),
+        (status = 400, description = "the request is not valid, or names an unknown node"),
         (status = 409, description = "a node keeps the cluster at its level"),
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-pub(super) async fn finalize(Known(api): Known) -> Response {
-    match api.admin().finalize_upgrade().await {
+pub(super) async fn finalize(Known(api): Known, body: axum::body::Bytes) -> Response {
+    let request = match json_body::parse_object::<FinalizeRequest>(if body.is_empty() { b"{}" } else { &body }) {
+        Ok(request) => request,
+        Err(error) => {
+            let reason = format!("{error}. Send no body, or a document like {{\"lost\": [\"n2\"]}}");
+            return ApiError::BadRequest(reason).respond(Family::Admin);
+        }
+    };
+    match api.admin().finalize_upgrade(&request.lost).await {
         Ok(()) => Json(api.admin().upgrade().await).into_response(),
+        Err(NotFinalized::UnknownNode(reason)) => ApiError::BadRequest(reason).respond(Family::Admin),
         Err(NotFinalized::Blocked(reason)) => ApiError::Conflict(reason).respond(Family::Admin),
         Err(NotFinalized::Unavailable(reason)) => {
             ApiError::Unavailable { reason, retry_after_s: 1 }.respond(Family::Admin)

@@ -26,3 +26,12 @@ pub struct AdminUpgradeNode {
     /// Reason why the node keeps the cluster at its level; null if it does not.
     pub blocks: Option<String>,
 }
+
+/// Request to finalise an upgrade.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FinalizeRequest {
+    /// Names of lost nodes, which need not answer. They can only return with the new release.
+    #[serde(default)]
+    pub lost: Vec<String>,
+}

@@ -24,19 +24,19 @@ mod tenants;
 mod token;
 mod upgrade;
 
-use std::fmt::Write as _;
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use reqwest::StatusCode;
 use reqwest::header::RETRY_AFTER;
+use trine_actors::level::{Level, is_first_release, number_of, release_of};
 use trine_api::admin_model::{AdminCluster, AdminNode, AdminOperations, AdminShard, FlushReport, NodeState};
 
 pub(super) use operations::backfill_details;
 pub(super) use trine_agent::size::short as bytes;
 
-use super::columns::printable;
+use super::columns::{listed, printable};
 use super::out;
 use super::url::server_url;
 use crate::cli::{AdminCommand, AdminFlags, SignIn};
@@ -85,9 +85,10 @@ pub(crate) fn run(flags: AdminFlags) -> Result<(), Error> {
                 node_state::configure(&client, &name, zone, weight).await
             }
             AdminCommand::Activate { name } => node_state::change(&client, &name, NodeState::Active, None).await,
-            AdminCommand::MayStop { name, wait } => {
+            AdminCommand::MayStop { name, release: true, .. } => node_state::release_stop(&client, &name).await,
+            AdminCommand::MayStop { name, wait, reserve, .. } => {
                 let wait = Duration::try_from_secs_f64(wait.unwrap_or(0.0)).unwrap_or(Duration::MAX);
-                node_state::may_stop(&client, &name, wait).await
+                node_state::may_stop(&client, &name, wait, reserve.map(|for_s| for_s.ceil() as u64)).await
             }
             AdminCommand::ExportMetadata { out } => metadata::export(&client, &out).await,
             AdminCommand::RecoverMetadata(flags) => metadata::recover(&flags).await,
@@ -141,7 +142,7 @@ impl Client {
             if status.is_success() {
                 return Ok(body.into());
             }
-            let refusal = self.refusal(status, &body);
+            let refusal = self.refused(status, &body).await;
             if !is_temporary || status != StatusCode::SERVICE_UNAVAILABLE || began.elapsed() >= self.patience {
                 return Err(refusal);
             }
@@ -152,15 +153,30 @@ impl Client {
         }
     }
 
-    /// Failure of a request, in the node's words.
-    fn refusal(&self, status: StatusCode, body: &[u8]) -> Error {
-        Error::Admin(match serde_json::from_slice(body) {
+    /// Failure of a request, in the node's words. Names the release of a node that lacks the route.
+    async fn refused(&self, status: StatusCode, body: &[u8]) -> Error {
+        if let Ok(AdminRefusal { error }) = serde_json::from_slice(body) {
             // The text may quote a path or a name. Its own line breaks stay.
-            Ok(AdminRefusal { error }) => {
-                format!("{}: {}", self.url, error.lines().map(printable).collect::<Vec<_>>().join("\n"))
-            }
-            Err(_) => format!("{} answered {status}: {}", self.url, String::from_utf8_lossy(body)),
-        })
+            let lines: Vec<String> = error.lines().map(printable).collect();
+            return Error::Admin(format!("{}: {}", self.url, lines.join("\n")));
+        }
+        if matches!(status, StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED)
+            && let Some(release) = self.older_release().await
+        {
+            return Error::Admin(format!(
+                "{} runs {release}, which does not have this command. `trine admin status` works with every release, and \
+                 docs/operations/upgrades.md has the steps of an upgrade from {release}",
+                self.url
+            ));
+        }
+        Error::Admin(format!("{} answered {status}: {}", self.url, String::from_utf8_lossy(body)))
+    }
+
+    /// The node's release, if it is older than this program.
+    async fn older_release(&self) -> Option<String> {
+        let request = self.http.get(format!("{}/admin/v1/cluster", self.url)).timeout(Duration::from_secs(10));
+        let AdminCluster { version, .. } = request.send().await.ok()?.json().await.ok()?;
+        (number_of(&version) < Level::NEWEST.number()).then(|| printable(release_of(&version)))
     }
 
     /// What the node says of its readiness.
@@ -207,6 +223,9 @@ async fn status(client: &Client, watch: bool, json: bool) -> Result<(), Error> {
                 return Err(Error::Admin(text));
             }
             format!("{text}\n")
+        } else if is_first_release(&cluster.version) {
+            // That release has no operations.
+            table(&cluster, &nodes, &shards)
         } else {
             let operations: AdminOperations = client.get("/admin/v1/operations").await?;
             table(&cluster, &nodes, &shards) + &operations::open(&operations)
@@ -229,86 +248,70 @@ fn without_cluster(url: &str, cluster: &AdminCluster, readiness: &str) -> String
 
 /// The status as a person reads it.
 fn table(cluster: &AdminCluster, nodes: &[AdminNode], shards: &[AdminShard]) -> String {
-    let mut out = String::new();
-    let mut line = |text: std::fmt::Arguments<'_>| {
-        std::fmt::Write::write_fmt(&mut out, text)
-            .and_then(|()| out.write_char('\n'))
-            .expect("writing to a string does not fail");
-    };
     let health = match cluster.shards_without_leader.len() {
         0 => "every shard has a leader".to_owned(),
         n => format!("{n} shards WITHOUT A LEADER: {:?}", cluster.shards_without_leader),
     };
-    line(format_args!(
-        "cluster {}  version {}  {} nodes  {} shards",
-        cluster.id,
-        cluster.version,
-        nodes.len(),
-        shards.len()
-    ));
-    line(format_args!("metadata leader {}  {health}", cluster.metadata_leader.as_deref().unwrap_or("NONE")));
-    for warning in &cluster.warnings {
-        line(format_args!("WARNING: {}", printable(warning)));
+    let mut lines = vec![
+        format!("cluster {}  version {}  {} nodes  {} shards", cluster.id, cluster.version, nodes.len(), shards.len()),
+        format!("metadata leader {}  {health}", cluster.metadata_leader.as_deref().unwrap_or("NONE")),
+    ];
+    lines.extend(cluster.warnings.iter().map(|warning| format!("WARNING: {}", printable(warning))));
+    format!("{}\n\n{}\n{}", lines.join("\n"), node_table(nodes), shard_table(shards))
+}
+
+fn node_table(nodes: &[AdminNode]) -> String {
+    let head =
+        ["NODE", "STATE", "VERSION", "ADDRESS", "ZONE", "LEADERS", "REPLICAS", "MEMORY", "DISK USED", "DISK FREE"];
+    let mut rows = vec![head.map(str::to_owned).to_vec()];
+    rows.extend(nodes.iter().map(|node| {
+        vec![
+            node.name.clone(),
+            state_of(node).to_owned(),
+            node.version.clone(),
+            node.http_address.as_ref().unwrap_or(&node.address).clone(),
+            node.zone.clone(),
+            node.leaders_count.to_string(),
+            node.replicas_count.to_string(),
+            format!("{} of {}", bytes(node.memory_bytes), bytes(node.memory_budget_bytes)),
+            bytes(node.disk_used_bytes),
+            bytes(node.disk_free_bytes),
+        ]
+    }));
+    listed(&rows)
+}
+
+fn shard_table(shards: &[AdminShard]) -> String {
+    let head = ["SHARD", "LEADER", "TERM", "APPLIED", "HEAD", "BLOCKS", "FILES", "REPLICAS (lag)"];
+    let mut rows = vec![head.map(str::to_owned).to_vec()];
+    for shard in shards {
+        let applied = shard.applied.unwrap_or(0);
+        let replicas = shard.replicas.iter().map(|replica| {
+            let kind = if replica.voter { "" } else { " learner" };
+            let lag = replica.matched.map_or_else(|| "?".to_owned(), |at| applied.saturating_sub(at).to_string());
+            format!("{}{kind} ({lag})", replica.node)
+        });
+        rows.push(vec![
+            shard.shard.to_string(),
+            shard.leader.as_deref().unwrap_or("NONE").to_owned(),
+            shard.term.to_string(),
+            applied.to_string(),
+            bytes(shard.head_bytes.unwrap_or(0)),
+            bytes(shard.blocks_bytes.unwrap_or(0)),
+            shard.blocks_count.unwrap_or(0).to_string(),
+            replicas.collect::<Vec<_>>().join(", "),
+        ]);
     }
-    line(format_args!(""));
-    line(format_args!(
-        "{:<16} {:<11} {:<16} {:<22} {:<10} {:>7} {:>8} {:>19} {:>10} {:>10}",
-        "NODE", "STATE", "VERSION", "ADDRESS", "ZONE", "LEADERS", "REPLICAS", "MEMORY", "DISK USED", "DISK FREE"
-    ));
-    for n in nodes {
-        let state = state_of(n);
-        let memory = format!("{} of {}", bytes(n.memory_bytes), bytes(n.memory_budget_bytes));
-        line(format_args!(
-            "{:<16} {state:<11} {:<16} {:<22} {:<10} {:>7} {:>8} {memory:>19} {:>10} {:>10}",
-            n.name,
-            n.version,
-            n.http_address.as_deref().unwrap_or(&n.address),
-            n.zone,
-            n.leaders_count,
-            n.replicas_count,
-            bytes(n.disk_used_bytes),
-            bytes(n.disk_free_bytes),
-        ));
-    }
-    line(format_args!(""));
-    line(format_args!(
-        "{:<6} {:<16} {:>5} {:>10} {:>10} {:>10} {:>7}  REPLICAS (lag)",
-        "SHARD", "LEADER", "TERM", "APPLIED", "HEAD", "BLOCKS", "FILES"
-    ));
-    for s in shards {
-        let applied = s.applied.unwrap_or(0);
-        let replicas: Vec<String> = s
-            .replicas
-            .iter()
-            .map(|r| {
-                let kind = if r.voter { "" } else { " learner" };
-                match r.matched {
-                    Some(at) => format!("{}{kind} ({})", r.node, applied.saturating_sub(at)),
-                    None => format!("{}{kind} (?)", r.node),
-                }
-            })
-            .collect();
-        line(format_args!(
-            "{:<6} {:<16} {:>5} {applied:>10} {:>10} {:>10} {:>7}  {}",
-            s.shard,
-            s.leader.as_deref().unwrap_or("NONE"),
-            s.term,
-            bytes(s.head_bytes.unwrap_or(0)),
-            bytes(s.blocks_bytes.unwrap_or(0)),
-            s.blocks_count.unwrap_or(0),
-            replicas.join(", "),
-        ));
-    }
-    out
+    listed(&rows)
 }
 
 fn state_of(node: &AdminNode) -> &'static str {
     match (node.alive, node.disk_full, node.ready) {
+        _ if node.drained => "drained",
         (false, _, _) => "DEAD",
         // It answers queries, and takes no writes until there is room.
         (true, true, _) => "DISK FULL",
         (true, false, false) => "not ready",
-        (true, false, true) if node.drained => "drained",
         (true, false, true) if node.draining => "draining",
         (true, false, true) if node.maintenance_until_unix_ms.is_some() => "maintenance",
         (true, false, true) => "ready",
@@ -334,9 +337,6 @@ async fn flush(client: &Client) -> Result<(), Error> {
         spinner.set_style(style);
     }
     spinner.enable_steady_tick(Duration::from_millis(100));
-    if spinner.is_hidden() {
-        drop(writeln!(std::io::stderr(), "writing data in memory to blocks"));
-    }
     let request = client.http.post(format!("{}/admin/v1/flush", client.url)).timeout(Duration::from_secs(120));
     let report: Result<FlushReport, Error> = client.call(request).await;
     spinner.finish_and_clear();
@@ -359,6 +359,16 @@ mod tests {
         let text =
             table(&cluster, &[AdminNode { name: "n1".into(), ..AdminNode::default() }], &[AdminShard::default()]);
         assert!(text.contains("WITHOUT A LEADER: [3]") && text.contains("DEAD") && text.contains("NONE"), "{text}");
+    }
+
+    #[test]
+    fn the_names_and_addresses_of_pods_keep_their_columns() {
+        let name = "observability-trine-10".to_owned();
+        let address = format!("{name}.observability-trine-headless.monitoring.svc.cluster.local:9090");
+        let short = AdminNode { zone: "ZONE".into(), drained: true, ..AdminNode::default() };
+        let text = node_table(&[AdminNode { name, address, ..short.clone() }, short]);
+        assert!(text.lines().all(|line| line.find("ZONE") == text.find("ZONE")), "{text}");
+        assert_eq!(text.matches("drained").count(), 2, "{text}");
     }
 
     #[test]

@@ -167,8 +167,8 @@ pub(super) enum Form {
     Word(&'static [&'static str]),
     Hours,
     Rate,
-    /// Bytes, or 0 for `off`.
-    Size,
+    /// At least this number of bytes, or 0 for `off`.
+    Size(u64),
     Limit(LimitForm),
     /// A list with its default.
     List(ListForm, &'static str),
@@ -218,6 +218,9 @@ pub enum SettingError {
 }
 
 impl Setting {
+    /// Lowest rate of copies, in bytes a second. A lower number has most likely lost its unit.
+    pub const RATE_BYTES_MIN: u64 = 16 << 10;
+
     pub const ALL: [Self; 17] = [
         Self::RetentionMetrics,
         Self::RetentionLogs,
@@ -259,8 +262,8 @@ impl Setting {
             Self::BalanceSettle => ("balance.settle", Form::Time(0, DAY_MS), HOUR_MS / 12),
             Self::BalanceDead => ("balance.dead", Form::Time(1_000, 7 * DAY_MS), HOUR_MS / 2),
             Self::AccessMode => ("access.mode", Form::Word(&["off", "observe", "required"]), 0),
-            Self::SplitBytes => ("split.bytes", Form::Size, 64 << 30),
-            Self::SplitLoad => ("split.load", Form::Size, 32 << 20),
+            Self::SplitBytes => ("split.bytes", Form::Size(64 << 20), 64 << 30),
+            Self::SplitLoad => ("split.load", Form::Size(1 << 20), 32 << 20),
             other => other.generator_row().or_else(|| other.logs_row()).unwrap_or_else(|| {
                 let (name, form) = other.limit_row();
                 (name, Form::Limit(form), 0)
@@ -312,8 +315,8 @@ impl Setting {
             Form::Percent(least, most) => format!("a percentage from {least}% to {most}%"),
             Form::Word(words) => words.join(", "),
             Form::Hours => "`always` or two times of the day in UTC, such as 22:00-06:00".to_owned(),
-            Form::Rate => "`default` or bytes a second, such as 64MiB".to_owned(),
-            Form::Size => "`off` or bytes, such as 64GiB".to_owned(),
+            Form::Rate => format!("`default` or at least {}KiB a second, such as 64MiB", Self::RATE_BYTES_MIN >> 10),
+            Form::Size(min) => format!("`off` or at least {}, such as {}", self.text(min), self.text(self.row().2)),
             Form::Limit(form) => form.expected(),
             Form::List(form, _) => form.expected(),
             Form::Document(_) => format!("a document in YAML or JSON, nor `{NONE}`"),
@@ -347,6 +350,7 @@ impl Setting {
     /// Reads a number; `None` for a tenant's `default`.
     pub(super) fn parse(self, text: &str, is_of_tenant: bool) -> Result<Option<u64>, SettingError> {
         let text = text.trim();
+        let bytes_from = |min: u64| text.parse().ok().or_else(|| parse_bytes(text)).filter(|bytes| *bytes >= min);
         let value = match self.row().1 {
             Form::Rate if text == "default" => Some(0),
             _ if text == "default" && is_of_tenant => return Ok(None),
@@ -362,8 +366,9 @@ impl Setting {
             Form::Word(words) => words.iter().position(|word| *word == text).map(|at| at as u64),
             Form::Hours if text == "always" => Some(0),
             Form::Hours => parse_hours(text),
-            Form::Size if text == "off" => Some(0),
-            Form::Rate | Form::Size => text.parse().ok().or_else(|| parse_bytes(text)).filter(|bytes| *bytes > 0),
+            Form::Size(_) if text == "off" => Some(0),
+            Form::Rate => bytes_from(Self::RATE_BYTES_MIN),
+            Form::Size(min) => bytes_from(min),
             Form::Limit(form) => form.parse(text),
             Form::List(..) | Form::Document(_) => None,
         };
@@ -384,10 +389,10 @@ impl Setting {
             Form::List(_, default) => default.to_owned(),
             Form::Document(_) => NONE.to_owned(),
             Form::Rate if value == 0 => "default".to_owned(),
-            Form::Size if value == 0 => "off".to_owned(),
-            Form::Size if value.is_multiple_of(1 << 30) => format!("{}GiB", value >> 30),
-            Form::Rate | Form::Size if value.is_multiple_of(1 << 20) => format!("{}MiB", value >> 20),
-            Form::Rate | Form::Size => format!("{value}B"),
+            Form::Size(_) if value == 0 => "off".to_owned(),
+            Form::Size(_) if value.is_multiple_of(1 << 30) => format!("{}GiB", value >> 30),
+            Form::Rate | Form::Size(_) if value.is_multiple_of(1 << 20) => format!("{}MiB", value >> 20),
+            Form::Rate | Form::Size(_) => format!("{value}B"),
             Form::Age if value == 0 => "forever".to_owned(),
             // Days are easier to compare than weeks and years.
             Form::Age | Form::Time(..) if value > 0 && value.is_multiple_of(DAY_MS) => format!("{}d", value / DAY_MS),
@@ -416,7 +421,9 @@ mod tests {
             (S::BalanceHours, "always", 0, "always"),
             (S::BalanceHours, "22:00 - 06:30", 1 + 22 * 60 * 1440 + 390, "22:00-06:30"),
             (S::BalanceRate, "64MiB", 64 << 20, "64MiB"),
-            (S::BalanceRate, "1000B", 1000, "1000B"),
+            (S::BalanceRate, "16KiB", 16 << 10, "16384B"),
+            (S::SplitBytes, "64MiB", 64 << 20, "64MiB"),
+            (S::SplitLoad, "off", 0, "off"),
             (S::BalanceRate, "default", 0, "default"),
             (S::BalanceBegin, "15%", 15, "15%"),
             (S::BalanceRest, "30m", HOUR_MS / 2, "30m"),
@@ -427,6 +434,7 @@ mod tests {
             assert_eq!(S::from_name(setting.name()), Ok(setting));
         }
         assert_eq!(S::RetentionLogs.parse("default", true), Ok(None));
+        assert_eq!(S::SplitBytes.text(1), "1B", "an earlier release may have stored a value below the bound");
     }
 
     #[test]
@@ -446,6 +454,10 @@ mod tests {
             (S::BalanceHours, "22-6", "such as 22:00-06:00"),
             (S::BalanceHours, "24:00-06:00", "in UTC"),
             (S::BalanceRate, "0", "such as 64MiB"),
+            (S::BalanceRate, "1", "at least 16KiB"),
+            (S::SplitBytes, "1", "at least 64MiB, such as 64GiB"),
+            (S::SplitBytes, "63MiB", "at least 64MiB"),
+            (S::SplitLoad, "32", "at least 1MiB, such as 32MiB"),
             (S::BalanceBegin, "1%", "from 2% to 100%"),
             (S::BalanceRest, "8d", "of up to 7d"),
             (S::BalanceDead, "0s", "from 1s to 7d"),

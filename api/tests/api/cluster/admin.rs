@@ -194,6 +194,10 @@ impl Admin for Cluster {
         self.plan_recovery(request.shards.first().copied()).await
     }
 
+    async fn reserve_stop(&self, name: &str, _: u64) -> Result<(), NotAllowed> {
+        self.may_stop(name).await
+    }
+
     async fn may_stop(&self, name: &str) -> Result<(), NotAllowed> {
         match name {
             "n1" => Ok(()),
@@ -206,7 +210,7 @@ impl Admin for Cluster {
         AdminUpgrade { level: 1, newest_level: 2, held: true, ..AdminUpgrade::default() }
     }
 
-    async fn finalize_upgrade(&self) -> Result<(), NotFinalized> {
+    async fn finalize_upgrade(&self, _lost: &[String]) -> Result<(), NotFinalized> {
         Err(NotFinalized::Blocked("finish the upgrade first: n2 runs 0.1.0".to_owned()))
     }
 

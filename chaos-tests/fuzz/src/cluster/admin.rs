@@ -124,6 +124,10 @@ impl Admin for Cluster {
         refused().map_err(NotChanged::Unknown)
     }
 
+    async fn reserve_stop(&self, name: &str, _: u64) -> Result<(), NotAllowed> {
+        self.may_stop(name).await
+    }
+
     async fn may_stop(&self, _: &str) -> Result<(), NotAllowed> {
         refused().map_err(NotAllowed::Unavailable)
     }
@@ -132,7 +136,7 @@ impl Admin for Cluster {
         AdminUpgrade::default()
     }
 
-    async fn finalize_upgrade(&self) -> Result<(), NotFinalized> {
+    async fn finalize_upgrade(&self, _lost: &[String]) -> Result<(), NotFinalized> {
         refused().map_err(NotFinalized::Blocked)
     }
 

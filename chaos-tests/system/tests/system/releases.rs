@@ -1,7 +1,9 @@
 //! Earlier releases: today's build opens their data whole, keeps their interfaces, and can be taken back to the last one.
 //!
 //! The data, the old binaries and the expected answers lie outside of the repository, in `compat`.
+mod absent;
 mod back;
+mod first;
 pub(crate) mod kept;
 mod refused;
 mod upgrade;

@@ -28,7 +28,8 @@ pub(super) async fn run(client: &Client, json: bool) -> Result<(), Error> {
 fn table(node: &AdminNode) -> String {
     let name = printable(&node.name);
     if node.memory_shares.is_empty() {
-        return format!("{name}: no figures, because the node does not answer or is older than 0.3.0\n");
+        let reason = if node.drained { "is drained" } else { "does not answer or is older than 0.3.0" };
+        return format!("{name}: no figures, because the node {reason}\n");
     }
     let row = |name: &str, used: u64, max: Option<u64>| {
         let bar = max.filter(|max| *max > 0).map(|max| {

@@ -41,16 +41,17 @@ pub(super) async fn recover(flags: &RecoverMetadataFlags) -> Result<(), Error> {
         out::line(format_args!("warning: {warning}"))?;
     }
     let Some(confirmed) = &flags.confirm_cluster else {
-        return Err(Error::Admin(format!(
+        return out::line(format_args!(
             "no changes made. If a majority of the metadata's replicas is lost for good, and all nodes of the cluster are \
              stopped, run the command again with --confirm-cluster {}",
             plan.cluster()
-        )));
+        ));
     };
     recover_metadata(&flags.data_dir, plan, confirmed).await.map_err(admin)?;
     out::line(format_args!(
-        "done: {} now has the only copy of the metadata. Start this node first. Start the others once it is the metadata \
-         leader (see `trine admin status`). Its previous metadata is in its quarantine",
+        "done: {} now has the only copy of the metadata. Start this node first. Start the other survivors once it is the \
+         metadata leader (see `trine admin status`). Then run `trine admin recover-shard all`. The node's previous \
+         metadata is in its quarantine",
         flags.data_dir.display()
     ))
 }

@@ -1,7 +1,7 @@
 //! `trine admin upgrade`.
 use std::time::Duration;
 
-use trine_api::admin_model::AdminUpgrade;
+use trine_api::admin_model::{AdminUpgrade, FinalizeRequest};
 
 use super::super::columns::aligned;
 use super::super::out;
@@ -17,7 +17,7 @@ pub(super) async fn run(client: &Client, command: Option<UpgradeCommand>, json: 
     let post = |action: &str| client.http.post(format!("{}/admin/v1/upgrade/{action}", client.url)).timeout(PATIENCE);
     let upgrade: AdminUpgrade = match command {
         None => client.get("/admin/v1/upgrade").await?,
-        Some(UpgradeCommand::Finalize) => client.call(post("finalize")).await?,
+        Some(UpgradeCommand::Finalize { lost }) => client.call(post("finalize").json(&FinalizeRequest { lost })).await?,
         Some(UpgradeCommand::Hold) => client.call(post("hold")).await?,
     };
     match json {

@@ -94,13 +94,14 @@ export function ClusterPage() {
 }
 
 function Summary({ cluster, nodes, shards }: { cluster?: Cluster; nodes: ClusterNode[]; shards: Shard[] }) {
-  const up = nodes.filter((node) => !isDown(node, shards)).length;
+  const inUse = nodes.filter((node) => !node.drained);
+  const up = inUse.filter((node) => !isDown(node, shards)).length;
   const led = cluster && cluster.shards_count - cluster.shards_without_leader.length;
-  const versions = [...new Set(nodes.map((node) => node.version.split('+')[0]).filter((version) => version))];
+  const versions = [...new Set(inUse.map((node) => node.version.split('+')[0]).filter((version) => version))];
   return (
     <div class="stats">
-      <Stat name="Nodes up" tone={up === nodes.length ? 'good' : 'bad'}>
-        {up} of {nodes.length}
+      <Stat name="Nodes up" tone={up === inUse.length ? 'good' : 'bad'}>
+        {up} of {inUse.length}
       </Stat>
       {cluster && (
         <Stat name="Shards with a leader" tone={led === cluster.shards_count ? 'good' : 'bad'}>

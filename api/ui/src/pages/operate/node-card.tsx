@@ -23,10 +23,10 @@ export function isDown(node: ClusterNode, shards: Shard[]): boolean {
 }
 
 function stateOf(node: ClusterNode, shards: Shard[]): [string, Tone] {
+  if (node.drained) return ['drained', 'plain'];
   if (!node.alive) return ['down', 'bad'];
   if (isDown(node, shards)) return ['no answer', 'bad'];
   if (node.disk_full) return ['disk full', 'bad'];
-  if (node.drained) return ['drained', 'plain'];
   if (node.draining) return ['draining', 'warn'];
   if (node.maintenance_until_unix_ms !== null) return ['maintenance', 'warn'];
   return node.ready ? ['ready', 'good'] : ['not ready', 'warn'];

@@ -5,7 +5,7 @@ use std::process::Command;
 use tempfile::TempDir;
 use trine_store::level::Level;
 use trine_test_kit::{
-    Addresses, Http, NodeCommand, Program, Reply, Turn, installed, memory_dir, output_of, until, until_blocking,
+    Addresses, Http, NodeCommand, Program, Reply, Turn, installed, is_settled, memory_dir, output_of, until, until_blocking,
 };
 
 use super::TIMEOUT;
@@ -39,7 +39,7 @@ impl Kept {
     }
 
     /// Unpacks the binary that wrote the data.
-    pub(super) fn binary(&self) -> PathBuf {
+    pub(crate) fn binary(&self) -> PathBuf {
         let binary = self.scratch.path().join("trine");
         output_of(Command::new("zstd").args(["-dqf", "-o"]).arg(&binary).arg(self.folder.join("trine.zst")));
         output_of(Command::new("chmod").arg("+x").arg(&binary));
@@ -125,7 +125,7 @@ impl Nodes {
         nodes
     }
 
-    fn wait_ready(&mut self) {
+    pub(super) fn wait_ready(&mut self) {
         for url in &self.urls {
             until_blocking("a ready node", TIMEOUT, || {
                 assert_eq!(self.programs.iter_mut().find_map(Program::ended), None);
@@ -144,7 +144,26 @@ impl Nodes {
 
     /// Runs a command of the first node's binary against that node.
     pub(super) fn run(&self, line: &str) -> Result<String, String> {
-        said_by(Command::new(&self.commands[0].binary).args(line.split(' ')).env("TRINE_URL", &self.urls[0]))
+        self.run_with(&self.commands[0].binary, line)
+    }
+
+    /// Runs a command of any binary against the first node.
+    pub(super) fn run_with(&self, binary: &Path, line: &str) -> Result<String, String> {
+        said_by(Command::new(binary).args(line.split(' ')).env("TRINE_URL", &self.urls[0]))
+    }
+
+    pub(super) fn program(&mut self, node: usize) -> &mut Program {
+        &mut self.programs[node - 1]
+    }
+
+    pub(super) fn data_dir(&self, node: usize) -> &Path {
+        &self.commands[node - 1].data_dir
+    }
+
+    /// Waits until the balancer has nothing left to do.
+    pub(super) async fn settle(&self) {
+        let http = self.http(1);
+        until("a settled cluster", TIMEOUT, || is_settled(&http, self.urls.len())).await;
     }
 
     pub(super) fn runs(&self, node: usize, binary: &Path) -> bool {
@@ -172,7 +191,8 @@ impl Nodes {
         program.log()
     }
 
-    async fn begin(&mut self, node: usize, binary: &Path) {
+    /// Restarts a node with a binary, and does not wait for it.
+    pub(super) async fn begin(&mut self, node: usize, binary: &Path) {
         let (program, command) = (&mut self.programs[node - 1], &mut self.commands[node - 1]);
         if program.ended().is_none() {
             program.stop().await;
