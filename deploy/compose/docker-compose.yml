@@ -2,6 +2,7 @@
 #   docker load --input trine-0.3.0-image-amd64.tar
 #   docker compose -f deploy/compose/docker-compose.yml up
 # Grafana: http://localhost:3000, without a login. Web interface and APIs: http://localhost:9090, 9091 and 9092, one port per node.
+# Only this machine reaches the ports, because they ask for no token.
 name: trine
 
 x-image: &image
@@ -49,18 +50,18 @@ services:
       <<: *environment
     volumes: [trine-1:/var/lib/trine]
     ports:
-      - "9090:9090" # every API
-      - "3100:3100" # the same, on Loki's port
-      - "3200:3200" # the same, on Tempo's port
-      - "4317:4317" # OTLP gRPC
-      - "4318:4318" # OTLP HTTP
-      - "14250:14250" # Jaeger gRPC
-      - "14268:14268" # Jaeger HTTP
-      - "6831:6831/udp" # Jaeger, compact protocol
-      - "6832:6832/udp" # Jaeger, binary protocol
-      - "9411:9411" # Zipkin
-      - "1514:1514" # syslog
-      - "1514:1514/udp" # syslog
+      - "127.0.0.1:9090:9090" # every API
+      - "127.0.0.1:3100:3100" # the same, on Loki's port
+      - "127.0.0.1:3200:3200" # the same, on Tempo's port
+      - "127.0.0.1:4317:4317" # OTLP gRPC
+      - "127.0.0.1:4318:4318" # OTLP HTTP
+      - "127.0.0.1:14250:14250" # Jaeger gRPC
+      - "127.0.0.1:14268:14268" # Jaeger HTTP
+      - "127.0.0.1:6831:6831/udp" # Jaeger, compact protocol
+      - "127.0.0.1:6832:6832/udp" # Jaeger, binary protocol
+      - "127.0.0.1:9411:9411" # Zipkin
+      - "127.0.0.1:1514:1514" # syslog
+      - "127.0.0.1:1514:1514/udp" # syslog
 
   trine-2:
     <<: *trine
@@ -69,7 +70,7 @@ services:
     environment:
       <<: *environment
     volumes: [trine-2:/var/lib/trine]
-    ports: ["9091:9090"]
+    ports: ["127.0.0.1:9091:9090"]
 
   trine-3:
     <<: *trine
@@ -78,7 +79,7 @@ services:
     environment:
       <<: *environment
     volumes: [trine-3:/var/lib/trine]
-    ports: ["9092:9090"]
+    ports: ["127.0.0.1:9092:9090"]
 
   # Writes metrics, logs and traces of a shop into the tenant `demo`.
   demo:
@@ -102,7 +103,7 @@ services:
     volumes:
       - ../grafana/provisioning:/etc/grafana/provisioning:ro
       - grafana:/var/lib/grafana
-    ports: ["3000:3000"]
+    ports: ["127.0.0.1:3000:3000"]
 
 volumes:
   trine-1:

@@ -2,6 +2,10 @@
 
 # Name of all objects. Empty: the name of the release, with "-trine" behind it unless it contains "trine".
 fullnameOverride: ""
+# Replaces "trine" in that name.
+nameOverride: ""
+# More labels for all objects but pods and claims.
+commonLabels: {}
 # Number of nodes: 1, or 3 and more.
 replicaCount: 3
 # DNS domain of the Kubernetes cluster.
@@ -10,6 +14,8 @@ clusterDomain: cluster.local
 image:
   # Trine has no public registry. Load the image of the release into your machines, or push it to a registry of your own.
   repository: trine
+  # Host that stands before the repository.
+  registry: ""
   # Empty: the version of the chart.
   tag: ""
   pullPolicy: IfNotPresent
@@ -25,6 +31,9 @@ resources:
 
 # Volume of each node. Kubernetes does not let an upgrade change these values.
 persistence:
+  # false: a pod loses its data when it ends. Only for trials.
+  enabled: true
+  accessModes: [ReadWriteOnce]
   size: 100Gi
   # Empty: the default class. "-": no class, for volumes that you make yourself.
   storageClassName: ""
@@ -43,8 +52,25 @@ settings: {}
 # Services, probes and the network policy follow the section `listen`.
 config: {}
 
-# Secret by which the nodes know each other and encrypt their traffic. The chart never makes one.
+# Scraping, rules and alerts. With rbac.create, the pods get the rights that these values need.
+prometheus:
+  # A prometheus.yml, as text or as a map. A change restarts no pod.
+  config: ""
+  # Rule files by their name, each as text or as a map.
+  rules: {}
+  # ServiceMonitors, PodMonitors, Probes and ScrapeConfigs to run: "all", or labels as for `kubectl -l`. Empty: none.
+  monitorSelector: ""
+  # PrometheusRules to run, in the same form.
+  ruleSelector: ""
+  # Labels of the namespaces in which these two look. Empty: all.
+  namespaceSelector: ""
+  # NAMESPACE/NAME of a `Prometheus` object, instead of the three selectors.
+  object: ""
+
+# Secret by which the nodes know each other and encrypt their traffic.
 clusterKey:
+  # Without a key of yours, the pods of a new cluster make one. They need rbac.create and an account other than `default`.
+  generate: true
   existingSecret: ""
   # Entry of the Secret that has the key.
   key: key
@@ -80,6 +106,10 @@ access:
 service:
   type: ClusterIP
   annotations: {}
+  labels: {}
+  # More Services with the same ports, such as [loki, tempo, mimir], so that clients keep their addresses.
+  # An entry such as {name: loki-gateway, port: 80, listener: loki} has one port, which leads to a key of config.listen.
+  aliases: []
 
 # Leads to the web interface and all HTTP APIs.
 ingress:
@@ -113,6 +143,8 @@ networkPolicy:
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
+  # Replaces maxUnavailable unless it is empty.
+  minAvailable: ""
 
 serviceAccount:
   create: true
@@ -121,10 +153,15 @@ serviceAccount:
   annotations: {}
 
 rbac:
-  # Lets the pods list the EndpointSlices of their namespace, which tell their zones before Kubernetes 1.35.
+  # Lets the pods find their zones, drain themselves and make a key: see docs/operations/kubernetes.md#rights.
   create: true
   # Lets the pods find scrape targets and monitors in all namespaces: see docs/operations/kubernetes-monitors.md.
   monitors: false
+  # More namespaces in which the pods may read the Secrets that monitors name.
+  secretNamespaces: []
+  # The ClusterRoles of chart 0.2.0, whose names lack the namespace. Bindings of your own may need them.
+  # "auto": keep those that this release has. "keep": for Argo CD and `helm template`, which cannot see them. Or "remove".
+  oldClusterRoles: auto
 
 # An agent on each machine, which sends the logs of its pods and its metrics to the nodes: see docs/agent/deployment.md.
 # The namespace must allow hostPath. Of the values for pods outside this section, the agents take only those of the image.
@@ -132,7 +169,7 @@ agent:
   enabled: false
   # Empty: the tenant `default`, or that of the token.
   tenant: ""
-  # Secret whose entry `token` has the scope write, once clients need a token.
+  # Secret whose entry `token` has the scope ingest, once clients need a token.
   existingSecret: ""
   # Promtail's configuration file, as text. It needs no `clients`. Empty: all pods, with the labels of Promtail's chart.
   config: ""
@@ -145,6 +182,7 @@ agent:
     # Receives OTLP from the pods of the machine, behind the Service NAME-agent. It asks for no token.
     enabled: false
   # Folder on each machine for the outbox and the positions. Empty: /var/lib/NAME-agent.
+  # Helm adds .NAMESPACE to that if another namespace has agents with this name.
   stateDir: ""
   # Space in that folder for data that the nodes have not acknowledged.
   outboxSize: 1GiB

@@ -1,4 +1,4 @@
-# An account that may only list the pods behind the Services of this namespace, with their zones.
+# An account that may only list the pods behind the Services of this namespace, with their zones, and read its StatefulSet.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -16,6 +16,10 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [list]
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [trine]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -8,8 +8,7 @@ spec:
   replicas: 3
   serviceName: trine-headless
   # All pods start together: a new cluster needs three nodes, and after a power cut any of them may be the first to return.
-  # Kubernetes before 1.35 then also updates the next pod while another one is down, so the preStop hook below waits for that one.
-  # Scaling in ends the last pods together, so drain them first (docs/operations/kubernetes.md).
+  # Kubernetes before 1.35 then also updates the next pod while another one is down, so each node waits for its turn to stop.
   podManagementPolicy: Parallel
   # Volumes stay after scaling in. Pods that return find them.
   persistentVolumeClaimRetentionPolicy:
@@ -31,7 +30,7 @@ spec:
       serviceAccountName: trine
       # Otherwise, Kubernetes would set variables such as TRINE_PORT for the Service `trine`.
       enableServiceLinks: false
-      # Covers the preStop hook (8 min) and the stop, in which the node finishes open requests and hands over its leaders.
+      # In this time, a node waits for its turn or drains itself, and stops. TRINE__NODE__STOP_GRACE_S below must be the same.
       terminationGracePeriodSeconds: 600
       securityContext:
         runAsNonRoot: true
@@ -75,7 +74,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            # The preStop hook reads the name here, because Kubernetes expands no variables in hooks and the image has no shell.
+            # `trine admin may-stop` reads the name here.
             - name: TRINE__NODE__NAME
               value: $(POD_NAME)
             # Kubernetes 1.35 and later gives pods the zone of their machine. Before, it stays empty, and the pod asks for it.
@@ -88,9 +87,14 @@ spec:
                 secretKeyRef:
                   name: trine-cluster-key
                   key: key
-            # With the key, the preStop hook and commands in the pod are also answered once requests need tokens.
+            # With the key, commands in the pod are also answered once requests need tokens.
             - name: TRINE_CLUSTER_KEY_FILE
               value: /etc/trine-key/key
+            # A node that is told to stop reads this StatefulSet, and drains itself if it is scaled away.
+            - name: TRINE__CLUSTER__STATEFUL_SET
+              value: trine
+            - name: TRINE__NODE__STOP_GRACE_S
+              value: "600"
           ports:
             - name: http
               containerPort: 9090
@@ -126,11 +130,6 @@ spec:
             - name: gossip
               containerPort: 7071
               protocol: UDP
-          # Waits until no shard would lose its majority by the end of this pod.
-          lifecycle:
-            preStop:
-              exec:
-                command: [/usr/local/bin/trine, admin, may-stop, --wait, 8m]
           # A node may take up to ten minutes to answer its first request. This does not wait until it is ready.
           startupProbe:
             httpGet:

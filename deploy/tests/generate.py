@@ -34,9 +34,26 @@ def items(schema: Object) -> Object:
 
 
 QUANTITIES = {"type": "object", "additionalProperties": {"type": ["string", "number"]}}
+NAME = "[a-z]([-a-z0-9]{0,61}[a-z0-9])?"
+FILE = {"type": ["string", "object"]}
+PORT = {"type": "integer", "minimum": 1, "maximum": 65535}
+ALIAS = closed({"name": text(NAME), "port": PORT, "listener": {"type": "string"}}) | {"required": ["name", "port", "listener"]}
+# `helm upgrade --reuse-values` keeps the defaults of the earlier chart. So the templates must do without each later value.
+LATER = {
+    "nameOverride",
+    "image.registry",
+    "persistence.enabled",
+    "clusterKey.generate",
+    "prometheus",
+    "podDisruptionBudget.minAvailable",
+    "rbac.oldClusterRoles",
+}
+# Many charts ask users to remove this value when they set minAvailable.
+OPTIONAL = LATER | {"podDisruptionBudget.maxUnavailable"}
 # Values whose default does not tell their form.
 FORMS: dict[str, Object] = {
     "fullnameOverride": text("|[a-z]([-a-z0-9]{0,48}[a-z0-9])?"),
+    "nameOverride": text(f"|{NAME}"),
     "replicaCount": {"type": "integer", "minimum": 1},
     "clusterDomain": text(rf"{LABEL}(\.{LABEL})*"),
     "image.pullPolicy": one_of("Always", "IfNotPresent", "Never"),
@@ -50,7 +67,17 @@ FORMS: dict[str, Object] = {
     "ingress.pathType": one_of("Prefix", "Exact", "ImplementationSpecific"),
     "serviceMonitor.interval": text(f"|{DURATION}"),
     "serviceMonitor.scrapeTimeout": text(f"|{DURATION}"),
-    "podDisruptionBudget.maxUnavailable": {"type": ["integer", "string"], "minimum": 0, "pattern": "^[0-9]+%$"},
+    **{
+        f"podDisruptionBudget.{bound}": {"type": ["integer", "string"], "minimum": 0, "pattern": "^(|[0-9]+%)$"}
+        for bound in ["maxUnavailable", "minAvailable"]
+    },
+    "persistence.accessModes": items(one_of("ReadWriteOnce", "ReadWriteOncePod", "ReadWriteMany")),
+    "prometheus.config": FILE,
+    "prometheus.rules": {"type": "object", "propertyNames": text(r"\w[-.\w]*"), "additionalProperties": FILE},
+    "prometheus.object": text(f"|{LABEL}/.+"),
+    "service.aliases": items(ALIAS | text(NAME) | {"type": ["string", "object"]}),
+    "rbac.secretNamespaces": items(text(LABEL)),
+    "rbac.oldClusterRoles": one_of("auto", "keep", "remove"),
     "podAntiAffinity": one_of("hard", "soft"),
     "affinity": closed({key: {"type": "object"} for key in ["nodeAffinity", "podAffinity", "podAntiAffinity"]}),
     "nodeSelector": TEXTS,
@@ -114,6 +141,7 @@ def schema_of(path: str, default: Any) -> Object:
         key
         for key, schema in properties.items()
         if key == "config" or "required" in schema or schema["type"] not in ("object", "array")
+        if OPTIONAL.isdisjoint({path, f"{path}.{key}".lstrip(".")})
     ]
     return closed(properties) | {"required": required}
 

@@ -11,22 +11,17 @@ VERSIONS = (3, 4)
 NAMESPACE = "monitoring"
 
 
-def helm(version: int, *arguments: object, values: Object | None = None, server: str = "") -> str:
-    """Runs Helm. It reaches no cluster but the mock at `server`."""
+def helm(version: int, *arguments: object, values: Object | None = None, namespace: str = NAMESPACE, kubeconfig: str = "") -> str:
+    """Runs Helm. It reaches no cluster but that of `kubeconfig`."""
     with tempfile.TemporaryDirectory() as home:
-        cluster = {
-            "clusters": [{"name": "mock", "cluster": {"server": server}}],
-            "contexts": [{"name": "mock", "context": {"cluster": "mock"}}],
-            "current-context": "mock",
-        }
-        kubeconfig = pathlib.Path(home, "kubeconfig")
-        kubeconfig.touch(0o600)
-        kubeconfig.write_text(json.dumps(cluster if server else {}))
-        file = pathlib.Path(home, "values.json")
-        file.write_text(json.dumps(values or {}, ensure_ascii=False))
-        program = ROOT / f"target/tools/bin/helm{version}"
-        environment = {"HOME": home, "KUBECONFIG": str(kubeconfig)}
-        return run(program, *arguments, "--namespace", NAMESPACE, "--values", file, env=environment)
+        if values is not None:
+            file = pathlib.Path(home, "values.json")
+            file.write_text(json.dumps(values, ensure_ascii=False))
+            arguments += ("--values", file)
+        environment = {"HOME": home, "KUBECONFIG": kubeconfig or f"{home}/none"}
+        if kubeconfig:
+            environment["KUBECACHEDIR"] = f"{kubeconfig}.cache"
+        return run(ROOT / f"target/tools/bin/helm{version}", *arguments, "--namespace", namespace, env=environment)
 
 
 def template(values: Object, version: int = 4, chart: pathlib.Path = CHART, release: str = "trine") -> str:

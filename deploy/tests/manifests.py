@@ -93,7 +93,9 @@ def kubernetes(objects: list[Object]) -> None:
     env = {e["name"]: e.get("value") for e in container["env"]}
     secrets = [e["valueFrom"]["secretKeyRef"] for e in container["env"] if "secretKeyRef" in e.get("valueFrom", {})]
     expect([(s["name"], s["key"]) for s in secrets] == [("trine-cluster-key", "key")], "the node's key is the Secret's")
-    expect(env["TRINE_CLUSTER_KEY_FILE"] == key, "the preStop hook is answered where requests need tokens")
+    expect(env["TRINE_CLUSTER_KEY_FILE"] == key, "commands in the pod are answered where requests need tokens")
+    expect(env["TRINE__NODE__STOP_GRACE_S"] == str(pod["terminationGracePeriodSeconds"]), "the node knows its grace period")
+    expect(env["TRINE__CLUSTER__STATEFUL_SET"] in sets, "the node knows its StatefulSet")
     advertise = [a for a in container["args"] if a.startswith("--advertise=")]
     expect(advertise and f".{spec['serviceName']}." in advertise[0], "pods advertise their stable name")
 
@@ -169,7 +171,8 @@ def compose(path: pathlib.Path) -> None:
             origin = volume.split(":")[0]
             known = (path.parent / origin).exists() if origin.startswith(".") else origin in document["volumes"]
             expect(known, f"compose {name}: volume {origin} is there")
-        published += [(p.split(":")[0], p.endswith("/udp")) for p in service.get("ports", [])]
+        expect(all(p.startswith("127.0.0.1:") for p in service.get("ports", [])), f"compose {name}: ports only on 127.0.0.1")
+        published += [(p.split(":")[1], p.endswith("/udp")) for p in service.get("ports", [])]
         expect(set(service.get("depends_on", [])) <= names, f"compose {name}: what it depends on is there")
         joined = service.get("environment", {}).get("TRINE__CLUSTER__JOIN", "[]")
         hosts = {address.split(":")[0] for address in yaml.safe_load(joined)}

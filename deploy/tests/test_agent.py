@@ -71,7 +71,7 @@ class Agent(unittest.TestCase):
         node.await_page(f"{cls.url}/ready")
 
     def setUp(self) -> None:
-        self.machine = Machine(named(self.objects, "ClusterRole", "trine-agent")["rules"])
+        self.machine = Machine(named(self.objects, "ClusterRole", f"trine-agent:{NAMESPACE}")["rules"])
         self.addCleanup(self.machine.end)
 
     def start(self, pod: Object, secrets: kubelet.Secrets) -> Container:

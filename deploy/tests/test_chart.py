@@ -49,6 +49,9 @@ def normal(value: Any, key: str = "") -> Any:
     if isinstance(value, list):
         items = [normal(item) for item in value]
         return sorted(items, key=lambda item: json.dumps(item, sort_keys=True)) if key in ("ports", "volumes") else items
+    if key == "name":
+        # Kustomize cannot put the namespace into the names of ClusterRoles.
+        value = value.removesuffix(f":{NAMESPACE}")
     # Kustomize puts a hash behind the name of the ConfigMap. The chart has it in an annotation.
     return re.sub(r"^(trine(-agent)?-config)-\w+$", r"\1", value) if isinstance(value, str) else value
 
@@ -92,7 +95,7 @@ class Chart(unittest.TestCase):
 
     def test_each_value_changes_something(self) -> None:
         def has_effect(path: tuple[str, ...]) -> bool:
-            name, values = next((n, v) for n in ["all", "minimal"] if (v := without(matrix()[n], path)) is not None)
+            name, values = next((n, v) for n in ["all", "minimal", "stack"] if (v := without(matrix()[n], path)) is not None)
             try:
                 return render(values) != rendered(name)
             except Failed as refusal:
@@ -100,14 +103,14 @@ class Chart(unittest.TestCase):
                 return "execution error" in str(refusal) and ".".join(path) in str(refusal)
 
         paths = list(leaves(generate.schema_of("", load(CHART / "values.yaml"))))
-        unset = [path for path in paths if all(without(matrix()[name], path) is None for name in ["all", "minimal"])]
+        unset = [path for path in paths if all(without(matrix()[name], path) is None for name in ["all", "minimal", "stack"])]
         self.assertEqual(unset, [], "add them to values/all.yaml")
         with ThreadPoolExecutor(2) as pool:
             self.assertEqual([path for path, has in zip(paths, pool.map(has_effect, paths), strict=True) if not has], [])
 
     def test_objects_equal_those_of_the_manifests(self) -> None:
         values = WITH_KEY | {"rbac": {"monitors": True}}
-        ours = {(o["kind"], o["metadata"]["name"]): normal(o) for o in render(values)}
+        ours = {(o["kind"], o["metadata"]["name"]): o for o in normal(render(values))}
         theirs = {(o["kind"], o["metadata"]["name"]): o for o in normal(manifests.kustomized("monitors"))}
         self.assertEqual(set(ours) - set(theirs), {("ConfigMap", "trine-datasources"), ("ConfigMap", "trine-dashboards")})
         del ours["StatefulSet", "trine"]["spec"]["template"]["metadata"]["annotations"]
@@ -116,8 +119,8 @@ class Chart(unittest.TestCase):
             for field in set(o) - {"metadata", "data"}:
                 self.assertEqual(ours[key][field], o[field], key)
         chart, file = (tomllib.loads(side["ConfigMap", "trine-config"]["data"]["trine.toml"]) for side in (ours, theirs))
-        # The chart names the default listeners, too, and leaves the retention to its Job.
-        del file["storage"]
+        # The chart names the default listeners, too, and leaves the retention to its Job. A variable has the grace period.
+        del file["storage"], chart["node"]["stop_grace_s"]
         self.assertEqual(chart, file | {"listen": chart["listen"] | file["listen"]})
 
     def test_pods_are_restricted_and_only_nodes_reach_the_ports_between_nodes(self) -> None:
@@ -159,6 +162,46 @@ class Chart(unittest.TestCase):
         self.assertEqual(named(rendered("all"), "ConfigMap", "rules"), matrix()["all"]["extraObjects"][0])
         job = named(render({"settings": {"a": '$(TRINE_URL) "b": #'}}), "Job", "trine-settings")
         self.assertEqual(job["spec"]["template"]["spec"]["containers"][0]["args"][-1], 'a=$$(TRINE_URL) "b": #')
+
+    def test_no_template_asks_whether_it_installs_or_makes_a_key(self) -> None:
+        for path in (CHART / "templates").iterdir():
+            self.assertNotRegex(path.read_text(), r"IsInstall|IsUpgrade|\.Revision|\brand[A-Z]|\bgen[A-Z]|uuidv4", path.name)
+        self.assertEqual(
+            set(named(rendered("default"), "Secret", "trine-generated-key")), {"apiVersion", "kind", "metadata", "type"}
+        )
+        self.assertNotIn("generated-key", template({"serviceAccount": {"create": False}}))
+
+    def test_rule_files_join_each_form_of_a_prometheus_file(self) -> None:
+        rest = "global:\n  external_labels: {debug: on, version: 1.10}\n"
+        cases: list[tuple[object, str, list[str]]] = [
+            ("", "", []),
+            (rest.strip(), rest, []),
+            (f"rule_files:\n- '*.yml'\n\n# more\n- /rules/*\n{rest}", rest, ["/rules/*"]),
+            (f"{rest}rule_files: [a.yml]", rest, []),
+            ('{"global": {"scrape_interval": "5s"}}', "scrape_interval: 5s", []),
+            ({"global": {"sample_limit": 10000000}, "rule_files": ["/r"]}, "sample_limit: 10000000", ["/r"]),
+        ]
+        for config, kept, paths in cases:
+            objects = render({"prometheus": {"config": config, "rules": {"a.yml": "groups: [] # {{ x }}"}}})
+            files = named(objects, "ConfigMap", "trine-prometheus")["data"]
+            self.assertEqual(files["a.yml"], "groups: [] # {{ x }}")
+            self.assertIn(kept, files["prometheus.yml"])
+            self.assertEqual(files["prometheus.yml"].count("rule_files"), 1)
+            self.assertEqual(documents(files["prometheus.yml"])[0]["rule_files"], ["a.yml", *paths])
+
+    def test_values_for_prometheus_bring_the_rights_that_they_need(self) -> None:
+        discovering = render({"prometheus": {"config": "scrape_configs: [{job_name: a, kubernetes_sd_configs: [role: pod]}]"}})
+        for objects, roles in [
+            (discovering, {"trine-monitors"}),
+            (rendered("stack"), {"trine-stack-monitors", "trine-stack-monitor-secrets"}),
+            (rendered("minimal"), {"trine-agent"}),
+        ]:
+            self.assertEqual({o["metadata"]["name"] for o in normal(objects) if o["kind"] == "ClusterRole"}, roles)
+
+    def test_aliases_lead_to_the_nodes(self) -> None:
+        main, loki, gateway = (named(rendered("all"), "Service", name)["spec"] for name in ["store", "loki", "mimir-nginx"])
+        self.assertEqual(loki, {"selector": main["selector"], "ports": main["ports"]})
+        self.assertEqual([(port["port"], port["targetPort"]) for port in gateway["ports"]], [(80, "mimir")])
 
     def test_two_releases_share_no_name_and_no_pod(self) -> None:
         names = [
@@ -203,6 +246,11 @@ class Chart(unittest.TestCase):
             ({"access": {"mode": "required"}}, ["access.mode", "access.existingSecret"]),
             (WITH_KEY | {"access": {"mode": "required"}, "serviceMonitor": {"enabled": True}}, ["serviceMonitor.existingSecret"]),
             (WITH_KEY | {"access": {"mode": "required"}, "agent": {"enabled": True}}, ["agent.existingSecret"]),
+            ({"clusterKey": {"existingSecret": "trine-generated-key"}}, ["clusterKey.existingSecret", "Copy its key"]),
+            ({"prometheus": {"object": "a/b", "ruleSelector": "all"}}, ["prometheus.object", "Remove it"]),
+            ({"prometheus": {"config": "a: ["}}, ["prometheus.config", "not valid YAML"]),
+            ({"service": {"aliases": ["trine"]}}, ["service.aliases", "Remove the alias"]),
+            ({"service": {"aliases": [{"name": "a", "port": 80, "listener": "rpc"}]}}, ["service.aliases", "loki, mimir"]),
             ({"agent": {"outboxSize": "1Gi"}}, ["outboxSize", "[KMGT]i?B"]),
         ]
         for values, parts in cases:

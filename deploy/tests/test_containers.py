@@ -74,9 +74,8 @@ class Containers(unittest.TestCase):
         self.assertEqual(listeners, {(port["containerPort"], port["protocol"]) for port in spec["ports"]})
         return nodes, urls
 
-    def check_hook(self, objects: list[Object], node: Container, name: str) -> None:
-        [spec] = named(objects, "StatefulSet")["spec"]["template"]["spec"]["containers"]
-        self.assertEqual(node.exec(*spec["lifecycle"]["preStop"]["exec"]["command"]), f"{name} may stop\n")
+    def check_command(self, node: Container, name: str) -> None:
+        self.assertEqual(node.exec("trine", "admin", "may-stop", "--wait", "2m"), f"{name} may stop\n")
 
     def test_the_image_starts_in_an_empty_root(self) -> None:
         # Only a build of deploy/release does without /dev/urandom.
@@ -102,7 +101,7 @@ class Containers(unittest.TestCase):
         find(urls[2], "to the first pod")
         status = nodes[0].exec("trine", "admin", "status")
         self.assertEqual(set(re.findall(r"(trine-\d)\.trine-headless", status)), {"trine-0", "trine-1", "trine-2"})
-        self.check_hook(objects, nodes[1], "trine-1")
+        self.check_command(nodes[1], "trine-1")
 
     def test_protected_pods_take_their_secrets_and_the_settings_of_the_job(self) -> None:
         objects = render(matrix()["protected"])
@@ -112,6 +111,8 @@ class Containers(unittest.TestCase):
             "trine-tls": certificate(f"trine.{NAMESPACE}.svc"),
         }
         nodes, urls = self.start_pods(objects, secrets)
+        for url in urls:
+            expect_refusal(url)
         pod = named(objects, "Job", "trine-settings")["spec"]["template"]["spec"]
         job = [kubelet.create(pod | {"containers": [spec]}, "job", objects, secrets) for spec in pod["containers"]]
 
@@ -121,15 +122,15 @@ class Containers(unittest.TestCase):
         eventually(run_job, 60)
         token = {"Authorization": f"Bearer {TOKEN}"}
         eventually(lambda: find_setting(urls[1], token, "access.mode", "required"), 30)
-        eventually(lambda: expect_refusal(urls[1]), 30)
-        # Each upgrade runs the Job again, now against nodes that ask for tokens.
+        # Each upgrade runs the Job again.
         self.assertRegex(run_job(), "retention.logs=14d, frees .* in ")
         # The shorter retention waits, and holds nothing else back.
         for name, value in [("retention.metrics", "400d"), ("retention.logs", "30d"), ("metrics.ingestion_rate", "5000000")]:
             find_setting(urls[1], token, name, value)
         push(urls[0], "with a token", token)
         find(urls[2], "with a token", token)
-        self.check_hook(objects, nodes[2], "trine-2")
+        self.assertIn("from_the_values", request(f"{urls[0]}/api/v1/rules", headers=token))
+        self.check_command(nodes[2], "trine-2")
 
     def test_the_services_of_the_compose_file_start_and_the_demo_writes(self) -> None:
         text = re.sub(r"\$\{\w+:-(.*?)\}", r"\1", (DEPLOY / "compose/docker-compose.yml").read_text())

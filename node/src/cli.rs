@@ -140,6 +140,12 @@ pub(crate) enum Command {
     /// Print the candidates for the last word of a command line. The scripts of `trine completions` call this.
     #[command(hide = true)]
     ShellCandidates(CandidatesFlags),
+    /// Let Helm set the size of a StatefulSet again after `kubectl scale`. A Job of the chart calls this.
+    #[command(hide = true)]
+    FreeReplicas {
+        /// Name of the StatefulSet, in the namespace of this pod.
+        stateful_set: String,
+    },
     /// Write the manual pages of all commands.
     Man(ManFlags),
 }

@@ -7,6 +7,7 @@ pub(crate) mod completions;
 pub(crate) mod demo;
 pub(crate) mod dev;
 pub(crate) mod export;
+pub(crate) mod free_replicas;
 pub(crate) mod grafana;
 pub(crate) mod import;
 pub(crate) mod inspect;

@@ -62,6 +62,7 @@ fn main() -> std::process::ExitCode {
         Command::Bench(flags) => command::bench::run(flags),
         Command::Completions(flags) => command::completions::script(&flags),
         Command::ShellCandidates(flags) => command::completions::candidates(&flags),
+        Command::FreeReplicas { stateful_set } => command::free_replicas::run(&stateful_set),
         Command::Man(flags) => command::man::run(&flags),
     };
     match result {

@@ -12,6 +12,20 @@
 {{- if and .Values.nodeCertificate.existingSecret (not .Values.nodeCertificate.name) -}}
   {{- fail "nodeCertificate.name: it is empty. Set it to the DNS name in the certificate of nodeCertificate.existingSecret." -}}
 {{- end -}}
+{{- if eq .Values.clusterKey.existingSecret (printf "%s-generated-key" (include "trine.name" .)) -}}
+  {{- fail "clusterKey.existingSecret: Helm would delete this Secret, because it belongs to the release. Copy its key into a Secret with another name." -}}
+{{- end -}}
+{{- $prometheus := .Values.prometheus | default dict }}{{ $section := .Values.config.prometheus | default dict -}}
+{{- if or $prometheus.monitorSelector $prometheus.ruleSelector $prometheus.namespaceSelector -}}
+  {{- if or $prometheus.object $section.object -}}
+    {{- fail "prometheus.object: the object has selectors of its own. Remove it, or the selectors below `prometheus`." -}}
+  {{- else if include "trine.hasOldImage" . -}}
+    {{- fail "image.tag: Trine 0.2 does not know the selectors below `prometheus`. Use a later image, or prometheus.object." -}}
+  {{- end -}}
+{{- end -}}
+{{- if and $section.config_file (or $prometheus.config $prometheus.rules) -}}
+  {{- fail "config.prometheus.config_file: prometheus.config and prometheus.rules replace this file. Remove the value, and put the file's text into prometheus.config." -}}
+{{- end -}}
 {{- if eq (get (include "trine.settings" . | fromJson) "access.mode") "required" -}}
   {{- if not (or .Values.access.existingSecret (and .Values.clusterKey.existingSecret .Values.clusterKey.key)) -}}
     {{- fail "access.mode: with \"required\", no client could make the first token. Set access.existingSecret or clusterKey.existingSecret." -}}
@@ -30,10 +44,20 @@
 {{- $name := include "trine.name" . -}}
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
 {{- if $live -}}
-  {{- include "trine.checkDisk" (list . (first $live.spec.volumeClaimTemplates).spec true) -}}
+  {{- $claims := $live.spec.volumeClaimTemplates -}}
+  {{- if ne (empty $claims) (empty (include "trine.isPersistent" .)) -}}
+    {{- fail (printf "persistence.enabled: Kubernetes cannot change the claims of a StatefulSet. Set it to %v again." (not (empty $claims))) -}}
+  {{- end -}}
+  {{- with $claims }}{{ include "trine.checkDisk" (list $ (first .).spec true) }}{{ end -}}
   {{- include "trine.checkKey" (list . $live) -}}
   {{- if lt (int .Values.replicaCount) (int $live.spec.replicas) -}}
-    {{- fail (printf "replicaCount: %v is less than the %v nodes that run, and the last pods would end with their data. Move it away with `trine admin drain`, run `kubectl -n %s scale statefulset %s --replicas=%v`, and upgrade again." .Values.replicaCount $live.spec.replicas .Release.Namespace $name .Values.replicaCount) -}}
+    {{- $mayDrain := and .Values.rbac.create (include "trine.live.env" . | fromJson).TRINE__CLUSTER__STATEFUL_SET -}}
+    {{- $steps := printf "Move it away with `trine admin drain`, run `kubectl -n %s scale statefulset %s --replicas=%v`, and upgrade again." .Release.Namespace $name .Values.replicaCount -}}
+    {{- if eq (int .Values.replicaCount) 1 -}}
+      {{- fail (printf "replicaCount: one node keeps no copies, and %v nodes run. If you want that, scale in with kubectl first, as docs/operations/kubernetes.md shows." $live.spec.replicas) -}}
+    {{- else if not $mayDrain -}}
+      {{- fail (printf "replicaCount: %v is less than the %v nodes that run. They are of Trine 0.2 or lack rbac.create, so the last pods would end with their data. %s" .Values.replicaCount $live.spec.replicas $steps) -}}
+    {{- end -}}
   {{- end -}}
 {{- else -}}
   {{- /* Claims outlive their StatefulSet. */ -}}
@@ -62,11 +86,17 @@
 {{/* Nodes with and without the key cannot reach each other, so a rolling update between them would split the cluster. */}}
 {{- define "trine.checkKey" -}}
 {{- $root := index . 0 }}{{ $live := index . 1 }}{{ $key := $root.Values.clusterKey -}}
-{{- $before := dict -}}
-{{- range (first $live.spec.template.spec.containers).env }}{{ $_ := set $before .name . }}{{ end -}}
+{{- $before := include "trine.live.env" $root | fromJson -}}
+{{- $generated := (include "trine.live.generatedKey" $root | fromJson).key -}}
 {{- $hadKey := or (hasKey $before "TRINE__CLUSTER__KEY") (hasKey ($live.metadata.annotations | default dict) "trine/has-cluster-key") -}}
 {{- $isInSteps := or $key.secondKey (hasKey $before "TRINE__CLUSTER__SECOND_KEY") (eq (int $live.spec.replicas) 1) -}}
-{{- if $isInSteps -}}
+{{- if and $generated (gt (int $live.spec.replicas) 1) -}}
+  {{- $own := "" -}}
+  {{- with $key.existingSecret }}{{ $own = dig "data" $key.key "" (lookup "v1" "Secret" $root.Release.Namespace .) }}{{ end -}}
+  {{- if not (or (include "trine.generatedKey" $root) (eq $own $generated)) -}}
+    {{- fail (printf "clusterKey.existingSecret: the nodes that run have made a key, and nodes with these values would not have it. Copy it from the Secret %s into one of your own and name that, as docs/operations/helm.md shows." $before.TRINE__CLUSTER__KEY_SECRET.value) -}}
+  {{- end -}}
+{{- else if $isInSteps -}}
 {{- else if and $hadKey (not (include "trine.hasKey" $root)) -}}
   {{- $secret := dig "valueFrom" "secretKeyRef" "name" "NAME" (get $before "TRINE__CLUSTER__KEY" | default dict) -}}
   {{- fail (printf "clusterKey.existingSecret: the nodes that run have a key, and nodes without it could not reach them. Set clusterKey.existingSecret=%s." $secret) -}}

@@ -1,8 +1,9 @@
 {{/* Names, labels and addresses. */}}
 
 {{- define "trine.name" -}}
-{{- $own := ternary .Release.Name (printf "%s-trine" .Release.Name) (contains "trine" .Release.Name) -}}
-{{- /* The longest suffix has 13 characters, and a pod's revision label has 11 more than its StatefulSet's name. */ -}}
+{{- $word := .Values.nameOverride | default "trine" -}}
+{{- $own := ternary .Release.Name (printf "%s-%s" .Release.Name $word) (contains $word .Release.Name) -}}
+{{- /* The suffix of a Service or a label has up to 13 characters, and a pod's revision label has 11 more than its StatefulSet's name. */ -}}
 {{- .Values.fullnameOverride | default $own | replace "." "-" | trunc 50 | trimSuffix "-" -}}
 {{- end }}
 
@@ -12,6 +13,10 @@ app.kubernetes.io/name: {{ include "trine.name" . | quote }}
 {{- end }}
 
 {{- define "trine.labels" -}}
+{{- merge (include "trine.ownLabels" . | fromYaml) (.Values.commonLabels | default dict) | toYaml -}}
+{{- end }}
+
+{{- define "trine.ownLabels" -}}
 {{ include "trine.selector" . }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
@@ -34,7 +39,13 @@ labels:
 {{- end }}
 
 {{- define "trine.image" -}}
+{{- with .Values.image.registry }}{{ . }}/{{ end -}}
 {{- printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}
+{{- end }}
+
+{{/* Not empty if the image is of 0.2, which refuses the variables of later releases and needs a hook to stop safely. */}}
+{{- define "trine.hasOldImage" -}}
+{{- if regexMatch `^v?0\.2($|[^0-9])` .Values.image.tag }}yes{{ end -}}
 {{- end }}
 
 {{/* Not empty if clients must use TLS. */}}

@@ -1,6 +1,6 @@
 {{/* Parts of pods. */}}
 
-{{/* Fields that the pods of the nodes and of the Job share. */}}
+{{/* Fields that the pods of the nodes and of the Jobs share. */}}
 {{- define "trine.podBasics" -}}
 securityContext:
   {{- toYaml (.Values.podSecurityContext | default dict) | nindent 2 }}
@@ -34,7 +34,7 @@ securityContext:
   valueFrom:
     fieldRef:
       fieldPath: metadata.namespace
-# The preStop hook reads the name here, because Kubernetes expands no variables in hooks and the image has no shell.
+# `trine admin may-stop` reads the name here.
 - name: TRINE__NODE__NAME
   value: $(POD_NAME)
 {{- if not (.Values.config.node | default dict).zone }}
@@ -63,7 +63,57 @@ securityContext:
 - name: TRINE_URL
   value: http://127.0.0.1:{{ $port }}
 {{- end }}
+{{- $variables := include "trine.variables" . | fromYaml }}
+{{- range .Values.extraEnv }}{{ $_ := unset $variables .name }}{{ end }}
+{{- range $name, $value := $variables }}
+- name: {{ $name }}
+  value: {{ $value | replace "$" "$$" | quote }}
+{{- end }}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
 {{- end }}
+{{- end }}
+
+{{/* Settings that stay out of trine.toml, because a pod of the earlier release may read that file again during an upgrade. */}}
+{{- define "trine.variables" -}}
+{{- if not (include "trine.hasOldImage" .) }}
+TRINE__CLUSTER__STATEFUL_SET: {{ include "trine.name" . | quote }}
+TRINE__NODE__STOP_GRACE_S: {{ include "trine.gracePeriod" . | quote }}
+{{- with get (include "trine.settings" . | fromJson) "access.mode" }}
+TRINE__ACCESS__FIRST_MODE: {{ quote . }}
+{{- end }}
+{{- end }}
+{{- with include "trine.generatedKey" . }}
+TRINE__CLUSTER__KEY_SECRET: {{ quote . }}
+TRINE_GENERATED_KEY_FILE: {{ printf "%s/generated-key" (include "trine.config" $ | fromJson).node.data_dir | quote }}
+{{- end }}
+{{- if include "trine.prometheus.files" . | fromJson }}
+TRINE__PROMETHEUS__CONFIG_FILE: /etc/trine-prometheus/prometheus.yml
+{{- end }}
+{{- range $name, $value := omit (.Values.prometheus | default dict) "config" "rules" }}
+{{- if $value }}
+TRINE__PROMETHEUS__{{ snakecase $name | upper }}: {{ quote $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Seconds in which a pod must end: 8 minutes to wait for its turn or to drain, and then the stop. */}}
+{{- define "trine.gracePeriod" -}}
+{{- add 480 (include "trine.config" . | fromJson).node.stop_grace_s -}}
+{{- end }}
+
+{{/* Not empty if each pod has a claim. */}}
+{{- define "trine.isPersistent" -}}
+{{- if dig "enabled" true .Values.persistence }}yes{{ end -}}
+{{- end }}
+
+{{/* Fields that the containers of all Jobs share. With less CPU, a container needs minutes to start on a full machine. */}}
+{{- define "trine.jobContainer" -}}
+image: {{ include "trine.image" . | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+resources:
+  requests: {cpu: 100m, memory: 64Mi}
+  limits: {memory: 256Mi}
+securityContext:
+  {{- toYaml (.Values.securityContext | default dict) | nindent 2 }}
 {{- end }}

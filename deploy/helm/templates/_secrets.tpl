@@ -1,4 +1,4 @@
-{{/* The existing Secrets, as the nodes and the Job use them. */}}
+{{/* The Secrets, as the nodes and the Job use them. */}}
 
 {{/* Secrets that are mounted, by the name of their volume. */}}
 {{- define "trine.secrets" -}}
@@ -48,9 +48,21 @@ node-certificate: {secret: {{ quote . }}, path: /etc/trine-node}
 {{- end }}
 {{- end }}
 
-{{/* Not empty if the nodes get a cluster key, in whichever way. */}}
+{{/* Not empty if the user gives the nodes a cluster key, in whichever way. */}}
 {{- define "trine.hasKey" -}}
 {{- $cluster := .Values.config.cluster | default dict -}}
 {{- if or (and .Values.clusterKey.existingSecret .Values.clusterKey.key) $cluster.key $cluster.key_file }}yes{{ end -}}
 {{- range .Values.extraEnv }}{{ if hasPrefix "TRINE__CLUSTER__KEY" .name }}yes{{ end }}{{ end -}}
+{{- end }}
+
+{{/* Name of the Secret in which the pods make a key. Empty if they make none. Every pod may have the account `default`. */}}
+{{- define "trine.generatedKey" -}}
+{{- $cluster := pick (.Values.config.cluster | default dict) "second_key" "second_key_file" | values | compact -}}
+{{- $isOwn := or .Values.clusterKey.existingSecret (include "trine.hasKey" .) $cluster -}}
+{{- /* Such pods join nodes outside the release. */ -}}
+{{- $onlyJoins := eq (int (include "trine.config" . | fromJson).cluster.bootstrap_expect) 0 -}}
+{{- $isAble := and .Values.rbac.create (ne (include "trine.account" .) "default") (not (include "trine.hasOldImage" .)) -}}
+{{- if and (dig "generate" true .Values.clusterKey) $isAble (not $isOwn) (not $onlyJoins) -}}
+{{- include "trine.name" . }}-generated-key
+{{- end -}}
 {{- end }}

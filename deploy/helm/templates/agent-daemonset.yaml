@@ -105,7 +105,7 @@ spec:
       volumes:
         - name: state
           hostPath:
-            path: {{ $agent.stateDir | default (printf "/var/lib/%s" $name) | quote }}
+            path: {{ or $agent.stateDir (include "trine.live.agentDir" .) | quote }}
             type: DirectoryOrCreate
         - name: pods
           hostPath: {path: /var/log/pods}

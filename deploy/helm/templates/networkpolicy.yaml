@@ -22,7 +22,7 @@ spec:
         {{- end }}
       {{- with .Values.networkPolicy.ingressFrom }}
       from:
-        # Hooks, the Job and the agents are clients, too.
+        # Commands in the pods, the Job and the agents are clients, too.
         {{- range concat (list "" "-settings") (ternary (list "-agent") list $.Values.agent.enabled) }}
         - podSelector:
             matchLabels:

@@ -4,7 +4,13 @@ kind: PodDisruptionBudget
 metadata:
   {{- include "trine.metadata" (list . "") | nindent 2 }}
 spec:
-  maxUnavailable: {{ toJson .Values.podDisruptionBudget.maxUnavailable }}
+  {{- $budget := .Values.podDisruptionBudget }}
+  {{- /* As text, because 0 is a value. */}}
+  {{- if get $budget "minAvailable" | toString }}
+  minAvailable: {{ $budget.minAvailable }}
+  {{- else }}
+  maxUnavailable: {{ get $budget "maxUnavailable" | toString | default 1 }}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "trine.selector" . | nindent 6 }}

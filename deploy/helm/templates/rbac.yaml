@@ -1,5 +1,5 @@
 {{- $name := include "trine.name" . }}
-{{- $subjects := list (dict "kind" "ServiceAccount" "name" (include "trine.account" .) "namespace" .Release.Namespace) | toJson }}
+{{- $account := include "trine.account" . }}
 {{- if .Values.rbac.create }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -10,66 +10,52 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [list]
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [{{ quote $name }}]
+    verbs: [get]
+  {{- with include "trine.generatedKey" . }}
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [{{ . }}]
+    verbs: [get, update]
+  # A pod of an earlier release among these shows that the cluster is not new.
+  - apiGroups: [""]
+    resources: [pods]
+    resourceNames: [{{ $name }}-0, {{ $name }}-1, {{ $name }}-2]
+    verbs: [get]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   {{- include "trine.metadata" (list . "") | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ quote $name }}}
-subjects: {{ $subjects }}
+subjects:
+  - {kind: ServiceAccount, name: {{ quote $account }}, namespace: {{ quote .Release.Namespace }}}
 {{- end }}
-{{- if .Values.rbac.monitors }}
+{{- range $role, $rules := include "trine.clusterRoles" . | fromYaml }}
+{{- $names := list (printf "%s:%s" $role $.Release.Namespace) }}
+{{- if include "trine.live.keepsOldRole" (list $ $role) }}{{ $names = append $names $role }}{{ end }}
+{{- range $names }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: {{ $name }}-monitors
+  name: {{ quote . }}
   labels:
-    {{- include "trine.labels" . | nindent 4 }}
+    {{- include "trine.labels" $ | nindent 4 }}
 rules:
-  - apiGroups: [""]
-    resources: [endpoints, namespaces, nodes, pods, services]
-    verbs: [list, watch]
-  - apiGroups: [discovery.k8s.io]
-    resources: [endpointslices]
-    verbs: [list, watch]
-  - apiGroups: [networking.k8s.io]
-    resources: [ingresses]
-    verbs: [list, watch]
-  - apiGroups: [monitoring.coreos.com]
-    resources: [podmonitors, probes, prometheuses, prometheusrules, scrapeconfigs, servicemonitors]
-    verbs: [list, watch]
-  - apiGroups: [""]
-    resources: [nodes/metrics]
-    verbs: [get]
-  - nonResourceURLs: [/metrics, /metrics/slis]
-    verbs: [get]
+  {{- toYaml $rules | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- if include "trine.prometheus.discovers" . }}
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: {{ $name }}-monitors
-  labels:
-    {{- include "trine.labels" . | nindent 4 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}-monitors}
-subjects: {{ $subjects }}
+{{ include "trine.binding" (list . "-monitors" $account "") }}
+{{- end }}
+{{- if include "trine.prometheus.readsMonitors" . }}
+{{- range append (.Values.rbac.secretNamespaces | default list) .Release.Namespace | uniq }}
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: {{ $name }}-monitor-secrets
-  labels:
-    {{- include "trine.labels" . | nindent 4 }}
-rules:
-  - apiGroups: [""]
-    resources: [configmaps, secrets]
-    verbs: [get]
----
-# The right to read Secrets is bound in this namespace only.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  {{- include "trine.metadata" (list . "-monitor-secrets") | nindent 2 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}-monitor-secrets}
-subjects: {{ $subjects }}
+{{ include "trine.binding" (list $ "-monitor-secrets" $account .) }}
+{{- end }}
 {{- end }}

@@ -5,7 +5,7 @@ kind: ServiceMonitor
 metadata:
   {{- include "trine.metadata" (list $ "" .labels) | nindent 2 }}
 spec:
-  # Only one of the three Services, so that each node is scraped once.
+  # Only one of the Services, so that each node is scraped once.
   selector:
     matchLabels:
       {{- include "trine.selector" $ | nindent 6 }}

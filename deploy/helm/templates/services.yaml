@@ -3,7 +3,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "trine.metadata" (list . "" (dict "app.kubernetes.io/component" "api")) | nindent 2 }}
+  {{- include "trine.metadata" (list . "" (merge (dict "app.kubernetes.io/component" "api") (.Values.service.labels | default dict))) | nindent 2 }}
   {{- with .Values.service.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
@@ -39,3 +39,26 @@ spec:
     {{- include "trine.selector" . | nindent 4 }}
   ports:
     {{- include "trine.servicePorts" (pick $ports "rpc" "gossip") | trim | nindent 4 }}
+{{- range $alias := .Values.service.aliases }}
+{{- $open := omit $ports "rpc" "gossip" }}
+{{- if kindIs "map" $alias }}
+  {{- if not (hasKey $open $alias.listener) }}
+    {{- fail (printf "service.aliases: %s leads to %q, which is no open listener for clients. Use one of %s." $alias.name $alias.listener (keys $open | sortAlpha | join ", ")) }}
+  {{- end }}
+  {{- $open = list (merge (dict "number" $alias.port) (get $open $alias.listener)) }}
+  {{- $alias = $alias.name }}
+{{- end }}
+{{- if regexMatch (printf "^%s(|-sticky|-headless|-agent)$" (include "trine.name" $)) $alias }}
+  {{- fail (printf "service.aliases: the chart has a Service %s of its own. Remove the alias." $alias) }}
+{{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  {{- set (include "trine.metadata" (list $ "") | fromYaml) "name" $alias | toYaml | nindent 2 }}
+spec:
+  selector:
+    {{- include "trine.selector" $ | nindent 4 }}
+  ports:
+    {{- include "trine.servicePorts" $open | trim | nindent 4 }}
+{{- end }}

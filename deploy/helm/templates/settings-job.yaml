@@ -1,5 +1,6 @@
 {{- with $settings := include "trine.settings" . | fromJson }}
 {{- $secrets := omit (include "trine.secrets" $ | fromYaml) "node-certificate" }}
+{{- with include "trine.generatedKey" $ }}{{ $_ := set $secrets "generated-key" (dict "secret" . "path" "/etc/trine-key") }}{{ end }}
 {{- /* A change waits for an hour if any part of it deletes data. So each such setting gets a change of its own. */}}
 {{- $changes := dict }}
 {{- range $name, $value := $settings }}
@@ -31,8 +32,7 @@ spec:
       containers:
         {{- range $change, $values := $changes }}
         - name: {{ $change }}
-          image: {{ include "trine.image" $ | quote }}
-          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          {{- include "trine.jobContainer" $ | nindent 10 }}
           args:
             - admin
             - settings
@@ -45,11 +45,10 @@ spec:
             - name: TRINE_URL
               value: {{ include "trine.url" $ | quote }}
             {{- with include "trine.signIn" $ }}{{ trim . | nindent 12 }}{{ end }}
-          resources:
-            requests: {cpu: 10m, memory: 64Mi}
-            limits: {memory: 256Mi}
-          securityContext:
-            {{- toYaml ($.Values.securityContext | default dict) | nindent 12 }}
+            {{- if hasKey $secrets "generated-key" }}
+            - name: TRINE_GENERATED_KEY_FILE
+              value: /etc/trine-key/key
+            {{- end }}
           {{- with $secrets }}
           volumeMounts:
             {{- include "trine.secretMounts" . | trim | nindent 12 }}

@@ -5,6 +5,7 @@
 {{- $config := include "trine.config" . | fromJson }}
 {{- $ports := include "trine.ports" . | fromYaml }}
 {{- $secrets := include "trine.secrets" . | fromYaml }}
+{{- $prometheus := include "trine.prometheus.files" . | fromJson }}
 {{- $scheme := include "trine.needsTls" . | empty | ternary "HTTP" "HTTPS" -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -38,8 +39,7 @@ spec:
     spec:
       serviceAccountName: {{ include "trine.account" . | quote }}
       enableServiceLinks: false
-      # Covers the preStop hook (8 min) and the stop.
-      terminationGracePeriodSeconds: {{ add 480 $config.node.stop_grace_s }}
+      terminationGracePeriodSeconds: {{ include "trine.gracePeriod" . }}
       {{- include "trine.podBasics" . | trim | nindent 6 }}
       affinity:
         {{- include "trine.affinity" . | nindent 8 }}
@@ -71,12 +71,14 @@ spec:
               containerPort: {{ .number }}
               protocol: {{ .protocol }}
             {{- end }}
-          {{- if gt (int .Values.replicaCount) 1 }}
+          {{- if and (include "trine.hasOldImage" .) (gt (int .Values.replicaCount) 1) }}
           # Waits until no shard would lose its majority by the end of this pod.
           lifecycle:
             preStop:
               exec:
                 command: [/usr/local/bin/trine, admin, may-stop, --wait, 8m]
+          {{- else if include "trine.live.adoptsHook" . }}
+          lifecycle: null
           {{- end }}
           startupProbe:
             httpGet: {path: /-/healthy, port: http, scheme: {{ $scheme }}}
@@ -104,6 +106,11 @@ spec:
               mountPath: /etc/trine
               readOnly: true
             {{- with $secrets }}{{ include "trine.secretMounts" . | trim | nindent 12 }}{{ end }}
+            {{- if $prometheus }}
+            - name: trine-prometheus
+              mountPath: /etc/trine-prometheus
+              readOnly: true
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -112,19 +119,29 @@ spec:
           configMap:
             name: {{ $name }}-config
         {{- with $secrets }}{{ include "trine.secretVolumes" . | trim | nindent 8 }}{{ end }}
+        {{- if $prometheus }}
+        - name: trine-prometheus
+          configMap:
+            name: {{ $name }}-prometheus
+        {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+  {{- if not (include "trine.isPersistent" .) }}
+        - name: data
+          emptyDir: {}
+  {{- else }}
   volumeClaimTemplates:
     - metadata:
         name: data
         labels:
           {{- toYaml $selector | nindent 10 }}
       spec:
-        accessModes: [ReadWriteOnce]
+        accessModes: {{ .Values.persistence.accessModes | default (list "ReadWriteOnce") | toJson }}
         {{- with .Values.persistence.storageClassName }}
         storageClassName: {{ ternary "" . (eq . "-") | quote }}
         {{- end }}
         resources:
           requests:
             storage: {{ .Values.persistence.size | quote }}
+  {{- end }}

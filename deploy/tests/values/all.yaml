@@ -1,11 +1,12 @@
-# Each value differs from its default and has an effect, except those that turn other values off. minimal.yaml has these.
+# Each value differs from its default and has an effect, except those that turn other values off. Other files have these.
 fullnameOverride: store
+commonLabels: {owner: platform}
 replicaCount: 5
 clusterDomain: k8s.example
-image: {repository: registry.example/trine, tag: "7", pullPolicy: Always}
+image: {registry: registry.example, repository: tools/trine, tag: "7", pullPolicy: Always}
 imagePullSecrets: [{name: registry}]
 resources: {requests: {cpu: 2, memory: 8Gi}, limits: {memory: 8Gi}}
-persistence: {size: 1.5Ti, storageClassName: fast}
+persistence: {size: 1.5Ti, storageClassName: fast, accessModes: [ReadWriteOncePod]}
 retention: {metrics: forever, logs: 14d, traces: 36h}
 settings: {metrics.ingestion_rate: 5000000}
 config: {limits: {query_timeout_s: 60}}
@@ -13,7 +14,11 @@ clusterKey: {existingSecret: keys, key: new, secondKey: old}
 nodeCertificate: {existingSecret: nodes, name: nodes.example}
 tls: {existingSecret: clients, caKey: authority.pem, serverName: trine.example}
 access: {mode: required, existingSecret: first-token, key: admin}
-service: {type: LoadBalancer, annotations: {a: "1"}}
+service:
+  type: LoadBalancer
+  annotations: {a: "1"}
+  labels: {g: h}
+  aliases: [loki, {name: mimir-nginx, port: 80, listener: mimir}]
 ingress:
   enabled: true
   ingressClassName: nginx
@@ -34,7 +39,7 @@ serviceMonitor:
 networkPolicy: {ingressFrom: [{podSelector: {matchLabels: {app: agent}}}]}
 podDisruptionBudget: {maxUnavailable: 20%}
 serviceAccount: {name: reader, annotations: {e: f}}
-rbac: {monitors: true}
+rbac: {monitors: true, secretNamespaces: [shop], oldClusterRoles: keep}
 agent:
   enabled: true
   tenant: team-a

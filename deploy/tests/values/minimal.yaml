@@ -8,3 +8,4 @@ serviceAccount: {create: false}
 rbac: {create: false}
 agent: {enabled: true, metrics: {enabled: false}}
 grafana: {datasources: {enabled: false}, dashboards: {enabled: false}}
+prometheus: {object: monitoring/k8s}

@@ -4,6 +4,8 @@ tls: {existingSecret: trine-tls}
 access: {mode: required, existingSecret: trine-token}
 retention: {metrics: 400d, logs: 14d}
 settings: {metrics.ingestion_rate: 5000000}
+prometheus:
+  rules: {own.yml: "groups: [{name: own, rules: [{record: from_the_values, expr: vector(1)}]}]"}
 extraEnv: [{name: TRINE__NODE__STOP_DELAY_S, value: "0"}]
 config:
   node: {zone: west, memory_bytes: 512MiB, data_dir: /data}

@@ -6,7 +6,7 @@ use crate::stop::Stop;
 use crate::{run, telemetry};
 
 pub(crate) fn run(flags: &NodeFlags) -> Result<(), Error> {
-    let config = Config::load(flags)?;
+    let mut config = Config::load(flags)?;
     let own = telemetry::init(&config.telemetry)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -15,7 +15,12 @@ pub(crate) fn run(flags: &NodeFlags) -> Result<(), Error> {
         .map_err(io("start the runtime"))?;
     let result = runtime.block_on(async {
         let stop = if flags.stop_with_stdin { Stop::by_signals_and_stdin() } else { Stop::by_signals() };
-        run::run(config, own, stop?).await
+        let mut stop = stop?;
+        tokio::select! {
+            taken = config.take_generated_key() => taken?,
+            () = stop.asked() => return Ok(()),
+        }
+        run::run(config, own, stop).await
     });
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));
     result

@@ -3,6 +3,7 @@ use std::path::Path;
 
 use tracing::warn;
 use trine_actors::OwnCertificate;
+use trine_actors::generated_key::{Decision, GeneratedKey};
 use trine_api::credentials::admin_token_of;
 
 use super::{ClusterSection, Config};
@@ -34,6 +35,26 @@ pub(super) fn secret(key: &str, value: &str, file: &Path) -> Result<String, Erro
 }
 
 impl Config {
+    /// Takes the key of `cluster.key_secret`, unless the operator has given one. Starts a task that passes it to later pods.
+    pub(crate) async fn take_generated_key(&mut self) -> Result<(), Error> {
+        let is_given = |value: &str, file: &Path| !value.is_empty() || !file.as_os_str().is_empty();
+        let (cluster, node) = (&mut self.cluster, &self.node);
+        if is_given(&cluster.second_key, &cluster.second_key_file) {
+            return Ok(GeneratedKey::forget(&node.data_dir)?);
+        }
+        if cluster.key_secret.is_empty() || is_given(&cluster.key, &cluster.key_file) {
+            return Ok(());
+        }
+        let generated =
+            GeneratedKey { secret: cluster.key_secret.clone(), pod: node.name.clone(), data_dir: node.data_dir.clone() };
+        let decision = generated.obtain().await?;
+        if let Decision::Key(key) = &decision {
+            cluster.key.clone_from(key);
+        }
+        tokio::spawn(generated.publish(decision));
+        Ok(())
+    }
+
     /// Tokens with all rights that need no metadata: the one of the configuration, and those that the cluster's keys stand for.
     pub(crate) fn own_tokens(&self) -> Result<Vec<(&'static str, String)>, Error> {
         let first = secret("access.token", "", &self.access.token_file)?;
@@ -86,7 +107,14 @@ impl ClusterSection {
             false => std::fs::read(file).map_err(io(format!("read {key} {}", file.display()))),
         });
         let name = self.certificate_name.clone();
-        Ok(Some(OwnCertificate { certificate: certificate?, key: key?, authority: authority?, name }))
+        let certificate = certificate?;
+        let first = x509_parser::pem::parse_x509_pem(&certificate);
+        if first.is_ok_and(|(_, pem)| pem.parse_x509().is_ok_and(|own| own.version() == x509_parser::x509::X509Version::V1)) {
+            let reason = "this certificate has X.509 version 1, which cannot hold cluster.certificate_name; sign it \
+                          again with that name as subjectAltName";
+            return Err(bad("cluster.certificate_file", reason));
+        }
+        Ok(Some(OwnCertificate { certificate, key: key?, authority: authority?, name }))
     }
 }
 

@@ -28,8 +28,8 @@ pub(crate) struct NodeConfig {
     /// times their threshold.
     pub(crate) stop_delay_s: u64,
     /// Time in seconds from the request to stop until the process is killed, such as `terminationGracePeriodSeconds` of a pod
-    /// without the time of its `preStop` hook. A
-    /// stop that would cost a shard its majority waits for a replica that is catching up, until 20 s before this time ends.
+    /// without the time of its `preStop` hook. A node waits for its turn to stop, or drains itself, until 20 s before this
+    /// time ends, but for at least two thirds of it.
     pub(crate) stop_grace_s: u64,
 }
 
@@ -135,15 +135,22 @@ pub(crate) struct ReceiverTenants {
 pub(crate) struct ClusterSection {
     /// Gossip addresses of other nodes. `host:port` stands for all addresses of the host, `srv:NAME` for the targets of a DNS SRV
     /// record, `k8s:SERVICE` or `k8s:NAMESPACE/SERVICE` for the pods of a Kubernetes Service, and `file:PATH` for the lines of
-    /// a file. All are looked up again every 5 s.
+    /// a file. All are looked up again every 5 s, but `k8s:` only while a node is missing.
     pub(crate) join: Vec<String>,
     /// Create a cluster once this many nodes that have none see each other. 0: only join an existing cluster.
+    /// With 3 or more, a new cluster takes no requests before each shard has three voters, unless it has fewer replicas.
     pub(crate) bootstrap_expect: usize,
+    /// Name of the StatefulSet that this node is a pod of, in the pod's namespace. A pod beyond `spec.replicas` then drains
+    /// itself before it stops. The node must have the name of its pod, and the pod's account needs `get` on the StatefulSet.
+    pub(crate) stateful_set: String,
     /// Secret that all nodes share. Nodes prove to each other that they have it, and encrypt their connections. Empty: the ports
     /// `listen.rpc` and `listen.gossip` are open to everybody who reaches them.
     pub(crate) key: String,
     /// File that has the secret, instead of `key`.
     pub(crate) key_file: PathBuf,
+    /// Name of an empty Kubernetes Secret, in which the pods of a new cluster make a key unless they are given one. The chart
+    /// sets it: see docs/operations/helm.md.
+    pub(crate) key_secret: String,
     /// Second secret that this node accepts while `key` changes: see docs/operations/access.md. `none`: it accepts nodes without a
     /// key.
     pub(crate) second_key: String,
@@ -170,8 +177,10 @@ impl Default for ClusterSection {
         Self {
             join: Vec::new(),
             bootstrap_expect: 1,
+            stateful_set: s(),
             key: s(),
             key_file: p(),
+            key_secret: s(),
             second_key: s(),
             second_key_file: p(),
             certificate_file: p(),
@@ -185,15 +194,44 @@ impl Default for ClusterSection {
 }
 
 /// Credentials of clients. The setting `access.mode` says whether requests need them: see docs/operations/access.md.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct AccessConfig {
+    /// The `access.mode` of a cluster that this node founds: `off`, `observe` or `required`. It never changes an existing
+    /// cluster. With `required`, the node is also closed until it knows the mode of its cluster.
+    pub(crate) first_mode: FirstMode,
     /// File with a token that has all rights on this node, to make the first tokens with.
     pub(crate) token_file: PathBuf,
     /// Show `/metrics` to everybody, also where requests need a token.
     pub(crate) open_metrics: bool,
     /// Record each read in the audit trail, too, with its path and tenant.
     pub(crate) audit_reads: bool,
+    /// Shortest retention of the audit trail, in seconds. No setting of the cluster shortens it. Give all nodes the same value.
+    pub(crate) audit_retention_s: u64,
+    /// File that also gets this node's audit records, as lines of JSON. `-` is the standard output. Empty: no copy.
+    pub(crate) audit_file: PathBuf,
+}
+
+impl Default for AccessConfig {
+    fn default() -> Self {
+        Self {
+            first_mode: FirstMode::Off,
+            token_file: PathBuf::new(),
+            open_metrics: false,
+            audit_reads: false,
+            audit_retention_s: 365 * 24 * 3600,
+            audit_file: PathBuf::new(),
+        }
+    }
+}
+
+/// Values of the setting `access.mode`, with their numbers in the metadata.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum FirstMode {
+    Off = 0,
+    Observe = 1,
+    Required = 2,
 }
 
 /// TLS for clients, on all listeners but `rpc` and `gossip`. Changed files are used without a restart.
@@ -441,7 +479,14 @@ pub(crate) struct PrometheusSection {
     /// Namespace and name of a `Prometheus` object in Kubernetes, such as `monitoring/k8s`. The monitors and rules that it
     /// selects run, too.
     pub(crate) object: String,
-    /// Path of a kubeconfig for `object`, and for `kubernetes_sd_configs` that name no cluster [default: the service
+    /// ServiceMonitors, PodMonitors, Probes and ScrapeConfigs that run without an `object`: `all`, or a selector of
+    /// labels as for `kubectl -l`. Empty: none.
+    pub(crate) monitor_selector: String,
+    /// PrometheusRules that run without an `object`: `all`, or a selector of labels. Empty: none.
+    pub(crate) rule_selector: String,
+    /// Namespaces in which `monitor_selector` and `rule_selector` apply: `all`, or a selector of their labels.
+    pub(crate) namespace_selector: String,
+    /// Path of a kubeconfig for monitors and rules, and for `kubernetes_sd_configs` that name no cluster [default: the service
     /// account of this pod].
     pub(crate) kubeconfig_file: String,
     /// Tenant of scraped samples, of the rules in files and objects, and of their results.
@@ -452,8 +497,8 @@ pub(crate) struct PrometheusSection {
 
 impl Default for PrometheusSection {
     fn default() -> Self {
-        let (config_file, object, kubeconfig_file, external_url) = Default::default();
-        Self { config_file, object, kubeconfig_file, tenant: "default".into(), external_url }
+        let (config_file, object, monitor_selector, rule_selector, kubeconfig_file, external_url) = Default::default();
+        Self { config_file, object, monitor_selector, rule_selector, namespace_selector: "all".into(), kubeconfig_file, tenant: "default".into(), external_url }
     }
 }
 
