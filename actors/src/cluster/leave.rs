@@ -47,8 +47,8 @@ impl Cluster {
             gossip.announce(&context.cluster_id(), false);
         }
         let me = context.node_id();
-        // There is no other place for requests or replicas without other nodes.
-        if context.live().keys().all(|node| *node == me) {
+        // There is no other place for requests or replicas without other nodes. Gossip may not have found them yet.
+        if context.meta().nodes.keys().all(|node| *node == me) {
             return;
         }
         // Nothing was ever sent to a node that was not ready.

@@ -44,6 +44,7 @@ fn refusals() -> Vec<(Refusal, &'static str)> {
         (R::UnknownReplica { shard: 3, replica: 8 }, "shard 3 has no replica 8"),
         (R::OnlyReplica, "it is the only replica of its shard"),
         (R::OtherMaintenance { name: text("n2") }, "node \"n2\" has gone into maintenance at the same time; ask again"),
+        (R::OtherStop, "another node has asked to stop at the same time; ask again"),
         (R::ReplacingAnother { shard: 3 }, "another replica of shard 3 is being replaced; this one waits"),
         (R::ManyDeletes { requests_max: 256 }, "256 requests to delete series are not done yet; wait for them"),
         (R::TooManyPairs { pairs_max: 100 }, "the tenant has 100 pairs of replicas already"),

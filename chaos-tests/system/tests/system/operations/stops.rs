@@ -208,7 +208,6 @@ async fn scale(api: &ApiServer, replicas: usize) {
     let spec = json!({"replicas": replicas, "selector": {"matchLabels": labels}, "template": template});
     let metadata = json!({"name": "trine", "namespace": "shop"});
     api.apply(json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": spec})).await;
-    eprintln!("scaled to {replicas}");
 }
 
 /// Starts the pods of a StatefulSet, with the account and the rights of the chart.
@@ -284,7 +283,12 @@ async fn a_drain_that_does_not_fit_names_its_shards_and_a_larger_scale_restores_
     under_load(&http, &mut lines, ready(())).await;
     assert!(!is_at_risk().await);
 
+    // The metadata's leader drains a pod that had ended before.
+    pods.stop(4..5).await;
+    scale(&api, 4).await;
+    answers(&http, "/admin/v1/nodes", 200, r#""drained":true"#).await;
+
     // An uninstallation takes the rights away before the pods ask.
     api.kubectl(&["delete", "--namespace=shop", "statefulsets,roles", "--all"]);
-    pods.stop(0..5).await;
+    pods.stop(0..4).await;
 }
