@@ -11,9 +11,10 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
+use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
-use reqwest::{Certificate, Identity};
+use reqwest::{Certificate, Identity, Method};
 use tempfile::TempDir;
 use tokio::sync::Mutex;
 
@@ -37,7 +38,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub struct ApiServer {
     url: String,
     state: PathBuf,
-    client: reqwest::Client,
+    client: RwLock<reqwest::Client>,
     /// Namespaces that are ready for pods.
     namespaces: Mutex<BTreeSet<String>>,
     /// `None` if the test runs within the namespaces of the server.
@@ -98,11 +99,7 @@ impl ApiServer {
     fn connect(url: String, state: PathBuf, script: Option<Script>) -> Self {
         // This installs the provider of cryptography.
         drop(Http::new(&url));
-        let read = |name| std::fs::read(state.join(name)).expect("the script has made the keys");
-        let authority = Certificate::from_pem(&read("ca.crt")).expect("the certificate is valid");
-        let admin = Identity::from_pem(&["admin.crt", "admin.key"].map(read).concat()).expect("the key is valid");
-        let client = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).tls_certs_only([authority]).identity(admin);
-        let client = client.build().expect("an HTTP client can be built");
+        let client = RwLock::new(admin_client(&state));
         Self { url, state, client, namespaces: Mutex::default(), script }
     }
 
@@ -120,6 +117,12 @@ impl ApiServer {
         std::fs::remove_file(self.state.join("ready")).expect("the server was ready");
         self.write("restart", "\n");
         until_blocking("the API server", START_TIMEOUT, || is_ready(&self.state));
+        // The old client has connections whose end it may not have seen yet.
+        *self.client.write().unwrap_or_else(PoisonError::into_inner) = admin_client(&self.state);
+    }
+
+    fn request(&self, method: Method, path: &str) -> reqwest::RequestBuilder {
+        self.client.read().unwrap_or_else(PoisonError::into_inner).request(method, format!("{}{path}", self.url))
     }
 
     /// Runs kubectl as the administrator, and returns its output.
@@ -154,6 +157,14 @@ fn script(state: &Path) -> Command {
     let mut command = Command::new(workspace().join("chaos-tests/kubernetes/api-server"));
     command.arg("--state").arg(state);
     command
+}
+
+fn admin_client(state: &Path) -> reqwest::Client {
+    let read = |name| std::fs::read(state.join(name)).expect("the script has made the keys");
+    let authority = Certificate::from_pem(&read("ca.crt")).expect("the certificate is valid");
+    let admin = Identity::from_pem(&["admin.crt", "admin.key"].map(read).concat()).expect("the key is valid");
+    let client = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).tls_certs_only([authority]).identity(admin);
+    client.build().expect("an HTTP client can be built")
 }
 
 fn is_ready(state: &Path) -> Result<(), String> {

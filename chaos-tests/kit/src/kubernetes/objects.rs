@@ -48,7 +48,7 @@ impl ApiServer {
 
     /// Waits until the server answers a path, and returns the answer.
     pub async fn get(&self, path: &str) -> Value {
-        until(path, TIMEOUT, || answer(self.client.get(format!("{}{path}", self.url)))).await
+        until(path, TIMEOUT, || answer(self.request(Method::GET, path))).await
     }
 
     /// Sends a request that must succeed.
@@ -76,7 +76,7 @@ impl ApiServer {
     }
 
     async fn send(&self, method: Method, path: &str, format: &str, body: &Value) -> Value {
-        let request = self.client.request(method, format!("{}{path}", self.url)).body(body.to_string());
+        let request = self.request(method, path).body(body.to_string());
         let answer = answer(request.header("content-type", format!("application/{format}"))).await;
         answer.unwrap_or_else(|why| panic!("{path}: {why}"))
     }

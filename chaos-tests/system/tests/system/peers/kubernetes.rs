@@ -35,16 +35,11 @@ pub(super) async fn become_node(api: &ApiServer) -> String {
     api.mount_account("monitoring", "trine").await
 }
 
-/// Defines the operator's kinds, apart from some.
+/// Defines the operator's kinds, apart from some. They accept any fields, because the schemas are not ours.
 pub(super) async fn define_operator_kinds(api: &ApiServer, except: &[&str]) {
     const GROUP: &str = "monitoring.coreos.com";
-    let corpus = std::env::var_os("CRDS").map(std::path::PathBuf::from);
     let kinds = || OPERATOR_KINDS.iter().filter(|[kind, ..]| !except.contains(kind));
     for [kind, plural, version] in kinds() {
-        if let Some(corpus) = &corpus {
-            api.kubectl(&["create", "--validate=false", "-f", &format!("{}/{GROUP}_{plural}.yaml", corpus.display())]);
-            continue;
-        }
         let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
         let spec = json!({
             "group": GROUP,

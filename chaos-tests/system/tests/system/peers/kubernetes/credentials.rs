@@ -3,10 +3,11 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use trine_actors::collect::kubernetes::{Client, Kind, Replaced};
+use trine_actors::discovery::look_up;
 use trine_test_kit::{ApiServer, output_of};
 
 use super::discovery::{discover, finds, until};
-use super::{NODE, become_node, pod};
+use super::{NODE, POD_IP, become_node, pod};
 
 #[tokio::test]
 async fn the_server_accepts_each_kind_and_allows_only_what_the_roles_say() {
@@ -20,7 +21,9 @@ async fn the_server_accepts_each_kind_and_allows_only_what_the_roles_say() {
     a_renewed_token_is_read_again(&api).await;
     a_client_certificate_of_version_1_is_presented(&api).await;
     single_objects_have_typed_answers(&api).await;
+    api.install_roles("plain", &["agent.enabled=true", "agent.metrics.enabled=true"]).await;
     the_roles_allow_the_pages_of_kubernetes_and_no_more(&api).await;
+    the_default_role_finds_the_peers_of_its_own_namespace(&api).await;
 }
 
 async fn a_renewed_token_is_read_again(api: &ApiServer) {
@@ -47,7 +50,7 @@ async fn a_client_certificate_of_version_1_is_presented(api: &ApiServer) {
 
 async fn single_objects_have_typed_answers(api: &ApiServer) {
     let node = Client::connect(None).await.unwrap();
-    let admin = Client::connect(Some(&api.dir().join("admin.conf"))).await.unwrap().with_namespace(node.namespace());
+    let admin = Client::connect(Some(&api.dir().join("admin.conf"))).await.unwrap().with_namespace("monitoring");
     assert_eq!(node.get::<Value>(Kind::ConfigMap, "notes").await.unwrap(), None);
     api.apply(json!({"kind": "ConfigMap", "metadata": {"namespace": "monitoring", "name": "notes"}})).await;
     let mut object: Value = node.get(Kind::ConfigMap, "notes").await.unwrap().unwrap();
@@ -62,7 +65,6 @@ async fn single_objects_have_typed_answers(api: &ApiServer) {
 
 /// Asks the server as a kubelet does before it serves a page.
 async fn the_roles_allow_the_pages_of_kubernetes_and_no_more(api: &ApiServer) {
-    api.install_roles("plain", &["agent.enabled=true", "agent.metrics.enabled=true"]).await;
     for (account, verb, target, namespace, is_allowed) in [
         ("monitoring:trine", "get", "/metrics", "", true),
         ("monitoring:trine", "get", "/metrics/slis", "", true),
@@ -85,5 +87,27 @@ async fn the_roles_allow_the_pages_of_kubernetes_and_no_more(api: &ApiServer) {
         spec["user"] = format!("system:serviceaccount:{account}").into();
         let review = api.post("/apis/authorization.k8s.io/v1/subjectaccessreviews", &json!({"spec": spec})).await;
         assert_eq!(review["status"]["allowed"], is_allowed, "{spec}");
+    }
+}
+
+async fn the_default_role_finds_the_peers_of_its_own_namespace(api: &ApiServer) {
+    api.mount_account("plain", "trine").await;
+    for (namespace, service, port) in [("plain", "peers", 1), ("plain", "others", 2), ("shop", "peers", 3)] {
+        api.apply(json!({
+            "kind": "EndpointSlice",
+            "metadata": {"namespace": namespace, "name": service, "labels": {"kubernetes.io/service-name": service}},
+            "addressType": "IPv4",
+            "ports": [{"name": "gossip", "port": port, "protocol": "UDP"}],
+            "endpoints": [{"addresses": [POD_IP], "conditions": {"ready": false}}],
+        }))
+        .await;
+    }
+    for (entry, expected) in [("k8s:peers", &[1][..]), ("k8s:plain/others", &[2]), ("k8s:shop/peers", &[])] {
+        trine_test_kit::until(entry, super::TIMEOUT, || async {
+            let seeds = look_up(&[entry.to_owned()], 7071).await;
+            let ports: Vec<u16> = seeds.iter().flat_map(|seed| &seed.addresses).map(|peer| peer.port()).collect();
+            if ports == expected { Ok(()) } else { Err(format!("{seeds:?}")) }
+        })
+        .await;
     }
 }
