@@ -6,6 +6,7 @@ mod boot;
 mod deletions;
 mod demotions;
 mod election;
+mod first_voters;
 mod flush;
 pub(crate) mod founding;
 mod leave;
@@ -16,13 +17,17 @@ mod memory;
 mod operations;
 mod preflight;
 mod recovery;
+mod releases;
+mod roll_call;
 mod rules;
 mod ruling;
+mod scale_in;
 mod scraping;
 mod service;
 mod services;
 mod settings;
 mod snapshots;
+mod stateful_set;
 mod tables;
 mod upgrade;
 mod watches;
@@ -200,7 +205,7 @@ impl Cluster {
 
     /// `Err` says why this node cannot serve yet, all of it.
     pub fn ready(&self) -> Result<(), NotReady> {
-        self.context.ready()
+        self.context.ready().map_err(|reason| self.context.with_dns(reason))
     }
 
     /// `Err` says why this node cannot take requests at all: before it knows its cluster, and when it stops. In between
@@ -319,11 +324,8 @@ impl Cluster {
         if !meta.nodes.contains_key(&me) {
             return vec![(self.context.config.node_name.clone(), Ok(own()))];
         }
-        let asks = meta.nodes.values().map(|record| async move {
-            let records = if record.id == me { Ok(own()) } else { self.ask_healing(record.id).await };
-            (record.name.clone(), records)
-        });
-        join_all(asks).await
+        let ask = |node| async move { if node == me { Ok(own()) } else { self.ask_healing(node).await } };
+        roll_call::by_name(self.ask_nodes(ask).await)
     }
 
     async fn ask_healing(&self, node: u64) -> Result<Vec<proto::HealingRecord>, PeerError> {
@@ -354,6 +356,11 @@ impl Cluster {
         self.context.fetches.counts()
     }
 
+    /// Failed searches for data to expire or to compact, since the process started.
+    pub fn expiries_failed(&self) -> u64 {
+        self.services.expiry.failed()
+    }
+
     /// Counts of this node's compactions since the process started.
     pub fn merged(&self) -> crate::shard::MergeCounts {
         self.services.merges.counts()
@@ -366,7 +373,11 @@ impl Cluster {
     }
 
     /// Time in ms before which a replica on this node hides the tenant's facts. A longer retention does not move it back.
+    /// `i64::MIN` from level 3 on, where each shard's leader refuses such facts.
     pub fn expired_before_ms(&self, tenant: &str, signal: Signal) -> i64 {
+        if self.context.meta().level >= trine_store::level::Level::THIRD {
+            return i64::MIN;
+        }
         let handles = self.context.handles();
         handles.values().map(|handle| handle.expired_before_ms(tenant, signal)).max().unwrap_or(i64::MIN)
     }
@@ -384,13 +395,10 @@ impl Cluster {
 
     /// Asks every node how far its scrub is, after starting one where none runs if `start`.
     pub async fn scrub(&self, start: bool) -> Vec<ScrubView> {
-        let (meta, me) = (self.context.meta(), self.context.node_id());
-        let asks = meta.nodes.values().map(|record| async move {
-            let here = record.id == me;
-            let progress = if here { Ok(self.scrub_here(start)) } else { self.scrub_there(record.id, start).await };
-            ScrubView { record: record.clone(), progress }
-        });
-        join_all(asks).await
+        let ask = |node| async move {
+            if node == self.node_id() { Ok(self.scrub_here(start)) } else { self.scrub_there(node, start).await }
+        };
+        self.ask_nodes(ask).await.into_iter().map(|(record, progress)| ScrubView { record, progress }).collect()
     }
 
     /// The same for this node alone.
@@ -410,15 +418,13 @@ impl Cluster {
     /// Every node's books, by its name, after starting a verification where none runs if `verify`; without those of the
     /// replicas unless `books`. `Err` for a node that does not answer.
     pub async fn ledger(&self, verify: bool, books: bool) -> Vec<(String, Result<proto::LedgerReply, PeerError>)> {
-        let (meta, me) = (self.context.meta(), self.context.node_id());
-        let asks = meta.nodes.values().map(|record| async move {
-            let told = match record.id == me {
+        let ask = |node| async move {
+            match node == self.node_id() {
                 true => Ok(self.ledger_here(verify, books).await),
-                false => self.ledger_there(record.id, verify, books).await,
-            };
-            (record.name.clone(), told)
-        });
-        join_all(asks).await
+                false => self.ledger_there(node, verify, books).await,
+            }
+        };
+        roll_call::by_name(self.ask_nodes(ask).await)
     }
 
     async fn ledger_here(&self, verify: bool, books: bool) -> proto::LedgerReply {
@@ -529,6 +535,7 @@ pub(crate) mod tests {
             version: String::new(),
             stop_delay_ms: 0,
             stop_grace_ms: 0,
+            stateful_set: String::new(),
             ruler: RulerConfig::default(),
         }
     }

@@ -65,7 +65,7 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
                 repeated: 1,
                 conflicts_count: 1,
                 conflicts: vec![conflict],
-                over_limit: None,
+                ..PartOutcome::default()
             };
             let replies = [EntryReply::Parts(vec![part]), EntryReply::Sealed, EntryReply::Register(Ok(300))];
             replies.iter().map(|reply| reply.encode().to_vec()).collect()
@@ -82,7 +82,7 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
         "backup_log" => vec![backup::fuzz::log_seed()],
         "exposition" => scraping::pages(),
         "discovery" => scraping::answers(),
-        "prometheus_configuration" => vec![CONFIGURATION.as_bytes().to_vec()],
+        "prometheus_configuration" => [CONFIGURATION, crate::manifests::FUZZ_SEED, "a=b,c notin (d,e),!f"].map(Vec::from).into(),
         "relabelling" => RULES.iter().map(|rule| [rule, "\0__name__\0up\0job\0a-b"].concat().into_bytes()).collect(),
         _ => Vec::new(),
     }
@@ -110,6 +110,10 @@ const RULES: [&str; 4] = [
 ];
 
 fn configuration(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    crate::manifests::fuzz(&text);
+    drop(meta::import_limits(&text, None));
+    drop(text.parse::<collect::live::LabelSelector>());
     if let Ok(config) = collect::config::parse(bytes.to_vec()) {
         drop(config.to_yaml());
     }

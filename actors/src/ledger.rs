@@ -7,7 +7,9 @@ mod summary;
 mod verify;
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use tokio::time::{Instant, timeout_at};
 use trine_store::model::Signal;
 use trine_store::shard::{Books, Ledger};
 
@@ -22,6 +24,8 @@ use crate::shard::ShardHandle;
 
 /// Reason why a replica has no books while its node starts.
 const OPENING: &str = "it is being opened; try again once the node is ready";
+/// Time limit for the replicas of this node to show their books.
+const BOOKS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The service that keeps a node's books and verifies them.
 pub(crate) struct NodeLedger {
@@ -45,8 +49,9 @@ impl NodeLedger {
             ..LedgerReply::default()
         };
         if books {
+            let deadline = Instant::now() + BOOKS_TIMEOUT;
             for handle in self.context.handles().values() {
-                reply.replicas.push(replica_books(handle).await);
+                reply.replicas.push(replica_books(handle, deadline).await);
             }
             let unopened = self.unopened().into_iter();
             reply.replicas.extend(unopened.map(|(shard, replica, closed)| ReplicaBooks {
@@ -75,10 +80,13 @@ impl NodeLedger {
     }
 }
 
-async fn replica_books(handle: &ShardHandle) -> ReplicaBooks {
+async fn replica_books(handle: &ShardHandle, deadline: Instant) -> ReplicaBooks {
     let (shard, replica, leads) = (handle.shard, handle.replica, handle.group.status().is_leader);
     let told = ReplicaBooks { shard, replica, leads, ..ReplicaBooks::default() };
-    match handle.cut().await {
+    let Ok(cut) = timeout_at(deadline, handle.cut()).await else {
+        return ReplicaBooks { closed: "the replica has not answered in time".to_owned(), ..told };
+    };
+    match cut {
         Ok(cut) => {
             let shares = handle.has_shared_blocks();
             ReplicaBooks {

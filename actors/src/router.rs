@@ -7,19 +7,23 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::StreamExt;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
 use tracing::debug;
-use trine_store::part::{PartRef, PlaceError};
+use trine_store::model::Signal;
+use trine_store::part::{PartRef, PlaceError, Remainder};
 use trine_store::shard::PartOutcome;
 
 use crate::context::NodeContext;
 use crate::error::{PeerError, WriteError};
 use crate::generator::Generators;
+use crate::level::Level;
 use crate::limits::Limits;
 use crate::rpc::outcome::from_proto;
 use crate::rpc::{answer, proto};
-use crate::shard::{HotStreams, SubmitError};
-use pieces::{Numbered, Pieces};
+use crate::shard::{HotStreams, ShardHandle, SubmitError};
+use pieces::{Numbered, Pieces, renumber};
 
 /// Time for which a write is retried: below the clients' usual 10 s, so that they hear a typed answer.
 pub const WRITE_DEADLINE: Duration = Duration::from_secs(8);
@@ -35,6 +39,8 @@ const MOVE_PATIENCE: Duration = Duration::from_secs(3);
 /// Time limit for the answer of one node. A node that hangs must not use up the whole deadline, because another try may
 /// find a new leader.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(4);
+/// Reason for a part that a leader on this node has not answered.
+const NOT_COMMITTED: &str = "a majority of its replicas has not stored the write in time; see `trine admin status`";
 
 /// Hands parts to leaders.
 #[derive(Clone)]
@@ -60,27 +66,45 @@ impl Router {
     pub(crate) async fn submit(&self, shard: u32, part: Bytes) -> Result<PartOutcome, SubmitError> {
         let handle = self.context.handles.load().get(&shard).cloned();
         match (handle, self.context.closed.load().get(&shard)) {
-            (Some(handle), _) => {
-                let unchecked = self.limits.unchecked(&handle);
-                let (part, left_out) = self.limits.admit_series(&handle, part, unchecked.as_ref()).await?;
-                self.generators.before_part(&handle, &part);
-                let outcome = match &left_out {
-                    // Nothing is left to store.
-                    Some(left_out) if left_out.is_all => PartOutcome::default(),
-                    _ => handle.submit(part.clone()).await?,
-                };
-                let outcome = match left_out {
-                    Some(left_out) => left_out.complete(outcome),
-                    None => outcome,
-                };
-                if outcome.accepted > 0 && self.context.config.spread_bytes_per_second > 0 {
-                    self.hot.took(shard, &part);
-                }
-                Ok(outcome)
-            }
+            (Some(handle), _) => self.submit_unexpired(&handle, part).await,
             (None, Some(why)) => Err(SubmitError::Unknown { reason: why.clone() }),
             (None, None) => Err(SubmitError::NotLeader { leader_node: None }),
         }
+    }
+
+    /// Leaves out the facts that the shard would hide at once. Only its replicas know its cut-offs.
+    async fn submit_unexpired(&self, handle: &ShardHandle, part: Bytes) -> Result<PartOutcome, SubmitError> {
+        // Below level 3, the node that answers the client may not understand the refusal.
+        let divided = (self.context.meta().level >= Level::THIRD).then(|| handle.without_expired(&part)).flatten();
+        let Some((Remainder { part, positions }, expired)) = divided else {
+            return self.submit_admitted(handle, part).await;
+        };
+        // Metadata of metric families needs no series.
+        let has_metadata = |rest: PartRef<'_>| rest.signal == Signal::Metrics && !rest.body.is_empty();
+        let is_empty = positions.is_empty() && !PartRef::decode(&part).is_ok_and(has_metadata);
+        let mut outcome = if is_empty { PartOutcome::default() } else { self.submit_admitted(handle, part.into()).await? };
+        renumber(&mut outcome, &positions);
+        Ok(PartOutcome { expired: Some(Box::new(expired)), ..outcome })
+    }
+
+    /// Leaves out the new series and streams that have no room.
+    async fn submit_admitted(&self, handle: &ShardHandle, part: Bytes) -> Result<PartOutcome, SubmitError> {
+        let unchecked = self.limits.unchecked(handle);
+        let (part, left_out) = self.limits.admit_series(handle, part, unchecked.as_ref()).await?;
+        self.generators.before_part(handle, &part);
+        let outcome = match &left_out {
+            // Nothing is left to store.
+            Some(left_out) if left_out.is_all => PartOutcome::default(),
+            _ => handle.submit(part.clone()).await?,
+        };
+        let outcome = match left_out {
+            Some(left_out) => left_out.complete(outcome),
+            None => outcome,
+        };
+        if outcome.accepted > 0 && self.context.config.spread_bytes_per_second > 0 {
+            self.hot.took(handle.shard, &part);
+        }
+        Ok(outcome)
     }
 
     /// All parts of one request. Ok once each is fsynced on a majority and visible; outcomes in the order of the parts.
@@ -167,11 +191,10 @@ impl Router {
             return parts.into_iter().map(|p| (p, Err(SubmitError::NotLeader { leader_node: None }))).collect();
         }
         if node == self.context.node_id() {
-            let submits = parts.into_iter().map(|part| async move {
-                let result = self.submit(part.1, part.2.clone()).await;
-                (part, result)
-            });
-            return join_all(submits).await;
+            let submits = parts.iter().map(|(_, shard, part)| self.submit(*shard, part.clone())).collect();
+            let results = while_progressing(submits, (deadline - RETRY_PAUSE).into()).await;
+            let late = || Err(SubmitError::Unknown { reason: NOT_COMMITTED.to_owned() });
+            return parts.into_iter().zip(results).map(|(part, result)| (part, result.unwrap_or_else(late))).collect();
         }
         let results = self.send_remote(node, &parts, deadline).await;
         match results {
@@ -205,5 +228,36 @@ impl Router {
             return Err(PeerError::PartsMissing { answered: reply.results.len(), asked: parts.len() });
         }
         Ok(reply.results.into_iter().map(from_proto).collect())
+    }
+}
+
+/// Returns the results in order, with `None` for the late ones. Each result gives the others more time, so a large write
+/// that makes progress may pass the deadline.
+async fn while_progressing<F: Future>(work: Vec<F>, mut deadline: tokio::time::Instant) -> Vec<Option<F::Output>> {
+    let mut results = Vec::new();
+    let mut running = FuturesUnordered::new();
+    for (index, future) in work.into_iter().enumerate() {
+        results.push(None);
+        running.push(async move { (index, future.await) });
+    }
+    while let Ok(Some((index, result))) = tokio::time::timeout_at(deadline, running.next()).await {
+        results[index] = Some(result);
+        deadline = deadline.max(tokio::time::Instant::now() + ANSWER_PATIENCE);
+    }
+    results
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_write_passes_its_deadline_only_while_parts_are_stored() {
+        for (takes_s, stored, ends_s) in [([1, 2, 9, 99], 2, 8), ([7, 10, 13, 16], 4, 16), ([7, 10, 15, 16], 2, 14)] {
+            let started = tokio::time::Instant::now();
+            let parts = takes_s.map(|seconds| tokio::time::sleep(Duration::from_secs(seconds)));
+            let results = while_progressing(Vec::from(parts), started + WRITE_DEADLINE).await;
+            assert_eq!((results.iter().flatten().count(), started.elapsed().as_secs()), (stored, ends_s));
+        }
     }
 }

@@ -44,6 +44,8 @@ const FRAMES_QUEUED: usize = 8;
 const HELD_BYTES: usize = 4 << 20;
 /// Time limit for a node to begin its answer.
 const OPEN_PATIENCE: Duration = Duration::from_secs(4);
+/// Time after a query's deadline in which fragments end by themselves, unless a disk or a full pool holds them.
+const LATE_GRACE: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_millis(40);
 
 /// The cluster as the query engines see it.
@@ -145,11 +147,15 @@ struct NodeAnswer {
 }
 
 impl Drive {
-    /// Ends early once nobody listens: dropping the asks cancels the fragments.
+    /// Ends early once nobody listens or the deadline has passed: dropping the asks cancels the fragments.
     async fn run(self) {
         tokio::select! {
             () = self.tx.closed() => {}
-            () = self.ask_all() => {}
+            asked = tokio::time::timeout_at((self.ctx.deadline + LATE_GRACE).into(), self.ask_all()) => {
+                if asked.is_err() {
+                    self.send(Err(Error::Timeout)).await;
+                }
+            }
         }
     }
 
@@ -438,7 +444,11 @@ impl ClusterScatter {
         // A fragment that still waits for a thread never begins, one that runs ends at its next look.
         let _waiting = stop.on_drop();
         let slot = inline::way(&fragment, &views).and_then(|way| Some((way, self.pool.free_slot(&of_tenant)?)));
-        let here = slot.and_then(|(way, _slot)| inline::run(way, &fragment, &tenant, &views, &limits));
+        let work = Arc::new((fragment, tenant, views, limits));
+        let here = match slot {
+            Some((way, slot)) => inline::spawn(way, slot, work.clone()).await,
+            None => None,
+        };
         let ran = if let Some((ran, frames)) = here {
             for frame in frames {
                 if tx.send(Ok(Reply::Frame(frame))).await.is_err() {
@@ -450,7 +460,8 @@ impl ClusterScatter {
             let job = move || {
                 let mut sink =
                     |frame: Bytes| frames.blocking_send(Ok(Reply::Frame(frame))).map_err(|_| Error::Canceled);
-                run_fragment(&fragment, &tenant, &views, &limits, &mut sink)
+                let (fragment, tenant, views, limits) = &*work;
+                run_fragment(fragment, tenant, views, limits, &mut sink)
             };
             tokio::select! {
                 ran = self.pool.run(&of_tenant, job) => ran,

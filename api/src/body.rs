@@ -20,7 +20,7 @@ const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that every body has, however slow its client is.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Least rate of a body after that time.
-const BYTES_PER_SECOND_MIN: u64 = 16 << 10;
+pub(crate) const BYTES_PER_SECOND_MIN: u64 = 16 << 10;
 /// Largest window of zstd: 8 MiB.
 const ZSTD_WINDOW_LOG_MAX: u32 = 23;
 /// Step in which decompressed bytes are taken from the budget.

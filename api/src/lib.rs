@@ -20,6 +20,7 @@ mod deltas;
 pub mod dotted;
 pub mod error;
 mod exemplar;
+mod expired;
 mod failures;
 #[doc(hidden)]
 pub mod fuzz;

@@ -12,6 +12,7 @@ use trine_store::shard::{OverLimit, PartOutcome};
 use crate::backend::{LogPolicy, OverRate, ShardPart, TenantLimits};
 use crate::config::ApiConfig;
 use crate::error::{ApiError, seconds_of};
+use crate::expired;
 use crate::refusals::Refusals;
 use crate::state::Api;
 use crate::tenant_config::ConfigOf;
@@ -200,15 +201,15 @@ fn bad_labels(labels: &Labels, limits: &TenantLimits) -> Option<String> {
     })
 }
 
-/// Refusals of new series or streams that the shards left out, because their tenant has as many as it may, or for lack of memory.
-pub(crate) async fn over_series(
+/// Refusals of the shards: expired facts, and new series or streams beyond the tenant's limit or the shard's memory.
+pub(crate) async fn left_out(
     api: &Api,
     tenant: &str,
     signal: Signal,
     parts: &[ShardPart],
     outcomes: &[PartOutcome],
 ) -> Refusals {
-    let mut refused = Refusals::default();
+    let mut refused = expired::refusals(api, parts, outcomes);
     let over: Vec<(&ShardPart, &OverLimit)> =
         parts.iter().zip(outcomes).filter_map(|(part, outcome)| Some((part, outcome.over_limit.as_deref()?))).collect();
     let (without_memory, over): (Vec<_>, Vec<_>) = over.into_iter().partition(|(_, over)| over.is_of_memory);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, LabelsBuilder, Scope, Signal, Spreads, Value};
+use trine_store::part::Stamps;
 
 use crate::backend::{LogPolicy, ShardPart};
 use crate::budget::Held;
@@ -127,6 +128,17 @@ pub(crate) struct Entries {
     pub(crate) unsettled_ns: Option<i64>,
 }
 
+impl Entries {
+    /// Keeps equal entries without a time apart, also from those of the request's earlier pieces.
+    pub(crate) fn stamp(&mut self, stamps: &mut Stamps) {
+        for ShardPart { part, .. } in &mut self.parts {
+            if let Some(stamped) = stamps.stamp(part) {
+                *part = stamped.into();
+            }
+        }
+    }
+}
+
 /// Takes streams and their entries one after the other.
 pub(crate) struct Collector<'a> {
     tenant: &'a str,
@@ -141,7 +153,7 @@ pub(crate) struct Collector<'a> {
 #[derive(Debug)]
 pub(crate) struct Stream {
     number: u32,
-    hash: u64,
+    pub(crate) hash: u64,
     labels: Labels,
     /// From the stream's own labels.
     level: Option<String>,
@@ -376,7 +388,7 @@ pub(crate) async fn write(api: &Api, tenant: &str, piece: Piece, entries: Entrie
     let Entries { parts, mut refused, entries, received, .. } = entries;
     limits::admit(api, tenant, (Signal::Logs, piece), (received.lines, received.line_bytes)).await?;
     let outcomes = api.write(parts.clone()).await?;
-    refused.append(limits::over_series(api, tenant, Signal::Logs, &parts, &outcomes).await);
+    refused.append(limits::left_out(api, tenant, Signal::Logs, &parts, &outcomes).await);
     Ok(Stored { kept: entries.saturating_sub(refused.facts), refused })
 }
 

@@ -33,6 +33,8 @@ pub(crate) struct Refusals {
     pub(crate) first: Option<String>,
     /// Some facts are over a limit of their tenant, and may pass later.
     pub(crate) passes_later: bool,
+    /// Times before which shards have refused log lines, by the hash of the stream.
+    pub(crate) cutoffs_ns: BTreeMap<u64, i64>,
 }
 
 impl Refusals {
@@ -67,7 +69,8 @@ impl Refusals {
 
     /// Adds the refusals of another part of the request.
     pub(crate) fn append(&mut self, other: Self) {
-        let Self { facts, by_reason, texts, texts_made, time_text, first, passes_later } = other;
+        let Self { facts, by_reason, texts, texts_made, time_text, first, passes_later, cutoffs_ns } = other;
+        self.cutoffs_ns.extend(cutoffs_ns);
         self.passes_later |= passes_later;
         self.facts += facts;
         for (reason, facts) in by_reason {

@@ -2,6 +2,7 @@
 mod clean_path;
 mod connections;
 mod cors;
+mod deadline;
 mod drain;
 mod listen;
 mod not_found;
@@ -88,9 +89,11 @@ pub fn zipkin_router(api: &Api, tenant: &str) -> Router {
     with_tenant(any_path, tenant)
 }
 
-/// Lets nobody past without the credentials that a route asks for.
+/// Lets nobody past without the credentials that a route asks for, and ends requests that hang.
 fn guarded(routes: Router, api: &Api) -> Router {
-    routes.layer(from_fn_with_state(api.clone(), access::layer))
+    routes
+        .layer(from_fn_with_state(api.config().query_timeout(None), deadline::layer))
+        .layer(from_fn_with_state(api.clone(), access::layer))
 }
 
 /// Adds what all REST routes share. `known` are the paths that the answer to an unknown one may name.

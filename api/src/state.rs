@@ -180,7 +180,7 @@ impl Api {
         &self.0.refused
     }
 
-    /// Records of changes and refusals from now on. `None` for all calls but the first.
+    /// Records of changes and refusals from now on. `None` for all calls but the first two.
     pub fn audit(&self) -> Option<mpsc::Receiver<AuditRecord>> {
         self.0.audit.open()
     }

@@ -22,24 +22,23 @@ use trine_store::shard::PartOutcome;
 
 use crate::error::chain;
 use crate::moment::now_ms;
+use crate::tls::{EXPIRY_NOTICE_MS, Ends};
 
 /// Pause before a client repeats a request whose replica could not be elected. The metadata group has a leader by then.
 const ELECTION_PAUSE: Duration = Duration::from_secs(2);
-
-/// Time before the end of a token from which on notifications tell of it.
-const EXPIRY_NOTICE_MS: u64 = 14 * 86_400_000;
 
 /// All traits of [`trine_api::Backend`] over a running [`Cluster`].
 pub(crate) struct ClusterBackend {
     cluster: Cluster,
     scatter: Arc<dyn Scatter>,
     external_labels: BTreeMap<String, String>,
+    certificates: Ends,
 }
 
 impl ClusterBackend {
-    pub(crate) fn new(cluster: Cluster, external_labels: BTreeMap<String, String>) -> Self {
+    pub(crate) fn new(cluster: Cluster, external_labels: BTreeMap<String, String>, certificates: Ends) -> Self {
         let scatter = cluster.scatter();
-        Self { cluster, scatter, external_labels }
+        Self { cluster, scatter, external_labels, certificates }
     }
 }
 
@@ -178,7 +177,9 @@ impl Health for ClusterBackend {
             metadata_missing: self.cluster.metadata_missing(),
             damaged: shards(|r| r.blocks_lost > 0),
             expiring: self.expiring(),
+            certificates: self.certificates.warnings(),
             is_open: self.cluster.is_open(),
+            is_backup_damaged: self.cluster.backup_health().damaged_files > 0,
             is_restore_unconfirmed: self.cluster.meta().is_unconfirmed(),
             restless: self.cluster.restless_shard(),
             other_files: self.cluster.other_files(),

@@ -16,7 +16,7 @@ pub struct Conflict {
     pub new_bits: u64,
 }
 
-/// Counts of facts of one part. Together with those over a limit, `accepted + repeated + conflicts_count` is the part's facts count.
+/// Counts of facts of one part. With those that its leader left out, they add up to the part's facts count.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartOutcome {
     pub accepted: u32,
@@ -27,6 +27,8 @@ pub struct PartOutcome {
     pub conflicts: Vec<Conflict>,
     /// New series or streams that the shard's leader left out of the part. Apply never does that.
     pub over_limit: Option<Box<OverLimit>>,
+    /// Old facts that the shard's leader left out of the part. Apply never does that.
+    pub expired: Option<Box<Expired>>,
 }
 
 impl PartOutcome {
@@ -48,6 +50,19 @@ pub struct OverLimit {
     pub active: u64,
     /// The limit is the shard's memory for series, in bytes, and `active` counts the series of all its tenants.
     pub is_of_memory: bool,
+}
+
+/// Facts of a part that were not stored, because they lie before their shard's cut-off. Times are ms for metrics, ns for rows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Expired {
+    pub facts: u32,
+    /// Exemplars and start timestamps among the facts.
+    pub extras: u32,
+    /// Hash of the series or stream of one sample, line or span.
+    pub hash: u64,
+    /// Time of that sample, line or span.
+    pub time: i64,
+    pub cutoff: i64,
 }
 
 /// Facts of a tenant in a block, and its duplicates that a seal left out.

@@ -6,11 +6,13 @@
 mod divide;
 mod metrics;
 mod rows;
+mod stamps;
 mod without;
 
 pub use divide::PlaceError;
 pub use metrics::{FloatRun, MetricRecord, MetricsBody, MetricsPartBuilder, SampleKind};
 pub use rows::{RowRef, RowValue, RowsBody, RowsPartBuilder, ShapeColumn};
+pub use stamps::Stamps;
 pub use without::Remainder;
 
 use xxhash_rust::xxh3::xxh3_128;

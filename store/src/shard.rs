@@ -40,4 +40,4 @@ pub use seal::{SealJob, Sealed};
 pub use state::{Applied, ShardState};
 pub use view::ShardView;
 
-pub use crate::facts::{CompactRequest, CompactedFacts, Conflict, OverLimit, PartOutcome, SealedFacts, Seen};
+pub use crate::facts::{CompactRequest, CompactedFacts, Conflict, Expired, OverLimit, PartOutcome, SealedFacts, Seen};

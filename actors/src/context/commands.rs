@@ -10,7 +10,7 @@ use crate::words::Refusal;
 
 /// Time limit for the metadata group to take a command.
 pub(crate) const COMMAND_PATIENCE: Duration = Duration::from_secs(10);
-/// Time limit for a proposal on another node.
+/// Time limit for a proposal, on this node or another one.
 const PROPOSE_PATIENCE: Duration = Duration::from_secs(5);
 /// Time for which a command is repeated while the metadata group elects a leader.
 const ELECTION_PATIENCE: Duration = Duration::from_secs(8);
@@ -36,7 +36,8 @@ impl NodeContext {
         let meta = self.meta.get().ok_or(Refusal::NoCluster)?;
         let status = meta.group.status();
         if status.is_leader {
-            return self.meta_propose(command).await;
+            let proposed = tokio::time::timeout(PROPOSE_PATIENCE, self.meta_propose(command)).await;
+            return proposed.map_err(|_| meta::Error::Late)?;
         }
         let (_, leader) = status.leader.ok_or(Refusal::NoLeader)?;
         let failed = |error| meta::Error::of_leader(leader.0, error);

@@ -17,6 +17,8 @@ use crate::rpc::proto::{IntakeRow, Rejected};
 const CONFLICT: &str = "conflict";
 /// A fact of a new series or stream for which its tenant has no room.
 const SERIES_LIMIT: &str = "series_limit";
+/// A fact before its shard's cut-off.
+const TOO_OLD: &str = "too_old";
 
 type Key = (Box<str>, Signal);
 
@@ -129,10 +131,11 @@ impl OnTheirWay<'_> {
             let stored: u64 = outcomes.iter().map(|o| u64::from(o.accepted) + u64::from(o.repeated)).sum();
             let conflicts: u64 = outcomes.iter().map(|o| u64::from(o.conflicts_count)).sum();
             let over_limit: u64 = outcomes.iter().filter_map(|o| Some(u64::from(o.over_limit.as_ref()?.facts))).sum();
+            let expired: u64 = outcomes.iter().filter_map(|o| Some(u64::from(o.expired.as_ref()?.facts))).sum();
             self.intake.change(&tenant, signal, |row| {
                 row.in_flight -= facts;
                 row.acknowledged += stored;
-                for (reason, facts) in [(CONFLICT, conflicts), (SERIES_LIMIT, over_limit)] {
+                for (reason, facts) in [(CONFLICT, conflicts), (SERIES_LIMIT, over_limit), (TOO_OLD, expired)] {
                     if facts > 0 {
                         *row.rejected.entry(reason).or_default() += facts;
                     }

@@ -53,10 +53,7 @@ impl Pieces {
             self.outcomes[number] = outcome;
             return;
         };
-        let named = outcome.conflicts.iter_mut().map(|conflict| &mut conflict.series);
-        for series in named.chain(outcome.over_limit.iter_mut().flat_map(|over| &mut over.series)) {
-            *series = positions.get(*series as usize).copied().unwrap_or_default();
-        }
+        renumber(&mut outcome, positions);
         let whole = *whole;
         let sum = &mut self.outcomes[whole];
         sum.accepted += outcome.accepted;
@@ -71,11 +68,26 @@ impl Pieces {
             }
             (sum, over) => *sum = sum.take().or(over),
         }
+        match (&mut sum.expired, outcome.expired) {
+            (Some(sum), Some(expired)) => {
+                sum.facts += expired.facts;
+                sum.extras += expired.extras;
+            }
+            (sum, expired) => *sum = sum.take().or(expired),
+        }
     }
 
     /// Outcomes in the order of the parts.
     pub(super) fn into_outcomes(self) -> Vec<PartOutcome> {
         self.outcomes
+    }
+}
+
+/// Makes the outcome of a piece name series by their `positions` in the whole part.
+pub(super) fn renumber(outcome: &mut PartOutcome, positions: &[u32]) {
+    let named = outcome.conflicts.iter_mut().map(|conflict| &mut conflict.series);
+    for series in named.chain(outcome.over_limit.iter_mut().flat_map(|over| &mut over.series)) {
+        *series = positions.get(*series as usize).copied().unwrap_or_default();
     }
 }
 

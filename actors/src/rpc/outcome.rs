@@ -1,5 +1,5 @@
 //! A leader's answer to a proposal, as it travels between nodes.
-use trine_store::shard::{Conflict, OverLimit, PartOutcome};
+use trine_store::shard::{Conflict, Expired, OverLimit, PartOutcome};
 
 use super::proto::{self, part_result};
 use crate::shard::SubmitError;
@@ -25,6 +25,10 @@ pub(crate) fn to_proto(result: Result<PartOutcome, SubmitError>) -> proto::PartR
             over_limit: o.over_limit.map(|over| {
                 let OverLimit { facts, series, metric, limit, active, is_of_memory } = *over;
                 proto::OverLimit { facts, series, metric, limit, active, is_of_memory }
+            }),
+            expired: o.expired.map(|expired| {
+                let Expired { facts, extras, hash, time, cutoff } = *expired;
+                proto::Expired { facts, extras, hash, time, cutoff }
             }),
         }),
         Err(SubmitError::NotLeader { leader_node }) => {
@@ -58,6 +62,9 @@ pub(crate) fn from_proto(result: proto::PartResult) -> Result<PartOutcome, Submi
             over_limit: o.over_limit.map(|over| {
                 let proto::OverLimit { facts, series, metric, limit, active, is_of_memory } = over;
                 Box::new(OverLimit { facts, series, metric, limit, active, is_of_memory })
+            }),
+            expired: o.expired.map(|proto::Expired { facts, extras, hash, time, cutoff }| {
+                Box::new(Expired { facts, extras, hash, time, cutoff })
             }),
         }),
         Some(R::NotLeader(n)) => {

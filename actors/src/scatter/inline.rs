@@ -12,6 +12,8 @@ use trine_query::promql::fragment::{is_lookup, is_of_few_series};
 use trine_query::{Error, Result, run_fragment};
 use trine_store::shard::ShardView;
 
+use super::pool::Slot;
+
 /// Series of all shards, up to which a question about them takes no more than some milliseconds.
 const SERIES_MAX: u64 = 32 << 10;
 /// Samples that are read before it is clear that there are too many to go on here: less than a millisecond's worth.
@@ -39,9 +41,22 @@ pub(super) fn way(fragment: &Fragment, views: &[Arc<ShardView>]) -> Option<Inlin
     is_of_few_series(&fragment.payload).then_some(Inline::Try)
 }
 
+/// A fragment with its tenant, views and limits.
+type Work = (Fragment, Arc<str>, Vec<Arc<ShardView>>, FragmentLimits);
+
+/// Calls [`run`] in a new task, which this thread takes next. So the query sees its deadline while a disk blocks the thread.
+pub(super) async fn spawn(way: Inline, slot: Slot, work: Arc<Work>) -> Option<(Result<()>, Vec<Bytes>)> {
+    let task = tokio::spawn(async move {
+        let _slot = slot;
+        let (fragment, tenant, views, limits) = &*work;
+        run(way, fragment, tenant, views, limits)
+    });
+    task.await.unwrap_or_else(|error| Some((Err(Error::Execution { message: error.to_string() }), Vec::new())))
+}
+
 /// Runs a fragment on this thread. Its outcome, and the frames that it made, which are charged until they are dropped;
 /// `None` when it was tried only, and reads too much.
-pub(super) fn run(
+fn run(
     way: Inline,
     fragment: &Fragment,
     tenant: &str,

@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use trine_store::limits::Cutoffs;
 use trine_store::model::Signal;
+use trine_store::part::{PartHead, PartRef, Remainder};
 use trine_store::rows::{RowScan, RowsView};
-use trine_store::shard::ShardView;
+use trine_store::shard::{Expired, ShardView};
 use trine_store::tsdb::MetricsView;
 
 use super::handle::ShardHandle;
@@ -27,6 +28,15 @@ pub(super) fn cutoffs_of(view: &ShardView, signal: Signal) -> Arc<Cutoffs> {
 }
 
 impl ShardHandle {
+    /// The part without the facts that this replica would hide. `None` if it has none, or cannot be read.
+    pub(crate) fn without_expired(&self, part: &[u8]) -> Option<(Remainder, Expired)> {
+        let head = PartHead::decode(part).ok()?;
+        match cutoffs_of(&self.view(), head.signal).of(head.tenant) {
+            i64::MIN => None,
+            cutoff => PartRef::decode(part).ok()?.without_expired(cutoff).ok()?,
+        }
+    }
+
     /// Unix ms before which this replica hides a tenant's facts, whatever the retention is now.
     pub(crate) fn expired_before_ms(&self, tenant: &str, signal: Signal) -> i64 {
         match cutoffs_of(&self.view(), signal).of(tenant) {

@@ -159,13 +159,15 @@ impl Proposer {
         while let Some(pending) = self.waiting.pop_front() {
             match self.checked(&pending.part, slots) {
                 Err(error) => answer(pending.done, Err(error)),
-                Ok(part) => {
-                    let long = entry.bytes_len() + pending.part.len() > ENTRY_BYTES_MAX;
+                Ok((part, timed)) => {
+                    let body = timed.as_deref().unwrap_or(part.body);
+                    let long = entry.bytes_len() + pending.part.len() + body.len() - part.body.len() > ENTRY_BYTES_MAX;
                     if long && entry.parts_count() > 0 {
                         self.waiting.push_front(pending);
                         break;
                     }
-                    match self.table.add(&mut entry, &part) {
+                    let added = self.table.add(&mut entry, &PartRef { body, ..part });
+                    match added {
                         Ok(()) => parts.push(pending),
                         Err(error) => answer(pending.done, Err(SubmitError::Invalid { reason: error.to_string() })),
                     }
@@ -182,7 +184,12 @@ impl Proposer {
     }
 
     /// Decodes a part and checks its body, so that no replica ever meets one that it cannot apply.
-    fn checked<'p>(&self, part: &'p Bytes, slots: Option<SlotRange>) -> Result<PartRef<'p>, SubmitError> {
+    /// Also returns another body if log lines lack a time. The times come last, because they must not decide a line's slot.
+    fn checked<'p>(
+        &self,
+        part: &'p Bytes,
+        slots: Option<SlotRange>,
+    ) -> Result<(PartRef<'p>, Option<Vec<u8>>), SubmitError> {
         if part.len() > PART_BYTES_MAX {
             let reason = format!("{} bytes; at most {PART_BYTES_MAX} are possible", part.len());
             return Err(SubmitError::Invalid { reason });
@@ -194,7 +201,8 @@ impl Proposer {
         if slots.is_some_and(|slots| !part.is_within(slots, &self.spreads.borrow()).unwrap_or(false)) {
             return Err(SubmitError::Unknown { reason: "a split has moved slots to another shard".into() });
         }
-        Ok(part)
+        let timed = part.body_with_times().map_err(invalid)?;
+        Ok((part, timed))
     }
 
     /// `share` has the slots that the entry's parts were checked against. Apply refuses them if another split has come since.

@@ -94,7 +94,7 @@ fn outcome(r: &mut Reader<'_>) -> Result<PartOutcome, Error> {
             new_bits: r.u64("new value")?,
         });
     }
-    Ok(PartOutcome { accepted, repeated, conflicts_count, conflicts, over_limit: None })
+    Ok(PartOutcome { accepted, repeated, conflicts_count, conflicts, ..PartOutcome::default() })
 }
 
 #[cfg(test)]
@@ -105,7 +105,7 @@ mod tests {
     fn comes_back() {
         let conflict = Conflict { series: 1, time_ms: -5, existing_bits: 3, new_bits: 4 };
         let conflicts = vec![conflict];
-        let outcome = PartOutcome { accepted: 1, repeated: 2, conflicts_count: 9, conflicts, over_limit: None };
+        let outcome = PartOutcome { accepted: 1, repeated: 2, conflicts_count: 9, conflicts, ..PartOutcome::default() };
         let refusals = [RegisterRefusal::Changed { version: 300 }, RegisterRefusal::Full, RegisterRefusal::Level];
         let registers = [Ok(300)].into_iter().chain(refusals.map(Err)).map(EntryReply::Register);
         let others =

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::StatusCode;
 use trine_store::model::{Signal, Slot};
+use trine_store::part::Stamps;
 
 use super::push_decode::{decode_json, decode_legacy_json, decode_protobuf};
 use crate::body::decode_all;
@@ -85,7 +86,7 @@ struct Push {
 impl Push {
     async fn store(self, mut held: Held) -> Result<(), ApiError> {
         let mut tries = 0;
-        let (entries, held) = loop {
+        let (mut entries, held) = loop {
             let push = self.clone();
             let (entries, kept) = decode_off_thread(self.body.len(), move || push.decode(held)).await?;
             let Some(time_ns) = entries.unsettled_ns else { break (entries, kept) };
@@ -101,6 +102,7 @@ impl Push {
                 "error at least one valid stream is required for ingestion".to_owned(),
             ));
         }
+        entries.stamp(&mut Stamps::default());
         let stored = write(&self.api, &self.tenant, Piece::First, entries).await?;
         drop(held);
         stored.complete("entries")

@@ -57,7 +57,8 @@ async fn traces(call: Call) -> Outcome {
 
 async fn logs(call: Call) -> Outcome {
     let (api, tenant, message, held) = accept(call, Signal::Logs)?;
-    let store = |export, held| store::logs(&api, Arc::clone(&tenant), export, held);
+    let stamps = std::sync::Mutex::default();
+    let store = |export, held| store::logs(&api, Arc::clone(&tenant), export, &stamps, held);
     exported(pieces::store(message, held, store).await?.partial()?)
 }
 

@@ -130,7 +130,8 @@ pub(super) async fn loki_logs(call: Call) -> Outcome {
 }
 
 async fn store_logs(call: Call, json: bool) -> Result<Stored, ApiError> {
-    let store = async |api: Api, tenant, export, held| store::logs(&api, tenant, export, held).await;
+    let stamps = &std::sync::Mutex::default();
+    let store = |api: Api, tenant, export, held| async move { store::logs(&api, tenant, export, stamps, held).await };
     take(call, Signal::Logs, json, json_logs::decode, store).await
 }
 

@@ -1,9 +1,10 @@
 //! Storing decoded OTLP requests; the same for HTTP and gRPC.
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use trine_store::model::{Signal, Slot};
+use trine_store::part::Stamps;
 
 use super::metrics::Points;
 use super::pieces::Outcome;
@@ -55,20 +56,22 @@ pub(crate) async fn traces(
     })
     .await;
     let (decoded, held) = decoded.inspect_err(|_| api.reject(&owner, Signal::Traces, INVALID, spans))?;
-    let trace::Decoded { parts, refused, cut_count } = decoded;
+    let trace::Decoded { parts, mut refused, cut_count } = decoded;
     refused.count(api, &owner, Signal::Traces);
     api.registry().count_cut(cut_count);
     limits::admit(api, &owner, (Signal::Traces, piece), (spans, bytes_len as u64)).await?;
-    api.write(parts).await?;
+    let outcomes = api.write(parts.clone()).await?;
+    refused.append(limits::left_out(api, &owner, Signal::Traces, &parts, &outcomes).await);
     drop(held);
     Ok(Stored { kept: spans.saturating_sub(refused.facts), refused })
 }
 
-/// Stores log records.
+/// Stores log records. All pieces of a request share `stamps`.
 pub(super) async fn logs(
     api: &Api,
     tenant: Arc<str>,
     export: Export<ExportLogsServiceRequest>,
+    stamps: &Mutex<Stamps>,
     mut held: Held,
 ) -> Result<Stored, ApiError> {
     let Export { request, refused, bytes_len, piece } = export;
@@ -79,7 +82,7 @@ pub(super) async fn logs(
         api.settle(time_ns).await?;
     }
     let limits = limits(api);
-    let (entries, held) = decode_off_thread(bytes_len, move || {
+    let (mut entries, held) = decode_off_thread(bytes_len, move || {
         let shard_of = |slot: Slot| decoder.shard_of(slot);
         let entries = logs::decode(&tenant, request, refused, &limits, &shard_of, &mut held)?;
         Ok((entries, held))
@@ -88,6 +91,7 @@ pub(super) async fn logs(
     if let Some(time_ns) = entries.unsettled_ns {
         return Err(log_entries::not_settled(time_ns));
     }
+    entries.stamp(&mut stamps.lock().unwrap_or_else(PoisonError::into_inner));
     let stored = log_entries::write(api, &owner, piece, entries).await;
     drop(held);
     stored
@@ -182,7 +186,7 @@ pub(super) async fn metrics(
     let mut limited = limits::admit_samples(api, &owner, piece, &mut points.parts, points.kept).await?;
     let outcomes = api.write(points.parts.clone()).await?;
     drop(held);
-    limited.append(limits::over_series(api, &owner, Signal::Metrics, &points.parts, &outcomes).await);
+    limited.append(limits::left_out(api, &owner, Signal::Metrics, &points.parts, &outcomes).await);
     points.kept = points.kept.saturating_sub(limited.facts);
     points.rejected_points += limited.facts;
     points.refused.append(limited);

@@ -214,7 +214,7 @@ async fn store_v2(call: Call, flavor: Flavor) -> Outcome {
         Err(error) => return Ok(with_counts(error.respond(FAMILY), [0; 3])),
     };
     drop(held);
-    limited.append(limits::over_series(&api, &owner, Signal::Metrics, &decoded.parts, &outcomes).await);
+    limited.append(limits::left_out(&api, &owner, Signal::Metrics, &decoded.parts, &outcomes).await);
     let conflicts = Conflicts::of(&decoded.parts, &outcomes);
     api.count_samples(&owner, facts.saturating_sub(limited.facts), conflicts);
     let mut texts = decoded.refused.texts;
@@ -269,7 +269,7 @@ async fn store_v1(call: Call, flavor: Flavor) -> Outcome {
     let mut limited = limits::admit_samples(&api, &tenant, Piece::First, &mut decoded.parts, decoded.kept).await?;
     let outcomes = api.write(decoded.parts.clone()).await?;
     drop(held);
-    limited.append(limits::over_series(&api, &tenant, Signal::Metrics, &decoded.parts, &outcomes).await);
+    limited.append(limits::left_out(&api, &tenant, Signal::Metrics, &decoded.parts, &outcomes).await);
     let kept = decoded.kept.saturating_sub(limited.facts);
     api.count_samples(&tenant, kept, Conflicts::of(&decoded.parts, &outcomes));
     answer(flavor, &decoded, &outcomes, limited).inspect_err(|error| api.tell_refused(&tenant, "metrics", error))

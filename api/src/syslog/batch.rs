@@ -1,4 +1,5 @@
 //! Stores syslog messages as log lines.
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -79,20 +80,36 @@ impl Batch {
         api.check_ready()?;
         let tenant = tenant_without_credentials(api, tenant.cloned())?;
         check_rate(api, &tenant, (Signal::Logs, Piece::First))?;
-        for _ in 0..2 {
+        let mut cutoffs_ns = BTreeMap::new();
+        // Each of the two writes may have to wait for its slots first.
+        for _ in 0..4 {
             let (batch, own_api, own_tenant) = (self.clone(), api.clone(), tenant.clone());
             let mut held = api.budget().take(self.bytes())?;
-            let decode = move || Ok((batch.entries(&own_api, &own_tenant, &mut held)?, held));
+            let known = cutoffs_ns.clone();
+            let decode = move || Ok((batch.entries(&own_api, &own_tenant, &known, &mut held)?, held));
             let (entries, _held) = decode_off_thread(self.bytes(), decode).await?;
-            match entries.unsettled_ns {
-                Some(time_ns) => api.settle(time_ns).await?,
-                None => return write(api, &tenant, Piece::First, entries).await?.complete("entries"),
+            if let Some(time_ns) = entries.unsettled_ns {
+                api.settle(time_ns).await?;
+                continue;
             }
+            let piece = if cutoffs_ns.is_empty() { Piece::First } else { Piece::Later };
+            let stored = write(api, &tenant, piece, entries).await?;
+            if piece == Piece::Later || stored.refused.cutoffs_ns.is_empty() {
+                return stored.complete("entries");
+            }
+            // The second write has the expired lines at their arrival. For the other lines it is a retry.
+            cutoffs_ns = stored.refused.cutoffs_ns;
         }
         Err(not_settled(api.now_ns()))
     }
 
-    fn entries(&self, api: &Api, tenant: &str, held: &mut Held) -> Result<Entries, ApiError> {
+    fn entries(
+        &self,
+        api: &Api,
+        tenant: &str,
+        cutoffs_ns: &BTreeMap<u64, i64>,
+        held: &mut Held,
+    ) -> Result<Entries, ApiError> {
         let limits = EntryLimits::of_tenant(api, tenant);
         let shard_of = |slot: Slot| api.shard_of(slot);
         let mut collector = Collector::new(tenant, &limits, &shard_of, held);
@@ -105,7 +122,8 @@ impl Batch {
             collector.received(1, message.text.len() + bytes_of(&metadata));
             let Some(stream) = streams.of_entry(&mut collector, labels) else { continue };
             // A sender with a wrong clock cannot be told, so its lines are kept at their arrival.
-            let time_ns = message.time_ns.filter(|time_ns| limits.accepts_time(*time_ns)).unwrap_or(arrived_ns);
+            let is_kept = |time_ns: &i64| limits.accepts_time(*time_ns) && Some(time_ns) >= cutoffs_ns.get(&stream.hash);
+            let time_ns = message.time_ns.filter(is_kept).unwrap_or(arrived_ns);
             collector.entry(stream, time_ns, message.text, &metadata);
         }
         collector.finish()

@@ -1,6 +1,7 @@
 //! Faults as a file says, whose name is in `TRINE_TEST_FILE_FAULTS`: one line `<kind> 1/<n>`, and every n-th operation of
 //! that kind fails: `read-error`, `write-error`, `sync-error`, or `short-write`, which writes half first. An empty or
 //! missing file: none. It is read anew for each operation, so that a test can change it at any time.
+//! With the kind `blocked`, an operation waits until the file says something else.
 use std::io;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,6 +23,9 @@ fn due(kind: &str) -> bool {
 }
 
 pub(super) fn check(operation: Operation) -> io::Result<()> {
+    while due("blocked") {
+        std::thread::park_timeout(std::time::Duration::from_millis(20));
+    }
     let kind = match operation {
         Operation::Read => "read-error",
         Operation::Write => "write-error",

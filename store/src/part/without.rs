@@ -1,8 +1,9 @@
-//! A part without some of its series or streams.
+//! A part without some of its series or streams, or without its old facts.
 use std::collections::BTreeSet;
 
-use super::{MetricRecord, MetricsBody, MetricsPartBuilder, PartRef, RowsBody, RowsPartBuilder};
+use super::{MetricRecord, MetricsBody, MetricsPartBuilder, PartRef, RowsBody, RowsPartBuilder, SampleKind};
 use crate::codec::Error;
+use crate::facts::Expired;
 use crate::model::Signal;
 
 /// Rest of a part.
@@ -17,9 +18,62 @@ pub struct Remainder {
 impl PartRef<'_> {
     /// Leaves the series or streams at these positions out, with all their facts. Metadata of metric families stays.
     pub fn without(&self, left_out: &BTreeSet<u32>) -> Result<Remainder, Error> {
+        self.rest(left_out, i64::MIN)
+    }
+
+    /// Leaves out the facts before `cutoff`, and the series or streams that have no others. `None` if no fact is that old.
+    /// Times are ms for metrics, ns for rows.
+    pub fn without_expired(&self, cutoff: i64) -> Result<Option<(Remainder, Expired)>, Error> {
+        let mut expired = Expired { cutoff, ..Expired::default() };
+        let mut is_used = vec![false; self.defs.len()];
+        self.each_fact(|position, time, is_extra| {
+            if time >= cutoff {
+                is_used[position as usize] = true;
+                return;
+            }
+            if expired.facts == expired.extras {
+                (expired.hash, expired.time) = (self.defs[position as usize].hash, time);
+            }
+            expired.facts += 1;
+            expired.extras += u32::from(is_extra);
+        })?;
+        if expired.facts == 0 {
+            return Ok(None);
+        }
+        let unused = (0..).zip(is_used).filter(|(_, is_used)| !is_used).map(|(position, _)| position);
+        Ok(Some((self.rest(&unused.collect(), cutoff)?, expired)))
+    }
+
+    /// Visits the definition and the time of each fact, and whether it is an exemplar or a start timestamp.
+    fn each_fact(&self, mut visit: impl FnMut(u32, i64, bool)) -> Result<(), Error> {
+        if self.signal != Signal::Metrics {
+            let mut rows = RowsBody::new(self.body, self.defs.len() as u32)?;
+            while let Some(row) = rows.next_row()? {
+                visit(row.stream, self.or_assigned(row.time_ns), false);
+            }
+            return Ok(());
+        }
+        let mut records = MetricsBody::new(self.body, self.defs.len() as u32);
+        while let Some(record) = records.next_record()? {
+            match record {
+                MetricRecord::Floats { series, samples } => samples.for_each(|(ms, _)| visit(series, ms, false)),
+                MetricRecord::Blob { series, kind, time_ms, .. } => {
+                    visit(series, time_ms, !matches!(kind, SampleKind::IntHistogram | SampleKind::FloatHistogram));
+                }
+                MetricRecord::Metadata { .. } => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn or_assigned(&self, time_ns: i64) -> i64 {
+        if time_ns == 0 { self.assigned_ns } else { time_ns }
+    }
+
+    fn rest(&self, left_out: &BTreeSet<u32>, cutoff: i64) -> Result<Remainder, Error> {
         match self.signal {
-            Signal::Metrics => self.metrics_without(left_out),
-            Signal::Logs | Signal::Traces => self.rows_without(left_out),
+            Signal::Metrics => self.metrics_without(left_out, cutoff),
+            Signal::Logs | Signal::Traces => self.rows_without(left_out, cutoff),
         }
     }
 
@@ -41,7 +95,7 @@ impl PartRef<'_> {
         (numbers, positions)
     }
 
-    fn metrics_without(&self, left_out: &BTreeSet<u32>) -> Result<Remainder, Error> {
+    fn metrics_without(&self, left_out: &BTreeSet<u32>, cutoff_ms: i64) -> Result<Remainder, Error> {
         let mut builder = MetricsPartBuilder::new(self.tenant).with_origin(self.digest);
         let (numbers, positions) = self.renumbered(left_out, |hash, key| builder.series(hash, key));
         let mut records = MetricsBody::new(self.body, self.defs.len() as u32);
@@ -49,12 +103,12 @@ impl PartRef<'_> {
             match record {
                 MetricRecord::Floats { series, samples } => {
                     if let Some(series) = numbers[series as usize] {
-                        let samples: Vec<(i64, u64)> = samples.collect();
+                        let samples: Vec<(i64, u64)> = samples.filter(|(ms, _)| *ms >= cutoff_ms).collect();
                         builder.floats(series, samples.into_iter());
                     }
                 }
                 MetricRecord::Blob { series, kind, time_ms, payload } => {
-                    if let Some(series) = numbers[series as usize] {
+                    if let Some(series) = numbers[series as usize].filter(|_| time_ms >= cutoff_ms) {
                         builder.blob(series, kind, time_ms, payload);
                     }
                 }
@@ -66,13 +120,14 @@ impl PartRef<'_> {
         Ok(Remainder { part: builder.finish(), positions })
     }
 
-    fn rows_without(&self, left_out: &BTreeSet<u32>) -> Result<Remainder, Error> {
+    fn rows_without(&self, left_out: &BTreeSet<u32>, cutoff_ns: i64) -> Result<Remainder, Error> {
         let mut builder = RowsPartBuilder::new(self.signal, self.tenant).with_origin(self.digest);
         builder.assign_time(self.assigned_ns);
         let (numbers, positions) = self.renumbered(left_out, |hash, key| builder.stream(hash, key));
         let mut rows = RowsBody::new(self.body, self.defs.len() as u32)?;
         while let Some(row) = rows.next_row()? {
-            let Some(stream) = numbers[row.stream as usize] else { continue };
+            let is_kept = self.or_assigned(row.time_ns) >= cutoff_ns;
+            let Some(stream) = numbers[row.stream as usize].filter(|_| is_kept) else { continue };
             let attrs = row.attrs(&rows.shapes[row.shape as usize])?;
             let columns = attrs.iter().map(|attr| (attr.scope, attr.key.as_str(), &attr.value));
             builder.row(stream, row.time_ns, row.body, columns);
@@ -85,7 +140,6 @@ impl PartRef<'_> {
 mod tests {
     use super::*;
     use crate::model::{Scope, Value};
-    use crate::part::SampleKind;
 
     #[test]
     fn only_the_samples_of_other_series_are_left() {
@@ -113,6 +167,12 @@ mod tests {
             }
         }
         assert_eq!((floats, others), (vec![(0, 10, 1), (0, 20, 101), (1, 10, 3), (1, 20, 103)], 3));
+        assert_eq!(part.without_expired(10).unwrap(), None);
+        for (cutoff, facts, extras, series) in [(20, 4, 0, 4), (21, 12, 4, 0)] {
+            let (left, expired) = part.without_expired(cutoff).unwrap().unwrap();
+            assert_eq!(expired, Expired { facts, extras, hash: 0, time: 10, cutoff });
+            assert_eq!((PartRef::decode(&left.part).unwrap().facts_count, left.positions.len()), (12 - facts, series));
+        }
         let none = part.without(&(0..4).collect()).unwrap();
         assert_eq!(PartRef::decode(&none.part).unwrap().facts_count, 0);
     }
@@ -129,6 +189,8 @@ mod tests {
         }
         let bytes = builder.finish();
         let left = PartRef::decode(&bytes).unwrap().without(&[1].into()).unwrap();
+        let (recent, _) = PartRef::decode(&bytes).unwrap().without_expired(2).unwrap().unwrap();
+        assert_eq!(recent, left, "a line without a time has the assigned one");
         let rest = PartRef::decode(&left.part).unwrap();
         assert_eq!((rest.facts_count, rest.assigned_ns, &left.positions[..]), (2, 77, &[0, 2][..]));
         let mut rows = RowsBody::new(rest.body, 2).unwrap();

@@ -48,6 +48,7 @@ impl DedupWindow {
         };
         self.outcomes.get(&digest).filter(is_again).map(|r| PartOutcome {
             over_limit: None,
+            expired: None,
             accepted: r.accepted,
             repeated: r.repeated,
             conflicts_count: r.conflicts_count,
