@@ -101,3 +101,24 @@ fn text(path: &Path) -> Result<Result<String, yaml::Error>, Error> {
     let bytes = std::fs::read(path).map_err(io(format!("read {}", path.display())))?;
     Ok(yaml::decode(bytes).map(|text| yaml::first_document(&text).0.into_owned()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_gets_the_groups_of_all_objects_unchanged() {
+        let long = ["up{a=\"b  # c\"}"; 20].join(" or ");
+        let rules = serde_json::json!([
+            {"alert": "A", "expr": long, "for": "5m", "labels": {"a": "1.10"}, "annotations": {"b": "{{ $value }}\n c\n"}},
+            {"record": "r", "expr": "# note\n1\n"},
+        ]);
+        let object = |name| format!("---\nkind: PrometheusRule\nspec: {{groups: [{{name: {name}, rules: {rules}}}]}}\n");
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, object("a") + &object("b")).unwrap();
+        let sent = read_for_node(file.path(), RulesLanguage::Auto).unwrap().text;
+        let groups = read_file(&sent, Language::PromQl, ReadOptions::default()).unwrap();
+        let expected = serde_json::json!([{"name": "a", "rules": rules}, {"name": "b", "rules": rules}]);
+        assert_eq!(serde_json::json!(groups), expected);
+    }
+}
