@@ -158,6 +158,18 @@ class Install(unittest.TestCase):
         self.refuses(namespace, {"rbac": {"create": False}}, "replicaCount: 3 is less than the 5")
         self.refuses(namespace, {"replicaCount": 1}, "one node keeps no copies")
 
+    def test_pods_can_drain_themselves_in_a_rollback_to_chart_0_2_0(self) -> None:
+        for version in VERSIONS:
+            namespace = Namespace(version)
+            namespace.upgrade({}, chart=released("helm"))
+            for count in [3, 5]:
+                namespace.upgrade({"replicaCount": count})
+            namespace.helm("rollback", "trine", 1)
+            self.assertTrue(namespace.may("trine", "get", "statefulset/trine"))
+            namespace.upgrade({})
+            namespace.helm("uninstall", "trine")
+            namespace.kubectl("wait", "--for=delete", "role/trine-rollback")
+
     def test_a_key_comes_and_goes_only_in_steps(self) -> None:
         namespace = Namespace()
         namespace.upgrade({"clusterKey": {"generate": False}})
