@@ -10,6 +10,7 @@ use trine_store::codec::{self, Reader};
 use trine_store::entry::{encode_delete, encode_delete_lines};
 use trine_store::limits::{DeleteSeries, DeleteStep, LinesStep};
 
+use crate::backup::draw_deletion_id;
 use crate::context::NodeContext;
 use crate::error::{PeerError, chain};
 use crate::level::Level;
@@ -53,7 +54,7 @@ pub enum NotApplied {
 
 /// Deletes samples of series. Returns once no query sees them any more. Series that are written later are seen.
 pub(crate) async fn delete_series(context: &Arc<NodeContext>, mut delete: DeleteSeries) -> Result<(), DeleteError> {
-    delete.id = rand::random();
+    delete.id = draw_deletion_id(delete.id);
     let mut bytes = Vec::new();
     delete.encode(&mut bytes);
     if delete.matchers.len() > DeleteSeries::MATCHERS_MAX || bytes.len() > BYTES_MAX {

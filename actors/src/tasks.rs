@@ -64,7 +64,7 @@ pub(crate) async fn run(context: Arc<NodeContext>) {
 
 async fn begin_scheduled(context: &NodeContext, meta: &MetaState) {
     let is_busy = meta.open_tasks().any(|(_, kind)| matches!(kind, TaskKind::Backup { .. } | TaskKind::Restore { .. }));
-    let Some(to) = meta.backups.due(unix_ms()).filter(|_| !is_busy) else { return };
+    let Some(to) = meta.due_backup(unix_ms()).filter(|_| !is_busy) else { return };
     let kind = TaskKind::Backup { to: to.to_owned(), every_ms: None, keep_ms: None };
     let start = Command::StartOperation(NewOperation::automatic(kind.into(), unix_ms()));
     if let Err(error) = context.meta_command(&start).await {

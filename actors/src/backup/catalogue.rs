@@ -9,6 +9,7 @@ use super::copy::read_checked;
 use super::directory::{Directory, names, read_document, read_entries, write_document};
 use super::error::BackupError;
 use super::verify::Meter;
+use crate::level::Level;
 
 /// One backup. Times are Unix ms.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -184,6 +185,10 @@ impl Directory {
             let from = earlier.map(|earlier| earlier.index).or_else(|| manifest.limits.share.as_ref()?.born_at());
             let cover = from.map(|from| self.cover(mark.shard, from + 1, mark.index + 1)).transpose()?.flatten();
             logs = logs.zip(cover).map(|(logs, cover)| [logs, cover].concat());
+        }
+        // Level 2 cannot note that a backup is damaged.
+        if backup.level < Level::THIRD.number() && !missing.is_empty() {
+            return Err(missing.remove(0));
         }
         if let Some((previous, logs)) = previous.zip(logs) {
             let bytes = |file: &LogFile| super::directory::open(&self.log(*file)).map(|(_, bytes)| bytes);

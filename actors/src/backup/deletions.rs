@@ -28,6 +28,15 @@ const SEARCHED_BYTES_MAX: usize = 2 << 30;
 const WARNINGS_MAX: usize = 16;
 /// Stands for the ids of all deletions.
 const ALL: &str = "all";
+/// The ids of a backfill's deletions differ from this one only in their lowest [`RANDOM_BITS`].
+pub(crate) const BACKFILL_ID: u64 = 0xba_cf11 << RANDOM_BITS;
+const RANDOM_BITS: u32 = 40;
+
+/// Draws the id of a request to delete series. A backfill's request comes with [`BACKFILL_ID`].
+pub(crate) fn draw_deletion_id(given: u64) -> u64 {
+    let random: u64 = rand::random();
+    if given == BACKFILL_ID { given | (random >> (u64::BITS - RANDOM_BITS)) } else { random >> 1 }
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LaterDeletion {
@@ -95,7 +104,11 @@ impl Point {
                 Arc::make_mut(&mut tables.line_deletes).adopt(LineDelete { state, ..request });
             }
         }
-        for (id, (time_ms, delete)) in search.series {
+        // A backfill has deleted results only to write them anew, and the restore does not repeat that half.
+        search.series.retain(|id, _| id >> RANDOM_BITS != BACKFILL_ID >> RANDOM_BITS);
+        for (id, (time_ms, mut delete)) in search.series {
+            // A request without an end must leave the samples of the new cluster alone.
+            delete.max_ms = delete.max_ms.min(i64::try_from(time_ms).unwrap_or(i64::MAX).max(delete.min_ms));
             let matchers: Vec<String> = delete.matchers.iter().map(ToString::to_string).collect();
             tables.deletes.remove(&id);
             if !list(id, time_ms, Signal::Metrics, &delete.tenant, format!("{{{}}}", matchers.join(", "))) {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::directory::{Directory, TEMPORARY, names};
 use super::error::BackupError;
+use super::overview::Overview;
 
 /// Age from which on a temporary file belongs to no write.
 const TEMPORARY_KEEP: Duration = Duration::from_secs(3600);
@@ -28,17 +29,19 @@ impl Directory {
         touched.is_some_and(|at| at.elapsed().unwrap_or_default() < PIN_KEEP)
     }
 
-    /// Removes the backups before `before_ms`, but never the newest one. Returns their number. No backup may be on its way.
+    /// Removes the backups before `before_ms`, but never the newest one or the newest sound one. Returns their number.
+    /// No backup may be on its way.
     ///
     /// Catalogues go first, so a crash leaves only files that no backup names. Nothing else goes while a catalogue or a
     /// manifest cannot be read, because it may name any file.
     pub(crate) fn expire(&self, before_ms: u64) -> Result<usize, BackupError> {
-        let mut listing = self.list()?;
+        let Overview { mut listing, backups, .. } = self.overview()?;
+        let sound = backups.iter().rfind(|backup| !backup.is_damaged).map(|backup| &backup.id);
         let Some(newest) = listing.backups.last().cloned() else { return Ok(0) };
         let pinned = listing.backups.iter().find(|backup| self.is_pinned(&backup.id));
         let before_ms = pinned.map_or(before_ms, |pinned| pinned.time_ms.min(before_ms));
         let expired: Vec<_> =
-            listing.backups.extract_if(.., |old| old.time_ms < before_ms && old.id != newest.id).collect();
+            listing.backups.extract_if(.., |old| old.time_ms < before_ms && old.id != newest.id && Some(&old.id) != sound).collect();
         expired.iter().try_for_each(|old| remove(&self.catalogue(&old.id)))?;
         if let Some((_, error)) = listing.unreadable.pop() {
             return Err(error);

@@ -52,7 +52,37 @@ enum Logs {
     Behind(Archive),
 }
 
+/// A point whose files have passed their checks.
+#[derive(Debug)]
+pub(crate) struct CheckedPoint {
+    pub(crate) point: Point,
+    pub(crate) tables: Export,
+    /// A sentence for each block that a shard will lack.
+    pub(crate) missing: Vec<String>,
+    pub(crate) warning: Option<String>,
+}
+
 impl Point {
+    /// Finds and checks the point of a request. Without a time, damage behind the newest backup leads to that backup.
+    pub(crate) fn choose(directory: &Directory, wish: &RestoreWish, level: Level) -> Result<CheckedPoint, BackupError> {
+        let check = |at_ms: Option<u64>, warning: Option<String>| -> Result<CheckedPoint, BackupError> {
+            let point = Self::find(directory, at_ms)?;
+            point.check_level(level)?;
+            let tables = point.tables()?;
+            let missing = point.check(&tables.state, wish.allows_missing)?;
+            Ok(CheckedPoint { point, tables, missing, warning })
+        };
+        let archive = [directory.tails(), directory.logs(), directory.tables()];
+        let is_archived = |file: &Path| archive.iter().any(|dir| file.starts_with(dir));
+        match check(wish.at_ms, None) {
+            Err(error) if wish.at_ms.is_none() && error.file().is_some_and(is_archived) => {
+                let warning = format!("the restore ends at the newest backup, because {error}");
+                check(directory.list()?.backups.last().map(|newest| newest.time_ms), Some(warning))
+            }
+            checked => checked,
+        }
+    }
+
     /// Finds a time, or the newest one.
     pub(crate) fn find(directory: &Directory, at_ms: Option<u64>) -> Result<Self, BackupError> {
         let mut listing = directory.list()?;
@@ -106,7 +136,7 @@ impl Point {
 
     /// Fails with the first damage among the files that the restore needs. If blocks may be missing, returns a sentence for
     /// each block that a shard will lack.
-    pub(crate) fn check(&self, tables: &MetaState, allows_missing: bool) -> Result<Vec<String>, BackupError> {
+    fn check(&self, tables: &MetaState, allows_missing: bool) -> Result<Vec<String>, BackupError> {
         let mut verification = Verification::new(&self.directory);
         verification.add_cut(&self.base);
         match &self.logs {
@@ -135,7 +165,7 @@ impl Point {
     }
 
     /// The metadata with the slots and tables of the time.
-    pub(crate) fn tables(&self) -> Result<Export, BackupError> {
+    fn tables(&self) -> Result<Export, BackupError> {
         let base = read_export(&self.directory.metadata(&self.base.id))?;
         let (places, since, times) = match &self.logs {
             Logs::None => return Ok(base),

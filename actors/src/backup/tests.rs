@@ -200,3 +200,16 @@ fn the_result_of_verifications_keeps_its_bytes() {
     directory.note_damage(&[], |_| {}).unwrap();
     assert_eq!(fs::read_to_string(root.path().join("verified")).unwrap(), kept);
 }
+
+#[test]
+fn a_backup_without_a_block_needs_level_3_and_spares_the_newest_sound_one() {
+    let (_root, directory) = three_backups();
+    let newest = directory.list().unwrap().backups.pop().unwrap();
+    fs::remove_file(directory.block(&directory.read_manifest(&newest.id, 0).unwrap().blocks[1])).unwrap();
+    fs::remove_file(directory.catalogue(&newest.id)).unwrap();
+    assert!(directory.complete(newest.clone()).is_err() && !directory.catalogue(&newest.id).exists());
+    let (_, missing) = directory.complete(Catalogue { level: 3, ..newest }).unwrap();
+    directory.note_damage(&missing, |_| {}).unwrap();
+    directory.expire(u64::MAX).unwrap();
+    assert_eq!(directory::names(&directory.backups()).unwrap(), [2_000, 3_000].map(id_of));
+}

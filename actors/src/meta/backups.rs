@@ -18,9 +18,9 @@ pub struct Backups {
     /// Directory of the last backup that was asked for.
     pub directory: Option<String>,
     pub plan: Option<BackupPlan>,
-    /// Id and time of the last backup that was made.
+    /// Id and time of the last backup that succeeded.
     pub last: Option<(String, u64)>,
-    /// Whether it lacks blocks, or a later one has failed.
+    /// Whether a later one has failed.
     pub has_failed: bool,
 }
 
@@ -64,9 +64,7 @@ impl Backups {
     /// The directory of the scheduled backup that is due.
     pub fn due(&self, now_ms: u64) -> Option<&str> {
         let plan = self.plan.as_ref().filter(|plan| plan.every_ms > 0)?;
-        // A backup that only lacks a lost block has failed, too. Another try would not find the block.
-        let is_made = self.last.as_ref().is_some_and(|(_, time_ms)| *time_ms >= plan.began_ms);
-        let pause_ms = if self.has_failed && !is_made { plan.every_ms.min(RETRY_MS) } else { plan.every_ms };
+        let pause_ms = if self.has_failed { plan.every_ms.min(RETRY_MS) } else { plan.every_ms };
         (now_ms >= plan.began_ms.saturating_add(pause_ms)).then_some(&plan.to)
     }
 }

@@ -40,12 +40,24 @@ pub struct Outcome {
     pub backup: Option<(String, u64)>,
     /// Size of the backup, or of all that was read back or restored.
     pub bytes: u64,
-    /// Bytes of blocks that the directory did not have before.
+    /// Bytes of blocks that the directory did not have before. A restore has its flag here, because level 2 has frozen the fields.
     pub copied_bytes: u64,
     /// Shards that a split has made so far.
     pub new_shards: Vec<u32>,
     /// Reasons of a failure. A restore begins with the blocks that it may lack, and keeps them after a success.
     pub problems: Vec<String>,
+}
+
+impl Outcome {
+    /// Only level 3 allows missing blocks.
+    pub(crate) fn of_restore(allows_missing: bool) -> Self {
+        Self { copied_bytes: if allows_missing { u64::MAX } else { 0 }, ..Self::default() }
+    }
+
+    /// Whether the problems are blocks that a restore may lack.
+    pub(crate) fn allows_missing(&self) -> bool {
+        self.copied_bytes == u64::MAX
+    }
 }
 
 impl TaskKind {
@@ -92,6 +104,15 @@ impl MetaState {
         self.open_tasks().find(|(_, kind)| matches!(kind, TaskKind::Restore { .. })).map(|(id, _)| id)
     }
 
+    /// The directory of the scheduled backup that is due. A backup that only lacks a lost block is not tried again early.
+    pub(crate) fn due_backup(&self, now_ms: u64) -> Option<&str> {
+        let mut tasks = self.balance.past.iter().filter_map(|operation| operation.work.task());
+        let last = tasks.rfind(|task| matches!(task.kind, TaskKind::Backup { .. }));
+        let plan = self.backups.plan.as_ref()?;
+        let is_early = now_ms < plan.began_ms.saturating_add(plan.every_ms);
+        if is_early && last.is_some_and(|task| task.outcome.bytes > 0) { None } else { self.backups.due(now_ms) }
+    }
+
     /// The last restore, unless it has ended long ago.
     pub(crate) fn last_restore(&self) -> Option<&Task> {
         let mut tasks = self.balance.past.iter().chain(&self.balance.open).filter_map(|operation| operation.work.task());
@@ -123,7 +144,8 @@ impl MetaState {
     pub(super) fn end_task(&mut self, id: &str, at_ms: u64, mut outcome: Outcome) -> Reply {
         let Some(at) = self.balance.open.iter().position(|operation| operation.id == id) else { return Reply::Done };
         let Work::Task(task) = &mut self.balance.open[at].work else { return Reply::Done };
-        let state = if outcome.problems.is_empty() { OperationState::Done } else { OperationState::Failed };
+        let is_done = outcome.problems.is_empty() || outcome.allows_missing();
+        let state = if is_done { OperationState::Done } else { OperationState::Failed };
         // Only level 3 begins a task with an outcome.
         outcome.problems.append(&mut task.outcome.problems);
         outcome.backup = outcome.backup.or(task.outcome.backup.take());
@@ -137,5 +159,36 @@ impl MetaState {
         task.outcome = outcome;
         self.balance.close(at, state, at_ms);
         Reply::Done
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::level::Level;
+    use crate::meta::NewOperation;
+
+    /// Runs a task that ends with a problem.
+    fn ended(kind: TaskKind, outcome: Outcome) -> MetaState {
+        let mut meta = MetaState { level: Level::THIRD, ..MetaState::default() };
+        meta.start_operation(NewOperation::automatic(kind.into(), 0)).unwrap();
+        assert_eq!(meta.end_task("op-1", 1, Outcome { problems: vec!["a block".into()], ..outcome }), Reply::Done);
+        meta
+    }
+
+    #[test]
+    fn damage_that_shows_late_fails_only_a_restore_that_allows_none() {
+        let kind = TaskKind::Restore { from: "/b".into(), backup: "b".into(), at_ms: 0, shards: 1 };
+        let state = |allows_missing| ended(kind.clone(), Outcome::of_restore(allows_missing)).balance.past[0].state;
+        assert_eq!([true, false].map(state), [OperationState::Done, OperationState::Failed]);
+    }
+
+    #[test]
+    fn a_backup_without_a_lost_block_waits_for_its_interval() {
+        let kind = TaskKind::Backup { to: "/b".into(), every_ms: Some(900_000), keep_ms: None };
+        for (bytes, early) in [(0, Some("/b")), (1, None)] {
+            let meta = ended(kind.clone(), Outcome { bytes, ..Outcome::default() });
+            assert_eq!((meta.due_backup(300_000), meta.due_backup(900_000)), (early, Some("/b")));
+        }
     }
 }

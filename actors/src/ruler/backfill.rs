@@ -315,7 +315,7 @@ impl Ruler {
         for ((_, _, group, rule, name), open) in recording(groups).zip(&backfill.open) {
             let Some((min_ms, max_ms)) = open.first().copied() else { continue };
             let (tenant, matchers) = (backfill.tenant.as_str().into(), matchers(group, rule, name));
-            let delete = DeleteSeries { id: 0, tenant, matchers, min_ms, max_ms };
+            let delete = DeleteSeries { id: crate::backup::BACKFILL_ID, tenant, matchers, min_ms, max_ms };
             match delete_series(&self.context, delete).await {
                 // The metadata's leader goes on with a deletion that is recorded.
                 Ok(()) | Err(DeleteError::NotYet(_)) => {}

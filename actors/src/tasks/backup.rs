@@ -12,7 +12,6 @@ use super::verify::{Files, for_backup};
 use crate::backup::{BackupError, Catalogue, Directory, id_of};
 use crate::clock::unix_ms;
 use crate::context::NodeContext;
-use crate::level::Level;
 use crate::meta::{Export, MetaState, Outcome, TaskKind, encode_export};
 
 /// A backup fails after tries for so long. An election, a restart or a split is over long before.
@@ -40,16 +39,14 @@ pub(super) async fn make(context: &NodeContext, operation: &str, to: &str) -> Re
             done => break done.map_err(|error| error.on_node(to, &context.config.node_name))?,
         }
     };
-    if missing.is_empty() {
-        expire(context, directory.clone(), backup.time_ms).await;
-    }
+    expire(context, directory.clone(), backup.time_ms).await;
     for_backup(context, operation, &directory, Files::Damaged).await;
     let Catalogue { id, time_ms, bytes, copied_bytes, .. } = backup;
     let problem = |damage| {
         format!("backup {id} lacks a block, so its restore needs `--allow-missing`; see `trine admin healing`: {damage}")
     };
     let problems = missing.iter().map(problem).collect();
-    Ok(Outcome { backup: Some((id, time_ms)), bytes, copied_bytes, problems, ..Outcome::default() })
+    Ok(Outcome { backup: missing.is_empty().then_some((id, time_ms)), bytes, copied_bytes, problems, ..Outcome::default() })
 }
 
 /// Also returns the blocks that the backup lacks.
@@ -85,7 +82,7 @@ async fn try_once(context: &NodeContext, operation: &str, directory: &Directory)
     blocking(move || {
         Directory::write(&directory.metadata(&backup.id), &encode_export(&Export { state, ..Export::default() }))?;
         let (backup, missing) = directory.complete(backup)?;
-        if !missing.is_empty() && level >= Level::THIRD.number() {
+        if !missing.is_empty() {
             directory.note_damage(&missing, |_| {})?;
         }
         Ok((backup, missing))

@@ -8,7 +8,7 @@ use futures::future::join_all;
 
 use super::blocking;
 use super::steps::{PROBE, Step, ask};
-use crate::backup::{BackupError, Directory, LaterDeletions, Point, RestoreWish, Stored};
+use crate::backup::{BackupError, CheckedPoint, Directory, LaterDeletions, Point, RestoreWish, Stored};
 use crate::balancer::{Known, policy_of};
 use crate::context::NodeContext;
 use crate::error::PeerError;
@@ -17,7 +17,7 @@ use crate::meta::{MetaState, Outcome, Task, TaskKind, encode_export};
 use crate::rpc::proto;
 
 const PROBE_PATIENCE: Duration = Duration::from_secs(5);
-/// Blocks that a restore may lack. With more, it ends as failed.
+/// Missing blocks that the plan of a restore names.
 const MISSING_MAX: usize = 1024;
 
 /// Request for a backup. Times are ms.
@@ -147,13 +147,12 @@ pub(crate) async fn plan_restore(
             return Err(BackupError::HasData { cluster: meta.cluster.clone(), tenant: row.tenant.clone() });
         }
     }
+    let allows_missing = wish.allows_missing && meta.level >= Level::THIRD;
     let (read, level, wish) = (directory.clone(), meta.level, wish.clone());
     let (point, tables, mut problems, deletions) = blocking(move || {
-        let point = Point::find(&read, wish.at_ms)?;
-        point.check_level(level)?;
-        let mut tables = point.tables()?;
-        let missing = point.check(&tables.state, wish.allows_missing)?;
-        let deletions = point.repeat_deletions(&mut tables.state, &wish.skip_deletions)?;
+        let CheckedPoint { point, mut tables, missing, warning } = Point::choose(&read, &wish, level)?;
+        let mut deletions = point.repeat_deletions(&mut tables.state, &wish.skip_deletions)?;
+        deletions.warnings.extend(warning);
         Ok((point, tables, missing, deletions))
     })
     .await?;
@@ -163,7 +162,7 @@ pub(crate) async fn plan_restore(
     }
     problems.truncate(MISSING_MAX);
     let behind = point.is_behind().then(|| (backup.clone(), point.base.time_ms));
-    let outcome = Outcome { backup: behind, problems, ..Outcome::default() };
+    let outcome = Outcome { backup: behind, problems, ..Outcome::of_restore(allows_missing) };
     if let Some(node) = refusing_node(context, Step::Look { from: from.clone(), backup: backup.clone() }).await {
         return Err(BackupError::NotShared { directory: from, node });
     }

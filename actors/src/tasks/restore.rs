@@ -56,13 +56,14 @@ pub(super) async fn watch(context: &Arc<NodeContext>, id: &str, (from, backup): 
             let mut problems: Vec<String> = tasks.iter().flat_map(|task| task.problems.clone()).collect();
             problems.sort_unstable();
             problems.dedup();
-            let allowed = meta.last_restore().map_or(&[][..], |task| &task.outcome.problems);
+            let begun = meta.last_restore().map(|task| &task.outcome).filter(|begun| is_there && begun.allows_missing());
             let lost: u64 = replicas().filter(|held| held.leads).map(|held| held.blocks_lost).sum();
-            if is_there && !allowed.is_empty() && lost <= allowed.len() as u64 {
+            // The plan has named these blocks already.
+            if begun.is_some_and(|begun| lost > 0 && lost <= begun.problems.len() as u64) {
                 problems.clear();
             }
             let bytes = replicas().filter(|held| held.leads).map(|held| held.blocks_bytes).sum();
-            return Outcome { bytes, problems, ..Outcome::default() };
+            return Outcome { bytes, problems, ..Outcome::of_restore(begun.is_some()) };
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The archive behind the newest backup, which is at 3 s and at index 30: its reach, and its deletions.
 
+use trine_store::codec::Reader;
 use trine_store::entry::{Stamp, encode_delete, encode_raise};
 use trine_store::index::Matcher;
 use trine_store::limits::DeleteSeries;
@@ -80,4 +81,34 @@ fn an_archive_of_level_2_gives_its_later_deletions_without_the_cancelled_ones() 
     let (later, tables) = repeat(2_000, "all").unwrap();
     assert!(tables.deletes.is_empty() && later.warnings[0].contains("gap"), "{later:?}");
     assert!(matches!(repeat(3_000, "7"), Err(BackupError::UnknownDeletion { .. })));
+}
+
+#[test]
+fn a_repeated_deletion_ends_at_its_time_and_that_of_a_backfill_is_left_out() {
+    let (_root, directory) = three_backups();
+    for (index, given) in [(35, 0), (36, BACKFILL_ID)] {
+        let (id, tenant) = (draw_deletion_id(given), "t".into());
+        let series = DeleteSeries { id, tenant, matchers: Vec::new(), min_ms: 0, max_ms: i64::MAX };
+        directory.write_log(&log(0, index, 6_000, encode_delete(&series))).unwrap();
+    }
+    let mut tables = MetaState::default();
+    Point::find(&directory, None).unwrap().repeat_deletions(&mut tables, &[]).unwrap();
+    let repeated = tables.deletes.values().map(|bytes| DeleteSeries::decode(&mut Reader::new(bytes)).unwrap().max_ms);
+    assert_eq!(repeated.collect::<Vec<_>>(), [6_000]);
+}
+
+#[test]
+fn damage_behind_the_newest_backup_leads_to_that_backup_unless_a_time_is_named() {
+    for kind in 0..3 {
+        let (_root, directory) = three_backups();
+        directory.write_tail(&tail(0, 35, 4_000, &[])).unwrap();
+        let file = LogFile { shard: 0, first: 25, end: 35 };
+        let paths = [directory.tail(0), directory.log(file), directory.tables_at(3_500)];
+        Directory::write(&paths[kind], b"damage").unwrap();
+        let choose = |at_ms| Point::choose(&directory, &RestoreWish { at_ms, ..RestoreWish::default() }, Level::THIRD);
+        let chosen = choose(None).unwrap();
+        assert_eq!(chosen.point.at_ms, 3_000);
+        assert!(chosen.warning.unwrap().contains(paths[kind].to_str().unwrap()));
+        assert!(choose(Some(3_900)).is_err());
+    }
 }
