@@ -177,7 +177,7 @@ impl Node for NodeService {
     async fn upgrade(&self, request: Request<UpgradeRequest>) -> Result<Response<UpgradeReply>, Status> {
         let request = request.into_inner();
         self.check(request.to.as_ref())?;
-        upgrade::answer_upgrade(&self.context, &request).map(Response::new).map_err(|e| Status::internal(chain(&e)))
+        upgrade::answer_upgrade(&self.context, request).await
     }
 
     async fn settings(&self, request: Request<SettingsRequest>) -> Result<Response<SettingsReply>, Status> {

@@ -123,23 +123,31 @@ async fn ask(
     request: proto::UpgradeRequest,
 ) -> Result<proto::UpgradeReply, PeerError> {
     if record.id == context.node_id() {
-        return answer_upgrade(context, &request)
-            .map_err(|error| PeerError::from(tonic::Status::internal(chain(&error))));
+        return answer(ADMIN_TIMEOUT, answer_upgrade(context, request)).await;
     }
     let mut client = context.peers.client(record.id)?;
     answer(ADMIN_TIMEOUT, client.upgrade(request)).await
 }
 
 /// Answers another node, or this one.
-pub(super) fn answer_upgrade(
+pub(super) async fn answer_upgrade(
     context: &NodeContext,
-    request: &proto::UpgradeRequest,
-) -> Result<proto::UpgradeReply, Error> {
-    let dir = &context.config.data_dir;
+    request: proto::UpgradeRequest,
+) -> Result<tonic::Response<proto::UpgradeReply>, tonic::Status> {
+    let dir = context.config.data_dir.clone();
+    let current = context.meta().level;
+    let changed = tokio::task::spawn_blocking(move || change_files(&dir, current, &request)).await;
+    let changed = changed.map_err(|error| tonic::Status::internal(error.to_string()))?;
+    let is_held = changed.map_err(|error| tonic::Status::internal(chain(&error)))?;
+    Ok(tonic::Response::new(proto::UpgradeReply { is_held, started_unix_ms: context.started_unix_ms }))
+}
+
+/// Returns whether the upgrade is held.
+fn change_files(dir: &std::path::Path, current: Level, request: &proto::UpgradeRequest) -> Result<bool, Error> {
     let prepared = match request.prepare {
         0 => Ok(()),
         level if level > Level::FIRST.number() => shut_first_release_out(dir),
-        _ if context.meta().level == Level::FIRST => let_first_release_in(dir),
+        _ if current == Level::FIRST => let_first_release_in(dir),
         _ => Ok(()),
     };
     prepared.map_err(io_error("prepare for a new level", dir))?;
@@ -149,7 +157,7 @@ pub(super) fn answer_upgrade(
         Some(false) if held.exists() => std::fs::remove_file(&held).map_err(io_error("remove", &held))?,
         _ => {}
     }
-    Ok(proto::UpgradeReply { is_held: held.exists(), started_unix_ms: context.started_unix_ms })
+    Ok(held.exists())
 }
 
 /// Leaves out the nodes that do not answer, if they are drained or `lost` names them.

@@ -95,10 +95,10 @@ impl Admin for Cluster {
         AdminSpreads { spreads: vec![AdminSpread::default()], ..AdminSpreads::default() }
     }
 
-    async fn spread_stream(&self, tenant: &str, stream: &Labels, slots: u16, from_ns: i64) -> Result<i64, String> {
+    async fn spread_stream(&self, tenant: &str, stream: &Labels, slots: u16, from_ns: i64) -> Result<i64, NotChanged> {
         let spread = Spread { hash: key_hash(tenant, stream.as_bytes()), from_ns: from_ns.max(1), slots };
         if slots == 0 {
-            return Err("0 slots".to_owned());
+            return Err(NotChanged::Invalid("0 slots".to_owned()));
         }
         *self.spreads.lock().unwrap() = Spreads::new(vec![spread], i64::MAX);
         Ok(spread.from_ns)
@@ -108,15 +108,15 @@ impl Admin for Cluster {
         self.demotions.lock().unwrap().clone()
     }
 
-    async fn demote(&self, what: &LabelOfMetric) -> Result<i64, String> {
+    async fn demote(&self, what: &LabelOfMetric) -> Result<i64, NotChanged> {
         let from_ms = NOW_S * 1000 + 15_000;
         self.demotions.lock().unwrap().push(Demotion { of: what.clone(), from_ms, until_ms: i64::MAX });
         Ok(from_ms)
     }
 
-    async fn restore(&self, what: &LabelOfMetric) -> Result<i64, String> {
+    async fn restore(&self, what: &LabelOfMetric) -> Result<i64, NotChanged> {
         let mut rows = self.demotions.lock().unwrap();
-        let row = rows.iter_mut().find(|row| row.of == *what).ok_or("it is not demoted")?;
+        let row = rows.iter_mut().find(|row| row.of == *what).ok_or(NotChanged::Invalid("it is not demoted".to_owned()))?;
         row.until_ms = NOW_S * 1000 + 30_000;
         Ok(row.until_ms)
     }

@@ -84,20 +84,20 @@ impl Admin for Cluster {
         AdminSpreads::default()
     }
 
-    async fn spread_stream(&self, _: &str, _: &Labels, _: u16, _: i64) -> Result<i64, String> {
-        refused()
+    async fn spread_stream(&self, _: &str, _: &Labels, _: u16, _: i64) -> Result<i64, NotChanged> {
+        refused().map_err(NotChanged::Invalid)
     }
 
     fn demoted_labels(&self) -> Vec<Demotion> {
         Vec::new()
     }
 
-    async fn demote(&self, _: &LabelOfMetric) -> Result<i64, String> {
-        refused()
+    async fn demote(&self, _: &LabelOfMetric) -> Result<i64, NotChanged> {
+        refused().map_err(NotChanged::Invalid)
     }
 
-    async fn restore(&self, _: &LabelOfMetric) -> Result<i64, String> {
-        refused()
+    async fn restore(&self, _: &LabelOfMetric) -> Result<i64, NotChanged> {
+        refused().map_err(NotChanged::Invalid)
     }
 
     async fn maintain_node(&self, _: &str, _: u64) -> Result<u64, NotAllowed> {

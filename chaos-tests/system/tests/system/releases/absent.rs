@@ -34,7 +34,7 @@ async fn lose_majority(nodes: &mut Nodes) -> String {
     cluster
 }
 
-fn finalize_without_the_lost(nodes: &Nodes) {
+fn finalizing_needs_the_names_of_all_the_lost(nodes: &Nodes) {
     for (flags, part) in [("", "--lost"), (" --lost node-2", "node-3 does not answer"), (" --lost n9", "no node named")] {
         // The survivor announces its release a moment after its start.
         until_blocking(part, TIMEOUT, || {
@@ -42,6 +42,9 @@ fn finalize_without_the_lost(nodes: &Nodes) {
             if refusal.contains(part) { Ok(()) } else { Err(refusal) }
         });
     }
+}
+
+fn finalize_without_the_lost(nodes: &Nodes) {
     until_blocking("the end of the upgrade", TIMEOUT, || nodes.run("admin upgrade finalize --lost node-2,node-3"));
 }
 
@@ -55,6 +58,9 @@ async fn start_the_lost_empty(nodes: &mut Nodes) {
     for node in [2, 3] {
         nodes.begin(node, &binary()).await;
     }
+}
+
+async fn wait_whole(nodes: &mut Nodes) {
     nodes.wait_ready();
     nodes.wait_level(Level::NEWEST).await;
     nodes.settle().await;
@@ -68,9 +74,16 @@ async fn a_majority_that_is_lost_at_level_1_is_recovered() {
     let cluster = lose_majority(&mut nodes).await;
     let refusal = nodes.run("admin recover-shard all").unwrap_err();
     assert!(refusal.contains("finish the upgrade first"), "{refusal}");
+    finalizing_needs_the_names_of_all_the_lost(&nodes);
+    // A supervisor starts the lost nodes earlier than the manual says. One of them joins, and the other one waits.
+    start_the_lost_empty(&mut nodes).await;
+    until_blocking("a replaced node", TIMEOUT, || {
+        let log = nodes.program(1).log();
+        if log.contains("replaced a dead node") { Ok(()) } else { Err(log) }
+    });
     finalize_without_the_lost(&nodes);
     recover_shards(&nodes, &cluster);
-    start_the_lost_empty(&mut nodes).await;
+    wait_whole(&mut nodes).await;
     kept.check(&nodes);
 }
 
@@ -89,8 +102,10 @@ async fn a_majority_that_is_lost_during_the_upgrade_from_the_second_release_is_r
     recover_shards(&nodes, &cluster);
     until("a ready survivor", TIMEOUT, || async { nodes.http(1).try_get("/ready", &[]).await?.success() }).await;
     check_all(&nodes, &token, 2).await;
+    finalizing_needs_the_names_of_all_the_lost(&nodes);
     finalize_without_the_lost(&nodes);
     start_the_lost_empty(&mut nodes).await;
+    wait_whole(&mut nodes).await;
     check_all(&nodes, &token, 2).await;
 }
 
