@@ -373,9 +373,9 @@ impl Cluster {
     }
 
     /// Time in ms before which a replica on this node hides the tenant's facts. A longer retention does not move it back.
-    /// `i64::MIN` from level 3 on, where each shard's leader refuses such facts.
+    /// `i64::MIN` once each shard's leader refuses such facts.
     pub fn expired_before_ms(&self, tenant: &str, signal: Signal) -> i64 {
-        if self.context.meta().level >= trine_store::level::Level::THIRD {
+        if self.context.meta().leaders_refuse_expired() {
             return i64::MIN;
         }
         let handles = self.context.handles();

@@ -11,19 +11,17 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use tracing::debug;
-use trine_store::model::Signal;
-use trine_store::part::{PartRef, PlaceError, Remainder};
+use trine_store::part::{PartRef, PlaceError};
 use trine_store::shard::PartOutcome;
 
 use crate::context::NodeContext;
 use crate::error::{PeerError, WriteError};
 use crate::generator::Generators;
-use crate::level::Level;
 use crate::limits::Limits;
 use crate::rpc::outcome::from_proto;
 use crate::rpc::{answer, proto};
 use crate::shard::{HotStreams, ShardHandle, SubmitError};
-use pieces::{Numbered, Pieces, renumber};
+use pieces::{Numbered, Pieces};
 
 /// Time for which a write is retried: below the clients' usual 10 s, so that they hear a typed answer.
 pub const WRITE_DEADLINE: Duration = Duration::from_secs(8);
@@ -66,25 +64,10 @@ impl Router {
     pub(crate) async fn submit(&self, shard: u32, part: Bytes) -> Result<PartOutcome, SubmitError> {
         let handle = self.context.handles.load().get(&shard).cloned();
         match (handle, self.context.closed.load().get(&shard)) {
-            (Some(handle), _) => self.submit_unexpired(&handle, part).await,
+            (Some(handle), _) => self.submit_admitted(&handle, part).await,
             (None, Some(why)) => Err(SubmitError::Unknown { reason: why.clone() }),
             (None, None) => Err(SubmitError::NotLeader { leader_node: None }),
         }
-    }
-
-    /// Leaves out the facts that the shard would hide at once. Only its replicas know its cut-offs.
-    async fn submit_unexpired(&self, handle: &ShardHandle, part: Bytes) -> Result<PartOutcome, SubmitError> {
-        // Below level 3, the node that answers the client may not understand the refusal.
-        let divided = (self.context.meta().level >= Level::THIRD).then(|| handle.without_expired(&part)).flatten();
-        let Some((Remainder { part, positions }, expired)) = divided else {
-            return self.submit_admitted(handle, part).await;
-        };
-        // Metadata of metric families needs no series.
-        let has_metadata = |rest: PartRef<'_>| rest.signal == Signal::Metrics && !rest.body.is_empty();
-        let is_empty = positions.is_empty() && !PartRef::decode(&part).is_ok_and(has_metadata);
-        let mut outcome = if is_empty { PartOutcome::default() } else { self.submit_admitted(handle, part.into()).await? };
-        renumber(&mut outcome, &positions);
-        Ok(PartOutcome { expired: Some(Box::new(expired)), ..outcome })
     }
 
     /// Leaves out the new series and streams that have no room.

@@ -84,7 +84,7 @@ impl Pieces {
 }
 
 /// Makes the outcome of a piece name series by their `positions` in the whole part.
-pub(super) fn renumber(outcome: &mut PartOutcome, positions: &[u32]) {
+fn renumber(outcome: &mut PartOutcome, positions: &[u32]) {
     let named = outcome.conflicts.iter_mut().map(|conflict| &mut conflict.series);
     for series in named.chain(outcome.over_limit.iter_mut().flat_map(|over| &mut over.series)) {
         *series = positions.get(*series as usize).copied().unwrap_or_default();

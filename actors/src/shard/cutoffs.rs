@@ -6,15 +6,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use trine_store::codec;
 use trine_store::limits::Cutoffs;
 use trine_store::model::Signal;
-use trine_store::part::{PartHead, PartRef, Remainder};
+use trine_store::part::{MetricRecord, MetricsBody, PartRef, RowsBody};
 use trine_store::rows::{RowScan, RowsView};
-use trine_store::shard::{Expired, ShardView};
+use trine_store::shard::ShardView;
 use trine_store::tsdb::MetricsView;
 
 use super::handle::ShardHandle;
 use super::room::unit_of;
+use crate::level::{Level, number_of};
+use crate::meta::MetaState;
 
 /// Tenants that an entry names. Beyond that, it moves the cut-off of all tenants.
 const TENANTS_MAX: usize = 1_000;
@@ -27,16 +30,35 @@ pub(super) fn cutoffs_of(view: &ShardView, signal: Signal) -> Arc<Cutoffs> {
     }
 }
 
-impl ShardHandle {
-    /// The part without the facts that this replica would hide. `None` if it has none, or cannot be read.
-    pub(crate) fn without_expired(&self, part: &[u8]) -> Option<(Remainder, Expired)> {
-        let head = PartHead::decode(part).ok()?;
-        match cutoffs_of(&self.view(), head.signal).of(head.tenant) {
-            i64::MIN => None,
-            cutoff => PartRef::decode(part).ok()?.without_expired(cutoff).ok()?,
-        }
+impl MetaState {
+    /// Whether leaders refuse facts before their cut-offs. Nodes of releases before level 3 would not tell their clients.
+    pub(crate) fn leaders_refuse_expired(&self) -> bool {
+        self.level >= Level::THIRD || self.nodes.values().all(|node| number_of(&node.version) >= Level::THIRD.number())
     }
+}
 
+/// Returns the oldest time in a part. It reads the whole body, so it fails for one that no replica could apply.
+pub(super) fn oldest_time(part: &PartRef<'_>) -> Result<i64, codec::Error> {
+    let mut oldest = i64::MAX;
+    if part.signal == Signal::Metrics {
+        let mut records = MetricsBody::new(part.body, part.defs.len() as u32);
+        while let Some(record) = records.next_record()? {
+            oldest = match record {
+                MetricRecord::Floats { samples, .. } => samples.fold(oldest, |oldest, (ms, _)| oldest.min(ms)),
+                MetricRecord::Blob { time_ms, .. } => oldest.min(time_ms),
+                MetricRecord::Metadata { .. } => oldest,
+            };
+        }
+        return Ok(oldest);
+    }
+    let mut rows = RowsBody::new(part.body, part.defs.len() as u32)?;
+    while let Some(row) = rows.next_row()? {
+        oldest = oldest.min(if row.time_ns == 0 { part.assigned_ns } else { row.time_ns });
+    }
+    rows.finish().map(|()| oldest)
+}
+
+impl ShardHandle {
     /// Unix ms before which this replica hides a tenant's facts, whatever the retention is now.
     pub(crate) fn expired_before_ms(&self, tenant: &str, signal: Signal) -> i64 {
         match cutoffs_of(&self.view(), signal).of(tenant) {

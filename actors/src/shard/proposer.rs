@@ -10,12 +10,13 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tracing::{debug, warn};
 use trine_raft::{Group, ProposeError, Proposed};
 use trine_store::entry::{ENTRY_BYTES_MAX, Stamp, WriteEntryBuilder, check_body, encode_raise};
-use trine_store::model::Spreads;
-use trine_store::part::PartRef;
-use trine_store::shard::{PartOutcome, ProposerTable};
+use trine_store::model::{Signal, Spreads};
+use trine_store::part::{PartRef, Remainder};
+use trine_store::shard::{Expired, PartOutcome, ProposerTable};
 use trine_store::slots::{Share, SlotRange};
 
 use super::actor::Observed;
+use super::cutoffs::{cutoffs_of, oldest_time};
 use super::handle::{Answered, Ends, SubmitError, Work};
 use super::reply::EntryReply;
 use crate::clock::unix_ms;
@@ -34,7 +35,29 @@ const PART_BYTES_MAX: usize = 1 << 20;
 struct Pending {
     part: Bytes,
     done: oneshot::Sender<Result<PartOutcome, SubmitError>>,
+    /// The facts that were left out of the part, and the former positions of its definitions.
+    expired: Option<(Expired, Vec<u32>)>,
     _held: OwnedSemaphorePermit,
+}
+
+impl Pending {
+    fn acknowledge(self, mut outcome: PartOutcome) {
+        if let Some((expired, positions)) = self.expired {
+            for conflict in &mut outcome.conflicts {
+                conflict.series = positions.get(conflict.series as usize).copied().unwrap_or(u32::MAX);
+            }
+            outcome.expired = Some(Box::new(expired));
+        }
+        answer(self.done, Ok(outcome));
+    }
+}
+
+/// A part that every replica can apply.
+enum Checked<'p> {
+    /// It has another body if log lines came without a time.
+    Whole(PartRef<'p>, Option<Vec<u8>>),
+    /// The shard would hide some of its facts at once.
+    Old(Remainder, Expired),
 }
 
 /// What an entry in flight carries.
@@ -106,7 +129,7 @@ impl Proposer {
         let mut next = Some(first);
         while let Some(work) = next {
             match work {
-                Work::Part { part, done, _held } => self.waiting.push_back(Pending { part, done, _held }),
+                Work::Part { part, done, _held } => self.waiting.push_back(Pending { part, done, expired: None, _held }),
                 Work::Entry { payload, ends, done } => return self.propose_entry(payload, ends, done),
             }
             next = if self.waiting.len() < 1024 { self.work.try_recv().ok() } else { None };
@@ -157,9 +180,11 @@ impl Proposer {
         let mut entry = WriteEntryBuilder::new(self.table.id(), self.table.len());
         let mut parts = Vec::new();
         while let Some(pending) = self.waiting.pop_front() {
-            match self.checked(&pending.part, slots) {
+            let bytes = pending.part.clone();
+            match self.checked(&bytes, slots, pending.expired.is_some()) {
                 Err(error) => answer(pending.done, Err(error)),
-                Ok((part, timed)) => {
+                Ok(Checked::Old(rest, expired)) => self.keep_rest(pending, rest, expired),
+                Ok(Checked::Whole(part, timed)) => {
                     let body = timed.as_deref().unwrap_or(part.body);
                     let long = entry.bytes_len() + pending.part.len() + body.len() - part.body.len() > ENTRY_BYTES_MAX;
                     if long && entry.parts_count() > 0 {
@@ -183,26 +208,40 @@ impl Proposer {
         }
     }
 
-    /// Decodes a part and checks its body, so that no replica ever meets one that it cannot apply.
-    /// Also returns another body if log lines lack a time. The times come last, because they must not decide a line's slot.
-    fn checked<'p>(
-        &self,
-        part: &'p Bytes,
-        slots: Option<SlotRange>,
-    ) -> Result<(PartRef<'p>, Option<Vec<u8>>), SubmitError> {
+    /// Goes on with the facts of a part that have not expired.
+    fn keep_rest(&mut self, pending: Pending, Remainder { part, positions }: Remainder, expired: Expired) {
+        // Metadata of metric families needs no series.
+        let has_metadata = |rest: PartRef<'_>| rest.signal == Signal::Metrics && !rest.body.is_empty();
+        let is_empty = positions.is_empty() && !PartRef::decode(&part).is_ok_and(has_metadata);
+        let pending = Pending { part: part.into(), expired: Some((expired, positions)), ..pending };
+        if is_empty { pending.acknowledge(PartOutcome::default()) } else { self.waiting.push_front(pending) }
+    }
+
+    /// Decodes a part and checks its body, so that no replica ever meets one that it cannot apply. A rest is not cut again.
+    fn checked<'p>(&self, part: &'p Bytes, slots: Option<SlotRange>, is_rest: bool) -> Result<Checked<'p>, SubmitError> {
         if part.len() > PART_BYTES_MAX {
             let reason = format!("{} bytes; at most {PART_BYTES_MAX} are possible", part.len());
             return Err(SubmitError::Invalid { reason });
         }
         let invalid = |e: trine_store::codec::Error| SubmitError::Invalid { reason: e.to_string() };
         let part = PartRef::decode(part).map_err(invalid)?;
-        check_body(part.signal, part.body, part.defs.len()).map_err(invalid)?;
+        let oldest = oldest_time(&part).map_err(invalid)?;
+        debug_assert!(check_body(part.signal, part.body, part.defs.len()).is_ok());
         // The router cuts the part anew once it knows the split. A line whose place is not settled here yet comes again, too.
         if slots.is_some_and(|slots| !part.is_within(slots, &self.spreads.borrow()).unwrap_or(false)) {
             return Err(SubmitError::Unknown { reason: "a split has moved slots to another shard".into() });
         }
+        let cutoff = cutoffs_of(&self.observed.view.load(), part.signal).of(part.tenant);
+        if oldest < cutoff
+            && !is_rest
+            && self.meta.borrow().leaders_refuse_expired()
+            && let Some((rest, expired)) = part.without_expired(cutoff).map_err(invalid)?
+        {
+            return Ok(Checked::Old(rest, expired));
+        }
+        // The times come last, because they must not decide a line's slot.
         let timed = part.body_with_times().map_err(invalid)?;
-        Ok((part, timed))
+        Ok(Checked::Whole(part, timed))
     }
 
     /// `share` has the slots that the entry's parts were checked against. Apply refuses them if another split has come since.
@@ -230,7 +269,7 @@ impl Proposer {
         match (carried, reply) {
             (Carried::Parts { parts, .. }, Ok((EntryReply::Parts(outcomes), _))) if parts.len() == outcomes.len() => {
                 for (pending, outcome) in parts.into_iter().zip(outcomes) {
-                    answer(pending.done, Ok(outcome));
+                    pending.acknowledge(outcome);
                 }
             }
             (Carried::Parts { table, parts }, Ok((EntryReply::UnknownTable, _))) => {

@@ -126,4 +126,14 @@ async fn nodes_of_two_releases_refuse_expired_data_alike() {
         node.http.post("/loki/api/v1/push", &[PROTOBUF], lines).await.success().unwrap();
     }
     assert_eq!(data::count_lines(&cluster.http, r#"{app="a"}"#).await, 3 + 24);
+
+    for n in [1, 2] {
+        cluster.command(n).binary = binary();
+        cluster.crash_one(n, async {}).await;
+    }
+    until("refusals of the leaders before the upgrade is finalised", TIMEOUT, || async {
+        let texts = write(&cluster.http, &[now_ms() - 3 * HOUR_MS]).await.map(|reply| reply.text());
+        if texts.iter().all(|text| text.contains("has expired already")) { Ok(()) } else { Err(texts.join("; ")) }
+    })
+    .await;
 }

@@ -30,7 +30,7 @@ pub(super) struct Route {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Write,
-    /// Waits for blocks to be written.
+    /// Waits for blocks to be written, or for many queries.
     Long,
     Other,
 }
@@ -89,7 +89,7 @@ impl Route {
     pub(super) fn kind(&self) -> Kind {
         match self.written() {
             Some(_) => Kind::Write,
-            None if self.ends(&["/flush", "/snapshot", "/clean_tombstones"]) => Kind::Long,
+            None if self.ends(&["/flush", "/snapshot", "/clean_tombstones", "/backtest"]) => Kind::Long,
             None => Kind::Other,
         }
     }
