@@ -15,7 +15,8 @@ pub fn presented(
     provider: &CryptoProvider,
 ) -> Result<Arc<SingleCertAndKey>, Error> {
     let key = provider.key_provider.load_private_key(key)?;
-    let contains = |public: &[u8]| chain.first().is_some_and(|own| own.windows(public.len()).any(|part| part == public));
+    let contains =
+        |public: &[u8]| chain.first().is_some_and(|own| own.windows(public.len()).any(|part| part == public));
     if key.public_key().is_some_and(|public| !contains(&public)) {
         return Err(InconsistentKeys::KeyMismatch.into());
     }

@@ -82,7 +82,9 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
         "backup_log" => vec![backup::fuzz::log_seed()],
         "exposition" => scraping::pages(),
         "discovery" => scraping::answers(),
-        "prometheus_configuration" => [CONFIGURATION, crate::manifests::FUZZ_SEED, "a=b,c notin (d,e),!f"].map(Vec::from).into(),
+        "prometheus_configuration" => {
+            [CONFIGURATION, crate::manifests::FUZZ_SEED, "a=b,c notin (d,e),!f"].map(Vec::from).into()
+        }
         "relabelling" => RULES.iter().map(|rule| [rule, "\0__name__\0up\0job\0a-b"].concat().into_bytes()).collect(),
         _ => Vec::new(),
     }

@@ -97,12 +97,7 @@ impl fmt::Display for Named {
 
 /// Finds a shard that would have no majority without `node`, nor the nodes in `absent`. One that only waits for a replica comes
 /// before others.
-pub(crate) fn loss_without(
-    state: &MetaState,
-    statuses: &Statuses,
-    node: u64,
-    absent: &Absent,
-) -> Option<MajorityLoss> {
+pub(crate) fn loss_without(state: &MetaState, statuses: &Statuses, node: u64, absent: &Absent) -> Option<MajorityLoss> {
     let losses = state.records().filter_map(|(shard, record)| {
         let missing = Group::new(shard, record, statuses).missing_without(state, node, absent)?;
         Some(MajorityLoss { shard, node: name_of(state, node), missing })

@@ -378,6 +378,10 @@ impl Ruler {
         let on_their_way = self.ledger.intake.begin(parts.iter().map(|(_, part)| part));
         let outcomes = self.router.write(parts).await?;
         on_their_way.acknowledge(&outcomes);
+        if outcomes.iter().any(|outcome| outcome.expired.is_some()) {
+            let reason = "some results are not stored, because the tenant's data of their time has expired already";
+            return Err(WriteError::Invalid { reason: reason.to_owned() });
+        }
         Ok(())
     }
 }

@@ -17,15 +17,17 @@ use http::{HeaderMap, HeaderValue, Method};
 pub(crate) use cookie::routes;
 
 use crate::connection::Connection;
-use crate::credentials::{AccessMode, AccessTable, AuditRecord, CertifiedNames, Changed, READING_TOKENS, Refused, short};
+use crate::credentials::{
+    AccessMode, AccessTable, AuditRecord, CertifiedNames, Changed, READING_TOKENS, Refused, short,
+};
 use crate::error::{ApiError, Family};
 use crate::state::Api;
 use crate::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 use crate::ui;
+pub(crate) use rules::family_of;
+use rules::is_change;
 #[doc(hidden)]
 pub use rules::{RULES, Rule, rule_of};
-pub(crate) use rules::family_of;
-use rules::{is_change};
 
 /// Paths below which a cluster's tokens and settings change.
 const CONFIGURING: [&str; 2] = ["/admin/v1/tokens", "/admin/v1/settings"];

@@ -71,7 +71,7 @@ async fn read_until(
     times: Times,
 ) -> Answers {
     let mut answers = Answers::default();
-    let mut pace = tokio::time::interval(PACE);
+    let mut pace = tokio::time::interval(PACE.max(client.pace));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for signal in Signal::ALL.into_iter().cycle() {
         pace.tick().await;

@@ -11,6 +11,7 @@ mod grow;
 mod hot_stream;
 mod kill_all;
 mod kill_one;
+pub mod kubernetes;
 mod ledger;
 mod lose_disk;
 mod lost_majority;

@@ -205,7 +205,7 @@ async fn write_until(
     count: Arc<AtomicU64>,
 ) -> Seen {
     let mut seen = Seen::default();
-    let mut pace = tokio::time::interval(PACE);
+    let mut pace = tokio::time::interval(PACE.max(client.pace));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut last = Instant::now();
     while !stop.load(Ordering::Relaxed) {

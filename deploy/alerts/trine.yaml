@@ -5,7 +5,10 @@ groups:
   - name: trine
     rules:
       - alert: TrineNodeGone
-        expr: max_over_time(trine_node_ready[1h]) unless on (instance) trine_node_ready
+        # The other nodes report a drained one, because it may end before its next scrape.
+        expr: |
+          max_over_time(trine_node_ready[1h]) unless on (instance) trine_node_ready
+            unless on (instance) (max_over_time(trine_node_info[1h]) and on (job, node_name) trine_cluster_drained_node)
         for: 5m
         labels:
           severity: critical
@@ -13,7 +16,7 @@ groups:
           summary: "{{ $labels.instance }} has stopped reporting."
 
       - alert: TrineNodeNotReady
-        expr: trine_node_ready == 0
+        expr: trine_node_ready == 0 unless on (instance) (trine_node_info and on (job, node_name) trine_cluster_drained_node)
         for: 15m
         labels:
           severity: critical
@@ -28,6 +31,14 @@ groups:
           severity: critical
         annotations:
           summary: "Some shards have no leader. Their writes fail, and answers lack their data."
+
+      - alert: TrineShardAtRisk
+        expr: max by (job, shard) (trine_shard_at_risk) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The majority of shard {{ $labels.shard }} is on nodes that stop before they are drained. Scale up again."
 
       - alert: TrineDiskFull
         expr: trine_node_disk_full == 1
@@ -130,6 +141,14 @@ groups:
         annotations:
           summary: "Compactions on {{ $labels.instance }} have failed for two hours."
 
+      - alert: TrineExpiryFails
+        expr: increase(trine_store_expiries_failed_total[30m]) > 0
+        for: 2h
+        labels:
+          severity: warning
+        annotations:
+          summary: "The search for expired data on {{ $labels.instance }} has failed for two hours."
+
       - alert: TrineLogWritesAtRisk
         expr: trine_spread_settled_seconds < 300
         for: 2m
@@ -155,6 +174,22 @@ groups:
         annotations:
           summary: "The newest backup is older than two intervals of its schedule."
 
+      - alert: TrineBackupDamaged
+        expr: max by (job) (trine_backup_damaged_files) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A verification has found {{ $value }} damaged files in the backups."
+
+      - alert: TrineBackupArchiveFailed
+        expr: trine_backup_archive_failed == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot archive its logs, so a restore would lack the newest data."
+
       - alert: TrineRestoreUnconfirmed
         expr: max by (job) (trine_restore_unconfirmed) == 1
         for: 1h
@@ -162,3 +197,19 @@ groups:
           severity: warning
         annotations:
           summary: "A restored cluster waits for `trine backup confirm`. It sends no alerts until then."
+
+      - alert: TrineCertificateExpiresSoon
+        expr: trine_certificate_expiry_time_seconds - time() < 14 * 86400
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A certificate in {{ $labels.key }} of {{ $labels.instance }} ends within two weeks, or has ended."
+
+      - alert: TrineTokenExpiresSoon
+        expr: max by (job, token) (trine_token_expiry_time_seconds) - time() < 14 * 86400
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The token {{ $labels.token }} ends within two weeks, or has ended."

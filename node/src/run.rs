@@ -71,9 +71,15 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     api.set_access(backend::access::at_start(&cluster, &own_tokens));
     let (end_trail, ends) = watch::channel(false);
     let mut auditing = tokio::spawn(audit::keep(backend.clone(), &api, config.node.name.clone(), audit_file, &ends));
-    let following =
-        tokio::spawn(backend::access::follow(cluster.clone(), api.clone(), own_tokens, config.weak_points(), expiry.clone()));
-    let between_nodes = tokio::spawn(tls::follow_between_nodes(config.cluster.clone(), cluster.clone(), expiry.clone()));
+    let following = tokio::spawn(backend::access::follow(
+        cluster.clone(),
+        api.clone(),
+        own_tokens,
+        config.weak_points(),
+        expiry.clone(),
+    ));
+    let between_nodes =
+        tokio::spawn(tls::follow_between_nodes(config.cluster.clone(), cluster.clone(), expiry.clone()));
     let certificates = tls.clone().map(|tls| tokio::spawn(tls::follow(config.tls.clone(), tls, expiry)));
     let connections = connections.ending(cluster.leaving());
     let (close, closing) = watch::channel(false);

@@ -67,7 +67,8 @@ impl Directory {
     /// Keeps a copy of an entry if it deletes series.
     pub(crate) fn note_deletion(&self, shard: u32, index: u64, entry: &[u8]) -> Result<(), BackupError> {
         let Some((time_ms, _)) = deletion_of(entry) else { return Ok(()) };
-        let (path, mut log) = (self.deletions().join(format!("{time_ms}-{shard}-{index}.log")), ArchivedLog::new(shard, index));
+        let (path, mut log) =
+            (self.deletions().join(format!("{time_ms}-{shard}-{index}.log")), ArchivedLog::new(shard, index));
         log.push(entry);
         Self::write(&path, &log.encode().map_err(BackupError::io("compress", &path))?)
     }
@@ -82,7 +83,11 @@ impl Directory {
 
 impl Point {
     /// Adds the later deletions to the tables of the time, except for those with the ids in `skipped`.
-    pub(crate) fn repeat_deletions(&self, tables: &mut MetaState, skipped: &[String]) -> Result<LaterDeletions, BackupError> {
+    pub(crate) fn repeat_deletions(
+        &self,
+        tables: &mut MetaState,
+        skipped: &[String],
+    ) -> Result<LaterDeletions, BackupError> {
         let mut later = self.directory.list()?.backups;
         later.retain(|backup| backup.time_ms > self.at_ms);
         let mut search = Search { point: self, later: &later, series: BTreeMap::new(), warnings: Vec::new() };
@@ -98,7 +103,8 @@ impl Point {
         };
         for request in lines.into_values() {
             if tables.line_deletes.get(request.id).is_none() {
-                let is_skipped = list(request.id, request.made_ms, Signal::Logs, &request.tenant, request.query.clone());
+                let is_skipped =
+                    list(request.id, request.made_ms, Signal::Logs, &request.tenant, request.query.clone());
                 // Tables are archived a moment after their change, so a shard may hide the lines of a skipped request.
                 let state = if is_skipped { LineDeleteState::Cancelled } else { LineDeleteState::Hiding };
                 Arc::make_mut(&mut tables.line_deletes).adopt(LineDelete { state, ..request });
@@ -171,7 +177,10 @@ impl Search<'_> {
         let mut bytes = 0;
         for file in files {
             if bytes > SEARCHED_BYTES_MAX {
-                self.warnings.push("later deletions of series may be missing, because the logs of level 2 are too long to search".into());
+                self.warnings.push(
+                    "later deletions of series may be missing, because the logs of level 2 are too long to search"
+                        .into(),
+                );
                 break;
             }
             self.add_entries(directory.read_log(file).inspect(|log| bytes += log.raw_bytes()));
@@ -199,7 +208,8 @@ impl Search<'_> {
         let earlier = directory.read_manifest(&base.id, first.shard)?.limits.deletes;
         for backup in self.later.iter().filter(|backup| backup.previous.is_none()) {
             let time = time_text(backup.time_ms);
-            self.warnings.push(format!("later deletions of series may be missing, because the logs have a gap before {time}"));
+            self.warnings
+                .push(format!("later deletions of series may be missing, because the logs have a gap before {time}"));
             for mark in &backup.marks {
                 let Some(manifest) = self.sound(directory.read_manifest(&backup.id, mark.shard)) else { continue };
                 for tombstone in manifest.limits.tombstones.iter().filter(|known| !earlier.contains(&known.delete.id)) {

@@ -35,7 +35,9 @@ pub enum BackupError {
     AboveCluster { backup: String, level: u32, cluster: Level },
     #[error("{path} is damaged: {reason}")]
     Damaged { path: String, reason: String },
-    #[error("{damage}. Replace the file from a copy, restore another time, or go on without the block with `--allow-missing`")]
+    #[error(
+        "{damage}. Replace the file from a copy, restore another time, or go on without the block with `--allow-missing`"
+    )]
     DamagedBlock { damage: Box<Self> },
     #[error("the directory knows no deletion {id:?} after the restored time; `--dry-run` lists them")]
     UnknownDeletion { id: String },

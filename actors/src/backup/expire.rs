@@ -40,8 +40,10 @@ impl Directory {
         let Some(newest) = listing.backups.last().cloned() else { return Ok(0) };
         let pinned = listing.backups.iter().find(|backup| self.is_pinned(&backup.id));
         let before_ms = pinned.map_or(before_ms, |pinned| pinned.time_ms.min(before_ms));
-        let expired: Vec<_> =
-            listing.backups.extract_if(.., |old| old.time_ms < before_ms && old.id != newest.id && Some(&old.id) != sound).collect();
+        let expired: Vec<_> = listing
+            .backups
+            .extract_if(.., |old| old.time_ms < before_ms && old.id != newest.id && Some(&old.id) != sound)
+            .collect();
         expired.iter().try_for_each(|old| remove(&self.catalogue(&old.id)))?;
         if let Some((_, error)) = listing.unreadable.pop() {
             return Err(error);

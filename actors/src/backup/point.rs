@@ -88,7 +88,8 @@ impl Point {
         let mut listing = directory.list()?;
         let unreadable = listing.unreadable.pop();
         // A backup that cannot be read may be the one that is meant.
-        let is_hidden = |newest: &Catalogue| at_ms.is_none() && unreadable.as_ref().is_some_and(|(id, _)| *id > newest.id);
+        let is_hidden =
+            |newest: &Catalogue| at_ms.is_none() && unreadable.as_ref().is_some_and(|(id, _)| *id > newest.id);
         let Some(newest) = listing.backups.last().filter(|newest| !is_hidden(newest)) else {
             return Err(unreadable.map_or(BackupError::Empty { directory: directory.name() }, |(_, error)| error));
         };
@@ -99,7 +100,9 @@ impl Point {
         let archive = directory.archive_behind(newest)?;
         match at_ms.unwrap_or(archive.until_ms) {
             at_ms if at_ms == newest.time_ms => point((newest.clone(), Logs::None), at_ms),
-            at_ms if (newest.time_ms..=archive.until_ms).contains(&at_ms) => point((newest.clone(), Logs::Behind(archive)), at_ms),
+            at_ms if (newest.time_ms..=archive.until_ms).contains(&at_ms) => {
+                point((newest.clone(), Logs::Behind(archive)), at_ms)
+            }
             at_ms => {
                 let (time, available) = (time_text(at_ms), listing.available(archive.until_ms));
                 let outside = BackupError::OutsideTimes { directory: directory.name(), time, available };
@@ -176,7 +179,8 @@ impl Point {
             Logs::Behind(archive) => {
                 let mut times = self.directory.table_times()?;
                 times.retain(|time_ms| *time_ms >= self.base.time_ms);
-                let newest = times.last().map(|time_ms| read_export(&self.directory.tables_at(*time_ms))).transpose()?;
+                let newest =
+                    times.last().map(|time_ms| read_export(&self.directory.tables_at(*time_ms))).transpose()?;
                 (newest.as_ref().unwrap_or(&base).state.places.clone(), archive.splits.clone(), times)
             }
         };

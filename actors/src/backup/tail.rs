@@ -89,7 +89,11 @@ impl Directory {
             return Ok(None);
         }
         let tail = Tail::decode(&path, &read(&path)?)?;
-        if tail.log.shard == shard { Ok(Some(tail)) } else { Err(BackupError::damaged(&path, "it is of another shard")) }
+        if tail.log.shard == shard {
+            Ok(Some(tail))
+        } else {
+            Err(BackupError::damaged(&path, "it is of another shard"))
+        }
     }
 
     /// Files beyond the tail do not count, because they may have a split that it does not name.

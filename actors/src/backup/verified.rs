@@ -48,7 +48,11 @@ impl Directory {
     }
 
     /// Changes the result, and adds damage to it.
-    pub(crate) fn note_damage(&self, damage: &[BackupError], change: impl FnOnce(&mut Verified)) -> Result<(), BackupError> {
+    pub(crate) fn note_damage(
+        &self,
+        damage: &[BackupError],
+        change: impl FnOnce(&mut Verified),
+    ) -> Result<(), BackupError> {
         let mut verified = self.verified()?;
         change(&mut verified);
         let room = DAMAGED_MAX.saturating_sub(verified.damaged.len());

@@ -104,7 +104,8 @@ impl<'d> Verification<'d> {
             match self.directory.read_manifest(&backup.id, mark.shard) {
                 Ok(manifest) if manifest.position.index == mark.index => {
                     for block in &manifest.blocks {
-                        self.files.insert(self.directory.block(block), Content::Block { crc: block.crc, bytes: block.bytes });
+                        self.files
+                            .insert(self.directory.block(block), Content::Block { crc: block.crc, bytes: block.bytes });
                     }
                 }
                 Ok(_) => {
@@ -126,7 +127,8 @@ impl<'d> Verification<'d> {
     fn add_unlisted(&mut self) -> Result<(), BackupError> {
         let (directory, blocks) = (self.directory, self.directory.blocks());
         for name in names(&blocks)? {
-            self.files.extend(parse_name(&name).map(|(_, (crc, bytes))| (blocks.join(&name), Content::Block { crc, bytes })));
+            self.files
+                .extend(parse_name(&name).map(|(_, (crc, bytes))| (blocks.join(&name), Content::Block { crc, bytes })));
         }
         for shard in names(&directory.logs())?.iter().filter_map(|name| name.parse().ok()) {
             self.add_logs(&directory.log_files(shard)?, &[]);
@@ -188,7 +190,9 @@ impl<'d> Verification<'d> {
                 Content::Block { crc, bytes } => read_checked(&path, (crc, bytes), meter, &mut |_| Ok(())).err(),
                 Content::Log(file) => self.directory.read_log(file).err(),
                 // A leader may replace the file during the first read, which NFS reports as an error.
-                Content::Tail { shard } => self.directory.read_tail(shard).or_else(|_| self.directory.read_tail(shard)).err(),
+                Content::Tail { shard } => {
+                    self.directory.read_tail(shard).or_else(|_| self.directory.read_tail(shard)).err()
+                }
                 Content::Deletion => read_entries(&path).err(),
                 Content::Export => read_export(&path).err(),
             });

@@ -2,7 +2,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-
 use super::upgrade::{UpgradeError, unfinished};
 use super::{ADMIN_TIMEOUT, Cluster};
 use crate::context::TellAccess;

@@ -59,7 +59,8 @@ impl Cluster {
         if tokio::time::timeout(limit, turn.come(delay)).await.is_err()
             && let Some(reason) = turn.wait
         {
-            let shards_at_risk: Vec<u32> = self.shard_risks().into_iter().filter(|(_, is)| *is).map(|(shard, _)| shard).collect();
+            let shards_at_risk: Vec<u32> =
+                self.shard_risks().into_iter().filter(|(_, is)| *is).map(|(shard, _)| shard).collect();
             warn!(%reason, ?shards_at_risk, "stopping all the same, because the grace period ends");
         }
     }
@@ -162,7 +163,8 @@ impl Turn<'_> {
         let asked_ms = self.asked_ms;
         let down_before = self.down_before.get_or_insert_with(|| {
             let permits = &roll.meta.stops.permits;
-            let is_recent = |node: &u64| permits.get(node).is_some_and(|p| asked_ms.saturating_sub(p.granted_ms) < TOGETHER_MS);
+            let is_recent =
+                |node: &u64| permits.get(node).is_some_and(|p| asked_ms.saturating_sub(p.granted_ms) < TOGETHER_MS);
             let down = roll.statuses.iter().filter(|(_, status)| status.is_err()).map(|(node, _)| *node);
             down.filter(|node| !is_recent(node)).collect()
         });
@@ -184,7 +186,9 @@ impl Turn<'_> {
         let command = roll.permit(self.context.node_id(), PERMIT_LIFE);
         match tokio::time::timeout(PERMIT_TIMEOUT, self.context.meta_submit(&command)).await {
             Ok(Ok(_)) => info!("this node has the permit to stop"),
-            _ if since.elapsed() >= SHORT_WAIT => warn!("stopping without a permit, because the metadata group grants none"),
+            _ if since.elapsed() >= SHORT_WAIT => {
+                warn!("stopping without a permit, because the metadata group grants none")
+            }
             _ => {
                 self.permit = Permit::AskedSince(since);
                 return Some(Wait::Permit);

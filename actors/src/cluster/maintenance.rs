@@ -110,7 +110,9 @@ impl Roll {
         let meta = context.meta();
         let mut statuses = statuses(context).await;
         // A node that starts is not there to take over. One that waits for its turn to stop is.
-        for status in statuses.values_mut().flatten().filter(|status| !status.ready && status.stopping_unix_ms.is_none()) {
+        for status in
+            statuses.values_mut().flatten().filter(|status| !status.ready && status.stopping_unix_ms.is_none())
+        {
             status.replicas.clear();
         }
         Self { meta, statuses }

@@ -70,7 +70,10 @@ pub(super) async fn update_own_record(context: &NodeContext, warned: &mut Option
     {
         *warned = Some(Instant::now());
         let not_ready = context.ready().err().map(|reason| context.with_dns(reason).to_string());
-        warn!(error = chain(&error), not_ready, "the metadata does not have this node's new address or version yet, retrying");
+        warn!(
+            error = chain(&error),
+            not_ready, "the metadata does not have this node's new address or version yet, retrying"
+        );
     }
 }
 

@@ -8,8 +8,8 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::config::{Loaded, load, load_right_files};
-pub use super::operator::{LabelSelector, OperatorSource, Selection, SelectorError, Selectors};
 use super::operator::{self, Update};
+pub use super::operator::{LabelSelector, OperatorSource, Selection, SelectorError, Selectors};
 
 /// Interval at which the files are looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(5);

@@ -164,13 +164,23 @@ mod tests {
         let write = |text: &str| std::fs::write(file.path(), text).unwrap();
         let at = |last: u8| SocketAddr::from(([127, 0, 0, last], 7071));
         write("# nodes\n127.0.0.1:7071\n\n  127.0.0.2:7071  \r\n");
-        assert_eq!(source.addresses(&mut Lister::default(), 7071).await, Found { addresses: [at(1), at(2)].into(), is_complete: true });
+        assert_eq!(
+            source.addresses(&mut Lister::default(), 7071).await,
+            Found { addresses: [at(1), at(2)].into(), is_complete: true }
+        );
         write("127.0.0.3:7071");
-        assert_eq!(source.addresses(&mut Lister::default(), 7071).await, Found { addresses: [at(3)].into(), is_complete: true });
+        assert_eq!(
+            source.addresses(&mut Lister::default(), 7071).await,
+            Found { addresses: [at(3)].into(), is_complete: true }
+        );
         write("127.0.0.3:7071\nno address\n127.0.0.2:7071");
         let found = Found { addresses: [at(3), at(2)].into(), is_complete: false };
         assert_eq!(source.addresses(&mut Lister::default(), 7071).await, found, "one bad line hides no other");
         drop(file);
-        assert_eq!(source.addresses(&mut Lister::default(), 7071).await, Found::default(), "a node that is not known may belong to a cluster");
+        assert_eq!(
+            source.addresses(&mut Lister::default(), 7071).await,
+            Found::default(),
+            "a node that is not known may belong to a cluster"
+        );
     }
 }

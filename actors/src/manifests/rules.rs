@@ -33,7 +33,9 @@ impl RuleText {
     pub fn locate(&self, error: yaml::Error) -> yaml::Error {
         let place = match &self.origin {
             Origin::Shifted((lines, columns)) => (error.line + lines, error.column + columns),
-            Origin::Lines(places) => places.iter().take(error.line.max(1) as usize).next_back().copied().unwrap_or_default(),
+            Origin::Lines(places) => {
+                places.iter().take(error.line.max(1) as usize).next_back().copied().unwrap_or_default()
+            }
         };
         yaml::Error::new(place, error.message)
     }
@@ -45,7 +47,8 @@ pub fn rule_texts(text: &str) -> Result<Vec<RuleText>, yaml::Error> {
     let mut found = Vec::new();
     let mut has_objects = false;
     for (lines_before, document) in documents(text) {
-        let whole = RuleText { name: String::new(), text: document.to_string(), origin: Origin::Shifted((lines_before, 0)) };
+        let whole =
+            RuleText { name: String::new(), text: document.to_string(), origin: Origin::Shifted((lines_before, 0)) };
         if has_key(&document, "groups") {
             found.push(whole);
             continue;

@@ -82,7 +82,8 @@ fn rules_are_found_in_objects_and_in_values() {
                    PrometheusRule/d.spec Four, Five";
     let values = "additionalPrometheusRulesMap.a One,additionalPrometheusRules[0] Two,\
                   serverFiles.alerting_rules.yml Three,ruler.directories.fake.r.txt Four";
-    for (text, expected) in [(OBJECTS, objects), (&OBJECTS.replace('\n', "\r\n"), objects), (VALUES, values), ("", "")] {
+    for (text, expected) in [(OBJECTS, objects), (&OBJECTS.replace('\n', "\r\n"), objects), (VALUES, values), ("", "")]
+    {
         let (rules, errors) = read(text);
         assert_eq!((rules.join(",").as_str(), errors.len()), (expected, 0), "{errors:?}");
     }
@@ -91,7 +92,8 @@ fn rules_are_found_in_objects_and_in_values() {
 #[test]
 fn errors_have_their_lines_in_the_file() {
     for text in [OBJECTS, VALUES] {
-        let expected: Vec<u64> = (1..).zip(text.lines()).filter(|(_, line)| line.contains("for")).map(|(n, _)| n).collect();
+        let expected: Vec<u64> =
+            (1..).zip(text.lines()).filter(|(_, line)| line.contains("for")).map(|(n, _)| n).collect();
         assert_eq!(read(&text.replace("for", "fro")).1, expected);
     }
     assert_eq!(read(&OBJECTS.replace("== 0", "==")).1, [12]);
@@ -101,7 +103,9 @@ fn errors_have_their_lines_in_the_file() {
 #[test]
 fn a_file_without_rules_does_not_pass() {
     assert!(rule_texts("kind: Service\n").unwrap_err().message.contains("no object"));
-    for text in ["kind: PrometheusRule\nspec: {group: []}", "additionalPrometheusRulesMap:\n  a: {rules: []}", "\ngroup: []"] {
+    for text in
+        ["kind: PrometheusRule\nspec: {group: []}", "additionalPrometheusRulesMap:\n  a: {rules: []}", "\ngroup: []"]
+    {
         assert_eq!(read(text).1, [2], "{text}");
     }
 }

@@ -228,8 +228,8 @@ mod tests {
     use crate::meta::{
         Claim, Command, DemotionRecord, DemotionTable, Elections, GoneNode, LeavingReplica, LineDelete,
         LineDeleteChange, LineDeleteState, MoveRecord, MoveState, NodeOptions, NodeRecord, Operation, OperationState,
-        ReplicaRecord, Reply, SettingsChange, SettingsRows, ShardRecord, SpreadRecord, StoredGroup, StreamPlaces,
-        StopPermit, TokenRecord, TokenValue, Why, Work,
+        ReplicaRecord, Reply, SettingsChange, SettingsRows, ShardRecord, SpreadRecord, StopPermit, StoredGroup,
+        StreamPlaces, TokenRecord, TokenValue, Why, Work,
     };
     use crate::words::Refusal;
 

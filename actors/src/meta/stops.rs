@@ -27,7 +27,12 @@ pub struct Stops {
 }
 
 impl MetaState {
-    pub(super) fn set_stop_permit(&mut self, node: u64, permit: Option<StopPermit>, changes: u64) -> Result<Reply, Refusal> {
+    pub(super) fn set_stop_permit(
+        &mut self,
+        node: u64,
+        permit: Option<StopPermit>,
+        changes: u64,
+    ) -> Result<Reply, Refusal> {
         if self.level < Level::THIRD {
             return Err(Refusal::NeedsLevel { level: Level::THIRD.number() });
         }

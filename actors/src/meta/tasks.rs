@@ -115,7 +115,8 @@ impl MetaState {
 
     /// The last restore, unless it has ended long ago.
     pub(crate) fn last_restore(&self) -> Option<&Task> {
-        let mut tasks = self.balance.past.iter().chain(&self.balance.open).filter_map(|operation| operation.work.task());
+        let mut tasks =
+            self.balance.past.iter().chain(&self.balance.open).filter_map(|operation| operation.work.task());
         tasks.rfind(|task| matches!(task.kind, TaskKind::Restore { .. }))
     }
 

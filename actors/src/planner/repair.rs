@@ -54,7 +54,8 @@ impl Layout<'_> {
     /// their votes would be missed.
     fn shrink(&mut self, shard: usize, scaled_in: &[usize]) {
         let held = &self.shards[shard];
-        let (going, staying): (Vec<usize>, Vec<usize>) = held.places.iter().partition(|place| scaled_in.contains(place));
+        let (going, staying): (Vec<usize>, Vec<usize>) =
+            held.places.iter().partition(|place| scaled_in.contains(place));
         let is_everywhere = !staying.is_empty() && staying.len() + scaled_in.len() == self.places.len();
         let has_leader = self.situation.shards.get(&held.number).is_some_and(|facts| facts.leader.is_some());
         let is_sound = |place: &usize| self.is_alive(*place) && !self.places[*place].is_full;

@@ -297,6 +297,7 @@ impl Ruler {
                 Ok(()) => return Some(()),
                 Err(error @ WriteError::Invalid { .. }) => {
                     problems.push(error.to_string());
+                    problems.dedup();
                     return Some(());
                 }
                 Err(error) => {

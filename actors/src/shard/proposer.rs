@@ -129,7 +129,9 @@ impl Proposer {
         let mut next = Some(first);
         while let Some(work) = next {
             match work {
-                Work::Part { part, done, _held } => self.waiting.push_back(Pending { part, done, expired: None, _held }),
+                Work::Part { part, done, _held } => {
+                    self.waiting.push_back(Pending { part, done, expired: None, _held })
+                }
                 Work::Entry { payload, ends, done } => return self.propose_entry(payload, ends, done),
             }
             next = if self.waiting.len() < 1024 { self.work.try_recv().ok() } else { None };
@@ -218,7 +220,12 @@ impl Proposer {
     }
 
     /// Decodes a part and checks its body, so that no replica ever meets one that it cannot apply. A rest is not cut again.
-    fn checked<'p>(&self, part: &'p Bytes, slots: Option<SlotRange>, is_rest: bool) -> Result<Checked<'p>, SubmitError> {
+    fn checked<'p>(
+        &self,
+        part: &'p Bytes,
+        slots: Option<SlotRange>,
+        is_rest: bool,
+    ) -> Result<Checked<'p>, SubmitError> {
         if part.len() > PART_BYTES_MAX {
             let reason = format!("{} bytes; at most {PART_BYTES_MAX} are possible", part.len());
             return Err(SubmitError::Invalid { reason });

@@ -109,15 +109,25 @@ impl Archiver {
 
     async fn write_tails(&self, directory: &Directory) -> Result<(), BackupError> {
         let handles = self.context.handles();
-        let led: Vec<_> = handles.values().filter(|handle| handle.group.leads() && handle.observed().level() >= Level::THIRD).collect();
-        let ends = join_all(led.iter().map(|handle| {
-            tokio::time::timeout(ENTRY_PATIENCE, handle.propose(encode_raise(Level::THIRD), false))
-        }));
+        let led: Vec<_> = handles
+            .values()
+            .filter(|handle| handle.group.leads() && handle.observed().level() >= Level::THIRD)
+            .collect();
+        let ends = join_all(
+            led.iter()
+                .map(|handle| tokio::time::timeout(ENTRY_PATIENCE, handle.propose(encode_raise(Level::THIRD), false))),
+        );
         for (handle, end) in led.iter().zip(ends.await) {
             let Ok(Ok(through)) = end else { continue };
             let view = handle.view();
-            let own = view.share().map_or(&[][..], Share::splits).rsplit(|past| past.is_child).next().unwrap_or_default();
-            let split = |&PastSplit { split, index, time_ms, .. }| TailSplit { child: split.child, at: split.at, index, time_ms };
+            let own =
+                view.share().map_or(&[][..], Share::splits).rsplit(|past| past.is_child).next().unwrap_or_default();
+            let split = |&PastSplit { split, index, time_ms, .. }| TailSplit {
+                child: split.child,
+                at: split.at,
+                index,
+                time_ms,
+            };
             self.write(handle, directory, through, Some(own.iter().map(split).collect())).await?;
         }
         Ok(())
@@ -209,7 +219,9 @@ impl Archiver {
                     match (last, splits) {
                         (Some(log), Some(splits)) => write_tail(&directory, Tail { splits, log }),
                         (None, Some(_)) => Ok(next),
-                        (last, None) => last.map_or(Ok(()), |log| directory.write_log(&log)).map(|()| next.max(through + 1)),
+                        (last, None) => {
+                            last.map_or(Ok(()), |log| directory.write_log(&log)).map(|()| next.max(through + 1))
+                        }
                     }
                 })
                 .await?
@@ -263,5 +275,8 @@ fn write_tail(directory: &Directory, tail: Tail) -> Result<u64, BackupError> {
 /// Whether a table differs that a restore brings back.
 fn have_changed(before: &MetaState, now: &MetaState) -> bool {
     let is_same = before.rules == now.rules && before.tokens == now.tokens && before.line_deletes == now.line_deletes;
-    !is_same || before.settings != now.settings || before.demotions != now.demotions || before.places.spreads != now.places.spreads
+    !is_same
+        || before.settings != now.settings
+        || before.demotions != now.demotions
+        || before.places.spreads != now.places.spreads
 }

@@ -43,14 +43,26 @@ pub(super) async fn make(context: &NodeContext, operation: &str, to: &str) -> Re
     for_backup(context, operation, &directory, Files::Damaged).await;
     let Catalogue { id, time_ms, bytes, copied_bytes, .. } = backup;
     let problem = |damage| {
-        format!("backup {id} lacks a block, so its restore needs `--allow-missing`; see `trine admin healing`: {damage}")
+        format!(
+            "backup {id} lacks a block, so its restore needs `--allow-missing`; see `trine admin healing`: {damage}"
+        )
     };
     let problems = missing.iter().map(problem).collect();
-    Ok(Outcome { backup: missing.is_empty().then_some((id, time_ms)), bytes, copied_bytes, problems, ..Outcome::default() })
+    Ok(Outcome {
+        backup: missing.is_empty().then_some((id, time_ms)),
+        bytes,
+        copied_bytes,
+        problems,
+        ..Outcome::default()
+    })
 }
 
 /// Also returns the blocks that the backup lacks.
-async fn try_once(context: &NodeContext, operation: &str, directory: &Directory) -> Result<(Catalogue, Vec<BackupError>), BackupError> {
+async fn try_once(
+    context: &NodeContext,
+    operation: &str,
+    directory: &Directory,
+) -> Result<(Catalogue, Vec<BackupError>), BackupError> {
     // A directory without its marker is not mounted any more. A backup into the mount point would fill the node's disk.
     let (listed, cluster) = (directory.clone(), context.cluster_id());
     let listing = blocking(move || listed.list()).await?;

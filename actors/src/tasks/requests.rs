@@ -101,7 +101,8 @@ async fn check_shared(context: &NodeContext, directory: &Directory) -> Result<()
 /// The first node that answers and refuses a step.
 async fn refusing_node(context: &NodeContext, step: Step) -> Option<String> {
     let (meta, live) = (context.meta(), context.live());
-    let nodes: Vec<_> = meta.nodes.values().filter(|node| live.contains_key(&node.id) && !meta.is_drained(node.id)).collect();
+    let nodes: Vec<_> =
+        meta.nodes.values().filter(|node| live.contains_key(&node.id) && !meta.is_drained(node.id)).collect();
     let answers = join_all(nodes.iter().map(|node| ask(context, node.id, step.clone(), Some(PROBE_PATIENCE)))).await;
     let refused = nodes.iter().zip(answers).find(|(_, answer)| matches!(answer, Err(BackupError::Remote { .. })));
     refused.map(|(node, _)| node.name.clone())
@@ -169,7 +170,13 @@ pub(crate) async fn plan_restore(
     let shards = tables.state.slots.len();
     let nodes = place(&meta, shards, policy_of(context, &meta).replication_factor);
     let kind = TaskKind::Restore { from, backup, at_ms: point.at_ms, shards: shards as u32 };
-    Ok(PlannedRestore { task: Task { kind, outcome }, deletions, bytes: point.base.bytes, tables: encode_export(&tables), nodes })
+    Ok(PlannedRestore {
+        task: Task { kind, outcome },
+        deletions,
+        bytes: point.base.bytes,
+        tables: encode_export(&tables),
+        nodes,
+    })
 }
 
 /// Nodes for each shard: in zones of their own as far as there are some, and else those with the fewest replicas.

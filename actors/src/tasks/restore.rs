@@ -56,7 +56,8 @@ pub(super) async fn watch(context: &Arc<NodeContext>, id: &str, (from, backup): 
             let mut problems: Vec<String> = tasks.iter().flat_map(|task| task.problems.clone()).collect();
             problems.sort_unstable();
             problems.dedup();
-            let begun = meta.last_restore().map(|task| &task.outcome).filter(|begun| is_there && begun.allows_missing());
+            let begun =
+                meta.last_restore().map(|task| &task.outcome).filter(|begun| is_there && begun.allows_missing());
             let lost: u64 = replicas().filter(|held| held.leads).map(|held| held.blocks_lost).sum();
             // The plan has named these blocks already.
             if begun.is_some_and(|begun| lost > 0 && lost <= begun.problems.len() as u64) {

@@ -28,7 +28,12 @@ pub(super) enum Files {
     Damaged,
 }
 
-pub(super) async fn on_request(context: &NodeContext, id: &str, from: &str, only: Option<String>) -> Result<Outcome, BackupError> {
+pub(super) async fn on_request(
+    context: &NodeContext,
+    id: &str,
+    from: &str,
+    only: Option<String>,
+) -> Result<Outcome, BackupError> {
     verify(context, id, Directory::new(from)?, Files::Named(only)).await
 }
 

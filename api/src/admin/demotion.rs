@@ -67,7 +67,7 @@ async fn demoted(api: &Api, body: &[u8]) -> Result<DemotionOutcome, ApiError> {
     if let (Some(reason), false) = (&outcome.objection, request.force) {
         return Err(ApiError::BadRequest(format!("{reason}. Add force (--force) to demote the label anyway")));
     }
-    let from_ms = api.admin().demote(&what).await.map_err(ApiError::BadRequest)?;
+    let from_ms = api.admin().demote(&what).await?;
     outcome.demotion = Some(document(Demotion { of: what, from_ms, until_ms: i64::MAX }, api.now_ms()));
     Ok(outcome)
 }
@@ -78,7 +78,7 @@ async fn restored(api: &Api, body: &[u8]) -> Result<AdminDemotion, ApiError> {
     let what = named(request.tenant, request.metric, request.label)?;
     // The newest: an end that was asked for before is answered again.
     let row = api.admin().demoted_labels().into_iter().rev().find(|row| row.of == what);
-    let until_ms = api.admin().restore(&what).await.map_err(ApiError::BadRequest)?;
+    let until_ms = api.admin().restore(&what).await?;
     // A node that lags may not have the row yet.
     let from_ms = row.map_or(until_ms, |row| row.from_ms);
     Ok(document(Demotion { of: what, from_ms, until_ms }, api.now_ms()))

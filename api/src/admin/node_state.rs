@@ -21,7 +21,9 @@ const WEIGHT_MAX: u32 = 1000;
 const ZONE_BYTES_MAX: usize = 256;
 
 pub(super) fn routes() -> Router<Api> {
-    Router::new().route("/admin/v1/nodes/{name}", patch(change)).route("/admin/v1/nodes/{name}/may-stop", get(may_stop))
+    Router::new()
+        .route("/admin/v1/nodes/{name}", patch(change))
+        .route("/admin/v1/nodes/{name}/may-stop", get(may_stop))
         .route("/admin/v1/nodes/{name}/stop-permit", put(reserve_stop).delete(release_stop))
 }
 
@@ -143,7 +145,8 @@ pub(super) async fn reserve_stop(Known(api): Known, Path(name): Path<String>, bo
 }
 
 fn parse_reservation(body: &[u8]) -> Result<u64, String> {
-    let request: StopRequest = json_body::parse_object(body).map_err(|e| format!("not a reservation of a stop: {e}"))?;
+    let request: StopRequest =
+        json_body::parse_object(body).map_err(|e| format!("not a reservation of a stop: {e}"))?;
     match request.for_s {
         for_s @ 1..=PERMIT_S_MAX => Ok(for_s),
         _ => Err(format!("a reservation lasts at most a day; for_s is its length, from 1 to {PERMIT_S_MAX} seconds")),

@@ -1,10 +1,13 @@
 //! `/admin/v1/rules/backtest`: rules over a past time.
+use std::time::Duration;
+
 use axum::body::{Body, Bytes};
 use axum::extract::Query;
 use axum::response::Response;
 use axum::routing::post;
 use axum::{Extension, Router};
 use futures::StreamExt;
+use futures::stream::{self, BoxStream};
 use http::StatusCode;
 use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
 use trine_query::yaml;
@@ -85,12 +88,33 @@ fn begin(api: &Api, holder: Option<&Holder>, params: BacktestParams, body: &[u8]
         RulesLanguage::Logql => Language::LogQl,
     };
     let events = api.rules().backtest(&tenant, (language, groups(body, language)?), (start_ms, end_ms))?;
-    let lines = events.map(|event: BacktestEvent| {
+    let lines = while_progressing(events, api.config().query_timeout(None)).map(|event: BacktestEvent| {
         let mut line = serde_json::to_vec(&event)?;
         line.push(b'\n');
         Ok::<_, serde_json::Error>(Bytes::from(line))
     });
     Ok(reply::with_type(StatusCode::OK, "application/x-ndjson", Body::from_stream(lines)))
+}
+
+/// Ends a backtest whose next step takes as long as several queries may. It would ask a blocked disk again for hours.
+fn while_progressing(
+    events: BoxStream<'static, BacktestEvent>,
+    query_timeout: Duration,
+) -> BoxStream<'static, BacktestEvent> {
+    const QUERIES_PER_STEP: u32 = 8;
+    let timeout = query_timeout.saturating_mul(QUERIES_PER_STEP);
+    let next = move |events: Option<BoxStream<'static, BacktestEvent>>| async move {
+        let mut events = events?;
+        let Ok(event) = tokio::time::timeout(timeout, events.next()).await else {
+            let reason = format!(
+                "the backtest has made no progress for {} s; see `trine admin status`, or try fewer rules",
+                timeout.as_secs()
+            );
+            return Some((BacktestEvent::Error(reason), None));
+        };
+        Some((event?, Some(events)))
+    };
+    stream::unfold(Some(events), next).boxed()
 }
 
 /// Groups of a rule file. The error lists all that is wrong, with lines.

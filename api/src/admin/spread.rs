@@ -2,6 +2,7 @@
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use trine_store::model::Labels;
 
 use super::known::Known;
 use crate::admin_model::{AdminSpread, AdminSpreads, SpreadRequest};
@@ -34,11 +35,12 @@ pub(super) async fn spreads(Known(api): Known) -> Json<AdminSpreads> {
 pub(super) async fn spread(Known(api): Known, body: axum::body::Bytes) -> Response {
     match decide(&api, &body).await {
         Ok(spread) => Json(spread).into_response(),
-        Err(reason) => ApiError::BadRequest(reason).respond(Family::Admin),
+        Err(error) => error.respond(Family::Admin),
     }
 }
 
-async fn decide(api: &Api, body: &[u8]) -> Result<AdminSpread, String> {
+/// Returns the request with its stream and its beginning in ns.
+fn parse(api: &Api, body: &[u8]) -> Result<(SpreadRequest, Labels, i64), String> {
     let request: SpreadRequest = json_body::parse_object(body).map_err(|e| format!("not a spread request: {e}"))?;
     let tenant = request.tenant.as_deref().unwrap_or(TENANT_DEFAULT);
     check_name(tenant).map_err(|e| e.to_string())?;
@@ -54,6 +56,12 @@ async fn decide(api: &Api, body: &[u8]) -> Result<AdminSpread, String> {
             return Err(format!("from_unix_ms must be positive, got {ms}; leave it out to begin as early as possible"));
         }
     };
+    Ok((request, labels, from_ns))
+}
+
+async fn decide(api: &Api, body: &[u8]) -> Result<AdminSpread, ApiError> {
+    let (request, labels, from_ns) = parse(api, body).map_err(ApiError::BadRequest)?;
+    let tenant = request.tenant.as_deref().unwrap_or(TENANT_DEFAULT);
     let from_unix_ns = api.admin().spread_stream(tenant, &labels, request.slots, from_ns).await?;
     Ok(AdminSpread {
         tenant: tenant.to_owned(),

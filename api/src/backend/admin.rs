@@ -63,16 +63,16 @@ pub trait Admin: Send + Sync + 'static {
 
     /// Spreads a log stream, given by its canonical labels, from the entry time `from_ns` on, or as early as possible if that
     /// is 0. Returns the time from which it is spread, in ns.
-    async fn spread_stream(&self, tenant: &str, stream: &Labels, slots: u16, from_ns: i64) -> Result<i64, String>;
+    async fn spread_stream(&self, tenant: &str, stream: &Labels, slots: u16, from_ns: i64) -> Result<i64, NotChanged>;
 
     /// Returns the table of demoted labels, in the order in which they were demoted.
     fn demoted_labels(&self) -> Vec<Demotion>;
 
     /// Lets samples of a metric lose a label. Returns the sample time from which they do, in ms.
-    async fn demote(&self, what: &LabelOfMetric) -> Result<i64, String>;
+    async fn demote(&self, what: &LabelOfMetric) -> Result<i64, NotChanged>;
 
     /// Lets samples of a metric keep a demoted label again. Returns the sample time from which they do, in ms.
-    async fn restore(&self, what: &LabelOfMetric) -> Result<i64, String>;
+    async fn restore(&self, what: &LabelOfMetric) -> Result<i64, NotChanged>;
 
     /// Moves a node's replicas to other nodes, then forgets the node. Removes a living node only with `drain`.
     async fn remove_node(&self, name: &str, drain: bool) -> Result<RemovedNode, NotRemoved>;

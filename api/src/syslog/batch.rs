@@ -122,7 +122,8 @@ impl Batch {
             collector.received(1, message.text.len() + bytes_of(&metadata));
             let Some(stream) = streams.of_entry(&mut collector, labels) else { continue };
             // A sender with a wrong clock cannot be told, so its lines are kept at their arrival.
-            let is_kept = |time_ns: &i64| limits.accepts_time(*time_ns) && Some(time_ns) >= cutoffs_ns.get(&stream.hash);
+            let is_kept =
+                |time_ns: &i64| limits.accepts_time(*time_ns) && Some(time_ns) >= cutoffs_ns.get(&stream.hash);
             let time_ns = message.time_ns.filter(is_kept).unwrap_or(arrived_ns);
             collector.entry(stream, time_ns, message.text, &metadata);
         }

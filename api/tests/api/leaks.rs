@@ -88,7 +88,8 @@ async fn no_answer_has_a_fact_of_another_tenant() {
     plant(&client, "a", "seen-by-all").await;
     plant(&client, "b", SECRET).await;
     client.api.set_access(table(AccessMode::Required));
-    let is_read = |path: &String| matches!(rule_of(path, &Method::GET), Rule::Read | Rule::ReadRules) && !path.ends_with("/live");
+    let is_read =
+        |path: &String| matches!(rule_of(path, &Method::GET), Rule::Read | Rule::ReadRules) && !path.ends_with("/live");
     let paths: Vec<String> = paths().into_iter().filter(is_read).collect();
     let requests = std::env::var("TRINE_LEAK_REQUESTS").map_or(REQUESTS, |text| text.parse().unwrap());
     let seed = trine_test_kit::seed();

@@ -29,6 +29,11 @@ impl Http {
         drop(provider.install_default());
         // The usual exceptions of a proxy name 127.0.0.1 alone, and nodes have other addresses.
         let client = reqwest::Client::builder().no_proxy().build().expect("an HTTP client can be built");
+        Self::with_client(base, client)
+    }
+
+    /// For a server that needs TLS or a token.
+    pub fn with_client(base: &str, client: reqwest::Client) -> Self {
         Self { base: base.to_owned(), client }
     }
 

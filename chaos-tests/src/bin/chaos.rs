@@ -10,6 +10,7 @@ use trine_chaos_tests::nemesis::fault::{Fault, missing_hooks};
 use trine_chaos_tests::nemesis::run::{Plan, run};
 use trine_chaos_tests::nemesis::soak::{Soak, passed, soak, table};
 use trine_chaos_tests::net::Realm;
+use trine_chaos_tests::scenario::kubernetes::{self, Story};
 use trine_chaos_tests::scenario::{ALL, Scenario};
 use trine_chaos_tests::settings::Settings;
 use trine_chaos_tests::sim::command;
@@ -32,6 +33,15 @@ struct Flags {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// The chart on real pods, under load. Needs root, cgroup v1 and `.ci/setup pods`.
+    #[command(after_help = "Example:\n  chaos kubernetes verbs --runs 3")]
+    Kubernetes {
+        #[arg(default_values = ["verbs", "upgrade"])]
+        stories: Vec<Story>,
+        /// Runs of each story, each on a new Kubernetes.
+        #[arg(long, default_value_t = 1)]
+        runs: u32,
+    },
     /// One run of faults by schedule.
     Nemesis {
         /// Nodes of the cluster.
@@ -125,6 +135,7 @@ fn main() -> ExitCode {
     };
     let passed = match &flags.command {
         None => scenarios(&runtime, &flags),
+        Some(Command::Kubernetes { stories, runs }) => on_pods(&runtime, stories, *runs).map_err(|e| e.to_string()),
         Some(Command::Sim(simulated)) => command::run(simulated),
         Some(Command::Nemesis { nodes, common }) => runtime.block_on(unless_interrupted(nemesis(*nodes, common))),
         Some(Command::Soak { runs, nodes, write, common }) => {
@@ -149,6 +160,20 @@ async fn unless_interrupted(work: impl Future<Output = Result<bool, String>>) ->
         _ = tokio::signal::ctrl_c() => Err("interrupted".into()),
         _ = terminated.recv() => Err("terminated".into()),
     }
+}
+
+fn on_pods(runtime: &tokio::runtime::Runtime, stories: &[Story], runs: u32) -> trine_chaos_tests::Result<bool> {
+    if let (Some(state), [story]) = (kubernetes::state(), stories) {
+        return runtime.block_on(kubernetes::play(*story, &state)).map(|()| true);
+    }
+    for (run, story) in (1..=runs).flat_map(|run| stories.iter().map(move |story| (run, story))) {
+        println!("== {}, run {run} of {runs}", story.name());
+        if !kubernetes::launch(*story)? {
+            return Ok(false);
+        }
+    }
+    println!("== all passed");
+    Ok(true)
 }
 
 async fn nemesis(nodes: usize, common: &Common) -> Result<bool, String> {

@@ -137,7 +137,7 @@ impl Client {
 
     /// One GET whose reply must be 200, JSON, and complete by its own word.
     pub async fn get(&self, at: SocketAddr, path: &str, pairs: Pairs) -> Result<Value, ReadError> {
-        let request = self.http.get(format!("http://{at}{path}")).timeout(TIMEOUT).query(&pairs);
+        let request = self.http.get(self.url(at, path)).timeout(TIMEOUT).query(&pairs);
         let reply = request.send().await.map_err(|e| ReadError::NoReply(chain(&e)))?;
         let status = reply.status();
         let text = reply.text().await.map_err(|e| ReadError::NoReply(chain(&e)))?;

@@ -35,8 +35,7 @@ impl Client {
             Signal::Logs => ("/loki/api/v1/push", "application/json", loki_push(run, batch).to_string().into_bytes()),
             Signal::Traces => ("/v1/traces", "application/json", otlp(run, batch).to_string().into_bytes()),
         };
-        let mut request =
-            self.http.post(format!("http://{at}{path}")).timeout(TIMEOUT).header("content-type", content_type);
+        let mut request = self.http.post(self.url(at, path)).timeout(TIMEOUT).header("content-type", content_type);
         if batch.signal == Signal::Metrics {
             request = request.header("content-encoding", "snappy").header("x-prometheus-remote-write-version", "0.1.0");
         }

@@ -1,4 +1,6 @@
 //! Reading everything back through every node.
+use std::net::SocketAddr;
+
 use crate::audit;
 use crate::client::{Answer, Client, Outcome, ReadError};
 use crate::cluster::Cluster;
@@ -16,19 +18,21 @@ pub(super) async fn check_everything(
     nodes: &[usize],
 ) -> Result<()> {
     for &n in nodes {
-        let node = cluster.name(n).to_owned();
-        let mut complaints: Vec<Complaint> = Vec::new();
-        for signal in Signal::ALL {
-            let numbers = 0..ledger.run.taken(signal);
-            let answer = client.read(cluster.http(n), &ledger.run, signal, numbers.clone()).await;
-            let answer = answer.map_err(|e| unanswered(&node, signal, &e))?;
-            complaints.extend(ledger.oracle().check(signal, numbers, &answer));
-        }
-        if !complaints.is_empty() {
-            return Err(Error::Facts { node, complaints });
-        }
+        check_facts(cluster.name(n), cluster.http(n), client, ledger).await?;
     }
     check_books(cluster, ledger, nodes).await
+}
+
+/// Asks one address for all facts and compares the answers with the oracle.
+pub(super) async fn check_facts(node: &str, at: SocketAddr, client: &Client, ledger: &Ledger) -> Result<()> {
+    let mut complaints: Vec<Complaint> = Vec::new();
+    for signal in Signal::ALL {
+        let numbers = 0..ledger.run.taken(signal);
+        let answer = client.read(at, &ledger.run, signal, numbers.clone()).await;
+        let answer = answer.map_err(|e| unanswered(node, signal, &e))?;
+        complaints.extend(ledger.oracle().check(signal, numbers, &answer));
+    }
+    if complaints.is_empty() { Ok(()) } else { Err(Error::Facts { node: node.to_owned(), complaints }) }
 }
 
 /// Has the cluster count its facts from the disks: the books must balance, and agree with the oracle. `nodes` are up.

@@ -92,7 +92,7 @@ async fn through(name: &'static str, settings: Settings, earlier: &[&str], mut o
 }
 
 /// Unpacks the binary of a release into `dir`; `None` where the outside corpora are missing.
-fn unpack(release: &str, dir: &Path) -> Result<Option<PathBuf>> {
+pub(super) fn unpack(release: &str, dir: &Path) -> Result<Option<PathBuf>> {
     let Some(folder) = trine_samples::outside(release, "left out upgrades from earlier releases") else {
         return Ok(None);
     };

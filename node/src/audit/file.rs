@@ -32,7 +32,8 @@ impl AuditFile {
     pub(super) async fn append(&self, node: &str, records: &[AuditRecord]) {
         let line = |record: &AuditRecord| {
             let mut line = json!(record);
-            line["time"] = jiff::Timestamp::from_nanosecond(record.time_ns.into()).unwrap_or_default().to_string().into();
+            line["time"] =
+                jiff::Timestamp::from_nanosecond(record.time_ns.into()).unwrap_or_default().to_string().into();
             line["source"] = AUDIT_SOURCE.into();
             line["node"] = node.into();
             format!("{line}\n")

@@ -55,7 +55,13 @@ pub(crate) fn at_start(cluster: &Cluster, own: &[(&'static str, String)]) -> Acc
 
 /// Keeps the surfaces' table of tokens up to date. `own` are values with all rights that this node's configuration names, and
 /// `weak_points` are those of the configuration. Never returns.
-pub(crate) async fn follow(cluster: Cluster, api: Api, own: Vec<(&'static str, String)>, weak_points: Vec<String>, ends: Ends) {
+pub(crate) async fn follow(
+    cluster: Cluster,
+    api: Api,
+    own: Vec<(&'static str, String)>,
+    weak_points: Vec<String>,
+    ends: Ends,
+) {
     let note = cluster.config().data_dir.join(NOTE);
     let asked = api.clone();
     cluster.tell_access(Arc::new(move || {

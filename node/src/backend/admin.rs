@@ -74,13 +74,28 @@ fn not_allowed(error: StandDownError) -> NotAllowed {
     }
 }
 
+/// Tells a command that the metadata has refused from one that may pass later.
+fn not_taken(error: meta::Error) -> NotChanged {
+    let text = chain(&error);
+    match error {
+        meta::Error::Refused(Refusal::NoLeader | Refusal::Electing | Refusal::NoCluster) => {
+            NotChanged::Unavailable(text)
+        }
+        meta::Error::Refused(_) => NotChanged::Invalid(text),
+        _ => NotChanged::Unavailable(text),
+    }
+}
+
 #[async_trait]
 impl Admin for ClusterBackend {
     async fn cluster(&self) -> AdminCluster {
         let (meta, nodes) = (self.cluster.meta(), self.cluster.nodes().await);
         let leader_of = |shard: u32| replicas_of(&nodes, shard).into_iter().find(|(_, r)| r.leads);
-        let warnings =
-            [(self.cluster.is_open(), Troubles::OPEN_PORT), (meta.is_unconfirmed(), Troubles::UNCONFIRMED_RESTORE), (self.cluster.backup_health().damaged_files > 0, Troubles::DAMAGED_BACKUP)];
+        let warnings = [
+            (self.cluster.is_open(), Troubles::OPEN_PORT),
+            (meta.is_unconfirmed(), Troubles::UNCONFIRMED_RESTORE),
+            (self.cluster.backup_health().damaged_files > 0, Troubles::DAMAGED_BACKUP),
+        ];
         AdminCluster {
             id: meta.cluster.clone(),
             node: self.cluster.config().node_name.clone(),
@@ -354,20 +369,20 @@ impl Admin for ClusterBackend {
         spread::spreads(&self.cluster)
     }
 
-    async fn spread_stream(&self, tenant: &str, stream: &Labels, slots: u16, from_ns: i64) -> Result<i64, String> {
-        self.cluster.spread(tenant, stream.as_bytes(), slots, from_ns).await.map_err(|e| chain(&e))
+    async fn spread_stream(&self, tenant: &str, stream: &Labels, slots: u16, from_ns: i64) -> Result<i64, NotChanged> {
+        self.cluster.spread(tenant, stream.as_bytes(), slots, from_ns).await.map_err(not_taken)
     }
 
     fn demoted_labels(&self) -> Vec<Demotion> {
         self.cluster.demotion_rows()
     }
 
-    async fn demote(&self, what: &LabelOfMetric) -> Result<i64, String> {
-        self.cluster.demote(what).await.map_err(|e| chain(&e))
+    async fn demote(&self, what: &LabelOfMetric) -> Result<i64, NotChanged> {
+        self.cluster.demote(what).await.map_err(not_taken)
     }
 
-    async fn restore(&self, what: &LabelOfMetric) -> Result<i64, String> {
-        self.cluster.restore(what).await.map_err(|e| chain(&e))
+    async fn restore(&self, what: &LabelOfMetric) -> Result<i64, NotChanged> {
+        self.cluster.restore(what).await.map_err(not_taken)
     }
 
     async fn remove_node(&self, name: &str, drain: bool) -> Result<RemovedNode, NotRemoved> {

@@ -63,7 +63,10 @@ fn read(path: &Path, language: RulesLanguage, options: ReadOptions) -> Result<Re
     let join = |all: Read, next: Read| {
         let ((language, mut groups), (other, more)) = (all?, next?);
         if language != other {
-            return Err(vec![yaml::Error::new((1, 1), "the file has rules in PromQL and in LogQL; use a file for each")]);
+            return Err(vec![yaml::Error::new(
+                (1, 1),
+                "the file has rules in PromQL and in LogQL; use a file for each",
+            )]);
         }
         groups.extend(more);
         Ok((language, groups))
@@ -113,7 +116,8 @@ mod tests {
             {"alert": "A", "expr": long, "for": "5m", "labels": {"a": "1.10"}, "annotations": {"b": "{{ $value }}\n c\n"}},
             {"record": "r", "expr": "# note\n1\n"},
         ]);
-        let object = |name| format!("---\nkind: PrometheusRule\nspec: {{groups: [{{name: {name}, rules: {rules}}}]}}\n");
+        let object =
+            |name| format!("---\nkind: PrometheusRule\nspec: {{groups: [{{name: {name}, rules: {rules}}}]}}\n");
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, object("a") + &object("b")).unwrap();
         let sent = read_for_node(file.path(), RulesLanguage::Auto).unwrap().text;

@@ -67,7 +67,8 @@ impl Config {
         if self.node.name.is_empty() || self.node.name.len() > 200 || self.node.name.contains(char::is_whitespace) {
             return bad("node.name", format!("{:?} must have 1 to 200 characters and no spaces", self.node.name));
         }
-        let secrets = [self.access.token_file.as_os_str(), self.cluster.key_file.as_os_str(), self.cluster.key.as_ref()];
+        let secrets =
+            [self.access.token_file.as_os_str(), self.cluster.key_file.as_os_str(), self.cluster.key.as_ref()];
         if self.access.first_mode == FirstMode::Required && secrets.iter().all(|secret| secret.is_empty()) {
             let reason = "`required` needs access.token_file or cluster.key, to make the first token with";
             return bad("access.first_mode", reason.into());

@@ -45,8 +45,11 @@ impl Config {
         if cluster.key_secret.is_empty() || is_given(&cluster.key, &cluster.key_file) {
             return Ok(());
         }
-        let generated =
-            GeneratedKey { secret: cluster.key_secret.clone(), pod: node.name.clone(), data_dir: node.data_dir.clone() };
+        let generated = GeneratedKey {
+            secret: cluster.key_secret.clone(),
+            pod: node.name.clone(),
+            data_dir: node.data_dir.clone(),
+        };
         let decision = generated.obtain().await?;
         if let Decision::Key(key) = &decision {
             cluster.key.clone_from(key);
@@ -109,7 +112,9 @@ impl ClusterSection {
         let name = self.certificate_name.clone();
         let certificate = certificate?;
         let first = x509_parser::pem::parse_x509_pem(&certificate);
-        if first.is_ok_and(|(_, pem)| pem.parse_x509().is_ok_and(|own| own.version() == x509_parser::x509::X509Version::V1)) {
+        if first
+            .is_ok_and(|(_, pem)| pem.parse_x509().is_ok_and(|own| own.version() == x509_parser::x509::X509Version::V1))
+        {
             let reason = "this certificate has X.509 version 1, which cannot hold cluster.certificate_name; sign it \
                           again with that name as subjectAltName";
             return Err(bad("cluster.certificate_file", reason));

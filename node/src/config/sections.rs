@@ -498,7 +498,16 @@ pub(crate) struct PrometheusSection {
 impl Default for PrometheusSection {
     fn default() -> Self {
         let (config_file, object, monitor_selector, rule_selector, kubeconfig_file, external_url) = Default::default();
-        Self { config_file, object, monitor_selector, rule_selector, namespace_selector: "all".into(), kubeconfig_file, tenant: "default".into(), external_url }
+        Self {
+            config_file,
+            object,
+            monitor_selector,
+            rule_selector,
+            namespace_selector: "all".into(),
+            kubeconfig_file,
+            tenant: "default".into(),
+            external_url,
+        }
     }
 }
 

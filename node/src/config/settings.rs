@@ -42,7 +42,10 @@ impl Config {
                 namespaces: read("namespace_selector", namespace_selector)?,
             }),
             (false, false) => {
-                return Err(bad("object", "it has its own selectors; remove it, or monitor_selector and rule_selector"));
+                return Err(bad(
+                    "object",
+                    "it has its own selectors; remove it, or monitor_selector and rule_selector",
+                ));
             }
         };
         if !object.is_empty() && selection.namespace_and_name().is_none() {

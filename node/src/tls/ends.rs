@@ -45,7 +45,8 @@ impl Ends {
             let known = by_subject.entry(parsed.subject().to_string()).or_insert(unix_s);
             *known = choose(*known, unix_s);
         }
-        let mut found: Vec<End> = by_subject.into_iter().map(|(subject, unix_s)| End { key, subject, unix_s }).collect();
+        let mut found: Vec<End> =
+            by_subject.into_iter().map(|(subject, unix_s)| End { key, subject, unix_s }).collect();
         found.sort_by_key(|end| end.unix_s);
         let mut ends = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         ends.retain(|end| end.key != key);

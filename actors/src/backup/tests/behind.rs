@@ -58,7 +58,8 @@ fn a_tail_keeps_its_bytes_and_shows_each_changed_one() {
 fn an_archive_of_level_2_gives_its_later_deletions_without_the_cancelled_ones() {
     use LineDeleteState::{Cancelled, Hidden, Hiding, Processed};
     let (_root, directory) = three_backups();
-    let series = DeleteSeries { id: 9, tenant: "t".into(), matchers: vec![Matcher::equal("a", "b")], min_ms: 0, max_ms: 1 };
+    let series =
+        DeleteSeries { id: 9, tenant: "t".into(), matchers: vec![Matcher::equal("a", "b")], min_ms: 0, max_ms: 1 };
     directory.write_log(&log(0, 35, 6_000, encode_delete(&series))).unwrap();
     for (time_ms, requests) in [(4_000, [(1, Processed), (2, Hidden)]), (5_000, [(3, Cancelled), (4, Hidden)])] {
         let mut export = Export::default();

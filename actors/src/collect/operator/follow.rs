@@ -30,7 +30,9 @@ pub(crate) struct Update {
 pub(crate) async fn follow(source: &OperatorSource, mut changed: impl FnMut(Update)) {
     let access = source.kubeconfig_file.clone().map_or(Access::InCluster, Access::Kubeconfig);
     let (title, server) = match &source.selection {
-        Selection::Selectors(selectors) => ("the selectors".to_owned(), Server::Own(Store::from_iter([selectors.server()]))),
+        Selection::Selectors(selectors) => {
+            ("the selectors".to_owned(), Server::Own(Store::from_iter([selectors.server()])))
+        }
         Selection::Object(object) => {
             let Some((namespace, name)) = source.selection.namespace_and_name() else {
                 let error = format!("the Prometheus object {object:?} must have the form namespace/name");
@@ -43,10 +45,8 @@ pub(crate) async fn follow(source: &OperatorSource, mut changed: impl FnMut(Upda
     let mut follower = Follower { source, access, server, chosen: Vec::new(), references: References::default() };
     let mut next_read = Instant::now() + READ_EVERY;
     loop {
-        let update = follower.look().await.unwrap_or_else(|why| Update {
-            loaded: None,
-            error: Some(format!("{title}: {why}")),
-        });
+        let update =
+            follower.look().await.unwrap_or_else(|why| Update { loaded: None, error: Some(format!("{title}: {why}")) });
         if update.loaded.is_some() || update.error.is_some() {
             changed(update);
             sleep(TRANSLATE_EVERY).await;
@@ -80,7 +80,8 @@ impl Follower<'_> {
         };
         let Some(server) = objects.values().next() else {
             return if is_listed && error.is_none() {
-                Err("it does not exist; prometheus.monitor_selector and prometheus.rule_selector need no such object".into())
+                Err("it does not exist; prometheus.monitor_selector and prometheus.rule_selector need no such object"
+                    .into())
             } else {
                 Ok(Update { loaded: None, error })
             };

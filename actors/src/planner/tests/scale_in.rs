@@ -23,7 +23,10 @@ fn shards_whose_majority_leaves_move_first_even_to_nodes_that_have_just_started(
         let moves = next_moves(&world.situation(), &world.plan());
         let moving: BTreeSet<u32> = moves.iter().map(|next| next.shard).collect();
         let urgent = at_risk(&world);
-        assert!(!moving.is_empty() && (moving.is_subset(&urgent) || urgent.is_subset(&moving)), "{moving:?} {urgent:?}");
+        assert!(
+            !moving.is_empty() && (moving.is_subset(&urgent) || urgent.is_subset(&moving)),
+            "{moving:?} {urgent:?}"
+        );
         world.carry_out(&Plan { moves, problems: Vec::new() });
     }
 }

@@ -116,7 +116,8 @@ impl Admin for Cluster {
 
     async fn restore(&self, what: &LabelOfMetric) -> Result<i64, NotChanged> {
         let mut rows = self.demotions.lock().unwrap();
-        let row = rows.iter_mut().find(|row| row.of == *what).ok_or(NotChanged::Invalid("it is not demoted".to_owned()))?;
+        let row =
+            rows.iter_mut().find(|row| row.of == *what).ok_or(NotChanged::Invalid("it is not demoted".to_owned()))?;
         row.until_ms = NOW_S * 1000 + 30_000;
         Ok(row.until_ms)
     }

@@ -15,6 +15,7 @@ mod host_names;
 mod logqltest;
 mod moving;
 mod one_answer;
+mod operations;
 mod peers;
 mod promqltest;
 mod releases;

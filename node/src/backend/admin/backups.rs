@@ -9,7 +9,8 @@ use super::operations;
 use crate::error::chain;
 
 pub(super) async fn list(cluster: &Cluster, from: Option<&str>) -> Result<AdminBackups, NotChanged> {
-    let Overview { listing, backups, archived_until_ms, damaged_files } = cluster.backups(from).await.map_err(operations::refused)?;
+    let Overview { listing, backups, archived_until_ms, damaged_files } =
+        cluster.backups(from).await.map_err(operations::refused)?;
     Ok(AdminBackups {
         schedule: schedule(cluster),
         backups: backups.into_iter().map(document).collect(),
@@ -57,8 +58,19 @@ fn schedule(cluster: &Cluster) -> Option<AdminBackupSchedule> {
 }
 
 fn document(backup: BackupSummary) -> AdminBackup {
-    let BackupSummary { id, time_ms, level, shards, bytes, copied_bytes, log_bytes, restorable_from_ms, is_damaged } = backup;
-    AdminBackup { id, time_ms, level, shards: shards.into(), bytes, copied_bytes, log_bytes, restorable_from_ms, damaged: is_damaged }
+    let BackupSummary { id, time_ms, level, shards, bytes, copied_bytes, log_bytes, restorable_from_ms, is_damaged } =
+        backup;
+    AdminBackup {
+        id,
+        time_ms,
+        level,
+        shards: shards.into(),
+        bytes,
+        copied_bytes,
+        log_bytes,
+        restorable_from_ms,
+        damaged: is_damaged,
+    }
 }
 
 pub(super) fn deletion(deletion: LaterDeletion) -> AdminLaterDeletion {

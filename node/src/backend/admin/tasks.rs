@@ -37,7 +37,8 @@ pub(super) fn split(request: OperationRequest) -> Result<Wish, String> {
 
 /// Refuses the fields that only these kinds have.
 pub(super) fn check_unused(request: &OperationRequest) -> Result<(), String> {
-    let is_of_tasks = |name: &&str| ["every", "keep", "backup", "at", "into", "skip_deletions", "allow_missing"].contains(name);
+    let is_of_tasks =
+        |name: &&str| ["every", "keep", "backup", "at", "into", "skip_deletions", "allow_missing"].contains(name);
     given(request).find(is_of_tasks).map_or(Ok(()), |name| Err(format!("this kind does not take {name}")))
 }
 
@@ -131,7 +132,10 @@ mod tests {
         let wish = BackupWish { to: None, every_ms: Some(900_000), keep_ms: Some(0) };
         assert_eq!(backup(request(r#""every": "15m", "keep": "forever""#)), Ok(Wish::Backup(wish)));
         let at = restore(request(r#""from": "/b", "at": "1970-01-01T01:05+01:00""#));
-        assert_eq!(at, Ok(Wish::Restore(RestoreWish { from: "/b".into(), at_ms: Some(300_000), ..RestoreWish::default() })));
+        assert_eq!(
+            at,
+            Ok(Wish::Restore(RestoreWish { from: "/b".into(), at_ms: Some(300_000), ..RestoreWish::default() }))
+        );
         assert_eq!(split(request(r#""shard": 3"#)), Ok(Wish::Split { shard: 3, into: 2 }));
         for (refused, part) in [
             (backup(request(r#""keep": "0""#)), "keep: \"0\" is not a duration"),

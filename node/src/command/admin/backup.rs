@@ -46,7 +46,13 @@ pub(crate) fn run(flags: BackupFlags) -> Result<(), Error> {
             }
             BackupCommand::Restore { from, at, skip_deletion: skip_deletions, allow_missing, follow } => {
                 let (from, at) = (Some(from), at.map(|at| utc(at.resolve(now_ms()), "%FT%T%.fZ")));
-                let request = OperationRequest { from, at, skip_deletions, allow_missing, ..request(OperationKind::Restore, follow) };
+                let request = OperationRequest {
+                    from,
+                    at,
+                    skip_deletions,
+                    allow_missing,
+                    ..request(OperationKind::Restore, follow)
+                };
                 restore(&client, &request, follow).await
             }
             BackupCommand::Confirm { json } => confirm(&client, json).await,

@@ -39,7 +39,9 @@ pub(super) async fn run(client: &Client, command: LimitsCommand) -> Result<(), E
                 out::line(format_args!("not used, Trine has no such limit: {key}"))?;
             }
             for key in &found.templates {
-                out::line(format_args!("not read, `{key}` is a template: import the output of `helm template` for it"))?;
+                out::line(format_args!(
+                    "not read, `{key}` is a template: import the output of `helm template` for it"
+                ))?;
             }
             if dry_run {
                 return out::print(planned(&found));

@@ -83,7 +83,11 @@ pub(super) async fn begin(client: &Client, request: &OperationRequest) -> Result
 }
 
 /// The second half of [`carry_out`].
-pub(super) async fn finish(client: &Client, mut operation: AdminOperation, flags: FollowFlags) -> Result<AdminOperation, Error> {
+pub(super) async fn finish(
+    client: &Client,
+    mut operation: AdminOperation,
+    flags: FollowFlags,
+) -> Result<AdminOperation, Error> {
     if let Some(id) = operation.id.clone().filter(|_| !flags.no_wait) {
         let then = format!("Use `trine admin operations {id}` to look again");
         let ended = unless_interrupted(follow(client, &id), &then).await?;
@@ -97,8 +101,7 @@ pub(super) async fn finish(client: &Client, mut operation: AdminOperation, flags
 }
 
 /// Next step after a verification that has failed.
-const MEND: &str =
-    ". Make a backup, which copies damaged blocks again; during an upgrade, remove their files first. Replace other files from a copy";
+const MEND: &str = ". Make a backup, which copies damaged blocks again; during an upgrade, remove their files first. Replace other files from a copy";
 
 /// An error unless the operation is done: the next command of a script may end the nodes that it was to empty.
 fn ended_well(operation: &AdminOperation) -> Result<(), Error> {

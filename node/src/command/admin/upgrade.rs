@@ -17,7 +17,9 @@ pub(super) async fn run(client: &Client, command: Option<UpgradeCommand>, json: 
     let post = |action: &str| client.http.post(format!("{}/admin/v1/upgrade/{action}", client.url)).timeout(PATIENCE);
     let upgrade: AdminUpgrade = match command {
         None => client.get("/admin/v1/upgrade").await?,
-        Some(UpgradeCommand::Finalize { lost }) => client.call(post("finalize").json(&FinalizeRequest { lost })).await?,
+        Some(UpgradeCommand::Finalize { lost }) => {
+            client.call(post("finalize").json(&FinalizeRequest { lost })).await?
+        }
         Some(UpgradeCommand::Hold) => client.call(post("hold")).await?,
     };
     match json {

@@ -16,7 +16,8 @@ const OVER_CAPACITY: &str = "endpoints.kubernetes.io/over-capacity";
 
 /// Whether Kubernetes leaves addresses out of the object, and did not in its `earlier` state.
 pub(super) fn is_newly_cut(earlier: Option<&Object>, object: &Object) -> bool {
-    let is_cut = |object: &Object| object.metadata.annotations.get(OVER_CAPACITY).is_some_and(|value| value == "truncated");
+    let is_cut =
+        |object: &Object| object.metadata.annotations.get(OVER_CAPACITY).is_some_and(|value| value == "truncated");
     is_cut(object) && !earlier.is_some_and(is_cut)
 }
 

@@ -160,7 +160,8 @@ async fn an_unverified_server_may_have_version_1_but_must_hold_the_key() {
     let own = KeyPair::generate().unwrap();
     for (key, expected) in [(&own, true), (&KeyPair::generate().unwrap(), false)] {
         let key = provider.key_provider.load_private_key(key.serialize_der().try_into().unwrap()).unwrap();
-        let shown = rustls::sign::SingleCertAndKey::from(rustls::sign::CertifiedKey::new(vec![first_version(&own)], key));
+        let shown =
+            rustls::sign::SingleCertAndKey::from(rustls::sign::CertifiedKey::new(vec![first_version(&own)], key));
         let tls = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions().unwrap();
         let tls = Arc::new(tls.with_no_client_auth().with_cert_resolver(Arc::new(shown)));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

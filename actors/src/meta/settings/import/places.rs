@@ -21,7 +21,8 @@ pub(super) struct Places {
 pub(super) fn find(text: &str) -> Result<Places, ImportError> {
     let mut places = Places::default();
     for (lines_before, document) in documents(text) {
-        let document = yaml::read(&document).map_err(|error| yaml::Error { line: error.line + lines_before, ..error })?;
+        let document =
+            yaml::read(&document).map_err(|error| yaml::Error { line: error.line + lines_before, ..error })?;
         places.add_document(document)?;
     }
     Ok(places)
@@ -59,7 +60,8 @@ impl Places {
         }
         let system = named_by(map.keys().map(String::as_str)).or(system);
         self.add("config", map.remove("config").unwrap_or_default(), system)?;
-        let mut inner: Vec<String> = map.keys().filter(|key| named_by([key.as_str()].into_iter()).is_some()).cloned().collect();
+        let mut inner: Vec<String> =
+            map.keys().filter(|key| named_by([key.as_str()].into_iter()).is_some()).cloned().collect();
         inner.extend(["structuredConfig", "runtimeConfig"].map(str::to_owned));
         if map.get("overrides").and_then(Value::as_str).is_some_and(|text| has_key(text, "overrides")) {
             inner.push("overrides".to_owned());
@@ -129,7 +131,8 @@ data:
     fn read(text: &str, source: Option<LimitsSource>) -> String {
         let found = import_limits(text, source).unwrap_or_else(|error| panic!("{text}: {error}"));
         let rows = [(String::new(), found.cluster)].into_iter().chain(found.tenants);
-        let rows = rows.flat_map(|(tenant, texts)| texts.into_iter().map(move |(key, text)| format!("{tenant}:{key}={text}")));
+        let rows =
+            rows.flat_map(|(tenant, texts)| texts.into_iter().map(move |(key, text)| format!("{tenant}:{key}={text}")));
         rows.chain(found.unused).chain(found.templates).collect::<Vec<_>>().join(" ")
     }
 
@@ -148,7 +151,10 @@ data:
                  runtimeConfig: {overrides: {a: {max_label_names_per_series: 2}}}",
                 ":metrics.ingestion_rate=1 a:metrics.max_label_names_per_series=2",
             ),
-            ("tempo: {overrides: {defaults: {block_retention: 1h}}, per_tenant_overrides: {a: {block_retention: 2h}}}", of_tempo),
+            (
+                "tempo: {overrides: {defaults: {block_retention: 1h}}, per_tenant_overrides: {a: {block_retention: 2h}}}",
+                of_tempo,
+            ),
             ("global_overrides: {block_retention: 1h}\noverrides: 'overrides: {a: {block_retention: 2h}}'", of_tempo),
             (
                 "loki: {loki: {config: {limits_config: {retention_period: 1d}}}}\n\

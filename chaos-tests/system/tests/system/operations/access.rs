@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use trine_test_kit::{Cluster, Http, NodeCommand, Turn, binary, memory_dir, now_ms, now_ns, output_of, own_address, until};
+use trine_test_kit::{
+    Cluster, Http, NodeCommand, Turn, binary, memory_dir, now_ms, now_ns, output_of, own_address, until,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// First token of the cluster, with all rights.
@@ -23,7 +25,9 @@ fn token_file(dir: &Path) -> String {
 }
 
 fn admin(http: &Http, arguments: &[&str]) -> String {
-    output_of(Command::new(binary()).arg("admin").args(arguments).env("TRINE_URL", http.base()).env("TRINE_TOKEN", TOKEN))
+    output_of(
+        Command::new(binary()).arg("admin").args(arguments).env("TRINE_URL", http.base()).env("TRINE_TOKEN", TOKEN),
+    )
 }
 
 fn new_token(http: &Http, scope: &str, tenant: &str) -> String {
@@ -199,7 +203,10 @@ async fn an_open_cluster_stays_open_and_warns_of_credentials_that_end() {
         assert!(text.contains(warning) && text.contains("token ingest expires"), "{text}");
     }
     let end_s = issue(90);
-    until("the renewal", TIMEOUT, || async { (gauge(certificate).await == end_s).then_some(()).ok_or_else(String::new) }).await;
+    until("the renewal", TIMEOUT, || async {
+        (gauge(certificate).await == end_s).then_some(()).ok_or_else(String::new)
+    })
+    .await;
     let text = admin(http, &["check"]);
     assert!(!text.contains(warning) && text.contains("requests need no token"), "{text}");
 }

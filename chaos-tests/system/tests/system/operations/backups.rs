@@ -19,12 +19,18 @@ fn damage(path: &Path) -> Vec<u8> {
 fn block_of_lines(dir: &Path) -> PathBuf {
     let is_it = |name: &str| name.contains("logs") && name.ends_with(".trnb");
     let all = files(dir);
-    all.iter().find(|path| is_it(path.file_name().unwrap().to_str().unwrap())).unwrap_or_else(|| panic!("{all:?}")).clone()
+    all.iter()
+        .find(|path| is_it(path.file_name().unwrap().to_str().unwrap()))
+        .unwrap_or_else(|| panic!("{all:?}"))
+        .clone()
 }
 
 async fn every_node_shows(cluster: &Cluster, path: &str, text: &str) {
     for node in &cluster.nodes {
-        until(text, PATIENCE, || async { node.http.get(path, &[]).await.text().contains(text).then_some(()).ok_or_else(String::new) }).await;
+        until(text, PATIENCE, || async {
+            node.http.get(path, &[]).await.text().contains(text).then_some(()).ok_or_else(String::new)
+        })
+        .await;
     }
 }
 
@@ -93,7 +99,8 @@ async fn a_restore_reaches_the_end_of_the_archive_and_repeats_later_deletions() 
     let dir = temporary.path().display();
     let old = Cluster::one(&["cluster.shards=2", "metrics.admin_api=true"]).await;
     push(&old, "first").await;
-    let gauge = json!({"name": "user", "gauge": {"dataPoints": [{"timeUnixNano": now_ns().to_string(), "asDouble": 1}]}});
+    let gauge =
+        json!({"name": "user", "gauge": {"dataPoints": [{"timeUnixNano": now_ns().to_string(), "asDouble": 1}]}});
     let body = json!({"resourceMetrics": [{"scopeMetrics": [{"metrics": [gauge]}]}]}).to_string();
     old.http.post("/v1/metrics", &[("content-type", "application/json")], body.into()).await.success().unwrap();
     trine(&old, &format!("backup create --to {dir}"), 0, &["done"]).await;
@@ -127,7 +134,8 @@ async fn a_restore_reaches_the_end_of_the_archive_and_repeats_later_deletions() 
         let done = document(&new, &restore).await;
         let series = new.http.json("/api/v1/query", &[("query", "user")]).await;
         let requests = new.http.json("/loki/api/v1/delete", &[]).await;
-        let [listed, series, requests] = [&done["deletions"], &series["data"]["result"], &requests].map(|list| list.as_array().map_or(0, Vec::len));
+        let [listed, series, requests] =
+            [&done["deletions"], &series["data"]["result"], &requests].map(|list| list.as_array().map_or(0, Vec::len));
         assert_eq!((listed, lines(&new).await, series, requests), expected, "{restore}");
     }
 }

@@ -11,8 +11,9 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 async fn a_replica_goes_into_a_zone_that_has_one_only_by_force() {
     let cluster = Cluster::builder(4).start().await;
     let http = &cluster.http;
-    let admin =
-        |line: &str| output_of(Command::new(binary()).arg("admin").args(line.split(' ')).env("TRINE_URL", &cluster.url));
+    let admin = |line: &str| {
+        output_of(Command::new(binary()).arg("admin").args(line.split(' ')).env("TRINE_URL", &cluster.url))
+    };
     until("settings", TIMEOUT, || http.try_json("/admin/v1/settings", &[])).await;
     admin("settings set balance.mode=off");
     cluster.settle().await;
@@ -28,7 +29,8 @@ async fn a_replica_goes_into_a_zone_that_has_one_only_by_force() {
     })
     .await;
 
-    let moved = |from: &str, key: &str, value: Value| json!({"kind": "move", "shard": 0, "from": from, "to": free, key: value});
+    let moved =
+        |from: &str, key: &str, value: Value| json!({"kind": "move", "shard": 0, "from": from, "to": free, key: value});
     for (request, status, part) in [
         (moved(holders[0], "dry_run", true.into()), 409..410, "force"),
         (moved(holders[0], "dry_run", false.into()), 409..410, "force"),
@@ -67,7 +69,8 @@ fn alerts_fire_for_a_dead_node_and_a_failing_expiry_but_not_for_a_drained_node()
         (r#"trine_cluster_drained_node{instance="other", node_name="n4"}"#, "_x121 1x20"),
         (r#"trine_store_expiries_failed_total{instance="other"}"#, "0+1x140"),
     ];
-    let firing = [r#"{alertname="TrineNodeGone", instance="dead"}"#, r#"{alertname="TrineExpiryFails", instance="other"}"#];
+    let firing =
+        [r#"{alertname="TrineNodeGone", instance="dead"}"#, r#"{alertname="TrineExpiryFails", instance="other"}"#];
     let test = json!({
         "rule_files": [concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/alerts/trine.yaml")],
         "evaluation_interval": "5m",

@@ -9,7 +9,9 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use trine_test_kit::{ApiServer, Http, NodeCommand, Program, Reply, Turn, binary, is_settled, memory_dir, now_ns, until};
+use trine_test_kit::{
+    ApiServer, Http, NodeCommand, Program, Reply, Turn, binary, is_settled, memory_dir, now_ns, until,
+};
 
 /// Far shorter than the grace period of the nodes, so a node that waits for nothing fails the test.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -33,7 +35,8 @@ impl Pods {
         let node = |n| NodeCommand::new(binary(), &format!("trine-{n}"), dir.path().join(format!("data-{n}")));
         let nodes: Vec<_> = (0..count).map(node).collect();
         let seeds: Vec<_> = nodes[..3].iter().map(|node| node.addresses.gossip).collect();
-        let configure = |node: NodeCommand| node.join(&seeds, 3).settings(&["node.stop_grace_s=600"]).settings(settings);
+        let configure =
+            |node: NodeCommand| node.join(&seeds, 3).settings(&["node.stop_grace_s=600"]).settings(settings);
         let commands: Vec<_> = nodes.into_iter().map(configure).collect();
         Self { running: BTreeMap::new(), http: commands[0].http(), commands, dir, _turn: turn }
     }
@@ -107,7 +110,8 @@ async fn answers(http: &Http, path: &str, status: u16, part: &str) {
 }
 
 async fn push(http: &Http) -> Reply {
-    let stream = |n: u64| json!({"stream": {"job": "stops", "n": n.to_string()}, "values": [[now_ns().to_string(), "line"]]});
+    let stream =
+        |n: u64| json!({"stream": {"job": "stops", "n": n.to_string()}, "values": [[now_ns().to_string(), "line"]]});
     let body = json!({"streams": (0..STREAMS).map(stream).collect::<Vec<_>>()});
     http.post("/loki/api/v1/push", &[("content-type", "application/json")], body.to_string().into()).await
 }
@@ -204,7 +208,8 @@ async fn three_nodes_open_with_three_voters_and_take_turns_to_stop() {
 
 async fn scale(api: &ApiServer, replicas: usize) {
     let labels = json!({"app": "trine"});
-    let template = json!({"metadata": {"labels": labels}, "spec": {"containers": [{"name": "trine", "image": "trine"}]}});
+    let template =
+        json!({"metadata": {"labels": labels}, "spec": {"containers": [{"name": "trine", "image": "trine"}]}});
     let spec = json!({"replicas": replicas, "selector": {"matchLabels": labels}, "template": template});
     let metadata = json!({"name": "trine", "namespace": "shop"});
     api.apply(json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": spec})).await;

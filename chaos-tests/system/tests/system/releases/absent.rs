@@ -35,7 +35,8 @@ async fn lose_majority(nodes: &mut Nodes) -> String {
 }
 
 fn finalizing_needs_the_names_of_all_the_lost(nodes: &Nodes) {
-    for (flags, part) in [("", "--lost"), (" --lost node-2", "node-3 does not answer"), (" --lost n9", "no node named")] {
+    for (flags, part) in [("", "--lost"), (" --lost node-2", "node-3 does not answer"), (" --lost n9", "no node named")]
+    {
         // The survivor announces its release a moment after its start.
         until_blocking(part, TIMEOUT, || {
             let refusal = nodes.run(&format!("admin upgrade finalize{flags}")).unwrap_err();

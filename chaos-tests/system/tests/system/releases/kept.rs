@@ -5,7 +5,8 @@ use std::process::Command;
 use tempfile::TempDir;
 use trine_store::level::Level;
 use trine_test_kit::{
-    Addresses, Http, NodeCommand, Program, Reply, Turn, installed, is_settled, memory_dir, output_of, until, until_blocking,
+    Addresses, Http, NodeCommand, Program, Reply, Turn, installed, is_settled, memory_dir, output_of, until,
+    until_blocking,
 };
 
 use super::TIMEOUT;

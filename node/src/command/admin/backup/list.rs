@@ -23,7 +23,8 @@ pub(super) fn text(all: &AdminBackups) -> String {
     }));
     let spans: String = spans(all).into_iter().map(span).collect();
     let damaged = all.backups.iter().filter(|backup| backup.damaged).map(|backup| format!("backup {}", backup.id));
-    let damage: String = damaged.chain(all.damaged_files.clone()).map(|what| format!("DAMAGED: {}\n", printable(&what))).collect();
+    let damage: String =
+        damaged.chain(all.damaged_files.clone()).map(|what| format!("DAMAGED: {}\n", printable(&what))).collect();
     let cluster = printable(&all.cluster);
     let (table, line) = (listed(&rows), time_line(all));
     format!("backups of cluster {cluster} in {directory}\n{schedule}\n\n{table}\n{line}{spans}{damage}{problems}")

@@ -40,7 +40,8 @@ pub(super) fn lines(count: u8, times_ms: &[i64]) -> Vec<u8> {
         line: b"same".to_vec(),
         structured_metadata: Vec::new(),
     };
-    let stream = |n| LokiStream { labels: format!(r#"{{app="a",n="{n}"}}"#), entries: times_ms.iter().map(entry).collect() };
+    let stream =
+        |n| LokiStream { labels: format!(r#"{{app="a",n="{n}"}}"#), entries: times_ms.iter().map(entry).collect() };
     LokiPush { streams: (0..count).map(stream).collect() }.encode_to_vec()
 }
 
@@ -55,7 +56,8 @@ pub(super) fn spans(count: u8, times_ms: &[i64]) -> Vec<u8> {
     };
     let spans = (0..count).flat_map(|n| times_ms.iter().map(move |ms| span(n, *ms))).collect();
     let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-    ExportTraceServiceRequest { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] }.encode_to_vec()
+    ExportTraceServiceRequest { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] }
+        .encode_to_vec()
 }
 
 /// Equal OTLP log records without a time.
@@ -63,7 +65,8 @@ pub(super) fn records(count: usize, text: &str) -> Vec<u8> {
     let body = Some(AnyValue { value: Some(any_value::Value::StringValue(text.into())) });
     let log_records = vec![LogRecord { body, ..LogRecord::default() }; count];
     let scope_logs = vec![ScopeLogs { log_records, ..ScopeLogs::default() }];
-    ExportLogsServiceRequest { resource_logs: vec![ResourceLogs { scope_logs, ..ResourceLogs::default() }] }.encode_to_vec()
+    ExportLogsServiceRequest { resource_logs: vec![ResourceLogs { scope_logs, ..ResourceLogs::default() }] }
+        .encode_to_vec()
 }
 
 /// One OTLP data point.

@@ -19,7 +19,8 @@ const KEYS: u8 = 24;
 const GROUP: &str = r#"{"name": "x", "rules": [{"record": "r", "expr": "vector(1)"}]}"#;
 const RATE: &str = "{} | rate()";
 
-static CLIENT: LazyLock<Client> = LazyLock::new(|| Client::builder().no_proxy().pool_max_idle_per_host(0).build().unwrap());
+static CLIENT: LazyLock<Client> =
+    LazyLock::new(|| Client::builder().no_proxy().pool_max_idle_per_host(0).build().unwrap());
 
 #[derive(Debug)]
 pub(super) struct Route {
@@ -117,7 +118,10 @@ impl Route {
         };
         let url = format!("http://{address}");
         if !self.is_grpc() {
-            return self.by_http(&url).await.unwrap_or_else(|error| Answer { text: format!("{error:?}"), ..Answer::default() });
+            return self
+                .by_http(&url)
+                .await
+                .unwrap_or_else(|error| Answer { text: format!("{error:?}"), ..Answer::default() });
         }
         let Err(error) = self.by_grpc(url).await else { return Answer { status: 200, ..Answer::default() } };
         let codes = [(Code::Unavailable, 503), (Code::DeadlineExceeded, 504), (Code::ResourceExhausted, 429)];
@@ -127,12 +131,15 @@ impl Route {
 
     async fn by_http(&self, url: &str) -> reqwest::Result<Answer> {
         let mut request = CLIENT.request(self.method.clone(), format!("{url}{}", self.path)).query(&self.parameters());
-        if let Some((content_type, body)) = self.written().or_else(|| self.body()).filter(|_| self.method != Method::GET) {
+        if let Some((content_type, body)) =
+            self.written().or_else(|| self.body()).filter(|_| self.method != Method::GET)
+        {
             request = request.header("content-type", content_type).body(body);
         }
         if self.ends(&["/tail"]) {
             request = request.header("connection", "upgrade").header("upgrade", "websocket");
-            request = request.header("sec-websocket-version", "13").header("sec-websocket-key", "AAAAAAAAAAAAAAAAAAAAAA==");
+            request =
+                request.header("sec-websocket-version", "13").header("sec-websocket-key", "AAAAAAAAAAAAAAAAAAAAAA==");
         }
         let reply = request.send().await?;
         let (status, has_retry_after) = (reply.status().as_u16(), reply.headers().contains_key("retry-after"));
@@ -150,7 +157,8 @@ impl Route {
             None if self.path.contains("TagValues") => Fields { first: vec!["name".into()], ..Fields::default() },
             None => Fields::default(),
         };
-        let mut grpc = tonic::client::Grpc::new(tonic::transport::Endpoint::from_shared(url).unwrap().connect().await.unwrap());
+        let mut grpc =
+            tonic::client::Grpc::new(tonic::transport::Endpoint::from_shared(url).unwrap().connect().await.unwrap());
         grpc.ready().await.unwrap();
         let codec = ProstCodec::<Fields, ()>::default();
         let mut answer = grpc.server_streaming(tonic::Request::new(message), self.path.parse().unwrap(), codec).await?;
@@ -170,7 +178,14 @@ impl Route {
             _ if starts(&["/loki/", "/api/prom/"]) => &[("query", r#"{app="a"}"#), ("match[]", r#"{app="a"}"#)],
             _ if starts(&["/api/metrics/"]) => &[("q", RATE)],
             _ if starts(&["/api/search", "/api/v2/"]) => &[("q", "{}")],
-            _ => &[("query", "m"), ("match[]", "m"), ("selector", "m"), ("label", "n"), ("label_names[]", "n"), ("step", "60")],
+            _ => &[
+                ("query", "m"),
+                ("match[]", "m"),
+                ("selector", "m"),
+                ("label", "n"),
+                ("label_names[]", "n"),
+                ("step", "60"),
+            ],
         };
         let range = [("start", -600), ("end", 0)].map(|(name, s)| (name, (now_ms() / 1000 + s).to_string()));
         own.iter().map(|(name, value)| (*name, (*value).to_owned())).chain(range).collect()

@@ -1,0 +1,7 @@
+//! Tests of what an operator meets in a bad hour.
+mod access;
+mod backups;
+mod client;
+mod deadlines;
+mod recovery;
+mod stops;
