@@ -17,5 +17,5 @@ fn main() {
         fs::remove_file(&file).expect("the notes of this run can be removed");
     }
     println!("\nThis was the unit tier. Run the tests beside other programs and under faults with: .ci/tier all");
-    println!("They need Debian and root, and take about 50 minutes. See docs/testing.md.\n");
+    println!("They need Debian and root, and take about 70 minutes. See docs/testing.md.\n");
 }

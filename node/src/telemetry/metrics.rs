@@ -165,7 +165,7 @@ const METRICS: &[Metric<Snapshot>] = &[
     Metric::labelled(
         Gauge,
         "trine_shard_at_risk",
-        &[("shard", "number of the shard")],
+        &[("shard", "")],
         "1 if the majority of the shard needs draining nodes that stop or have stopped, otherwise 0.",
         |s| s.cluster.shard_risks().into_iter().map(|(shard, is)| (vec![shard.to_string()], flag(is))).collect(),
     ),
