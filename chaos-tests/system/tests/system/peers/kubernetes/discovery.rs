@@ -160,6 +160,9 @@ async fn a_list_after_410_finds_the_changes_that_no_watch_saw(api: &ApiServer) {
 async fn targets_stay_while_the_account_lacks_its_rights(api: &ApiServer) {
     let discoverer = discover(&json!({"role": "pod", "namespaces": {"names": ["shop"]}}));
     finds(&discoverer, &["b"]).await;
+    // A watch that has only read its token so far would reach the next server with it.
+    let is_watched = || api.requests().iter().any(|request| request.is_open && request.target.contains("/shop/pods"));
+    eventually("the watch", || is_watched().then_some(())).await;
     api.mount_account("monitoring", "default").await;
     api.restart();
     api.apply(pod("c", NODE)).await;
