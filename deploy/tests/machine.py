@@ -1,4 +1,4 @@
-"""One machine of Kubernetes with one pod, as an agent sees it: log folders, and mocks of the API server and the kubelet."""
+"""One machine of Kubernetes with one pod, as an agent sees it: log folders, a real API server, and the kubelet's metrics."""
 
 import datetime
 import http.server
@@ -7,81 +7,88 @@ import pathlib
 import ssl
 import tempfile
 import threading
-import urllib.parse
 
-from common import Object, run
+from common import ROOT, Failed, Object, run
+from helm import NAMESPACE
 from kubelet import NODE
 from runtime import GATEWAY, dns
 
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
-TOKEN = "a-token-of-the-account"
-# One server plays both parts, on the kubelet's usual port.
-PORT = 10250
-UID = "0b8e5a1c-64d2-4f7e-9c31-5d2a7e90c4f6"
+API_PORT = 6443
+KUBELET_PORT = 10250
 POD: Object = {
-    "metadata": {"name": "cart-0", "namespace": "shop", "uid": UID, "labels": {"app.kubernetes.io/name": "cart"}},
-    "spec": {"nodeName": NODE, "containers": [{"name": "server"}]},
-    "status": {"phase": "Running", "podIP": "10.77.0.250", "hostIP": GATEWAY},
+    "apiVersion": "v1",
+    "kind": "Pod",
+    "metadata": {"name": "cart-0", "namespace": "shop", "labels": {"app.kubernetes.io/name": "cart"}},
+    "spec": {"nodeName": NODE, "containers": [{"name": "server", "image": "cart"}]},
 }
+STATUS: Object = {"status": {"phase": "Running", "podIP": "10.77.0.250", "hostIP": GATEWAY}}
 
 
 class Machine(http.server.ThreadingHTTPServer):
-    """Grants the `rules` of a role. `refused` has the paths of all other requests, and `root` has the machine's files."""
+    """Has the accounts and roles among the `objects`. Its programs end with the test's namespaces. `root` has its files."""
 
-    def __init__(self, rules: list[Object]) -> None:
+    def __init__(self, objects: list[Object]) -> None:
         dns()
-        super().__init__((GATEWAY, PORT), Handler)
-        self.rights = {(resource, verb) for rule in rules for resource in rule["resources"] for verb in rule["verbs"]}
-        self.refused: list[str] = []
-        self.ended = threading.Event()
+        super().__init__((GATEWAY, KUBELET_PORT), Metrics)
         self.root = pathlib.Path(tempfile.mkdtemp())
         self.account = self.root / "account"
-        self.account.mkdir()
-        (self.account / "token").write_text(TOKEN)
-        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", self.root / "key"]
-        names = ["-subj", "/CN=test", "-addext", f"subjectAltName=IP:{GATEWAY}", "-addext", "basicConstraints=CA:FALSE"]
-        run("openssl", "req", "-x509", *key, *names, "-out", self.account / "ca.crt")
+        rights = [o for o in objects if o["kind"] in ("ServiceAccount", "ClusterRole", "ClusterRoleBinding")]
+        (self.root / "objects.json").write_text("\n".join(json.dumps(o) for o in [*rights, POD]))
+        self.shell(f"""
+            make_credentials {GATEWAY} 10.79.0.0/16
+            start_etcd
+            start_api_server {GATEWAY} 10.79.0.0/16
+            kubectl create namespace {NAMESPACE}
+            kubectl create namespace shop
+            kubectl -n shop create serviceaccount default
+            kubectl create -f objects.json
+            kubectl -n shop patch pod cart-0 --subresource=status -p '{json.dumps(STATUS)}'
+            install -D -t account ca.crt
+            kubectl -n {NAMESPACE} create token trine-agent >account/token
+        """)
+        self.uid = self.shell("kubectl --kubeconfig=admin.conf -n shop get pod cart-0 -o jsonpath={.metadata.uid}")
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        context.load_cert_chain(self.account / "ca.crt", self.root / "key")
+        context.load_cert_chain(self.root / "api-server.crt", self.root / "api-server.key")
         self.socket = context.wrap_socket(self.socket, server_side=True)
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
+    def shell(self, script: str, *arguments: str) -> str:
+        functions = ROOT / "chaos-tests/kubernetes/common.sh"
+        return run("bash", "-ec", f'. "$0"; export KUBECACHEDIR=cache\n{script}', functions, *arguments, cwd=self.root)
+
     def log(self, line: str) -> None:
         """Appends a line to the pod's log, which has the owner and the mode that containerd gives it."""
-        path = self.root / f"var/log/pods/shop_cart-0_{UID}/server/0.log"
+        path = self.root / f"var/log/pods/shop_cart-0_{self.uid}/server/0.log"
         path.parent.mkdir(parents=True, exist_ok=True)
         path.touch(0o640)
         with path.open("a") as file:
             file.write(f"{datetime.datetime.now(datetime.UTC):%Y-%m-%dT%H:%M:%S.%f}Z stdout F {line}\n")
 
     def end(self) -> None:
-        self.ended.set()
         self.shutdown()
         self.server_close()
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
+class Metrics(http.server.BaseHTTPRequestHandler):
+    """Lets the API server judge each token, as a kubelet does."""
+
     server: Machine
 
     def log_message(self, *_: object) -> None:
         pass
 
     def do_GET(self) -> None:
-        url = urllib.parse.urlsplit(self.path)
-        is_watch = "watch" in urllib.parse.parse_qs(url.query)
-        if url.path.startswith("/metrics"):
-            right, kind, body = ("nodes/metrics", "get"), "text/plain; version=0.0.4", "kubelet_running_pods 1\n"
-        else:
-            right, kind = (url.path.removeprefix("/api/v1/"), "watch" if is_watch else "list"), "application/json"
-            body = "\n" if is_watch else json.dumps({"metadata": {"resourceVersion": "1"}, "items": [POD]})
-        if right not in self.server.rights or self.headers["Authorization"] != f"Bearer {TOKEN}":
-            self.server.refused.append(self.path)
+        client = (
+            f'kubectl --kubeconfig=/dev/null --server=https://{GATEWAY}:{API_PORT} --certificate-authority=ca.crt --token="$1"'
+        )
+        try:
+            self.server.shell(f"{client} auth can-i get nodes --subresource=metrics", self.headers["Authorization"].split()[-1])
+        except Failed:
             return self.send_error(403)
+        body = b"kubelet_running_pods 1\n"
         self.send_response(200)
-        self.send_header("Content-Type", kind)
-        if not is_watch:
-            self.send_header("Content-Length", str(len(body)))
+        self.send_header("Content-Type", "text/plain; version=0.0.4")
+        self.send_header("Content-Length", str(len(body)))
         self.end_headers()
-        self.wfile.write(body.encode())
-        if is_watch:
-            self.server.ended.wait(50)
+        self.wfile.write(body)

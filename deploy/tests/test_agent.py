@@ -8,7 +8,7 @@ import urllib.parse
 import kubelet
 from common import Failed, Object, eventually, named
 from helm import NAMESPACE, render
-from machine import ACCOUNT, PORT, Machine
+from machine import ACCOUNT, API_PORT, Machine
 from release import find, request
 from runtime import GATEWAY, Container
 
@@ -61,6 +61,7 @@ def find_series(url: str, query: str) -> None:
 class Agent(unittest.TestCase):
     objects: list[Object]
     url: str
+    machine: Machine
 
     @classmethod
     def setUpClass(cls) -> None:
@@ -69,17 +70,15 @@ class Agent(unittest.TestCase):
         cls.addClassCleanup(node.kill)
         cls.url = f"http://{node.address}:9090"
         node.await_page(f"{cls.url}/ready")
-
-    def setUp(self) -> None:
-        self.machine = Machine(named(self.objects, "ClusterRole", f"trine-agent:{NAMESPACE}")["rules"])
-        self.addCleanup(self.machine.end)
+        cls.machine = Machine(cls.objects)
+        cls.addClassCleanup(cls.machine.end)
 
     def start(self, pod: Object, secrets: kubelet.Secrets) -> Container:
         """Starts a pod on the machine, and waits for its probe."""
         agent, arguments = kubelet.create(pod, "agent", self.objects, secrets, self.machine.root)
         self.addCleanup(agent.kill)
         agent.mount(self.machine.account, ACCOUNT, is_read_only=True)
-        agent.environment |= {"KUBERNETES_SERVICE_HOST": GATEWAY, "KUBERNETES_SERVICE_PORT": str(PORT)}
+        agent.environment |= {"KUBERNETES_SERVICE_HOST": GATEWAY, "KUBERNETES_SERVICE_PORT": str(API_PORT)}
         agent.start(arguments)
         [spec] = pod["containers"]
         probe = spec["readinessProbe"]["httpGet"]
@@ -97,7 +96,7 @@ class Agent(unittest.TestCase):
         eventually(lambda: find(self.url, '"from the chart"', selector=labels))
         eventually(lambda: find_series(self.url, f'kubelet_running_pods{{job="kubelet", node="{kubelet.NODE}"}}'))
         self.assertIn("cart-0", agent.exec("trine", "agent", "status"))
-        self.assertEqual(self.machine.refused, [])
+        self.assertNotIn("forbidden", agent.log.read_text().lower())
         self.assertTrue(list((self.machine.root / "var/lib/trine-agent").iterdir()))
 
     def test_the_pod_of_promtails_chart_needs_only_the_image(self) -> None:
