@@ -75,7 +75,7 @@ FORMS: dict[str, Object] = {
     "prometheus.config": FILE,
     "prometheus.rules": {"type": "object", "propertyNames": text(r"\w[-.\w]*"), "additionalProperties": FILE},
     "prometheus.object": text(f"|{LABEL}/.+"),
-    "service.aliases": items(ALIAS | text(NAME) | {"type": ["string", "object"]}),
+    "service.aliases": items(ALIAS | text(NAME) | {"type": ["string", "object"]}) | {"uniqueItems": True},
     "rbac.secretNamespaces": items(text(LABEL)),
     "rbac.oldClusterRoles": one_of("auto", "keep", "remove"),
     "podAntiAffinity": one_of("hard", "soft"),

@@ -56,7 +56,7 @@ pub enum ImportError {
     Yaml(#[from] yaml::Error),
     #[error(
         "the file has neither `overrides` nor `limits`; name the configuration, the overrides or the Helm values of \
-         Mimir, Loki or Tempo, or the output of `helm template`"
+         Mimir, Loki or Tempo, or the output of `helm template`. Decode the `data` of a Secret first"
     )]
     NoLimits,
     #[error("the text of {key}: {error}")]

@@ -117,10 +117,9 @@ impl<'a> Load<'a> {
         .await
     }
 
-    /// Returns the JSON of a page of the admin API.
-    pub(super) async fn ask(&self, page: &str) -> Result<serde_json::Value> {
-        let url = format!("/admin/v1/{page}");
-        self.admin.try_json(&url, &[]).await.map_err(|reason| Error::Request { url, reason })
+    /// Returns the JSON of a page.
+    pub(super) async fn ask(&self, path: &str) -> Result<serde_json::Value> {
+        self.admin.try_json(path, &[]).await.map_err(|reason| Error::Request { url: path.to_owned(), reason })
     }
 
     /// Reads every fact back, and has the cluster count its own.

@@ -22,7 +22,7 @@ pub(super) async fn play(shell: &Shell) -> Result<()> {
     load.step("0.2.0 alone", 3, "true").await?;
     load.step("helm upgrade", 3, &format!(r#"helm4 upgrade trine "$CHART" {values} --set image.tag=new"#)).await?;
     load.step("finalize", 3, "kubectl exec trine-0 -- trine admin upgrade finalize").await?;
-    let upgrade = load.ask("upgrade").await?;
+    let upgrade = load.ask("/admin/v1/upgrade").await?;
     require(upgrade["level"] == Level::NEWEST.number(), "the upgrade ends at the newest level", &upgrade)?;
     load.check_data().await?;
     shell.end_all_pods("kubectl scale to 0", "kubectl scale statefulset/trine --replicas=0").await?;

@@ -4,10 +4,13 @@ use super::anonymous::Anonymous;
 use super::load::{HOST, Load, Tokens};
 use super::shell::Shell;
 use crate::error::Result;
+use crate::scenario::check::require;
 
 /// Saves the manual's values for production.
 const READ_MANUAL: &str = r#"awk '/^## Protect the ports/ {found = 1} inside && /^```/ {exit} inside; found && /^```yaml/ {inside = 1}' \
     "$ROOT/docs/operations/helm.md" >production.yaml"#;
+const RULES: &str =
+    r#"--set-json 'prometheus.rules={"a.yml": "groups: [{name: a, rules: [{record: one, expr: vector(1)}]}]"}'"#;
 const DRAIN: &str = "machine=$(kubectl get pod trine-1 -o jsonpath={.spec.nodeName})
     kubectl drain $machine
     kubectl uncordon $machine";
@@ -16,7 +19,7 @@ const LOSE_VOLUME: &str = "kubectl delete pvc data-trine-0 --wait=false; kubectl
 
 pub(super) async fn play(shell: &Shell) -> Result<()> {
     let anonymous = Anonymous::start(&shell.state);
-    let release = format!(r#"trine "$CHART" {TEST_VALUES} -f production.yaml --set image.tag=new"#);
+    let release = format!(r#"trine "$CHART" {TEST_VALUES} -f production.yaml {RULES} --set image.tag=new"#);
     shell.run(READ_MANUAL).await?;
     let admin = make_secrets(shell).await?;
     shell.timed("helm install", &format!("helm4 install {release} --wait")).await?;
@@ -32,6 +35,8 @@ pub(super) async fn play(shell: &Shell) -> Result<()> {
     load.step("kubectl drain", 3, DRAIN).await?;
     load.fault("delete a pod with its volume", 3, LOSE_VOLUME).await?;
     load.check_data().await?;
+    let recorded = load.ask("/api/v1/query?query=one").await?;
+    require(recorded["data"]["result"][0]["value"][1] == "1", "the chart's rules run", recorded)?;
     shell.end_all_pods("helm uninstall", "helm4 uninstall trine").await?;
     anonymous.finish().await?;
     load.finish()
