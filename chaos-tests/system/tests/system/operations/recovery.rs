@@ -60,7 +60,7 @@ async fn a_panic_in_the_search_for_expired_data_is_counted() {
 }
 
 #[test]
-fn alerts_fire_for_a_dead_node_and_a_failing_expiry_but_not_for_a_drained_node() {
+fn alerts_fire_for_trouble_but_not_for_a_drained_node() {
     let series = [
         (r#"trine_node_ready{instance="dead"}"#, "1x120"),
         (r#"trine_node_info{instance="dead", node_name="n3"}"#, "1x120"),
@@ -68,9 +68,24 @@ fn alerts_fire_for_a_dead_node_and_a_failing_expiry_but_not_for_a_drained_node()
         (r#"trine_node_info{instance="drained", node_name="n4"}"#, "1x120"),
         (r#"trine_cluster_drained_node{instance="other", node_name="n4"}"#, "_x121 1x20"),
         (r#"trine_store_expiries_failed_total{instance="other"}"#, "0+1x140"),
+        (r#"trine_shard_at_risk{shard="1"}"#, "0x140"),
+        (r#"trine_shard_at_risk{shard="2"}"#, "1x140"),
+        ("trine_backup_damaged_files", "2x140"),
+        ("trine_backup_archive_failed", "1x140"),
+        // The clock of the test begins at 0, so these are 5 and 20 days.
+        ("trine_certificate_expiry_time_seconds", "432000x140"),
+        (r#"trine_token_expiry_time_seconds{token="soon"}"#, "432000x140"),
+        (r#"trine_token_expiry_time_seconds{token="later"}"#, "1728000x140"),
     ];
-    let firing =
-        [r#"{alertname="TrineNodeGone", instance="dead"}"#, r#"{alertname="TrineExpiryFails", instance="other"}"#];
+    let firing = [
+        r#"{alertname="TrineNodeGone", instance="dead"}"#,
+        r#"{alertname="TrineExpiryFails", instance="other"}"#,
+        r#"{alertname="TrineShardAtRisk", shard="2"}"#,
+        r#"{alertname="TrineBackupDamaged"}"#,
+        r#"{alertname="TrineBackupArchiveFailed"}"#,
+        r#"{alertname="TrineCertificateExpiresSoon"}"#,
+        r#"{alertname="TrineTokenExpiresSoon", token="soon"}"#,
+    ];
     let test = json!({
         "rule_files": [concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/alerts/trine.yaml")],
         "evaluation_interval": "5m",
@@ -78,7 +93,7 @@ fn alerts_fire_for_a_dead_node_and_a_failing_expiry_but_not_for_a_drained_node()
             "interval": "1m",
             "input_series": series.map(|(series, values)| json!({"series": series, "values": values})),
             "promql_expr_test": [{
-                "expr": r#"sum by (alertname, instance) (ALERTS{alertstate="firing"})"#,
+                "expr": r#"sum by (alertname, instance, shard, token) (ALERTS{alertstate="firing"})"#,
                 "eval_time": "140m",
                 "exp_samples": firing.map(|labels| json!({"labels": labels, "value": 1})),
             }],
