@@ -15,7 +15,7 @@ use crate::context::NodeContext;
 use crate::error::{PeerError, chain};
 use crate::level::Level;
 use crate::majority::{MajorityLoss, Missing};
-use crate::meta::{Command, META_SHARD};
+use crate::meta::{Command, META_SHARD, MetaState};
 use crate::steward::heir;
 
 /// Interval at which a node looks for leaders that it has to hand over.
@@ -202,11 +202,14 @@ impl Turn<'_> {
 /// Gives the permit of an earlier process back once this one is ready. Runs until it is aborted.
 pub(super) async fn return_permits(context: Arc<NodeContext>) {
     let node = context.node_id();
-    loop {
+    let Some(mut state) = context.meta.get().map(|metadata| metadata.state.clone()) else { return };
+    let is_used = |meta: &Arc<MetaState>| {
+        meta.stops.permits.get(&node).is_some_and(|permit| permit.started_ms != context.started_unix_ms)
+    };
+    while state.wait_for(is_used).await.is_ok() {
         tokio::time::sleep(FOLLOW_EVERY).await;
         let meta = context.meta();
-        let is_used = meta.stops.permits.get(&node).is_some_and(|permit| permit.started_ms != context.started_unix_ms);
-        if is_used && context.ready().is_ok() {
+        if is_used(&meta) && context.ready().is_ok() {
             let command = Command::SetStopPermit { node, permit: None, changes: meta.stops.changes };
             if let Err(error) = context.meta_command(&command).await {
                 debug!(error = chain(&error), "the permit to stop was not given back, retrying");
