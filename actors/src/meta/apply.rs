@@ -171,6 +171,7 @@ impl MetaState {
                 Reply::Done
             }
             Command::SetStopPermit { node, permit, changes } => replied(self.set_stop_permit(node, permit, changes)),
+            Command::NoteMissing { id, blocks } => self.note_missing(&id, blocks),
             Command::BeginFounding => {
                 self.is_founding |= self.cluster.is_empty();
                 Reply::Done

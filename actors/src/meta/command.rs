@@ -214,6 +214,11 @@ pub enum Command {
     BeginFounding,
     /// Every group has its first three voters.
     EndFounding,
+    /// Names damaged blocks that an open restore goes on without.
+    NoteMissing {
+        id: String,
+        blocks: Vec<String>,
+    },
 }
 
 /// Answer to a command.

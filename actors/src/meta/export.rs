@@ -68,6 +68,7 @@ struct Last {
 struct Third {
     stops: Stops,
     is_founding: bool,
+    restore_allows_missing: bool,
 }
 
 /// Decodes the parts of version 7. The last two may be missing.
@@ -105,6 +106,7 @@ pub(crate) fn decode_export(bytes: &[u8]) -> io::Result<Export> {
             let (mut export, later, last, third) = decode_parts(&enveloped(body))?;
             export.state.stops = third.stops;
             export.state.is_founding = third.is_founding;
+            export.state.restore_allows_missing = third.restore_allows_missing;
             let Last { backups, restored, splits, origins, aside } = last;
             export.state = MetaState { backups, restored, splits, origins, aside, ..export.state };
             export.state.level = Level::new(later.level).ok_or_else(|| {
@@ -154,7 +156,8 @@ pub(crate) fn encode_export(export: &Export) -> Vec<u8> {
         };
         let MetaState { backups, restored, splits, origins, aside, .. } = export.state.clone();
         let last = Last { backups, restored, splits, origins, aside };
-        let third = Third { stops: export.state.stops.clone(), is_founding: export.state.is_founding };
+        let MetaState { is_founding, restore_allows_missing, .. } = export.state;
+        let third = Third { stops: export.state.stops.clone(), is_founding, restore_allows_missing };
         body = if *level >= Level::THIRD && third != Third::default() {
             encode(&(export, later, last, third))
         } else if last != Last::default() {
@@ -382,9 +385,10 @@ mod tests {
         export.state.apply(Command::BeginFounding);
         assert!(!export.state.is_founding, "the cluster exists");
         export.state.is_founding = true;
+        export.state.restore_allows_missing = true;
         let bytes = encode_export(&export);
-        // One permit (node, start, grant, end), one change, founding.
-        assert!(hex(&bytes[..bytes.len() - 32]).ends_with("01070405060101"), "{}", hex(&bytes));
+        // One permit (node, start, grant, end), one change, founding, missing blocks allowed.
+        assert!(hex(&bytes[..bytes.len() - 32]).ends_with("0107040506010101"), "{}", hex(&bytes));
         assert_eq!(decode_export(&bytes).unwrap(), export);
     }
 

@@ -35,7 +35,7 @@ pub struct Restored {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewRestore {
     pub operation: NewOperation,
-    /// An export of the metadata with the slots and tables of the restored time.
+    /// An export of the metadata with the slots and tables of the restored time, and [`MetaState::restore_allows_missing`].
     pub tables: Vec<u8>,
     /// Nodes for the replicas of each shard, in the order of the slots.
     pub nodes: Vec<Vec<u64>>,
@@ -64,6 +64,7 @@ impl MetaState {
         let is_repeated = operation.id.as_ref().is_some_and(|id| self.balance.find(id).is_some());
         let reply = self.start_operation(operation)?;
         if !is_repeated {
+            self.restore_allows_missing = backup.restore_allows_missing;
             self.replace_shards(&backup, &nodes);
             self.take_tables(backup, from, at_ms);
         }

@@ -212,6 +212,9 @@ pub struct MetaState {
     /// Whether the cluster is new and waits for the first three voters of each group.
     #[serde(skip)]
     pub is_founding: bool,
+    /// Whether the last restore may go on without damaged blocks.
+    #[serde(skip)]
+    pub restore_allows_missing: bool,
 }
 
 impl MetaState {

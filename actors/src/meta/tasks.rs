@@ -40,24 +40,12 @@ pub struct Outcome {
     pub backup: Option<(String, u64)>,
     /// Size of the backup, or of all that was read back or restored.
     pub bytes: u64,
-    /// Bytes of blocks that the directory did not have before. A restore has its flag here, because level 2 has frozen the fields.
+    /// Bytes of blocks that the directory did not have before.
     pub copied_bytes: u64,
     /// Shards that a split has made so far.
     pub new_shards: Vec<u32>,
     /// Reasons of a failure. A restore begins with the blocks that it may lack, and keeps them after a success.
     pub problems: Vec<String>,
-}
-
-impl Outcome {
-    /// Only level 3 allows missing blocks.
-    pub(crate) fn of_restore(allows_missing: bool) -> Self {
-        Self { copied_bytes: if allows_missing { u64::MAX } else { 0 }, ..Self::default() }
-    }
-
-    /// Whether the problems are blocks that a restore may lack.
-    pub(crate) fn allows_missing(&self) -> bool {
-        self.copied_bytes == u64::MAX
-    }
 }
 
 impl TaskKind {
@@ -141,12 +129,22 @@ impl MetaState {
         }
     }
 
+    /// Adds blocks that a restore goes on without. A repeated request changes nothing.
+    pub(super) fn note_missing(&mut self, id: &str, mut blocks: Vec<String>) -> Reply {
+        let open = self.balance.open.iter_mut().find(|operation| operation.id == id);
+        if let Some(Work::Task(task)) = open.map(|operation| &mut operation.work) {
+            blocks.retain(|block| !task.outcome.problems.contains(block));
+            task.outcome.problems.append(&mut blocks);
+            task.outcome.problems.truncate(PROBLEMS_MAX);
+        }
+        Reply::Done
+    }
+
     /// Ends a task. A repeated request changes nothing.
     pub(super) fn end_task(&mut self, id: &str, at_ms: u64, mut outcome: Outcome) -> Reply {
         let Some(at) = self.balance.open.iter().position(|operation| operation.id == id) else { return Reply::Done };
         let Work::Task(task) = &mut self.balance.open[at].work else { return Reply::Done };
-        let is_done = outcome.problems.is_empty() || outcome.allows_missing();
-        let state = if is_done { OperationState::Done } else { OperationState::Failed };
+        let state = if outcome.problems.is_empty() { OperationState::Done } else { OperationState::Failed };
         // Only level 3 begins a task with an outcome.
         outcome.problems.append(&mut task.outcome.problems);
         outcome.backup = outcome.backup.or(task.outcome.backup.take());
@@ -178,10 +176,18 @@ mod tests {
     }
 
     #[test]
-    fn damage_that_shows_late_fails_only_a_restore_that_allows_none() {
+    fn noted_blocks_fail_no_restore_and_stay_in_its_outcome() {
         let kind = TaskKind::Restore { from: "/b".into(), backup: "b".into(), at_ms: 0, shards: 1 };
-        let state = |allows_missing| ended(kind.clone(), Outcome::of_restore(allows_missing)).balance.past[0].state;
-        assert_eq!([true, false].map(state), [OperationState::Done, OperationState::Failed]);
+        assert_eq!(ended(kind.clone(), Outcome::default()).balance.past[0].state, OperationState::Failed);
+
+        let mut meta = MetaState { level: Level::THIRD, ..MetaState::default() };
+        meta.start_operation(NewOperation::automatic(kind.into(), 0)).unwrap();
+        for _ in 0..2 {
+            assert_eq!(meta.note_missing("op-1", vec!["a block".into()]), Reply::Done);
+        }
+        assert_eq!(meta.end_task("op-1", 1, Outcome::default()), Reply::Done);
+        assert_eq!(meta.balance.past[0].state, OperationState::Done);
+        assert_eq!(meta.last_restore().unwrap().outcome.problems, ["a block"]);
     }
 
     #[test]

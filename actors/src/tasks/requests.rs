@@ -150,7 +150,7 @@ pub(crate) async fn plan_restore(
     }
     let allows_missing = wish.allows_missing && meta.level >= Level::THIRD;
     let (read, level, wish) = (directory.clone(), meta.level, wish.clone());
-    let (point, tables, mut problems, deletions) = blocking(move || {
+    let (point, mut tables, mut problems, deletions) = blocking(move || {
         let CheckedPoint { point, mut tables, missing, warning } = Point::choose(&read, &wish, level)?;
         let mut deletions = point.repeat_deletions(&mut tables.state, &wish.skip_deletions)?;
         deletions.warnings.extend(warning);
@@ -163,7 +163,12 @@ pub(crate) async fn plan_restore(
     }
     problems.truncate(MISSING_MAX);
     let behind = point.is_behind().then(|| (backup.clone(), point.base.time_ms));
-    let outcome = Outcome { backup: behind, problems, ..Outcome::of_restore(allows_missing) };
+    let outcome = Outcome { backup: behind, problems, ..Outcome::default() };
+    tables.state.restore_allows_missing = allows_missing;
+    if allows_missing {
+        // The export of a lower level lacks that field.
+        tables.state.level = level;
+    }
     if let Some(node) = refusing_node(context, Step::Look { from: from.clone(), backup: backup.clone() }).await {
         return Err(BackupError::NotShared { directory: from, node });
     }

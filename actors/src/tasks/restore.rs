@@ -10,7 +10,7 @@ use crate::backup::Directory;
 use crate::context::NodeContext;
 use crate::deletions::finish_all;
 use crate::line_deletes::advance;
-use crate::meta::{LineDeleteState, META_SHARD, Outcome};
+use crate::meta::{Command, LineDeleteState, META_SHARD, Outcome};
 use crate::rpc::proto;
 use crate::status::statuses;
 
@@ -56,15 +56,20 @@ pub(super) async fn watch(context: &Arc<NodeContext>, id: &str, (from, backup): 
             let mut problems: Vec<String> = tasks.iter().flat_map(|task| task.problems.clone()).collect();
             problems.sort_unstable();
             problems.dedup();
-            let begun =
-                meta.last_restore().map(|task| &task.outcome).filter(|begun| is_there && begun.allows_missing());
-            let lost: u64 = replicas().filter(|held| held.leads).map(|held| held.blocks_lost).sum();
-            // The plan has named these blocks already.
-            if begun.is_some_and(|begun| lost > 0 && lost <= begun.problems.len() as u64) {
-                problems.clear();
+            if is_there && meta.restore_allows_missing {
+                let lost: u64 = replicas().filter(|held| held.leads).map(|held| held.blocks_lost).sum();
+                let named = meta.last_restore().map_or(0, |task| task.outcome.problems.len() as u64);
+                let note = Command::NoteMissing { id: id.to_owned(), blocks: std::mem::take(&mut problems) };
+                // The plan may have named all lost blocks already.
+                if !(1..=named).contains(&lost)
+                    && let Err(error) = context.meta_command(&note).await
+                {
+                    debug!(%error, "the missing blocks are not in the metadata yet, retrying");
+                    continue;
+                }
             }
             let bytes = replicas().filter(|held| held.leads).map(|held| held.blocks_bytes).sum();
-            return Outcome { bytes, problems, ..Outcome::of_restore(begun.is_some()) };
+            return Outcome { bytes, problems, ..Outcome::default() };
         }
     }
 }
