@@ -163,6 +163,13 @@ mod tests {
     }
 
     #[test]
+    fn stored_bits_keep_their_scopes() {
+        let named = |bits: u8| Vec::from_iter(SCOPES.iter().filter(|(_, bit)| bits & bit != 0).map(|(name, _)| *name));
+        assert_eq!(named(0b00_0111), ["read", "write", "admin"], "a token of level 2 gains no scope");
+        assert_eq!([0b00_1000, 0b01_0000, 0b10_0000].map(named), [["ingest"], ["rules"], ["delete"]]);
+    }
+
+    #[test]
     fn values_are_long_and_differ() {
         assert!(new_token() != new_token() && new_token().len() > 40);
         assert_eq!(admin_token_of("k"), admin_token_of("k"));

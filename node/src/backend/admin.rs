@@ -86,12 +86,16 @@ fn not_taken(error: meta::Error) -> NotChanged {
     }
 }
 
+const LOST_BLOCKS: &str = "Blocks are damaged or missing, so some answers are partial. See `trine admin healing`.";
+
 #[async_trait]
 impl Admin for ClusterBackend {
     async fn cluster(&self) -> AdminCluster {
         let (meta, nodes) = (self.cluster.meta(), self.cluster.nodes().await);
         let leader_of = |shard: u32| replicas_of(&nodes, shard).into_iter().find(|(_, r)| r.leads);
+        let lacks_blocks = |shard: &u32| leader_of(*shard).is_some_and(|(_, replica)| replica.blocks_lost > 0);
         let warnings = [
+            (meta.shards.keys().any(lacks_blocks), LOST_BLOCKS),
             (self.cluster.is_open(), Troubles::OPEN_PORT),
             (meta.is_unconfirmed(), Troubles::UNCONFIRMED_RESTORE),
             (self.cluster.backup_health().damaged_files > 0, Troubles::DAMAGED_BACKUP),

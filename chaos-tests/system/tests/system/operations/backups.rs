@@ -77,6 +77,7 @@ async fn damage_on_a_leader_and_in_the_directory_is_mended_or_named() {
     trine(&new, &format!("{restore} --allow-missing"), 0, &[", done", "log lines from", name]).await;
     let partial = new.http.get("/loki/api/v1/query_range", &[("query", r#"{app=~"a.+"}"#)]).await.text();
     assert!(partial.contains("\"second\"") && partial.contains("warnings"), "{partial}");
+    every_node_shows(&new, "/admin/v1/cluster", "Blocks are damaged or missing").await;
     // A lost block does not keep the other data out of backups.
     trine(&new, &format!("backup create --to {}/own", new.dir().display()), 1, &["lacks a block"]).await;
     trine(&new, "backup list", 0, &["DAMAGED: backup"]).await;
