@@ -17,7 +17,7 @@ use super::upgrade::unpack;
 use crate::binary;
 use crate::error::{Error, Result, io};
 
-/// Values of both runs. Five pods must fit on three machines with two cores, and no registry can be reached.
+/// Values of all runs. Five pods must fit on three machines with two cores, and no registry can be reached.
 const TEST_VALUES: &str = "--set podAntiAffinity=soft,resources.requests.cpu=200m,image.pullPolicy=Never";
 
 /// A run on real pods.
@@ -27,6 +27,10 @@ pub enum Story {
     Verbs,
     /// Installs 0.2.0 with its own chart, and upgrades.
     Upgrade,
+    /// Upgrades 0.2.0 and adds two pods. Then rolls both back.
+    WayBack,
+    /// Scales up on the volume of a node that the cluster has forgotten.
+    OldVolume,
 }
 
 impl Story {
@@ -34,6 +38,8 @@ impl Story {
         match self {
             Self::Verbs => "verbs",
             Self::Upgrade => "upgrade",
+            Self::WayBack => "way-back",
+            Self::OldVolume => "old-volume",
         }
     }
 }
@@ -48,7 +54,7 @@ pub fn launch(story: Story) -> Result<bool> {
     let state = tempfile::Builder::new().prefix("trine-kubernetes-").tempdir().map_err(io("make a folder"))?;
     let mut command = Command::new(Path::new(ROOT).join("chaos-tests/kubernetes/cluster"));
     command.arg(state.path()).arg(format!("new={}", binary::path()?.display()));
-    if story == Story::Upgrade {
+    if matches!(story, Story::Upgrade | Story::WayBack) {
         let reason = "the binary of 0.2.0 is missing; set TRINE_SHARED".to_owned();
         let old = unpack(&format!("compat/{}", upgrade::COMMIT), state.path())?.ok_or(Error::Build { reason })?;
         command.arg(format!("old={}", old.display()));
@@ -67,6 +73,8 @@ pub async fn play(story: Story, state: &Path) -> Result<()> {
     let played = match story {
         Story::Verbs => verbs::play(&shell).await,
         Story::Upgrade => upgrade::play(&shell).await,
+        Story::WayBack => upgrade::go_back(&shell).await,
+        Story::OldVolume => verbs::use_old_volume(&shell).await,
     };
     if played.is_err() {
         let look = shell.run("kubectl get pods -o wide; kubectl get events >events.log").await;

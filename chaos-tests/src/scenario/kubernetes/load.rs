@@ -78,7 +78,7 @@ impl<'a> Load<'a> {
         Ok(())
     }
 
-    /// As [`Self::step`], but requests may fail. Returns whether all have succeeded.
+    /// Runs a [`Self::step`] in which requests may fail. Returns whether all have succeeded.
     pub(super) async fn fault(&self, name: &str, pods_count: usize, script: &str) -> Result<bool> {
         let (began, at) = (Instant::now(), [self.service]);
         let running = self.clients.each_ref().map(|(writing, reading)| {

@@ -11,12 +11,7 @@ use crate::scenario::check::require;
 pub(super) const COMMIT: &str = "cb88b90";
 
 pub(super) async fn play(shell: &Shell) -> Result<()> {
-    // A retention starts the Job, which Helm waits for. The cluster has no key, and the new pods must not bring one.
-    let values = format!("{TEST_VALUES} --set retention.logs=40d");
-    shell.run(&format!(r#"git -C "$ROOT" archive {COMMIT} deploy/helm | tar -x"#)).await?;
-    shell
-        .timed("helm install of 0.2.0", &format!("helm4 install trine deploy/helm {values} --set image.tag=old --wait"))
-        .await?;
+    let values = install_old(shell).await?;
     let mut load = Load::connect(shell, None).await?;
 
     load.step("0.2.0 alone", 3, "true").await?;
@@ -27,4 +22,30 @@ pub(super) async fn play(shell: &Shell) -> Result<()> {
     load.check_data().await?;
     shell.end_all_pods("kubectl scale to 0", "kubectl scale statefulset/trine --replicas=0").await?;
     load.finish()
+}
+
+pub(super) async fn go_back(shell: &Shell) -> Result<()> {
+    let values = install_old(shell).await?;
+    let mut load = Load::connect(shell, None).await?;
+
+    let upgrade = format!(r#"helm4 upgrade trine "$CHART" {values} --set image.tag=new,replicaCount=5"#);
+    load.step("helm upgrade to 5", 5, &upgrade).await?;
+    load.step("helm rollback to 3 of 0.2.0", 3, "helm4 rollback trine 1").await?;
+    // The ledger of 0.2.0 asks drained nodes too, until the cluster has forgotten them.
+    for node in ["trine-3", "trine-4"] {
+        shell.admin(&format!("remove-node {node}")).await?;
+    }
+    load.check_data().await?;
+    load.finish()
+}
+
+/// Returns the values of the release, without the image.
+async fn install_old(shell: &Shell) -> Result<String> {
+    // A retention starts the Job, which Helm waits for. The cluster has no key, and the new pods must not bring one.
+    let values = format!("{TEST_VALUES} --set retention.logs=40d");
+    shell.run(&format!(r#"git -C "$ROOT" archive {COMMIT} deploy/helm | tar -x"#)).await?;
+    shell
+        .timed("helm install of 0.2.0", &format!("helm4 install trine deploy/helm {values} --set image.tag=old --wait"))
+        .await?;
+    Ok(values)
 }

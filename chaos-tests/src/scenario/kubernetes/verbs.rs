@@ -1,10 +1,13 @@
 //! The commands of Kubernetes and Helm are safe with no command of Trine before them.
+use std::time::Duration;
+
 use super::TEST_VALUES;
 use super::anonymous::Anonymous;
 use super::load::{HOST, Load, Tokens};
 use super::shell::Shell;
 use crate::error::Result;
 use crate::scenario::check::require;
+use crate::wait;
 
 /// Saves the manual's values for production.
 const READ_MANUAL: &str = r#"awk '/^## Protect the ports/ {found = 1} inside && /^```/ {exit} inside; found && /^```yaml/ {inside = 1}' \
@@ -39,6 +42,23 @@ pub(super) async fn play(shell: &Shell) -> Result<()> {
     require(recorded["data"]["result"][0]["value"][1] == "1", "the chart's rules run", recorded)?;
     shell.end_all_pods("helm uninstall", "helm4 uninstall trine").await?;
     anonymous.finish().await?;
+    load.finish()
+}
+
+pub(super) async fn use_old_volume(shell: &Shell) -> Result<()> {
+    let install = format!(r#"helm4 install trine "$CHART" {TEST_VALUES} --set image.tag=new --wait"#);
+    shell.timed("helm install", &install).await?;
+    let mut load = Load::connect(shell, None).await?;
+
+    load.step("kubectl scale to 4", 4, "kubectl scale statefulset/trine --replicas=4").await?;
+    load.step("kubectl scale to 3", 3, "kubectl scale statefulset/trine --replicas=3").await?;
+    // The cluster does the same by itself after ten minutes.
+    wait::until("the node to count as dead", Duration::from_secs(60), || async {
+        shell.admin("remove-node trine-3").await.map_err(|error| error.to_string())
+    })
+    .await?;
+    load.step("kubectl scale to 4, old volume", 4, "kubectl scale statefulset/trine --replicas=4").await?;
+    load.check_data().await?;
     load.finish()
 }
 
