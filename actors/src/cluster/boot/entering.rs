@@ -48,7 +48,7 @@ pub(super) async fn enter_cluster(
 }
 
 /// Ends the process if the cluster has replaced or removed this node, before anything it has takes part in anything.
-/// Where nobody answers, as when a whole cluster starts, raft alone keeps what is of the past from doing harm.
+/// Goes on if no member answers, as when a whole cluster starts. Raft then keeps outdated replicas from doing harm.
 async fn refuse_the_past(context: &NodeContext, seeds: &Seeds) -> Result<Standing, Error> {
     let dir = context.config.data_dir.join("meta");
     let export = crate::meta::read_export(&dir).map_err(io_error("read the metadata in", &dir))?;
