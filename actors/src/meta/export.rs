@@ -392,6 +392,20 @@ mod tests {
         assert_eq!(decode_export(&bytes).unwrap(), export);
     }
 
+    #[test]
+    fn the_commands_of_level_3_keep_their_bytes() {
+        let permit = Some(StopPermit { started_ms: 4, granted_ms: 5, until_ms: 6 });
+        for (command, bytes) in [
+            (Command::SetStopPermit { node: 7, permit, changes: 8 }, "2a070104050608"),
+            (Command::BeginFounding, "2b"),
+            (Command::EndFounding, "2c"),
+            (Command::NoteMissing { id: "op".into(), blocks: vec!["b".into()] }, "2d026f70010162"),
+        ] {
+            // The first byte is the version of the envelope.
+            assert_eq!(hex(&encode(&command)[1..]), bytes, "{command:?}");
+        }
+    }
+
     /// One request (id, tenant, query, start, end, time of the request, end of its window, state), one change.
     const LINE_DELETES: &str = "010101740171040604050001";
     /// No tokens, no changes.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::command::Reply;
 use super::operations::{OperationState, Work};
 use super::state::MetaState;
+use crate::level::Level;
 use crate::words::Refusal;
 
 /// Problems that an ended task keeps, and their longest text.
@@ -131,6 +132,10 @@ impl MetaState {
 
     /// Adds blocks that a restore goes on without. A repeated request changes nothing.
     pub(super) fn note_missing(&mut self, id: &str, mut blocks: Vec<String>) -> Reply {
+        if self.level < Level::THIRD {
+            return Reply::Refused(Refusal::NeedsLevel { level: Level::THIRD.number() });
+        }
+        shorten(&mut blocks);
         let open = self.balance.open.iter_mut().find(|operation| operation.id == id);
         if let Some(Work::Task(task)) = open.map(|operation| &mut operation.work) {
             blocks.retain(|block| !task.outcome.problems.contains(block));
@@ -149,9 +154,7 @@ impl MetaState {
         outcome.problems.append(&mut task.outcome.problems);
         outcome.backup = outcome.backup.or(task.outcome.backup.take());
         outcome.problems.truncate(PROBLEMS_MAX);
-        for problem in &mut outcome.problems {
-            problem.truncate(problem.floor_char_boundary(PROBLEM_BYTES_MAX));
-        }
+        shorten(&mut outcome.problems);
         if matches!(task.kind, TaskKind::Backup { .. }) {
             self.backups.note(&outcome);
         }
@@ -161,10 +164,15 @@ impl MetaState {
     }
 }
 
+fn shorten(problems: &mut [String]) {
+    for problem in problems {
+        problem.truncate(problem.floor_char_boundary(PROBLEM_BYTES_MAX));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::level::Level;
     use crate::meta::NewOperation;
 
     /// Runs a task that ends with a problem.
@@ -188,6 +196,21 @@ mod tests {
         assert_eq!(meta.end_task("op-1", 1, Outcome::default()), Reply::Done);
         assert_eq!(meta.balance.past[0].state, OperationState::Done);
         assert_eq!(meta.last_restore().unwrap().outcome.problems, ["a block"]);
+    }
+
+    #[test]
+    fn noted_blocks_need_level_3_and_are_bounded_while_the_restore_runs() {
+        let kind = TaskKind::Restore { from: "/b".into(), backup: "b".into(), at_ms: 0, shards: 1 };
+        let mut meta = MetaState { level: Level::SECOND, ..MetaState::default() };
+        meta.start_operation(NewOperation::automatic(kind.into(), 0)).unwrap();
+        let blocks: Vec<String> = (0..20).map(|block| format!("{block:02}{}", "x".repeat(2000))).collect();
+        assert_eq!(meta.note_missing("op-1", blocks.clone()), Reply::Refused(Refusal::NeedsLevel { level: 3 }));
+        assert!(meta.last_restore().unwrap().outcome.problems.is_empty());
+
+        meta.level = Level::THIRD;
+        assert_eq!(meta.note_missing("op-1", blocks), Reply::Done);
+        let lengths: Vec<usize> = meta.last_restore().unwrap().outcome.problems.iter().map(String::len).collect();
+        assert_eq!(lengths, [PROBLEM_BYTES_MAX; PROBLEMS_MAX]);
     }
 
     #[test]
