@@ -44,14 +44,13 @@ fn table(records: &[AuditRecord]) -> String {
     let rows = records.iter().map(|record| {
         let time = jiff::Timestamp::from_nanosecond(record.time_ns.into()).unwrap_or_default();
         let change = if record.change.is_empty() { String::new() } else { format!(" {}", record.change) };
-        let tenant = if record.tenant.is_empty() { String::new() } else { format!(" (tenant {})", record.tenant) };
         let reason = if record.reason.is_empty() { String::new() } else { format!(": {}", record.reason) };
         vec![
             format!("{time:.0}"),
             if record.user.is_empty() { "-".to_owned() } else { record.user.clone() },
             record.from.map(|from| from.to_string()).unwrap_or_default(),
             record.status.to_string(),
-            format!("{}{change}{reason}{tenant}", record.action),
+            format!("{}{change}{reason}", record.action),
         ]
     });
     listed(&std::iter::once(head).chain(rows).collect::<Vec<_>>())
@@ -68,15 +67,12 @@ mod tests {
             user: String::new(),
             from: "10.0.0.7".parse().ok(),
             action: "DELETE /admin/v1/tokens/a".to_owned(),
-            tenant: "shop".to_owned(),
+            tenant: String::new(),
             status: 401,
             change: String::new(),
             reason: "no credentials".to_owned(),
         };
         let text = table(&[record]);
-        assert!(
-            text.contains("2026-11-21T21:46:40Z") && text.contains("tokens/a: no credentials (tenant shop)"),
-            "{text}"
-        );
+        assert!(text.contains("2026-11-21T21:46:40Z") && text.contains("tokens/a: no credentials"), "{text}");
     }
 }
