@@ -1,5 +1,6 @@
 //! The configuration file, the environment and the flags, as one validated value.
 use std::net::SocketAddr;
+use std::path::Path;
 
 use figment::Figment;
 use figment::providers::{Env, Format, Serialized, Toml};
@@ -168,6 +169,23 @@ impl Config {
         Ok(())
     }
 
+    /// (key, value) of every file that a node reads at its start.
+    pub(crate) fn input_files(&self) -> [(&'static str, &Path); 10] {
+        let Self { cluster, tls, .. } = self;
+        [
+            ("cluster.key_file", &cluster.key_file),
+            ("cluster.second_key_file", &cluster.second_key_file),
+            ("cluster.certificate_file", &cluster.certificate_file),
+            ("cluster.certificate_key_file", &cluster.certificate_key_file),
+            ("cluster.certificate_authority_file", &cluster.certificate_authority_file),
+            ("access.token_file", &self.access.token_file),
+            ("tls.certificate_file", &tls.certificate_file),
+            ("tls.key_file", &tls.key_file),
+            ("tls.client_authority_file", &tls.client_authority_file),
+            ("prometheus.config_file", Path::new(&self.prometheus.config_file)),
+        ]
+    }
+
     /// (key, value) of every listener.
     pub(crate) fn listeners(&self) -> [(&'static str, &str); 15] {
         let l = &self.listen;
@@ -307,7 +325,7 @@ mod tests {
     fn a_bad_file_is_named() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("trine.toml");
-        let refused = |config: &std::path::Path| {
+        let refused = |config: &Path| {
             let flags = NodeFlags { config: Some(config.to_owned()), ..NodeFlags::default() };
             Config::load(&flags).unwrap_err().to_string()
         };

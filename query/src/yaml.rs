@@ -1,7 +1,9 @@
 //! YAML as users of Prometheus and Loki write it. A scalar keeps its text where the field is a text, and an error names the
 //! line and, for an unknown word, the likely correction.
+mod spelling;
 mod text;
 
+use std::borrow::Cow;
 use std::fmt;
 
 use serde::Serialize;
@@ -22,6 +24,8 @@ const ERRORS_MAX: usize = 30;
 const NODES_MAX: usize = 5_000_000;
 /// Unknown fields that are ignored in one document.
 const IGNORED_MAX: usize = 1_000;
+/// Text that is read again because of spellings that only Go takes. Each float in place of a whole number costs one reading.
+const REREAD_BYTES_MAX: usize = 64 << 20;
 
 /// A text that is not the document that it should be.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,8 +66,23 @@ fn options() -> serde_saphyr::Options {
 
 /// Reads one document. An empty text is an empty mapping.
 pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
-    let options = options();
-    serde_saphyr::from_str_with_options(text, options).map_err(|error| error_of(&error))
+    parse(text).map_err(|error| error_of(&error))
+}
+
+fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Box<serde_saphyr::Error>> {
+    let mut text = Cow::Borrowed(text.strip_prefix('\u{feff}').unwrap_or(text));
+    let mut read_bytes = 0;
+    loop {
+        let error = match serde_saphyr::from_str_with_options(&text, options()) {
+            Ok(document) => return Ok(document),
+            Err(error) => error,
+        };
+        match spelling::respell(&text, &error).filter(|_| read_bytes < REREAD_BYTES_MAX) {
+            Some(respelt) => text = respelt.into(),
+            None => return Err(Box::new(error)),
+        }
+        read_bytes += text.len();
+    }
 }
 
 /// Reads one document and finds all errors of its fields. The value lacks the fields with errors; there is none if the text is no
@@ -72,8 +91,7 @@ pub fn read_all<T: DeserializeOwned>(text: &str) -> (Option<T>, Vec<Error>) {
     let mut lines: Vec<&str> = text.lines().collect();
     let mut errors: Vec<Error> = Vec::new();
     loop {
-        let options = options();
-        let error = match serde_saphyr::from_str_with_options(&lines.join("\n"), options) {
+        let error = match parse(&lines.join("\n")) {
             Ok(document) => return (Some(document), errors),
             Err(error) => error,
         };
@@ -110,9 +128,7 @@ fn is_about_a_field(error: &serde_saphyr::Error) -> bool {
 pub fn read_lenient<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
     let mut lines: Vec<&str> = text.lines().collect();
     for _ in 0..IGNORED_MAX {
-        let text = lines.join("\n");
-        let options = options();
-        let error = match serde_saphyr::from_str_with_options(&text, options) {
+        let error = match parse(&lines.join("\n")) {
             Ok(document) => return Ok(document),
             Err(error) => error,
         };
@@ -164,9 +180,31 @@ fn error_of(error: &serde_saphyr::Error) -> Error {
         }
         serde_saphyr::Error::DuplicateMappingKey { key: Some(key), .. } => format!("field {key:?} is repeated"),
         serde_saphyr::Error::SerdeMissingField { field, .. } => format!("field {field:?} is missing"),
-        other => text_of(other),
+        other => expected(other.original_error()).map_or_else(|| text_of(other), |form| format!("expected {form}")),
     };
     Error::new(place, message)
+}
+
+/// The form that a value should have, in the words of a user. The parser names types of Rust and its own events.
+fn expected(error: &serde_saphyr::Error) -> Option<&'static str> {
+    let (serde_saphyr::Error::InvalidScalar { ty: name, .. } | serde_saphyr::Error::Unexpected { expected: name, .. }) =
+        error
+    else {
+        return None;
+    };
+    Some(match *name {
+        "u8" => "a whole number from 0 to 255",
+        "u16" => "a whole number from 0 to 65535",
+        "u32" => "a whole number from 0 to 4294967295",
+        "u64" => "a whole number, 0 or more, without quotes or a unit",
+        "i8" | "i16" | "i32" | "i64" => "a whole number, without quotes or a unit",
+        "floating point" => "a number, without quotes or a unit",
+        "boolean" => "true or false, without quotes",
+        "mapping start" => "fields in the form `name: value`",
+        "sequence start" => "a list, such as [a, b], or lines that begin with `- `",
+        "string scalar" => "a single value; put a text that begins with [ or { into quotes",
+        _ => return None,
+    })
 }
 
 /// The error's text without its place, which [`Error`] has.
@@ -239,6 +277,18 @@ mod tests {
         let error = read::<Document>("regex: a\nregex: b").unwrap_err();
         assert_eq!(error.line, 2, "{error}");
         assert!(error.message.contains("regex") && !error.message.contains("line"), "{error}");
-        assert_eq!(read::<Document>("count: many").unwrap_err().line, 1);
+    }
+
+    #[test]
+    fn an_error_says_which_form_a_value_needs() {
+        for (text, expected) in [
+            ("count: many", "line 1, column 8: expected a whole number from 0 to 4294967295"),
+            ("labels: [a]", "line 1, column 9: expected fields in the form `name: value`"),
+            ("regex: [a]", "line 1, column 8: expected a single value; put a text that begins with [ or { into quotes"),
+        ] {
+            assert_eq!(read::<Document>(text).unwrap_err().to_string(), expected);
+        }
+        assert!(read::<Vec<u8>>("a: 1").unwrap_err().message.starts_with("expected a list, such as"));
+        assert_eq!(read::<bool>("'true'").unwrap_err().message, "expected true or false, without quotes");
     }
 }

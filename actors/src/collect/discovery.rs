@@ -186,6 +186,7 @@ impl Publisher {
 /// Reads bytes as an answer of HTTP discovery, and as a page and an event of each Kubernetes role. It must not panic.
 pub fn fuzz(bytes: &[u8]) {
     drop(list::json(bytes, "fuzz", ("__meta_url", "fuzz")));
+    drop(list::yaml(bytes, "fuzz", ("__meta_filepath", "fuzz")));
     kubernetes::fuzz(bytes);
 }
 

@@ -1,15 +1,57 @@
-//! `trine check config`: finds out whether Trine can use a configuration of Prometheus. Needs no node.
+//! `trine check config`: finds out whether Trine can use its own configuration or one of Prometheus. Needs no node.
 use std::fmt::Write;
+use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 use trine_actors::collect::config::{self, Loaded};
 
 use super::out;
-use crate::cli::{CheckFlags, CheckWhat};
-use crate::error::Error;
+use crate::cli::{CheckFlags, CheckWhat, NodeFlags};
+use crate::config::Config;
+use crate::error::{Error, chain};
+use crate::tls::{self, Ends};
+
+/// Start of a file that tells its format.
+const HEAD_BYTES: u64 = 64 << 10;
 
 pub(crate) fn run(flags: &CheckFlags) -> Result<(), Error> {
     let CheckWhat::Config { file, syntax_only } = &flags.what;
+    if is_toml(file) { check_own(file, *syntax_only) } else { check_prometheus(file, *syntax_only) }
+}
+
+/// Whether a file is TOML by its name, or by the `[section]` that it begins with.
+fn is_toml(file: &Path) -> bool {
+    // A pipe can be read only once.
+    let head = Some(file).filter(|file| file.is_file()).and_then(|file| std::fs::File::open(file).ok());
+    let mut lines =
+        head.into_iter().flat_map(|head| BufReader::new(head.take(HEAD_BYTES)).lines().map_while(Result::ok));
+    let first = lines.find(|line| !line.trim().is_empty() && !line.trim_start().starts_with('#'));
+    file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"))
+        || first.is_some_and(|line| line.starts_with('[') && line.parse::<toml::Table>().is_ok())
+}
+
+/// Checks a file as a node would that starts with it in this environment.
+fn check_own(file: &Path, syntax_only: bool) -> Result<(), Error> {
+    let flags = NodeFlags { config: Some(file.to_owned()), ..NodeFlags::default() };
+    let refused = |error: Error| failed(file, &[chain(&error)]);
+    let config = Config::load(&flags).map_err(refused)?;
+    if !syntax_only {
+        let inputs =
+            config.input_files().into_iter().filter(|(_, path)| !path.as_os_str().is_empty() && !path.exists());
+        let missing: Vec<_> = inputs.map(|(key, path)| format!("{key}: {} does not exist", path.display())).collect();
+        if !missing.is_empty() {
+            return Err(failed(file, &missing));
+        }
+        config.own_tokens().map_err(refused)?;
+        config.cluster.certificate().map_err(refused)?;
+        tls::load(&config.tls, &Ends::default()).map_err(refused)?;
+    }
+    out::line(format_args!("{}: no errors", file.display()))?;
+    let prometheus = Path::new(&config.prometheus.config_file);
+    if prometheus.exists() { check_prometheus(prometheus, syntax_only) } else { Ok(()) }
+}
+
+fn check_prometheus(file: &Path, syntax_only: bool) -> Result<(), Error> {
     let loaded = config::load(file).map_err(|error| {
         let errors: Vec<String> = error.errors.iter().map(ToString::to_string).collect();
         failed(file, &errors)
@@ -50,7 +92,9 @@ fn summary(file: &Path, loaded: &Loaded) -> String {
         let (path, groups) = (file.path.display(), file.groups.len());
         line(&mut text, format_args!("{path}: {} rules in {groups} groups", rules(&file.groups)));
     }
-    notices.iter().for_each(|notice| line(&mut text, format_args!("notice: {notice}")));
+    for notice in notices.iter().chain(&config.loopback_addresses()) {
+        line(&mut text, format_args!("notice: {notice}"));
+    }
     text
 }
 
@@ -63,9 +107,15 @@ mod tests {
     use super::*;
 
     fn check(text: &str, syntax_only: bool) -> Result<(), String> {
+        check_named("prometheus.yml", text, syntax_only)
+    }
+
+    /// `DIR` in the text is the folder of the file, which also has a `bad.yml`.
+    fn check_named(name: &str, text: &str, syntax_only: bool) -> Result<(), String> {
         let directory = tempfile::tempdir().unwrap();
-        let file = directory.path().join("prometheus.yml");
-        std::fs::write(&file, text).unwrap();
+        let file = directory.path().join(name);
+        std::fs::write(&file, text.replace("DIR", directory.path().to_str().unwrap())).unwrap();
+        std::fs::write(directory.path().join("bad.yml"), "globe: {}").unwrap();
         let result = run(&CheckFlags { what: CheckWhat::Config { file, syntax_only } });
         result.map_err(|error| error.to_string().replace(&format!("{}/", directory.path().display()), ""))
     }
@@ -86,5 +136,32 @@ mod tests {
         let why = check("rule_files: [a.yml]", false).unwrap_err();
         assert!(why.ends_with("rule_files: a.yml does not exist"), "{why}");
         assert_eq!(check("rule_files: [a.yml]", true), Ok(()));
+    }
+
+    #[test]
+    fn a_file_of_trine_is_checked_with_the_files_that_it_names() {
+        for name in ["trine.toml", "trine.conf"] {
+            assert_eq!(check_named(name, "# ours\n[cluster]\nshards = 8\n", false), Ok(()));
+            let why = check_named(name, "[cluster]\nshard = 8\n", false).unwrap_err();
+            assert!(why.starts_with("1 problem") && why.contains("`cluster.shard`"), "{why}");
+        }
+        let why = check_named("trine.toml", "[cluster]\nreplication_factor = 2\n", false).unwrap_err();
+        assert!(why.contains("2 must be 1, 3 or 5"), "{why}");
+        let secret = "[access]\ntoken_file = \"DIR/token\"\n";
+        let why = check_named("trine.toml", secret, false).unwrap_err();
+        assert!(why.ends_with("access.token_file: token does not exist"), "{why}");
+        assert_eq!(check_named("trine.toml", secret, true), Ok(()));
+        let why = check_named("trine.toml", &secret.replace("DIR/token", "DIR/bad.yml"), false).unwrap_err();
+        assert!(why.contains("it can be guessed"), "{why}");
+        let why = check_named("trine.toml", "[prometheus]\nconfig_file = \"DIR/bad.yml\"\n", true).unwrap_err();
+        assert!(why.contains("bad.yml: line 1, column 1: unknown field \"globe\""), "{why}");
+    }
+
+    #[test]
+    fn a_file_of_a_collector_gets_one_error_that_names_the_page() {
+        for (name, text) in [("config.alloy", "logging {\n}\n"), ("otel.yaml", "exporters: {}\nservice: {}\n")] {
+            let why = check_named(name, text, false).unwrap_err();
+            assert!(why.starts_with("1 problem") && why.contains("docs/start/collectors.md"), "{why}");
+        }
     }
 }

@@ -11,7 +11,7 @@ use trine_query::yaml;
 use trine_store::model::signal::key_hash;
 
 use super::check::Checker;
-use super::{PrometheusConfig, ScrapeFile, environment};
+use super::{PrometheusConfig, ScrapeFile, environment, foreign_file};
 
 /// Size of the largest file that is read.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -140,6 +140,7 @@ impl Loader {
         if config.remote_write.0 {
             self.notices.push("remote_write has no effect, because this cluster stores the samples itself".to_owned());
         }
+        self.notices.extend(config.ignored_sections());
         for path in self.matches(&config.scrape_config_files) {
             let (mut file, unread) = self.document::<ScrapeFile>(&path);
             let mut checker = Checker::new(&unread);
@@ -170,7 +171,8 @@ impl Loader {
         let Some(text) = self.text(path) else { return (T::default(), vec![0]) };
         let (document, errors) = yaml::read_all::<T>(&text);
         let lines = lines(&errors);
-        self.note(path, errors);
+        let foreign = errors.first().and_then(|_| foreign_file(&text));
+        self.note(path, foreign.map_or(errors, |error| vec![error]));
         (document.unwrap_or_default(), lines)
     }
 

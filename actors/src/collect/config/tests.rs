@@ -65,7 +65,7 @@ storage: {tsdb: {out_of_order_time_window: 5m}}
     assert_eq!(a.discovery.static_configs[0].labels["version"], "1.10");
     assert_eq!(a.scrape_protocols, ScrapeProtocol::DEFAULTS[1..]);
     assert_eq!(more.http.tls_config.as_ref().unwrap().ca_file, path("ca.pem").to_str().unwrap());
-    assert_eq!(notices.len(), 2, "{notices:?}");
+    assert_eq!(notices.len(), 3, "{notices:?}");
 }
 
 #[test]

@@ -1,5 +1,10 @@
 //! Lists of target groups in JSON or YAML, as files and HTTP servers hold them.
+mod go_json;
+
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
+use trine_query::yaml;
 
 use super::{Labels, TargetGroup};
 
@@ -16,27 +21,25 @@ pub(super) enum ListError {
     #[error("read the list of targets as JSON")]
     Json(#[from] serde_json::Error),
     #[error("read the list of targets as YAML")]
-    Yaml(#[from] trine_query::yaml::Error),
-    #[error("the list of targets is not UTF-8")]
-    Text(#[from] std::str::Utf8Error),
+    Yaml(#[from] yaml::Error),
     #[error("the list of targets needs more than {} MiB of memory", MEMORY_BYTES_MAX >> 20)]
     Memory,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+/// A group as it is written. `null` is an empty value.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 struct Entry {
-    #[serde(default)]
-    targets: Option<Vec<String>>,
-    #[serde(default)]
-    labels: Option<Labels>,
+    targets: Option<Vec<Option<String>>>,
+    labels: Option<BTreeMap<String, Option<String>>>,
 }
 
 impl Entry {
     /// Memory that the targets and the labels will take in a group.
     fn memory_bytes(&self) -> usize {
-        let targets = self.targets.iter().flatten().map(|address| SET_BYTES + ITEM_BYTES + address.len());
-        let labels = self.labels.iter().flatten().map(|(name, value)| 2 * ITEM_BYTES + name.len() + value.len());
+        let bytes = |text: &Option<String>| text.as_ref().map_or(0, String::len);
+        let targets = self.targets.iter().flatten().map(|address| SET_BYTES + ITEM_BYTES + bytes(address));
+        let labels = self.labels.iter().flatten().map(|(name, value)| 2 * ITEM_BYTES + name.len() + bytes(value));
         targets.chain(labels).sum()
     }
 }
@@ -59,12 +62,16 @@ pub(super) fn json(bytes: &[u8], source: &str, meta: (&str, &str)) -> Result<Vec
     if bytes.iter().map(cost).sum::<usize>() > MEMORY_BYTES_MAX {
         return Err(ListError::Memory);
     }
-    groups(serde_json::from_slice(bytes)?, source, meta)
+    // Windows' tools write UTF-16 and byte order marks. Bytes that are neither are read as Go reads them.
+    let is_wide = bytes.iter().take(4).any(|byte| *byte == 0);
+    let text = is_wide.then(|| yaml::decode(bytes.to_vec()).ok()).flatten();
+    let bytes = text.as_ref().map_or(bytes, String::as_bytes);
+    groups(go_json::read(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes))?, source, meta)
 }
 
 /// Reads a list in YAML.
 pub(super) fn yaml(bytes: &[u8], source: &str, meta: (&str, &str)) -> Result<Vec<TargetGroup>, ListError> {
-    let entries: Option<_> = trine_query::yaml::read(std::str::from_utf8(bytes)?)?;
+    let entries: Option<_> = yaml::read(&yaml::first_document(&yaml::decode(bytes.to_vec())?).0)?;
     groups(entries.unwrap_or_default(), source, meta)
 }
 
@@ -75,9 +82,61 @@ fn groups(entries: Vec<Entry>, source: &str, (name, value): (&str, &str)) -> Res
         return Err(ListError::Memory);
     }
     let group = |(i, entry): (usize, Entry)| {
-        let mut labels = entry.labels.unwrap_or_default();
+        let mut labels: Labels =
+            entry.labels.into_iter().flatten().filter_map(|(name, value)| Some((name, value?))).collect();
         labels.insert(name.to_owned(), value.to_owned());
-        TargetGroup::new(format!("{source}:{i}"), &entry.targets.unwrap_or_default(), labels)
+        let targets: Vec<String> = entry.targets.into_iter().flatten().map(Option::unwrap_or_default).collect();
+        TargetGroup::new(format!("{source}:{i}"), &targets, labels)
     };
     Ok(entries.into_iter().enumerate().map(group).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The targets, each as its labels in the form `name=value`.
+    fn shown(groups: Result<Vec<TargetGroup>, ListError>) -> Vec<String> {
+        let show = |labels: Labels| labels.iter().map(|(name, value)| format!("{name}={value} ")).collect::<String>();
+        groups.unwrap().iter().flat_map(|group| group.targets()).map(show).collect()
+    }
+
+    const ONE: &str = "__address__=h:1 b=c m=v ";
+
+    #[test]
+    fn json_is_read_as_go_reads_it() {
+        let read = |bytes: &[u8]| shown(json(bytes, "s", ("m", "v")));
+        assert_eq!(read(b"null"), [""; 0]);
+        assert_eq!(read(br#"[{"targets":null,"labels":null},{}]"#), [""; 0]);
+        let plain = r#"[{"targets":["h:1"],"labels":{"b":"c"}}]"#;
+        for text in [
+            r#"[{"targets":["h:1"],"labels":{"a":null,"b":"c"}}]"#,
+            r#"[{"Targets":["h:1"],"LABELS":{"b":"c"}}]"#,
+            r#"[{"targets":["x:1"],"labels":{"b":"x","b":"c"},"Targets":["h:1"]}]"#,
+            &format!("\u{feff}{plain}\r\n"),
+        ] {
+            assert_eq!(read(text.as_bytes()), [ONE], "{text}");
+        }
+        let wide: Vec<u8> = format!("\u{feff}{plain}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(read(&wide), [ONE]);
+        let latin = b"[{\"targets\":[\"h:1\"],\"labels\":{\"b\":\"K\xf6ln \\u00e9\"}}]";
+        assert_eq!(read(latin), ["__address__=h:1 b=K\u{fffd}ln é m=v "]);
+        for text in ["", "[null]", r#"[{"target":[]}]"#, r#"[{"labels":{"a":1}}]"#, r#"{"targets":[]}"#] {
+            assert!(json(text.as_bytes(), "s", ("m", "v")).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn yaml_is_read_as_go_reads_it() {
+        for text in [
+            "- {targets: ['h:1'], labels: {b: c}}\n---\n",
+            "---\n- {targets: ['h:1'], labels: {b: c}}\n---\n- targets: ['x:1']\n",
+            "- targets: ['h:1']#c\n  labels: {a: null, b: c, d: ~}\n",
+        ] {
+            assert_eq!(shown(yaml(text.as_bytes(), "s", ("m", "v"))), [ONE], "{text}");
+        }
+        for text in ["", "null", "---\n", "[]"] {
+            assert_eq!(shown(yaml(text.as_bytes(), "s", ("m", "v"))), [""; 0], "{text}");
+        }
+    }
 }

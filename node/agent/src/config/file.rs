@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use trine_actors::collect::config::foreign_file;
 use trine_query::yaml;
 
 use super::environment::{self, Variables};
@@ -84,7 +85,7 @@ impl File {
         let (document, second_document) = yaml::first_document(&text);
         match yaml::read_all::<Self>(&document) {
             (Some(file), errors) if errors.is_empty() => Ok(Self { second_document, ..file }),
-            (_, errors) => Err(errors),
+            (_, errors) => Err(foreign_file(&text).map_or(errors, |error| vec![error])),
         }
     }
 

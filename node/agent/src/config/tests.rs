@@ -18,6 +18,14 @@ fn load(text: &str) -> Result<Plan, Error> {
 }
 
 #[test]
+fn a_file_of_a_collector_gets_one_error_that_names_the_page() {
+    for text in ["loki.write \"a\" {\n}\n", "receivers: {}\nservice: {}\n"] {
+        let errors = File::parse(text.into(), None).unwrap_err();
+        assert!(matches!(&errors[..], [error] if error.message.contains("docs/start/collectors.md")), "{errors:?}");
+    }
+}
+
+#[test]
 fn each_error_names_the_file_the_line_and_the_cause() {
     let job = |rest: &str| format!("{CLIENT}scrape_configs:\n  - job_name: a\n{rest}");
     let files = |rest: &str| job(&format!("    static_configs: [{{labels: {{__path__: /a}}}}]\n{rest}"));

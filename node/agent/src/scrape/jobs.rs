@@ -21,6 +21,10 @@ impl NodeJobs {
         if !config.rule_files.is_empty() {
             notices.push("rule_files has no effect, because the cluster evaluates rules".to_owned());
         }
+        if !config.alerting.alertmanagers.is_empty() {
+            notices.push("alerting has no effect, because the cluster sends alerts".to_owned());
+        }
+        notices.extend(config.ignored_sections());
         config.scrape_configs.retain_mut(|job| {
             let refusal = job.reason().or_else(|| restrict(job, host).err().map(|why| why.to_string()));
             let (name, line) = (&job.job_name, job.place.line);
