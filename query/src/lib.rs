@@ -8,6 +8,8 @@ mod calendar;
 pub mod completeness;
 pub mod error;
 pub mod fragment;
+pub mod go_regex;
+mod go_values;
 pub mod helpers;
 mod lanes;
 pub mod logql;

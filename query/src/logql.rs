@@ -17,7 +17,6 @@ mod series_labels;
 mod state;
 mod templates;
 mod units;
-mod values;
 
 pub use answer::{
     Direction, IndexStats, LogAnswer, LogEntry, LogInstant, LogQuery, LogStats, LogStream, LogValue, MatrixSeries,
@@ -28,8 +27,8 @@ pub use engine::{
     labels, patterns, query_range, query_range_within, series,
 };
 pub use metadata_name::metadata_name;
-pub use parser::{parse, parse_selector};
-pub use pipeline::{ANSI, Digest, LineSelector, StageScope, StageTemplate, TemplateError, logfmt_pairs};
+pub use parser::{check_storable, parse, parse_selector};
+pub use pipeline::{ANSI, Digest, Host, LineSelector, StageScope, StageTemplate, TemplateError, logfmt_pairs};
 pub use series_labels::SeriesLabels;
 pub use units::{parse_bytes, parse_duration_ns};
 

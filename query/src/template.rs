@@ -18,11 +18,13 @@ mod tree;
 mod value;
 
 pub use self::alert::{AlertScope, Queries, QuerySample, alert_functions, check_alert, expand_alert};
+pub(crate) use self::duration::{Duration, SECOND_NS};
 pub(crate) use self::function::{
-    Called, Failed, Function, Functions, Kind, Scope, check_length, functions, lower, replace_matches, text_of, title,
-    upper, url_encode,
+    Called, Compiled, Failed, Function, Functions, Kind, Scope, check_length, functions, lower, lower_letter, regex_of,
+    replace_matches, text_of, title, upper, upper_letter, url_encode,
 };
-pub use self::time::TimeLayout;
-pub(crate) use self::time::{Time, Zone};
+pub(crate) use self::printf::quote;
+pub(crate) use self::time::Time;
+pub use self::time::{TimeLayout, Zone};
 pub(crate) use self::tree::Template;
 pub(crate) use self::value::Value;

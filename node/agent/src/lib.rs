@@ -9,7 +9,7 @@
 //! files journal syslog push_api otlp scrape     sources
 //! intake                                        parts that the journal and the listeners share
 //! targets stage outbox                          paths with labels, pipelines, the way to a receiver
-//! line board                                    a finished line; the state of every part
+//! line board period                             a finished line; the state of every part; durations in the file
 //! columns memory size                           tables, the cgroup's limit and byte counts, for the node, too
 //! ```
 pub mod board;
@@ -24,6 +24,7 @@ pub mod line;
 pub mod memory;
 pub mod otlp;
 pub mod outbox;
+mod period;
 pub mod push_api;
 pub mod run;
 pub mod scrape;

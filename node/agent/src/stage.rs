@@ -15,6 +15,7 @@ mod jmespath;
 mod json;
 mod labels;
 mod limits;
+mod local_zone;
 mod memos;
 mod metrics;
 mod options;
@@ -49,6 +50,8 @@ const FUZZED: &str = r"
 - eventlogmessage: {source: a}
 - timestamp: {source: t, format: RFC3339, fallback_formats: [Unix, UnixMs, RFC850, 'Jan _2 15:04:05.000']}
 - replace: {expression: '(x(?P<y>y)?)', replace: '{{ .Value | upper }}'}
+- template: {source: u, template: '{{ snakecase .Entry | camelcase | wrap 3 | abbrevboth 5 9 }}{{ b64dec .Entry }}{{ b32dec .Entry }}'}
+- template: {source: u, template: '{{ addf .Entry 1 | int }}{{ clean .Entry }}{{ urlParse .Entry | toPrettyJson }}'}
 - labels: {a: , k: }
 - decolorize:
 - pack: {labels: [b]}

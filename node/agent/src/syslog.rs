@@ -68,8 +68,7 @@ impl Syslog {
         let tls = acceptor(&config.tls_config).await?;
         let (mut running, stop) = Running::new();
         let (queue, chunks) = queue::new(memory_bytes / 4);
-        let idle =
-            config.idle_timeout.filter(|idle| idle.0 > 0).map_or(IDLE_TIMEOUT, |idle| Duration::from_millis(idle.0));
+        let idle = config.idle_timeout.filter(|idle| !idle.is_zero()).unwrap_or(IDLE_TIMEOUT);
         let new_report =
             |scheme: &str, address| Report::new("syslog", &name, format!("{scheme}://{address}"), None, board);
         let (address, report) = match config.listen_protocol {

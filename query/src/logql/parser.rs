@@ -11,8 +11,9 @@ use trine_store::index::Matcher;
 use self::cursor::Cursor;
 use super::QUERY_BYTES_MAX;
 use super::ast::{Expr, LogExpr, MetricExpr};
-use super::lexer::Token;
+use super::lexer::{Token, lex};
 use crate::error::{Error, Result};
+use crate::go_regex::portable;
 
 /// Parses and checks a query.
 pub fn parse(query: &str) -> Result<Expr> {
@@ -42,6 +43,17 @@ pub fn parse_selector(text: &str) -> Result<Vec<Matcher>> {
         return Err(meaning("only label matchers are supported"));
     }
     Ok(log.matchers)
+}
+
+/// Checks a query whose text the cluster keeps, and which nodes of older releases must therefore read, too.
+pub fn check_storable(query: &str) -> Result<()> {
+    let is_newer = |token: &Token| matches!(token, Token::Str(text) if portable(text) != text.as_str());
+    if lex(query, true).iter().any(|spanned| is_newer(&spanned.token)) {
+        return Err(meaning(
+            "groups of a regular expression need different names that begin with no digit; rename them",
+        ));
+    }
+    Ok(())
 }
 
 /// Parses a query without the check of its selectors: for text that the asking node has checked or made itself.

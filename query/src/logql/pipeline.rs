@@ -23,18 +23,19 @@ use trine_store::re2;
 
 use self::json::JsonPath;
 pub(super) use self::label_filter::Filter;
-use self::labels::EXTRACTED;
 pub(super) use self::labels::EntryLabels;
+use self::labels::{EXTRACTED, push_sanitized};
 pub(super) use self::line::{LineMatcher, text_of};
 pub use self::logfmt::logfmt_pairs;
 pub(super) use self::parser::{Need, Parser};
 pub(super) use self::pattern::Pattern;
 pub(super) use self::required::{Required, required_labels};
 pub use self::selector::LineSelector;
-pub use self::template::{Digest, StageScope, StageTemplate, TemplateError};
+pub use self::template::{Digest, Host, StageScope, StageTemplate, TemplateError};
 use self::template::{Failed, Template};
 use super::ast::{LabelFilter, LabelFormat, LabelPick, Stage};
 use crate::error::{Error, Result};
+use crate::go_regex::{GoRegex, RegexError, portable};
 use crate::memory::Exceeded;
 
 /// Label that names the first error of an entry.
@@ -122,7 +123,8 @@ enum Step {
         strict: bool,
         fields: Vec<(String, String)>,
     },
-    Regexp(Regex),
+    /// With the number and the label of each named group.
+    Regexp(Regex, Vec<(usize, String)>),
     Pattern(Pattern),
     /// With it, the line that comes out matters.
     Unpack {
@@ -197,6 +199,15 @@ impl Pipeline {
         self.steps.iter().any(Step::has_template)
     }
 
+    /// The fault of the first constant regular expression in a template that does not compile.
+    pub(super) fn broken_regex(&self) -> Option<&RegexError> {
+        self.steps.iter().find_map(|step| match step {
+            Step::LineFormat(template) => template.broken_regex(),
+            Step::LabelFormat(formats) => formats.iter().find_map(|(_, source)| source.template()?.broken_regex()),
+            _ => None,
+        })
+    }
+
     /// Runs the stages over one line. `false` drops the line; otherwise `line` and `labels` are the result. Errors when the
     /// labels' account has no room for what a stage makes.
     pub(super) fn process(
@@ -257,7 +268,7 @@ fn compile_stage(stage: &Stage) -> Checked<Step> {
             strict: *strict,
             fields: fields.iter().map(|e| (e.label.clone(), e.expression.clone())).collect(),
         },
-        Stage::Regexp(pattern) => Step::Regexp(regex(pattern)?),
+        Stage::Regexp(pattern) => compile_regexp(pattern)?,
         Stage::Pattern(pattern) => Step::Pattern(Pattern::captures(pattern)?),
         Stage::Unpack => Step::Unpack { line: true },
         Stage::LabelFilter(filter) => Step::Filter(Filter::check(filter)?),
@@ -273,6 +284,16 @@ fn compile_stage(stage: &Stage) -> Checked<Step> {
     })
 }
 
+fn compile_regexp(pattern: &str) -> Checked<Step> {
+    let regex = GoRegex::new(pattern).map_err(|error| Refused(error.to_string()))?;
+    let label = |(number, name): (usize, &str)| {
+        let mut label = String::new();
+        push_sanitized(&mut label, name);
+        (number, label)
+    };
+    Ok(Step::Regexp(Regex::clone(&regex), regex.names().map(label).collect()))
+}
+
 fn compile_format(format: &LabelFormat) -> Checked<(String, FormatSource)> {
     Ok(match format {
         LabelFormat::Rename { to, from } => (to.clone(), FormatSource::Label(from.clone())),
@@ -285,7 +306,7 @@ fn compile_format(format: &LabelFormat) -> Checked<(String, FormatSource)> {
 
 /// A pattern with a bound on its compiled size.
 fn regex(pattern: &str) -> Checked<Regex> {
-    re2::compile(pattern).map_err(|e| Refused(format!("error parsing regexp: {e}")))
+    re2::compile(&portable(pattern)).map_err(|e| Refused(format!("error parsing regexp: {e}")))
 }
 
 /// Adds the labels that stages read; `false` if a template reads all. `line` says whether the line matters after the last
@@ -373,7 +394,7 @@ impl Step {
             | Self::JsonFields(_)
             | Self::Logfmt { .. }
             | Self::LogfmtFields { .. }
-            | Self::Regexp(_)
+            | Self::Regexp(..)
             | Self::Pattern(_)
                 if wanted.is_satisfied(labels) => {}
             Self::Unpack { line: false } if wanted.is_satisfied(labels) => {}
@@ -381,7 +402,7 @@ impl Step {
             Self::JsonFields(fields) => json::extract_fields(line, fields, wanted, labels),
             Self::Logfmt { strict, keep_empty } => logfmt::extract_all(line, *strict, *keep_empty, wanted, labels),
             Self::LogfmtFields { strict, fields } => logfmt::extract_fields(line, *strict, fields, wanted, labels),
-            Self::Regexp(regex) => extract_groups(regex, line, wanted, labels),
+            Self::Regexp(regex, names) => extract_groups(regex, names, line, wanted, labels),
             Self::Pattern(pattern) => pattern.extract(line, wanted, labels),
             Self::Unpack { .. } => {
                 if let Some(entry) = json::unpack(line, labels) {
@@ -407,11 +428,10 @@ impl Step {
     }
 }
 
-fn extract_groups(regex: &Regex, line: &str, wanted: &Wanted, labels: &mut EntryLabels) {
+fn extract_groups(regex: &Regex, names: &[(usize, String)], line: &str, wanted: &Wanted, labels: &mut EntryLabels) {
     let Some(captures) = regex.captures(line) else { return };
-    for (i, name) in regex.capture_names().enumerate() {
-        let Some(name) = name.filter(|n| wanted.has(n)) else { continue };
-        labels.set_parsed(name, captures.get(i).map_or("", |m| m.as_str()));
+    for (number, name) in names.iter().filter(|(_, name)| wanted.has(name)) {
+        labels.set_parsed(name, captures.get(*number).map_or("", |m| m.as_str()));
     }
 }
 

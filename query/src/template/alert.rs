@@ -7,12 +7,11 @@ mod tests;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use regex::Regex;
-
 use self::function::AlertFunction;
-use super::function::{Called, Failed, Scope};
+use super::function::{Called, Compiled, Failed, Scope};
 use super::tree::Template;
 use super::value::{Record, Value};
+use crate::go_regex::GoRegex;
 use crate::memory::{Account, QueryMemory};
 
 /// Declares the variables of alerts. Errors count its columns, too.
@@ -87,7 +86,7 @@ struct Evaluation<'a> {
     scope: &'a AlertScope<'a>,
     queries: &'a dyn Queries,
     queries_count: usize,
-    regexes: HashMap<String, Regex>,
+    regexes: HashMap<String, GoRegex>,
     data: Value,
     memory: Account,
 }
@@ -126,7 +125,7 @@ impl Scope for Evaluation<'_> {
         None
     }
 
-    fn call(&mut self, function: AlertFunction, arguments: &[Value], _regex: Option<&Regex>) -> Called<Value> {
+    fn call(&mut self, function: AlertFunction, arguments: &[Value], _regex: Option<&Compiled>) -> Called<Value> {
         self.apply(function, arguments)
     }
 }

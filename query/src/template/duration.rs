@@ -1,7 +1,7 @@
 //! Lengths of time in nanoseconds.
 use std::fmt;
 
-pub(super) const SECOND_NS: i64 = 1_000_000_000;
+pub(crate) const SECOND_NS: i64 = 1_000_000_000;
 
 /// Nanoseconds, which may be negative.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -9,7 +9,8 @@ pub(crate) struct Duration(pub(crate) i64);
 
 impl Duration {
     pub(crate) fn seconds(self) -> f64 {
-        self.0 as f64 / SECOND_NS as f64
+        // Go adds the two parts, which can change the last digit.
+        (self.0 / SECOND_NS) as f64 + (self.0 % SECOND_NS) as f64 / SECOND_NS as f64
     }
 
     /// The next multiple of `unit` towards zero.
@@ -18,7 +19,7 @@ impl Duration {
     }
 
     /// The nearest multiple of `unit`; halves go away from zero.
-    pub(super) fn rounded(self, unit: Self) -> Self {
+    pub(crate) fn rounded(self, unit: Self) -> Self {
         if unit.0 <= 0 {
             return self;
         }

@@ -1,8 +1,10 @@
 //! Functions of templates: names, parameters, and the border between Go's own and those of a dialect.
-use regex::Regex;
+use std::borrow::Cow;
 
 use super::builtin::Builtin;
+use super::time::Zone;
 use super::value::Value;
+use crate::go_regex::{GoRegex, RegexError};
 use crate::memory::{Account, Exceeded};
 
 /// Longest text that a function makes, in bytes.
@@ -10,6 +12,9 @@ pub(crate) const TEXT_MAX: usize = 1 << 20;
 
 /// Result of a function; the error is in the words for the user.
 pub(crate) type Called<T> = Result<T, String>;
+
+/// A constant regular expression, which is compiled once. A broken one fails the call, not the template.
+pub(crate) type Compiled = Result<GoRegex, RegexError>;
 
 /// Type that a parameter takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +44,15 @@ impl Kind {
         }
     }
 
+    /// The value of a constant for a parameter of this kind: `28800e9` is an integer where one is needed.
+    pub(super) fn converted(self, constant: Value) -> Value {
+        let fits = |float: f64| float.fract() == 0.0 && (i64::MIN as f64..i64::MAX as f64).contains(&float);
+        match (self, constant) {
+            (Self::Int | Self::Duration, Value::Float(float)) if fits(float) => Value::Int(float as i64),
+            (_, constant) => constant,
+        }
+    }
+
     pub(super) fn takes(self, value: &Value) -> bool {
         match self {
             Self::Any | Self::Many => true,
@@ -60,10 +74,19 @@ pub(crate) trait Functions: Copy + std::fmt::Debug + PartialEq + 'static {
 
     fn parameters(self) -> &'static [Kind];
 
-    /// Whether the first argument is a regular expression. A constant one is compiled once, and if it is broken, the
-    /// template is refused.
+    /// Whether the first argument is a regular expression.
     fn takes_regex(self) -> bool {
         false
+    }
+
+    /// Whether the function changes the map that is its first argument. Its result is the changed map.
+    fn changes_map(self) -> bool {
+        false
+    }
+
+    /// Advice for a function that the dialect's original has, and the dialect lacks.
+    fn advice(_name: &str) -> Option<&'static str> {
+        None
     }
 }
 
@@ -74,7 +97,7 @@ pub(crate) enum Function<F> {
 }
 
 impl<F: Functions> Function<F> {
-    pub(super) fn from_name(name: &str) -> Option<Self> {
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
         F::from_name(name).or_else(|| Builtin::from_own_name(name).map(Self::Builtin))
     }
 
@@ -100,6 +123,11 @@ pub(crate) trait Scope {
     /// Longest text that the template may make, in bytes.
     fn output_bytes_max(&self) -> usize;
 
+    /// The zone that `Local` stands for.
+    fn local_zone(&self) -> Zone {
+        Zone::UTC
+    }
+
     /// The outermost dot.
     fn dot(&self) -> Value;
 
@@ -108,7 +136,7 @@ pub(crate) trait Scope {
 
     /// Applies a function to arguments of the kinds that it takes; a piped one is the last. `regex` is the first
     /// argument if it is constant and a pattern.
-    fn call(&mut self, function: Self::Function, arguments: &[Value], regex: Option<&Regex>) -> Called<Value>;
+    fn call(&mut self, function: Self::Function, arguments: &[Value], regex: Option<&Compiled>) -> Called<Value>;
 }
 
 /// The reason why a template gives no text.
@@ -137,14 +165,14 @@ macro_rules! functions {
             #[allow(dead_code, reason = "only some dialects are listed for clients")]
             pub(crate) const NAMES: &'static [&'static str] = &[$($($name),+),+];
 
-            fn named(name: &str) -> Option<Self> {
+            pub(crate) fn named(name: &str) -> Option<Self> {
                 match name {
                     $($($name)|+ => Some(Self::$function),)+
                     _ => None,
                 }
             }
 
-            fn kinds(self) -> &'static [$crate::template::Kind] {
+            pub(crate) fn kinds(self) -> &'static [$crate::template::Kind] {
                 match self { $(Self::$function => &[$($crate::template::Kind::$kind),*]),+ }
             }
         }
@@ -166,17 +194,33 @@ pub(crate) fn text_of(arguments: &[Value], at: usize) -> Called<&str> {
     }
 }
 
+/// The regular expression that is the first argument.
+pub(crate) fn regex_of<'r>(arguments: &[Value], constant: Option<&'r Compiled>) -> Called<Cow<'r, GoRegex>> {
+    match constant {
+        Some(compiled) => compiled.as_ref().map(Cow::Borrowed).map_err(ToString::to_string),
+        None => GoRegex::new(text_of(arguments, 0)?).map(Cow::Owned).map_err(|error| error.to_string()),
+    }
+}
+
 /// `text` with each match of `regex` replaced; `$1` and `${name}` stand for groups if `expands`.
-pub(crate) fn replace_matches(regex: &Regex, text: &str, replacement: &str, expands: bool) -> Called<String> {
-    // Each character may name a group, and the groups of all matches are parts of the text.
-    let count = regex.find_iter(text).count();
-    let expands = expands && replacement.contains('$');
-    let longest = replacement.len().saturating_mul(if expands { text.len() + count } else { count });
-    check_length(text.len().saturating_add(longest))?;
-    Ok(match expands {
-        true => regex.replace_all(text, replacement).into_owned(),
-        false => regex.replace_all(text, regex::NoExpand(replacement)).into_owned(),
-    })
+pub(crate) fn replace_matches(regex: &GoRegex, text: &str, replacement: &str, expands: bool) -> Called<String> {
+    // This bounds the work, too, because a reference may give no text.
+    check_length(replacement.len().saturating_mul(regex.find_iter(text).count()))?;
+    if !expands || !replacement.contains('$') {
+        return Ok(regex.replace_all(text, regex::NoExpand(replacement)).into_owned());
+    }
+    let mut out = String::with_capacity(text.len());
+    let mut copied = 0;
+    for captures in regex.captures_iter(text) {
+        let whole = captures.get(0).map_or(copied..copied, |whole| whole.range());
+        out.push_str(&text[copied..whole.start]);
+        copied = whole.end;
+        for piece in regex.expand(&captures, replacement) {
+            check_length(out.len() + piece.len())?;
+            out.push_str(piece);
+        }
+    }
+    Ok(out + &text[copied..])
 }
 
 /// The text in upper case. Like Go, it changes letter by letter: `ß` has no single capital and stays.
@@ -186,13 +230,14 @@ pub(crate) fn upper(text: &str) -> String {
 
 /// The text in lower case, letter by letter.
 pub(crate) fn lower(text: &str) -> String {
-    if text.is_ascii() {
-        return text.to_ascii_lowercase();
-    }
-    text.chars().map(|c| c.to_lowercase().next().unwrap_or(c)).collect()
+    if text.is_ascii() { text.to_ascii_lowercase() } else { text.chars().map(lower_letter).collect() }
 }
 
-fn upper_letter(c: char) -> char {
+pub(crate) fn lower_letter(c: char) -> char {
+    c.to_lowercase().next().unwrap_or(c)
+}
+
+pub(crate) fn upper_letter(c: char) -> char {
     let mut upper = c.to_uppercase();
     match (upper.next(), upper.next()) {
         (Some(one), None) => one,

@@ -71,10 +71,10 @@ impl<'m> Method<'m> {
         Some(Self { value, name, parameters })
     }
 
-    /// Applies the method to arguments of the kinds that it takes.
-    pub(super) fn apply(&self, arguments: &[Value]) -> Called<Value> {
+    /// Applies the method to arguments of the kinds that it takes. `local` is the zone of the name `Local`.
+    pub(super) fn apply(&self, arguments: &[Value], local: &Zone) -> Called<Value> {
         match self.value {
-            Value::Time(time) => of_time(time, self.name, arguments),
+            Value::Time(time) => of_time(time, self.name, arguments, local),
             Value::Duration(duration) => Ok(of_duration(*duration, self.name, arguments)),
             other => Ok(Value::Text(other.to_string())),
         }
@@ -85,7 +85,7 @@ fn duration_of(arguments: &[Value]) -> Duration {
     Duration(arguments.first().and_then(Value::whole).unwrap_or(0))
 }
 
-fn of_time(time: &Time, name: &str, arguments: &[Value]) -> Called<Value> {
+fn of_time(time: &Time, name: &str, arguments: &[Value], local: &Zone) -> Called<Value> {
     if let Some(Value::Time(other)) = arguments.first() {
         return Ok(match name {
             "After" => Value::Bool(time > other),
@@ -97,7 +97,7 @@ fn of_time(time: &Time, name: &str, arguments: &[Value]) -> Called<Value> {
     }
     let date = time.civil();
     let whole = |int: i64| Ok(Value::Int(int));
-    let unix = |unit_ns: i128| whole(i64::try_from(time.ns().div_euclid(unit_ns)).unwrap_or(i64::MAX));
+    let unix = |unit_ns: i128| whole(time.unix(unit_ns));
     let number = |at: usize| arguments.get(at).map_or(0, Value::to_int);
     let changed = match name {
         "Year" => return whole(date.year),
@@ -116,15 +116,17 @@ fn of_time(time: &Time, name: &str, arguments: &[Value]) -> Called<Value> {
         "IsDST" => return Ok(Value::Bool(time.is_summer_time())),
         "IsZero" => return Ok(Value::Bool(time.is_zero())),
         "Location" => return Ok(Value::Text(time.zone().name().to_owned())),
-        "String" | "GoString" => return Ok(Value::Text(time.to_string())),
+        "String" => return Ok(Value::Text(time.to_string())),
+        "GoString" => return Ok(Value::Text(time.go_syntax())),
         "Format" => {
             let layout = arguments.first().map(Value::to_string).unwrap_or_default();
             return Ok(Value::Text(time.format(&layout)));
         }
-        "UTC" | "Local" => time.clone().in_zone(Zone::UTC),
+        "UTC" => time.clone().in_zone(Zone::UTC),
+        "Local" => time.clone().in_zone(local.clone()),
         "In" => {
             let name = arguments.first().map(Value::to_string).unwrap_or_default();
-            let zone = Zone::named(&name).ok_or_else(|| format!("unknown time zone {name}"))?;
+            let zone = Zone::named_or_local(&name, local).ok_or_else(|| format!("unknown time zone {name}"))?;
             time.clone().in_zone(zone)
         }
         "Add" => time.plus(duration_of(arguments)),

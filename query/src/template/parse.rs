@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::function::Functions;
 use super::token::{Item, Token, items};
 use super::tree::{Node, Pipe, Place, Template};
+use crate::go_regex::RegexError;
 
 /// Deepest nesting of blocks and parentheses.
 const DEPTH_MAX: usize = 100;
@@ -33,11 +34,12 @@ impl<F: Functions> Template<F> {
             loops: 0,
             depth: 0,
             defined: BTreeMap::new(),
+            broken_regex: None,
         };
         match parser.whole() {
             Ok(nodes) => {
-                let defined = parser.defined;
-                Ok(Self { name: name.to_owned(), text, nodes, defined })
+                let Parser { defined, broken_regex, .. } = parser;
+                Ok(Self { name: name.to_owned(), text, nodes, defined, broken_regex })
             }
             Err(Fault { position, message }) => {
                 let line = 1 + text.as_bytes()[..position].iter().filter(|byte| **byte == b'\n').count();
@@ -58,6 +60,7 @@ struct Parser<'t, F> {
     loops: usize,
     depth: usize,
     defined: BTreeMap<String, Vec<Node<F>>>,
+    broken_regex: Option<RegexError>,
 }
 
 /// End of a list of nodes.

@@ -1,11 +1,13 @@
-//! Go's `fmt.Sprintf` and `fmt.Sprint`, for the verbs that texts, numbers, truths and times have.
-use trine_store::go_string::quote;
+//! Go's `fmt.Sprintf` and `fmt.Sprint`.
+mod scalar;
 
+pub(super) use self::scalar::general;
+pub(crate) use self::scalar::quote;
 use super::function::{Called, check_length};
-use super::value::{Value, shortest, with_go_exponent};
+use super::value::Value;
 
 /// Largest width or precision.
-const WIDTH_MAX: usize = 1_000;
+const WIDTH_MAX: i64 = 1_000;
 
 /// The values one after the other, with a blank between two that are no texts.
 pub(super) fn print(values: &[Value]) -> String {
@@ -20,9 +22,14 @@ pub(super) fn print(values: &[Value]) -> String {
     out
 }
 
-/// Flags, width and precision between `%` and the verb.
+/// A verb with its flags, width and precision.
 #[derive(Default)]
 struct Form {
+    verb: char,
+    /// `%#v`.
+    go_syntax: bool,
+    /// `%+v` or `%#v`.
+    names_fields: bool,
     minus: bool,
     plus: bool,
     sharp: bool,
@@ -30,6 +37,8 @@ struct Form {
     zero: bool,
     width: usize,
     precision: Option<usize>,
+    /// Whether `.*` took a negative number.
+    has_bad_precision: bool,
 }
 
 /// Arguments in the order in which the verbs take them.
@@ -38,6 +47,8 @@ struct Arguments<'v> {
     next: usize,
     /// Whether a verb has named its argument: `%[2]d`.
     named: bool,
+    /// Whether the current verb has named an argument that is not there.
+    is_out_of_range: bool,
 }
 
 impl<'v> Arguments<'v> {
@@ -52,7 +63,11 @@ impl<'v> Arguments<'v> {
         let Some((number, rest)) = text.strip_prefix('[').and_then(|inner| inner.split_once(']')) else { return text };
         let Ok(number) = number.parse::<usize>() else { return text };
         self.named = true;
-        self.next = number.wrapping_sub(1);
+        if (1..=self.values.len()).contains(&number) {
+            self.next = number - 1;
+        } else {
+            self.is_out_of_range = true;
+        }
         rest
     }
 }
@@ -60,19 +75,29 @@ impl<'v> Arguments<'v> {
 pub(super) fn printf(format: &str, values: &[Value]) -> Called<String> {
     let mut out = String::new();
     let mut rest = format;
-    let mut values = Arguments { values, next: 0, named: false };
+    let mut values = Arguments { values, next: 0, named: false, is_out_of_range: false };
     while let Some(at) = rest.find('%') {
         out.push_str(&rest[..at]);
-        let (form, after) = form(&rest[at + 1..], &mut values);
+        let (mut form, after) = form(&rest[at + 1..], &mut values);
         let Some(verb) = after.chars().next() else {
             out.push_str("%!(NOVERB)");
             return Ok(out);
         };
         rest = &after[verb.len_utf8()..];
-        match (verb, if verb == '%' { None } else { values.take() }) {
+        form.verb = verb;
+        if verb == 'v' {
+            form.go_syntax = std::mem::take(&mut form.sharp);
+            form.names_fields = std::mem::take(&mut form.plus) || form.go_syntax;
+        }
+        if form.has_bad_precision {
+            out.push_str("%!(BADPREC)");
+        }
+        let is_out_of_range = std::mem::take(&mut values.is_out_of_range);
+        match (verb, if verb == '%' || is_out_of_range { None } else { values.take() }) {
             ('%', _) => out.push('%'),
+            (_, None) if is_out_of_range => out.push_str(&format!("%!{verb}(BADINDEX)")),
             (_, None) => out.push_str(&format!("%!{verb}(MISSING)")),
-            (_, Some(value)) => out.push_str(&pad(one(verb, &form, value), &form)),
+            (_, Some(value)) => argument(&mut out, &form, value)?,
         }
         check_length(out.len())?;
     }
@@ -104,147 +129,150 @@ fn form<'f>(text: &'f str, values: &mut Arguments<'_>) -> (Form, &'f str) {
         *rest = values.seek(rest);
         if let Some(after) = rest.strip_prefix('*') {
             *rest = after;
-            return values.take().and_then(|value| usize::try_from(value.to_int()).ok()).unwrap_or(0).min(WIDTH_MAX);
+            return values.take().map_or(0, Value::to_int).clamp(-WIDTH_MAX, WIDTH_MAX);
         }
         let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-        let number = rest[..digits].parse().unwrap_or(0);
+        let number: i64 = rest[..digits].parse().unwrap_or(0);
         *rest = &rest[digits..];
         number.min(WIDTH_MAX)
     };
-    form.width = number(&mut rest);
+    let width = number(&mut rest);
+    form.width = width.unsigned_abs() as usize;
+    form.minus |= width < 0;
     if let Some(after) = rest.strip_prefix('.') {
         rest = after;
-        form.precision = Some(number(&mut rest));
+        form.precision = usize::try_from(number(&mut rest)).ok();
+        form.has_bad_precision = form.precision.is_none();
     }
     rest = values.seek(rest);
+    form.zero &= !form.minus;
     (form, rest)
 }
 
-/// Fills up to the width: with zeros behind the sign of a number, otherwise with blanks.
-fn pad(text: String, form: &Form) -> String {
-    let missing = form.width.saturating_sub(text.chars().count());
-    if form.minus {
-        return text + &" ".repeat(missing);
+impl Form {
+    /// Fills up to the width, with zeros if the flag asks for them.
+    fn pad(&self, text: String) -> String {
+        self.pad_with(text, if self.zero { "0" } else { " " })
     }
-    if form.zero {
-        let digits = text.strip_prefix(['-', '+', ' ']).unwrap_or(&text);
-        return format!("{}{}{digits}", &text[..text.len() - digits.len()], "0".repeat(missing));
-    }
-    " ".repeat(missing) + &text
-}
 
-/// One value by its verb.
-fn one(verb: char, form: &Form, value: &Value) -> String {
-    match (verb, value) {
-        ('v', Value::Float(value)) => signed(float('g', form, *value), form),
-        ('v', Value::Int(int)) => signed(int.to_string(), form),
-        ('v', _) => cut(value.shown(), form),
-        ('T', _) => value.kind().to_owned(),
-        ('t', Value::Bool(truth)) => truth.to_string(),
-        ('s', Value::Nil | Value::Int(_) | Value::Float(_) | Value::Bool(_)) => wrong(verb, value),
-        ('s', _) => cut(value.to_string(), form),
-        ('q', Value::Text(text)) => quote(&cut(text.clone(), form)),
-        ('x' | 'X', Value::Text(text)) => text.bytes().map(|b| hex(u64::from(b), 2, verb)).collect(),
-        ('e' | 'E' | 'f' | 'F' | 'g' | 'G', Value::Float(value)) => signed(float(verb, form, *value), form),
-        ('d' | 'x' | 'X' | 'o' | 'b' | 'c' | 'q' | 'U', value) => match value.whole() {
-            Some(int) => integer(verb, form, int),
-            None => wrong(verb, value),
-        },
-        _ => wrong(verb, value),
+    fn pad_with(&self, text: String, filler: &str) -> String {
+        match self.width.saturating_sub(text.chars().count()) {
+            0 => text,
+            missing if self.minus => text + &" ".repeat(missing),
+            missing => filler.repeat(missing) + &text,
+        }
+    }
+
+    fn sign(&self, is_negative: bool) -> &'static str {
+        match () {
+            () if is_negative => "-",
+            () if self.plus => "+",
+            () if self.blank => " ",
+            () => "",
+        }
+    }
+
+    /// The digits in capitals, if the verb is a capital.
+    fn in_case(&self, digits: String) -> String {
+        if self.verb.is_ascii_uppercase() { digits.to_ascii_uppercase() } else { digits }
     }
 }
 
-/// The text for a value that the verb does not take.
-fn wrong(verb: char, value: &Value) -> String {
-    match value {
-        Value::Nil => format!("%!{verb}(<nil>)"),
-        _ => format!("%!{verb}({}={value})", value.kind()),
+/// Writes an argument.
+fn argument(out: &mut String, form: &Form, value: &Value) -> Called<()> {
+    match (form.verb, value) {
+        ('T', _) | ('v', Value::Nil) => out.push_str(&form.pad(value.type_name().to_owned())),
+        (verb, Value::Nil) => out.push_str(&format!("%!{verb}(<nil>)")),
+        (_, Value::Record(record)) if record.kind.starts_with('*') && !form.go_syntax => {
+            out.push('&');
+            element(out, form, value)?;
+        }
+        _ => element(out, form, value)?,
     }
+    Ok(())
 }
 
-/// The first characters of a text, as many as the precision says.
-fn cut(text: String, form: &Form) -> String {
-    match form.precision {
-        Some(precision) => text.chars().take(precision).collect(),
-        None => text,
-    }
-}
-
-fn signed(text: String, form: &Form) -> String {
-    if text.starts_with(['-', '+']) {
-        return text;
-    }
-    match (form.plus, form.blank) {
-        (true, _) => format!("+{text}"),
-        (false, true) => format!(" {text}"),
-        (false, false) => text,
-    }
-}
-
-fn hex(value: u64, width: usize, verb: char) -> String {
-    if verb == 'X' { format!("{value:0width$X}") } else { format!("{value:0width$x}") }
-}
-
-fn integer(verb: char, form: &Form, int: i64) -> String {
-    let size = int.unsigned_abs();
-    let character = || u32::try_from(int).ok().and_then(char::from_u32).unwrap_or(char::REPLACEMENT_CHARACTER);
-    let digits = match verb {
-        'd' => return signed(int.to_string(), form),
-        'q' => return quoted(character()),
-        'o' => format!("{size:o}"),
-        'b' => format!("{size:b}"),
-        'c' => return character().into(),
-        'U' => return format!("U+{size:04X}"),
-        _ => hex(size, 0, verb),
+/// Writes an argument or a part of one. The verb and the width apply to each key and item of a map or list.
+fn element(out: &mut String, form: &Form, value: &Value) -> Called<()> {
+    let text = |text: &String| Value::Text(text.clone());
+    let made = match value {
+        Value::List(items) | Value::Samples(items) => {
+            return members(out, form, value, &mut items.iter().map(|item| (Key::None, item.clone())));
+        }
+        Value::Map(pairs) => {
+            return members(
+                out,
+                form,
+                value,
+                &mut pairs.iter().map(|(name, item)| (Key::Value(text(name)), item.clone())),
+            );
+        }
+        Value::Labels(pairs) => {
+            return members(
+                out,
+                form,
+                value,
+                &mut pairs.iter().map(|(name, item)| (Key::Value(text(name)), text(item))),
+            );
+        }
+        Value::Record(record) => {
+            let key = |name: &'static str| if form.names_fields { Key::Field(name) } else { Key::None };
+            return members(out, form, value, &mut record.fields.iter().map(|(name, item)| (key(name), item.clone())));
+        }
+        Value::Nil => Some(if form.go_syntax { "interface {}(nil)" } else { "<nil>" }.to_owned()),
+        Value::Text(text) => scalar::text(form, text),
+        Value::Int(int) => scalar::integer(form, *int),
+        Value::Float(float) => scalar::float(form, *float),
+        Value::Bool(truth) => matches!(form.verb, 't' | 'v').then(|| form.pad(truth.to_string())),
+        Value::Time(time) if form.go_syntax => Some(form.pad(time.go_syntax())),
+        // These types have a text of their own, which all verbs of texts take.
+        Value::Time(_) | Value::Duration(_) | Value::Month(_) | Value::Weekday(_) => {
+            let as_text = if form.go_syntax { None } else { scalar::text(form, &value.to_string()) };
+            as_text.or_else(|| scalar::integer(form, value.whole()?))
+        }
     };
-    let prefix = match (form.sharp, verb) {
-        (true, 'x') => "0x",
-        (true, 'X') => "0X",
-        (true, 'o') => "0",
-        (true, 'b') => "0b",
-        _ => "",
-    };
-    signed(format!("{}{prefix}{digits}", if int < 0 { "-" } else { "" }), form)
+    out.push_str(&made.unwrap_or_else(|| form.pad(format!("%!{}({}={value})", form.verb, value.kind()))));
+    check_length(out.len())
 }
 
-/// A character as Go writes it: `'a'`.
-fn quoted(c: char) -> String {
-    match c {
-        '\'' => r"'\''".to_owned(),
-        '"' => "'\"'".to_owned(),
-        c => format!("'{}'", quote(&c.to_string()).trim_matches('"')),
-    }
+/// The part before the colon of a member.
+enum Key {
+    None,
+    Field(&'static str),
+    Value(Value),
 }
 
-fn float(verb: char, form: &Form, value: f64) -> String {
-    if !value.is_finite() {
-        return shortest(value);
-    }
-    let digits = form.precision.unwrap_or(6);
-    let text = match verb {
-        'f' | 'F' => format!("{value:.digits$}"),
-        'e' | 'E' => with_go_exponent(&format!("{value:.digits$e}")),
-        _ => match form.precision {
-            None => shortest(value),
-            Some(precision) => general(value, precision.max(1)),
-        },
+fn members(
+    out: &mut String,
+    form: &Form,
+    whole: &Value,
+    members: &mut dyn Iterator<Item = (Key, Value)>,
+) -> Called<()> {
+    let (open, close) = match whole {
+        Value::Map(_) | Value::Labels(_) if !form.go_syntax => ("map[", ']'),
+        Value::List(_) | Value::Samples(_) if !form.go_syntax => ("[", ']'),
+        _ => ("{", '}'),
     };
-    if verb.is_uppercase() { text.to_uppercase() } else { text }
-}
-
-/// `%g` with a precision: significant digits without zeros at the end.
-pub(super) fn general(value: f64, precision: usize) -> String {
-    let scientific = format!("{value:.*e}", precision - 1);
-    let exponent: i64 = scientific.split_once('e').and_then(|(_, exponent)| exponent.parse().ok()).unwrap_or(0);
-    let trim = |text: &str| match text.contains('.') {
-        true => text.trim_end_matches('0').trim_end_matches('.').to_owned(),
-        false => text.to_owned(),
-    };
-    if exponent < -4 || exponent >= precision as i64 {
-        let (mantissa, _) = scientific.split_once('e').unwrap_or((&scientific, ""));
-        return with_go_exponent(&format!("{}e{exponent}", trim(mantissa)));
+    if form.go_syntax {
+        out.push_str(&whole.kind().replacen('*', "&", 1));
     }
-    trim(&format!("{value:.*}", usize::try_from(precision as i64 - 1 - exponent).unwrap_or(0)))
+    out.push_str(open);
+    for (at, (key, item)) in members.enumerate() {
+        if at > 0 {
+            out.push_str(if form.go_syntax { ", " } else { " " });
+        }
+        match &key {
+            Key::None => {}
+            Key::Field(name) => out.push_str(name),
+            Key::Value(name) => element(out, form, name)?,
+        }
+        if !matches!(key, Key::None) {
+            out.push(':');
+        }
+        element(out, form, &item)?;
+    }
+    out.push(close);
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
 //! Renders a template.
+mod change;
 mod evaluate;
 
 use std::sync::Arc;
@@ -37,7 +38,7 @@ struct Variable<'t> {
     name: &'t str,
     value: Value,
     /// For the value.
-    _held: Charge,
+    held: Charge,
 }
 
 struct Renderer<'t, 's, S: Scope> {
@@ -54,6 +55,8 @@ struct Renderer<'t, 's, S: Scope> {
     dot: Dot,
     /// The dot that the running template began with.
     outermost: Dot,
+    /// Earlier values of `dot` and `outermost`, which come back when a block ends.
+    outer_dots: Vec<Dot>,
     out: String,
     /// For `out`.
     held: Charge,
@@ -74,6 +77,7 @@ impl<F: Functions> Template<F> {
             variables: Vec::new(),
             dot: Dot::Scope,
             outermost: Dot::Scope,
+            outer_dots: Vec::new(),
             out: String::with_capacity(bytes),
             held,
             steps: 0,
@@ -222,9 +226,9 @@ impl<'t, S: Scope> Renderer<'t, '_, S> {
     }
 
     fn with_dot(&mut self, dot: Value, nodes: &'t [Node<S::Function>]) -> Rendered<Flow> {
-        let outer = std::mem::replace(&mut self.dot, Dot::Value(dot));
+        self.outer_dots.push(std::mem::replace(&mut self.dot, Dot::Value(dot)));
         let flow = self.nodes(nodes)?;
-        self.dot = outer;
+        self.dot = self.outer_dots.pop().unwrap_or(Dot::Scope);
         Ok(flow)
     }
 
@@ -234,9 +238,10 @@ impl<'t, S: Scope> Renderer<'t, '_, S> {
             return failed(format!("template {name:?} not defined"));
         };
         let outer_name = std::mem::replace(&mut self.name, name);
-        let outermost = std::mem::replace(&mut self.outermost, Dot::Value(value.clone()));
+        self.outer_dots.push(std::mem::replace(&mut self.outermost, Dot::Value(value.clone())));
         self.with_dot(value, nodes)?;
-        (self.name, self.outermost) = (outer_name, outermost);
+        self.outermost = self.outer_dots.pop().unwrap_or(Dot::Scope);
+        self.name = outer_name;
         Ok(())
     }
 
@@ -277,7 +282,7 @@ impl<'t, S: Scope> Renderer<'t, '_, S> {
     fn set(&mut self, name: &'t str, value: Value, declares: bool) -> Rendered<()> {
         let bytes = self.weigh(&value)?;
         let held = self.scope.memory().charge(bytes)?;
-        let variable = Variable { name, value, _held: held };
+        let variable = Variable { name, value, held };
         if declares {
             self.variables.push(variable);
             return Ok(());

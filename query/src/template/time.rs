@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 use std::fmt;
 
 pub use self::read::TimeLayout;
-pub(crate) use self::zone::Zone;
+pub use self::zone::Zone;
 use super::duration::{Duration, SECOND_NS};
 use crate::calendar::{Civil, civil};
 
@@ -74,6 +74,9 @@ fn days_of(year: i64, month: i64, day: i64) -> i64 {
 }
 
 impl Time {
+    /// Go's time without a value.
+    pub(crate) const ZERO: Self = Self { seconds: YEAR_ONE_S, nanoseconds: 0, zone: Zone::UTC };
+
     /// A time in UTC from nanoseconds since 1970. A time without a date is in the year 0, which is beyond 64 bits.
     pub(crate) fn from_ns(ns: i128) -> Self {
         let second_ns = i128::from(SECOND_NS);
@@ -91,6 +94,23 @@ impl Time {
         i128::from(self.seconds) * i128::from(SECOND_NS) + i128::from(self.nanoseconds)
     }
 
+    /// Units since 1970. A count beyond 64 bits wraps around, as in Go.
+    pub(crate) fn unix(&self, unit_ns: i128) -> i64 {
+        self.ns().div_euclid(unit_ns) as i64
+    }
+
+    /// The call that makes the time in Go, as `%#v` prints it.
+    pub(super) fn go_syntax(&self) -> String {
+        let zone = match self.zone.name() {
+            name @ ("UTC" | "Local") => format!("time.{name}"),
+            name => format!("time.Location({name:?})"),
+        };
+        let Civil { year, month, day, second_of_day, .. } = self.civil();
+        let month = MONTHS[month as usize - 1];
+        let (hour, minute, second) = (second_of_day / 3600, second_of_day / 60 % 60, second_of_day % 60);
+        format!("time.Date({year}, time.{month}, {day}, {hour}, {minute}, {second}, {}, {zone})", self.nanoseconds)
+    }
+
     pub(super) fn nanosecond(&self) -> u32 {
         self.nanoseconds
     }
@@ -104,12 +124,12 @@ impl Time {
         Self { zone, ..self }
     }
 
-    pub(super) fn plus(&self, duration: Duration) -> Self {
+    pub(crate) fn plus(&self, duration: Duration) -> Self {
         Self::from_ns(self.ns() + i128::from(duration.0)).in_zone(self.zone.clone())
     }
 
     /// Distance from an earlier time, as far as a duration can hold it.
-    pub(super) fn minus(&self, earlier: &Self) -> Duration {
+    pub(crate) fn minus(&self, earlier: &Self) -> Duration {
         let ns = self.ns() - earlier.ns();
         Duration(i64::try_from(ns).unwrap_or(if ns < 0 { i64::MIN } else { i64::MAX }))
     }

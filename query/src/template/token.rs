@@ -3,6 +3,8 @@
 //! A fault is a token, too, so that the parser reports the first fault of the text, be it one of tokens or of syntax.
 use trine_store::go_string;
 
+use crate::go_values;
+
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Token {
     /// Text outside of actions.
@@ -251,35 +253,18 @@ impl<'t> Lexer<'t> {
     fn number(&mut self) -> Result<Token, String> {
         let text = self.rest();
         let is_part = |(at, c): (usize, char)| {
-            let is_sign = (c == '+' || c == '-') && (at == 0 || text[..at].ends_with(['e', 'E']));
+            let is_sign = (c == '+' || c == '-') && (at == 0 || text[..at].ends_with(['e', 'E', 'p', 'P']));
             is_word(c) || c == '.' || is_sign
         };
         let end = text.char_indices().find(|part| !is_part(*part)).map_or(text.len(), |(at, _)| at);
         self.at += end;
         let digits = &text[..end];
-        if let Some(int) = integer(digits) {
+        if let Some(int) = go_values::integer(digits) {
             return Ok(Token::Int(int));
         }
-        match digits.replace('_', "").parse::<f64>() {
+        match go_values::number(digits) {
             Ok(float) if digits.contains(|c: char| c.is_ascii_digit()) => Ok(Token::Float(float)),
             _ => Err(format!("bad number syntax: {digits:?}")),
         }
     }
-}
-
-/// An integer as Go writes it: `0x1f`, `0b1`, `0o7`, `07`, `1_000`.
-fn integer(text: &str) -> Option<i64> {
-    let (sign, digits) = match text.strip_prefix('-') {
-        Some(digits) => ("-", digits),
-        None => ("", text.strip_prefix('+').unwrap_or(text)),
-    };
-    let lower = digits.to_ascii_lowercase();
-    let (radix, digits) = match lower.get(..2) {
-        Some("0x") => (16, &lower[2..]),
-        Some("0b") => (2, &lower[2..]),
-        Some("0o") => (8, &lower[2..]),
-        Some(octal) if octal.starts_with('0') && octal.ends_with(|c: char| c.is_ascii_digit()) => (8, &lower[1..]),
-        _ => (10, lower.as_str()),
-    };
-    i64::from_str_radix(&format!("{sign}{}", digits.replace('_', "")), radix).ok()
 }

@@ -1,10 +1,9 @@
 //! The syntax tree of a template, and the part of the text that each piece stands for.
 use std::collections::BTreeMap;
 
-use regex::Regex;
-
-use super::function::Function;
+use super::function::{Compiled, Function};
 use super::value::Value;
+use crate::go_regex::RegexError;
 
 /// Bytes of a piece in the template's text.
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,6 +23,8 @@ pub(crate) struct Template<F> {
     pub(super) nodes: Vec<Node<F>>,
     /// Templates that the text defines.
     pub(super) defined: BTreeMap<String, Vec<Node<F>>>,
+    /// The fault of the first constant regular expression that does not compile.
+    pub(crate) broken_regex: Option<RegexError>,
 }
 
 #[derive(Debug)]
@@ -74,7 +75,7 @@ pub(super) struct Call<F> {
     pub(super) head: Operand<F>,
     pub(super) arguments: Vec<Operand<F>>,
     /// The first argument, if it is the constant pattern of a function that takes one.
-    pub(super) regex: Option<Regex>,
+    pub(super) regex: Option<Compiled>,
     pub(super) place: Place,
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::duration::Duration;
 use super::time::{MONTHS, Time, WEEKDAYS};
+use crate::go_values;
 
 /// Deepest nesting of a value. JSON may go down 128 times.
 const DEPTH_MAX: usize = 150;
@@ -83,6 +84,11 @@ impl Value {
         }
     }
 
+    /// Name of the type as `%T` prints it.
+    pub(crate) fn type_name(&self) -> &'static str {
+        if *self == Self::Nil { "<nil>" } else { self.kind() }
+    }
+
     /// The number, if the type is one of whole numbers.
     pub(super) fn whole(&self) -> Option<i64> {
         match self {
@@ -100,9 +106,11 @@ impl Value {
     /// An integer as functions of whole numbers take it: texts are read, and what is no number is 0.
     pub(crate) fn to_int(&self) -> i64 {
         match self {
+            // Go on amd64 gives the smallest integer for a number that does not fit.
+            Self::Float(float) if float.is_nan() || *float >= i64::MAX as f64 => i64::MIN,
             Self::Float(float) => *float as i64,
             Self::Bool(truth) => i64::from(*truth),
-            Self::Text(text) => text.parse().unwrap_or_else(|_| text.parse::<f64>().map_or(0, |float| float as i64)),
+            Self::Text(text) => go_values::integer(without_fraction(text)).unwrap_or(0),
             other => other.whole().unwrap_or(0),
         }
     }
@@ -112,7 +120,7 @@ impl Value {
         match self {
             Self::Float(float) => *float,
             Self::Bool(truth) => f64::from(u8::from(*truth)),
-            Self::Text(text) => text.parse().unwrap_or(0.0),
+            Self::Text(text) => go_values::number(text).unwrap_or(0.0),
             other => other.whole().map_or(0.0, |int| int as f64),
         }
     }
@@ -145,8 +153,17 @@ impl Value {
     }
 
     /// The text of the value inside of another one or as an argument, where nothing is `<nil>`.
-    pub(super) fn shown(&self) -> String {
+    pub(crate) fn shown(&self) -> String {
         if *self == Self::Nil { "<nil>".to_owned() } else { self.to_string() }
+    }
+}
+
+/// `12` of `12.5`. Other forms of numbers stay as they are.
+fn without_fraction(text: &str) -> &str {
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    match text.split_once('.') {
+        Some((whole, fraction)) if is_digits(whole.trim_start_matches(['+', '-'])) && is_digits(fraction) => whole,
+        _ => text,
     }
 }
 

@@ -204,7 +204,7 @@ fn binary_type(expr: &FieldExpr, op: BinaryOp, left: &FieldExpr, right: &FieldEx
 
 /// The pattern as TraceQL matches it: against the whole text, the dot takes newlines too.
 pub(crate) fn compile(pattern: &str) -> std::result::Result<Regex, String> {
-    re2::compile(&format!("^(?s:{pattern})$"))
+    re2::compile(&crate::go_regex::portable(&format!("^(?s:{pattern})$")))
 }
 
 /// `= nil` of what every span has is refused.

@@ -25,6 +25,21 @@ async fn over_the_store() {
     runner::run_all(&mut LocalEngine::new(|series| Arc::new(StoreScatter::new(series, SHARDS)))).await;
 }
 
+#[tokio::test]
+async fn groups_of_a_regular_expression_may_share_a_name() {
+    let script = r#"load 1m
+  m{a="x"} 1
+  m{a="y"} 2
+
+eval instant at 0m label_replace(m{a=~"(?P<n>x)|(?P<n>y)"}, "b", "$n-$2", "a", "(?P<n>x)|(?P<n>y)")
+  m{a="x", b="x-"} 1
+  m{a="y", b="y-y"} 2
+"#;
+    let mut engine = LocalEngine::new(|series| Arc::new(MemoryScatter::new(series, SHARDS)));
+    let tally = runner::run_script(script, &mut engine).await;
+    assert_eq!((tally.passed, tally.wrong), (1, Vec::new()));
+}
+
 /// Wrong answers of an engine are found.
 #[tokio::test]
 async fn the_comparison_can_fail() {

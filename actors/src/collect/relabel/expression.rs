@@ -5,7 +5,7 @@ use std::fmt;
 use regex::Captures;
 use serde::de::MapAccess;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use trine_store::re2;
+use trine_query::go_regex::{GoRegex, Reference};
 
 use crate::collect::names::NameScheme;
 use crate::collect::section::{Field, Invalid};
@@ -25,7 +25,7 @@ enum Matcher {
     Anything,
     /// The expression is a plain text.
     Text,
-    Regex(regex::Regex),
+    Regex(GoRegex),
 }
 
 /// Groups of a match.
@@ -36,7 +36,7 @@ pub(super) enum Groups<'t> {
     Text(&'t str),
     /// Groups 0 and 1 are the text.
     Anything(&'t str),
-    Captures(Captures<'t>),
+    Captures(&'t GoRegex, Captures<'t>),
 }
 
 impl Regex {
@@ -46,10 +46,7 @@ impl Regex {
         let matcher = match text {
             ANYTHING => Matcher::Anything,
             _ if is_plain => Matcher::Text,
-            _ => Matcher::Regex(
-                re2::compile(&format!("^(?s:{text})$"))
-                    .map_err(|why| Invalid(format!("error parsing regexp: {why}")))?,
-            ),
+            _ => Matcher::Regex(GoRegex::new(&format!("^(?s:{text})$")).map_err(|why| Invalid(why.to_string()))?),
         };
         Ok(Self { text: text.to_owned(), matcher })
     }
@@ -68,7 +65,7 @@ impl Regex {
     }
 
     /// Groups that the templates need; `None` if the text does not match.
-    pub(super) fn groups<'t>(&self, text: &'t str, templates: &[&Template]) -> Option<Groups<'t>> {
+    pub(super) fn groups<'t>(&'t self, text: &'t str, templates: &[&Template]) -> Option<Groups<'t>> {
         // The search for groups allocates, so a search without groups comes first.
         if !self.is_match(text) {
             return None;
@@ -76,7 +73,9 @@ impl Regex {
         let needs_groups = templates.iter().any(|template| template.has_groups);
         match &self.matcher {
             Matcher::Anything => Some(Groups::Anything(text)),
-            Matcher::Regex(regex) if needs_groups => regex.captures(text).map(Groups::Captures),
+            Matcher::Regex(regex) if needs_groups => {
+                regex.captures(text).map(|captures| Groups::Captures(regex, captures))
+            }
             Matcher::Text if needs_groups => Some(Groups::Text(text)),
             Matcher::Text | Matcher::Regex(_) => Some(Groups::None),
         }
@@ -141,12 +140,15 @@ impl Template {
         let mut literal = String::new();
         while let Some((before, after)) = rest.split_once('$') {
             literal.push_str(before);
-            match reference(after) {
-                Some((part, behind)) => {
+            match Reference::read(after) {
+                Some((reference, behind)) => {
                     if !literal.is_empty() {
                         parts.push(Part::Text(std::mem::take(&mut literal)));
                     }
-                    parts.push(part);
+                    parts.push(match reference {
+                        Reference::Number(number) => Part::Group(number),
+                        Reference::Name(name) => Part::Name(name.to_owned()),
+                    });
                     rest = behind;
                 }
                 None => {
@@ -189,20 +191,6 @@ impl Template {
     }
 }
 
-/// The group that a `$` refers to, and the text behind the reference. A name is as long as it can be.
-fn reference(after: &str) -> Option<(Part, &str)> {
-    let (is_braced, after) = after.strip_prefix('{').map_or((false, after), |after| (true, after));
-    let len = after.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(after.len());
-    let (name, behind) = after.split_at(len);
-    if name.is_empty() {
-        return None;
-    }
-    let behind = if is_braced { behind.strip_prefix('}')? } else { behind };
-    let is_number = name.bytes().all(|b| b.is_ascii_digit()) && (name.len() == 1 || !name.starts_with('0'));
-    let part = if is_number { Part::Group(name.parse().unwrap_or(usize::MAX)) } else { Part::Name(name.to_owned()) };
-    Some((part, behind))
-}
-
 impl<'t> Groups<'t> {
     fn value<'v>(&'v self, part: &'v Part) -> &'v str
     where
@@ -211,8 +199,8 @@ impl<'t> Groups<'t> {
         match (part, self) {
             (Part::Text(text), _) => text,
             (Part::Group(0), Groups::Text(text)) | (Part::Group(0 | 1), Groups::Anything(text)) => text,
-            (Part::Group(number), Groups::Captures(captures)) => captures.get(*number).map_or("", |m| m.as_str()),
-            (Part::Name(name), Groups::Captures(captures)) => captures.name(name).map_or("", |m| m.as_str()),
+            (Part::Group(number), Groups::Captures(_, captures)) => captures.get(*number).map_or("", |m| m.as_str()),
+            (Part::Name(name), Groups::Captures(regex, captures)) => regex.named(captures, name).unwrap_or_default(),
             (Part::Group(_) | Part::Name(_), Groups::None | Groups::Text(_) | Groups::Anything(_)) => "",
         }
     }

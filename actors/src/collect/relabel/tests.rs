@@ -42,6 +42,11 @@ fn actions_change_labels_as_in_prometheus() {
     check("[{source_labels: [a], target_label: b, replacement: ''}]", labels, "a=foo,c=baz");
     check("[{source_labels: [a], target_label: b, replacement: }]", labels, "a=foo,c=baz");
     check("[{target_label: d, replacement: static}]", "a=foo", "a=foo,d=static");
+    // A name that several groups have stands for the first of them that matched.
+    let twice =
+        "[{source_labels: [a], regex: '(?P<x>f).*|(?P<x>b)(?P<2nd>.*)', target_label: d, replacement: '$x-$2nd'}]";
+    check(twice, "a=foo", "a=foo,d=f-");
+    check(twice, "a=bar", "a=bar,d=b-ar");
     check("[{target_label: d}]", "a=foo", "a=foo");
     check(
         "[{source_labels: [a], regex: 'some-([^-]+)-([^,]+)', target_label: '${1}', replacement: '${2}'}]",

@@ -3,7 +3,7 @@ use std::cmp::Reverse;
 
 use serde::Deserialize;
 use serde_json::Value;
-use trine_query::logql::parse_selector;
+use trine_query::logql::{check_storable, parse_selector};
 use trine_store::limits::{DeleteSeries, StreamAge, StreamRules};
 
 use super::document::{DocumentError, each, from_json, from_value};
@@ -39,7 +39,8 @@ pub(super) fn read_all(json: &str) -> Result<Vec<StreamAge>, DocumentError> {
 
 fn read(rule: Value) -> Result<(i64, StreamAge), DocumentError> {
     let written: Written = from_value(rule)?;
-    let matchers = parse_selector(&written.selector).map_err(|error| shape(format!("selector: {error}")))?;
+    let matchers = check_storable(&written.selector).and_then(|()| parse_selector(&written.selector));
+    let matchers = matchers.map_err(|error| shape(format!("selector: {error}")))?;
     if matchers.len() > DeleteSeries::MATCHERS_MAX {
         return Err(shape(format!("a selector may have {} matchers", DeleteSeries::MATCHERS_MAX)));
     }

@@ -1,6 +1,5 @@
 //! The settings `encoding` and `decompression` of a job.
 use serde::{Deserialize, Deserializer, de};
-use trine_actors::collect::config::Duration;
 
 /// Names of ISO-8859-1. Browsers read it as Windows-1252, and so would `encoding_rs`.
 const LATIN1: [&str; 7] = ["iso-8859-1", "iso_8859-1", "iso_8859-1:1987", "iso8859-1", "latin1", "l1", "cp819"];
@@ -103,7 +102,8 @@ pub enum Packing {
 #[serde(default, deny_unknown_fields)]
 struct Section {
     enabled: bool,
-    initial_delay: Duration,
+    #[serde(deserialize_with = "crate::period::read")]
+    initial_delay: Option<std::time::Duration>,
     format: String,
 }
 
@@ -118,7 +118,7 @@ impl TryFrom<Section> for Decompression {
             "" => return Err(FormatError::NoFormat),
             _ => return Err(FormatError::Format(section.format)),
         };
-        Ok(Self { packing: Some(packing), initial_delay: std::time::Duration::from_millis(section.initial_delay.0) })
+        Ok(Self { packing: Some(packing), initial_delay: section.initial_delay.unwrap_or_default() })
     }
 }
 
@@ -146,7 +146,7 @@ mod tests {
     fn unknown_formats_are_refused_by_name() {
         assert_eq!(Encoding::from_name("klingon"), Err(FormatError::Encoding("klingon".to_owned())));
         let read = yaml::read::<Decompression>;
-        let gzip = read("{enabled: true, format: gz, initial_delay: 10s}").unwrap();
+        let gzip = read("{enabled: true, format: gz, initial_delay: 0.1m4s}").unwrap();
         assert_eq!((gzip.packing, gzip.initial_delay.as_secs()), (Some(Packing::Gzip), 10));
         assert_eq!(read("{enabled: false, format: gz}").unwrap(), Decompression::default());
         assert!(read("{enabled: true, format: bz2}").unwrap_err().message.contains("\"bz2\""));

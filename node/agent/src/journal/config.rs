@@ -1,20 +1,21 @@
 //! The section `journal` of a job.
 use std::path::PathBuf;
+use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, de};
-use trine_actors::collect::config::Duration;
 
 use super::entry::Entry;
 use crate::intake::setting::{labels, nullable};
 use crate::line::Labels;
 
-const MAX_AGE_MS: u64 = 7 * 3_600_000;
+const MAX_AGE: Duration = Duration::from_secs(7 * 3600);
 
 /// The section `journal`.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct JournalConfig {
     /// Age of the oldest entry that the first start reads. The default is 7 hours.
+    #[serde(deserialize_with = "crate::period::read_with_unit")]
     pub max_age: Option<Duration>,
     /// Makes each line an object with all fields, in place of the field `MESSAGE`.
     #[serde(deserialize_with = "nullable")]
@@ -29,7 +30,7 @@ pub struct JournalConfig {
 
 impl JournalConfig {
     pub(super) fn max_age_us(&self) -> u64 {
-        self.max_age.map_or(MAX_AGE_MS, |age| age.0).saturating_mul(1000)
+        u64::try_from(self.max_age.unwrap_or(MAX_AGE).as_micros()).unwrap_or(u64::MAX)
     }
 }
 
@@ -66,6 +67,17 @@ mod tests {
     use trine_query::yaml;
 
     use super::*;
+
+    #[test]
+    fn max_age_is_a_duration_of_go_with_a_unit() {
+        let minutes =
+            |text: &str| yaml::read::<JournalConfig>(text).ok().map(|config| config.max_age_us() / 60_000_000);
+        for (age, expected) in
+            [("1.5h", Some(90)), ("30m1h", Some(90)), ("''", Some(420)), ("1d", Some(1440)), ("12", None)]
+        {
+            assert_eq!(minutes(&format!("max_age: {age}")), expected, "{age}");
+        }
+    }
 
     #[test]
     fn a_wrong_setting_is_refused_with_its_line() {

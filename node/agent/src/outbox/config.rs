@@ -8,6 +8,8 @@ use serde::{Deserialize, Deserializer};
 use trine_actors::collect::config::{HttpClientConfig, Place, Secret};
 use trine_actors::collect::section::{self, Section};
 
+use crate::period::Period;
+
 /// Largest message of a push. Loki passes it on by gRPC, where its default limit is 4 MiB.
 const BATCH_BYTES_MAX: usize = 3 << 20;
 const BATCH_BYTES_MIN: usize = 1 << 10;
@@ -196,24 +198,6 @@ fn read<'de, A: MapAccess<'de>, T: Deserialize<'de>>(map: &mut A, field: &mut T)
 }
 
 fn read_duration<'de, A: MapAccess<'de>>(map: &mut A, field: &mut Duration) -> Result<(), A::Error> {
-    let mut period = Period(*field);
-    read(map, &mut period)?;
-    *field = period.0;
+    *field = map.next_value::<Period>()?.0.unwrap_or(*field);
     Ok(())
-}
-
-/// A duration as Go writes it, such as `1m30s` or `0.5s`. A bare number counts nanoseconds.
-struct Period(Duration);
-
-impl<'de> Deserialize<'de> for Period {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        let with_unit = || Duration::try_from(text.parse::<jiff::SignedDuration>().ok()?).ok();
-        let duration = text.parse().map(Duration::from_nanos).ok().or_else(with_unit);
-        // Go's durations end at 292 years. A longer one would overflow the monotonic clock.
-        let duration = duration.filter(|duration| i64::try_from(duration.as_nanos()).is_ok());
-        duration
-            .map(Self)
-            .ok_or_else(|| de::Error::custom(format!("{text:?} is not a duration such as 500ms or 1m30s")))
-    }
 }

@@ -1,6 +1,6 @@
 //! The stages that find values in a text: `regex`, `logfmt` and `eventlogmessage`.
-use regex::Regex;
 use serde::Deserialize;
+use trine_query::go_regex::GoRegex;
 use trine_query::logql::logfmt_pairs;
 
 use super::entry::Entry;
@@ -20,7 +20,7 @@ pub(super) struct RegexConfig {
 
 #[derive(Debug)]
 pub(super) struct RegexStage {
-    regex: Regex,
+    regex: GoRegex,
     source: Option<String>,
 }
 
@@ -35,10 +35,9 @@ impl Stage for RegexStage {
         if let Some((text, extracted)) = entry.input(self.source.as_deref(), &mut context.scratch.input)
             && let Some(groups) = self.regex.captures(text)
         {
-            for (name, group) in self.regex.capture_names().zip(groups.iter()) {
-                if let Some(name) = name {
-                    extracted.set(name, group.map_or("", |group| group.as_str()));
-                }
+            // The last group of a name counts even if it has not matched, as in Promtail.
+            for (number, name) in self.regex.names() {
+                extracted.set(name, groups.get(number).map_or("", |group| group.as_str()));
             }
         }
         Verdict::Keep

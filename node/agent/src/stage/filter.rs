@@ -3,9 +3,9 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::Mutex;
 
-use regex::Regex;
 use serde::Deserialize;
 use serde::de::{self, Deserializer, SeqAccess, Visitor};
+use trine_query::go_regex::GoRegex;
 use trine_query::logql::LineSelector;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -45,7 +45,7 @@ struct Sources(Vec<String>);
 pub(super) struct DropStage {
     sources: Vec<String>,
     separator: String,
-    regex: Option<Regex>,
+    regex: Option<GoRegex>,
     value: Option<String>,
     age_ns: Option<i64>,
     bytes: Option<usize>,

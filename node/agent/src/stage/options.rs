@@ -3,11 +3,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
-use regex::Regex;
 use serde::Deserialize;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, IntoDeserializer, MapAccess, Visitor};
+use trine_query::go_regex::GoRegex;
 use trine_query::logql::parse_duration_ns;
-use trine_store::re2;
 
 use super::error::Reason;
 
@@ -29,8 +28,8 @@ pub(super) fn required(key: &'static str, value: &Option<String>) -> Result<Stri
     present(value).ok_or(Reason::Missing { key })
 }
 
-pub(super) fn regex(key: &'static str, value: &Option<String>) -> Result<Regex, Reason> {
-    re2::compile(&required(key, value)?).map_err(|message| Reason::Regex { key, message })
+pub(super) fn regex(key: &'static str, value: &Option<String>) -> Result<GoRegex, Reason> {
+    GoRegex::new(&required(key, value)?).map_err(|error| Reason::Regex { key, message: error.reason })
 }
 
 pub(super) fn duration_ns(key: &'static str, value: &Option<String>) -> Result<Option<i64>, Reason> {

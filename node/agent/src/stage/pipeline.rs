@@ -1,7 +1,7 @@
 //! The stages of a job, checked and compiled into one flat list.
 use std::sync::Arc;
 
-use regex::Regex;
+use trine_query::go_regex::GoRegex;
 use trine_query::logql::LineSelector;
 
 use super::config::{MatchConfig, MultilineConfig, Settings, StageConfig};
@@ -43,7 +43,7 @@ pub(super) enum Action {
 
 #[derive(Debug)]
 pub(super) struct Multiline {
-    pub(super) first_line: Regex,
+    pub(super) first_line: GoRegex,
     pub(super) wait_ns: i64,
     pub(super) lines_max: u32,
 }
@@ -111,7 +111,7 @@ impl Compiler<'_> {
             Settings::Pack(config) => plain(rewrite::Pack::new(config)),
             Settings::Output(config) => plain(rewrite::Output::new(config)?),
             Settings::Decolorize => plain(rewrite::Decolorize::new()?),
-            Settings::Timestamp(config) => plain(timestamp::Timestamp::new(config)?),
+            Settings::Timestamp(config) => plain(timestamp::Timestamp::new(config, super::local_zone::get())?),
             Settings::Labels(mapping) => plain(labels::Labelling::extracted(mapping)?),
             Settings::LabelAllow(names) => plain(labels::Labelling::Allow(labels::names(names)?)),
             Settings::LabelDrop(names) => plain(labels::Labelling::Drop(labels::names(names)?)),

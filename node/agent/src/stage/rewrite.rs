@@ -1,15 +1,17 @@
 //! The stages that make a new text: `template`, `replace`, `output`, `pack` and `decolorize`.
 use std::borrow::Cow;
 
-use regex::Regex;
 use serde::Deserialize;
 use sha2::Digest as _;
-use trine_query::logql::{ANSI, Digest, StageScope, StageTemplate, TemplateError};
+use trine_query::go_regex::GoRegex;
+use trine_query::logql::{ANSI, Digest, Host, StageScope, StageTemplate, TemplateError};
+use trine_query::template::Zone;
 
 use super::entry::{Entry, as_text};
 use super::error::Reason;
 use super::json::write::write_string;
 use super::limits::JOINED_BYTES_MAX;
+use super::local_zone;
 use super::options::{self, present, required};
 use super::pairs::Pairs;
 use super::registry::Trouble;
@@ -20,6 +22,16 @@ struct Fields<'f> {
     extracted: &'f Pairs,
     value: Option<&'f str>,
     line: Option<&'f str>,
+}
+
+impl Host for Fields<'_> {
+    fn variable(&self, name: &str) -> String {
+        std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()).unwrap_or_default()
+    }
+
+    fn random(&self) -> u64 {
+        rand::random()
+    }
 }
 
 impl StageScope for Fields<'_> {
@@ -37,8 +49,13 @@ impl StageScope for Fields<'_> {
         self.extracted.iter().chain(own).for_each(|(name, value)| each(name, value));
     }
 
+    fn local_zone(&self) -> &Zone {
+        local_zone::get()
+    }
+
     fn digest(&self, digest: Digest, text: &str) -> String {
         match digest {
+            Digest::Sha1 => hex::encode(<sha1::Sha1 as sha1::Digest>::digest(text.as_bytes()).as_slice()),
             Digest::Sha256 => hex::encode(sha2::Sha256::digest(text)),
             Digest::Sha512 => hex::encode(sha2::Sha512::digest(text)),
             Digest::Sha3_256 => hex::encode(<sha3::Sha3_256 as sha3::Digest>::digest(text)),
@@ -119,7 +136,7 @@ pub(super) struct ReplaceConfig {
 /// Replaces each group of each match.
 #[derive(Debug)]
 pub(super) struct Replace {
-    regex: Regex,
+    regex: GoRegex,
     source: Option<String>,
     pattern: Pattern,
 }
@@ -136,7 +153,7 @@ impl Replace {
         let mut copied = 0;
         out.clear();
         for (number, groups) in self.regex.captures_iter(text).enumerate() {
-            for (name, group) in self.regex.capture_names().zip(groups.iter()).skip(1) {
+            for (position, group) in groups.iter().enumerate().skip(1) {
                 let Some(group) = group else { continue };
                 let fields = Fields { extracted, value: Some(group.as_str()), line: None };
                 let replacement = self.pattern.render(&fields, now_ns)?;
@@ -149,7 +166,10 @@ impl Replace {
                 if out.len() > text.len() + JOINED_BYTES_MAX {
                     return Err(TemplateError { message: format!("`replace` adds over {JOINED_BYTES_MAX} bytes") });
                 }
-                named.extend(name.filter(|_| number == 0).map(|name| (name, replacement)));
+                if number == 0 {
+                    let name = self.regex.names().find(|(own, _)| *own == position);
+                    named.extend(name.map(|(_, name)| (name, replacement)));
+                }
             }
         }
         out.push_str(&text[copied..]);

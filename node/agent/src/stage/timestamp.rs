@@ -1,6 +1,6 @@
 //! The stage `timestamp`.
 use serde::Deserialize;
-use trine_query::template::TimeLayout;
+use trine_query::template::{TimeLayout, Zone};
 
 use super::entry::Entry;
 use super::error::Reason;
@@ -39,13 +39,16 @@ enum Format {
 }
 
 impl Timestamp {
-    pub(super) fn new(config: &Config) -> Result<Self, Reason> {
+    pub(super) fn new(config: &Config, local: &Zone) -> Result<Self, Reason> {
         let source = required("source", &config.source)?;
         let first = required("format", &config.format)?;
-        let zone = config.location.as_deref().unwrap_or_default();
-        let formats = [&first].into_iter().chain(&config.fallback_formats).map(|name| Format::new(name, zone));
-        let formats = formats.collect::<Option<_>>().filter(|_| TimeLayout::new("", zone).is_some());
-        let formats = formats.ok_or_else(|| Reason::invalid("location", zone, "a zone such as Europe/Berlin"))?;
+        let zone = |name: &str| {
+            Zone::named_or_local(name, local)
+                .ok_or_else(|| Reason::invalid("location", name, "a zone such as Europe/Berlin"))
+        };
+        let location = config.location.as_deref().map(zone).transpose()?;
+        let names = [&first].into_iter().chain(&config.fallback_formats);
+        let formats = names.map(|name| Format::new(name, location.as_ref(), local)).collect();
         let fudges = match config.action_on_failure.as_deref() {
             None | Some("fudge") => true,
             Some("skip") => false,
@@ -73,14 +76,14 @@ impl Stage for Timestamp {
 }
 
 impl Format {
-    /// `None` for an unknown zone. As in Promtail, the zone does not apply to formats with a name.
-    fn new(name: &str, zone: &str) -> Option<Self> {
+    /// Formats with a name ignore the `location`, as in Promtail.
+    fn new(name: &str, location: Option<&Zone>, local: &Zone) -> Self {
         let layout = match name {
-            "RFC3339" | "RFC3339Nano" => return Some(Self::Rfc3339),
-            "Unix" => return Some(Self::Unix),
-            "UnixMs" => return Some(Self::Count(1_000_000)),
-            "UnixUs" => return Some(Self::Count(1_000)),
-            "UnixNs" => return Some(Self::Count(1)),
+            "RFC3339" | "RFC3339Nano" => return Self::Rfc3339,
+            "Unix" => return Self::Unix,
+            "UnixMs" => return Self::Count(1_000_000),
+            "UnixUs" => return Self::Count(1_000),
+            "UnixNs" => return Self::Count(1),
             "ANSIC" => "Mon Jan _2 15:04:05 2006",
             "UnixDate" => "Mon Jan _2 15:04:05 MST 2006",
             "RubyDate" => "Mon Jan 02 15:04:05 -0700 2006",
@@ -89,9 +92,9 @@ impl Format {
             "RFC850" => "Monday, 02-Jan-06 15:04:05 MST",
             "RFC1123" => "Mon, 02 Jan 2006 15:04:05 MST",
             "RFC1123Z" => "Mon, 02 Jan 2006 15:04:05 -0700",
-            _ => return TimeLayout::new(name, zone).map(Self::Layout),
+            _ => return Self::Layout(TimeLayout::new(name, location, local)),
         };
-        TimeLayout::new(layout, "").map(Self::Layout)
+        Self::Layout(TimeLayout::new(layout, None, local))
     }
 
     fn read(&self, text: &str, now_ns: i64) -> Option<i64> {
@@ -145,4 +148,28 @@ fn read_fraction(text: &[u8]) -> Option<(i64, &[u8])> {
     let digits = digits.get(..9).unwrap_or(digits);
     let value = digits.iter().fold(0, |value, digit| value * 10 + i64::from(digit - b'0'));
     (!digits.is_empty()).then(|| (value * 10i64.pow(9 - digits.len() as u32), rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_local_zone_counts_as_location_and_for_short_names() {
+        let tokyo = Zone::named("Asia/Tokyo").unwrap();
+        for (settings, text, utc_hour) in [
+            ("format: '2006-01-02 15:04:05', location: Local", "1970-01-02 09:00:00", 0),
+            ("format: '2006-01-02 15:04:05'", "1970-01-02 09:00:00", 9),
+            ("format: '2006-01-02 15:04:05 MST'", "1970-01-02 09:00:00 JST", 0),
+            ("format: UnixDate, location: Europe/Berlin", "Fri Jan  2 09:00:00 JST 1970", 0),
+            ("format: '2006-01-02 15:04:05 MST', location: UTC", "1970-01-02 09:00:00 JST", 9),
+            ("format: '2006-01-02 15:04:05 MST'", "1970-01-02 09:00:00 +03", 9),
+            ("format: '2006-01-02 15:04:05 MST', location: Asia/Riyadh", "1970-01-02 09:00:00 +03", 6),
+            ("format: '2006-01-02 15:04:05 -07'", "1970-01-02 09:00:00 +03", 6),
+        ] {
+            let config = trine_query::yaml::read(&format!("{{source: t, {settings}}}")).unwrap();
+            let read_ns = Timestamp::new(&config, &tokyo).unwrap().formats[0].read(text, 0);
+            assert_eq!(read_ns, Some((24 + utc_hour) * 3600 * SECOND_NS), "{settings}: {text}");
+        }
+    }
 }

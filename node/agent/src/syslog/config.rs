@@ -1,6 +1,7 @@
 //! The section `syslog` of a job.
+use std::time::Duration;
+
 use serde::Deserialize;
-use trine_actors::collect::config::Duration;
 use trine_actors::collect::config::http::TlsConfig;
 
 use crate::intake::Address;
@@ -15,6 +16,7 @@ pub struct SyslogConfig {
     #[serde(default, deserialize_with = "nullable")]
     pub listen_protocol: Protocol,
     /// Pause after which a connection is closed. The default is 2 minutes.
+    #[serde(default, deserialize_with = "crate::period::read")]
     pub idle_timeout: Option<Duration>,
     /// Turns structured data into labels `__syslog_message_sd_*`.
     #[serde(default, deserialize_with = "nullable")]

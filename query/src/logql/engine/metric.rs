@@ -5,13 +5,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use trine_store::index::MatchOp;
-use trine_store::re2;
 
 use super::aggregate::aggregate;
 use super::ask::{Account, ask};
 use super::binary::binary;
 use super::series::{Collector, Series, Work, without_empty};
 use crate::error::{Error, Result};
+use crate::go_regex::GoRegex;
 use crate::logql::ast::{MetricExpr, RangeExpr, RangeOp};
 use crate::logql::fragment::{Ask, KEEPS_EMPTY, MetricAsk, Reply, SeriesPart, corrupt};
 use crate::logql::pipeline::{Filter, Pipeline, Wanted};
@@ -229,9 +229,8 @@ fn label_replace(
     pattern: &str,
     work: &mut Work,
 ) -> Result<Vec<Series>> {
-    let regex = re2::compile(&format!("^(?s:{pattern})$")).map_err(|e| Error::Parse {
-        message: format!("parse error : invalid regex in label_replace: error parsing regexp: {e}"),
-    })?;
+    let regex = GoRegex::new(&format!("^(?s:{pattern})$"))
+        .map_err(|e| Error::Parse { message: format!("parse error : invalid regex in label_replace: {e}") })?;
     let memory = work.held.account().clone();
     let mut out = Collector::new(work);
     for series in input {
@@ -241,8 +240,7 @@ fn label_replace(
         let labels = match regex.captures(source) {
             None => series.labels,
             Some(captures) => {
-                let mut value = String::new();
-                captures.expand(replacement, &mut value);
+                let value: String = regex.expand(&captures, replacement).collect();
                 let others = series.labels.iter().filter(|(n, _)| *n != dst);
                 // An empty result removes the label.
                 let replaced = (!value.is_empty()).then_some((dst, value.as_str()));

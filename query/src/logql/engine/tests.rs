@@ -220,6 +220,10 @@ fn instant_queries() {
             "label_replace(sum by (app) (count_over_time({app=\"db\"}[1m])), \"x\", \"<$1>\", \"app\", \"(.).*\")",
             r#"{app="db", x="<d>"} 6"#,
         ),
+        (
+            r#"label_replace(count_over_time({app=~"(?P<n>x)|(?P<n>db)"}[1m]), "x", "$n", "app", "(?P<n>a).*|(?P<n>d).*")"#,
+            r#"{app="db", x="d"} 6"#,
+        ),
         ("1 + 2 * 3", "7"),
         ("vector(2) > 1", "{} 2"),
         ("sum(count_over_time({app=~\".+\"} | drop pod, app [1m]))", "{} 18"),

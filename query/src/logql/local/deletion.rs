@@ -10,7 +10,7 @@ use trine_store::rows::{LineTest, Row};
 use super::metadata::push_all;
 use crate::error::{Error, Result};
 use crate::logql::ast::Expr;
-use crate::logql::parser::{parse, parse_log};
+use crate::logql::parser::{check_storable, parse, parse_log};
 use crate::logql::pipeline::{EntryLabels, Pipeline, Wanted, text_of};
 use crate::memory::Account;
 
@@ -52,7 +52,13 @@ pub fn check_deletion(query: &str) -> Result<bool> {
         let message = r#"a metric query names no lines; send a selector with filters, such as {app="a"} |= "text""#;
         return Err(Error::Parse { message: message.to_owned() });
     }
-    Ok(Deletion::compile(query)?.reads_lines())
+    check_storable(query)?;
+    let deletion = Deletion::compile(query)?;
+    // Such a template fails for every line, and nodes of older releases refuse it.
+    if let Some(error) = deletion.pipeline.as_ref().and_then(Pipeline::broken_regex) {
+        return Err(Error::Parse { message: format!("invalid template: {error}") });
+    }
+    Ok(deletion.reads_lines())
 }
 
 /// The test that a compaction runs for a request.
@@ -88,6 +94,9 @@ mod tests {
             (r#"rate({a="b"}[1m])"#, "a metric query names no lines"),
             (r#"{a=~".*"}"#, "at least one regexp or equality matcher"),
             (r#"{a="b"} |~ "(""#, "error parsing regexp"),
+            (r#"{a="b"} | label_format c=`{{ count "(" .a }}`"#, "invalid template: error parsing regexp"),
+            (r#"{a=~"(?P<x>a)|(?P<x>b)"}"#, "need different names"),
+            (r#"{a="b"} | regexp "(?P<1st>a)""#, "begin with no digit"),
         ] {
             let refused = check_deletion(query).unwrap_err().to_string();
             assert!(refused.contains(reason), "{query}: {refused}");

@@ -1,17 +1,19 @@
 //! Selectors, pipelines and label filters.
+use std::collections::BTreeSet;
+
 use trine_store::index::{MatchOp, Matcher};
-use trine_store::re2;
 
 use super::super::ast::{
     Compare, Extraction, LabelFilter, LabelFormat, LabelPick, LineFilter, LineOp, LineTerm, LogExpr, Stage,
 };
 use super::super::lexer::Token;
 use super::super::pipeline::ERROR_LABEL;
-use super::super::values;
 use super::cursor::Cursor;
 use super::meaning;
 use super::metric::DEPTH_MAX;
 use crate::error::Result;
+use crate::go_regex::{GoRegex, matcher_value};
+use crate::go_values;
 
 /// `{a="b", c=~"d"}`.
 pub(super) fn selector(c: &mut Cursor<'_>) -> Result<LogExpr> {
@@ -36,7 +38,7 @@ fn matcher(c: &mut Cursor<'_>, name: String) -> Result<Matcher> {
     let op = match_op(c.peek()).ok_or_else(|| c.unexpected("= or =~ or !~ or !="))?;
     c.take();
     let value = c.expect_string()?;
-    Matcher::new(name, op, value).map_err(|e| meaning(&e.to_string()))
+    Matcher::new(name, op, matcher_value(op, value)).map_err(|e| meaning(&e.to_string()))
 }
 
 fn match_op(token: &Token) -> Option<MatchOp> {
@@ -146,8 +148,12 @@ fn logfmt(c: &mut Cursor<'_>) -> Result<Stage> {
 fn regexp(c: &mut Cursor<'_>) -> Result<Stage> {
     let pattern = c.expect_string()?;
     let refused = |why: String| meaning(&format!("invalid regexp parser: {why}"));
-    let regex = re2::compile(&pattern).map_err(|e| refused(format!("error parsing regexp: {e}")))?;
-    if regex.capture_names().flatten().next().is_none() {
+    let regex = GoRegex::new(&pattern).map_err(|error| refused(error.to_string()))?;
+    let mut names = BTreeSet::new();
+    if let Some((_, name)) = regex.names().find(|(_, name)| !names.insert(*name)) {
+        return Err(refused(format!("duplicate extracted label name '{name}'")));
+    }
+    if names.is_empty() {
         return Err(refused("at least one named capture must be supplied".to_owned()));
     }
     Ok(Stage::Regexp(pattern))
@@ -315,5 +321,5 @@ fn filter_value(c: &mut Cursor<'_>, label: String, op: Compare) -> Result<LabelF
 
 /// The value of a number token.
 pub(super) fn number(text: &str) -> Result<f64> {
-    values::number(text).map_err(|reason| meaning(&format!("unable to parse literal as a float: {reason}")))
+    go_values::number(text).map_err(|reason| meaning(&format!("unable to parse literal as a float: {reason}")))
 }

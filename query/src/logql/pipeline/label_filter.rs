@@ -2,10 +2,10 @@
 use trine_store::index::{MatchOp, Matcher};
 
 use super::super::ast::{Compare, LabelFilter, Stage};
-use super::super::values::{self, Unreadable};
 use super::ip::IpSet;
-use super::{Checked, ERROR_LABEL, EntryLabels};
+use super::{Checked, ERROR_DETAILS_LABEL, ERROR_LABEL, EntryLabels};
 use crate::error::Result;
+use crate::go_values::{self, Unreadable};
 
 const FILTER_ERROR: &str = "LabelFilterErr";
 
@@ -81,16 +81,21 @@ impl Filter {
                 keeps
             }
             Self::Always(keeps) => *keeps,
-            Self::Number { label, op, value } => typed(labels, label, values::number, |v| op.holds(&v, value)),
-            Self::Duration { label, op, ns } => typed(labels, label, values::duration_ns, |v| op.holds(&v, ns)),
-            Self::Bytes { label, op, bytes } => typed(labels, label, values::size_bytes, |v| op.holds(&v, bytes)),
-            Self::Ip { label, negated, set } => match labels.get(label) {
+            Self::Number { label, op, value } => typed(labels, label, go_values::number, |v| op.holds(&v, value)),
+            Self::Duration { label, op, ns } => typed(labels, label, go_values::duration_ns, |v| op.holds(&v, ns)),
+            Self::Bytes { label, op, bytes } => typed(labels, label, go_values::size_bytes, |v| op.holds(&v, bytes)),
+            Self::Ip { label, negated, set } => match typed_value(labels, label) {
                 Some(value) => set.occurs_in(value) != *negated,
                 // Alone among the typed filters, it keeps an entry that lacks the label because of an error.
                 None => labels.has_error(),
             },
         }
     }
+}
+
+/// The value for a filter that converts it. Only filters of text see the error of an entry.
+fn typed_value<'l>(labels: &'l EntryLabels, label: &str) -> Option<&'l str> {
+    if labels.has_error() && (label == ERROR_LABEL || label == ERROR_DETAILS_LABEL) { None } else { labels.get(label) }
 }
 
 /// Reads the value of `label` and applies `holds` to it.
@@ -100,7 +105,7 @@ fn typed<T>(
     read: impl Fn(&str) -> std::result::Result<T, Unreadable>,
     holds: impl Fn(T) -> bool,
 ) -> bool {
-    let Some(value) = labels.get(label) else { return false };
+    let Some(value) = typed_value(labels, label) else { return false };
     match read(value) {
         Ok(value) => holds(value),
         Err(reason) => {

@@ -1,4 +1,5 @@
 //! Templates of `line_format` and `label_format`: Go's templates with the functions of Loki.
+mod encoding;
 mod function;
 mod sprig;
 mod stage;
@@ -8,13 +9,13 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use regex::Regex;
-
-use self::function::LineFunction;
+use self::function::{Clock, LineFunction};
 use super::EntryLabels;
+use crate::go_regex::RegexError;
 use crate::memory::Account;
-use crate::template::{self, Called, Scope, Value};
+use crate::template::{self, Called, Compiled, Scope, Value, Zone};
 
+pub use self::sprig::host::Host;
 pub use self::stage::{Digest, StageScope, StageTemplate, TemplateError};
 pub(super) use crate::template::Failed;
 
@@ -31,6 +32,10 @@ impl Template {
     /// Names of the labels that the template reads, or `None` if it reads all.
     pub(super) fn labels(&self) -> Option<Vec<&str>> {
         self.0.fields()
+    }
+
+    pub(super) fn broken_regex(&self) -> Option<&RegexError> {
+        self.0.broken_regex.as_ref()
     }
 
     /// The text for a line.
@@ -71,7 +76,7 @@ impl Scope for Entry<'_> {
         Some(self.labels.get(name).unwrap_or_default())
     }
 
-    fn call(&mut self, function: LineFunction, arguments: &[Value], regex: Option<&Regex>) -> Called<Value> {
-        function.apply(self.line, self.time_ns, arguments, regex)
+    fn call(&mut self, function: LineFunction, arguments: &[Value], regex: Option<&Compiled>) -> Called<Value> {
+        function.apply(self.line, &Clock { now_ns: self.time_ns, local: &Zone::UTC }, arguments, regex)
     }
 }

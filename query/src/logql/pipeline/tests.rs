@@ -163,10 +163,23 @@ fn stages() {
             "parse error : stage '| line_format \"x{{end}}\"' : invalid line template: template: line:1: unexpected {{end}}",
         ),
         ("| line_format `{{range .app}}x{{end}}`", "l", "l [__error__=TemplateFormatErr]"),
+        ("| line_format `{{ regexReplaceAllLiteral \"[\" .a \"\" }}`", "l", "l [__error__=TemplateFormatErr]"),
+        ("| label_format a=`{{ count \"(\" .app }}`", "l", "l [__error__=TemplateFormatErr]"),
+        ("| logfmt | took > 1s | __error__ > 0", "took=oops", "dropped"),
+        ("| logfmt | took > 1s | __error__ != 1s", "took=oops", "dropped"),
+        ("| logfmt | took > 1s | __error_details__ < 1KB", "took=oops", "dropped"),
+        ("| regexp `(?P<1st>.)`", "l", "l [_1st=l]"),
+        ("|~ `(?P<x>a)|(?P<x>l)` | app=~`(?P<x>y)|(?P<x>x)`", "l", "l []"),
         ("|~ \"(\"", "l", "parse error : stage '|~ \"(\"' : error parsing regexp: missing closing ): `(`"),
     ] {
         assert_eq!(run(stages, line), expected, "{stages}  over  {line}");
     }
+}
+
+#[test]
+fn a_regexp_parser_names_each_label_once() {
+    let error = parse_log(r#"{a="b"} | regexp "(?P<x>a)|(?P<x>b)""#).unwrap_err();
+    assert_eq!(error.to_string(), "parse error : invalid regexp parser: duplicate extracted label name 'x'");
 }
 
 /// The labels of a line `zone=ap lvl=a` whose stream has `zone="eu"` and whose metadata has `zone="us"` and `lvl="m"`.

@@ -1,9 +1,7 @@
 //! `label_replace` and `label_join`.
-use regex::Captures;
-use trine_store::re2;
-
 use super::{Evaluator, Series, Val, execution, merge_same_labels};
 use crate::error::Result;
+use crate::go_regex::GoRegex;
 use crate::promql::labels;
 use crate::promql::parser::METRIC_NAME;
 use crate::promql::plan::{Grid, Node};
@@ -29,7 +27,7 @@ impl Evaluator {
         let [target, replacement, source, pattern] = texts.as_slice() else {
             return execution("label_replace needs four strings");
         };
-        let Ok(regex) = re2::compile(&format!("^(?s:{pattern})$")) else {
+        let Ok(regex) = GoRegex::new(&format!("^(?s:{pattern})$")) else {
             return execution(format!("invalid regular expression in label_replace(): {pattern}"));
         };
         if target.is_empty() {
@@ -42,7 +40,7 @@ impl Evaluator {
             // Each character of the replacement may stand for the whole text.
             let expanded = self.held.account().charge((replacement.len() as u64) * (source_text.len() as u64 + 1))?;
             let Some(captures) = regex.captures(source_text) else { continue };
-            let value = expand(&captures, replacement);
+            let value: String = regex.expand(&captures, replacement).collect();
             drop(expanded);
             self.hold(s.labels.as_bytes().len() as u64 + value.len() as u64 + LABELS_BYTES)?;
             relabel(s, target, &value);
@@ -82,10 +80,4 @@ fn relabel(series: &mut Series, target: &str, value: &str) {
     if target == METRIC_NAME {
         series.drop_name = false;
     }
-}
-
-fn expand(captures: &Captures<'_>, replacement: &str) -> String {
-    let mut out = String::new();
-    captures.expand(replacement, &mut out);
-    out
 }

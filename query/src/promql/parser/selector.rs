@@ -2,6 +2,7 @@
 use trine_store::index::{MatchOp, Matcher};
 
 use super::{Parse, Parser, fail, unquote};
+use crate::go_regex::matcher_value;
 use crate::promql::ast::{At, Expr, Selector, Shift, Span};
 use crate::promql::lexer::{Tok, Token};
 use crate::promql::numbers::format_number;
@@ -196,7 +197,7 @@ impl<'a> Parser<'a> {
 }
 
 fn matcher(name: &str, op: MatchOp, value: String, span: Span) -> Parse<Matcher> {
-    match Matcher::new(name, op, value) {
+    match Matcher::new(name, op, matcher_value(op, value)) {
         Ok(matcher) => Ok(matcher),
         Err(error) => fail(span, error.to_string()),
     }

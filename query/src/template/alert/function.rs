@@ -2,10 +2,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use regex::{Regex, RegexBuilder};
-use trine_store::re2;
-
 use super::{Evaluation, humanize};
+use crate::go_regex::GoRegex;
 use crate::promql::parse_duration_ms;
 use crate::template::builtin::Builtin;
 use crate::template::duration::{Duration, SECOND_NS};
@@ -136,15 +134,12 @@ impl Evaluation<'_> {
     }
 
     /// A compiled regular expression. Loops use the same one again and again.
-    fn regex(&mut self, pattern: &str) -> Called<&Regex> {
+    fn regex(&mut self, pattern: &str) -> Called<&GoRegex> {
         if !self.regexes.contains_key(pattern) {
             if self.regexes.len() == REGEXES_MAX {
                 return Err(format!("the template has more than {REGEXES_MAX} regular expressions"));
             }
-            let wrong = |why: String| format!("error parsing regexp: {why}");
-            let translated = re2::translate(pattern).map_err(wrong)?;
-            let regex = RegexBuilder::new(&translated).size_limit(REGEX_BYTES_MAX).build();
-            let regex = regex.map_err(|_| wrong("expression too large".to_owned()))?;
+            let regex = GoRegex::within(pattern, REGEX_BYTES_MAX).map_err(|error| error.to_string())?;
             self.regexes.insert(pattern.to_owned(), regex);
         }
         self.regexes.get(pattern).ok_or_else(|| "missing regular expression".to_owned())

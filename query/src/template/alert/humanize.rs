@@ -1,4 +1,5 @@
 //! Numbers, durations and times as people read them.
+use crate::go_values;
 use crate::template::function::Called;
 use crate::template::printf::general;
 use crate::template::time::Time;
@@ -14,7 +15,7 @@ pub(super) fn number(value: &Value) -> Called<f64> {
         Value::Float(float) => Ok(*float),
         Value::Int(int) => Ok(*int as f64),
         Value::Duration(duration) => Ok(duration.seconds()),
-        Value::Text(text) => text.parse().map_err(|_| format!("strconv.ParseFloat: parsing {text:?}: invalid syntax")),
+        Value::Text(text) => go_values::number(text).map_err(|error| error.to_string()),
         Value::Nil => Err("can't convert <nil> to float".to_owned()),
         other => Err(format!("can't convert {} to float", other.kind())),
     }

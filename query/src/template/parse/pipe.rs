@@ -1,7 +1,6 @@
 //! Pipelines, calls and values within an action.
-use trine_store::re2;
-
 use super::{DEPTH_MAX, Parsed, Parser};
+use crate::go_regex::GoRegex;
 use crate::template::function::{Function, Functions};
 use crate::template::token::{Item, Token};
 use crate::template::tree::{Call, Head, Operand, Pipe};
@@ -121,13 +120,13 @@ impl<F: Functions> Parser<'_, F> {
         }
         let regex = match (&head.head, arguments.first().map(|first: &Operand<F>| &first.head)) {
             (Head::Function(function), Some(Head::Constant(Value::Text(pattern)))) if function.takes_regex() => {
-                match re2::compile(pattern) {
-                    Ok(regex) => Some(regex),
-                    Err(why) => return self.fault(format!("error parsing regexp: {why}")),
-                }
+                Some(GoRegex::new(pattern))
             }
             _ => None,
         };
+        if let Some(Err(error)) = &regex {
+            self.broken_regex.get_or_insert_with(|| error.clone());
+        }
         Ok(Call { head, arguments, regex, place: self.place(start, end) })
     }
 
@@ -154,7 +153,10 @@ impl<F: Functions> Parser<'_, F> {
                 "nil" => Head::Constant(Value::Nil),
                 _ => match Function::from_name(&name) {
                     Some(function) => Head::Function(function),
-                    None => return self.fault(format!("function {name:?} not defined")),
+                    None => {
+                        let advice = F::advice(&name).map(|advice| format!("; {advice}")).unwrap_or_default();
+                        return self.fault(format!("function {name:?} not defined{advice}"));
+                    }
                 },
             },
             Token::Sign("(") => {

@@ -2,7 +2,7 @@
 use super::{Dot, Rendered, Renderer, STEP_BYTES, failed};
 use crate::memory::Charge;
 use crate::template::builtin::Builtin;
-use crate::template::function::{Function, Kind, Scope};
+use crate::template::function::{Function, Functions, Kind, Scope};
 use crate::template::method::Method;
 use crate::template::tree::{Call, Head, Operand, Pipe};
 use crate::template::value::Value;
@@ -78,6 +78,7 @@ impl<'t, S: Scope> Renderer<'t, '_, S> {
             }
             return Ok(piped.unwrap_or(last));
         }
+        let changes_map = matches!(function, Function::Own(own) if own.changes_map());
         let mut held = self.scope.memory().open();
         let values = self.arguments(kinds, arguments, piped, &mut held)?;
         let made = match function {
@@ -87,9 +88,16 @@ impl<'t, S: Scope> Renderer<'t, '_, S> {
         };
         match made {
             Ok(value) => {
-                // Making a large text is work, whether or not anything uses it.
-                if let Value::Text(text) = &value {
-                    self.take((text.len() / STEP_BYTES) as u32)?;
+                // Many arguments and a large result are work, whether or not anything uses the result.
+                let bytes = match &value {
+                    Value::Text(text) => text.len(),
+                    Value::List(items) => size_of_val(items.as_slice()),
+                    Value::Map(pairs) => pairs.len() * size_of::<Value>(),
+                    _ => 0,
+                };
+                self.take(((bytes + size_of_val(values.as_slice())) / STEP_BYTES) as u32)?;
+                if changes_map {
+                    self.change_map(&values[0], &value)?;
                 }
                 Ok(value)
             }
@@ -133,10 +141,12 @@ impl<'t, S: Scope> Renderer<'t, '_, S> {
         let kind = |at: usize| kinds.get(at).or(kinds.last()).copied().unwrap_or(Kind::Any);
         let mut values = Vec::with_capacity(arguments.len() + 1);
         for (at, argument) in arguments.iter().enumerate() {
+            let is_constant = matches!(argument.head, Head::Constant(_));
             let value = self.operand(argument)?;
+            let value = if is_constant { kind(at).converted(value) } else { value };
             if !kind(at).takes(&value) {
                 self.place = argument.place;
-                return self.refuse(kind(at), &value, matches!(argument.head, Head::Constant(_)).then_some(argument));
+                return self.refuse(kind(at), &value, is_constant.then_some(argument));
             }
             // Charged one by one, because each may be a copy of a large text.
             held.add(self.weigh(&value)?)?;
@@ -247,7 +257,7 @@ impl<'t, S: Scope> Renderer<'t, '_, S> {
             let place = self.place;
             let mut held = self.scope.memory().open();
             let values = self.arguments(method.parameters, arguments, piped, &mut held)?;
-            return method.apply(&values).or_else(|why| {
+            return method.apply(&values, &self.scope.local_zone()).or_else(|why| {
                 self.place = place;
                 failed(format!("error calling {name}: {why}"))
             });

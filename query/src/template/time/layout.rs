@@ -89,6 +89,8 @@ pub(super) fn part(layout: &str) -> Option<(Part, usize)> {
             let is_word = layout[3..].starts_with(|c: char| c.is_ascii_lowercase());
             (!is_word).then_some((*part, 3))
         }
+        // `_2006` is an underscore and a year.
+        Part::DayWithBlank if layout.starts_with("_2006") => None,
         part => Some((*part, example.len())),
     }
 }
@@ -192,6 +194,7 @@ mod tests {
             ("Monday, 2 January 2006 at 15h", "Tuesday, 14 November 2023 at 22h"),
             ("1/2 002 05.999999 -0700 MST", "11/14 318 20.0605 +0000 UTC"),
             ("15:04:05,000000", "22:13:20,060500"),
+            ("app_2006_01", "app_2023_11"),
             ("", ""),
         ] {
             assert_eq!(time.format(layout), expected, "{layout}");

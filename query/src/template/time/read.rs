@@ -3,26 +3,31 @@ use super::layout::{Part, part};
 use super::{DAY_S, MONTHS, Time, WEEKDAYS, Zone, days_of};
 use crate::calendar::civil;
 
-/// A layout of Go with the zone of times that name none.
+/// A layout of Go with the zones that it reads times in.
 #[derive(Clone, Debug)]
 pub struct TimeLayout {
     layout: String,
+    /// Zone of times that name none.
     zone: Zone,
+    /// Zone that gives short names such as `CET` their offsets.
+    names: Zone,
     has_year: bool,
 }
 
 impl TimeLayout {
-    /// `None` for an unknown zone. The empty name is UTC.
-    pub fn new(layout: &str, zone: &str) -> Option<Self> {
+    /// Without a `location`, times are in UTC, and short names are those of the `local` zone, as for Go's `time.Parse`.
+    pub fn new(layout: &str, location: Option<&Zone>, local: &Zone) -> Self {
+        let zone = location.cloned().unwrap_or(Zone::UTC);
+        let names = location.unwrap_or(local).clone();
         // Both forms of the year end in these digits, and no other part has them.
-        Some(Self { layout: layout.to_owned(), zone: Zone::named(zone)?, has_year: layout.contains("06") })
+        Self { layout: layout.to_owned(), zone, names, has_year: layout.contains("06") }
     }
 
     /// Unix ns of a text; `None` if it does not fit the layout, or 64 bits.
     ///
     /// A time without a year is in the year of `now_ns`, or in its neighbour around New Year.
     pub fn read_ns(&self, text: &str, now_ns: i64) -> Option<i64> {
-        let read = |year: i64| Time::parse_in_year(&self.layout, text, &self.zone, year);
+        let read = |year: i64| Time::parse_in_year(&self.layout, text, &self.zone, &self.names, year);
         let time = if self.has_year {
             read(0)?
         } else {
@@ -41,11 +46,11 @@ impl TimeLayout {
 impl Time {
     /// Reads a text by a layout; `None` if it does not fit. Without an offset, the clock of `zone` shows the time.
     pub(crate) fn parse(layout: &str, text: &str, zone: &Zone) -> Option<Self> {
-        Self::parse_in_year(layout, text, zone, 0)
+        Self::parse_in_year(layout, text, zone, zone, 0)
     }
 
-    /// The same with the year of a text that names none.
-    fn parse_in_year(layout: &str, text: &str, zone: &Zone, year: i64) -> Option<Self> {
+    /// The same with the zone of short names, and with the year of a text that names none.
+    fn parse_in_year(layout: &str, text: &str, zone: &Zone, names: &Zone, year: i64) -> Option<Self> {
         let mut read = Read {
             text,
             year,
@@ -83,7 +88,7 @@ impl Time {
                 }
             }
         }
-        read.finish(zone)
+        read.finish(zone, names)
     }
 }
 
@@ -168,13 +173,7 @@ impl<'t> Read<'t> {
             Part::Fraction(digits, trims) => self.fraction((!trims).then_some(digits))?,
             Part::Noon(_) => self.noon = Some(self.name(&["AM", "PM"], true)? == 1),
             Part::Zone(zone) => self.zone(zone)?,
-            Part::ZoneName => {
-                let letters = self.text.bytes().take_while(u8::is_ascii_alphabetic).count();
-                if !(3..=5).contains(&letters) {
-                    return None;
-                }
-                (self.zone_name, self.text) = self.text.split_at(letters);
-            }
+            Part::ZoneName => (self.zone_name, self.text) = self.text.split_at(zone_name_len(self.text)?),
         }
         Some(())
     }
@@ -198,7 +197,7 @@ impl<'t> Read<'t> {
         Some(())
     }
 
-    fn finish(mut self, zone: &Zone) -> Option<Time> {
+    fn finish(mut self, zone: &Zone, names: &Zone) -> Option<Time> {
         match self.noon {
             Some(true) if self.hour < 12 => self.hour += 12,
             Some(false) if self.hour == 12 => self.hour = 0,
@@ -214,18 +213,37 @@ impl<'t> Read<'t> {
         }
         let shown_s = days * DAY_S + self.hour * 3600 + self.seconds;
         let ns = u32::try_from(self.ns).ok()?;
-        let here = Time::from_civil(shown_s, ns, zone.clone());
         Some(match self.offset_s {
             // An offset that the zone has at that time is the zone's.
             Some(offset_s) if zone.offset_s(shown_s - offset_s) == offset_s => {
                 Time::new(shown_s - offset_s, ns, zone.clone())
             }
             Some(offset_s) => Time::new(shown_s - offset_s, ns, Zone::fixed(offset_s, self.zone_name)),
-            None if self.zone_name.is_empty() || self.zone_name == here.zone.short_name(here.seconds) => here,
-            // The name of another zone says nothing about its offset.
-            None if matches!(self.zone_name, "UTC" | "GMT") => Time::new(shown_s, ns, Zone::UTC),
-            None => Time::new(shown_s, ns, Zone::fixed(0, self.zone_name)),
+            None if self.zone_name.is_empty() => Time::from_civil(shown_s, ns, zone.clone()),
+            None => match names.offset_of_name_s(self.zone_name, shown_s) {
+                Some(offset_s) => Time::new(shown_s - offset_s, ns, names.clone()),
+                // Go takes the clock of another zone for one of UTC, even for `+03`. It only shows `GMT+3` with its offset.
+                None => {
+                    let hours = self.zone_name.strip_prefix("GMT").and_then(|hours| hours.parse::<i64>().ok());
+                    Time::new(shown_s, ns, Zone::fixed(hours.unwrap_or(0) * 3600, self.zone_name))
+                }
+            },
         })
+    }
+}
+
+/// Length of the short name of a zone at the start of a text: `CET`, `+03` or `GMT+3`.
+fn zone_name_len(text: &str) -> Option<usize> {
+    let hours_len = |text: &str| {
+        let unsigned = text.strip_prefix(['+', '-'])?;
+        let digits = unsigned.bytes().take_while(u8::is_ascii_digit).count();
+        unsigned[..digits].parse::<u8>().ok().filter(|hours| *hours <= 23).map(|_| 1 + digits)
+    };
+    match text.bytes().take_while(u8::is_ascii_alphabetic).count() {
+        0 => hours_len(text),
+        3 if text.starts_with("GMT") => Some(3 + hours_len(&text[3..]).unwrap_or(0)),
+        letters @ 3..=5 => Some(letters),
+        _ => None,
     }
 }
 
@@ -245,6 +263,10 @@ mod tests {
             ("2006-01-02 MST", "2024-02-03 PST", Some("2024-02-03 00:00:00 +0000 PST")),
             ("2006-01-02 15:04:05", "2021-11-02  1:30:00,25", Some("2021-11-02 01:30:00.25 +0000 UTC")),
             ("2006-01-02 15:04:05.000", "2021-11-02 01:30:00.5", None),
+            ("2006-01-02 15:04 MST", "2024-02-03 09:00 +03", Some("2024-02-03 09:00:00 +0000 +03")),
+            ("2006-01-02 15:04 -0700 MST", "2024-02-03 09:00 -0300 -03", Some("2024-02-03 09:00:00 -0300 -03")),
+            ("2006-01-02 15:04 MST", "2024-02-03 09:00 GMT+3", Some("2024-02-03 12:00:00 +0300 GMT+3")),
+            ("2006-01-02 MST", "2024-02-03 +24", None),
             ("2006-01-02", "2021-02-30", None),
             ("2006-01-02", "2021-11-02x", None),
             ("2006-01-02", "", None),
@@ -266,5 +288,12 @@ mod tests {
         }
         let read = Time::parse("2006-01-02 MST", "2024-07-01 CEST", &berlin).unwrap();
         assert_eq!(read.format("15:04 -07"), "00:00 +02");
+        // The name decides in the hour that comes twice, and in the wrong season.
+        for (text, expected) in
+            [("2024-10-27 02:30 CEST", "00:30"), ("2024-10-27 02:30 CET", "01:30"), ("2024-07-01 12:00 CET", "11:00")]
+        {
+            let read = Time::parse("2006-01-02 15:04 MST", text, &berlin).unwrap();
+            assert_eq!(read.in_zone(Zone::UTC).format("15:04"), expected, "{text}");
+        }
     }
 }

@@ -6,7 +6,7 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 /// Rules by which clocks differ from UTC.
 #[derive(Clone, Debug)]
-pub(crate) struct Zone(Option<Arc<Rules>>);
+pub struct Zone(Option<Arc<Rules>>);
 
 #[derive(Debug)]
 enum Rules {
@@ -19,14 +19,25 @@ enum Rules {
 }
 
 impl Zone {
-    pub(crate) const UTC: Self = Self(None);
+    pub const UTC: Self = Self(None);
 
-    /// A zone of the database, such as `Europe/Berlin`. `Local` is UTC, because servers run in it.
-    pub(crate) fn named(name: &str) -> Option<Self> {
-        if matches!(name, "" | "UTC" | "Local") {
+    /// A zone of the database, such as `Europe/Berlin`. The empty name is UTC.
+    pub fn named(name: &str) -> Option<Self> {
+        if matches!(name, "" | "UTC") {
             return Some(Self::UTC);
         }
         let zone = TimeZoneDatabase::bundled().get(name).ok()?;
+        Some(Self(Some(Arc::new(Rules::Named(zone)))))
+    }
+
+    /// The same, and `local` for the name `Local`.
+    pub fn named_or_local(name: &str, local: &Self) -> Option<Self> {
+        if name == "Local" { Some(local.clone()) } else { Self::named(name) }
+    }
+
+    /// The local zone of a machine, from the bytes of a file such as `/etc/localtime`.
+    pub fn from_file(bytes: &[u8]) -> Option<Self> {
+        let zone = TimeZone::tzif("Local", bytes).ok()?;
         Some(Self(Some(Arc::new(Rules::Named(zone)))))
     }
 
@@ -57,6 +68,20 @@ impl Zone {
             Some(Rules::Named(zone)) => Timestamp::from_second(unix_s)
                 .map_or_else(|_| String::new(), |time| zone.to_offset_info(time).abbreviation().to_owned()),
         }
+    }
+
+    /// The offset that a short name such as `CET` has in this zone around a Unix time, be it summer or winter.
+    pub(super) fn offset_of_name_s(&self, name: &str, unix_s: i64) -> Option<i64> {
+        let Some(Rules::Named(zone)) = self.0.as_deref() else { return None };
+        let time = Timestamp::from_second(unix_s).ok()?;
+        let current = zone.to_offset_info(time);
+        let offset = if current.abbreviation() == name {
+            current.offset()
+        } else {
+            let mut changes = zone.preceding(time).take(2).chain(zone.following(time).take(2));
+            changes.find(|change| change.abbreviation() == name)?.offset()
+        };
+        Some(i64::from(offset.seconds()))
     }
 
     /// Name of the zone as a whole, such as `Europe/Berlin`.

@@ -11,7 +11,7 @@ fn a_stage_that_cannot_run_is_refused_by_line() {
         ("json: {expressions: {a: 'lower(b)'}}", "the function `lower` is unknown"),
         ("labels: {1st: }", "\"1st\" is no name of a label"),
         ("labeldrop: []", "the stage is empty"),
-        ("template: {source: a, template: '{{ env \"HOME\" }}'}", "function \"env\" not defined"),
+        ("template: {source: a, template: '{{ bcrypt .a }}'}", "function \"bcrypt\" not defined; the agent lacks"),
         ("timestamp: {source: a, format: Unix, location: Nowhere}", "`location` is \"Nowhere\""),
         ("match: {selector: '{a=\"b\"} | json', action: drop}", "only label matchers and line filters"),
         ("match: {selector: '{a=\"b\"}', action: drop, stages: [cri: ]}", "runs no `stages`"),

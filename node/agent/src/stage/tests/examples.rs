@@ -87,12 +87,25 @@ fn templates_have_the_functions_of_go_promtail_and_sprig() {
         (r#"{{ get . "job" }} {{ hasKey . "gone" }} {{ keys . }}"#, "shop false [Entry Value job]"),
         (r#"{{ coalesce .gone "" .job | quote }} {{ squote 1 }} {{ empty .gone }}"#, r#""shop" '1' true"#),
         (r#"{{ cat "a" 1 | nospace }} {{ abbrev 5 .Entry }} {{ atoi "4" | mul 2 | toString }}"#, "a1 a/... 8"),
-        (r#"{{ now | date "2006-01-02" }} {{ dateInZone "15:04" now "Asia/Tokyo" }}"#, "2026-01-02 00:04"),
+        (r#"{{ now | date "2006-01" }} {{ dateInZone "15:04" now "Asia/Tokyo" }}"#, "2026-01 00:04"),
+        (r#"{{ sha1sum "abc" }} {{ eq uuidv4 uuidv4 }}"#, "a9993e364706816aba3e25717850c26c9cd0d89d false"),
+        (r#"{{ env "PATH" | empty }} <{{ env "" }}{{ env "a=b" }}{{ env "a\x00" }}>"#, "false <>"),
     ] {
         let mut bench =
             Bench::new(&format!("[template: {{source: job, template: '{template}'}}, output: {{source: job}}]"));
         assert_eq!(bench.feed(["a/b.log 7"]).texts(), [expected], "{:?}", bench.board.status().problems);
     }
+}
+
+#[test]
+fn groups_may_share_a_name() {
+    let streams = |stage: &str| Bench::new(&format!("[{stage}, labels: {{x: }}]")).feed(["a", "b"]).streams().join(" ");
+    assert_eq!(streams("regex: {expression: '(?P<x>^)(?P<x>.)'}"), "job=shop,x=a job=shop,x=b");
+    assert_eq!(
+        streams("replace: {expression: '(?P<x>a)|(?P<x>b)', replace: '{{ .Value }}!'}"),
+        "job=shop,x=a! job=shop,x=b!"
+    );
+    assert_eq!(Bench::new("[drop: {expression: '(?P<x>a)|(?P<x>b)'}]").feed(["a", "b", "c"]).texts(), ["c"]);
 }
 
 #[test]

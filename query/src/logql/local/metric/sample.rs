@@ -6,12 +6,12 @@ use trine_store::model::LabelsBuilder;
 
 use super::fields::only_unwraps;
 use crate::error::{Error, Result};
+use crate::go_values::{self, Unreadable};
 use crate::logql::ast::{Conversion, Grouping, RangeOp, Stage};
 use crate::logql::local::select::Selector;
 use crate::logql::pipeline::{EntryLabels, Filter, Wanted, filter_names};
 use crate::logql::plan::{RangePlan, StateKind};
 use crate::logql::series_labels::{SeriesLabels, to_kept};
-use crate::logql::values::{self, Unreadable};
 use crate::memory::Account;
 
 const SAMPLE_ERROR: &str = "SampleExtractionErr";
@@ -155,10 +155,10 @@ fn wanted(plan: &RangePlan) -> Wanted {
 
 pub(super) fn convert(text: &str, conversion: Option<Conversion>) -> std::result::Result<f64, Unreadable> {
     match conversion {
-        None => values::number(text),
-        Some(Conversion::Bytes) => values::size_bytes(text).map(|bytes| bytes as f64),
+        None => go_values::number(text),
+        Some(Conversion::Bytes) => go_values::size_bytes(text).map(|bytes| bytes as f64),
         Some(Conversion::Duration | Conversion::DurationSeconds) => {
-            values::duration_ns(text).map(|ns| (ns / NS) as f64 + (ns % NS) as f64 / 1e9)
+            go_values::duration_ns(text).map(|ns| (ns / NS) as f64 + (ns % NS) as f64 / 1e9)
         }
     }
 }

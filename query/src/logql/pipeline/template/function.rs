@@ -1,15 +1,16 @@
 //! The functions that Loki adds to Go's: names, parameters, and what they do.
+mod decimal;
 mod math;
 mod text;
 
 use std::sync::Arc;
 
-use regex::Regex;
-use trine_store::re2;
-
-use crate::logql::values;
+use self::decimal::Decimal;
+pub(super) use self::text::url_decode;
+use crate::go_values;
 use crate::template::{
-    Called, Function, Functions, Kind, Time, Value, Zone, check_length, functions, replace_matches, text_of,
+    Called, Compiled, Duration, Function, Functions, Kind, Time, Value, Zone, check_length, functions, regex_of,
+    replace_matches, text_of,
 };
 
 functions! {
@@ -95,10 +96,42 @@ impl Functions for LineFunction {
     }
 }
 
+/// The time that `now` gives, and the zone that `Local` stands for.
+pub(super) struct Clock<'c> {
+    pub(super) now_ns: i64,
+    pub(super) local: &'c Zone,
+}
+
+impl Clock<'_> {
+    pub(super) fn now(&self) -> Time {
+        Time::from_ns(i128::from(self.now_ns)).in_zone(self.local.clone())
+    }
+
+    /// A time or Unix seconds. Any other value stands for now, as in Sprig.
+    pub(super) fn time_of(&self, value: &Value) -> Time {
+        match value {
+            Value::Time(time) => time.clone(),
+            Value::Int(seconds) => Time::from_ns(i128::from(*seconds) * 1_000_000_000),
+            _ => self.now(),
+        }
+    }
+
+    /// An unknown zone is UTC, as in Loki and Sprig.
+    pub(super) fn zone(&self, name: &str) -> Zone {
+        Zone::named_or_local(name, self.local).unwrap_or(Zone::UTC)
+    }
+}
+
 impl LineFunction {
     /// Applies the function. Texts that are made have a bound, because functions in a chain multiply.
-    pub(super) fn apply(self, line: &str, time_ns: i64, arguments: &[Value], regex: Option<&Regex>) -> Called<Value> {
-        let made = self.made(line, time_ns, arguments, regex)?;
+    pub(super) fn apply(
+        self,
+        line: &str,
+        clock: &Clock<'_>,
+        arguments: &[Value],
+        regex: Option<&Compiled>,
+    ) -> Called<Value> {
+        let made = self.made(line, clock, arguments, regex)?;
         if let Value::Text(text) = &made
             && self != Self::Line
         {
@@ -107,78 +140,46 @@ impl LineFunction {
         Ok(made)
     }
 
-    fn made(self, line: &str, time_ns: i64, arguments: &[Value], regex: Option<&Regex>) -> Called<Value> {
-        match self {
-            Self::Line => Ok(Value::Text(line.to_owned())),
-            Self::Timestamp | Self::Now => Ok(Value::Time(Time::from_ns(i128::from(time_ns)))),
-            Self::RegexReplace | Self::RegexReplaceLiteral | Self::Count => self.with_regex(arguments, regex),
-            Self::FromJson => Ok(from_json(text_of(arguments, 0)?)),
-            Self::Default => Ok(arguments.last().filter(|v| v.is_true()).unwrap_or(&arguments[0]).clone()),
-            Self::Bytes => values::size_bytes(text_of(arguments, 0)?)
-                .map(|bytes| Value::Float(bytes as f64))
-                .map_err(|e| e.to_string()),
-            Self::Duration => values::duration_ns(text_of(arguments, 0)?)
-                .map(|ns| Value::Float(ns as f64 / 1e9))
-                .map_err(|e| e.to_string()),
-            Self::Divide | Self::Modulo if arguments[1].to_int() == 0 => {
-                Err("runtime error: integer divide by zero".to_owned())
-            }
-            _ => match self.with_time(arguments) {
-                Some(value) => value,
-                None => math::apply(self, arguments).map_or_else(|| text::apply(self, arguments), Ok),
-            },
-        }
-    }
-
-    fn with_regex(self, arguments: &[Value], regex: Option<&Regex>) -> Called<Value> {
-        let compiled;
-        let regex = match regex {
-            Some(regex) => regex,
-            None => {
-                compiled = re2::compile(text_of(arguments, 0)?).map_err(|e| format!("error parsing regexp: {e}"))?;
-                &compiled
-            }
-        };
-        let text = text_of(arguments, 1)?;
-        if self == Self::Count {
-            return Ok(Value::Int(regex.find_iter(text).count() as i64));
-        }
-        replace_matches(regex, text, text_of(arguments, 2)?, self == Self::RegexReplace).map(Value::Text)
-    }
-
-    /// The functions of times; `None` for others.
-    fn with_time(self, arguments: &[Value]) -> Option<Called<Value>> {
+    fn made(self, line: &str, clock: &Clock<'_>, arguments: &[Value], regex: Option<&Compiled>) -> Called<Value> {
+        let text = |at: usize| text_of(arguments, at);
         let epoch = |unit_ns: i128| match &arguments[0] {
-            Value::Time(time) => Ok(Value::Text(time.ns().div_euclid(unit_ns).to_string())),
+            Value::Time(time) => Ok(Value::Text(time.unix(unit_ns).to_string())),
             other => Err(wrong_type("time.Time", other)),
         };
-        let parsed = |layout: usize, text: usize, zone: Zone| {
-            let (layout, text) = (text_of(arguments, layout)?, text_of(arguments, text)?);
-            let time = Time::parse(layout, text, &zone);
-            time.map(Value::Time).ok_or_else(|| format!("parsing time {text:?} as {layout:?}"))
-        };
-        Some(match self {
-            Self::UnixEpoch => epoch(1_000_000_000),
-            Self::UnixEpochMillis => epoch(1_000_000),
-            Self::UnixEpochNanos => epoch(1),
-            Self::UnixToTime => text_of(arguments, 0).and_then(unix_to_time),
-            Self::ToDate => parsed(0, 1, Zone::UTC),
-            // An unknown zone is UTC, as in Loki.
-            Self::ToDateInZone => {
-                text_of(arguments, 1).and_then(|zone| parsed(0, 2, Zone::named(zone).unwrap_or(Zone::UTC)))
+        // A text that does not fit the layout is no error.
+        let parsed =
+            |layout: &str, text: &str, zone: &Zone| Value::Time(Time::parse(layout, text, zone).unwrap_or(Time::ZERO));
+        Ok(match self {
+            Self::Line => Value::Text(line.to_owned()),
+            Self::Timestamp | Self::Now => Value::Time(clock.now()),
+            Self::Count => Value::Int(regex_of(arguments, regex)?.find_iter(text(1)?).count() as i64),
+            Self::RegexReplace | Self::RegexReplaceLiteral => {
+                let regex = regex_of(arguments, regex)?;
+                Value::Text(replace_matches(&regex, text(1)?, text(2)?, self == Self::RegexReplace)?)
             }
-            Self::Date => text_of(arguments, 0).and_then(|layout| {
-                let time = match &arguments[1] {
-                    // The zone is that of the server, whatever the time was read in.
-                    Value::Time(time) => time.clone().in_zone(Zone::UTC),
-                    Value::Int(seconds) => Time::from_ns(i128::from(*seconds) * 1_000_000_000),
-                    other => return Err(wrong_type("time.Time", other)),
-                };
-                Ok(Value::Text(time.format(layout)))
-            }),
-            _ => return None,
+            Self::FromJson => parse_json(text(0)?).unwrap_or(Value::Nil),
+            Self::Default => arguments.get(1).filter(|given| given.is_true()).unwrap_or(&arguments[0]).clone(),
+            Self::Bytes => Value::Float(go_values::size_bytes(text(0)?).map_err(|error| error.to_string())? as f64),
+            Self::Duration => {
+                let ns = go_values::duration_ns(text(0)?).map_err(|error| error.to_string())?;
+                Value::Float(Duration(ns).seconds())
+            }
+            Self::UnixEpoch => epoch(1_000_000_000)?,
+            Self::UnixEpochMillis => epoch(1_000_000)?,
+            Self::UnixEpochNanos => epoch(1)?,
+            Self::UnixToTime => Value::Time(unix_to_time(text(0)?)?.in_zone(clock.local.clone())),
+            Self::ToDate => parsed(text(0)?, text(1)?, clock.local),
+            Self::ToDateInZone => parsed(text(0)?, text(2)?, &clock.zone(text(1)?)),
+            // The zone is the local one, whatever the time was read in.
+            Self::Date => Value::Text(clock.time_of(&arguments[1]).in_zone(clock.local.clone()).format(text(0)?)),
+            _ => math::apply(self, arguments).unwrap_or_else(|| text::apply(self, arguments))?,
         })
     }
+}
+
+/// The sum of numbers, computed in decimals.
+pub(super) fn add_exactly(numbers: &[Value]) -> Called<f64> {
+    decimal::fold(numbers, Decimal::plus)
 }
 
 fn wrong_type(expected: &str, value: &Value) -> String {
@@ -186,21 +187,20 @@ fn wrong_type(expected: &str, value: &Value) -> String {
 }
 
 /// Days, seconds, ms, µs or ns since 1970, by the number of digits.
-fn unix_to_time(text: &str) -> Called<Value> {
-    let number: i64 = text.parse().map_err(|_| format!("unable to parse time {text:?}"))?;
+fn unix_to_time(text: &str) -> Called<Time> {
+    let number: i64 = text.parse().map_err(|_| format!("unable to parse time '{text}': it is no integer"))?;
     let unit_ns = match text.len() {
         5 => 86_400_000_000_000,
         10 => 1_000_000_000,
         13 => 1_000_000,
         16 => 1_000,
         19 => 1,
-        _ => return Err(format!("unable to parse time {text:?}")),
+        _ => return Err(format!("unable to parse time '{text}': it must have 5, 10, 13, 16 or 19 digits")),
     };
-    Ok(Value::Time(Time::from_ns(i128::from(number) * unit_ns)))
+    Ok(Time::from_ns(i128::from(number) * unit_ns))
 }
 
-/// A parsed JSON text, or nothing if it is none.
-fn from_json(text: &str) -> Value {
+pub(super) fn parse_json(text: &str) -> Called<Value> {
     fn convert(json: serde_json::Value) -> Value {
         match json {
             serde_json::Value::Null => Value::Nil,
@@ -213,5 +213,5 @@ fn from_json(text: &str) -> Value {
             }
         }
     }
-    serde_json::from_str(text).map_or(Value::Nil, convert)
+    serde_json::from_str(text).map(convert).map_err(|error| error.to_string())
 }

@@ -143,3 +143,76 @@ fn labels_that_are_read_are_known() {
         assert_eq!(Template::parse("line", template).unwrap().labels(), expected, "{template}");
     }
 }
+
+#[test]
+fn floats_are_computed_in_decimals() {
+    check(&[
+        (r#"{{ mulf "0.199" 100 }} {{ addf 0.1 0.2 }} {{ subf 0.3 0.1 0.1 }} {{ addf }}"#, "19.9 0.3 0.1 0"),
+        (
+            "{{ divf 2 3 }} {{ divf -2 3 }} {{ divf 0.3 0.1 }} {{ divf 1 3 3 }}",
+            "0.6666666666666667 -0.6666666666666667 3 0.1111111111111111",
+        ),
+        ("{{ divf 1 3e10 }} {{ divf 5 1e17 }} {{ divf -1 1e17 }} {{ mulf -1 0 }}", "3.33333e-11 1e-16 0 0"),
+        ("{{ addf 1e308 5e-324 -1e308 }} {{ mulf 1e200 1e200 }} {{ addf .none .app }}", "5e-324 +Inf 0"),
+        (r#"{{ maxf 1 "NaN" }} {{ maxf "NaN" "Inf" }} {{ minf 2 "1.5" }}"#, "NaN +Inf 1.5"),
+    ]);
+    let long = format!("{{{{ divf 1 {} }}}}", "1e-300 ".repeat(50));
+    for (template, reason) in [
+        ("{{ divf 3 0 }}", "error calling divf: decimal division by 0"),
+        ("{{ divf 3 .none }}", "error calling divf: decimal division by 0"),
+        (r#"{{ addf 1 "NaN" }}"#, "error calling addf: Cannot create a Decimal from NaN"),
+        (r#"{{ mulf "Inf" }}"#, "error calling mulf: Cannot create a Decimal from +Inf"),
+        (&long, "a number has more than 2000 digits"),
+    ] {
+        assert!(render(template).ends_with(reason), "{}", render(template));
+    }
+}
+
+#[test]
+fn texts_become_numbers_as_in_loki() {
+    check(&[
+        (r#"{{ int "0x1F" }} {{ int "1e3" }} {{ int "010" }} {{ int "08" }} {{ int "1_000" }}"#, "31 0 8 0 1000"),
+        (r#"{{ int "-1.9" }} {{ int ".5" }} {{ int "1.5e1" }} {{ int "99999999999999999999" }}"#, "-1 0 0 0"),
+        (r#"{{ add "0b11" "1e3" }} {{ max "0x10" 3 }} {{ int 2.9 }} {{ int 1e19 }}"#, "3 16 2 -9223372036854775808"),
+        (r#"{{ float64 "0x1p4" }} {{ float64 "0x1F" }} {{ float64 "1e999" }} {{ float64 "1_0" }}"#, "16 0 0 10"),
+        ("{{ div -9223372036854775808 -1 }} {{ mod -9223372036854775808 -1 }}", "-9223372036854775808 0"),
+    ]);
+}
+
+#[test]
+fn texts_that_cannot_be_read_are_no_errors() {
+    check(&[
+        (r#"{{ toDate "2006-01-02" .none | unixEpoch }}"#, "-62135596800"),
+        (r#"{{ toDateInZone "2006" "Asia/Tokyo" .app }}"#, "0001-01-01 00:00:00 +0000 UTC"),
+        (r#"{{ toDate "2006" "" | unixEpochNanos }} {{ (toDate "2006" "").IsZero }}"#, "-6795364578871345152 true"),
+        (r#"{{ date "2006" .app }} {{ date "2006" 0 }} {{ default "-" .none .app }}"#, "2023 1970 -"),
+        (r#"{{ b64dec "YQ" }} {{ b64dec "YWI" }} {{ b64dec "YW\r\nI=\r\n" }}"#, "a ab ab"),
+    ]);
+    for (text, at) in [("0", 0), ("YWJjZ", 4), ("a b", 1), ("=", 0), ("YQ=x", 2), ("YQ==YQ==", 4), ("YWI=YQ", 4)] {
+        assert_eq!(render(&format!("{{{{ b64dec {text:?} }}}}")), format!("illegal base64 data at input byte {at}"));
+    }
+}
+
+#[test]
+fn regular_expressions_are_those_of_go() {
+    check(&[
+        (r#"{{ regexReplaceAll "(?P<x>W)|(?P<x>b)" .app "<$x>" }}"#, "<W>e<b>"),
+        (r#"{{ if .none }}{{ count "[" .app }}{{ end }}ok"#, "ok"),
+        (r#"{{ regexReplaceAll "(b)$" (repeat 90000 "b") "a long text and ${1}" | len }}"#, "90016"),
+        (
+            r#"{{ count "[" .app }}"#,
+            "!1:3: executing \"line\" at <count \"[\" .app>: error calling count: error parsing regexp: missing closing ]: `[`",
+        ),
+    ]);
+    assert!(render(r#"{{ regexReplaceAll ".+" (repeat 90000 "b") (repeat 99 "$0") }}"#).ends_with("text is too long"));
+}
+
+#[test]
+fn no_query_or_alert_has_the_functions_that_read_the_machine() {
+    for name in super::sprig::host::HostFunction::NAMES {
+        let template = format!("{{{{ {name} }}}}");
+        let expected = format!("function {name:?} not defined");
+        assert!(render(&template).ends_with(&expected), "{name}");
+        assert!(crate::template::check_alert("a", &template).unwrap_err().ends_with(&expected), "{name}");
+    }
+}

@@ -1,7 +1,5 @@
 //! Functions of texts.
-use base64::engine::general_purpose::{self, GeneralPurpose};
-use base64::{DecodeError, Engine, alphabet};
-
+use super::super::encoding;
 use super::{Called, LineFunction, Value, check_length, text_of};
 use crate::template::{lower, title, upper, url_encode};
 
@@ -36,8 +34,8 @@ pub(super) fn apply(function: LineFunction, arguments: &[Value]) -> Called<Value
         LineFunction::AlignRight => align(int(0), text(1)?, false)?,
         LineFunction::UrlDecode => url_decode(text(0)?)?,
         LineFunction::UrlEncode => url_encode(text(0)?),
-        LineFunction::Base64Encode => BASE64.encode(text(0)?),
-        LineFunction::Base64Decode => base64_decode(text(0)?)?,
+        LineFunction::Base64Encode => encoding::to_base64(text(0)?.as_bytes()),
+        LineFunction::Base64Decode => encoding::from_base64(&padded(text(0)?)),
         // The functions of numbers, times and regular expressions have had their turn.
         other => return Err(format!("{other:?} is no function of texts")),
     };
@@ -114,7 +112,7 @@ fn align(width: i64, text: &str, left: bool) -> Called<String> {
     })
 }
 
-fn url_decode(text: &str) -> Called<String> {
+pub(in super::super) fn url_decode(text: &str) -> Called<String> {
     let mut out = Vec::with_capacity(text.len());
     let bytes = text.as_bytes();
     let mut at = 0;
@@ -135,18 +133,7 @@ fn url_decode(text: &str) -> Called<String> {
     Ok(String::from_utf8_lossy(&out).into_owned())
 }
 
-/// Like Go's decoder, it ignores bits that are left over.
-const BASE64: GeneralPurpose =
-    GeneralPurpose::new(&alphabet::STANDARD, general_purpose::PAD.with_decode_allow_trailing_bits(true));
-
-fn base64_decode(text: &str) -> Called<String> {
-    let digits: Vec<u8> = text.bytes().filter(|b| !matches!(b, b'\r' | b'\n')).collect();
-    let bytes = BASE64.decode(digits).map_err(|error| {
-        let at = match error {
-            DecodeError::InvalidByte(at, _) | DecodeError::InvalidLastSymbol(at, _) => at,
-            DecodeError::InvalidLength(_) | DecodeError::InvalidPadding => text.len(),
-        };
-        format!("illegal base64 data at input byte {at}")
-    })?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+/// Loki adds the padding that a text lacks, as the parts of a JSON web token do.
+fn padded(text: &str) -> String {
+    text.to_owned() + ["", "", "==", "="][text.len() % 4]
 }

@@ -1,9 +1,11 @@
-//! Numbers, durations and sizes in the text of lines, as Go and Loki read them. Literals of queries are in `units`.
+//! Numbers, durations and sizes in the text of lines, as Go and Loki read them. Literals of LogQL are in its `units`.
+use std::borrow::Cow;
+
 use trine_store::go_string::quote;
 
 /// The reason why a text cannot be read, in the words of Go and Loki.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Unreadable {
+pub(crate) enum Unreadable {
     #[error("strconv.ParseFloat: parsing {}: invalid syntax", quote(.text))]
     Number { text: String },
     #[error("strconv.ParseFloat: parsing {}: value out of range", quote(.text))]
@@ -23,11 +25,13 @@ pub(super) enum Unreadable {
 type Read<T> = Result<T, Unreadable>;
 
 /// A number as Go's `strconv.ParseFloat` reads it: decimal or hexadecimal with an exponent, `Inf`, `NaN`.
-pub(super) fn number(text: &str) -> Read<f64> {
+pub(crate) fn number(text: &str) -> Read<f64> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     let value = match unsigned.strip_prefix("0x").or_else(|| unsigned.strip_prefix("0X")) {
-        Some(hex) => hex_float(hex).map(|value| if text.starts_with('-') { -value } else { value }),
-        None => text.parse().ok(),
+        Some(hex) => without_underscores(hex, 16, true)
+            .and_then(|hex| hex_float(&hex))
+            .map(|value| if text.starts_with('-') { -value } else { value }),
+        None => text.parse().ok().or_else(|| without_underscores(text, 10, false)?.parse().ok()),
     };
     match value {
         None => Err(Unreadable::Number { text: text.to_owned() }),
@@ -36,6 +40,32 @@ pub(super) fn number(text: &str) -> Read<f64> {
         }
         Some(value) => Ok(value),
     }
+}
+
+/// An integer as Go's `strconv.ParseInt` reads it without a base: `-7`, `0x1f`, `0b1`, `0o7`, `07`, `1_000`.
+pub(crate) fn integer(text: &str) -> Option<i64> {
+    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let (radix, digits) = match unsigned.as_bytes() {
+        [b'0', b'x' | b'X', ..] => (16, &unsigned[2..]),
+        [b'0', b'b' | b'B', ..] => (2, &unsigned[2..]),
+        [b'0', b'o' | b'O', ..] => (8, &unsigned[2..]),
+        [b'0', _, ..] => (8, &unsigned[1..]),
+        _ => (10, unsigned),
+    };
+    let digits = without_underscores(digits, radix, radix != 10).filter(|digits| !digits.starts_with('+'))?;
+    let size = i128::from(u64::from_str_radix(&digits, radix).ok()?);
+    i64::try_from(if text.starts_with('-') { -size } else { size }).ok()
+}
+
+/// `None` unless each underscore stands between two digits, or between the prefix of a base and a digit.
+fn without_underscores(text: &str, radix: u32, has_prefix: bool) -> Option<Cow<'_, str>> {
+    if !text.contains('_') {
+        return Some(Cow::Borrowed(text));
+    }
+    let is_digit = |c: char| c.is_digit(radix);
+    let separates =
+        |at: usize| (text[..at].ends_with(is_digit) || (at == 0 && has_prefix)) && text[at + 1..].starts_with(is_digit);
+    text.match_indices('_').all(|(at, _)| separates(at)).then(|| Cow::Owned(text.replace('_', "")))
 }
 
 /// `1.8p3`: the exponent is a power of two and must be there.
@@ -59,7 +89,7 @@ fn hex_float(text: &str) -> Option<f64> {
 }
 
 /// A duration in ns as Go's `time.ParseDuration` reads it: `1h5m`, `-1.5s`, `250ms`. There are no days.
-pub(super) fn duration_ns(text: &str) -> Read<i64> {
+pub(crate) fn duration_ns(text: &str) -> Read<i64> {
     let invalid = || Unreadable::Duration { text: text.to_owned() };
     let mut rest = text.strip_prefix(['+', '-']).unwrap_or(text);
     if rest == "0" {
@@ -101,7 +131,7 @@ pub(super) fn duration_ns(text: &str) -> Read<i64> {
 }
 
 /// A size in bytes: `5KB`, `2.5KiB`, `2,048`. Decimal units are powers of 1000, binary ones of 1024, in any case.
-pub(super) fn size_bytes(text: &str) -> Read<u64> {
+pub(crate) fn size_bytes(text: &str) -> Read<u64> {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.' && c != ',').unwrap_or(text.len());
     let value = number(&text[..end].replace(',', ""))?;
     let unit = text[end..].trim().to_lowercase();
@@ -141,12 +171,28 @@ mod tests {
             ("nan", "NaN"),
             ("0x1p3", "8"),
             ("-0x1.8P1", "-3"),
+            ("1_000.2_5", "1000.25"),
+            ("1_.5", "strconv.ParseFloat: parsing \"1_.5\": invalid syntax"),
             ("0x1A", "strconv.ParseFloat: parsing \"0x1A\": invalid syntax"),
             ("", "strconv.ParseFloat: parsing \"\": invalid syntax"),
             (" 5", "strconv.ParseFloat: parsing \" 5\": invalid syntax"),
             ("1e999", "strconv.ParseFloat: parsing \"1e999\": value out of range"),
         ] {
             assert_eq!(show(number(text)), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn integers() {
+        for (text, expected) in
+            [("0", 0), ("+7", 7), ("-0x1F", -31), ("0b11", 3), ("0o17", 15), ("010", 8), ("0_7", 7), ("1_000", 1000)]
+        {
+            assert_eq!(integer(text), Some(expected), "{text}");
+        }
+        assert_eq!(integer("-9223372036854775808"), Some(i64::MIN));
+        for text in ["", "-", "08", "0x", "0x+1", "+-1", "1e3", "_1", "1__0", "1_", " 1", "0é", "9223372036854775808"]
+        {
+            assert_eq!(integer(text), None, "{text}");
         }
     }
 
