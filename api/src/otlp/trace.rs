@@ -24,7 +24,7 @@ use super::protobuf;
 use cutter::{Cutter, fitting_limit, saved_bytes};
 pub(crate) use encoded::EncodedRequest;
 use encoded::{Borrowed, read_usual};
-use span::{SPAN_BYTES_MAX, SpanColumns};
+use span::{SPAN_BYTES_MAX, SpanColumns, fill_in_start};
 
 /// Largest resource and scope of a span, encoded: a definition must fit into a log entry.
 const STREAM_BYTES_MAX: usize = 64 << 10;
@@ -50,7 +50,7 @@ pub(crate) struct SpanLimits {
     pub(crate) attribute_bytes: usize,
     /// Spans that start before this time are refused, because no query would see them.
     pub(crate) oldest_ns: i64,
-    /// Start of spans that have none.
+    /// Start of spans that have no time at all.
     pub(crate) now_ns: i64,
 }
 
@@ -74,8 +74,7 @@ pub(crate) fn decode(
     let mending = held.beside();
     let split = RowsSplit::new(Signal::Traces, tenant, shard_of, limits.now_ns, held);
     let cutter = Cutter::new(limits.attribute_bytes);
-    let mut decoder =
-        Decoder { tenant, oldest_ns: limits.oldest_ns, cutter, split, refused: unread, streams_count: 0, mending };
+    let mut decoder = Decoder { tenant, limits, cutter, split, refused: unread, streams_count: 0, mending };
     request.feed(&mut decoder)?;
     let Decoder { cutter, split, refused, .. } = decoder;
     Ok(Decoded { parts: split.finish()?, refused, cut_count: cutter.cut_count })
@@ -130,7 +129,7 @@ pub(crate) struct Decoder<'a> {
     /// Budget for copies of spans whose texts are not UTF-8.
     mending: Held,
     tenant: &'a str,
-    oldest_ns: i64,
+    limits: SpanLimits,
     cutter: Cutter,
     split: RowsSplit<'a>,
     refused: Refusals,
@@ -190,7 +189,7 @@ impl Decoder<'_> {
     }
 
     /// Adds a span, with `attrs` after its own attributes.
-    fn span(&mut self, stream: StreamKey<'_>, span: Span, attrs: &[(&str, Borrowed<'_>)]) {
+    fn span(&mut self, stream: StreamKey<'_>, mut span: Span, attrs: &[(&str, Borrowed<'_>)]) {
         let trace_id = match trace_id_of(&span) {
             Ok(trace_id) => trace_id,
             Err(bad) => {
@@ -201,16 +200,17 @@ impl Decoder<'_> {
             }
         };
         let span_id: [u8; 8] = span.span_id.as_slice().try_into().unwrap_or_default();
+        fill_in_start(&mut span, self.limits.now_ns);
         let columns = SpanColumns::new(span, &mut self.cutter);
         if let Some(bytes) = columns.oversize() {
             let (span, trace) = (hex::encode(span_id), hex::encode(trace_id));
             let text = || format!("span {span} of trace {trace} takes {bytes} bytes, limit {SPAN_BYTES_MAX}");
             return self.refused.add("span_too_large", 1, text);
         }
-        // A span without a start gets the time at which it came.
-        if columns.start_ns != 0 && columns.start_ns < self.oldest_ns {
+        // A span without any time gets the time at which it came.
+        if columns.start_ns != 0 && columns.start_ns < self.limits.oldest_ns {
             let (span, start, oldest) =
-                (hex::encode(span_id), rfc3339_text(columns.start_ns), rfc3339_text(self.oldest_ns));
+                (hex::encode(span_id), rfc3339_text(columns.start_ns), rfc3339_text(self.limits.oldest_ns));
             let hint = units::hint(columns.start_ns, Unit::Nanoseconds);
             let text = || format!("span {span} starts at {start}, oldest acceptable time is {oldest}{hint}");
             return self.refused.add("too_old", 1, text);

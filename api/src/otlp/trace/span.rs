@@ -16,6 +16,24 @@ const SENT_BYTES_MAX: usize = SPAN_BYTES_MAX / 8 * 7;
 /// and six in a log entry, and nothing grows more.
 pub(super) const SMALL_BYTES_MAX: usize = SPAN_BYTES_MAX / 8;
 
+/// Earlier ends are no times. A sender that adds a duration to a missing start, as with Jaeger and Zipkin, gets an end in
+/// 1970. This is the year 2000.
+const TIME_NS_MIN: i64 = 946_684_800_000_000_000;
+/// The sender's clock may be ahead by this much.
+const AHEAD_NS_MAX: i64 = 3_600_000_000_000;
+
+/// Lets a span without a start begin at its end, or else at its first event. Its duration is then 0. If it has no such
+/// time, the start stays 0.
+pub(super) fn fill_in_start(span: &mut Span, now_ns: i64) {
+    if span.start_time_unix_nano != 0 {
+        return;
+    }
+    let is_time = |ns: &u64| (TIME_NS_MIN..=now_ns.saturating_add(AHEAD_NS_MAX)).contains(&(*ns as i64));
+    let first_event = || span.events.iter().map(|event| event.time_unix_nano).filter(is_time).min();
+    let time_ns = Some(span.end_time_unix_nano).filter(is_time).or_else(first_event).unwrap_or(0);
+    (span.start_time_unix_nano, span.end_time_unix_nano) = (time_ns, time_ns);
+}
+
 /// Columns of a span.
 pub(super) struct SpanColumns {
     pub(super) start_ns: i64,
@@ -36,8 +54,7 @@ impl SpanColumns {
 
     fn convert(span: Span, sent_bytes: usize, cutter: &mut Cutter) -> Self {
         let start_ns = span.start_time_unix_nano as i64;
-        // A span without a start has no duration. It would otherwise last for decades, and overlap every later search.
-        let duration_ns = if start_ns == 0 { 0 } else { (span.end_time_unix_nano as i64).wrapping_sub(start_ns) };
+        let duration_ns = (span.end_time_unix_nano as i64).wrapping_sub(start_ns);
         let mut own = Vec::with_capacity(12);
         own.extend([
             (intrinsic::TRACE_ID, Value::Bytes(span.trace_id)),

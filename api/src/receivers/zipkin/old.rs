@@ -53,6 +53,9 @@ pub(super) fn modern(mut span: Span, tags: Vec<OldTag>) -> Vec<Span> {
         if let Some(begins) = begins.filter(|_| side.start_us == 0 || !is_only) {
             side.start_us = begins.time_us;
         }
+        if let Some(ends) = ends.filter(|_| side.start_us == 0) {
+            side.start_us = ends.time_us.saturating_sub(side.duration_us);
+        }
         if let (Some(begins), Some(ends)) = (begins, ends)
             && (side.duration_us == 0 || !is_only)
         {
