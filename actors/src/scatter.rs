@@ -24,6 +24,7 @@ use trine_query::{Error, Result, run_fragment};
 use trine_store::model::{Slot, slot_of_trace};
 use trine_store::slots::SlotRange;
 
+use crate::clock::unix_ns;
 use crate::context::NodeContext;
 use crate::error::PeerError;
 use crate::rpc::answer;
@@ -439,7 +440,7 @@ impl ClusterScatter {
         let frames = tx.clone();
         let stop = limits.stop.clone();
         let node = self.context.node_name(self.context.node_id());
-        let limits = limits.with_helpers(self.pool.helpers()).with_segments(self.segments.clone());
+        let limits = limits.with_helpers(self.pool.helpers()).with_segments(self.segments.clone()).at(unix_ns());
         let of_tenant = tenant.clone();
         // A fragment that still waits for a thread never begins, one that runs ends at its next look.
         let _waiting = stop.on_drop();

@@ -46,18 +46,25 @@ pub struct FragmentLimits {
     pub segments: Option<SegmentCache>,
     /// A PromQL fragment that reads more samples than this fails with [`crate::Error::Limit`].
     pub read_samples_max: u64,
+    /// Unix time of the node. A search does not trust the end of a span that lies far beyond it.
+    pub now_ns: i64,
 }
 
 impl FragmentLimits {
     /// Limits of a fragment that may run until `deadline`, on the thread that calls alone.
     pub fn new(reply_bytes_max: u64, deadline: Instant, memory: Account) -> Self {
         let (stop, helpers) = (Stop::at(deadline), Helpers::none());
-        Self { reply_bytes_max, memory, stop, helpers, segments: None, read_samples_max: u64::MAX }
+        Self { reply_bytes_max, memory, stop, helpers, segments: None, read_samples_max: u64::MAX, now_ns: i64::MAX }
     }
 
     /// The same with threads that may take shards over.
     pub fn with_helpers(self, helpers: Helpers) -> Self {
         Self { helpers, ..self }
+    }
+
+    /// The same with the node's time.
+    pub fn at(self, now_ns: i64) -> Self {
+        Self { now_ns, ..self }
     }
 
     /// The same for a try: with fewer samples, and on the thread that calls alone.

@@ -112,7 +112,7 @@ impl Survey {
         let (start_ns, end_ns) = (to_ns(self.start_ms), to_ns(self.end_ms));
         let answer = traceql::tag_values(&self.scatter, &self.context, &tag, "", start_ns, end_ns, VALUES_MAX).await?;
         self.completeness.add_all(answer.completeness);
-        Ok(answer.values.into_iter().map(|found| found.value).collect())
+        Ok(answer.values.into_iter().map(|found| found.value).filter(|value| !value.is_empty()).collect())
     }
 
     async fn of_streams(&mut self, label: &str) -> Result<BTreeSet<String>> {

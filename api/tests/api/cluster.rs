@@ -173,7 +173,7 @@ impl Scatter for Views {
             })
             .boxed();
         }
-        let limits = FragmentLimits::new(64 << 20, ctx.deadline, ctx.memory.clone());
+        let limits = FragmentLimits::new(64 << 20, ctx.deadline, ctx.memory.clone()).at(crate::client::now_ns());
         if let Some(shard) = self.missing.filter(|_| ctx.strict) {
             let (node, error) = ("n1".to_owned(), Some("down".to_owned()));
             let down = ShardAnswer { shard, node, error, ..ShardAnswer::default() };

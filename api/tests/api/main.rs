@@ -31,6 +31,7 @@ mod ruler;
 mod rules;
 mod sequences;
 mod served;
+mod spans;
 mod spread;
 mod stream;
 mod tail;

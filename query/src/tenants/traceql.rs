@@ -85,6 +85,7 @@ fn label(frame: &[u8], texts: Texts, groups: &[Vec<Field>], tenant: &str) -> Res
     for key in &mut frame.streams {
         *key = stream_key(key, tenant)?;
     }
+    frame.traces.iter_mut().for_each(|trace| tenant.clone_into(&mut trace.tenant));
     for span in frame.traces.iter_mut().flat_map(|trace| &mut trace.sets).flat_map(|set| &mut set.spans) {
         let mut pairs = decode_pairs(&span.attrs)?;
         pairs.iter_mut().for_each(|(name, _)| to_shown(name));

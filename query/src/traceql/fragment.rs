@@ -208,6 +208,9 @@ pub(crate) struct TraceMessage {
     pub(crate) sets: Vec<SetMessage>,
     #[prost(message, repeated, tag = "7")]
     pub(crate) services: Vec<ServiceMessage>,
+    /// The hit's tenant in a search over several. No node sends it: the asking node adds it to the frames that it gets.
+    #[prost(string, tag = "8")]
+    pub(crate) tenant: String,
 }
 
 #[derive(Clone, PartialEq, Message)]

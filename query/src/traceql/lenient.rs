@@ -1,35 +1,36 @@
 //! Filters of tag requests: queries that somebody is still typing.
 use crate::error::{Error, Result};
-use crate::traceql::ast::{BinaryOp, Body, FieldExpr, Query, SpansetExpr, Stage};
+use crate::traceql::ast::{BinaryOp, Body, FieldExpr, Pipeline, Query, SpansetExpr, Stage};
+use crate::traceql::counting::counted;
 use crate::traceql::parser::parse;
 use crate::traceql::validate::validate;
 
 /// More alternatives than this are refused.
 const OR_MAX: usize = 100;
 
-/// The filter in `text`, as a query with one filter stage. Incomplete matchers are dropped; `None` when nothing is left, or
-/// when the query is more than one filter.
+/// The filter with which `text` begins, as a query of one stage. Incomplete matchers are dropped; `None` when nothing is
+/// left, or when the first stage is more than one filter.
 pub(crate) fn filter(text: &str) -> Result<Option<Query>> {
-    let query = match parse(text) {
-        Ok(query) => Some(query),
-        Err(_) => repaired(text),
-    };
-    let Some(query) = query.filter(|q| single_filter(q).is_some() && validate(q).is_ok()) else { return Ok(None) };
-    if single_filter(&query).map_or(0, alternatives) > OR_MAX {
+    let query = parse(text).ok().or_else(|| repaired(text)).filter(|query| validate(query).is_ok());
+    let Some(filter) = query.as_ref().and_then(first_filter) else { return Ok(None) };
+    if alternatives(filter) > OR_MAX {
         let message = format!("invalid TraceQL query: more than {OR_MAX} alternatives in a tag filter");
         return Err(Error::Parse { message });
     }
-    Ok(Some(query))
+    let stages = vec![Stage::Spanset(SpansetExpr::Filter(Some(filter.clone())))];
+    Ok(Some(Query { body: Body::Spans(Pipeline { stages }), hints: Vec::new() }))
 }
 
-fn single_filter(query: &Query) -> Option<&FieldExpr> {
-    match &query.body {
-        Body::Spans(pipeline) => match pipeline.stages.as_slice() {
-            [Stage::Spanset(SpansetExpr::Filter(Some(expr)))] => Some(expr),
-            _ => None,
+fn first_filter(query: &Query) -> Option<&FieldExpr> {
+    let pipeline = match &query.body {
+        Body::Spans(pipeline) => pipeline,
+        Body::Metrics(expr) => match &counted(expr)[..] {
+            [only] => only.pipeline,
+            _ => return None,
         },
-        Body::ScalarPipelines { .. } | Body::Metrics(_) => None,
-    }
+        Body::ScalarPipelines { .. } => return None,
+    };
+    if let Stage::Spanset(SpansetExpr::Filter(filter)) = pipeline.stages.first()? { filter.as_ref() } else { None }
 }
 
 fn alternatives(expr: &FieldExpr) -> usize {
@@ -49,7 +50,7 @@ fn repaired(text: &str) -> Option<Query> {
     let complete: Vec<&str> = pieces
         .into_iter()
         .filter(|piece| {
-            parse(&format!("{{ {piece} }}")).is_ok_and(|q| single_filter(&q).is_some() && validate(&q).is_ok())
+            parse(&format!("{{ {piece} }}")).is_ok_and(|q| first_filter(&q).is_some() && validate(&q).is_ok())
         })
         .collect();
     if complete.is_empty() {
@@ -98,7 +99,9 @@ mod tests {
             ("", None),
             ("{ .a = ", None),
             ("{ .a = 1 } >> { .b = 1 }", None),
-            ("{ .a = 1 } | count() > 1", None),
+            ("{ .a = 1 } | count() > 1", Some("{ .a = 1 }")),
+            ("{ .a = 1 } | rate() by (name)", Some("{ .a = 1 }")),
+            ("({ .a = 1 } | rate()) / ({} | rate())", None),
             ("&&&{&&&", None),
         ] {
             assert_eq!(shown(text).as_deref(), expected, "{text}");

@@ -3,6 +3,7 @@ mod corpus;
 mod evaluate;
 mod generate;
 mod metrics;
+mod odd;
 mod roundtrip;
 mod rows;
 mod shop;

@@ -8,6 +8,9 @@ use trine_store::rows::{Parent, SpanKey, Tree, link_parents};
 use crate::error::{Error, Result};
 use crate::traceql::model::{ROOT_MISSING, ServiceStats, SpanRow};
 
+/// An end may lie this far in the future, because the sender's clock may be ahead.
+const AHEAD_NS_MAX: i64 = 3_600_000_000_000;
+
 /// Which encoded parts of spans an evaluation looks into.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Needs {
@@ -82,9 +85,13 @@ impl Trace {
             .map(|&at| (at as usize, self.tree.places[at as usize].parent.map(|parent| parent as usize)))
     }
 
-    /// Whether a span of the trace overlaps the closed range.
-    pub(crate) fn overlaps(&self, start_ns: i64, end_ns: i64) -> bool {
-        self.spans.iter().any(|s| s.row.time_ns <= end_ns && s.row.end_ns() >= start_ns)
+    /// Whether a span of the trace overlaps the closed range. A span that ends long after `now_ns` has a wrong end, which
+    /// would bring it into every later search, so only its start counts.
+    pub(crate) fn overlaps(&self, start_ns: i64, end_ns: i64, now_ns: i64) -> bool {
+        self.spans.iter().any(|Span { row, .. }| {
+            let has_ended = row.end_ns() <= now_ns.max(row.time_ns).saturating_add(AHEAD_NS_MAX);
+            row.time_ns <= end_ns && start_ns <= if has_ended { row.end_ns() } else { row.time_ns }
+        })
     }
 
     pub(crate) fn duration_ns(&self) -> i64 {

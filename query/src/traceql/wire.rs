@@ -87,6 +87,7 @@ pub(crate) fn encode_trace(hit: &TraceHit) -> TraceMessage {
         duration_ms: hit.duration_ms,
         sets: hit.span_sets.iter().map(set).collect(),
         services: hit.service_stats.iter().map(service).collect(),
+        tenant: String::new(),
     }
 }
 

@@ -1,31 +1,110 @@
-//! Merges the hits of shards. The order in which they came changes nothing.
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
+//! Merges the hits of shards and tenants. The order in which they came changes nothing.
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashSet};
+use std::ops::RangeFrom;
 
-use crate::traceql::model::TraceHit;
+use trine_store::rows::TraceId;
 
-/// Each trace once, newest start first, at most `limit` (0: all). A trace lives in one shard; while it moves two may
-/// answer, and then the fuller answer counts.
-pub(super) fn newest(hits: Vec<TraceHit>, limit: usize) -> Vec<TraceHit> {
-    let mut by_id: HashMap<[u8; 16], TraceHit> = HashMap::new();
-    for hit in hits {
-        match by_id.entry(hit.trace_id) {
-            Entry::Vacant(slot) => {
-                slot.insert(hit);
-            }
-            Entry::Occupied(mut slot) => {
-                if rank(&hit) > rank(slot.get()) {
-                    slot.insert(hit);
-                }
-            }
+use crate::error::Result;
+use crate::memory::{Account, Charge};
+use crate::traceql::model::{ROOT_MISSING, TraceHit};
+
+const MS_NS: u64 = 1_000_000;
+
+/// The hits of a search so far.
+pub(super) struct Hits {
+    /// Each tenant's part of each trace. The name is empty in a search over one tenant.
+    parts: BTreeMap<(TraceId, String), TraceHit>,
+    held: Charge,
+}
+
+impl Hits {
+    pub(super) fn new(memory: &Account) -> Self {
+        Self { parts: BTreeMap::new(), held: memory.open() }
+    }
+
+    /// A tenant's trace lives in one shard. Two may answer while it moves, and then the fuller answer counts.
+    pub(super) fn add(&mut self, tenant: String, hit: TraceHit) -> Result<()> {
+        let key = (hit.trace_id, tenant);
+        if self.parts.get(&key).is_none_or(|known| rank(&hit) > rank(known)) {
+            self.held.add(hit.weight())?;
+            self.held.sub(self.parts.insert(key, hit).map_or(0, |replaced| replaced.weight()));
         }
+        Ok(())
     }
-    let mut out: Vec<TraceHit> = by_id.into_values().collect();
-    out.sort_by_key(|h| std::cmp::Reverse((h.start_ns, h.trace_id)));
-    if limit > 0 {
-        out.truncate(limit);
+
+    /// Whether `limit` may have cut off one tenant's part of a trace of which another tenant has sent its part.
+    pub(super) fn may_lack_parts(&self, limit: usize) -> bool {
+        (1..=self.parts.len()).contains(&limit)
+            && self.parts.iter().any(|((_, tenant), hit)| !tenant.is_empty() && hit.root_service == ROOT_MISSING)
     }
-    out
+
+    /// Number of the traces that start in a range.
+    pub(super) fn count(&self, starts: RangeFrom<i64>) -> usize {
+        self.traces().iter().filter(|(start_ns, _)| starts.contains(start_ns)).count()
+    }
+
+    /// Each trace that starts from `start_ns` to `end_ns` once, newest first, and at most `limit` (0: all). Adds their
+    /// weight to `held`.
+    pub(super) fn newest(
+        &self,
+        (start_ns, end_ns): (i64, i64),
+        limit: usize,
+        held: &mut Charge,
+    ) -> Result<Vec<TraceHit>> {
+        let mut traces = self.traces();
+        traces.retain(|(start, _)| (start_ns..=end_ns).contains(start));
+        traces.sort_by_key(|(start, parts)| Reverse((*start, parts[0].trace_id)));
+        if limit > 0 {
+            traces.truncate(limit);
+        }
+        held.add(traces.iter().flat_map(|(_, parts)| parts).map(|part| part.weight()).sum())?;
+        Ok(traces.into_iter().map(|(_, parts)| joined(parts)).collect())
+    }
+
+    /// The start and the parts of each trace.
+    fn traces(&self) -> Vec<(i64, Vec<&TraceHit>)> {
+        let all: Vec<&TraceHit> = self.parts.values().collect();
+        let start = |parts: &[&TraceHit]| parts.iter().map(|part| part.start_ns).fold(i64::MAX, i64::min);
+        all.chunk_by(|a, b| a.trace_id == b.trace_id).map(|parts| (start(parts), parts.to_vec())).collect()
+    }
+}
+
+/// One hit of the parts of a trace, of which there is at least one.
+fn joined(mut parts: Vec<&TraceHit>) -> TraceHit {
+    parts.sort_by_key(|part| (part.root_service == ROOT_MISSING, part.start_ns));
+    let mut whole = parts[0].clone();
+    let end_ns = |hit: &&TraceHit| hit.start_ns.saturating_add_unsigned(hit.duration_ms.saturating_mul(MS_NS));
+    let last_ns = parts.iter().map(end_ns).fold(i64::MIN, i64::max);
+    for part in &parts[1..] {
+        add_spans(&mut whole, part);
+        whole.start_ns = whole.start_ns.min(part.start_ns);
+        whole.duration_ms = last_ns.abs_diff(whole.start_ns) / MS_NS;
+    }
+    whole
+}
+
+/// Adds the span sets and services of another tenant. Spans that were sent to both tenants count once.
+fn add_spans(whole: &mut TraceHit, part: &TraceHit) {
+    let listed: HashSet<_> =
+        whole.span_sets.iter().flat_map(|set| &set.spans).map(|span| (span.span_id.clone(), span.start_ns)).collect();
+    // A search by tags lists no spans, so only equal figures show a copy.
+    let mut is_copy = listed.is_empty()
+        && (whole.start_ns, &whole.root_name, &whole.service_stats)
+            == (part.start_ns, &part.root_name, &part.service_stats);
+    let mut sets = part.span_sets.clone();
+    for set in &mut sets {
+        let repeated = set.spans.extract_if(.., |span| listed.contains(&(span.span_id.clone(), span.start_ns))).count();
+        set.matched = set.matched.saturating_sub(repeated as u32);
+        is_copy |= repeated > 0;
+    }
+    whole.span_sets.extend(sets.into_iter().filter(|set| !set.spans.is_empty()));
+    let combine = if is_copy { u32::max } else { u32::saturating_add };
+    for (service, stats) in &part.service_stats {
+        let known = whole.service_stats.entry(service.clone()).or_default();
+        known.span_count = combine(known.span_count, stats.span_count);
+        known.error_count = combine(known.error_count, stats.error_count);
+    }
 }
 
 fn rank(hit: &TraceHit) -> (u64, u64, u64, i64) {
@@ -51,6 +130,13 @@ mod tests {
             span_sets: Vec::new(),
             service_stats: [("a".to_owned(), ServiceStats { span_count, error_count: 0 })].into(),
         }
+    }
+
+    fn newest(all: Vec<TraceHit>, limit: usize) -> Vec<TraceHit> {
+        let memory = Account::unbounded();
+        let mut hits = Hits::new(&memory);
+        all.into_iter().for_each(|hit| hits.add(String::new(), hit).unwrap());
+        hits.newest((i64::MIN, i64::MAX), limit, &mut memory.open()).unwrap()
     }
 
     proptest! {

@@ -18,8 +18,9 @@ use crate::traceql::counting::{Grid, Sum, counted};
 use crate::traceql::fragment::{Ask, Series, SeriesMessage};
 use crate::traceql::model::SearchMetrics;
 use crate::traceql::parser::parse;
+use crate::traceql::scalar::scalars;
 use crate::traceql::validate::validate;
-use crate::traceql::wire::decode_pairs;
+use crate::traceql::wire::{decode_pairs, encode_pairs};
 
 /// Exemplars of an answer, unless the request or a hint says otherwise.
 const EXEMPLARS: usize = 100;
@@ -174,11 +175,13 @@ impl<'a> Run<'a> {
             no_cache: self.ctx.no_cache,
         };
         let gathered = gather(scatter, self.ctx, Ask::Series(ask), &mut |frame| {
-            for message in frame.series {
+            for mut message in frame.series {
                 let function = message.function as usize;
                 let (Some(partials), Some(sum)) = (self.partials.get_mut(function), sums.get(function)) else {
                     return Err(Error::Corrupt { what: "TraceQL message", reason: "unknown function".to_owned() });
                 };
+                // Series that show the same labels are one series, whichever release has counted them.
+                message.labels = encode_pairs(&scalars(decode_pairs(&message.labels)?));
                 self.held.add(merge(partials, *sum, first, message))?;
             }
             Ok(())

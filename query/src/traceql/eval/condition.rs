@@ -33,21 +33,16 @@ impl Condition {
         Ok(Self { alternatives })
     }
 
-    /// Whether the condition speaks of events or links.
-    pub(crate) fn chooses(&self) -> bool {
-        self.alternatives.iter().flatten().any(|part| part.needs != Needs::default())
-    }
-
     /// Whether the span fulfils the condition. Only division of integers by zero fails.
     pub(crate) fn holds(&self, at: At<'_>) -> Result<bool> {
-        Ok(self.fulfilled(at)?.is_some())
+        Ok(self.fulfilled(at, Prefer::Last)?.is_some())
     }
 
-    /// The span with the last event and the last link that fulfil the condition, as far as it speaks of them; `None` when
-    /// the span does not fulfil it.
-    pub(crate) fn fulfilled<'a>(&self, at: At<'a>) -> Result<Option<At<'a>>> {
+    /// The span with an event and a link that fulfil the condition, as far as it speaks of them; `None` when the span
+    /// does not fulfil it.
+    fn fulfilled<'a>(&self, at: At<'a>, prefer: Prefer) -> Result<Option<At<'a>>> {
         for parts in &self.alternatives {
-            if let Some(at) = all_fulfilled(parts, at)? {
+            if let Some(at) = all_fulfilled(parts, at, prefer)? {
                 return Ok(Some(at));
             }
         }
@@ -55,9 +50,41 @@ impl Condition {
     }
 }
 
-fn all_fulfilled<'a>(parts: &[Part], mut at: At<'a>) -> Result<Option<At<'a>>> {
+/// Chooses the event and the link of a span that a query's filters have matched.
+#[derive(Clone, Debug)]
+pub(crate) struct Choice {
+    /// The filters that speak of events or links.
+    conditions: Vec<Condition>,
+    prefer: Prefer,
+}
+
+/// The choice among several events or links that fulfil a condition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Prefer {
+    First,
+    Last,
+}
+
+impl Choice {
+    pub(crate) fn compile(filters: &[&FieldExpr], prefer: Prefer) -> Result<Self> {
+        let choosing = filters.iter().filter(|filter| needs(filter) != Needs::default());
+        Ok(Self { conditions: choosing.map(|filter| Condition::compile(filter)).collect::<Result<_>>()?, prefer })
+    }
+
+    /// The span as the first filter that it fulfils sees it, or else as it is.
+    pub(crate) fn apply<'a>(&self, at: At<'a>) -> Result<At<'a>> {
+        for condition in &self.conditions {
+            if let Some(chosen) = condition.fulfilled(at, self.prefer)? {
+                return Ok(chosen);
+            }
+        }
+        Ok(at)
+    }
+}
+
+fn all_fulfilled<'a>(parts: &[Part], mut at: At<'a>, prefer: Prefer) -> Result<Option<At<'a>>> {
     for part in parts {
-        match part.fulfilled(at)? {
+        match part.fulfilled(at, prefer)? {
             Some(chosen) => at = chosen,
             None => return Ok(None),
         }
@@ -109,7 +136,7 @@ fn needs(expr: &FieldExpr) -> Needs {
 }
 
 impl Part {
-    fn fulfilled<'a>(&self, at: At<'a>) -> Result<Option<At<'a>>> {
+    fn fulfilled<'a>(&self, at: At<'a>, prefer: Prefer) -> Result<Option<At<'a>>> {
         let pairs = at.span.events.len().saturating_mul(at.span.links.len());
         if self.needs.events && self.needs.links && pairs > PAIRS_MAX {
             let message = format!(
@@ -119,8 +146,8 @@ impl Part {
             );
             return Err(Error::Limit { message });
         }
-        for event in choices(self.needs.events, at.event, &at.span.events) {
-            for link in choices(self.needs.links, at.link, &at.span.links) {
+        for event in choices(self.needs.events, at.event, &at.span.events, prefer) {
+            for link in choices(self.needs.links, at.link, &at.span.links, prefer) {
                 let at = At { event, link, ..at };
                 if self.expr.holds(at)? {
                     return Ok(Some(at));
@@ -131,12 +158,19 @@ impl Part {
     }
 }
 
-/// Each of `items`, the last one first. `before` when there is nothing to choose.
-fn choices<'a, T>(needed: bool, before: Chosen<'a, T>, items: &'a [T]) -> impl Iterator<Item = Chosen<'a, T>> {
+/// Each of `items`, the preferred one first. `before` when there is nothing to choose.
+fn choices<'a, T>(
+    needed: bool,
+    before: Chosen<'a, T>,
+    items: &'a [T],
+    prefer: Prefer,
+) -> impl Iterator<Item = Chosen<'a, T>> {
     let only = match (needed, items.is_empty()) {
         (false, _) => Some(before),
         (true, true) => Some(Chosen::Nothing),
         (true, false) => None,
     };
-    only.into_iter().chain(items.iter().rev().filter(move |_| needed).map(Chosen::One))
+    let count = if needed { items.len() } else { 0 };
+    let item = move |n: usize| Chosen::One(&items[if prefer == Prefer::First { n } else { count - 1 - n }]);
+    only.into_iter().chain((0..count).map(item))
 }

@@ -4,10 +4,11 @@ use std::borrow::Cow;
 use trine_store::model::events::{Event, Link};
 use trine_store::model::{Attr, Scope, Value, intrinsic};
 
+use super::pipeline::needs_of;
 use super::value::Val;
 use crate::traceql::ast::{AttributeScope, Field, Intrinsic, Kind, Status};
 use crate::traceql::model::SpanRow;
-use crate::traceql::trace::{Span, Trace};
+use crate::traceql::trace::{Needs, Span, Trace};
 
 /// Every resource has this attribute. It is empty where none was sent.
 pub(crate) const SERVICE_NAME: &str = "service.name";
@@ -40,6 +41,20 @@ impl<'a, T> Chosen<'a, T> {
             Self::Nothing => Val::Nowhere,
         }
     }
+
+    /// The attribute of the chosen one, or of the last one of `all` that has it.
+    fn stored(self, all: &'a [T], attrs: impl Fn(&'a T) -> &'a [Attr], name: &str) -> Option<&'a Value> {
+        match self {
+            Self::All => all.iter().rev().find_map(|one| find(attrs(one), name)),
+            Self::One(one) => find(attrs(one), name),
+            Self::Nothing => None,
+        }
+    }
+
+    /// The chosen one, then each of `all`.
+    fn then_each(self, all: &'a [T]) -> impl Iterator<Item = Self> {
+        matches!(self, Self::One(_)).then_some(self).into_iter().chain(all.iter().map(Self::One))
+    }
 }
 
 /// One span of a trace.
@@ -67,15 +82,25 @@ impl<'a> At<'a> {
         }
     }
 
-    /// The field as a result shows it; `None` when absent.
+    /// Like [`Self::field`], but with the value of one event or link: the chosen one, or else the first that has one.
+    pub(crate) fn first(self, field: &Field) -> Val<'a> {
+        let mut needs = Needs::default();
+        needs_of(field, &mut needs);
+        let value = |at: Self| Some(at.field(field)).filter(|value| !matches!(value, Val::Nil));
+        let found = if needs.events {
+            self.event.then_each(&self.span.events).find_map(|event| value(Self { event, ..self }))
+        } else if needs.links {
+            self.link.then_each(&self.span.links).find_map(|link| value(Self { link, ..self }))
+        } else {
+            value(self)
+        };
+        found.unwrap_or(Val::Nil)
+    }
+
+    /// An attribute as it is stored, or an intrinsic as results show it; `None` when absent.
     pub(crate) fn shown(self, field: &Field) -> Option<Value> {
-        if let Field::Attribute { scope, name, parent: false } = field
-            && let Some(value) = self.raw(*scope, name)
-        {
-            return match value {
-                Value::Array(items) if items.len() <= 1 => items.first().cloned(),
-                value => Some(value.clone()),
-            };
+        if let Field::Attribute { scope, name, parent: false } = field {
+            return self.raw(*scope, name).cloned();
         }
         match self.field(field) {
             Val::Nil | Val::Nowhere | Val::Other => None,
@@ -94,7 +119,8 @@ impl<'a> At<'a> {
             AttributeScope::Resource => resource(),
             AttributeScope::Instrumentation => row.stream.get(Scope::Instrumentation, name),
             AttributeScope::Any => own().or_else(|| row.stream.get(Scope::Resource, name)),
-            AttributeScope::Event | AttributeScope::Link => None,
+            AttributeScope::Event => self.event.stored(&self.span.events, |event| &event.attrs, name),
+            AttributeScope::Link => self.link.stored(&self.span.links, |link| &link.attrs, name),
         }
     }
 
@@ -179,7 +205,11 @@ fn list<'a>(values: impl Iterator<Item = Val<'a>>) -> Val<'a> {
 
 /// Value of `name` in the attributes of an event or link.
 fn named<'a>(attrs: &'a [Attr], name: &str) -> Val<'a> {
-    attrs.iter().find(|a| a.key == name).map_or(Val::Nil, |a| Val::from_value(&a.value))
+    find(attrs, name).map_or(Val::Nil, Val::from_value)
+}
+
+fn find<'a>(attrs: &'a [Attr], name: &str) -> Option<&'a Value> {
+    attrs.iter().find(|a| a.key == name).map(|a| &a.value)
 }
 
 /// Lower-case hexadecimal digits of an id.

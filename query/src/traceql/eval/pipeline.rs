@@ -7,12 +7,14 @@ use trine_store::rows::Mask;
 use super::condition::Condition;
 use super::expr::Expr;
 use super::lookup::At;
+use super::reads::Reads;
 use super::relation::related;
+use super::shown::Shown;
 use super::value::{Val, arithmetic, compare};
 use crate::error::{Error, Result};
 use crate::traceql::ast::{
-    Aggregate, AggregateOp, AttributeScope, BinaryOp, Body, Field, FieldExpr, Intrinsic, Pipeline, Query, ScalarExpr,
-    SpansetExpr, SpansetOp, Stage, Static,
+    Aggregate, AggregateOp, AttributeScope, BinaryOp, Body, Field, Intrinsic, Pipeline, Query, ScalarExpr, SpansetExpr,
+    SpansetOp, Stage, Static,
 };
 use crate::traceql::model::{SpanHit, SpanSetHit, TraceHit};
 use crate::traceql::source::Columns;
@@ -23,10 +25,7 @@ use crate::traceql::validate::validate;
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     stages: Vec<Step>,
-    /// Fields that results show, in the query's order. Of those with one name, a result shows the first that a span has.
-    shown: Vec<Field>,
-    /// Conditions that speak of events or links.
-    choosing: Vec<Condition>,
+    shown: Shown,
     pub(crate) needs: Needs,
     /// Attributes of spans that the evaluation reads.
     pub(crate) columns: Columns,
@@ -78,22 +77,14 @@ impl Plan {
 
     /// Compiles the pipeline of a search or of a metrics query.
     pub(crate) fn of_pipeline(pipeline: &Pipeline) -> Result<Self> {
-        let mut fields = Vec::new();
-        pipeline_fields(pipeline, &mut fields);
+        let reads = Reads::of_pipeline(pipeline);
         let mut needs = Needs::default();
-        let mut shown: Vec<Field> = Vec::new();
         let mut names = BTreeSet::new();
-        for field in fields {
+        for field in &reads.fields {
             needs_of(field, &mut needs);
             add_columns(field, &mut names);
-            if is_shown(field) && !shown.contains(field) {
-                show(field, &mut shown);
-            }
         }
-        let stages = steps(pipeline)?;
-        let mut choosing = Vec::new();
-        stages.iter().for_each(|step| choosing_conditions(step, &mut choosing));
-        Ok(Self { stages, shown, choosing, needs, columns: Columns::Named(names) })
+        Ok(Self { stages: steps(pipeline)?, shown: Shown::compile(&reads)?, needs, columns: Columns::Named(names) })
     }
 
     /// What evaluating a trace takes at most for each of its spans: its places in sets, and a group of its own with what
@@ -118,23 +109,15 @@ impl Plan {
         Ok(SpanSetHit { spans, matched: u32::try_from(group.spans.len()).unwrap_or(u32::MAX), attrs: group.attrs })
     }
 
-    /// A span of a result. Of its events and links it shows the one that fulfils a condition.
-    fn span(&self, mut at: At<'_>) -> Result<SpanHit> {
-        for condition in &self.choosing {
-            if let Some(chosen) = condition.fulfilled(at)? {
-                at = chosen;
-                break;
-            }
-        }
-        let mut attrs: Vec<(String, Value)> = Vec::new();
-        for field in &self.shown {
-            if let Some(value) = at.shown(field)
-                && !attrs.iter().any(|(name, _)| name == field.bare_name())
-            {
-                attrs.push((field.bare_name().to_owned(), value));
-            }
-        }
-        Ok(SpanHit { attrs, ..span_hit(at) })
+    fn span(&self, at: At<'_>) -> Result<SpanHit> {
+        let row = &at.span.row;
+        Ok(SpanHit {
+            span_id: row.span_id().to_vec(),
+            name: row.name().to_owned(),
+            start_ns: row.time_ns,
+            duration_ns: row.duration_ns().unsigned_abs(),
+            attrs: self.shown.attrs(at)?,
+        })
     }
 
     /// Positions of the spans that are left in any span set.
@@ -152,42 +135,6 @@ pub(crate) fn searched(query: &Query) -> Result<&Pipeline> {
         Body::Metrics(_) => {
             Err(Error::Unsupported { what: "a metrics query as a search. Ask /api/metrics/query_range".to_owned() })
         }
-    }
-}
-
-/// Adds a field, before those of other scopes if it is the span's own.
-fn show(field: &Field, shown: &mut Vec<Field>) {
-    let is_own = matches!(field, Field::Attribute { scope: AttributeScope::Span, .. });
-    let known = shown.iter().position(|f| is_own && f.bare_name() == field.bare_name());
-    shown.insert(known.unwrap_or(shown.len()), field.clone());
-}
-
-fn choosing_conditions(step: &Step, out: &mut Vec<Condition>) {
-    if let Step::Spanset(set) = step {
-        choosing_of_set(set, out);
-    }
-}
-
-fn choosing_of_set(set: &Set, out: &mut Vec<Condition>) {
-    match set {
-        Set::Filter(condition) => out.extend(condition.iter().filter(|c| c.chooses()).cloned()),
-        Set::Pipeline(steps) => steps.iter().for_each(|step| choosing_conditions(step, out)),
-        Set::Op { left, right, .. } => {
-            choosing_of_set(left, out);
-            choosing_of_set(right, out);
-        }
-    }
-}
-
-/// A span of a result, without attributes.
-pub(crate) fn span_hit(at: At<'_>) -> SpanHit {
-    let row = &at.span.row;
-    SpanHit {
-        span_id: row.span_id().to_vec(),
-        name: row.name().to_owned(),
-        start_ns: row.time_ns,
-        duration_ns: row.duration_ns().unsigned_abs(),
-        attrs: Vec::new(),
     }
 }
 
@@ -419,61 +366,6 @@ fn aggregate<'a>(op: AggregateOp, expr: Option<&'a Expr>, trace: &'a Trace, span
         (AggregateOp::Avg, Some(total)) => Val::Float(total.number().unwrap_or(0.0) / count as f64),
         (_, Some(total)) => total,
     })
-}
-
-fn pipeline_fields<'a>(pipeline: &'a Pipeline, out: &mut Vec<&'a Field>) {
-    for stage in &pipeline.stages {
-        match stage {
-            Stage::Spanset(expr) => set_fields(expr, out),
-            Stage::Scalar { left, right, .. } => {
-                scalar_fields(left, out);
-                scalar_fields(right, out);
-            }
-            Stage::By(expr) => expr.fields(&mut |f| out.push(f)),
-            Stage::Coalesce => {}
-            Stage::Select(fields) => out.extend(fields),
-        }
-    }
-}
-
-fn set_fields<'a>(expr: &'a SpansetExpr, out: &mut Vec<&'a Field>) {
-    match expr {
-        SpansetExpr::Filter(None) => {}
-        SpansetExpr::Filter(Some(expr)) => expr.fields(&mut |f| out.push(f)),
-        SpansetExpr::Pipeline(pipeline) => pipeline_fields(pipeline, out),
-        SpansetExpr::Op { left, right, .. } => {
-            set_fields(left, out);
-            set_fields(right, out);
-        }
-    }
-}
-
-fn scalar_fields<'a>(expr: &'a ScalarExpr, out: &mut Vec<&'a Field>) {
-    let in_expr = |expr: &'a FieldExpr, out: &mut Vec<&'a Field>| expr.fields(&mut |f| out.push(f));
-    match expr {
-        ScalarExpr::Static(_) => {}
-        ScalarExpr::Aggregate(aggregate) => {
-            if let Some(expr) = &aggregate.expr {
-                in_expr(expr, out);
-            }
-        }
-        ScalarExpr::Binary { left, right, .. } => {
-            scalar_fields(left, out);
-            scalar_fields(right, out);
-        }
-    }
-}
-
-/// What a result has anyway is not repeated among the attributes.
-fn is_shown(field: &Field) -> bool {
-    use Intrinsic::*;
-    match field {
-        Field::Attribute { .. } => true,
-        Field::Intrinsic { intrinsic, .. } => !matches!(
-            intrinsic,
-            Name | Duration | RootName | RootServiceName | TraceDuration | TraceId | SpanId | Parent
-        ),
-    }
 }
 
 /// Adds the names of columns that the field is read from.

@@ -43,14 +43,18 @@ impl<'a> Val<'a> {
         }
     }
 
+    /// An array of one text, number or boolean stands for its element, as in Tempo.
     pub(crate) fn from_value(value: &'a Value) -> Self {
         match value {
             Value::Str(s) => Self::Str(Cow::Borrowed(s)),
             Value::Bool(b) => Self::Bool(*b),
             Value::Int(i) => Self::Int(*i),
             Value::Double(d) => Self::Float(*d),
-            Value::Array(items) if items.is_empty() => Self::Nil,
-            Value::Array(items) => Self::List(items.iter().map(Self::from_value).collect()),
+            Value::Array(items) => match &items[..] {
+                [] => Self::Nil,
+                [only @ (Value::Str(_) | Value::Bool(_) | Value::Int(_) | Value::Double(_))] => Self::from_value(only),
+                _ => Self::List(items.iter().map(Self::from_value).collect()),
+            },
             Value::Bytes(_) | Value::Map(_) => Self::Other,
             Value::Empty => Self::Nil,
         }
@@ -60,12 +64,7 @@ impl<'a> Val<'a> {
     pub(crate) fn from_owned(value: Value) -> Self {
         match value {
             Value::Str(s) => Self::Str(Cow::Owned(s)),
-            Value::Bool(b) => Self::Bool(b),
-            Value::Int(i) => Self::Int(i),
-            Value::Double(d) => Self::Float(d),
-            Value::Array(items) if !items.is_empty() => Self::List(items.into_iter().map(Self::from_owned).collect()),
-            Value::Bytes(_) | Value::Map(_) => Self::Other,
-            Value::Array(_) | Value::Empty => Self::Nil,
+            other => Val::from_value(&other).into_owned(),
         }
     }
 

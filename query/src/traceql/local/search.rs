@@ -133,7 +133,7 @@ impl Search {
 
     fn evaluate(&self, trace: &Trace) -> Result<Option<TraceHit>> {
         match &self.tags {
-            _ if !trace.overlaps(self.bounds.start_ns, self.bounds.end_ns) => Ok(None),
+            _ if !trace.overlaps(self.bounds.start_ns, self.bounds.end_ns, self.limits.now_ns) => Ok(None),
             Some(tags) => Ok(tags.evaluate(trace)),
             None => self.plan.evaluate(trace, usize::try_from(self.bounds.spans_per_set).unwrap_or(usize::MAX)),
         }

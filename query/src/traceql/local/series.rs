@@ -39,9 +39,13 @@ pub(super) fn series(ask: &Series, shards: Shards<'_>, frames: &mut Frames<'_, '
                 frames.limits,
                 &mut metrics,
             )?,
-            None => {
-                visit(Measure::new(&counted, grid, ask, weights), counted.pipeline, spans, frames.limits, &mut metrics)?
-            }
+            None => visit(
+                Measure::new(&counted, grid, ask, weights)?,
+                counted.pipeline,
+                spans,
+                frames.limits,
+                &mut metrics,
+            )?,
         };
         partials.into_iter().try_for_each(|counts| counts.send(function, frames))?;
     }

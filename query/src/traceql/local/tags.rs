@@ -258,10 +258,9 @@ impl Visitor for FieldValues {
     }
 }
 
-/// The value, or the elements of a list, as the query editor shows them; empty strings are left out.
+/// The value, or the elements of a list, as the query editor shows them.
 fn each_value(value: &Val<'_>, each: &mut dyn FnMut(TagValue)) {
     let (tag_type, value) = match value {
-        Val::Str(s) if s.is_empty() => return,
         Val::Str(s) => (TagType::String, s.to_string()),
         Val::Int(i) => (TagType::Int, i.to_string()),
         Val::Float(f) => (TagType::Float, f.to_string()),

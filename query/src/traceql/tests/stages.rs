@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use trine_store::level::Level;
 use trine_store::limits::Cutoffs;
-use trine_store::model::Signal;
+use trine_store::model::{Scope, Signal};
 use trine_store::rows::{Block, HeadConfig, RowScan, RowsHead, RowsView, compact, seal};
 use trine_store::tsdb::BlockCache;
 
@@ -22,6 +22,7 @@ use crate::scatter::Scatter;
 use crate::traceql::eval::Plan;
 use crate::traceql::model::{SearchQuery, SearchRequest, SpanRow, TagScope};
 use crate::traceql::parser::parse;
+use crate::traceql::table::Table;
 use crate::traceql::trace::{Needs, Trace};
 use crate::traceql::{MetricsRequest, MetricsSeries, metrics, search, tag_values, tags, trace_by_id};
 
@@ -146,10 +147,11 @@ fn searches_do_not_depend_on_the_stage() {
             let (start_ns, end_ns) = stages.range();
             let limit = pick(&mut stages.rng, &[2, 100]);
             let plan = Plan::new(&parse(&text).unwrap()).unwrap();
-            let in_range = stages.traces.iter().filter(|trace| trace.overlaps(start_ns, end_ns));
+            let in_range = stages.traces.iter().filter(|trace| trace.overlaps(start_ns, end_ns, i64::MAX));
             let mut hits: Vec<_> = in_range.filter_map(|trace| plan.evaluate(trace, 3).unwrap()).collect();
             hits.sort_by_key(|hit| std::cmp::Reverse((hit.start_ns, hit.trace_id)));
             hits.truncate(limit);
+            Table::default().fit(&mut hits);
             answered += usize::from(!hits.is_empty());
             let request =
                 SearchRequest { query: SearchQuery::TraceQl(text), start_ns, end_ns, limit, spans_per_set: 3 };
@@ -195,6 +197,31 @@ fn tags_and_traces_do_not_depend_on_the_stage() {
                 (names.scopes, values.values, block_on(trace_by_id(node, &context(), [id; 16])).unwrap().spans)
             };
             stages.check(&format!("{tag} of {filter} from {start_ns} to {end_ns}, trace {id}"), &ask(&plain), ask);
+        }
+    }
+}
+
+#[test]
+fn a_filter_leaves_the_names_of_the_spans_that_match() {
+    for mut stages in seeds() {
+        let mut filters: Vec<String> = (0..QUERIES / 4).map(|_| generate::filter(&mut stages.rng)).collect();
+        filters.extend(["s1", "none"].map(|service| format!(r#"{{resource.service.name="{service}"}}"#)));
+        for filter in filters {
+            let (start_ns, end_ns) = stages.range();
+            let plan = Plan::new(&parse(&filter).unwrap()).unwrap();
+            let matching = stages.traces.iter().flat_map(|t| plan.spans(t).unwrap().into_iter().map(|at| &t.spans[at]));
+            let mut expected = BTreeSet::new();
+            for span in matching.filter(|span| (start_ns..=end_ns).contains(&span.row.time_ns)) {
+                let own = span.row.attrs.iter().filter(|attr| attr.scope == Scope::Record).map(|attr| ("span", attr));
+                let resource = span.row.stream.attrs.iter().map(|attr| ("resource", attr));
+                let events = span.events.iter().flat_map(|event| &event.attrs).map(|attr| ("event", attr));
+                expected.extend(own.chain(resource).chain(events).map(|(scope, attr)| (scope, attr.key.clone())));
+            }
+            stages.check(&format!("{filter} from {start_ns} to {end_ns}"), &expected, |node| {
+                let names = block_on(tags(node, &context(), TagScope::Any, &filter, start_ns, end_ns, 0)).unwrap();
+                let scopes = names.scopes.into_iter().filter(|found| found.scope != "intrinsic");
+                scopes.flat_map(|found| found.tags.into_iter().map(move |tag| (found.scope, tag))).collect()
+            });
         }
     }
 }

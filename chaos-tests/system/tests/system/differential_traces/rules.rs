@@ -22,6 +22,8 @@
 //!   compared.
 //! - **shown**: Tempo shows an attribute of a condition only where this condition holds, of an array only the element, and
 //!   `nil` where there is none. Of several events or links it shows any. Trine shows more.
+//! - **types**: Trine shows an array as a text, and all values of a name as texts if their types differ: these are
+//!   compared by their texts.
 //! - **siblings**: Tempo numbers siblings as they arrived, Trine by time: nested-set numbers are not compared.
 //! - **rootless**: Tempo sees no relation between spans of a trace whose root has not arrived: such traces are left out of
 //!   the answers to structural queries.
@@ -107,8 +109,16 @@ fn is_same(ours: &Value, theirs: &Value, question: &Question) -> bool {
                 && ours.iter().all(|(key, ours_value)| match (key.as_str(), theirs.get(key)) {
                     (_, None) => false,
                     ("shown", Some(Value::Object(theirs))) => shows(ours_value, theirs, question),
+                    ("attributes", Some(Value::Object(theirs))) if question.is_search() => {
+                        ours_value.as_object().is_some_and(|ours| ours.len() == theirs.len())
+                            && theirs.iter().all(|(key, theirs)| is_shown_as(&ours_value[key], theirs))
+                    }
                     (_, Some(theirs)) => is_same(ours_value, theirs, question),
                 })
+        }
+        // Span sets are sorted by their attributes, whose types may differ.
+        (Value::Array(ours), Value::Array(theirs)) if ours.iter().any(|set| set.get("matched").is_some()) => {
+            ours.len() == theirs.len() && theirs.iter().all(|b| ours.iter().any(|a| is_same(a, b, question)))
         }
         (Value::Array(ours), Value::Array(theirs)) => {
             ours.len() == theirs.len() && ours.iter().zip(theirs).all(|(a, b)| is_same(a, b, question))
@@ -123,9 +133,11 @@ fn shows(ours: &Value, theirs: &Map<String, Value>, question: &Question) -> bool
         question.features.contains(&Feature::Event) && (["a", "code"].contains(&key) || key.starts_with("event:"))
     };
     let is_element = |ours: &Value, theirs: &Value| {
-        let Some(ours) = ours["arrayValue"]["values"].as_array() else { return false };
-        let some = theirs["arrayValue"]["values"].as_array();
-        some.map_or_else(|| ours.contains(theirs), |some| some.iter().all(|value| ours.contains(value)))
+        let Ok(ours) = serde_json::from_str::<Vec<Value>>(ours["stringValue"].as_str().unwrap_or_default()) else {
+            return false;
+        };
+        let some = theirs["arrayValue"]["values"].as_array().map_or(std::slice::from_ref(theirs), Vec::as_slice);
+        some.iter().all(|value| ours.iter().any(|element| text(element) == scalar_text(value)))
     };
     theirs.iter().all(|(key, theirs)| {
         let ours = &ours[key];
@@ -133,7 +145,21 @@ fn shows(ours: &Value, theirs: &Map<String, Value>, question: &Question) -> bool
             || key.starts_with("nestedSet")
             || key == "both"
             || of_events(key)
-            || ours == theirs
+            || is_shown_as(ours, theirs)
             || is_element(ours, theirs)
     })
+}
+
+/// Whether our value is theirs, or its text (rule `types`).
+fn is_shown_as(ours: &Value, theirs: &Value) -> bool {
+    ours == theirs || ours["stringValue"] == scalar_text(theirs)
+}
+
+/// The text of a value in OTLP's JSON.
+fn scalar_text(value: &Value) -> String {
+    value.as_object().and_then(|typed| typed.values().next()).map(text).unwrap_or_default()
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }

@@ -4,7 +4,7 @@
 //! - **ties**: `topk` and `bottomk` may choose any of several series with one value: the values of each time are
 //!   compared without their labels. `compare` may choose any of several values with one count: values that only one
 //!   answer has are compared by their counts.
-//! - **nil**: Tempo's `compare` has the value `nil` for arrays, for attributes with a column of their own that a span
+//! - **nil**: Tempo's `compare` has the value `nil` for longer arrays, for attributes with a column of their own that a span
 //!   lacks, and for the weight of `extrapolate`: attributes that the data lacks or has as arrays are left out.
 //! - **reader**: Tempo's faster reader of spans, which is off in 3.0, misses spans with `||`: it is switched off.
 //! - **twice**: Tempo's `compare` counts attributes twice that a filter reads: they are left out. Other functions see such

@@ -16,6 +16,7 @@ use crate::traceql::eval::condition::Condition;
 use crate::traceql::eval::lookup::At;
 use crate::traceql::eval::value::Val;
 use crate::traceql::local::visit::Visitor;
+use crate::traceql::scalar::scalar;
 
 /// Values of one attribute that are counted; beyond them only totals are known.
 const VALUES_MAX: usize = 2_000;
@@ -169,8 +170,13 @@ fn count_attrs(attrs: &[Attr], spans: Alike<'_>, counts: &mut Counts) -> Result<
 
 /// Counts spans with one value of an attribute, whose name is given as scope and key.
 fn count(name: [&str; 2], value: &Val<'_>, alike: Alike<'_>, counts: &mut Counts) -> Result<()> {
-    if matches!(value, Val::Nil | Val::Nowhere | Val::Other | Val::List(_)) {
-        return Ok(());
+    match value {
+        Val::Nil | Val::Nowhere | Val::Other => return Ok(()),
+        Val::List(_) => {
+            let shown = scalar(value.to_value()).map_or(Val::Nil, Val::from_owned);
+            return count(name, &shown, alike, counts);
+        }
+        _ => {}
     }
     let kind = if alike.is_selected { "selection" } else { "baseline" };
     let spans = Spans { count: alike.count, value: 0.0, power: 0, example: (alike.time_ns, 0.0) };

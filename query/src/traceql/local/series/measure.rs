@@ -11,10 +11,14 @@ use crate::memory::Account;
 use crate::traceql::ast::{Field, MetricsFunction};
 use crate::traceql::columns::FieldColumn;
 use crate::traceql::counting::{Counted, Grid, INTEGERS, Sum, measured, power_of};
+use crate::traceql::eval::condition::{Choice, Prefer};
 use crate::traceql::eval::lookup::At;
+use crate::traceql::eval::pipeline::needs_of;
+use crate::traceql::eval::reads::Reads;
 use crate::traceql::eval::value::Val;
 use crate::traceql::fragment::Series;
 use crate::traceql::local::visit::Visitor;
+use crate::traceql::trace::Needs;
 
 /// A tally is kept for later queries if it has at most this many bytes for each span that it counts.
 const KEPT_BYTES_PER_SPAN: usize = 32;
@@ -23,6 +27,8 @@ const KEPT_BYTES_PER_SPAN: usize = 32;
 pub(super) struct Measure {
     by: Vec<Field>,
     measured: Option<Field>,
+    /// Fields of events and links are read from those that the filters have matched.
+    choice: Choice,
     is_histogram: bool,
     sum: Sum,
     grid: Grid,
@@ -50,15 +56,19 @@ fn unmeasured(time_ns: i64, count: f64) -> Spans {
 }
 
 impl Measure {
-    pub(super) fn new(counted: &Counted<'_>, grid: Grid, ask: &Series, weights: Weights) -> Self {
+    pub(super) fn new(counted: &Counted<'_>, grid: Grid, ask: &Series, weights: Weights) -> Result<Self> {
         let Series { exemplars, no_cache, .. } = *ask;
-        let Counted { function, by, .. } = counted;
+        let Counted { pipeline, function, by } = counted;
         let is_histogram =
             matches!(function, MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_));
         let measured = measured(function).cloned();
         let sum = Sum::of(function);
         let name = format!("{:?}", (by, &measured, is_histogram, sum, weights));
-        Self { by: by.to_vec(), measured, is_histogram, sum, grid, exemplars, weights, no_cache, name }
+        let mut needs = Needs::default();
+        by.iter().chain(&measured).for_each(|field| needs_of(field, &mut needs));
+        let filters = if needs == Needs::default() { Vec::new() } else { Reads::of_pipeline(pipeline).filters };
+        let choice = Choice::compile(&filters, Prefer::First)?;
+        Ok(Self { by: by.to_vec(), measured, choice, is_histogram, sum, grid, exemplars, weights, no_cache, name })
     }
 
     /// One span that stands for `count` spans, with the value of the measured field if the function has one. `None` if
@@ -212,9 +222,10 @@ impl Visitor for Measure {
     }
 
     fn span(&self, at: At<'_>, trace_id: TraceId, counts: &mut Counts) -> Result<()> {
-        let found = self.measured.as_ref().map(|field| at.field(field));
+        let at = self.choice.apply(at)?;
+        let found = self.measured.as_ref().map(|field| at.first(field));
         let Some(span) = self.one_span(at.span.row.time_ns, self.weights.of_span(at), found) else { return Ok(()) };
-        let values: Vec<Val<'_>> = self.by.iter().map(|field| at.field(field)).collect();
+        let values: Vec<Val<'_>> = self.by.iter().map(|field| at.first(field)).collect();
         counts.key.clear();
         values.iter().for_each(|value| value.push_key(&mut counts.key));
         counts.key.extend(span.power.to_le_bytes());
