@@ -21,6 +21,7 @@ use crate::credentials::{
     AccessMode, AccessTable, AuditRecord, CertifiedNames, Changed, READING_TOKENS, Refused, short,
 };
 use crate::error::{ApiError, Family};
+use crate::headers::merge_equal;
 use crate::state::Api;
 use crate::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 use crate::ui;
@@ -37,6 +38,8 @@ const NO_ANSWER: u16 = 499;
 
 /// Middleware around all routes.
 pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Next) -> Response {
+    // First, so that this check and the routes read the same headers.
+    merge_equal(request.headers_mut());
     if request.headers().contains_key(UPGRADE) && has_other_origin(&request) {
         // Browsers let any page read a WebSocket, so such a page must bring a token of its own.
         request.headers_mut().remove(COOKIE);

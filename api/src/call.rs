@@ -16,6 +16,7 @@ use trine_query::tenants::Tenants;
 
 use crate::body;
 use crate::budget::Held;
+use crate::completeness::is_strict;
 use crate::config::ApiConfig;
 use crate::connection::Connection;
 use crate::error::{ApiError, Family};
@@ -24,8 +25,6 @@ use crate::reply;
 use crate::state::Api;
 use crate::tenant::tenants_of;
 
-/// Requests with this header fail instead of answering without a shard that is missing.
-const STRICT_HEADER: &str = "x-trine-strict";
 /// Requests with this parameter, which VictoriaMetrics has, too, get no answer that is kept from before.
 const NO_CACHE: &str = "nocache";
 /// Parameter of queries that are to tell what they cost.
@@ -76,7 +75,7 @@ impl Call {
 
     /// Context of this query; `timeout_ms` is what the client asked for.
     pub(crate) fn context(&self, timeout_ms: Option<i64>) -> QueryContext {
-        let strict = !matches!(self.header(STRICT_HEADER), "" | "0" | "false");
+        let strict = is_strict(&self.headers);
         let no_cache = matches!(self.params.get(NO_CACHE), Some("1" | "true"));
         let count_steps = self.params.get(STATS).is_some_and(|value| !value.is_empty());
         QueryContext { no_cache, count_steps, ..self.api.query_context(&self.tenant, timeout_ms, strict) }

@@ -1,9 +1,9 @@
-//! The headers in which every reply to a query says what it comes from (P4).
+//! The headers in which every reply to a query says what it comes from, and those that refuse a partial one (P4).
 use std::fmt::Write;
 
 use axum::response::Response;
-use http::HeaderValue;
 use http::header::HeaderName;
+use http::{HeaderMap, HeaderValue};
 use trine_query::scatter::{Completeness, ShardAnswer};
 
 /// `whole/all`: shards whose part of the answer is whole, of those that were asked.
@@ -12,6 +12,16 @@ const COMPLETENESS: HeaderName = HeaderName::from_static("x-trine-completeness")
 const SHARDS: HeaderName = HeaderName::from_static("x-trine-shards");
 /// Longest value of [`SHARDS`]: nginx has 4 KiB for all headers of a reply.
 const SHARDS_BYTES_MAX: usize = 1 << 10;
+
+const STRICT: HeaderName = HeaderName::from_static("x-trine-strict");
+/// Grafana marks the queries of its alert rules with it. A rule must not resolve because a shard is missing.
+const FROM_ALERT: HeaderName = HeaderName::from_static("fromalert");
+
+/// Whether a query fails instead of answering without a shard that is missing.
+pub(crate) fn is_strict(headers: &HeaderMap) -> bool {
+    headers.get_all(STRICT).iter().any(|value| !matches!(value.as_bytes(), b"" | b"0" | b"false"))
+        || headers.get_all(FROM_ALERT).iter().any(|value| value.as_bytes().eq_ignore_ascii_case(b"true"))
+}
 
 /// Adds how much of the answer is there, and from where.
 pub(crate) fn complete(mut response: Response, completeness: &Completeness) -> Response {

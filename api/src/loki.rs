@@ -17,6 +17,7 @@ mod tail;
 mod tenant_limits;
 
 use axum::Router;
+use axum::routing::MethodRouter;
 use trine_query::rules::group::Language;
 
 use crate::call::{self, change, get, ingest, query as query_route};
@@ -32,10 +33,6 @@ pub(crate) fn routes() -> Router<Api> {
         .merge(call::delete(family, "loki_delete_cancel", delete::cancel));
     Router::new()
         .route("/loki/api/v1/push", ingest(|_| Family::Loki, "loki_push", |c| c.loki_push_bytes_max, push::push))
-        .route(
-            "/api/prom/push",
-            ingest(|_| Family::Loki, "loki_push_legacy", |c| c.loki_push_bytes_max, push::push_legacy),
-        )
         .route("/loki/api/v1/query", query_route(family, "loki_query", query::instant))
         .route("/loki/api/v1/query_range", query_route(family, "loki_query_range", query::range))
         .route("/api/prom/query", query_route(family, "loki_query_legacy", query::legacy))
@@ -65,6 +62,11 @@ pub(crate) fn routes() -> Router<Api> {
         .merge(ruler::routes("/loki/api/v1/rules", Language::LogQl))
         .merge(ruler::routes("/api/prom/rules", Language::LogQl))
         .merge(status::routes())
+}
+
+/// The push of Loki's first API, whose path also takes remote write.
+pub(crate) fn legacy_push() -> MethodRouter<Api> {
+    ingest(|_| Family::Loki, "loki_push_legacy", |c| c.loki_push_bytes_max, push::push_legacy)
 }
 
 /// Push over gRPC.

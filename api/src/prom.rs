@@ -23,26 +23,35 @@ mod write;
 use axum::Router;
 use axum::extract::State;
 use axum::response::Response;
-use axum::routing::post;
+use axum::routing::{MethodRouter, post};
 use http::StatusCode;
+use trine_query::rules::group::Language;
 
 use crate::call::{change, get, ingest, query as query_route, query_body};
 use crate::error::{ApiError, Family};
-use crate::reply;
 use crate::state::Api;
+use crate::{prefixes, reply, ruler};
 
-/// Everything at the root, and the query API again under Mimir's `/prometheus`.
+/// Everything at the root, and the query API again under the prefixes of Mimir and Grafana Cloud.
 pub(crate) fn routes() -> Router<Api> {
+    // Below Grafana Cloud's prefix, this path is Loki's.
+    let with_old_ruler = query_api().merge(ruler::routes("/rules", Language::PromQl));
     Router::new()
-        .merge(query_api())
-        .nest("/prometheus", query_api())
+        .merge(with_old_ruler.clone())
+        .nest(prefixes::MIMIR, with_old_ruler)
+        .nest(prefixes::CLOUD, query_api())
         .route(
             "/api/v1/write",
             ingest(|_| Family::RemoteWrite, "remote_write", |c| c.remote_write_bytes_max, write::write),
         )
         .route("/-/reload", post(reload).put(reload).fallback(not_post))
         .route("/-/quit", post(quit).put(quit).fallback(not_post))
-        .route("/api/v1/push", ingest(|_| Family::RemoteWrite, "mimir_push", |c| c.remote_write_bytes_max, write::push))
+        .route("/api/v1/push", mimir_push())
+}
+
+/// Remote write with Mimir's statuses.
+pub(crate) fn mimir_push() -> MethodRouter<Api> {
+    ingest(|_| Family::RemoteWrite, "mimir_push", |c| c.remote_write_bytes_max, write::push)
 }
 
 /// Reads the configuration again, also for a request without a tenant and on a node that is not ready yet.

@@ -9,6 +9,7 @@ use hyper::body::Incoming;
 
 use crate::budget::{Budget, Held};
 use crate::error::ApiError;
+use crate::headers::merge_equal;
 use crate::tenant::{TENANT_HEADER, tenant_of};
 use crate::{body, reply};
 
@@ -67,13 +68,15 @@ impl Memory {
 
     /// Reads the body of a request. [`ApiError::Busy`] says that other requests hold the memory.
     pub async fn read(&self, request: Request<Incoming>) -> Result<Received, ApiError> {
-        let (head, incoming) = request.into_parts();
+        let (mut head, incoming) = request.into_parts();
+        merge_equal(&mut head.headers);
         let (body, held) = body::read(&head.headers, Body::new(incoming), self.bytes_max, &self.budget).await?;
         Ok(Received { headers: head.headers, body, held, bytes_max: self.bytes_max, copies: self.copies })
     }
 
     /// [`Self::read`] for a body that is in memory already.
-    pub fn take(&self, headers: HeaderMap, body: Bytes) -> Result<Received, ApiError> {
+    pub fn take(&self, mut headers: HeaderMap, body: Bytes) -> Result<Received, ApiError> {
+        merge_equal(&mut headers);
         let held = self.budget.take(body.len())?;
         Ok(Received { headers, body, held, bytes_max: self.bytes_max, copies: self.copies })
     }

@@ -22,6 +22,8 @@ const GROUP_BYTES_MAX: usize = 1 << 20;
 const FAMILY: Family = Family::Ruler;
 const OPERATION: &str = "ruler_config";
 const NO_GROUP: &str = "group does not exist";
+/// Grafana takes a 404 with another text for a ruler that is not supported.
+const NO_GROUPS: &str = "no rule groups found";
 const NO_NAMESPACE: &str = "group namespace does not exist";
 
 /// Routes below `base` for groups of one language: Mimir's ruler has PromQL, Loki's has LogQL.
@@ -56,14 +58,14 @@ async fn list(call: Call, language: Language) -> Outcome {
     if call.header("user-agent").starts_with("Grafana/") {
         groups.extend(groups_of_files(&call, language).await);
     }
-    namespaces(&groups, language, "no rule groups found")
+    namespaces(&groups, language)
 }
 
 async fn show_namespace(call: Call, language: Language) -> Outcome {
     let name = call.path("namespace");
     let groups = groups_of(&call, language, name).await;
     let found = groups.into_iter().map(|groups| (name.to_owned(), groups)).collect();
-    namespaces(&found, language, NO_NAMESPACE)
+    namespaces(&found, language)
 }
 
 async fn show_group(call: Call, language: Language) -> Outcome {
@@ -82,9 +84,9 @@ async fn groups_of(call: &Call, language: Language, namespace: &str) -> Option<V
 }
 
 /// Answers with groups by namespace. Without any, Mimir sends an empty map and Loki an error.
-fn namespaces(groups: &BTreeMap<String, Vec<Group>>, language: Language, if_none: &str) -> Outcome {
+fn namespaces(groups: &BTreeMap<String, Vec<Group>>, language: Language) -> Outcome {
     match language {
-        Language::LogQl if groups.is_empty() => Err(ApiError::NotFound(if_none.to_owned())),
+        Language::LogQl if groups.is_empty() => Err(ApiError::NotFound(NO_GROUPS.to_owned())),
         _ => respond(groups),
     }
 }

@@ -9,8 +9,10 @@ mod not_found;
 mod tls;
 
 use axum::Router;
-use axum::extract::Request;
+use axum::extract::{Request, State};
+use axum::handler::Handler;
 use axum::middleware::{from_fn_with_state, map_request};
+use axum::routing::{MethodRouter, any};
 use http::StatusCode;
 use tower::Layer;
 use tower_http::compression::CompressionLayer;
@@ -21,6 +23,7 @@ pub use connections::Connections;
 pub use listen::{serve, serve_with};
 pub use tls::Tls;
 
+use crate::prefixes::is_remote_write;
 use crate::receivers::with_tenant;
 use crate::state::Api;
 use crate::{access, admin, grpc, home, links, loki, otlp, prom, receivers, reply, shown_rules, tempo, ui};
@@ -30,6 +33,7 @@ pub fn main_router(api: &Api) -> Router {
     let rest = Router::new()
         .merge(prom::routes())
         .merge(loki::routes())
+        .route("/api/prom/push", shared_push())
         .merge(tempo::routes())
         .merge(otlp::routes())
         .merge(admin::routes())
@@ -40,6 +44,15 @@ pub fn main_router(api: &Api) -> Router {
         .merge(access::routes());
     guarded(finish(rest, api, not_found::MAIN).merge(grpc::routes(api)), api)
         .layer(axum::middleware::from_fn(ui::layer))
+}
+
+/// Grafana Cloud's remote write and Loki's first push, told apart by their headers.
+fn shared_push() -> MethodRouter<Api> {
+    let (metrics, logs) = (prom::mimir_push(), loki::legacy_push());
+    any(move |State(api): State<Api>, request: Request| {
+        let route = if is_remote_write(request.headers()) { metrics } else { logs };
+        Handler::call(route, request, api)
+    })
 }
 
 /// [`main_router`] for Loki's port, which shows no rules but those of logs.

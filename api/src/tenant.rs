@@ -12,15 +12,16 @@ pub const TENANT_DEFAULT: &str = "default";
 /// Tenant of the nodes' own telemetry and of the audit trail.
 pub const TENANT_OWN: &str = "trine";
 
-/// The tenant of a request. Headers are the same for HTTP and gRPC.
+/// The tenant of a request whose equal headers have been merged. Headers are the same for HTTP and gRPC.
 pub fn tenant_of(headers: &HeaderMap, require_tenant: bool) -> Result<Arc<str>, ApiError> {
     let mut values = headers.get_all(TENANT_HEADER).iter();
-    let Some(value) = values.next().filter(|v| !v.is_empty()) else {
+    let (first, None) = (values.next(), values.next()) else {
+        let reason = "multiple org IDs present: the header X-Scope-OrgID has different values; send one";
+        return Err(ApiError::BadTenant(reason.to_owned()));
+    };
+    let Some(value) = first.filter(|value| !value.is_empty()) else {
         return if require_tenant { Err(ApiError::NoTenant) } else { Ok(Arc::from(TENANT_DEFAULT)) };
     };
-    if values.next().is_some() {
-        return Err(ApiError::BadTenant("multiple org IDs present".to_owned()));
-    }
     let name = value.to_str().map_err(|_| ApiError::BadTenant("tenant ID is not ASCII".to_owned()))?;
     check_name(name)?;
     Ok(Arc::from(name))
@@ -116,7 +117,7 @@ mod tests {
             assert!(of(Some(bad), false).is_err(), "{bad}");
         }
         let mut twice = HeaderMap::new();
-        for name in ["a", "a"] {
+        for name in ["", "a"] {
             twice.append(TENANT_HEADER, name.parse().unwrap());
         }
         for refused in [tenant_of(&twice, false), tenants_of(&twice, false, "prom_query")] {

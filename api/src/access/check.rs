@@ -47,7 +47,7 @@ pub(super) fn admit<'t>(
         return Err(ApiError::Unauthorized(format!("this value of the token {name:?} has expired")));
     }
     let lacks = |scope: &str| ApiError::Forbidden(format!("the token {name:?} does not have the scope {scope}"));
-    let named = headers.get(TENANT_HEADER).filter(|value| !value.is_empty());
+    let names_tenant = headers.get_all(TENANT_HEADER).iter().any(|value| !value.is_empty());
     let scopes: &[&str] = match rule {
         Rule::Open | Rule::AnyToken => return Ok(holder),
         Rule::Admin if holder.has("admin") => return Ok(holder),
@@ -55,7 +55,7 @@ pub(super) fn admit<'t>(
         Rule::AllTenants if holder.has("admin") || (holder.has("read") && holder.covers_all()) => return Ok(holder),
         Rule::AllTenants => return Err(lacks("admin, and not the scope read for all tenants")),
         // A token with both scopes stands for its own tenant if the request names none.
-        Rule::Delete if holder.has("admin") && (named.is_some() || !holder.has("delete")) => return Ok(holder),
+        Rule::Delete if holder.has("admin") && (names_tenant || !holder.has("delete")) => return Ok(holder),
         Rule::Delete => &["admin", "delete"],
         Rule::Read => &["read"],
         Rule::ReadRules => &["read", "rules"],
@@ -66,24 +66,21 @@ pub(super) fn admit<'t>(
         return Err(lacks(&scopes.join(" or ")));
     }
     let foreign = |tenant: &str| ApiError::Forbidden(format!("the token {name:?} is not for the tenant {tenant:?}"));
-    match named {
-        // A header that is no text, or is repeated, is refused in the words of the tenant's check.
-        Some(named) => {
-            let all = headers.get_all(TENANT_HEADER).iter().chain([named]);
-            let texts = all.map(|value| value.to_str().unwrap_or_default());
-            match texts.flat_map(|text| text.split('|')).find(|tenant| !holder.covers(tenant)) {
-                Some(tenant) => Err(foreign(tenant)),
-                None => Ok(holder),
-            }
+    if names_tenant {
+        // A header that is no text, or has different values, is refused in the words of the tenant's check.
+        let texts = headers.get_all(TENANT_HEADER).iter().map(|value| value.to_str().unwrap_or_default());
+        return match texts.flat_map(|text| text.split('|')).find(|tenant| !holder.covers(tenant)) {
+            Some(tenant) => Err(foreign(tenant)),
+            None => Ok(holder),
+        };
+    }
+    match holder.only_tenant().map(HeaderValue::from_str) {
+        Some(Ok(tenant)) => {
+            headers.insert(TENANT_HEADER, tenant);
+            Ok(holder)
         }
-        None => match holder.only_tenant().map(HeaderValue::from_str) {
-            Some(Ok(tenant)) => {
-                headers.insert(TENANT_HEADER, tenant);
-                Ok(holder)
-            }
-            _ if !require_tenant && holder.covers(TENANT_DEFAULT) => Ok(holder),
-            _ => Err(ApiError::NoTenant),
-        },
+        _ if !require_tenant && holder.covers(TENANT_DEFAULT) => Ok(holder),
+        _ => Err(ApiError::NoTenant),
     }
 }
 
@@ -97,7 +94,7 @@ fn value_of(headers: &HeaderMap) -> Result<String, ApiError> {
         });
     };
     if values.next().is_some() {
-        return Err(unknown("several Authorization headers; send one"));
+        return Err(unknown("several Authorization headers with different values; send one"));
     }
     if value.len() > VALUE_BYTES_MAX {
         return Err(unknown("the Authorization header is longer than any token"));

@@ -4,6 +4,7 @@ use http::{HeaderMap, Method};
 
 use super::{FAMILY_OF_OTHERS, is_grpc};
 use crate::error::Family;
+use crate::prefixes::{at_root, is_remote_write};
 
 /// Right that a route needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,8 +106,7 @@ pub const RULES: &[(&str, Rule, Family)] = {
 };
 
 fn row_of(path: &str) -> Option<&'static (&'static str, Rule, Family)> {
-    // Mimir has Prometheus' API below this path, too.
-    let path = path.strip_prefix("/prometheus").filter(|rest| rest.starts_with('/')).unwrap_or(path);
+    let path = at_root(path);
     RULES.iter().find(|(known, ..)| match known.strip_suffix('*') {
         Some(start) => path.starts_with(start),
         None => *known == path,
@@ -137,6 +137,7 @@ pub(crate) fn family_of(path: &str, headers: &HeaderMap) -> Family {
     match row_of(path).map(|(.., family)| *family) {
         _ if is_grpc(headers) => Family::Grpc,
         Some(Family::Otlp { .. }) => Family::Otlp { json: is_json() },
+        Some(Family::Loki) if path == "/api/prom/push" && is_remote_write(headers) => Family::RemoteWrite,
         family => family.unwrap_or(FAMILY_OF_OTHERS),
     }
 }

@@ -53,7 +53,7 @@ fn credentials_come_in_several_forms() {
     let long = format!("Bearer {}", "x".repeat(1 << 20));
     for (values, part) in [
         (&[][..], "no credentials"),
-        (&["Bearer one", "Bearer one"], "several Authorization headers"),
+        (&["Bearer one", "Bearer all"], "several Authorization headers"),
         (&["Basic !"], "not base64"),
         (&[&basic("one")], "no colon"),
         (&["Bearer"], "neither a Bearer token"),
@@ -108,6 +108,8 @@ fn a_path_without_a_rule_is_for_admins() {
     assert_eq!(rule("/prometheus/api/v1/query"), Rule::Read);
     assert_eq!(rule("/prometheus/api/v1/admin/tsdb/snapshot"), Rule::Admin);
     assert_eq!(rule("/prometheusapi"), Rule::Admin);
+    assert_eq!([rule("/api/prom/api/v1/query"), rule("/api/prom/query")], [Rule::Read; 2]);
+    assert_eq!([rule("/api/prom/api/v1/admin/tsdb/snapshot"), rule("/api/prom/of/later")], [Rule::Admin; 2]);
     assert_eq!((rule("/loki/api/v1/rules/n"), rule_of("/rules", &Method::GET)), (Rule::Rules, Rule::ReadRules));
     assert_eq!([rule("/loki/api/v1/delete"), rule("/prometheus/api/v1/admin/tsdb/delete_series")], [Rule::Delete; 2]);
     assert_eq!(rule_of("/api/v1/write", &Method::OPTIONS), Rule::Open);

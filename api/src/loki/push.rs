@@ -124,6 +124,15 @@ impl Push {
     }
 }
 
+/// Whether a compressed body begins with the name of a metric. Its series would otherwise count as refused log lines.
+///
+/// Snappy leaves the start of a message as it is. A push has the text of a stream's labels there.
+fn has_samples(body: &[u8]) -> bool {
+    const NAME_LABEL: &[u8] = b"\n\x08__name__";
+    const OFFSET_MAX: usize = 16;
+    body.windows(NAME_LABEL.len()).take(OFFSET_MAX).any(|bytes| bytes == NAME_LABEL)
+}
+
 pub(super) fn decompress(
     encoding: &str,
     body: Bytes,
@@ -131,6 +140,13 @@ pub(super) fn decompress(
     bytes_max: usize,
     held: &mut Held,
 ) -> Result<Bytes, ApiError> {
+    if form == Form::Protobuf && has_samples(&body) {
+        return Err(ApiError::BadRequest(
+            "the body is remote write, not a push of logs; send it to /api/v1/write of a node, or to its /api/prom/push with \
+             the header X-Prometheus-Remote-Write-Version"
+                .to_owned(),
+        ));
+    }
     let body = match encoding {
         "" | "snappy" => body,
         "gzip" => decode_all(flate2::read::MultiGzDecoder::new(&*body), bytes_max, held)?,

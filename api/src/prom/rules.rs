@@ -15,13 +15,12 @@ use crate::error::{ApiError, Family};
 use crate::state::Api;
 use crate::{ruler, shown_rules};
 
-/// Read paths below `/api/v1`, and the ruler's as Mimir, Cortex and Grafana name them.
+/// Read paths below `/api/v1`, and those of Mimir's ruler.
 pub(super) fn routes() -> Router<Api> {
     Router::new()
         .route("/api/v1/rules", get(Family::Prometheus, "prom_rules", rules))
         .route("/api/v1/alerts", get(Family::Prometheus, "prom_alerts", alerts))
         .merge(ruler::routes("/config/v1/rules", Language::PromQl))
-        .merge(ruler::routes("/rules", Language::PromQl))
 }
 
 /// States of the groups that a request is for, in the order of their files and names.

@@ -11,8 +11,8 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 
-use crate::reply;
 use crate::state::Api;
+use crate::{prefixes, reply};
 
 /// Paths to which the exporters of browsers send.
 const EXPORTS: [&str; 3] = ["/v1/traces", "/v1/logs", "/v1/metrics"];
@@ -20,7 +20,7 @@ const EXPORTS: [&str; 3] = ["/v1/traces", "/v1/logs", "/v1/metrics"];
 /// Middleware around all REST routes.
 pub(super) async fn layer(State(api): State<Api>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
-    if path.starts_with("/api/v1/") || path.starts_with("/prometheus/api/v1/") {
+    if prefixes::at_root(path).starts_with("/api/v1/") {
         prometheus(request, next).await
     } else if EXPORTS.contains(&path) {
         export(&api.config().otlp_origins, request, next).await

@@ -3,6 +3,7 @@ use axum::extract::Request;
 use axum::response::Response;
 use http::StatusCode;
 
+use crate::prefixes::is_remote_write;
 use crate::reply;
 
 /// Paths that people type into agents and scripts, by listener.
@@ -43,13 +44,12 @@ pub(super) const JAEGER: &[&str] = &["/api/traces"];
 pub(super) const ZIPKIN: &[&str] = &["/api/v2/spans"];
 
 const REMOTE_WRITE: &str = "/api/v1/write";
-const REMOTE_WRITE_HEADER: &str = "x-prometheus-remote-write-version";
 /// Bytes at the end of a path that are compared.
 const COMPARED_BYTES_MAX: usize = 100;
 
 /// Answers a request to a listener that has the paths `known`.
 pub(super) fn respond(request: &Request, known: &[&str]) -> Response {
-    let advice = match request.headers().contains_key(REMOTE_WRITE_HEADER) {
+    let advice = match is_remote_write(request.headers()) {
         true if known.contains(&REMOTE_WRITE) => format!("The path for remote write is {REMOTE_WRITE}"),
         true => format!("Remote write goes to {REMOTE_WRITE} on the port of listen.http, 9090 by default"),
         false => format!("The nearest path on this port is {}", nearest(request.uri().path(), known)),

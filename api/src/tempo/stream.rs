@@ -18,6 +18,7 @@ use super::metrics::{self, Asked};
 use super::pb::streaming_querier_server::{StreamingQuerier, StreamingQuerierServer};
 use super::{params, pb, search, tags};
 use crate::call::scatter_of;
+use crate::completeness::is_strict;
 use crate::error::{ApiError, Family};
 use crate::slow::Watched;
 use crate::state::Api;
@@ -44,7 +45,7 @@ impl Querier {
         self.0.check_ready()?;
         let headers = request.metadata().clone().into_headers();
         let tenant: Arc<str> = tenants_of(&headers, self.0.config().require_tenant, operation)?;
-        Ok((request.into_inner(), self.0.query_context(&tenant, None, false)))
+        Ok((request.into_inner(), self.0.query_context(&tenant, None, is_strict(&headers))))
     }
 
     fn range_ns(&self, ctx: &QueryContext, start_s: u32, end_s: u32) -> Result<(i64, i64), ApiError> {
@@ -166,7 +167,9 @@ impl Querier {
         let ns = |ns: u64| i64::try_from(ns).unwrap_or(i64::MAX);
         let (start_ns, end_ns) = (ns(r.start), ns(r.end));
         let asked = Asked { query: r.query, start_ns, end_ns, step_ns: None, exemplars: 0, series_max: 0 };
-        self.run_metrics(asked, &ctx, pending, metrics::instant_message).await
+        let answer = self.run_metrics(asked, &ctx, pending, metrics::instant_message).await?;
+        update::check_one_message(&answer.0)?;
+        Ok(answer)
     }
 
     async fn run_tags(

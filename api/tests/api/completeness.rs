@@ -71,8 +71,15 @@ async fn a_missing_shard_is_said_and_refused_when_strict() {
         };
         assert!(in_body, "{path}: {}", part.text());
 
-        let strict = client.get_with(path, &[("x-trine-strict", "true")]).await;
-        assert_eq!(strict.status.as_u16(), 503, "{path}: {}", strict.text());
-        assert!(strict.text().contains("shard 1"), "{path}: {}", strict.text());
+        let lenient = [("x-trine-strict", "false, false"), ("FromAlert", "false")];
+        assert_eq!(client.get_with(path, &lenient).await.status, 200, "{path}");
+    }
+    let metrics = ["/api/metrics/query?q=%7B%7D%7Crate()", "/api/metrics/query_range?q=%7B%7D%7Crate()"];
+    for path in QUERIES.into_iter().chain(metrics) {
+        for headers in [&[("x-trine-strict", "true")][..], &[("x-trine-strict", "false"), ("FromAlert", "true")]] {
+            let strict = client.get_with(path, headers).await;
+            assert_eq!(strict.status.as_u16(), 503, "{path} {headers:?}: {}", strict.text());
+            assert!(strict.text().contains("shard 1"), "{path}: {}", strict.text());
+        }
     }
 }

@@ -32,7 +32,7 @@ fn yaml(name: &str, expr: &str) -> String {
 }
 
 /// Loads a file with two groups, prints it, synchronises it with one that has another group, and deletes the rest.
-async fn loads_lists_and_synchronises(base: &str, expr: &str, no_groups: (u16, &str), no_namespace: (u16, &str)) {
+async fn loads_lists_and_synchronises(base: &str, expr: &str, no_groups: (u16, &str)) {
     let client = Client::new();
     let (one, two) = (yaml("one", expr), yaml("two/2", expr));
     let accepted = (202, ACCEPTED);
@@ -40,7 +40,7 @@ async fn loads_lists_and_synchronises(base: &str, expr: &str, no_groups: (u16, &
         ("GET", "", "", no_groups),
         // Grafana asks so whether there is a ruler.
         ("GET", "/test/test", "", (404, "group does not exist\n")),
-        ("GET", "/team%2Fa", "", no_namespace),
+        ("GET", "/team%2Fa", "", no_groups),
         ("GET", "/team%2Fa/one", "", (404, "group does not exist\n")),
         ("POST", "/team%2Fa", one.as_str(), accepted),
         ("POST", "/team%2Fa", two.as_str(), accepted),
@@ -72,16 +72,15 @@ async fn loads_lists_and_synchronises(base: &str, expr: &str, no_groups: (u16, &
 #[tokio::test]
 async fn mimirtool_loads_lists_and_synchronises() {
     for base in MIMIR {
-        loads_lists_and_synchronises(base, "up == 0", (200, "{}\n"), (200, "{}\n")).await;
+        loads_lists_and_synchronises(base, "up == 0", (200, "{}\n")).await;
     }
 }
 
 #[tokio::test]
 async fn lokitool_loads_lists_and_synchronises() {
-    let no_namespace = (404, "group namespace does not exist\n");
     for base in LOKI {
         let expr = "count_over_time({app=\"a\"}[1m]) > 0";
-        loads_lists_and_synchronises(base, expr, (404, "no rule groups found\n"), no_namespace).await;
+        loads_lists_and_synchronises(base, expr, (404, "no rule groups found\n")).await;
     }
 }
 

@@ -102,6 +102,16 @@ async fn a_page_of_the_node_names_its_tenant_in_the_address() {
 }
 
 #[tokio::test]
+async fn equal_headers_are_one() {
+    let served = Served::new().await;
+    served.push("a", &[(1, "of a")]).await;
+    served.client.api.set_access(table(AccessMode::Required));
+    let headers = [("x-scope-orgid", "a"), ("authorization", "Bearer reader")].repeat(2);
+    let mut socket = served.open(TAIL, &enc(r#"{app="x"}"#), &headers).await.unwrap();
+    assert_eq!(lines(&mut socket).await, ["of a"]);
+}
+
+#[tokio::test]
 async fn frames_have_the_form_that_was_asked_for() {
     let served = Served::new().await;
     served.push("default", &[(0, "k=v")]).await;

@@ -157,3 +157,9 @@ async fn metrics_from_spans() {
     let a = client.get(&format!("/api/metrics/query_range?q={query}&{range}")).await;
     assert_eq!(a.json()["status"], "PARTIAL", "{}", a.text());
 }
+
+#[tokio::test]
+async fn comparing_traces_is_a_missing_path_and_no_bad_id() {
+    let answer = Client::new().post("/api/v2/traces/diff", &[("content-type", "application/json")], "{}").await;
+    assert!(answer.status == 404 && answer.text().contains("does not compare traces"), "{}", answer.text());
+}

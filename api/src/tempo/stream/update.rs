@@ -3,10 +3,13 @@ use std::collections::HashMap;
 
 use prost::Message;
 
+use crate::error::ApiError;
 use crate::tempo::pb;
 
-/// Messages are split at this size, because clients refuse more than 4 MiB.
-const MESSAGE_BYTES_MAX: usize = 1 << 20;
+/// Largest message that clients take by default.
+const CLIENT_BYTES_MAX: usize = 4 << 20;
+/// Messages are split at this size.
+const MESSAGE_BYTES_MAX: usize = CLIENT_BYTES_MAX / 4;
 
 /// A part of an answer, or all of it.
 pub(super) trait Update: Sized + Send + Sync + 'static {
@@ -95,10 +98,23 @@ impl Update for pb::QueryInstantResponse {
         self.series.extend(earlier.series);
     }
 
-    fn split(mut self) -> Vec<Self> {
-        let metrics = self.metrics;
-        overflow(&mut self.series).map(|series| Self { series, metrics, ..Self::default() }).chain([self]).collect()
+    /// Keeps the update whole, because Grafana takes the last message of an instant query for the whole answer.
+    fn split(self) -> Vec<Self> {
+        vec![self]
     }
+}
+
+/// Refuses an instant answer that does not fit into one message.
+pub(super) fn check_one_message(answer: &pb::QueryInstantResponse) -> Result<(), ApiError> {
+    let bytes = answer.encoded_len();
+    if bytes <= CLIENT_BYTES_MAX {
+        return Ok(());
+    }
+    Err(ApiError::TooLarge(format!(
+        "the answer has {} series in {bytes} bytes, and a streamed instant query may have {CLIENT_BYTES_MAX} bytes; group by \
+         fewer attributes, add topk, or turn streaming off",
+        answer.series.len()
+    )))
 }
 
 #[cfg(test)]

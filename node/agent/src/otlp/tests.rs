@@ -97,13 +97,14 @@ fn three_signals_arrive_unchanged_in_each_form_with_their_tenant() {
     lane.mock.runtime().block_on(async {
         for ((path, _, protobuf), json) in signals.iter().zip(documents) {
             fuzz(protobuf);
-            let headers = [PROTOBUF, ("content-encoding", "gzip"), ("x-scope-orgid", "protobuf")];
+            let headers = [PROTOBUF, ("content-encoding", "gzip"), ("x-scope-orgid", "protobuf")].repeat(2);
             assert_eq!(post(&otlp, path, &headers, gzip(protobuf)).await.0, 200);
             assert_eq!(post(&otlp, path, &[JSON, ("x-scope-orgid", "json")], json.into_bytes()).await.0, 200);
         }
         let channel = tonic::transport::Endpoint::new(grpc_url(&otlp)).unwrap().connect().await.unwrap();
         let tenant = |mut request: tonic::Request<()>| {
             request.metadata_mut().insert("x-scope-orgid", "grpc".parse().unwrap());
+            request.metadata_mut().append("x-scope-orgid", "grpc".parse().unwrap());
             Ok(request)
         };
         let mut zipping =

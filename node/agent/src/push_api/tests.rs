@@ -66,6 +66,15 @@ fn json_and_plain_lines_pass_the_stages_and_get_the_time_of_their_arrival() {
 }
 
 #[test]
+fn equal_headers_are_one() {
+    let lane = Lane::new();
+    let api = start(job("", ""), MEMORY_BYTES, &[&lane]);
+    assert_eq!(post(&lane, &api, PUSH, &[JSON, ("x-scope-orgid", "a"), ("x-scope-orgid", "b")], ONE).0, 400);
+    assert_eq!(post(&lane, &api, PUSH, &[JSON, ("x-scope-orgid", "a")].repeat(2), ONE).0, 204);
+    assert_eq!(lane.mock.wait_for_lines(1)[0].tenant.as_deref(), Some("a"));
+}
+
+#[test]
 fn bad_input_is_named_and_good_entries_beside_it_are_kept() {
     let lane = Lane::new();
     let api = start(job("", ""), 1 << 20, &[&lane]);
