@@ -92,7 +92,7 @@ services:
       trine-1: {condition: service_healthy}
 
   grafana:
-    image: grafana/grafana:12.1.0
+    image: grafana/grafana:12.4.2
     depends_on: [trine-1]
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: "true"

@@ -224,6 +224,8 @@ grafana:
     enabled: true
     labels:
       grafana_datasource: "1"
+    # Environment variable of Grafana with a token of the scope `read`. Empty: TRINE_TOKEN if access.mode is required.
+    tokenVariable: ""
   dashboards:
     enabled: true
     labels:

@@ -47,6 +47,7 @@ LATER = {
     "prometheus",
     "podDisruptionBudget.minAvailable",
     "rbac.oldClusterRoles",
+    "grafana.datasources.tokenVariable",
 }
 # Many charts ask users to remove this value when they set minAvailable.
 OPTIONAL = LATER | {"podDisruptionBudget.maxUnavailable"}
@@ -78,6 +79,7 @@ FORMS: dict[str, Object] = {
     "service.aliases": items(ALIAS | text(NAME) | {"type": ["string", "object"]}) | {"uniqueItems": True},
     "rbac.secretNamespaces": items(text(LABEL)),
     "rbac.oldClusterRoles": one_of("auto", "keep", "remove"),
+    "grafana.datasources.tokenVariable": text("|[A-Za-z_][A-Za-z0-9_]*"),
     "podAntiAffinity": one_of("hard", "soft"),
     "affinity": closed({key: {"type": "object"} for key in ["nodeAffinity", "podAffinity", "podAntiAffinity"]}),
     "nodeSelector": TEXTS,

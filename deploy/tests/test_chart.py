@@ -220,7 +220,13 @@ class Chart(unittest.TestCase):
         expected = load(provisioning / "datasources/trine.yaml")
         for source in expected["datasources"]:
             source["url"] = f"http://trine.{NAMESPACE}.svc:9090"
-            source.pop("isDefault", None)
+            for key in ["isDefault", "basicAuth", "basicAuthUser"]:
+                source.pop(key, None)
+            if source["type"] == "tempo":
+                del source["jsonData"]["httpHeaderName3"], source["secureJsonData"]["httpHeaderValue3"]
+                source["jsonData"]["streamingEnabled"] = {"search": True, "metrics": True}
+            else:
+                del source["secureJsonData"]["basicAuthPassword"]
             if source["secureJsonData"]["httpHeaderValue1"] == "$TRINE_TENANT":
                 source["secureJsonData"]["httpHeaderValue1"] = "default"
         self.assertNotRegex(sources["data"]["trine.yaml"], r"\$\{?TRINE_", "Grafana's pod does not have this variable")
@@ -228,6 +234,32 @@ class Chart(unittest.TestCase):
         files = {f"trine-{path.name}": json.loads(path.read_text()) for path in provisioning.glob("dashboards/trine/*.json")}
         self.assertTrue(files)
         self.assertEqual({name: json.loads(text) for name, text in dashboards["data"].items()}, files)
+
+    def test_data_sources_follow_tokens_and_tls(self) -> None:
+        """node/src/command/grafana/sources/releases.rs has the releases of Grafana that need these settings."""
+        tls = {"tls": {"existingSecret": "tls"}}
+        required = {"access": {"mode": "required", "existingSecret": "token"}}
+        named_token = {"grafana": {"datasources": {"tokenVariable": "OWN"}}}
+        closed = {"config": {"listen": dict.fromkeys(["jaeger_compact", "jaeger_binary", "syslog_tcp", "syslog_udp"], "")}}
+        cases: list[tuple[Object, str | None, bool]] = [
+            (tls, None, False),
+            (required, "$TRINE_TOKEN", True),
+            (required | tls, "$TRINE_TOKEN", False),
+            (named_token, "$OWN", True),
+        ]
+        for values, token, streams in cases:
+            file = named(render(values | closed), "ConfigMap", "trine-datasources")["data"]["trine.yaml"]
+            for source in documents(file)[0]["datasources"]:
+                settings, secrets = source["jsonData"], source["secureJsonData"]
+                if source["type"] != "tempo":
+                    self.assertEqual((source.get("basicAuth", False), secrets.get("basicAuthPassword")), (bool(token), token))
+                    continue
+                self.assertNotIn("basicAuth", source)
+                self.assertEqual(settings["streamingEnabled"], {"search": streams, "metrics": streams})
+                self.assertEqual(settings["timeRangeForTags"], 604800)
+                headers = {settings[key]: secrets[key.replace("Name", "Value")] for key in settings if "HeaderName" in key}
+                self.assertEqual(headers["X-Trine-Strict"], "true")
+                self.assertEqual(headers.get("Authorization"), token and f"Bearer {token}")
 
     def test_bad_values_are_refused_with_their_name_and_the_way_out(self) -> None:
         cases: list[tuple[Object, list[str]]] = [

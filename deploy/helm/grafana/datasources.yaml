@@ -22,6 +22,9 @@ datasources:
   secureJsonData:
     httpHeaderValue1: $TRINE_TENANT
     httpHeaderValue2: metrics
+    basicAuthPassword: $TRINE_TOKEN
+  basicAuth: true
+  basicAuthUser: grafana
   isDefault: true
 - name: Trine logs
   uid: trine-logs
@@ -49,6 +52,9 @@ datasources:
   secureJsonData:
     httpHeaderValue1: $TRINE_TENANT
     httpHeaderValue2: logs
+    basicAuthPassword: $TRINE_TOKEN
+  basicAuth: true
+  basicAuthUser: grafana
   correlations:
   - label: Rate
     description: Written by trine grafana
@@ -103,8 +109,9 @@ datasources:
   jsonData:
     httpMethod: GET
     streamingEnabled:
-      search: true
-      metrics: true
+      search: false
+      metrics: false
+    timeRangeForTags: 604800
     serviceMap:
       datasourceUid: trine-metrics
     nodeGraph:
@@ -116,6 +123,8 @@ datasources:
       spanStartTimeShift: -30m
       spanEndTimeShift: 30m
     httpHeaderName1: X-Scope-OrgID
+    httpHeaderName2: X-Trine-Strict
+    httpHeaderName3: Authorization
     tracesToLogsV2:
       datasourceUid: trine-logs
       spanStartTimeShift: -5m
@@ -141,6 +150,8 @@ datasources:
           (rate(traces_spanmetrics_latency_bucket{service="$${__span.tags["service.name"]}"}[$$__rate_interval])))
   secureJsonData:
     httpHeaderValue1: $TRINE_TENANT
+    httpHeaderValue2: "true"
+    httpHeaderValue3: Bearer $TRINE_TOKEN
 - name: Trine metrics (demo)
   uid: trine-metrics-demo
   type: prometheus
@@ -161,6 +172,9 @@ datasources:
   secureJsonData:
     httpHeaderValue1: demo
     httpHeaderValue2: metrics
+    basicAuthPassword: $TRINE_TOKEN
+  basicAuth: true
+  basicAuthUser: grafana
 - name: Trine logs (demo)
   uid: trine-logs-demo
   type: loki
@@ -181,6 +195,9 @@ datasources:
   secureJsonData:
     httpHeaderValue1: demo
     httpHeaderValue2: logs
+    basicAuthPassword: $TRINE_TOKEN
+  basicAuth: true
+  basicAuthUser: grafana
   correlations:
   - label: Rate
     description: Written by trine grafana
@@ -263,8 +280,9 @@ datasources:
   jsonData:
     httpMethod: GET
     streamingEnabled:
-      search: true
-      metrics: true
+      search: false
+      metrics: false
+    timeRangeForTags: 604800
     serviceMap:
       datasourceUid: trine-metrics-demo
     nodeGraph:
@@ -276,6 +294,8 @@ datasources:
       spanStartTimeShift: -30m
       spanEndTimeShift: 30m
     httpHeaderName1: X-Scope-OrgID
+    httpHeaderName2: X-Trine-Strict
+    httpHeaderName3: Authorization
     tracesToLogsV2:
       datasourceUid: trine-logs-demo
       spanStartTimeShift: -5m
@@ -309,6 +329,8 @@ datasources:
           (rate(container_cpu_usage_seconds_total{pod="$${__span.tags["k8s.pod.name"]}"}[$$__rate_interval]))
   secureJsonData:
     httpHeaderValue1: demo
+    httpHeaderValue2: "true"
+    httpHeaderValue3: Bearer $TRINE_TOKEN
   correlations:
   - label: Logs of the pod
     description: Written by trine grafana
@@ -336,6 +358,9 @@ datasources:
   secureJsonData:
     httpHeaderValue1: trine
     httpHeaderValue2: metrics
+    basicAuthPassword: $TRINE_TOKEN
+  basicAuth: true
+  basicAuthUser: grafana
 - name: Trine logs (trine)
   uid: trine-logs-trine
   type: loki
@@ -349,6 +374,9 @@ datasources:
   secureJsonData:
     httpHeaderValue1: trine
     httpHeaderValue2: logs
+    basicAuthPassword: $TRINE_TOKEN
+  basicAuth: true
+  basicAuthUser: grafana
   correlations:
   - label: Rate
     description: Written by trine grafana
@@ -403,8 +431,9 @@ datasources:
   jsonData:
     httpMethod: GET
     streamingEnabled:
-      search: true
-      metrics: true
+      search: false
+      metrics: false
+    timeRangeForTags: 604800
     serviceMap:
       datasourceUid: trine-metrics-trine
     nodeGraph:
@@ -416,6 +445,8 @@ datasources:
       spanStartTimeShift: -30m
       spanEndTimeShift: 30m
     httpHeaderName1: X-Scope-OrgID
+    httpHeaderName2: X-Trine-Strict
+    httpHeaderName3: Authorization
     tracesToMetrics:
       datasourceUid: trine-metrics-trine
       spanStartTimeShift: -5m
@@ -435,3 +466,5 @@ datasources:
           (rate(traces_spanmetrics_latency_bucket{service="$${__span.tags["service.name"]}"}[$$__rate_interval])))
   secureJsonData:
     httpHeaderValue1: trine
+    httpHeaderValue2: "true"
+    httpHeaderValue3: Bearer $TRINE_TOKEN

@@ -64,3 +64,9 @@ labels:
 {{- $port := (include "trine.ports" . | fromYaml).http.number -}}
 http{{ if include "trine.needsTls" . }}s{{ end }}://{{ include "trine.host" . }}:{{ $port }}
 {{- end }}
+
+{{- /* The variable of Grafana that has the token of the data sources. Empty if they send none. */}}
+{{- define "trine.grafanaToken" -}}
+{{- $needsToken := eq (get (include "trine.settings" . | fromJson) "access.mode") "required" -}}
+{{ .Values.grafana.datasources.tokenVariable | default (ternary "TRINE_TOKEN" "" $needsToken) }}
+{{- end }}

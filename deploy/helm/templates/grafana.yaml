@@ -2,11 +2,22 @@
 {{- $grafana := .Values.grafana }}
 {{- $namespace := dict "namespace" ($grafana.namespace | default .Release.Namespace) }}
 {{- if $grafana.datasources.enabled }}
-{{- $document := .Files.Get "grafana/datasources.yaml" | replace "$TRINE_TENANT" "default" | fromYaml }}
+{{- $token := include "trine.grafanaToken" . }}
+{{- $text := .Files.Get "grafana/datasources.yaml" | replace "$TRINE_TENANT" "default" }}
+{{- $document := $text | replace "$TRINE_TOKEN" (printf "$%s" $token) | fromYaml }}
 {{- range $document.datasources }}
   {{- $_ := set . "url" (include "trine.url" $) }}
   {{- /* Grafana refuses all provisioning if two data sources are the default, and it usually has one already. */}}
   {{- $_ := unset . "isDefault" }}
+  {{- if not $token }}
+    {{- $_ := unset (unset . "basicAuth") "basicAuthUser" }}
+    {{- $_ := unset .jsonData "httpHeaderName3" }}
+    {{- $_ := unset (unset .secureJsonData "basicAuthPassword") "httpHeaderValue3" }}
+  {{- end }}
+  {{- /* Grafana 12 and older stream without TLS unless basic auth is on. */}}
+  {{- if and (eq .type "tempo") (not (include "trine.needsTls" $)) }}
+    {{- $_ := set .jsonData "streamingEnabled" (dict "search" true "metrics" true) }}
+  {{- end }}
 {{- end }}
 ---
 apiVersion: v1

@@ -66,6 +66,12 @@ impl Grafana {
                  as the password of each new data source. Later runs keep it.",
             )?;
         }
+        if connection.has_bearer() {
+            out::note(
+                "The data sources of traces use no password without TLS, also if they had one before. Enter `Bearer TOKEN` as \
+                 the value of their HTTP header Authorization.",
+            )?;
+        }
         out::line(format_args!(
             "Stored {} data sources and {} dashboards in {}",
             all.len(),

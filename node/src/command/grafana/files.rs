@@ -80,7 +80,7 @@ fn data_sources(tenants: &[Tenant], connection: &Connection<'_>) -> Json {
             double_dollars(&mut source);
             source["url"] = connection.url.into();
             if let Some(variable) = connection.token_variable {
-                source["secureJsonData"]["basicAuthPassword"] = format!("${variable}").into();
+                sources::refer_to_token(&mut source, variable);
             }
             if let Some(variable) = connection.tenant_variable.filter(|_| tenant.name == TENANT_DEFAULT) {
                 source["secureJsonData"]["httpHeaderValue1"] = format!("${variable}").into();

@@ -1,4 +1,7 @@
 //! The three data sources of a tenant with their links, as Grafana's documents. Pure.
+#[cfg(test)]
+mod releases;
+
 use serde_json::{Value as Json, json};
 use trine_api::tenant::TENANT_DEFAULT;
 use trine_store::model::signal::key_hash;
@@ -10,6 +13,8 @@ use super::trial::AROUND_MINUTES;
 pub(super) const OUR_CORRELATION: &str = "Written by trine grafana";
 /// Longest tenant that fits into a uid, which has up to 40 characters.
 const UID_TENANT_CHARS_MAX: usize = 26;
+/// Longest range of the lists of tags, and the longest that Grafana offers. Without it, Grafana sends no range.
+const TAGS_RANGE_S: u32 = 7 * 24 * 3600;
 
 /// A tenant with the ways of its links.
 #[derive(Debug)]
@@ -27,6 +32,23 @@ pub(super) struct Connection<'a> {
     pub(super) tenant_variable: Option<&'a str>,
 }
 
+impl Connection<'_> {
+    fn has_scheme(&self, scheme: &str) -> bool {
+        self.url.split_once("://").is_some_and(|(own, _)| own.eq_ignore_ascii_case(scheme))
+    }
+
+    /// Whether the source of traces sends its token as a header. Grafana 13.0 and older need TLS for its basic auth.
+    pub(super) fn has_bearer(&self) -> bool {
+        self.token_variable.is_some() && !self.has_scheme("https")
+    }
+
+    /// Whether each release of Grafana can stream. Grafana 12 and older use TLS for gRPC if, and only if, basic auth is on.
+    /// A URL in a variable may have either scheme.
+    fn can_stream(&self) -> bool {
+        self.has_scheme("http") || (self.has_scheme("https") && self.token_variable.is_some())
+    }
+}
+
 /// Uid of the data source for `metrics`, `logs` or `traces`.
 pub(super) fn uid(signal: &str, tenant: &str) -> String {
     let is_plain = |c: &char| c.is_ascii_lowercase() || c.is_ascii_digit() || *c == '-';
@@ -40,13 +62,17 @@ pub(super) fn uid(signal: &str, tenant: &str) -> String {
     }
 }
 
-/// The data sources of a tenant, without `secureJsonData.basicAuthPassword`. Each has its `correlations`.
+/// The data sources of a tenant, without a token. Each has its `correlations`.
 pub(super) fn of_tenant(tenant: &Tenant, connection: &Connection<'_>) -> [Json; 3] {
     let source = |signal: &str, kind: &str, mut settings: Json| {
         let suffix = if tenant.name == TENANT_DEFAULT { String::new() } else { format!(" ({})", tenant.name) };
         let mut secure = json!({"httpHeaderValue1": tenant.name});
         settings["httpHeaderName1"] = "X-Scope-OrgID".into();
-        if signal != "traces" {
+        if signal == "traces" {
+            // Grafana shows no warning about traces, so a partial answer would look complete.
+            settings["httpHeaderName2"] = "X-Trine-Strict".into();
+            secure["httpHeaderValue2"] = "true".into();
+        } else {
             // Grafana asks both sources for rules in the same way. This header lets each show only its own.
             settings["manageAlerts"] = true.into();
             settings["httpHeaderName2"] = "X-Trine-Rules".into();
@@ -61,7 +87,9 @@ pub(super) fn of_tenant(tenant: &Tenant, connection: &Connection<'_>) -> [Json; 
             "jsonData": settings,
             "secureJsonData": secure,
         });
-        if connection.token_variable.is_some() {
+        if signal == "traces" && connection.has_bearer() {
+            source["jsonData"]["httpHeaderName3"] = "Authorization".into();
+        } else if connection.token_variable.is_some() {
             source["basicAuth"] = true.into();
             source["basicAuthUser"] = "grafana".into();
         }
@@ -70,7 +98,8 @@ pub(super) fn of_tenant(tenant: &Tenant, connection: &Connection<'_>) -> [Json; 
     let metrics = json!({"httpMethod": "POST", "prometheusType": "Prometheus", "prometheusVersion": "2.50.1"});
     let traces = json!({
         "httpMethod": "GET",
-        "streamingEnabled": {"search": true, "metrics": true},
+        "streamingEnabled": {"search": connection.can_stream(), "metrics": connection.can_stream()},
+        "timeRangeForTags": TAGS_RANGE_S,
         "serviceMap": {"datasourceUid": uid("metrics", &tenant.name)},
         "nodeGraph": {"enabled": true},
         "search": {"hide": false},
@@ -85,6 +114,13 @@ pub(super) fn of_tenant(tenant: &Tenant, connection: &Connection<'_>) -> [Json; 
         add_link(&mut sources, &tenant.name, way);
     }
     sources
+}
+
+/// Makes a data source of a provisioning file take its token from a variable of Grafana.
+pub(super) fn refer_to_token(source: &mut Json, variable: &str) {
+    let (key, scheme) =
+        if source["basicAuth"] == true { ("basicAuthPassword", "") } else { ("httpHeaderValue3", "Bearer ") };
+    source["secureJsonData"][key] = format!("{scheme}${variable}").into();
 }
 
 fn add_link([metrics, logs, traces]: &mut [Json; 3], tenant: &str, way: &Way) {

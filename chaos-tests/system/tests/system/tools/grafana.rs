@@ -17,8 +17,16 @@ const FILES: [&str; 4] = [
     "dashboards/trine/tenants.json",
 ];
 /// Flags with which `deploy/grafana` is made. See docs/operations/grafana.md.
-const DEPLOY_FLAGS: [&str; 6] =
-    ["--source-url", "$TRINE_URL", "--tenant-variable", "TRINE_TENANT", "--mounted-at", "/etc/grafana/provisioning"];
+const DEPLOY_FLAGS: [&str; 8] = [
+    "--source-url",
+    "$TRINE_URL",
+    "--tenant-variable",
+    "TRINE_TENANT",
+    "--token-variable",
+    "TRINE_TOKEN",
+    "--mounted-at",
+    "/etc/grafana/provisioning",
+];
 
 fn deploy() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/grafana/provisioning")
@@ -144,11 +152,13 @@ pub(crate) async fn tokens_are_references(node: &Cluster) {
     let (out, report) = ends(0, trine(node, &["grafana", "--dir"]).arg(&dir).env("TRINE_TOKEN", &token));
     let file = read(dir.join(FILES[0]));
     assert_eq!(source(&file, "trine-logs-pods")["secureJsonData"]["basicAuthPassword"], "$TRINE_TOKEN");
+    assert_eq!(source(&file, "trine-traces-pods")["secureJsonData"]["httpHeaderValue3"], "Bearer $TRINE_TOKEN");
     assert!(report.contains("Tenant pods: 8 of 8") && !file.contains("demo"), "{report}");
     let mock = Grafana::start();
     let mut through_api = trine(node, &["grafana", "--grafana-url", mock.url()]);
     let (_, advice) = ends(0, through_api.env("TRINE_TOKEN", &token).env("GRAFANA_TOKEN", TOKEN));
     assert!(advice.contains("as the password") && mock.state().sources["trine-logs-pods"]["basicAuth"] == true);
+    assert!(advice.contains("Bearer TOKEN") && mock.state().sources["trine-traces-pods"]["basicAuth"].is_null());
     for written in [&out, &report, &file, &advice, &mock.state().received] {
         assert!(!written.contains(&token), "{written}");
     }
