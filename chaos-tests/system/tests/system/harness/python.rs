@@ -1,4 +1,4 @@
-//! The environments with clients in Python and JavaScript, which `.ci/setup system` installs.
+//! The environments with clients in Python and JavaScript, which `.ci/setup` installs.
 use std::path::PathBuf;
 
 use trine_test_kit::target_dir;
@@ -18,8 +18,18 @@ pub(crate) fn node_modules() -> PathBuf {
     environment("node-clients").join("node_modules")
 }
 
+/// Returns Grafana's MCP server.
+pub(crate) fn mcp_grafana() -> PathBuf {
+    environment("venv-grafana").join("bin/mcp-grafana")
+}
+
+/// Returns the directory with `@grafana/prometheus` and esbuild, for `NODE_PATH`.
+pub(crate) fn grafana_modules() -> PathBuf {
+    environment("node-grafana").join("node_modules")
+}
+
 fn environment(name: &str) -> PathBuf {
     let dir = target_dir().join(name);
-    assert!(dir.join(".installed").is_file(), "{} is not installed; run .ci/setup system", dir.display());
+    assert!(dir.join(".installed").is_file(), "{} is not installed; run .ci/setup system grafana", dir.display());
     dir
 }
