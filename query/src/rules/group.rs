@@ -2,7 +2,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use serde::de::{self, Deserializer, Visitor};
+use serde::de::{self, Deserializer, Unexpected, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_saphyr::Spanned;
 
@@ -212,10 +212,48 @@ fn nullable<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(deserializ
     Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
+/// Reads a list without its empty items, as Go's programs do.
+fn items<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
+    let items: Vec<Option<T>> = nullable(deserializer)?;
+    Ok(items.into_iter().flatten().collect())
+}
+
+/// Reads a group's limit. A negative one is no limit, and Helm writes a large one as `1e+06`.
+fn limit<'de, D: Deserializer<'de>>(deserializer: D) -> Result<usize, D::Error> {
+    struct Number;
+    impl Visitor<'_> for Number {
+        type Value = usize;
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a number of alerts or series, or 0 for no limit")
+        }
+        fn visit_unit<E: de::Error>(self) -> Result<usize, E> {
+            Ok(0)
+        }
+        fn visit_u64<E: de::Error>(self, number: u64) -> Result<usize, E> {
+            Ok(usize::try_from(number).unwrap_or(usize::MAX))
+        }
+        fn visit_i64<E: de::Error>(self, number: i64) -> Result<usize, E> {
+            self.visit_u64(u64::try_from(number).unwrap_or(0))
+        }
+        fn visit_f64<E: de::Error>(self, number: f64) -> Result<usize, E> {
+            if number.is_finite() {
+                Ok(number as usize)
+            } else {
+                Err(E::invalid_value(Unexpected::Float(number), &self))
+            }
+        }
+        fn visit_str<E: de::Error>(self, text: &str) -> Result<usize, E> {
+            let number = text.parse().map_err(|_| E::invalid_value(Unexpected::Str(text), &self))?;
+            self.visit_i64(number)
+        }
+    }
+    deserializer.deserialize_any(Number)
+}
+
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct RawFile {
-    #[serde(deserialize_with = "nullable")]
+    #[serde(deserialize_with = "items")]
     groups: Vec<Spanned<RawGroup>>,
     /// Files of `mimirtool` and `lokitool` name the namespace that their groups belong to.
     #[serde(rename = "namespace")]
@@ -228,11 +266,11 @@ struct RawGroup {
     name: String,
     interval: Option<Duration>,
     query_offset: Option<Duration>,
-    #[serde(deserialize_with = "nullable")]
+    #[serde(deserialize_with = "limit")]
     limit: usize,
     #[serde(deserialize_with = "nullable")]
     labels: BTreeMap<String, String>,
-    #[serde(deserialize_with = "nullable")]
+    #[serde(deserialize_with = "items")]
     rules: Vec<Spanned<RawRule>>,
     /// Older name of `query_offset` in Mimir.
     evaluation_delay: Option<Duration>,
@@ -424,6 +462,25 @@ mod tests {
             (logs("a:b", "c"), logs("a b", "c"), logs("a:b", "a-b")),
             ((true, true), (false, true), (false, true))
         );
+    }
+
+    #[test]
+    fn limits_are_numbers_as_go_reads_them() {
+        let limit = |text: &str| read_group(&format!("name: g\nlimit: {text}\n"), Language::PromQl).map(|g| g.limit);
+        for (text, expected) in [("-1", 0), ("", 0), ("7", 7), ("0x10", 16), ("1e+06", 1_000_000), ("10.0", 10)] {
+            assert_eq!(limit(text), Ok(expected), "{text}");
+        }
+        let Err(ReadGroupError::Yaml(error)) = limit("many") else { panic!("a word is no limit") };
+        assert!(error.message.contains("or 0 for no limit") && error.line > 0, "{error}");
+    }
+
+    #[test]
+    fn empty_items_are_skipped() {
+        let text = "groups:\n-\n- name: g\n  rules:\n  -\n  - {record: a, expr: up}\n  - # alert: b\n  - null\n  -\n";
+        let groups = read_file(text, Language::PromQl, ReadOptions::default()).unwrap();
+        let rules: Vec<Vec<_>> = groups.iter().map(|g| g.rules.iter().map(|r| (r.name(), r.line)).collect()).collect();
+        assert_eq!(rules, [[("a", 6)]]);
+        assert!(read_group("name: g\nrules: [{}]\n", Language::PromQl).is_err(), "a rule without fields is an error");
     }
 
     const FILE: &str = r#"
