@@ -1,4 +1,5 @@
 //! `trine rules test`: unit tests of rules over series in memory.
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -25,18 +26,13 @@ pub(super) fn run(files: &[PathBuf], names: &[String], ignore_unknown_fields: bo
     let runtime = tokio::runtime::Runtime::new().map_err(io("start the runtime"))?;
     let mut failed = 0;
     for path in files {
-        let failures = match runtime.block_on(test(path, &names, ReadOptions { ignore_unknown_fields })) {
-            Ok(failures) => failures,
+        let outcome = match runtime.block_on(test(path, &names, ReadOptions { ignore_unknown_fields })) {
+            Ok(outcome) => outcome,
             Err(Error::ReaderGone) => return Err(Error::ReaderGone),
-            Err(error) => vec![format!("  {error}")],
+            Err(error) => Outcome::Failed(vec![format!("  {error}")]),
         };
-        let name = path.display();
-        if failures.is_empty() {
-            out::line(format_args!("{name}: passed"))?;
-        } else {
-            failed += 1;
-            out::line(format_args!("{name}: failed\n{}", failures.join("\n")))?;
-        }
+        failed += usize::from(matches!(outcome, Outcome::Failed(_)));
+        out::line(format_args!("{}: {outcome}", path.display()))?;
     }
     match failed {
         0 => Ok(()),
@@ -44,18 +40,41 @@ pub(super) fn run(files: &[PathBuf], names: &[String], ignore_unknown_fields: bo
     }
 }
 
-/// Runs the tests of one file. Returns a text for each failure.
-async fn test(path: &Path, names: &[Regex], options: ReadOptions) -> Result<Vec<String>, Error> {
+/// Outcome of one file. Only a failure changes the exit status, as in promtool.
+#[derive(Debug, PartialEq)]
+enum Outcome {
+    Passed,
+    /// A text for each failure.
+    Failed(Vec<String>),
+    NoTests,
+    NoMatch,
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Passed => f.write_str("passed"),
+            Self::Failed(failures) => write!(f, "failed\n{}", failures.join("\n")),
+            Self::NoTests => f.write_str("no test ran, because the file has none"),
+            Self::NoMatch => f.write_str("no test ran, because --run matches the name of none"),
+        }
+    }
+}
+
+/// Runs the tests of one file.
+async fn test(path: &Path, names: &[Regex], options: ReadOptions) -> Result<Outcome, Error> {
     let name = path.display();
     let file = super::text(path)?
         .and_then(|text| TestFile::read(&text, options.ignore_unknown_fields))
         .map_err(|error| Error::Rules(format!("{name}:{}:{}: {}", error.line, error.column, error.message)))?;
     let groups = ordered(groups(path, &file, options)?, &file.group_eval_order);
     let mut failures = Vec::new();
+    let mut outcome = if file.tests.is_empty() { Outcome::NoTests } else { Outcome::NoMatch };
     for (position, test) in file.tests.iter().enumerate() {
         if !names.is_empty() && !names.iter().any(|pattern| pattern.is_match(&test.name)) {
             continue;
         }
+        outcome = Outcome::Passed;
         let deadline = Instant::now() + GROUP_PATIENCE;
         let ctx = QueryContext {
             tenant: Arc::from("test"),
@@ -72,7 +91,7 @@ async fn test(path: &Path, names: &[Regex], options: ReadOptions) -> Result<Vec<
             failures.extend(found);
         }
     }
-    Ok(failures)
+    Ok(if failures.is_empty() { outcome } else { Outcome::Failed(failures) })
 }
 
 /// The groups of all rule files that a test file names.
@@ -80,7 +99,7 @@ fn groups(path: &Path, file: &TestFile, options: ReadOptions) -> Result<Vec<Plan
     let dir = path.parent().unwrap_or(Path::new(""));
     let mut out = Vec::new();
     for pattern in &file.rule_files {
-        let bad = |error: &dyn std::fmt::Display| Error::Rules(format!("rule_files: {pattern:?}: {error}"));
+        let bad = |error: &dyn fmt::Display| Error::Rules(format!("rule_files: {pattern:?}: {error}"));
         // The directory is a path, not a pattern.
         let full = match Path::new(pattern).is_absolute() {
             true => pattern.clone(),
@@ -99,4 +118,22 @@ fn groups(path: &Path, file: &TestFile, options: ReadOptions) -> Result<Vec<Plan
         }
     }
     Ok(out)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_file_passes_only_if_a_test_has_run() {
+        let disk = "tests: [{name: disk, promql_expr_test: [{expr: '1', eval_time: 0s, exp_samples: [{value: 1}]}]}]";
+        for (text, pattern, expected) in
+            [(disk, "dis", Outcome::Passed), (disk, "nosuch", Outcome::NoMatch), ("tests: []", "", Outcome::NoTests)]
+        {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, text).unwrap();
+            let outcome = test(file.path(), &[Regex::new(pattern).unwrap()], ReadOptions::default()).await.unwrap();
+            assert_eq!(outcome, expected, "{text} {pattern}");
+        }
+    }
 }
