@@ -10,6 +10,7 @@ mod ground;
 mod key;
 mod labels;
 pub mod notifier;
+mod outage;
 mod past;
 mod places;
 mod restore;
@@ -25,12 +26,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tracing::warn;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup, Surroundings};
-use trine_query::rules::group::{Group, Language, read_group};
+use trine_query::rules::group::{Group, Kind, Language, read_group};
 use trine_query::rules::overlay::Overlay;
 use trine_query::scatter::QueryContext;
 
@@ -52,8 +53,9 @@ use drive::Drive;
 use key::{GroupKey, Source};
 use labels::Differing;
 use notifier::{Notifier, QueueLimits};
+use outage::{Cadence, Outage};
 pub use past::{Backtest, PastRules, TooMany};
-use places::Places;
+use places::Lanes;
 use saved::Saved;
 pub use states::{GroupCounts, Last, RuledGroup, Shown};
 
@@ -67,6 +69,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 pub(crate) struct Around {
     /// Interval of groups without their own, in ms.
     interval_ms: u64,
+    cadence: Cadence,
     external_labels: Arc<BTreeMap<String, String>>,
     external_url: Arc<str>,
 }
@@ -112,11 +115,13 @@ pub(crate) struct Ruler {
     scatter: ClusterScatter,
     registers: ClusterRegisters,
     spreader: Arc<Spreader>,
-    places: Places,
+    lanes: Lanes,
     past_places: Arc<Semaphore>,
     pub(crate) configuration: Configuration,
     pub(crate) notifier: Notifier,
     wanted: ArcSwap<Wanted>,
+    started_ms: i64,
+    outage: ArcSwapOption<Outage>,
     /// Groups that this node evaluates.
     shown: Mutex<BTreeMap<GroupKey, Arc<Shown>>>,
     /// Nodes that have had other configuration files for a while.
@@ -152,7 +157,7 @@ impl Ruler {
             scatter,
             registers: ClusterRegisters::new(context.clone()),
             spreader,
-            places: Places::new(context.config.pool_threads.max(2)),
+            lanes: Lanes::new(context.config.pool_threads.max(2)),
             past_places: Arc::new(Semaphore::new(past::AT_ONCE)),
             configuration: config
                 .operator
@@ -162,6 +167,8 @@ impl Ruler {
                 .with_kubeconfig(config.kubeconfig_file.clone()),
             notifier: Notifier::new(QueueLimits::default()),
             wanted: ArcSwap::default(),
+            started_ms: config.clock.now_ms(),
+            outage: ArcSwapOption::empty(),
             shown: Mutex::default(),
             strangers: Mutex::default(),
             config,
@@ -171,7 +178,7 @@ impl Ruler {
 
     /// Evaluates groups until the task is aborted.
     pub(crate) async fn run(self: Arc<Self>) {
-        tokio::join!(self.configuration.follow(), self.evaluate_own(), self.backfills());
+        tokio::join!(self.watch_outages(), self.configuration.follow(), self.evaluate_own(), self.backfills());
     }
 
     async fn evaluate_own(self: &Arc<Self>) {
@@ -224,13 +231,6 @@ impl Ruler {
             warn!(%error, "some Alertmanagers of the configuration cannot be used, alerts go to the others");
         }
         let before = self.wanted.load_full();
-        let around = Around {
-            interval_ms: global.evaluation_interval.0,
-            external_labels: Arc::new(external_labels),
-            external_url: Arc::from(self.external_url()),
-        };
-        // The same value lets running groups continue.
-        let around = if *before.around == around { before.around.clone() } else { Arc::new(around) };
         let mut groups = BTreeMap::new();
         let mut add = |key: GroupKey, language: Language, group: Group| {
             let known = before.groups.get(&key).filter(|known| known.group == group);
@@ -258,6 +258,19 @@ impl Ruler {
                 Err(error) => warn!(group = stored.name, ?error, "a stored rule group cannot be read"),
             }
         }
+        let interval_ms = global.evaluation_interval.0;
+        let records = |group: &&Group| group.rules.iter().any(|rule| matches!(rule.kind, Kind::Record(_)));
+        let recording = groups.values().map(|planned| &planned.group).filter(records);
+        let recording_ms = recording.map(|group| group.interval_ms.unwrap_or(interval_ms)).max().unwrap_or(0);
+        let scrapes_ms: Vec<u64> = loaded.config.scrape_configs.iter().map(|job| job.scrape_interval.0).collect();
+        let around = Around {
+            interval_ms,
+            cadence: Cadence::new(&scrapes_ms, recording_ms),
+            external_labels: Arc::new(external_labels),
+            external_url: Arc::from(self.external_url()),
+        };
+        // The same value lets running groups continue.
+        let around = if *before.around == around { before.around.clone() } else { Arc::new(around) };
         self.wanted.store(Arc::new(Wanted { groups, around }));
     }
 

@@ -7,6 +7,7 @@ pub mod charge;
 pub mod evaluate;
 mod expression;
 pub mod group;
+mod hold;
 pub mod overlay;
 pub mod past;
 pub mod status;

@@ -112,6 +112,7 @@ mod tests {
                 kept_since_ms: None,
                 resolved_ms,
                 is_sent: true,
+                is_held: false,
             };
             (labels, alert)
         };

@@ -1,33 +1,35 @@
 //! One group on the node that owns it: evaluated at each of its times, stored, noted in the registers, and then sent.
+mod hole;
 mod sending;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicI64;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use tracing::{debug, warn};
-use trine_query::rules::alerts;
 use trine_query::rules::evaluate::{Evaluation, GroupState, PlannedGroup, Surroundings, Which};
-use trine_query::rules::group::Kind;
+use trine_query::rules::group::Language;
 
 use super::changes::Changes;
 use super::ground::Ground;
 use super::key::GroupKey;
+use super::outage::Cadence;
 use super::saved::Saved;
 use super::states::Last;
 use super::times::{Pace, Times};
 use super::{Around, restore};
 use crate::error::WriteError;
 use crate::registers::RegisterError;
-use sending::{Accepted, RESEND_MS, Reminder};
+use sending::{Accepted, RESEND_MS};
 
-/// Longest time that a query of a rule may take, whatever the interval.
-const QUERY_PATIENCE: Duration = Duration::from_secs(120);
-/// Shortest time that a query of a rule may take, whatever the interval.
-const QUERY_PATIENCE_MIN: Duration = Duration::from_secs(2);
+/// Longest time that a query of a rule may take, whatever the interval. Prometheus has the same.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(120);
 /// Evaluation times up to this age are caught up.
 const CATCH_UP_MS: i64 = 60 * 60 * 1000;
-/// Without an owner for longer than this, a group's alerts continue with the present time. Its data have a hole, too.
-const PAUSE_MS_MAX: i64 = 5 * 60 * 1000;
+/// The times in a hole are caught up for one interval, and at least for so long. Alerts wait meanwhile.
+const HOLE_CATCH_UP_MS_MIN: i64 = 15 * 1000;
 
 /// Differences between clocks up to this are waited for.
 const LAG_MS_MAX: i64 = 5 * 60 * 1000;
@@ -47,7 +49,16 @@ pub(super) struct Drive<G> {
     /// State as clients see it.
     shown: Arc<super::Shown>,
     accepted: Accepted,
+    /// Unix ms at which all firing alerts were last sent outside of an evaluation.
+    reminded_ms: AtomicI64,
     pace: Pace,
+    cadence: Cadence,
+    /// Outages that the node has noticed up to this Unix ms do not concern the group.
+    outages_from_ms: i64,
+    /// Unix ms at which all shards last answered the group on this node.
+    answered_ms: i64,
+    /// Time that the queries of the last evaluation took.
+    ran: Duration,
     /// Time for which the group waits for the clock of this node to reach the evaluation time of the last owner.
     lag_ms_max: i64,
 }
@@ -57,8 +68,8 @@ struct Round {
     evaluation: Evaluation,
     /// Time of the last try, with the wait for a place.
     took: Duration,
-    /// Whether the next evaluation time was still to come when the last try began.
-    is_newest: bool,
+    /// Unix ms at which the last try began.
+    began_ms: i64,
 }
 
 impl<G: Ground> Drive<G> {
@@ -71,7 +82,10 @@ impl<G: Ground> Drive<G> {
     ) -> Self {
         let shard = ground.shard_of(key.slot());
         let times = Times::new(key.hash(), group.group.interval_ms.unwrap_or(around.interval_ms));
+        // Logs are never scraped.
+        let cadence = if group.language == Language::LogQl { Cadence::default() } else { around.cadence };
         Self {
+            answered_ms: ground.now_ms(),
             ground,
             key,
             group,
@@ -80,7 +94,11 @@ impl<G: Ground> Drive<G> {
             times,
             shown,
             accepted: Accepted::default(),
+            reminded_ms: AtomicI64::new(0),
             pace: Pace::default(),
+            cadence,
+            outages_from_ms: i64::MIN,
+            ran: Duration::ZERO,
             lag_ms_max: LAG_MS_MAX,
         }
     }
@@ -99,42 +117,59 @@ impl<G: Ground> Drive<G> {
             Ok(state) => state,
             Err(lost) => return lost,
         };
-        let mut reminded_ms = self.ground.now_ms();
         loop {
-            let at_ms = self.next(&state);
-            self.ground.reach(at_ms).await;
-            self.take_accepted(&mut state);
-            let started = Instant::now();
-            let round = match self.evaluate_and_store(&mut saved, &state, at_ms).await {
-                Ok(round) => round,
-                Err(lost) => return lost,
-            };
-            self.pace.note(started.elapsed(), round.is_newest, &self.times);
-            let next = round.evaluation.state;
-            // Only the newest state of an alert matters while the group catches up.
-            if round.is_newest {
-                self.send(&next, at_ms, |alert| alert.is_due(at_ms, state.evaluated_ms, RESEND_MS));
-                reminded_ms = self.ground.now_ms();
-            } else if let Err(lost) = self.remind(&next, &mut reminded_ms, Reminder::Known).await {
+            if let Err(lost) = self.step(&mut saved, &mut state).await {
                 return lost;
             }
-            state = next;
-            self.shown.set(state.clone());
-            let last = Last { seconds: round.took.as_secs_f64(), samples: round.evaluation.samples.len() };
-            self.shown.count(&state, last);
         }
     }
 
-    /// The next evaluation time: the one after the last, unless that is too long ago. A group that takes longer than its
-    /// interval skips the times that it has missed.
+    /// Evaluates the group at its next time, unless the data turn out to have a hole.
+    async fn step(&mut self, saved: &mut Saved<G::Registers>, state: &mut GroupState) -> Result<(), Lost> {
+        let at_ms = self.next(state);
+        self.ground.reach(at_ms).await;
+        self.take_accepted(state);
+        let started = Instant::now();
+        let which = if at_ms < state.alerts_from_ms { Which::Recording } else { self.all_rules() };
+        let waits_since_ms = self.due_ms(state).max(self.answered_ms);
+        let Round { evaluation, took, began_ms } = self.evaluate(state, at_ms, which).await?;
+        // A group on an overloaded node is late each time, and must still come to change its alerts.
+        let has_settled = state.evaluated_ms >= state.alerts_from_ms + self.cadence.settle_ms;
+        if let Some(end_ms) = self.new_hole(state, if has_settled { began_ms - waits_since_ms } else { 0 }) {
+            return self.bridge(saved, state, end_ms).await;
+        }
+        // This node may have been paused, and another one may own the group since.
+        self.confirm().await?;
+        self.store(state, &evaluation).await?;
+        self.save(saved, &evaluation.state).await?;
+
+        let is_newest = self.times.after(at_ms) > began_ms;
+        self.pace.note(started.elapsed(), is_newest, &self.times);
+        // An alert that is sent as of an old time could have expired on arrival.
+        let sent_ms = if is_newest { at_ms } else { self.ground.now_ms() };
+        self.send(&evaluation.state, sent_ms, |alert| alert.is_due(at_ms, state.evaluated_ms, RESEND_MS));
+        *state = evaluation.state;
+        self.shown.set(state.clone());
+        self.shown.count(state, Last { seconds: took.as_secs_f64(), samples: evaluation.samples.len() });
+        Ok(())
+    }
+
+    fn all_rules(&self) -> Which {
+        Which::AfterHole { settle_ms: self.cadence.settle_ms }
+    }
+
+    /// The next evaluation time: the one after the last, unless that is too long ago. A group skips the times that it has missed
+    /// if it takes longer than its interval, or too long for the times in a hole.
     fn next(&self, state: &GroupState) -> i64 {
-        let now_ms = self.ground.now_ms();
+        let (now_ms, interval_ms) = (self.ground.now_ms(), self.times.interval_ms());
         let next_ms = self.times.after(state.evaluated_ms.max(now_ms - CATCH_UP_MS));
         let newest_ms = self.times.last(now_ms);
-        if !self.pace.skips() || newest_ms <= next_ms {
+        let delays_alerts =
+            next_ms < state.alerts_from_ms && now_ms - state.alerts_from_ms > interval_ms.max(HOLE_CATCH_UP_MS_MIN);
+        if newest_ms <= next_ms || !(self.pace.skips() || delays_alerts) {
             return next_ms;
         }
-        self.shown.count_missed(((newest_ms - next_ms) / self.times.interval_ms()) as u64);
+        self.shown.count_missed(((newest_ms - next_ms) / interval_ms) as u64);
         newest_ms
     }
 
@@ -169,7 +204,8 @@ impl<G: Ground> Drive<G> {
         let newest_ms = self.times.last(self.ground.now_ms());
         let Some(mut state) = kept else {
             let evaluated_ms = newest_ms - self.times.interval_ms();
-            let state = GroupState { evaluated_ms, ..GroupState::default() };
+            let state = GroupState { evaluated_ms, alerts_from_ms: self.first_scrapes_ms(), ..GroupState::default() };
+            self.outages_from_ms = self.ground.now_ms();
             // If this node dies within the first evaluation, the next owner begins with the same one, and not with a later one.
             self.save(saved, &state).await?;
             return Ok(state);
@@ -178,21 +214,13 @@ impl<G: Ground> Drive<G> {
         // changed since. So the group waits, unless the last owner's clock was far ahead.
         if state.evaluated_ms - newest_ms > self.lag_ms_max {
             state.evaluated_ms = newest_ms;
-        }
-        let pause_ms = newest_ms - state.evaluated_ms;
-        // An owner that caught up may have died, too: the pause counts once.
-        if state.alerts_from_ms <= state.evaluated_ms && pause_ms > PAUSE_MS_MAX.max(2 * self.times.interval_ms()) {
-            state.alerts_from_ms = newest_ms;
-            for (rule, state_of_rule) in self.group.group.rules.iter().zip(&mut state.rules) {
-                if let Kind::Alert(alert) = &rule.kind {
-                    alerts::after_pause(&mut state_of_rule.alerts, alert, state.evaluated_ms, newest_ms);
-                }
-            }
+            state.alerts_from_ms = state.alerts_from_ms.min(newest_ms);
         }
         // Clients see the alerts from now on.
         self.shown.set(state.clone());
         // The last evaluation again, for what the registers do not have: annotations, and the series that may end now.
-        let last = self.evaluate(&state, state.evaluated_ms, Which::All).await?.evaluation;
+        let Round { evaluation: last, began_ms, .. } =
+            self.evaluate(&state, state.evaluated_ms, self.all_rules()).await?;
         for (state, last) in state.rules.iter_mut().zip(last.state.rules) {
             state.written = last.written;
             state.charge = last.charge;
@@ -204,6 +232,11 @@ impl<G: Ground> Drive<G> {
             }
         }
         self.shown.set(state.clone());
+        // A slow group is behind by up to two of its evaluations without any outage.
+        let late_ms = began_ms - self.due_ms(&state) - 2 * self.ran.as_millis() as i64;
+        if let Some(end_ms) = self.new_hole(&state, late_ms) {
+            self.bridge(saved, &mut state, end_ms).await?;
+        }
         Ok(state)
     }
 
@@ -212,45 +245,40 @@ impl<G: Ground> Drive<G> {
     }
 
     fn surroundings(&self) -> Surroundings {
-        let patience = Duration::from_millis(self.times.interval_ms() as u64);
-        let patience = patience.clamp(QUERY_PATIENCE_MIN, QUERY_PATIENCE);
-        self.ground.surroundings(&self.key.tenant, &self.around, patience)
+        self.ground.surroundings(&self.key.tenant, &self.around, QUERY_TIMEOUT)
+    }
+
+    /// Evaluates the group once there is a place for it. Also returns the time that it took there.
+    fn try_once<'a>(
+        &'a self,
+        state: &'a GroupState,
+        at_ms: i64,
+        which: Which,
+    ) -> BoxFuture<'a, (Evaluation, Duration)> {
+        let work = move || {
+            let (placed, around) = (Instant::now(), self.surroundings());
+            let group: &'a PlannedGroup = &self.group;
+            async move { (group.evaluate(state, at_ms, &around, which).await, placed.elapsed()) }.boxed()
+        };
+        self.ground.in_place(&self.key.tenant, self.ran, work)
     }
 
     /// Evaluates the group at a time. Repeats that while a shard is missing, because its absence would end alerts.
-    async fn evaluate(&self, state: &GroupState, at_ms: i64, which: Which) -> Result<Round, Lost> {
+    async fn evaluate(&mut self, state: &GroupState, at_ms: i64, which: Which) -> Result<Round, Lost> {
         let mut reminded_ms = self.ground.now_ms();
         loop {
-            let started = Instant::now();
-            let is_newest = self.times.after(at_ms) > self.ground.now_ms();
-            let evaluation = {
-                let _place = self.ground.place(&self.key.tenant).await;
-                self.group.evaluate(state, at_ms, &self.surroundings(), which).await
-            };
+            let (started, began_ms) = (Instant::now(), self.ground.now_ms());
+            let (evaluation, ran) = self.try_once(state, at_ms, which).await;
             if !evaluation.is_passing_failure || self.ground.now_ms() - at_ms > CATCH_UP_MS {
-                return Ok(Round { evaluation, took: started.elapsed(), is_newest });
+                (self.answered_ms, self.ran) = (self.ground.now_ms(), ran);
+                return Ok(Round { evaluation, took: started.elapsed(), began_ms });
             }
             let errors = evaluation.state.rules.iter().filter_map(|rule| rule.error.as_deref());
             debug!(group = self.key.name, error = errors.clone().next(), "a group is evaluated again");
             self.shown.set_tried(GroupState { evaluated_ms: state.evaluated_ms, ..evaluation.state });
-            self.remind(state, &mut reminded_ms, Reminder::All).await?;
+            self.remind(state, &mut reminded_ms).await?;
             self.ground.pause().await;
         }
-    }
-
-    async fn evaluate_and_store(
-        &self,
-        saved: &mut Saved<G::Registers>,
-        state: &GroupState,
-        at_ms: i64,
-    ) -> Result<Round, Lost> {
-        let which = if at_ms < state.alerts_from_ms { Which::Recording } else { Which::All };
-        let round = self.evaluate(state, at_ms, which).await?;
-        // This node may have been paused, and another one may own the group since.
-        self.confirm().await?;
-        self.store(state, &round.evaluation).await?;
-        self.save(saved, &round.evaluation.state).await?;
-        Ok(round)
     }
 
     /// Writes the state for the next owner.
@@ -298,7 +326,7 @@ impl<G: Ground> Drive<G> {
                 Err(error) => debug!(group = self.key.name, %error, "the results of a group are written again"),
             }
             // A full disk must not silence the alert about it.
-            self.remind(&evaluation.state, &mut reminded_ms, Reminder::All).await?;
+            self.remind(&evaluation.state, &mut reminded_ms).await?;
             self.ground.pause().await;
         }
     }

@@ -2,12 +2,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use trine_query::rules::evaluate::{Evaluation, Surroundings};
 use trine_store::model::Slot;
 
 use super::changes::Changes;
 use super::notifier::Notification;
-use super::places::Place;
+use super::outage::Outage;
 use super::{Around, Ruler, results};
 use crate::error::WriteError;
 use crate::registers::{ClusterRegisters, Register, RegisterChange, RegisterError};
@@ -38,7 +39,6 @@ impl Registers for ClusterRegisters {
 /// A node, as one group sees it.
 pub(super) trait Ground: Send + Sync + 'static {
     type Registers: Registers;
-    type Place: Send;
 
     /// Unix time in ms by the clock of the node.
     fn now_ms(&self) -> i64;
@@ -49,8 +49,20 @@ pub(super) trait Ground: Send + Sync + 'static {
     /// Waits before another try.
     fn pause(&self) -> impl Future<Output = ()> + Send;
 
-    /// Waits until the group may be evaluated. Others wait until the place is dropped.
-    fn place(&self, tenant: &Arc<str>) -> impl Future<Output = Self::Place> + Send;
+    /// Does the work of an evaluation once there is a place for it. It may be dropped and begun again. `usual` is the time that it
+    /// took before.
+    fn in_place<'a, T: Send + 'a>(
+        &'a self,
+        tenant: &'a Arc<str>,
+        usual: Duration,
+        work: impl Fn() -> BoxFuture<'a, T> + Send + 'a,
+    ) -> BoxFuture<'a, T>;
+
+    /// Unix ms at which the node started.
+    fn started_ms(&self) -> i64;
+
+    /// The last outage of the cluster that the node has noticed.
+    fn outage(&self) -> Option<Outage>;
 
     fn shard_of(&self, slot: Slot) -> u32;
 
@@ -78,7 +90,6 @@ pub(super) trait Ground: Send + Sync + 'static {
 
 impl Ground for Ruler {
     type Registers = ClusterRegisters;
-    type Place = Place;
 
     fn now_ms(&self) -> i64 {
         self.clock().now_ms()
@@ -92,8 +103,21 @@ impl Ground for Ruler {
         tokio::time::sleep(RETRY_PAUSE).await;
     }
 
-    async fn place(&self, tenant: &Arc<str>) -> Place {
-        self.places.take(tenant).await
+    fn in_place<'a, T: Send + 'a>(
+        &'a self,
+        tenant: &'a Arc<str>,
+        usual: Duration,
+        work: impl Fn() -> BoxFuture<'a, T> + Send + 'a,
+    ) -> BoxFuture<'a, T> {
+        Box::pin(self.lanes.run(tenant, usual, work))
+    }
+
+    fn started_ms(&self) -> i64 {
+        self.started_ms
+    }
+
+    fn outage(&self) -> Option<Outage> {
+        self.outage.load().as_deref().copied()
     }
 
     fn shard_of(&self, slot: Slot) -> u32 {

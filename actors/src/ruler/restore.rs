@@ -55,6 +55,7 @@ pub(super) async fn state(
                 kept_since_ms: None,
                 resolved_ms: None,
                 is_sent: false,
+                is_held: false,
             };
             let labels = series.labels.iter().filter(|(name, _)| *name != "__name__");
             if let Ok(labels) = Labels::from_pairs(labels) {

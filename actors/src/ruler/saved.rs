@@ -143,7 +143,7 @@ fn encode_alerts(group: &PlannedGroup, state: &GroupState) -> Vec<Bytes> {
         for (labels, alert) in &rule.alerts {
             let mut one = identity.to_le_bytes().to_vec();
             put_uvarint(&mut one, number);
-            put_alert(&mut one, labels, alert, fails);
+            put_alert(&mut one, labels, alert, fails || alert.is_held);
             alerts.push((key_hash("", labels.as_bytes()), one));
         }
     }
@@ -196,18 +196,18 @@ fn reader(value: &[u8]) -> Result<Reader<'_>, Error> {
     }
 }
 
-/// Bit of the flags of an alert whose value and annotations follow although it goes on.
-const FAILS: u8 = 1 << 4;
+/// Bit of the flags of an alert that goes on without a result. Its value and annotations follow.
+const NO_RESULT: u8 = 1 << 4;
 
-fn put_alert(out: &mut Vec<u8>, labels: &Labels, alert: &ActiveAlert, fails: bool) {
+fn put_alert(out: &mut Vec<u8>, labels: &Labels, alert: &ActiveAlert, lacks_result: bool) {
     put_bytes(out, labels.as_bytes());
     put_ivarint(out, alert.active_ms);
     let times = [alert.fired_ms, alert.kept_since_ms, alert.resolved_ms];
     let flags = times.iter().enumerate().map(|(bit, time)| u8::from(time.is_some()) << bit).sum::<u8>();
-    out.push(flags | u8::from(alert.is_sent) << 3 | if fails { FAILS } else { 0 });
+    out.push(flags | u8::from(alert.is_sent) << 3 | if lacks_result { NO_RESULT } else { 0 });
     times.into_iter().flatten().for_each(|time| put_ivarint(out, time));
-    // The next evaluation finds the annotations and value of the others, unless the rule fails.
-    if fails || alert.kept_since_ms.is_some() || alert.resolved_ms.is_some() {
+    // The next evaluation finds the annotations and value of the others.
+    if lacks_result || alert.kept_since_ms.is_some() || alert.resolved_ms.is_some() {
         out.extend_from_slice(&alert.value.to_bits().to_le_bytes());
         put_uvarint(out, alert.annotations.len() as u64);
         for text in alert.annotations.iter().flat_map(|(name, value)| [name, value]) {
@@ -230,8 +230,9 @@ fn alert(r: &mut Reader<'_>) -> Result<(Labels, ActiveAlert), Error> {
         kept_since_ms,
         resolved_ms,
         is_sent: flags >> 3 & 1 == 1,
+        is_held: flags & NO_RESULT != 0 && resolved_ms.is_none(),
     };
-    if flags & FAILS != 0 || kept_since_ms.is_some() || resolved_ms.is_some() {
+    if flags & NO_RESULT != 0 || kept_since_ms.is_some() || resolved_ms.is_some() {
         alert.value = f64::from_bits(r.u64("value of an alert")?);
         for _ in 0..r.count(2, "annotations")? {
             let (name, value) = (r.str("name of an annotation")?, r.str("text of an annotation")?);
@@ -265,6 +266,7 @@ mod tests {
             kept_since_ms: None,
             resolved_ms,
             is_sent: resolved_ms.is_none(),
+            is_held: false,
         };
         let labels = |n: usize| Labels::from_pairs([("instance", format!("host-{n}"))]).unwrap();
         let rules = vec![RuleState::default(); 2];
@@ -289,7 +291,7 @@ mod tests {
             drop(decode(&head, |_| Some(&values[1][..end]), &group(TWO)));
         }
 
-        // A rule that fails tells the next owner nothing about its alerts.
+        // A rule that fails or lacks data tells the next owner nothing about its alerts.
         let mut failing = GroupState { evaluated_ms: 1, rules: vec![RuleState::default(); 2], alerts_from_ms: 0 };
         failing.rules[0].health = Health::Err;
         let told = ActiveAlert {
@@ -297,10 +299,12 @@ mod tests {
             value: 7.0,
             ..alert(Some(1), None)
         };
+        let held = ActiveAlert { is_held: true, ..told.clone() };
         failing.rules[0].alerts.insert(labels(0), told);
+        failing.rules[1].alerts.insert(labels(0), held.clone());
         let told = encode_alerts(&group(TWO), &failing);
         let found = decode(&encode_head(&failing, &[0]), |_| Some(&told[0][..]), &group(TWO)).unwrap();
-        assert_eq!(found.rules[0].alerts, failing.rules[0].alerts);
+        assert_eq!([0, 1].map(|rule| &found.rules[rule].alerts[&labels(0)]), [&held; 2]);
 
         // One more alert changes one register.
         state.rules[0].alerts.insert(labels(9_999), alert(None, None));

@@ -90,7 +90,7 @@ impl Shown {
         self.state.load_full()
     }
 
-    fn counts(&self) -> MutexGuard<'_, GroupCounts> {
+    pub(super) fn counts(&self) -> MutexGuard<'_, GroupCounts> {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

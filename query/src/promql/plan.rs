@@ -12,7 +12,7 @@ use trine_store::model::Labels;
 use super::ast::{AggregateOp, BinaryOp, Expr, Matching, Span};
 use super::functions::extended::Extension;
 use super::functions::range::{RangeFn, Windows};
-use super::{LOOKBACK_MS_DEFAULT, SAMPLES_MAX, parser};
+use super::{SAMPLES_MAX, parser};
 use crate::error::{Error, Result};
 
 pub(super) use select::{SelectKind, SelectPlan};
@@ -201,9 +201,8 @@ pub(super) fn plan(expr: &Expr, request: &Request, is_split: IsSplit<'_>) -> Res
 }
 
 /// Time before its evaluation from which on a query reads samples, in ms. A time that the query names with `@` does not count.
-pub fn reach_ms(query: &str) -> Result<i64> {
-    let request =
-        Request { start_ms: 0, end_ms: 0, step_ms: 0, lookback_ms: LOOKBACK_MS_DEFAULT, samples_max: SAMPLES_MAX };
+pub fn reach_ms(query: &str, lookback_ms: i64) -> Result<i64> {
+    let request = Request { start_ms: 0, end_ms: 0, step_ms: 0, lookback_ms, samples_max: SAMPLES_MAX };
     let plan = plan(&parser::parse(query)?, &request, &|_| true)?;
     let selects = plan.selects.iter().chain(plan.infos.iter().map(|info| &info.select));
     Ok(selects.map(|select| select.windows.span_ms().0.saturating_neg()).max().unwrap_or(0).max(0))

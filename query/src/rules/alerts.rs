@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use trine_store::model::Labels;
 
 use super::group::Alert;
+use super::hold::Hold;
 use super::status::{AlertState, AlertStatus};
 
 /// Time for which an ended alert is kept, so that Alertmanagers that missed its end hear of it.
@@ -27,6 +28,8 @@ pub struct ActiveAlert {
     pub resolved_ms: Option<i64>,
     /// Whether every Alertmanager has the newest state.
     pub is_sent: bool,
+    /// Whether the alert goes on without a result, because its data have a hole.
+    pub is_held: bool,
 }
 
 impl ActiveAlert {
@@ -36,6 +39,11 @@ impl ActiveAlert {
             (None, Some(_)) => AlertState::Firing,
             (None, None) => AlertState::Pending,
         }
+    }
+
+    /// Whether the alert waits for a result before it is sent. Alertmanagers do not have it, and it may have ended in the hole.
+    pub fn is_dormant(&self) -> bool {
+        self.is_held && !self.is_sent
     }
 
     /// Whether Alertmanagers should hear of the alert at an evaluation: when it fires and ends, and then in intervals, because an
@@ -69,13 +77,31 @@ pub struct Found {
     pub value: f64,
 }
 
-/// Advances the alerts of a rule by one evaluation. On an error the alerts stay as they were.
-pub fn advance(alerts: &Alerts, found: Vec<Found>, rule: &Alert, limit: usize, at_ms: i64) -> Result<Alerts, String> {
+/// Reason for refusing the result of an alerting rule, in the words of Prometheus.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Refused {
+    /// The alerts stay as they were.
+    #[error("vector contains metrics with the same labelset after applying alert labels")]
+    SameLabels,
+    /// The rule forgets all its alerts, and sends no end.
+    #[error("exceeded limit of {limit} with {count} alerts")]
+    Limit { limit: usize, count: usize },
+}
+
+/// Advances the alerts of a rule by one evaluation.
+pub(super) fn advance(
+    alerts: &Alerts,
+    found: Vec<Found>,
+    rule: &Alert,
+    limit: usize,
+    at_ms: i64,
+    hold: Hold,
+) -> Result<Alerts, Refused> {
     let mut next = Alerts::new();
     for Found { labels, annotations, value } in found {
         let known = alerts.get(&labels).filter(|alert| alert.resolved_ms.is_none());
         let alert = match known {
-            Some(known) => ActiveAlert { annotations, value, kept_since_ms: None, ..known.clone() },
+            Some(known) => ActiveAlert { annotations, value, kept_since_ms: None, is_held: false, ..known.clone() },
             None => ActiveAlert {
                 annotations,
                 value,
@@ -84,28 +110,39 @@ pub fn advance(alerts: &Alerts, found: Vec<Found>, rule: &Alert, limit: usize, a
                 kept_since_ms: None,
                 resolved_ms: None,
                 is_sent: true,
+                is_held: false,
             },
         };
         if next.insert(labels, alert).is_some() {
-            return Err("vector contains metrics with the same labelset after applying alert labels".to_owned());
+            return Err(Refused::SameLabels);
         }
+    }
+    // An alert without `for` never pends.
+    if hold.holds_starts && rule.for_ms == 0 {
+        next.retain(|_, alert| alert.fired_ms.is_some());
     }
     for (labels, alert) in alerts {
         if !next.contains_key(labels)
-            && let Some(alert) = without_result(alert, rule, at_ms)
+            && let Some(alert) = without_result(alert, rule, at_ms, hold)
         {
             next.insert(labels.clone(), alert);
         }
     }
-    let mut active = 0;
-    for alert in next.values_mut().filter(|alert| alert.resolved_ms.is_none()) {
-        active += 1;
-        if alert.fired_ms.is_none() && at_ms - alert.active_ms >= rule.for_ms as i64 {
-            (alert.fired_ms, alert.is_sent) = (Some(at_ms), false);
+    let mut count = 0;
+    for alert in next.values_mut().filter(|alert| alert.resolved_ms.is_none() && !alert.is_held) {
+        count += 1;
+        let fires_ms = alert.active_ms.saturating_add_unsigned(rule.for_ms);
+        match alert.fired_ms {
+            None if at_ms >= fires_ms && !hold.holds_starts => (alert.fired_ms, alert.is_sent) = (Some(at_ms), false),
+            // The rule's `for` has been raised since the alert fired.
+            Some(fired_ms) if fired_ms.max(at_ms) < fires_ms => {
+                (alert.fired_ms, alert.kept_since_ms, alert.is_sent) = (None, None, true);
+            }
+            _ => {}
         }
     }
-    if limit > 0 && active > limit {
-        return Err(format!("exceeded limit of {limit} with {active} alerts"));
+    if limit > 0 && count > limit {
+        return Err(Refused::Limit { limit, count });
     }
     Ok(next)
 }
@@ -128,16 +165,17 @@ pub fn after_pause(alerts: &mut Alerts, rule: &Alert, last_ms: i64, now_ms: i64)
 }
 
 /// The alert after an evaluation at which its expression did not hold; `None` once it is forgotten.
-fn without_result(alert: &ActiveAlert, rule: &Alert, at_ms: i64) -> Option<ActiveAlert> {
-    let mut alert = alert.clone();
-    match alert.state() {
-        AlertState::Pending => return None,
-        AlertState::Inactive => {
-            let ended_ms = alert.resolved_ms.unwrap_or(at_ms);
-            return (at_ms - ended_ms <= RESOLVED_KEPT_MS).then_some(alert);
-        }
-        AlertState::Firing => {}
+fn without_result(alert: &ActiveAlert, rule: &Alert, at_ms: i64, hold: Hold) -> Option<ActiveAlert> {
+    if let Some(ended_ms) = alert.resolved_ms {
+        return (at_ms - ended_ms <= RESOLVED_KEPT_MS).then(|| alert.clone());
     }
+    if hold.keeps(alert.active_ms) {
+        return Some(ActiveAlert { is_held: true, ..alert.clone() });
+    }
+    if alert.fired_ms.is_none() || alert.is_dormant() {
+        return None;
+    }
+    let mut alert = ActiveAlert { is_held: false, ..alert.clone() };
     if rule.keep_firing_for_ms > 0 {
         let since_ms = *alert.kept_since_ms.get_or_insert(at_ms);
         if at_ms - since_ms < rule.keep_firing_for_ms as i64 {
@@ -174,7 +212,7 @@ mod tests {
         let mut out = String::new();
         for (minute, holds) in minutes.chars().enumerate() {
             let found = found(if holds == 'x' { &["1"] } else { &[] });
-            alerts = advance(&alerts, found, rule, 0, minute as i64 * MIN).unwrap();
+            alerts = advance(&alerts, found, rule, 0, minute as i64 * MIN, Hold::NONE).unwrap();
             out.push(match alerts.values().next().map(ActiveAlert::state) {
                 None => '.',
                 Some(AlertState::Pending) => 'p',
@@ -199,7 +237,7 @@ mod tests {
 
     #[test]
     fn alertmanagers_hear_of_changes_and_then_in_intervals() {
-        let alerts = advance(&Alerts::new(), found(&["1"]), &rule(0, 0), 0, 10 * MIN).unwrap();
+        let alerts = advance(&Alerts::new(), found(&["1"]), &rule(0, 0), 0, 10 * MIN, Hold::NONE).unwrap();
         let mut alert = alerts.into_values().next().unwrap();
         assert!(alert.is_due(10 * MIN, 9 * MIN, 2 * MIN), "it fires");
         alert.is_sent = true;
@@ -214,7 +252,7 @@ mod tests {
     #[test]
     fn pending_alerts_continue_after_a_pause() {
         let after = |for_min: u64, pended_min: i64| {
-            let mut alerts = advance(&Alerts::new(), found(&["1"]), &rule(for_min, 0), 0, 0).unwrap();
+            let mut alerts = advance(&Alerts::new(), found(&["1"]), &rule(for_min, 0), 0, 0, Hold::NONE).unwrap();
             after_pause(&mut alerts, &rule(for_min, 0), pended_min * MIN, (pended_min + 30) * MIN);
             let active_ms = alerts.values().next().unwrap().active_ms;
             // Minutes until it fires.
@@ -225,8 +263,39 @@ mod tests {
 
     #[test]
     fn a_result_beyond_the_limit_or_with_equal_labels_is_refused() {
-        let limited = advance(&Alerts::new(), found(&["1", "2"]), &rule(0, 0), 1, 0);
-        assert_eq!(limited, Err("exceeded limit of 1 with 2 alerts".to_owned()));
-        assert!(advance(&Alerts::new(), found(&["1", "1"]), &rule(0, 0), 0, 0).unwrap_err().contains("same labelset"));
+        let first = |names, limit| advance(&Alerts::new(), found(names), &rule(0, 0), limit, 0, Hold::NONE);
+        assert_eq!(first(&["1", "2"], 1).unwrap_err().to_string(), "exceeded limit of 1 with 2 alerts");
+        assert_eq!(first(&["1", "1"], 0), Err(Refused::SameLabels));
+    }
+
+    #[test]
+    fn a_firing_alert_pends_again_if_its_for_is_raised() {
+        let mut alerts = Alerts::new();
+        let states = [(0, 0), (1, 60), (59, 60), (60, 60), (61, 61), (62, 5)].map(|(minute, for_min)| {
+            alerts = advance(&alerts, found(&["1"]), &rule(for_min, 0), 0, minute * MIN, Hold::NONE).unwrap();
+            alerts.values().next().unwrap().fired_ms.map(|fired_ms| fired_ms / MIN)
+        });
+        assert_eq!(states, [Some(0), None, None, Some(60), Some(60), Some(60)]);
+    }
+
+    #[test]
+    fn a_hole_neither_ends_nor_starts_an_alert() {
+        let rule = rule(0, 0);
+        let states = |alerts: &Alerts| -> Vec<_> { alerts.values().map(|a| (a.state(), a.is_held)).collect() };
+        let mut before = advance(&Alerts::new(), found(&["dormant", "known"]), &rule, 2, 0, Hold::NONE).unwrap();
+        before.get_mut(&found(&["known"])[0].labels).unwrap().is_sent = true;
+        let hold = Hold { holds_starts: true, keeps_active_by_ms: Some(MIN) };
+        let held = advance(&before, found(&["new"]), &rule, 2, 2 * MIN, hold).unwrap();
+        assert_eq!(states(&held), [(AlertState::Firing, true); 2]);
+
+        // Held alerts do not count for the limit.
+        let hold = Hold { holds_starts: false, ..hold };
+        let started = advance(&held, found(&["new"]), &rule, 2, 3 * MIN, hold).unwrap();
+        assert_eq!(started.values().filter(|alert| alert.state() == AlertState::Firing).count(), 3);
+
+        // Only the alert that Alertmanagers have gets an end.
+        let ended = advance(&held, Vec::new(), &rule, 2, 4 * MIN, Hold::NONE).unwrap();
+        assert_eq!(states(&ended), [(AlertState::Inactive, false)]);
+        assert!(ended.contains_key(&found(&["known"])[0].labels));
     }
 }

@@ -9,10 +9,11 @@ use trine_store::codec::put_bytes;
 use trine_store::model::Labels;
 
 use super::Sample;
-use super::alerts::{self, Alerts, Found};
+use super::alerts::{self, Alerts, Found, Refused};
 use super::charge::{NoRoom, StateCharge, alert_bytes, state_bytes};
 use super::expression::{self, Element};
 use super::group::{Alert, Group, Kind, Language, Rule};
+use super::hold::{self, Hold};
 use super::overlay::Overlay;
 use super::status::{AlertingStatus, GroupStatus, Health, RuleStatus};
 use super::waves::waves;
@@ -33,6 +34,8 @@ pub struct PlannedGroup {
     pub(super) waves: Vec<Vec<usize>>,
     /// Normal forms of the expressions, by rule.
     queries: Vec<String>,
+    /// Time for which a hole in the data changes the result, by rule. `None` for a rule that reads no data.
+    ranges_ms: Vec<Option<i64>>,
 }
 
 /// Results of a group up to an evaluation time.
@@ -42,7 +45,7 @@ pub struct GroupState {
     pub evaluated_ms: i64,
     /// By rule.
     pub rules: Vec<RuleState>,
-    /// Evaluation time from which on alerts are evaluated. Before it, the group had no owner, and its data may have a hole.
+    /// Unix ms at which the last hole in the data ended. Alerts are not evaluated for earlier times.
     pub alerts_from_ms: i64,
 }
 
@@ -86,12 +89,16 @@ impl Surroundings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Which {
     All,
+    /// All rules. Alerts wait for the data that arrive within this time after [`GroupState::alerts_from_ms`].
+    AfterHole {
+        settle_ms: i64,
+    },
     Recording,
 }
 
 impl Which {
     pub(super) fn has(self, rule: &Rule) -> bool {
-        self == Self::All || matches!(rule.kind, Kind::Record(_))
+        self != Self::Recording || matches!(rule.kind, Kind::Record(_))
     }
 }
 
@@ -109,10 +116,12 @@ impl PlannedGroup {
     pub fn new(group: Group, language: Language) -> Self {
         let waves = waves(&group, language);
         let queries = group.rules.iter().map(|rule| expression::normal(language, &rule.expr)).collect();
-        Self { language, group, waves, queries }
+        let ranges_ms = hold::ranges_ms(&group, language);
+        Self { language, group, waves, queries, ranges_ms }
     }
 
-    /// Evaluates rules at a time. The state of a rule that fails, or is left out, stays as it was.
+    /// Evaluates rules at a time. The state of a rule that fails or is left out stays as it was, but a rule with more
+    /// alerts than its limit forgets them.
     pub async fn evaluate(
         &self,
         state: &GroupState,
@@ -126,7 +135,13 @@ impl PlannedGroup {
             let mut evaluating: Vec<BoxFuture<'_, (usize, Outcome)>> = Vec::with_capacity(wave.len());
             for &position in wave.iter().filter(|position| which.has(&self.group.rules[**position])) {
                 let before = state.rules.get(position).cloned().unwrap_or_default();
-                let rule = self.rule(position, before, (evaluation_ms, time_ms), around);
+                let hold = match (which, self.ranges_ms[position]) {
+                    (Which::AfterHole { settle_ms }, Some(range_ms)) => {
+                        Hold::after_hole(state.alerts_from_ms, time_ms, settle_ms, range_ms)
+                    }
+                    _ => Hold::NONE,
+                };
+                let rule = self.rule(position, before, (evaluation_ms, time_ms), hold, around);
                 evaluating.push(Box::pin(async move { (position, rule.await) }));
             }
             let done: Vec<(usize, Outcome)> = stream::iter(evaluating).buffer_unordered(RULES_AT_ONCE).collect().await;
@@ -193,6 +208,7 @@ impl PlannedGroup {
         position: usize,
         mut before: RuleState,
         (evaluation_ms, time_ms): (i64, i64),
+        hold: Hold,
         around: &Surroundings,
     ) -> Outcome {
         let rule = &self.group.rules[position];
@@ -200,7 +216,7 @@ impl PlannedGroup {
         let started = Instant::now();
         before.charge.open(&around.state_memory);
         let bytes_before = state_bytes(&before.alerts, &before.written);
-        let results = self.results(rule, &before, (evaluation_ms, time_ms), around).await;
+        let results = self.results(rule, &before, (evaluation_ms, time_ms), hold, around).await;
         let results = results.and_then(|(samples, alerts)| {
             let written: BTreeSet<Labels> = samples.iter().map(|sample| sample.labels.clone()).collect();
             let bytes = state_bytes(&alerts, &written);
@@ -219,10 +235,13 @@ impl PlannedGroup {
                 let state = RuleState { alerts, written, health: Health::Ok, error: None, ..before };
                 Outcome { state, samples, is_passing_failure: false }
             }
-            Err(Failure { message, is_passing }) => {
-                before.charge.shrink_to(bytes_before);
+            Err(Failure { message, cause }) => {
+                if cause == Cause::AlertLimit {
+                    before.alerts.clear();
+                }
+                before.charge.shrink_to(state_bytes(&before.alerts, &before.written));
                 let state = RuleState { health: Health::Err, error: Some(message), ..before };
-                Outcome { state, samples: Vec::new(), is_passing_failure: is_passing }
+                Outcome { state, samples: Vec::new(), is_passing_failure: cause == Cause::Passing }
             }
         }
     }
@@ -233,11 +252,15 @@ impl PlannedGroup {
         rule: &Rule,
         before: &RuleState,
         (evaluation_ms, time_ms): (i64, i64),
+        hold: Hold,
         around: &Surroundings,
     ) -> Result<(Vec<Sample>, Alerts), Failure> {
         let scatter: Arc<dyn Scatter> = around.overlay.clone();
         let found = expression::evaluate(self.language, &scatter, &around.query(), &rule.expr, time_ms).await;
-        let found = found.map_err(|error| Failure { is_passing: error.is_passing(), message: error.to_string() })?;
+        let found = found.map_err(|error| {
+            let cause = if error.is_passing() { Cause::Passing } else { Cause::Lasting };
+            Failure { message: error.to_string(), cause }
+        })?;
         match &rule.kind {
             Kind::Record(name) => Ok((self.recorded(name, rule, found, time_ms)?, Alerts::new())),
             Kind::Alert(alert) => {
@@ -246,7 +269,7 @@ impl PlannedGroup {
                     .charge
                     .grow_to(found.iter().map(|element| alert_bytes(&element.labels, &BTreeMap::new())).sum())?;
                 let found = self.expanded(alert, rule, found, time_ms, around, before.charge.clone()).await?;
-                let alerts = alerts::advance(&before.alerts, found, alert, self.group.limit, evaluation_ms)?;
+                let alerts = alerts::advance(&before.alerts, found, alert, self.group.limit, evaluation_ms, hold)?;
                 Ok((series_of(&alert.name, &alerts, time_ms), alerts))
             }
         }
@@ -310,7 +333,7 @@ impl PlannedGroup {
             }
             let passing = queries.passing.into_inner().unwrap_or_else(PoisonError::into_inner);
             // A label with the text of such an error would be another alert.
-            passing.map_or(Ok(out), |message| Err(Failure { message, is_passing: true }))
+            passing.map_or(Ok(out), |message| Err(Failure { message, cause: Cause::Passing }))
         };
         // The function `query` waits for the shards, which a thread that serves others must not do.
         match tokio::runtime::Handle::try_current() {
@@ -385,12 +408,21 @@ struct Outcome {
 /// Reason for a rule without results.
 pub(super) struct Failure {
     pub(super) message: String,
-    is_passing: bool,
+    pub(super) cause: Cause,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// The rule may succeed a moment later.
+    Passing,
+    Lasting,
+    /// The rule has more alerts than its limit, and forgets them.
+    AlertLimit,
 }
 
 impl Failure {
     fn lasting(message: String) -> Self {
-        Self { message, is_passing: false }
+        Self { message, cause: Cause::Lasting }
     }
 }
 
@@ -400,9 +432,13 @@ impl From<NoRoom> for Failure {
     }
 }
 
-impl From<String> for Failure {
-    fn from(message: String) -> Self {
-        Self::lasting(message)
+impl From<Refused> for Failure {
+    fn from(error: Refused) -> Self {
+        let cause = match error {
+            Refused::SameLabels => Cause::Lasting,
+            Refused::Limit { .. } => Cause::AlertLimit,
+        };
+        Self { message: error.to_string(), cause }
     }
 }
 
@@ -496,81 +532,4 @@ impl Queries for Asker<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::memory::QueryMemory;
-    use crate::rules::group::{ReadOptions, read_file};
-
-    const RULES: &str = "groups:
-- name: g
-  rules:
-  - {alert: a, expr: 'x * on(job) y > 0'}
-  - {record: 'x:sum', expr: sum(x)}
-";
-
-    fn surroundings(data: &Arc<Overlay>, state_memory: Account) -> Surroundings {
-        Surroundings {
-            ctx: QueryContext {
-                tenant: Arc::from("t"),
-                deadline: Instant::now(),
-                strict: true,
-                no_cache: true,
-                count_steps: false,
-                memory: Account::unbounded(),
-            },
-            patience: Duration::from_secs(60),
-            overlay: Arc::new(Overlay::before(data.clone())),
-            external_labels: Arc::default(),
-            external_url: Arc::from(""),
-            state_memory,
-        }
-    }
-
-    #[tokio::test]
-    async fn a_rule_that_fails_keeps_its_alerts_and_the_others_go_on() {
-        let groups = read_file(RULES, Language::PromQl, ReadOptions::default()).unwrap();
-        let group = PlannedGroup::new(groups.into_iter().next().unwrap(), Language::PromQl);
-        let data = Arc::new(Overlay::alone());
-        let add = |id: &str, time_ms| {
-            let labels = |name| Labels::from_pairs([("__name__", name), ("id", id), ("job", "j")]).unwrap();
-            data.add(["x", "y"].map(|name| Sample::float(labels(name), time_ms, 1.0)));
-        };
-        let around = || surroundings(&data, Account::unbounded());
-        add("1", 1_000);
-        let first = group.evaluate(&GroupState::default(), 1_000, &around(), Which::All).await;
-        assert_eq!(first.state.rules[0].alerts.len(), 1);
-        // Many series on both sides cannot be joined.
-        add("2", 2_000);
-        let second = group.evaluate(&first.state, 2_000, &around(), Which::All).await;
-        let [alert, sum] = &second.state.rules[..] else { panic!("two rules") };
-        assert!(alert.error.as_ref().is_some_and(|error| error.contains("many-to-many")), "{:?}", alert.error);
-        assert_eq!((alert.health, &alert.alerts), (Health::Err, &first.state.rules[0].alerts));
-        assert_eq!((sum.health, second.is_passing_failure), (Health::Ok, false));
-        assert!(second.samples.iter().any(|sample| sample.labels.get("__name__") == Some("x:sum")));
-    }
-
-    #[tokio::test]
-    async fn rules_whose_state_does_not_fit_fail_alone() {
-        let rules =
-            "groups: [{name: g, rules: [{alert: a, expr: x}, {record: r, expr: x}, {record: s, expr: sum(x)}]}]";
-        let groups = read_file(rules, Language::PromQl, ReadOptions::default()).unwrap();
-        let group = PlannedGroup::new(groups.into_iter().next().unwrap(), Language::PromQl);
-        let data = Arc::new(Overlay::alone());
-        let memory = QueryMemory::new(32 << 10, 32 << 10);
-        let labels = |id: u32| Labels::from_pairs([("__name__", "x"), ("id", id.to_string().as_str())]).unwrap();
-        let mut state = GroupState::default();
-        for (time_ms, series) in [(1_000, 2), (2_000, 1_000)] {
-            data.add((0..series).map(|id| Sample::float(labels(id), time_ms, 1.0)));
-            let around = surroundings(&data, memory.account());
-            state = group.evaluate(&state, time_ms, &around, Which::All).await.state;
-        }
-        let [alert, record, sum] = &state.rules[..] else { panic!("three rules") };
-        for rule in [alert, record] {
-            assert!(rule.error.as_ref().is_some_and(|error| error.contains("node.memory_bytes")), "{:?}", rule.error);
-        }
-        assert_eq!((alert.alerts.len(), record.written.len(), sum.health), (2, 2, Health::Ok));
-        assert!(memory.held_bytes() > 0);
-        drop(state);
-        assert_eq!(memory.held_bytes(), 0);
-    }
-}
+mod tests;

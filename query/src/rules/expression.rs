@@ -125,6 +125,16 @@ pub(super) fn normal(language: Language, expr: &str) -> String {
     normal.unwrap_or_else(|_| expr.to_owned())
 }
 
+/// Time in ms for which the ranges and offsets of an expression reach back; `None` if it reads no data.
+pub(super) fn range_ms(language: Language, expr: &str) -> Option<i64> {
+    match language {
+        Language::PromQl if promql::selectors(expr).ok()?.is_empty() => None,
+        // The shortest lookback, because one new sample is enough for a selector without a range.
+        Language::PromQl => promql::reach_ms(expr, 1).ok(),
+        Language::LogQl => logql::parse(expr).ok()?.logs().iter().map(|(_, reach_ns)| reach_ns / NS_PER_MS).max(),
+    }
+}
+
 /// Metrics that an expression reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Reads {

@@ -224,7 +224,7 @@ fn reach_ms(language: Language, expr: &str) -> i64 {
     } else if expr.contains('@') {
         i64::MAX
     } else {
-        promql::reach_ms(expr).unwrap_or(i64::MAX)
+        promql::reach_ms(expr, promql::LOOKBACK_MS_DEFAULT).unwrap_or(i64::MAX)
     }
 }
 

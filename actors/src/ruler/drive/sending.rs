@@ -1,5 +1,6 @@
 //! Alerts of a group on their way to the Alertmanagers.
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use trine_query::rules::alerts::ActiveAlert;
@@ -20,29 +21,31 @@ const TENANT: &str = "tenant";
 /// Alert in a request: position of its rule, labels, time of its last change.
 type Sent = (usize, Labels, Option<i64>);
 
-/// Alerts that are sent again while a group cannot keep up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reminder {
-    /// Also those that no Alertmanager has heard of.
-    All,
-    /// Others may have ended since.
-    Known,
-}
-
 /// Alerts that every Alertmanager has accepted.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Accepted(Arc<Mutex<Vec<Sent>>>);
 
 impl<G: Ground> Drive<G> {
+    /// Time after which an Alertmanager ends an alert that it does not hear of.
+    fn lifetime_ms(&self) -> i64 {
+        INTERVALS_UNTIL_END * RESEND_MS.max(self.times.interval_ms())
+    }
+
+    /// The Unix ms at which Alertmanagers end a firing alert, if the last evaluation was at `evaluated_ms`.
+    pub(super) fn expiry_ms(&self, fired_ms: i64, evaluated_ms: i64) -> i64 {
+        let due_ms = evaluated_ms - (evaluated_ms - fired_ms).rem_euclid(RESEND_MS);
+        self.times.after(due_ms - 1).max(self.reminded_ms.load(Relaxed)) + self.lifetime_ms()
+    }
+
     /// Sends the alerts that are due, as of a time, and notes later which ones were accepted.
     pub(super) fn send(&self, state: &GroupState, time_ms: i64, is_due: impl Fn(&ActiveAlert) -> bool) {
-        let ends_ms = time_ms + INTERVALS_UNTIL_END * RESEND_MS.max(self.times.interval_ms());
+        let ends_ms = time_ms + self.lifetime_ms();
         let is_shared = *self.key.tenant != *self.ground.own_tenant();
         let evaluated_ms = state.evaluated_ms;
         let mut sent = Vec::new();
         let mut notifications = Vec::new();
         for (position, (rule, state)) in self.group.group.rules.iter().zip(&state.rules).enumerate() {
-            for (labels, alert) in state.alerts.iter().filter(|(_, alert)| is_due(alert)) {
+            for (labels, alert) in state.alerts.iter().filter(|(_, alert)| is_due(alert) && !alert.is_dormant()) {
                 sent.push((position, labels.clone(), alert.resolved_ms.or(alert.fired_ms)));
                 let mut labels: BTreeMap<String, String> =
                     labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
@@ -72,19 +75,23 @@ impl<G: Ground> Drive<G> {
     }
 
     /// Sends the firing alerts again if the last time is long ago, because Alertmanagers end an alert that they do not hear of.
-    /// For a group that cannot be evaluated or stored now, or that catches up.
-    pub(super) async fn remind(&self, state: &GroupState, last_ms: &mut i64, which: Reminder) -> Result<(), Lost> {
+    /// For a group that cannot be evaluated or stored now.
+    pub(super) async fn remind(&self, state: &GroupState, last_ms: &mut i64) -> Result<(), Lost> {
         let now_ms = self.ground.now_ms();
         if now_ms - *last_ms < RESEND_MS / 2 {
             return Ok(());
         }
         *last_ms = now_ms;
+        self.send_firing(state).await
+    }
+
+    /// Sends the firing alerts, and the ends that an Alertmanager has not accepted.
+    pub(super) async fn send_firing(&self, state: &GroupState) -> Result<(), Lost> {
         self.confirm().await?;
-        let is_firing = |alert: &ActiveAlert| match which {
-            Reminder::All => alert.fired_ms.is_some() && (alert.resolved_ms.is_none() || !alert.is_sent),
-            Reminder::Known => alert.fired_ms.is_some() && alert.resolved_ms.is_none() && alert.is_sent,
-        };
-        self.send(state, now_ms, is_firing);
+        let is_due = |alert: &ActiveAlert| alert.fired_ms.is_some() && (alert.resolved_ms.is_none() || !alert.is_sent);
+        let now_ms = self.ground.now_ms();
+        self.send(state, now_ms, is_due);
+        self.reminded_ms.store(now_ms, Relaxed);
         Ok(())
     }
 

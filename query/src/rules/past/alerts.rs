@@ -8,9 +8,10 @@ use crate::promql::MatrixSeries;
 use crate::rules::Sample;
 use crate::rules::alerts::{self, Alerts, Found};
 use crate::rules::charge::StateCharge;
-use crate::rules::evaluate::{PlannedGroup, Surroundings, series_of};
+use crate::rules::evaluate::{Cause, Failure, PlannedGroup, Surroundings, series_of};
 use crate::rules::expression::Element;
 use crate::rules::group::{Alert, Rule};
+use crate::rules::hold::Hold;
 
 /// An alerting rule that is evaluated at many times.
 pub(super) struct AlertRule<'a> {
@@ -60,18 +61,20 @@ impl AlertRule<'_> {
                 Ok(elements.into_iter().map(found).collect())
             } else {
                 let elements = elements.into_iter().map(|(_, element)| element).collect();
-                self.planned
-                    .expanded(&bare, self.rule, elements, time_ms, self.around, StateCharge::default())
-                    .await
-                    .map_err(|f| f.message)
+                self.planned.expanded(&bare, self.rule, elements, time_ms, self.around, StateCharge::default()).await
             };
-            let next = found.and_then(|found| alerts::advance(state, found, &bare, self.planned.group.limit, at_ms));
-            match next {
-                Ok(next) => {
-                    ended.extend(Episode::ended(state, &next, at_ms));
-                    *state = next;
+            let limit = self.planned.group.limit;
+            let next = match found.and_then(|found| Ok(alerts::advance(state, found, &bare, limit, at_ms, Hold::NONE)?))
+            {
+                Ok(next) => Some(next),
+                Err(Failure { message, cause }) => {
+                    failed.add([time_ms], || message);
+                    (cause == Cause::AlertLimit).then(Alerts::new)
                 }
-                Err(error) => failed.add([time_ms], || error),
+            };
+            if let Some(next) = next {
+                ended.extend(Episode::ended(state, &next, at_ms));
+                *state = next;
             }
             if let Some(shown) = &mut show {
                 shown.extend(series_of(&self.alert.name, state, time_ms));
