@@ -3,17 +3,15 @@
 //! The test takes every block of the page in order. It moves `/etc` into its own directory, and stands in for systemd.
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::sync::watch;
-use trine_test_kit::{
-    Cluster, Http, Mock, Program, binary, installed, judges_time, now_ms, output_of, own_address, until,
-};
+use trine_test_kit::{Cluster, Http, Mock, Program, binary, judges_time, now_ms, output_of, own_address, until};
 
 use super::{ensure, page, query, start_prometheus, until_series, until_up, write};
+use crate::peers::prometheus::start_alertmanager;
 use crate::peers::{TIMEOUT, client, data, items, settled_cluster, text};
 
 const PAGE: &str = include_str!("../../../../../../docs/operations/from-prometheus.md");
@@ -272,24 +270,4 @@ scrape_configs:
 fn shell(line: &str, url: &str) -> String {
     let script = format!("trine() {{ \"$TRINE_BIN\" \"$@\"; }}; {line}");
     output_of(client("sh").args(["-c", &script]).env("TRINE_BIN", binary()).env("TRINE_URL", url))
-}
-
-/// Starts Debian's Alertmanager. Each alert is a group of its own, and no notification is repeated.
-fn start_alertmanager(address: SocketAddr, webhook: &Mock, dir: &Path) -> Program {
-    let config = format!(
-        "route: {{receiver: webhook, group_by: ['...'], group_wait: 0s, group_interval: 1s, repeat_interval: 24h}}
-receivers: [{{name: webhook, webhook_configs: [{{url: 'http://{}/', send_resolved: true}}]}}]
-",
-        webhook.address
-    );
-    let file = dir.join("alertmanager.yml");
-    write(&file, &config);
-    let mut command = Command::new(installed("prometheus-alertmanager", "prometheus-alertmanager"));
-    command
-        .arg(format!("--config.file={}", file.display()))
-        .arg(format!("--storage.path={}", dir.join("alertmanager-data").display()))
-        .arg(format!("--web.listen-address={address}"))
-        // Without this argument, Alertmanager listens for others of its kind on all addresses.
-        .arg("--cluster.listen-address=");
-    Program::start("alertmanager", &mut command, dir)
 }
