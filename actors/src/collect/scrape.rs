@@ -4,6 +4,7 @@
 //! the reasons.
 mod counts;
 mod drive;
+mod ending;
 mod fetch;
 mod ground;
 mod job;

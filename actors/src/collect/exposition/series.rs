@@ -35,13 +35,26 @@ impl<'a> Series<'a> {
         self.text
     }
 
+    /// The labels with an empty value, which [`Self::labels`] leaves out.
+    pub fn empty_names(&self) -> Result<Vec<Cow<'a, str>>, ParseError> {
+        let mut names = Vec::new();
+        line::series(self.split_mark().1, |name, value| {
+            names.extend(str::from_utf8(name).ok().filter(|_| value.is_empty()).map(unescape));
+        })?;
+        Ok(names)
+    }
+
+    fn split_mark(&self) -> (Option<Bound>, &'a [u8]) {
+        let bound = [Bound::Le, Bound::Quantile].into_iter().find(|bound| self.text.first() == Some(&(*bound as u8)));
+        (bound, &self.text[usize::from(bound.is_some())..])
+    }
+
     /// Replaces `labels` with those of the series, `__name__` included, sorted by name.
     ///
     /// Fails if a name occurs twice or is not UTF-8. An empty name passes, because relabelling may still remove it.
     pub fn labels(&self, labels: &mut LabelPairs<'a>) -> Result<(), ParseError> {
         labels.clear();
-        let bound = [Bound::Le, Bound::Quantile].into_iter().find(|bound| self.text.first() == Some(&(*bound as u8)));
-        let text = &self.text[usize::from(bound.is_some())..];
+        let (bound, text) = self.split_mark();
         let mut spelled = Vec::with_capacity(8);
         let name = line::series(text, |name, value| spelled.extend((!value.is_empty()).then_some((name, value))))?.name;
         spelled.extend((!name.is_empty()).then_some((&b"__name__"[..], name)));

@@ -11,10 +11,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{debug, warn};
 use trine_query::targets::LastScrape;
 use trine_store::model::Labels;
-use trine_store::model::labels::LabelsIter;
 use trine_store::model::signal::key_hash;
 
 use super::Scraper;
+use super::ending::selectors;
 use super::fetch::{Failure, INLINE_BYTES_MAX};
 use super::ground::Ground;
 use super::job::{Families, Job};
@@ -229,17 +229,13 @@ impl<G: Ground> Drive<G> {
         let mut markers = known.markers(target, target.times.next(last_ms));
         drop(known);
         ground.reach(ground.now_ms() + 2 * target.times.interval_ms).await;
-        // Series may lack labels of their target, as with `honor_labels`. They are looked for by those that they all have.
-        let (mut common, mut have_all): (Vec<(&str, &str)>, _) = (target.labels.iter().collect(), HashSet::new());
-        markers.for_each(|hash, key, _, _| {
-            let has = |pair: &(&str, &str)| LabelsIter::over(key).any(|other| other == *pair);
-            have_all.extend(target.labels.iter().all(|pair| has(&pair)).then_some(hash));
-            common.retain(has);
-        });
-        let asked = Labels::from_pairs(common).ok().filter(|labels| !labels.is_empty());
-        let Some(newer) = self.series_after(asked.as_ref().unwrap_or(&target.labels), last_ms).await else { return };
-        let is_checked = |hash: &u64| asked.is_some() || have_all.contains(hash);
-        markers.others.retain(|(line, ..)| is_checked(&line.hash) && !newer.contains(&line.hash));
+        let (selectors, covered) = selectors(&target.labels, &markers);
+        let mut newer = HashSet::new();
+        for labels in &selectors {
+            let Some(found) = self.series_after(labels, last_ms).await else { return };
+            newer.extend(found);
+        }
+        markers.others.retain(|(line, ..)| covered.contains(&line.hash) && !newer.contains(&line.hash));
         if !markers.others.is_empty() {
             writer
                 .open()

@@ -139,7 +139,8 @@ impl<'a> Page<'a> {
         let _pairs = self.samples.held.beside(32 * series.text().len() as u64)?;
         let mut labels = LabelPairs::default();
         series.labels(&mut labels)?;
-        let line = match self.namer.key((self.job, self.target), labels)? {
+        let empty = if self.job.config.honor_labels { series.empty_names()? } else { Vec::new() };
+        let line = match self.namer.key((self.job, self.target), labels, &empty)? {
             Some(key) => match refusal(key, self.policy) {
                 Some(reason) => {
                     self.kept += 1;

@@ -1,4 +1,5 @@
 //! The series of one line of a page: its labels after the target's labels and the rules for samples.
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use trine_store::codec::put_bytes;
@@ -122,13 +123,14 @@ pub(super) struct Namer {
 }
 
 impl Namer {
-    /// `None` if a rule drops the series.
+    /// `None` if a rule drops the series. The series gets no label of its target that has a name in `kept_empty`.
     pub(super) fn key<'a>(
         &mut self,
         (job, target): (&Job, &'a Target),
         mut labels: LabelPairs<'a>,
+        kept_empty: &[Cow<'_, str>],
     ) -> Result<Option<&[u8]>, Failure> {
-        add_target_labels(&mut labels, &target.labels, job.config.honor_labels);
+        add_target_labels(&mut labels, &target.labels, job.config.honor_labels, kept_empty);
         if !relabel(&job.config.metric_relabel_configs, &mut labels) || labels.iter().next().is_none() {
             return Ok(None);
         }
@@ -157,10 +159,11 @@ impl Namer {
 }
 
 /// A label of the page that clashes with one of the target wins with `honor_labels`, and is renamed otherwise.
-fn add_target_labels<'a>(labels: &mut LabelPairs<'a>, target: &'a Labels, honors: bool) {
+fn add_target_labels<'a>(labels: &mut LabelPairs<'a>, target: &'a Labels, honors: bool, kept_empty: &[Cow<'_, str>]) {
     let mut clashes = Vec::new();
     for (name, value) in target.iter() {
         match labels.get(name) {
+            "" if kept_empty.iter().any(|empty| empty == name) => {}
             "" => labels.push(name, value),
             _ if honors => {}
             of_page => {

@@ -95,6 +95,26 @@ fn labels_of_the_page_yield_to_those_of_the_target_unless_they_are_honoured() {
 }
 
 #[test]
+fn an_honoured_empty_label_keeps_that_of_the_target_away() {
+    let page = "a{instance=\"\",job=\"backup\"} 1\n";
+    assert_eq!(Scraped::new("").read(page), ["{a, exported_job=backup, T} 1@10"]);
+    let mut target = Scraped::new("honor_labels: true");
+    assert_eq!(target.read(page), ["{a, job=backup} 1@10"]);
+    assert_eq!(target.read("a{\"job\"=\"\"} 2\n"), ["{a, job=backup} stale@20", "{a, instance=host:80} 2@20"]);
+
+    let histogram = "# TYPE h histogram\nh_bucket{instance=\"\",le=\"+Inf\"} 1\nh_count{instance=\"\"} 1\n";
+    let classic = ["{h_bucket, job=j, le=+Inf} 1@10", "{h_count, job=j} 1@10"];
+    assert_eq!(Scraped::new("honor_labels: true").read(histogram), classic);
+    let mut converted = Scraped::new("honor_labels: true, convert_classic_histograms_to_nhcb: true");
+    assert_eq!(converted.read(histogram), ["{h, job=j} IntHistogram@10"]);
+
+    // One gauge `a` with the value 0 and the label `instance`, whose value is left out.
+    let family = "\x15\x0a\x01a\x18\x01\x22\x0e\x0a\x0a\x0a\x08instance\x12\x00";
+    let mut target = Scraped { format: Format::Protobuf, ..Scraped::new("honor_labels: true") };
+    assert_eq!(target.read(family), ["{a, job=j} 0@10"]);
+}
+
+#[test]
 fn a_page_over_a_limit_of_its_job_stores_nothing() {
     for (settings, error) in [
         ("sample_limit: 1", "sample limit exceeded"),
@@ -167,4 +187,19 @@ fn a_scrape_that_was_not_stored_leaves_its_markers_to_the_next() {
 fn dropped_series_need_little_memory() {
     let mut target = Scraped::new("metric_relabel_configs: [{source_labels: [__name__], regex: a1, action: keep}]");
     assert_eq!(target.read(&(0..5000).map(|n| format!("a{n} 1\n")).collect::<String>()), ["{a1, T} 1@10"]);
+}
+
+#[test]
+fn the_end_of_a_pushgateway_looks_for_the_series_of_each_job() {
+    let ended = |page: &str| {
+        let mut target = Scraped::new("honor_labels: true");
+        target.scrape(page);
+        let markers = target.known.markers(&target.target, 20);
+        let (selectors, covered) = crate::collect::scrape::ending::selectors(&target.target.labels, &markers);
+        let selectors: std::collections::BTreeSet<String> = selectors.iter().map(Labels::to_string).collect();
+        (selectors.into_iter().collect::<Vec<_>>().join(" "), texts(&markers).len() - covered.len())
+    };
+    assert_eq!(ended("a{job=\"x\"} 1\n"), (r#"{instance="host:80"}"#.to_owned(), 0));
+    let page = "a{instance=\"\",job=\"x\"} 1\nb{instance=\"i\",job=\"x\"} 1\nc{instance=\"\",job=\"\"} 1\n";
+    assert_eq!(ended(page), (format!("{{{TARGET}}} {{job=\"x\"}}"), 1));
 }
