@@ -22,7 +22,7 @@ use crate::{backup, balancer, collect, gossip, rpc, scatter};
 pub type Decoder = (&'static str, fn(&[u8]));
 
 /// All of this crate.
-pub const TARGETS: [Decoder; 14] = [
+pub const TARGETS: [Decoder; 15] = [
     ("metadata", metadata),
     ("metadata_commands", commands),
     ("metadata_export", export),
@@ -34,6 +34,7 @@ pub const TARGETS: [Decoder; 14] = [
     ("prometheus_configuration", configuration),
     ("relabelling", relabelling),
     ("exposition", collect::exposition::fuzz),
+    ("http_answer", collect::http::fuzz),
     ("discovery", collect::discovery::fuzz),
     ("backup_catalogue", backup::fuzz::catalogue),
     ("backup_log", backup::fuzz::log),

@@ -1,11 +1,14 @@
 //! Client for the servers that a configuration names: targets, Alertmanagers, sources of discovery.
 //!
-//! A request goes to the address of its URL, to the configured proxy or to the configured token server, and nowhere
-//! else.
+//! A request goes to the address of its URL, to the configured proxy, to the configured token server, or where a
+//! redirect leads. Credentials never follow a redirect to another host.
 mod connect;
 mod credentials;
 mod file;
+mod lanes;
+mod lenient;
 mod oauth2;
+mod redirect;
 mod resolve;
 mod tls;
 mod transport;
@@ -14,13 +17,13 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{LOCATION, USER_AGENT};
-use http::uri::Scheme;
-use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
+use http::header::USER_AGENT;
+use http::{HeaderValue, Request, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 
 use super::config::HttpClientConfig;
-use credentials::Credentials;
+use credentials::{Credentials, move_user_to_header};
+pub use tls::HandshakeError;
 use transport::Transport;
 
 /// Redirects that a request follows, as in Prometheus.
@@ -36,10 +39,15 @@ pub enum HttpError {
     Tls { what: &'static str, source: rustls::Error },
     #[error("{what} is not valid PEM")]
     Pem { what: &'static str, source: rustls::pki_types::pem::Error },
-    #[error("the highest version of TLS is 1.2 or higher, and not below the lowest one")]
+    #[error("Trine speaks only TLS 1.2 and 1.3; `min_version` and `max_version` must allow one of them")]
     TlsVersions,
-    #[error("the TLS server name {0:?} is not valid")]
-    ServerName(String),
+    #[error(
+        "Trine does not support the key of this client's certificate; use RSA with 2048 to 4096 bits, P-256, P-384 or \
+         Ed25519"
+    )]
+    ClientKey,
+    #[error("TLS")]
+    Handshake(#[source] Box<HandshakeError>),
     #[error("the proxy is not a URL with the scheme http, https or socks5")]
     Proxy,
     #[error("token_url is not a URL")]
@@ -54,6 +62,11 @@ pub enum HttpError {
     Timeout(Duration),
     #[error("stopped after {REDIRECTS_MAX} redirects")]
     Redirects,
+    #[error(
+        "a redirect led to {to}, which answered {status}. Credentials follow no redirect to another host or from \
+         https to http; name that address in the configuration"
+    )]
+    Withheld { to: String, status: StatusCode },
     #[error("the token server answered {0}")]
     TokenRefused(StatusCode),
     #[error("the answer of the token server has no token")]
@@ -71,8 +84,8 @@ pub struct HttpLimits {
 
 /// Client with the credentials, certificates and proxy of one section of the configuration.
 ///
-/// Files are read for each request, so a new token or certificate counts at once. The client speaks HTTP/1.1, which
-/// `enable_http2` allows, too.
+/// Files are read for each request, so a new token or certificate counts at once. With `enable_http2`, the client
+/// speaks HTTP/2 to servers that offer it in their TLS handshake.
 pub struct HttpClient {
     transport: Transport,
     credentials: Credentials,
@@ -83,7 +96,7 @@ impl HttpClient {
     /// Checks the settings, but reads no file.
     pub fn new(config: &HttpClientConfig) -> Result<Self, HttpError> {
         Ok(Self {
-            transport: Transport::new(config.tls_config.as_ref(), &config.proxy)?,
+            transport: Transport::new(config.tls_config.as_ref(), &config.proxy, config.enable_http2)?,
             credentials: Credentials::new(config)?,
             follow_redirects: config.follow_redirects,
         })
@@ -91,8 +104,8 @@ impl HttpClient {
 
     /// Sends a request and reads the whole answer, whatever its status.
     ///
-    /// Redirects are followed within the host of the URL, unless they lead from `https` to `http`, or would turn a
-    /// request with a body into one without. The answer to any other request is the redirect itself.
+    /// Redirects are followed, unless they would turn a request with a body into one without. The answer to such a
+    /// request is the redirect itself.
     pub async fn send(&self, request: Request<Bytes>, limits: HttpLimits) -> Result<Response<Bytes>, HttpError> {
         let exchange = async { transport::collect(self.follow(request).await?, limits.answer_bytes_max).await };
         tokio::time::timeout(limits.timeout, exchange).await.map_err(|_| HttpError::Timeout(limits.timeout))?
@@ -113,48 +126,42 @@ impl HttpClient {
     async fn follow(&self, mut request: Request<Bytes>) -> Result<Response<Incoming>, HttpError> {
         request.headers_mut().entry(USER_AGENT).or_insert(AGENT);
         self.credentials.add_to(request.headers_mut()).await?;
+        move_user_to_header(&mut request)?;
+        let first = request.uri().clone();
+        let mut has_withheld = false;
         for _ in 0..=REDIRECTS_MAX {
             let answer = self.transport.open(request.clone()).await?;
-            if answer.status() == StatusCode::UNAUTHORIZED {
-                self.credentials.forget_token().await;
+            match answer.status() {
+                status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) if has_withheld => {
+                    let [scheme, server] = [request.uri().scheme_str(), request.uri().authority().map(|a| a.as_str())];
+                    let to = format!("{}://{:.200}", scheme.unwrap_or_default(), server.unwrap_or_default());
+                    return Err(HttpError::Withheld { to, status });
+                }
+                StatusCode::UNAUTHORIZED => self.credentials.forget_token().await,
+                _ => {}
             }
-            let is_followed = self.follow_redirects && keeps_request(answer.status(), request.method());
-            match answer.headers().get(LOCATION).and_then(|to| redirected(request.uri(), to)).filter(|_| is_followed) {
-                Some(uri) => *request.uri_mut() = uri,
-                None => return Ok(answer),
+            let to = redirect::location(&answer, request.method(), request.uri());
+            let Some(to) = to.filter(|_| self.follow_redirects) else { return Ok(answer) };
+            // The secrets stay away even if a later redirect leads back, because another host has chosen that request.
+            if !redirect::is_trusted(&first, &to) {
+                has_withheld |= redirect::remove_secrets(request.headers_mut());
             }
+            *request.uri_mut() = to;
+            move_user_to_header(&mut request)?;
         }
         Err(HttpError::Redirects)
     }
 }
 
-/// Whether the redirect asks for the same request at another place.
-fn keeps_request(status: StatusCode, method: &Method) -> bool {
-    match status {
-        StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT => true,
-        StatusCode::MOVED_PERMANENTLY | StatusCode::FOUND | StatusCode::SEE_OTHER => {
-            matches!(*method, Method::GET | Method::HEAD)
-        }
-        _ => false,
+/// Reads `bytes` as the start of an answer, as the place of a redirect and as a certificate. Panics only at a bug.
+pub(crate) fn fuzz(bytes: &[u8]) {
+    lenient::fuzz(bytes);
+    if let Some(to) = redirect::resolve(&Uri::from_static("http://host/a/b?c"), bytes) {
+        let mut request = Request::new(());
+        *request.uri_mut() = to;
+        let _outcome = move_user_to_header(&mut request);
     }
-}
-
-/// Place that a redirect from `uri` leads to. `None` if it is on another host, which the configuration does not name.
-fn redirected(uri: &Uri, location: &HeaderValue) -> Option<Uri> {
-    let location = location.to_str().ok()?.split('#').next()?;
-    let absolute = match location {
-        _ if location.starts_with("//") => format!("{}:{location}", uri.scheme_str()?),
-        _ if location.starts_with('/') => format!("{}://{}{location}", uri.scheme_str()?, uri.authority()?),
-        _ if location.contains("://") => location.to_owned(),
-        _ => {
-            let folder = uri.path().rsplit_once('/').map_or("", |(folder, _)| folder);
-            format!("{}://{}{folder}/{location}", uri.scheme_str()?, uri.authority()?)
-        }
-    };
-    let to: Uri = absolute.parse().ok()?;
-    let is_same_host = to.host()?.eq_ignore_ascii_case(uri.host()?);
-    let is_as_safe = uri.scheme() != Some(&Scheme::HTTPS) || to.scheme() == Some(&Scheme::HTTPS);
-    (is_same_host && is_as_safe).then_some(to)
+    tls::fuzz(bytes);
 }
 
 #[cfg(test)]

@@ -28,6 +28,11 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "part" | "part_apply" => vec![metrics_part(), rows_part(Signal::Logs), rows_part(Signal::Traces)],
         "entry" => entries(),
         "entry_apply" => vec![split::join(entries().iter().map(Vec::as_slice))],
+        "http_answer" => vec![
+            b"HTTP/1.0  200 OK\r\nTransfer-Encoding: chunked\r\n\r\nup 1\n".to_vec(),
+            b"https://user:word@host:1/a/../b?c#d".to_vec(),
+            include_bytes!("../inputs/server.der").to_vec(),
+        ],
         "manifest" => manifests(),
         "metrics_block" => vec![include_bytes!("../inputs/metrics-block-v1.trnm").to_vec()],
         "rows_block" => vec![

@@ -2,7 +2,7 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use http::header::AUTHORIZATION;
-use http::{HeaderMap, HeaderName, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Uri};
 
 use super::HttpError;
 use super::file::text_or_file;
@@ -71,6 +71,27 @@ impl Credentials {
             None => Ok(None),
         }
     }
+}
+
+/// Takes `user:password@` out of the URL. It becomes the header `Authorization`, unless the request has one.
+pub(super) fn move_user_to_header<B>(request: &mut Request<B>) -> Result<(), HttpError> {
+    let uri = request.uri().clone();
+    let Some((user, server)) = uri.authority().and_then(|all| all.as_str().rsplit_once('@')) else { return Ok(()) };
+    let (name, password) = user.split_once(':').unwrap_or((user, ""));
+    let value = secret_value(&AUTHORIZATION, &basic(&unescape(name), &unescape(password)))?;
+    request.headers_mut().entry(AUTHORIZATION).or_insert(value);
+    let mut parts = uri.clone().into_parts();
+    parts.authority = server.parse().ok();
+    // A URL without a host fails when it is sent.
+    *request.uri_mut() = Uri::from_parts(parts).unwrap_or_default();
+    Ok(())
+}
+
+/// Undoes the percent encoding of a URL.
+fn unescape(text: &str) -> String {
+    // These signs have a meaning only in forms.
+    let text = text.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
+    form_urlencoded::parse(text.as_bytes()).map(|(name, _)| name).collect()
 }
 
 /// Content of the header `Authorization` for a user with a password.

@@ -8,7 +8,8 @@ use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -64,12 +65,13 @@ impl Mock {
                     }
                 });
                 connections.spawn(async move {
-                    let http = http1::Builder::new();
                     // A client may close its connection, or refuse the certificate.
                     match tls {
-                        None => drop(http.serve_connection(TokioIo::new(stream), service).await),
+                        None => drop(http1::Builder::new().serve_connection(TokioIo::new(stream), service).await),
                         Some(tls) => {
                             if let Ok(stream) = tls.accept(stream).await {
+                                let mut http = auto::Builder::new(TokioExecutor::new());
+                                http.http2().max_concurrent_streams(super::lanes::STREAMS_MAX);
                                 drop(http.serve_connection(TokioIo::new(stream), service).await);
                             }
                         }

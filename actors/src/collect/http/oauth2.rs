@@ -49,7 +49,7 @@ impl TokenSource {
         Ok(Self {
             config: config.clone(),
             url: config.token_url.parse().map_err(|_| HttpError::TokenUrl)?,
-            transport: Transport::new(config.tls_config.as_ref(), &config.proxy)?,
+            transport: Transport::new(config.tls_config.as_ref(), &config.proxy, false)?,
             current: Mutex::default(),
         })
     }

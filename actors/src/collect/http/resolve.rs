@@ -1,6 +1,6 @@
 //! Addresses of a name, in an order that the client can turn.
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -38,9 +38,25 @@ impl Service<Name> for Resolver {
 
     fn call(&mut self, name: Name) -> Self::Future {
         let turns = self.turns.load(Ordering::Relaxed);
+        let name = match spelled_out(name.as_str()).map(|text| text.parse()) {
+            Some(Ok(spelled)) => spelled,
+            _ => name,
+        };
         let found = self.system.call(name);
         Box::pin(async move { Ok(turned(found.await?.collect(), turns).into_iter()) })
     }
+}
+
+/// Rewrites the hosts of a URL that the system does not know: the empty one, and an IPv6 address with a zone.
+fn spelled_out(host: &str) -> Option<String> {
+    if host.is_empty() {
+        return Some(Ipv4Addr::LOCALHOST.to_string());
+    }
+    let (address, zone) = host.split_once('%')?;
+    // A URL writes the percent sign as `%25`.
+    let zone = zone.strip_prefix("25").filter(|zone| !zone.is_empty()).unwrap_or(zone);
+    let needs_zone = address.parse::<Ipv6Addr>().ok()?.is_unicast_link_local();
+    Some(if needs_zone { format!("{address}%{zone}") } else { address.to_owned() })
 }
 
 fn turned(mut addresses: Vec<SocketAddr>, turns: usize) -> Vec<SocketAddr> {
@@ -56,6 +72,13 @@ fn turned(mut addresses: Vec<SocketAddr>, turns: usize) -> Vec<SocketAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_address_of_a_link_keeps_its_zone() {
+        let spelled = ["", "::1%25lo", "fe80::1%25eth0", "fe80::1%eth0"].map(|host| spelled_out(host).unwrap());
+        assert_eq!(spelled, ["127.0.0.1", "::1", "fe80::1%eth0", "fe80::1%eth0"]);
+        assert_eq!(spelled_out("host"), None);
+    }
 
     #[test]
     fn each_address_comes_first_in_its_turn() {

@@ -1,8 +1,8 @@
 //! Tests of the client against servers on this machine.
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use http::header::AUTHORIZATION;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use http::header::{AUTHORIZATION, LOCATION};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::mock::{Mock, status};
@@ -96,38 +96,159 @@ async fn a_token_is_fetched_once_and_again_after_a_refusal() {
     assert_eq!(tokens.next().await.body(), form);
 }
 
+fn redirect(code: StatusCode, to: &str) -> Response<Bytes> {
+    let mut answer = status(code);
+    answer.headers_mut().insert(LOCATION, to.parse().unwrap());
+    answer
+}
+
 #[tokio::test]
-async fn redirects_stay_on_the_host_that_was_asked_for() {
-    let other = Mock::accepting().await;
-    let elsewhere = format!("http://localhost:{}/", other.address.rsplit_once(':').unwrap().1);
-    let mut server = Mock::start(move |request| {
-        let to = match request.uri().path() {
-            "/a/start" => "next?x=1",
-            "/a/next" => "/end",
-            "/away" => &elsewhere,
-            "/loop" => "/loop",
-            _ => "",
-        };
-        let mut answer = status(if to.is_empty() { StatusCode::OK } else { StatusCode::FOUND });
-        answer.headers_mut().insert(LOCATION, to.parse().unwrap());
-        async { answer }
+async fn redirects_are_followed_unless_they_drop_a_body() {
+    let mut server = Mock::start(async |request| match request.uri().path() {
+        "/a/start" => redirect(StatusCode::FOUND, "./next?x=http://y/z"),
+        "/a/next" => redirect(StatusCode::TEMPORARY_REDIRECT, "../x/../end"),
+        "/loop" => redirect(StatusCode::FOUND, "/loop"),
+        _ => Response::default(),
     })
     .await;
     let config = HttpClientConfig::default();
-    let at = |path: &str| format!("http://{}{path}", server.address);
-    let [start, away, again] = ["/a/start", "/away", "/loop"].map(at);
+    let [start, again] = ["/a/start", "/loop"].map(|path| format!("http://{}{path}", server.address));
     assert_eq!(ask(&config, &start).await.unwrap().status(), StatusCode::OK);
-    for uri in ["/a/start", "/a/next?x=1", "/end"] {
+    for uri in ["/a/start", "/a/next?x=http://y/z", "/end"] {
         assert_eq!(server.next().await.uri(), uri);
     }
-    assert_eq!(ask(&config, &away).await.unwrap().status(), StatusCode::FOUND);
-    assert!(!other.has_more());
     assert!(matches!(ask(&config, &again).await, Err(HttpError::Redirects)));
     let post = Request::post(&start).body(Bytes::from("x")).unwrap();
     let answer = HttpClient::new(&config).unwrap().send(post, LIMITS).await.unwrap();
     assert_eq!(answer.status(), StatusCode::FOUND, "a request with a body does not become another one");
     let stays = HttpClientConfig { follow_redirects: false, ..config };
     assert_eq!(ask(&stays, &start).await.unwrap().status(), StatusCode::FOUND);
+}
+
+#[tokio::test]
+async fn no_secret_follows_a_redirect_to_another_host_or_back() {
+    // The path says where the request goes next.
+    let forward = async |request: Request<Bytes>| match request.uri().path().strip_prefix("/to/") {
+        Some(to) => redirect(StatusCode::TEMPORARY_REDIRECT, &format!("http://{to}")),
+        None if request.uri() == "/locked" => status(StatusCode::FORBIDDEN),
+        None => Response::default(),
+    };
+    let mut first = Mock::start(forward).await;
+    let mut other = Mock::serve(TcpListener::bind("127.0.0.2:0").await.unwrap(), None, forward);
+    let header = || Header { values: vec!["v".into()], ..Header::default() };
+    let config = HttpClientConfig {
+        authorization: Some(Authorization { credentials: Secret::new("word"), ..Authorization::default() }),
+        http_headers: [("X-Vault-Token".to_owned(), header()), ("X-Scope-OrgID".to_owned(), header())].into(),
+        ..HttpClientConfig::default()
+    };
+    let (here, there) = (first.address.clone(), other.address.clone());
+    let post = Request::post(format!("http://{here}/to/{here}/to/{there}/to/{here}/end")).body(Bytes::from("lines"));
+    let answer = HttpClient::new(&config).unwrap().send(post.unwrap(), LIMITS).await.unwrap();
+    assert_eq!(answer.status(), StatusCode::OK);
+    let seen = [first.next().await, first.next().await, other.next().await, first.next().await];
+    for (request, has_secrets) in seen.iter().zip([true, true, false, false]) {
+        let has = ["authorization", "x-vault-token", "x-scope-orgid"].map(|name| request.headers().contains_key(name));
+        assert_eq!((has, &request.body()[..]), ([has_secrets, has_secrets, true], &b"lines"[..]), "{request:?}");
+    }
+    let error = ask(&config, &format!("http://{here}/to/{there}/locked")).await.unwrap_err();
+    assert!(error.to_string().starts_with(&format!("a redirect led to http://{there}, which answered 403")), "{error}");
+}
+
+#[tokio::test]
+async fn a_url_may_have_a_user_or_lack_its_host() {
+    let mut server = Mock::accepting().await;
+    let config = HttpClientConfig::default();
+    ask(&config, &format!("http://user:w%40+rd@{}/", server.address)).await.unwrap();
+    assert_eq!(server.next().await.headers()[AUTHORIZATION], credentials::basic("user", "w@+rd"));
+    let port = server.address.rsplit_once(':').unwrap().1;
+    assert_eq!(ask(&config, &format!("http://:{port}/")).await.unwrap().status(), StatusCode::OK);
+}
+
+#[tokio::test]
+async fn the_zone_of_an_address_stays_on_this_machine() {
+    // This form of 127.0.0.1 also works where loopback has no address of IPv6.
+    let mut server = Mock::accepting().await;
+    let port = server.address.rsplit_once(':').unwrap().1.to_owned();
+    if tokio::net::TcpSocket::new_v6().is_err() {
+        return trine_test_kit::skip("an address with a zone", "the kernel has no IPv6");
+    }
+    ask(&HttpClientConfig::default(), &format!("http://[::ffff:127.0.0.1%25lo]:{port}/")).await.unwrap();
+    assert_eq!(server.next().await.headers()["host"], format!("[::ffff:127.0.0.1]:{port}"));
+}
+
+pub(super) async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> String {
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        head.push(stream.read_u8().await.unwrap());
+    }
+    String::from_utf8(head).unwrap()
+}
+
+/// Asks a server that writes `answer` in pieces and closes. Returns the head of the request, and the outcome.
+async fn ask_raw(answer: &str, piece_bytes: usize) -> (String, Result<Response<Bytes>, HttpError>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (url, config) = (format!("http://{}/", listener.local_addr().unwrap()), HttpClientConfig::default());
+    let serve = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        stream.set_nodelay(true).unwrap();
+        let head = read_head(&mut stream).await;
+        for piece in answer.as_bytes().chunks(piece_bytes) {
+            // The client leaves as soon as an answer is bad.
+            stream.write_all(piece).await.ok();
+            tokio::task::yield_now().await;
+        }
+        head
+    };
+    tokio::join!(serve, ask(&config, &url))
+}
+
+#[tokio::test]
+async fn odd_answers_are_read_as_in_go() {
+    let many: String = (0..120).map(|n| format!("X-{n}: a\r\n")).collect();
+    for head in [
+        "HTTP/1.1 200 OK\r\nServer : x\r\n\r\n",
+        "HTTP/1.1 200 OK\r\nMy Header: x\r\nContent-Length: 5\r\n\r\n",
+        "HTTP/1.1 200 OK\r\nServer: x\r\n\tand more\r\n\r\n",
+        &format!("HTTP/1.1 200 OK\r\n{many}\r\n"),
+        "HTTP/1.1  200  OK\r\n\r\n",
+        "HTTP/1.1 200\nServer: x\n\n",
+        "HTTP/1.2 200 \x01\r\n\r\n",
+        "HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n",
+        "HTTP/1.0 200 OK\r\ntransfer-encoding: identity\r\nContent-Length: 5\r\n\r\n",
+        "HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\n\r\n",
+    ] {
+        for piece_bytes in [1, 7, usize::MAX] {
+            let (request, answer) = ask_raw(&format!("{head}up 1\n"), piece_bytes).await;
+            let answer = answer.unwrap_or_else(|error| panic!("{head:?}: {error:?}"));
+            assert_eq!((answer.status(), &answer.body()[..]), (StatusCode::OK, &b"up 1\n"[..]), "{head:?}");
+            assert!(request.contains("\r\nHost: ") && request.contains("\r\nUser-Agent: "), "{request}");
+        }
+    }
+    for bad in ["", "up 1\n", "HTTP/1.1 200 OK\r\n", "HTTP/1.1 OK\r\n\r\n", "HTTP/1.1 200\nContent-Length: 9\n\nup"] {
+        assert!(ask_raw(bad, 7).await.1.is_err(), "{bad:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_read_is_retried_if_the_server_closes_a_used_connection() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/", listener.local_addr().unwrap());
+    // Each connection answers one request, and ends at the next.
+    let server = tokio::spawn(async move {
+        loop {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            tokio::spawn(async move {
+                read_head(&mut stream).await;
+                stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
+                stream.read_u8().await.ok();
+            });
+        }
+    });
+    let client = HttpClient::new(&HttpClientConfig::default()).unwrap();
+    for _ in 0..3 {
+        assert_eq!(client.send(get(&url), LIMITS).await.unwrap().status(), StatusCode::NO_CONTENT);
+    }
+    server.abort();
 }
 
 #[tokio::test]
@@ -168,15 +289,12 @@ async fn a_proxy_reads_requests_unless_the_server_is_an_exception() {
 /// Takes one `CONNECT` request and returns its head. Leads the connection to `to`, wherever the client wants to go.
 pub(super) async fn tunnel(listener: TcpListener, to: String) -> String {
     let (mut client, _) = listener.accept().await.unwrap();
-    let mut head = Vec::new();
-    while !head.ends_with(b"\r\n\r\n") {
-        head.push(client.read_u8().await.unwrap());
-    }
+    let head = read_head(&mut client).await;
     client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
     let mut server = TcpStream::connect(to).await.unwrap();
     // The client closes the connection without a farewell.
     tokio::io::copy_bidirectional(&mut client, &mut server).await.ok();
-    String::from_utf8(head).unwrap()
+    head
 }
 
 #[test]

@@ -68,7 +68,7 @@ impl Error {
                 | Self::OwnNamespace(_)
                 | Self::Kubeconfig { .. }
                 | Self::Url(_)
-                | Self::Http(HttpError::Tls { .. } | HttpError::Pem { .. })
+                | Self::Http(HttpError::Tls { .. } | HttpError::Pem { .. } | HttpError::ClientKey)
                 | Self::Refused { code: 400 | 401 | 403 | 422, .. }
         )
     }

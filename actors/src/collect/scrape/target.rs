@@ -141,6 +141,8 @@ fn url_of(job: &Job, pairs: &LabelPairs<'_>) -> Result<Uri, NoTarget> {
         all.splice(..all.len().min(1), [value]);
     }
     let (scheme, path) = (pairs.get(SCHEME), pairs.get(PATH));
+    // The zone of an IPv6 address follows a percent sign.
+    let address = address.replace('%', "%25");
     let mut url = format!("{scheme}://{address}{}", if path.starts_with('/') { "" } else { "/" });
     escape(path, b"$&+,/:;=@", &mut url);
     let all = parameters.iter().flat_map(|(name, all)| all.iter().map(move |value| (name, value)));
@@ -151,7 +153,8 @@ fn url_of(job: &Job, pairs: &LabelPairs<'_>) -> Result<Uri, NoTarget> {
         escape(value, b" ", &mut pair);
         url += &pair.replace(' ', "+");
     }
-    url.parse().ok().filter(|_| matches!(scheme, "http" | "https")).ok_or(NoTarget::Url(url))
+    let is_http = scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https");
+    url.parse().ok().filter(|_| is_http).ok_or(NoTarget::Url(url))
 }
 
 /// Appends a text with percent signs for all bytes but the unreserved ones of a URL and `kept`.
@@ -201,6 +204,19 @@ pub(super) mod tests {
         assert_eq!((&*plain.tenant, &*changed.tenant, changed.times.interval_ms), ("t", "t2", 120_000));
         let other = target(&job, &[("zone", "b")]).unwrap();
         assert!(other.id != plain.id && (other.slot, other.times) == (plain.slot, plain.times));
+    }
+
+    #[test]
+    fn addresses_and_schemes_are_those_of_go() {
+        for (label, url, instance) in [
+            ((SCHEME, "HTTP"), "http://host:80/metrics", "host:80"),
+            ((SCHEME, "Https"), "https://host:80/metrics", "host:80"),
+            ((ADDRESS, ":9100"), "http://:9100/metrics", ":9100"),
+            ((ADDRESS, "[::1%lo]:9100"), "http://[::1%25lo]:9100/metrics", "[::1%lo]:9100"),
+        ] {
+            let target = target(&job(""), &[label]).unwrap();
+            assert_eq!((&*target.url.to_string(), target.labels.get("instance")), (url, Some(instance)));
+        }
     }
 
     #[test]

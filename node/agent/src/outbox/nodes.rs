@@ -47,7 +47,8 @@ impl Nodes {
         if config.url.is_empty() {
             return Err(ConfigError::NoUrl);
         }
-        let mut http = config.http.clone();
+        // Promtail pushes with HTTP/1.1, too. A request that times out then takes its connection with it.
+        let mut http = HttpClientConfig { enable_http2: false, ..config.http.clone() };
         http.settle()?;
         if let Some(reason) = http.reason() {
             return Err(Invalid(reason).into());

@@ -1,16 +1,19 @@
 //! Tests of TLS with certificates made for one test.
+mod chains;
+
 use bytes::Bytes;
 use http::{Request, Response};
 use rcgen::{CertifiedKey, KeyPair, generate_simple_self_signed};
-use rustls::ServerConfig;
 use rustls::server::WebPkiClientVerifier;
+use rustls::{RootCertStore, ServerConfig};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 
 use super::*;
 use crate::collect::config::http::ProxyConfig;
 use crate::collect::config::{HttpClientConfig, Secret};
 use crate::collect::http::mock::Mock;
-use crate::collect::http::tests::tunnel;
+use crate::collect::http::tests::{read_head, tunnel};
 use crate::collect::http::{HttpClient, HttpLimits};
 
 const NAME: &str = "alerts.example";
@@ -22,8 +25,12 @@ fn certificate() -> CertifiedKey<KeyPair> {
 
 /// A server with this certificate, which may ask clients for one that `client` has signed.
 async fn serve(own: &CertifiedKey<KeyPair>, client: Option<&CertifiedKey<KeyPair>>) -> Mock {
-    #[expect(deprecated, reason = "a test")]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    Mock::serve(listener, Some(Arc::new(server_config(own, client)).into()), async |_| Response::default())
+}
+
+fn server_config(own: &CertifiedKey<KeyPair>, client: Option<&CertifiedKey<KeyPair>>) -> ServerConfig {
+    let provider = Arc::new(provider());
     let config = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions().unwrap();
     let config = match client {
         None => config.with_no_client_auth(),
@@ -35,9 +42,9 @@ async fn serve(own: &CertifiedKey<KeyPair>, client: Option<&CertifiedKey<KeyPair
         }
     };
     let key = PrivateKeyDer::from_pem_slice(own.signing_key.serialize_pem().as_bytes()).unwrap();
-    let config = config.with_single_cert(vec![own.cert.der().clone()], key).unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    Mock::serve(listener, Some(Arc::new(config).into()), async |_| Response::default())
+    let mut config = config.with_single_cert(vec![own.cert.der().clone()], key).unwrap();
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    config
 }
 
 fn client(tls: &TlsConfig) -> HttpClient {
@@ -45,8 +52,15 @@ fn client(tls: &TlsConfig) -> HttpClient {
 }
 
 async fn is_answered(client: &HttpClient, address: &str) -> bool {
-    let request = Request::get(format!("https://{address}/")).body(Bytes::new()).unwrap();
-    client.send(request, LIMITS).await.is_ok()
+    ask(client, address).await.is_ok()
+}
+
+async fn ask(client: &HttpClient, address: &str) -> Result<Response<Bytes>, HttpError> {
+    client.send(Request::get(format!("https://{address}/")).body(Bytes::new()).unwrap(), LIMITS).await
+}
+
+fn unverified() -> TlsConfig {
+    TlsConfig { insecure_skip_verify: true, ..TlsConfig::default() }
 }
 
 #[tokio::test]
@@ -155,8 +169,7 @@ fn a_client_presents_version_1_but_only_with_its_own_key() {
 
 #[tokio::test]
 async fn an_unverified_server_may_have_version_1_but_must_hold_the_key() {
-    #[expect(deprecated, reason = "a test")]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(provider());
     let own = KeyPair::generate().unwrap();
     for (key, expected) in [(&own, true), (&KeyPair::generate().unwrap(), false)] {
         let key = provider.key_provider.load_private_key(key.serialize_der().try_into().unwrap()).unwrap();
@@ -170,5 +183,80 @@ async fn an_unverified_server_may_have_version_1_but_must_hold_the_key() {
             let config = TlsConfig { insecure_skip_verify: true, max_version: Some(version), ..TlsConfig::default() };
             assert_eq!(is_answered(&client(&config), &server.address).await, expected, "{version:?}");
         }
+    }
+}
+
+#[tokio::test]
+async fn http2_is_spoken_unless_it_is_turned_off() {
+    let mut server = serve(&certificate(), None).await;
+    for (enable_http2, version) in [(true, http::Version::HTTP_2), (false, http::Version::HTTP_11)] {
+        let config = HttpClientConfig { enable_http2, tls_config: Some(unverified()), ..HttpClientConfig::default() };
+        ask(&HttpClient::new(&config).unwrap(), &server.address).await.unwrap();
+        assert_eq!(server.next().await.version(), version);
+    }
+}
+
+#[tokio::test]
+async fn more_requests_run_at_once_than_one_http2_connection_allows() {
+    const COUNT: usize = 150;
+    let all_there = Arc::new(tokio::sync::Barrier::new(COUNT));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let server = Mock::serve(listener, Some(Arc::new(server_config(&certificate(), None)).into()), move |_| {
+        let all_there = all_there.clone();
+        async move {
+            all_there.wait().await;
+            Response::default()
+        }
+    });
+    let client = client(&unverified());
+    for answer in futures::future::join_all((0..COUNT).map(|_| ask(&client, &server.address))).await {
+        assert_eq!(answer.unwrap().version(), http::Version::HTTP_2);
+    }
+}
+
+#[tokio::test]
+async fn an_answer_may_end_without_close_notify_unless_it_is_cut() {
+    let mut config = server_config(&certificate(), None);
+    config.alpn_protocols.clear();
+    let tls = tokio_rustls::TlsAcceptor::from(Arc::new(config));
+    for (head, is_whole) in [("HTTP/1.0 200 OK", true), ("HTTP/1.0 200 OK\r\nContent-Length: 9", false)] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (address, client) = (listener.local_addr().unwrap().to_string(), client(&unverified()));
+        let serve = async {
+            let mut stream = tls.accept(listener.accept().await.unwrap().0).await.unwrap();
+            read_head(&mut stream).await;
+            stream.write_all(format!("{head}\r\n\r\nup 1\n").as_bytes()).await.unwrap();
+            stream.flush().await.unwrap();
+        };
+        let ((), answer) = tokio::join!(serve, ask(&client, &address));
+        assert_eq!(answer.ok().map(Response::into_body), is_whole.then(|| "up 1\n".into()));
+    }
+}
+
+#[tokio::test]
+async fn a_failed_handshake_says_what_to_change() {
+    let own = certificate();
+    let (server, strict, plain) = (serve(&own, None).await, serve(&own, Some(&own)).await, Mock::accepting().await);
+    let known = TlsConfig { ca: own.cert.pem(), ..TlsConfig::default() };
+    let unknown = TlsConfig { ca: certificate().cert.pem(), server_name: NAME.into(), ..known.clone() };
+    for (config, address, words) in [
+        (known, &server.address, r#"valid for ["alerts.example"], not for "127.0.0.1"; set `server_name`"#),
+        (unknown, &server.address, "set `ca_file`"),
+        (TlsConfig { max_version: Some(TlsVersion::Tls12), ..unverified() }, &strict.address, "check `cert_file`"),
+        (unverified(), &plain.address, "use the scheme http"),
+    ] {
+        let error = crate::error::chain(&ask(&client(&config), address).await.unwrap_err());
+        assert!(error.contains(words), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_server_name_may_be_one_that_no_handshake_carries_and_a_bundle_may_have_a_broken_part() {
+    let own = generate_simple_self_signed(["*.example".to_owned()]).unwrap();
+    let server = serve(&own, None).await;
+    let ca = format!("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n{}", own.cert.pem());
+    for (name, expected) in [("*.example", true), (NAME, true), ("*.other", false)] {
+        let config = TlsConfig { ca: ca.clone(), server_name: name.into(), ..TlsConfig::default() };
+        assert_eq!(is_answered(&client(&config), &server.address).await, expected, "{name}");
     }
 }
