@@ -1,5 +1,7 @@
 //! Nodes scrape targets on loopback: beside Debian's Prometheus, in place of it, and where targets misbehave.
 mod bad_targets;
+mod certificates;
+mod honoured_labels;
 mod jobs;
 mod kubernetes;
 mod migration;
