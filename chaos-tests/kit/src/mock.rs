@@ -2,6 +2,8 @@
 //!
 //! It speaks correct HTTP/1.1 and HTTP/2 without TLS. A test of broken HTTP needs a socket of its own.
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::os::unix::net::UnixListener;
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
@@ -40,8 +42,25 @@ impl Mock {
         Self::start_at((Ipv4Addr::LOCALHOST, 0).into(), move |request| std::future::ready(answer(&request)))
     }
 
+    /// Listens like [`Self::start`], and also on a new Unix socket.
+    pub fn start_with_socket(path: &Path, answer: impl Fn(&Request) -> Response + Send + Sync + 'static) -> Self {
+        let socket = UnixListener::bind(path).unwrap_or_else(|e| panic!("listen on {}: {e}", path.display()));
+        Self::listen((Ipv4Addr::LOCALHOST, 0).into(), Some(socket), move |request| std::future::ready(answer(&request)))
+    }
+
     /// Listens on `address`, and may answer late or never. A mock on a [`crate::own_address`] can come back after an outage.
     pub fn start_at<F>(address: SocketAddr, answer: impl Fn(Request) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Response> + Send + 'static,
+    {
+        Self::listen(address, None, answer)
+    }
+
+    fn listen<F>(
+        address: SocketAddr,
+        socket: Option<UnixListener>,
+        answer: impl Fn(Request) -> F + Send + Sync + 'static,
+    ) -> Self
     where
         F: Future<Output = Response> + Send + 'static,
     {
@@ -61,7 +80,7 @@ impl Mock {
             }
         });
         let (stop, stopped) = oneshot::channel();
-        let thread = std::thread::spawn(move || serve(listener, router, stopped).expect("the mock serves"));
+        let thread = std::thread::spawn(move || serve(listener, socket, router, stopped).expect("the mock serves"));
         Self { address, url: format!("http://{address}"), requests, server: Some((stop, thread)) }
     }
 
@@ -97,6 +116,12 @@ impl Request {
         self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 
+    /// Returns the decoded values of a parameter of the query.
+    pub fn parameters(&self, name: &str) -> Vec<String> {
+        let pairs = form_urlencoded::parse(self.query.as_bytes());
+        pairs.filter(|(other, _)| other == name).map(|(_, value)| value.into_owned()).collect()
+    }
+
     /// Returns the body as text.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
@@ -120,9 +145,18 @@ pub fn json_reply(status: u16, body: &serde_json::Value) -> Response {
     reply(status, &[("content-type", "application/json")], body.to_string())
 }
 
-fn serve(listener: TcpListener, router: axum::Router, stopped: oneshot::Receiver<()>) -> std::io::Result<()> {
+fn serve(
+    listener: TcpListener,
+    socket: Option<UnixListener>,
+    router: axum::Router,
+    stopped: oneshot::Receiver<()>,
+) -> std::io::Result<()> {
     listener.set_nonblocking(true)?;
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+        if let Some(socket) = socket {
+            socket.set_nonblocking(true)?;
+            tokio::spawn(axum::serve(tokio::net::UnixListener::from_std(socket)?, router.clone()).into_future());
+        }
         tokio::select! {
             served = axum::serve(tokio::net::TcpListener::from_std(listener)?, router).into_future() => served,
             _ = stopped => Ok(()),
