@@ -2,11 +2,15 @@
 //!
 //! Each kind is a function that looks again and again and publishes groups of targets. It keeps the last good answer
 //! while its source fails.
+mod api;
+mod consul;
 mod counters;
 mod dns;
+pub mod docker;
 mod file;
 pub(super) mod kubernetes;
 mod list;
+mod meta;
 #[cfg(test)]
 pub(super) mod tests;
 mod url;
@@ -19,6 +23,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
+pub use self::api::ApiError;
 pub(crate) use self::counters::kubernetes_bytes;
 pub use self::counters::{Counter, counters};
 pub use self::kubernetes::pod_watch::{NoNamespace, PodChange, PodWatch, PodWatchState};
@@ -133,6 +138,12 @@ impl Discoverer {
         for config in &config.kubernetes_sd_configs {
             tasks.spawn(kubernetes::run(config.clone(), publisher("kubernetes_sd_configs")));
         }
+        for config in &config.docker_sd_configs {
+            tasks.spawn(docker::run(config.clone(), publisher("docker_sd_configs")));
+        }
+        for config in &config.consul_sd_configs {
+            tasks.spawn(consul::run(config.clone(), publisher("consul_sd_configs")));
+        }
         Self { found, _tasks: tasks }
     }
 
@@ -183,10 +194,13 @@ impl Publisher {
     }
 }
 
-/// Reads bytes as an answer of HTTP discovery, and as a page and an event of each Kubernetes role. It must not panic.
+/// Reads bytes as an answer of HTTP discovery, Docker and Consul, and as a page and an event of each Kubernetes role.
+/// It must not panic.
 pub fn fuzz(bytes: &[u8]) {
     drop(list::json(bytes, "fuzz", ("__meta_url", "fuzz")));
     kubernetes::fuzz(bytes);
+    docker::fuzz(bytes);
+    consul::fuzz(bytes);
 }
 
 fn static_groups(configs: &[StaticConfig]) -> Vec<TargetGroup> {
@@ -196,6 +210,6 @@ fn static_groups(configs: &[StaticConfig]) -> Vec<TargetGroup> {
 }
 
 /// Time between two looks at a source.
-fn interval(configured: Interval) -> Duration {
+pub fn interval(configured: Interval) -> Duration {
     Duration::from_millis(configured.0).max(INTERVAL_MIN)
 }

@@ -43,7 +43,7 @@ pub(crate) fn without_password<S: Serializer>(url: &str, serializer: S) -> Resul
     serializer.serialize_str(&hide_password(url))
 }
 
-fn hide_password(url: &str) -> String {
+pub(crate) fn hide_password(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     let authority = &rest[..rest.find(['/', '?', '#']).unwrap_or(rest.len())];
     let Some((user, _)) = authority.rsplit_once('@') else { return url.to_owned() };

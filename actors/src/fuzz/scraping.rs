@@ -112,10 +112,19 @@ const BODIES: [&str; 6] = [
 "rules":[{"host":"a.example.org","http":{"paths":[{"path":"/p"}]}}]}"#,
 ];
 
-/// A list of HTTP discovery, and a page and an event for each role of Kubernetes discovery.
+const CONTAINERS: &str = r#"[{"Id":"a","Names":["/a"],"Labels":{"b.c":"d"},"HostConfig":{"NetworkMode":"container:b"},
+"Ports":[{"IP":"::","PrivatePort":80,"PublicPort":81,"Type":"tcp"}]},
+{"Id":"b","Name":"n","NetworkSettings":{"Networks":{"n":{"NetworkID":"b","IPAddress":"192.0.2.1"},"m":null}}}]"#;
+const INSTANCES: &str = r#"[{"Node":{"Node":"a","Address":"192.0.2.1","Meta":{"b":"c"},"TaggedAddresses":null},
+"Service":{"ID":"d","Port":80,"Tags":["e"]},"Checks":[{"CheckID":"serfHealth","Status":"warning"}]}]"#;
+
+/// Lists of HTTP discovery, Docker and Consul, and a page and an event for each role of Kubernetes discovery.
 pub(super) fn answers() -> Vec<Vec<u8>> {
     let objects = BODIES.iter().map(|body| format!("{{{METADATA},{body}}}"));
     let page = |object: &str| format!(r#"{{"metadata":{{"resourceVersion":"8","continue":"c"}},"items":[{object}]}}"#);
     let answers = objects.flat_map(|object| [page(&object), format!(r#"{{"type":"MODIFIED","object":{object}}}"#)]);
-    answers.chain([HTTP_LIST, BOOKMARK, EXPIRED].map(str::to_owned)).map(String::into_bytes).collect()
+    answers
+        .chain([HTTP_LIST, CONTAINERS, INSTANCES, BOOKMARK, EXPIRED].map(str::to_owned))
+        .map(String::into_bytes)
+        .collect()
 }

@@ -143,6 +143,12 @@ impl<'f> Checker<'f> {
         for source in &mut sources.kubernetes_sd_configs {
             self.note(source.place, discovery::settle_kubernetes(source));
         }
+        for source in &mut sources.docker_sd_configs {
+            self.note(source.place, discovery::settle_docker(source));
+        }
+        for source in &mut sources.consul_sd_configs {
+            self.note(source.place, discovery::settle_consul(source));
+        }
     }
 }
 

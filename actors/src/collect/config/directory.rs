@@ -44,6 +44,8 @@ impl Discovery {
         let files = sources.file_sd_configs.iter_mut().flat_map(|source| &mut source.files);
         files.for_each(|path| join(directory, path));
         sources.http_sd_configs.iter_mut().for_each(|source| source.http.set_directory(directory));
+        sources.docker_sd_configs.iter_mut().for_each(|source| source.http.set_directory(directory));
+        sources.consul_sd_configs.iter_mut().for_each(|source| source.http.set_directory(directory));
         for source in &mut sources.kubernetes_sd_configs {
             join(directory, &mut source.kubeconfig_file);
             source.http.set_directory(directory);

@@ -1,20 +1,21 @@
 //! Service discovery: the kinds that Trine supports, and the names of the others.
+mod api;
+
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use serde::de::{self, IgnoredAny, MapAccess};
 use serde::{Deserialize, Deserializer, Serialize};
 
+pub use self::api::{ApiAddress, ConsulSdConfig, DockerFilter, DockerSdConfig};
 use super::{Duration, HttpClientConfig, Place};
 use crate::collect::section::{Field, Section, empty};
 
 /// Kinds of discovery that Prometheus has and Trine does not.
-const UNSUPPORTED: [&str; 32] = [
+const UNSUPPORTED: [&str; 30] = [
     "aws_sd_configs",
     "azure_sd_configs",
-    "consul_sd_configs",
     "digitalocean_sd_configs",
-    "docker_sd_configs",
     "dockerswarm_sd_configs",
     "ec2_sd_configs",
     "ecs_sd_configs",
@@ -58,6 +59,10 @@ section! {
         pub dns_sd_configs: Vec<DnsSdConfig>,
         #[serde(skip_serializing_if = "empty")]
         pub kubernetes_sd_configs: Vec<KubernetesSdConfig>,
+        #[serde(skip_serializing_if = "empty")]
+        pub docker_sd_configs: Vec<DockerSdConfig>,
+        #[serde(skip_serializing_if = "empty")]
+        pub consul_sd_configs: Vec<ConsulSdConfig>,
     }
 }
 
@@ -66,7 +71,7 @@ section! {
 pub struct Discovery {
     #[serde(flatten)]
     pub supported: Supported,
-    /// Kinds of the other sources, such as `consul`. Their settings are not kept.
+    /// Kinds of the other sources, such as `ec2`. Their settings are not kept.
     #[serde(skip)]
     pub unsupported: Vec<String>,
 }
@@ -75,8 +80,11 @@ impl Discovery {
     /// Says which sources Trine cannot use.
     pub fn reason(&self) -> Option<String> {
         let kinds = self.unsupported.join(", ");
-        let known = "static, file, http, dns and kubernetes";
-        (!kinds.is_empty()).then(|| format!("service discovery of kind {kinds} is not supported, only {known}"))
+        let known = "static, file, http, dns, kubernetes, docker and consul";
+        (!kinds.is_empty())
+            .then(|| format!("service discovery of kind {kinds} is not supported, only {known}"))
+            .or_else(|| self.docker_sd_configs.iter().find_map(DockerSdConfig::reason))
+            .or_else(|| self.consul_sd_configs.iter().find_map(ConsulSdConfig::reason))
     }
 
     /// Gives a kubeconfig to the Kubernetes sources that name no cluster.

@@ -24,6 +24,8 @@ impl PrometheusConfig {
             add(http, &mut files);
             files.extend(discovery.file_sd_configs.iter().flat_map(|s| &s.files).map(|path| ("file_sd_configs", path)));
             discovery.http_sd_configs.iter().for_each(|source| add(&source.http, &mut files));
+            discovery.docker_sd_configs.iter().for_each(|source| add(&source.http, &mut files));
+            discovery.consul_sd_configs.iter().for_each(|source| add(&source.http, &mut files));
             for source in &discovery.kubernetes_sd_configs {
                 add(&source.http, &mut files);
                 files.push(("kubeconfig_file", &source.kubeconfig_file));

@@ -117,11 +117,41 @@ alerting: {alertmanagers: [{static_configs: [{targets: ['a:9093']}], path_prefix
 
 #[test]
 fn jobs_with_unknown_discovery_are_kept_with_the_reason() {
-    let text = "scrape_configs: [{job_name: a, consul_sd_configs: [{server: x}]}, {job_name: b}]";
+    let text = "scrape_configs: [{job_name: a, ec2_sd_configs: [{region: x}]}, {job_name: b}]";
     let Loaded { config, unsupported, .. } = loaded(text).unwrap();
     assert_eq!(config.scrape_configs.len(), 2);
-    let reason = "service discovery of kind consul is not supported, only static, file, http, dns and kubernetes";
+    let reason =
+        "service discovery of kind ec2 is not supported, only static, file, http, dns, kubernetes, docker and consul";
     assert_eq!(unsupported, [("a".to_owned(), reason.to_owned())]);
+}
+
+#[test]
+fn sources_of_docker_and_consul_are_checked_for_jobs_and_alertmanagers() {
+    let files = |sources: &str| {
+        [
+            format!("scrape_configs: [{{job_name: a, {sources}}}]"),
+            format!("alerting: {{alertmanagers: [{{{sources}}}]}}"),
+        ]
+    };
+    for (sources, words) in [
+        ("docker_sd_configs: [{port: 1}]", "host missing"),
+        ("consul_sd_configs: [{server: ' '}]", "requires a server address"),
+        ("consul_sd_configs: [{server: h, username: a, basic_auth: {username: b}}]", "password and basic auth"),
+        ("consul_sd_configs: [{server: h, token: a, authorization: {credentials: b}}]", "token, authorization, or"),
+    ] {
+        for text in files(sources) {
+            let error = loaded(&text).map(drop).unwrap_err().to_string();
+            assert!(error.contains(words), "{text}: {error}");
+        }
+    }
+    // Prometheus loads this file, so only the one job must not run.
+    for text in files("docker_sd_configs: [{host: 'npipe:////./pipe/docker_engine'}]") {
+        assert!(loaded(&text).unwrap().unsupported[0].1.contains("must be unix:///PATH"), "{text}");
+    }
+    for text in files("consul_sd_configs: [{server: h, token: sesame, username: ann, password: sesame}]") {
+        let shown = config(&text).to_yaml().unwrap();
+        assert!(shown.contains("basic_auth") && !shown.contains("sesame"), "{shown}");
+    }
 }
 
 #[test]

@@ -10,6 +10,7 @@ use crate::collect::kubernetes;
 pub type Counter = (&'static str, Vec<(&'static str, String)>, u64);
 
 pub(super) static HTTP_FAILURES: AtomicU64 = AtomicU64::new(0);
+pub(super) static CONSUL_FAILURES: AtomicU64 = AtomicU64::new(0);
 pub(super) static DNS_FAILURES: AtomicU64 = AtomicU64::new(0);
 pub(super) static FILE_ERRORS: AtomicU64 = AtomicU64::new(0);
 pub(super) static KUBERNETES_BYTES: AtomicU64 = AtomicU64::new(0);
@@ -34,6 +35,7 @@ pub(crate) fn kubernetes_bytes() -> u64 {
 /// Returns all counters. Rows with one name follow each other.
 pub fn counters() -> Vec<Counter> {
     let mut rows = vec![
+        ("prometheus_sd_consul_rpc_failures_total", Vec::new(), CONSUL_FAILURES.load(Relaxed)),
         ("prometheus_sd_dns_lookup_failures_total", Vec::new(), DNS_FAILURES.load(Relaxed)),
         ("prometheus_sd_file_read_errors_total", Vec::new(), FILE_ERRORS.load(Relaxed)),
         ("prometheus_sd_http_failures_total", Vec::new(), HTTP_FAILURES.load(Relaxed)),

@@ -83,3 +83,9 @@ fn damaged_answers_cause_no_panic() {
         }
     }
 }
+
+/// All labels of the target at an address as `name=value`, without the prefix of its kind of discovery.
+pub(crate) fn labels_at(found: &Found, address: &str, prefix: &str) -> Vec<String> {
+    let labels = found.groups().flat_map(TargetGroup::targets).find(|labels| labels[ADDRESS] == address).unwrap();
+    labels.iter().filter_map(|(name, value)| Some(format!("{}={value}", name.strip_prefix(prefix)?))).collect()
+}

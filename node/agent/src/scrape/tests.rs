@@ -188,9 +188,9 @@ fn a_bad_file_is_refused_by_line_and_parts_without_effect_are_named() {
 scrape_configs:
 - {job_name: services, kubernetes_sd_configs: [{role: service}]}
 - {job_name: pods, kubernetes_sd_configs: [{role: pod}]}
-- {job_name: consul, consul_sd_configs: []}";
+- {job_name: ec2, ec2_sd_configs: []}";
     let notices = checked(file).unwrap();
-    let starts = ["remote_write has no", "the job \"services\" at line 3 does not run", "the job \"consul\" at line 5"];
+    let starts = ["remote_write has no", "the job \"services\" at line 3 does not run", "the job \"ec2\" at line 5"];
     assert_eq!(notices.len(), starts.len(), "{notices:?}");
     assert!(notices.iter().zip(starts).all(|(notice, start)| notice.starts_with(start)), "{notices:?}");
 }

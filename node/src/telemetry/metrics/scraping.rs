@@ -16,6 +16,7 @@ metrics! {
     Counter "prometheus_sd_refresh_failures_total" ["config", "mechanism"] "Failed looks at a source of the job's discovery.";
     Counter "prometheus_sd_file_read_errors_total" [] "Files of discovery that could not be read.";
     Counter "prometheus_sd_dns_lookup_failures_total" [] "Failed lookups of DNS discovery.";
+    Counter "prometheus_sd_consul_rpc_failures_total" [] "Failed requests of Consul discovery.";
     Counter "prometheus_sd_http_failures_total" [] "Failed requests of HTTP discovery.";
     Counter "prometheus_sd_kubernetes_failures_total" [] "Failed lists and watches of Kubernetes' API.";
     Counter "prometheus_sd_kubernetes_events_total" ["event", "role"] "Changes of Kubernetes objects that were received.";

@@ -1,7 +1,9 @@
 //! Settings of service discovery.
 use crate::collect::config::discovery::{
-    DnsRecordType, DnsSdConfig, FileSdConfig, HttpSdConfig, KubernetesRole, KubernetesSdConfig, StaticConfig,
+    ConsulSdConfig, DnsRecordType, DnsSdConfig, DockerSdConfig, FileSdConfig, HttpSdConfig, KubernetesRole,
+    KubernetesSdConfig, StaticConfig,
 };
+use crate::collect::config::http::BasicAuth;
 use crate::collect::config::{Duration, HttpClientConfig};
 use crate::collect::names::NameScheme;
 use crate::collect::section::Invalid;
@@ -107,6 +109,34 @@ fn check_selectors(source: &KubernetesSdConfig, role: KubernetesRole) -> Result<
         }
     }
     Ok(())
+}
+
+pub(super) fn settle_docker(source: &mut DockerSdConfig) -> Result<(), Invalid> {
+    settle_interval(&mut source.refresh_interval, DockerSdConfig::default().refresh_interval);
+    if source.host.is_empty() {
+        return Err("host missing".into());
+    }
+    source.http.settle()
+}
+
+pub(super) fn settle_consul(source: &mut ConsulSdConfig) -> Result<(), Invalid> {
+    settle_interval(&mut source.refresh_interval, ConsulSdConfig::default().refresh_interval);
+    let ConsulSdConfig { server, username, password, token, http, .. } = source;
+    if server.trim().is_empty() {
+        return Err("consul SD configuration requires a server address".into());
+    }
+    if !username.is_empty() || !password.is_empty() {
+        if http.basic_auth.is_some() {
+            let names = "consul SD configuration username and password and basic auth";
+            return Err(format!("at most one of {names} can be configured").into());
+        }
+        let (username, password) = (std::mem::take(username), std::mem::take(password));
+        http.basic_auth = Some(BasicAuth { username, password, ..BasicAuth::default() });
+    }
+    if !token.is_empty() && (http.authorization.is_some() || http.oauth2.is_some()) {
+        return Err("at most one of consul SD token, authorization, or oauth2 can be configured".into());
+    }
+    http.settle()
 }
 
 fn settle_interval(interval: &mut Duration, default: Duration) {

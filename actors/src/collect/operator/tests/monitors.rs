@@ -94,12 +94,12 @@ fn a_bad_object_is_named_with_its_reason_and_the_others_run() {
         expected.push((format!("serviceMonitor/monitoring/m{number}"), reason));
     }
     apply(&mut objects, "ServiceMonitor", "good", "{endpoints: [{bearerTokenSecret: {name: '', key: ''}}]}");
-    apply(&mut objects, "ScrapeConfig", "a", "{consulSDConfigs: [{server: x}]}");
+    apply(&mut objects, "ScrapeConfig", "a", "{ec2SDConfigs: [{region: x}]}");
     apply(&mut objects, "ScrapeConfig", "b", "{fileSDConfigs: [{files: [/etc/a.json]}]}");
     apply(&mut objects, "PrometheusRule", "bad", "{groups: [{name: g, rules: [{record: a, expr: 'up +'}]}]}");
     let good = "{groups: [{name: g, partial_response_strategy: warn, rules: [{record: a, expr: 1}]}]}";
     apply(&mut objects, "PrometheusRule", "good", good);
-    expected.push(("scrapeConfig/monitoring/a".to_owned(), "kind consul is not supported"));
+    expected.push(("scrapeConfig/monitoring/a".to_owned(), "kind ec2 is not supported"));
     expected.push(("scrapeConfig/monitoring/b".to_owned(), "is outside"));
     expected.push(("prometheusRule/monitoring/bad".to_owned(), "parse"));
 
@@ -126,7 +126,7 @@ fn the_prometheus_object_sets_limits_classes_and_additional_parts() {
          additionalAlertManagerConfigs: {{name: absent, key: k, optional: true}}"
         ),
     );
-    set_secret(&mut objects, "monitoring", "jobs", "- job_name: more\n- {job_name: other, consul_sd_configs: [{}]}");
+    set_secret(&mut objects, "monitoring", "jobs", "- job_name: more\n- {job_name: other, ec2_sd_configs: [{}]}");
     set_secret(&mut objects, "monitoring", "rules", "- {action: labeldrop, regex: a}");
     let spec = "{sampleLimit: 500, honorLabels: true, staticConfigs: [{targets: [t]}], tlsConfig: {serverName: t}, \
                 relabelings: [{targetLabel: owner, replacement: other}]}";
@@ -142,4 +142,22 @@ fn the_prometheus_object_sets_limits_classes_and_additional_parts() {
     let refused: Vec<_> = loaded.unsupported.iter().map(|(name, _)| name).collect();
     assert_eq!(refused, ["prometheusRule/monitoring/r", "other of prometheus/monitoring/k8s"]);
     assert_eq!((loaded.config.alerting.alert_relabel_configs.len(), loaded.notices.len()), (1, 1));
+}
+
+#[test]
+fn a_scrape_config_asks_consul_and_docker_but_no_socket_of_the_node() {
+    let mut objects = Objects::default();
+    set_server(&mut objects, ALL);
+    set_secret(&mut objects, "monitoring", "consul", "word");
+    let spec = "{consulSDConfigs: [{server: 'c:1', scheme: HTTPS, tokenRef: {name: consul, key: k}, allowStale: false, \
+                nodeMeta: {a: b}}], dockerSDConfigs: [{host: 'tcp://d:1', filters: [{name: label, values: [a]}]}]}";
+    apply(&mut objects, "ScrapeConfig", "a", spec);
+    apply(&mut objects, "ScrapeConfig", "b", "{dockerSDConfigs: [{host: 'unix:///none/docker.sock'}]}");
+    let loaded = load(&objects);
+    let sources = &job(&loaded, "scrapeConfig/monitoring/a").discovery;
+    let consul = &sources.consul_sd_configs[0];
+    assert_eq!(consul.address().unwrap().to_string(), "https://c:1");
+    assert_eq!((consul.token.expose(), consul.allow_stale, consul.node_meta.len()), ("word", false, 1));
+    assert_eq!(sources.docker_sd_configs[0].filters[0].values, ["a"]);
+    assert!(matches!(&loaded.unsupported[..], [(_, why)] if why.contains("docker.sock is outside")));
 }

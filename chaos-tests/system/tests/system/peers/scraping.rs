@@ -1,5 +1,6 @@
 //! Nodes scrape targets on loopback: beside Debian's Prometheus, in place of it, and where targets misbehave.
 mod bad_targets;
+mod daemons;
 mod jobs;
 mod kubernetes;
 mod migration;

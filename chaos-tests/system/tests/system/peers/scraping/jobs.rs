@@ -12,13 +12,13 @@ use crate::peers::{TIMEOUT, data, items, last, protocol_cluster, settled_cluster
 const PROTOBUF: &str = "application/vnd.google.protobuf";
 /// The user `scraper` with the password `open sesame`.
 const CREDENTIALS: &str = "Basic c2NyYXBlcjpvcGVuIHNlc2FtZQ==";
-const UNSUPPORTED: &str = "service discovery of kind consul is not supported";
+const UNSUPPORTED: &str = "service discovery of kind ec2 is not supported";
 
 fn config(address: &str) -> String {
     let targets = format!("static_configs: [{{targets: ['{address}']}}]");
     format!(
         "{GLOBAL}scrape_configs:
-- {{job_name: consul, consul_sd_configs: [{{server: '{address}'}}], {targets}}}
+- {{job_name: ec2, ec2_sd_configs: [{{endpoint: '{address}'}}], {targets}}}
 - {{job_name: known, metrics_path: /private, basic_auth: {{username: scraper, password_file: password}}, {targets}}}
 - {{job_name: stranger, metrics_path: /private, basic_auth: {{username: scraper, password: other}}, {targets}}}
 - {{job_name: native, metrics_path: /native, scrape_native_histograms: true, {targets}}}
@@ -64,17 +64,13 @@ async fn each_job_runs_with_its_own_settings() {
     until_series(node, "{name='stays'}", 6).await;
     assert_eq!(query(node, "queue_length{name='leaves'}[5m]").await.unwrap().len(), 1, "its samples stay");
 
-    assert_eq!(query(node, "{job='consul'}").await, Ok(Vec::new()));
+    assert_eq!(query(node, "{job='ec2'}").await, Ok(Vec::new()));
     for path in ["/api/v1/targets", "/api/v1/notifications"] {
         let answer = node.get(path, &[]).await.text();
         assert!(answer.contains(UNSUPPORTED), "{path}: {answer}");
     }
     let shown = trine_targets(node, &[]);
-    assert_eq!(
-        shown.lines().filter(|line| line.contains("consul") && line.contains(UNSUPPORTED)).count(),
-        1,
-        "{shown}"
-    );
+    assert_eq!(shown.lines().filter(|line| line.contains("ec2") && line.contains(UNSUPPORTED)).count(), 1, "{shown}");
     assert!(shown.contains("  team-a  ") && shown.contains("HTTP status 401"), "{shown}");
     let check = Command::new(binary()).args(["check", "config"]).arg(&file).output().unwrap();
     assert!(!check.status.success() && String::from_utf8_lossy(&check.stderr).contains(UNSUPPORTED), "{check:?}");
