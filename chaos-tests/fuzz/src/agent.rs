@@ -5,12 +5,13 @@ use trine_agent::board::Board;
 use trine_agent::line::Labels;
 use trine_agent::outbox::{Bounds, ClientConfig, Outbox};
 use trine_agent::stage::{Pipeline, Registry, StageConfig};
-use trine_agent::{config, files, journal, otlp, outbox, push_api, stage, syslog, targets};
+use trine_agent::{config, docker, files, journal, otlp, outbox, push_api, stage, syslog, targets};
 
 use crate::seeds::{self, texts};
 
-pub(crate) const TARGETS: [crate::Decoder; 9] = [
+pub(crate) const TARGETS: [crate::Decoder; 10] = [
     ("agent_config", config::fuzz),
+    ("agent_docker", docker::fuzz),
     ("agent_files", files::fuzz),
     ("agent_journal", journal::fuzz),
     ("agent_otlp", otlp::fuzz),
@@ -30,8 +31,15 @@ scrape_configs:
     kubernetes_sd_configs: [{role: pod}]
     relabel_configs: [{source_labels: [a], regex: '(.*)', target_label: __path__}]
     pipeline_stages: [cri: {}, match: {selector: '{a=\"b\"}', stages: [regex: {expression: '(?P<c>.)'}]}]
+  - {job_name: docker, docker_sd_configs: [{host: 'tcp://127.0.0.1:1', filters: [{name: label, values: [a]}]}]}
   - {job_name: journal, journal: {max_age: 12h}}
   - {job_name: syslog, syslog: {listen_address: '127.0.0.1:0'}}",
+];
+/// A log with frames, a log of a terminal, and a checkpoint.
+const DOCKER_LOGS: [&str; 3] = [
+    "\x01\0\0\0\0\0\0\x222026-01-02T15:04:05.123456789Z one\x02\0\0\0\0\0\0\x212026-01-02T15:04:06.123456789Z a\n",
+    "2026-01-02T15:04:05.123456789Z $ 2026-01-02T16:04:06.123456789+01:00 two\r\nthree\n",
+    "TRAD\x01\x09\x01\0\0\0\0\0\0\0\x12\x0b\x09\x02\0\0\0\0\0\0\0\x10\x03\x32\x03web",
 ];
 const FILES: [&str; 4] = [
     "positions:\n  /var/log/pods/a/0.log: \"1234\"\n  journal-system: s=1;i=2\n",
@@ -57,6 +65,7 @@ pub(crate) fn seeds(target: &str) -> Vec<Vec<u8>> {
     let same_as = |others: &[&str]| others.iter().flat_map(|other| seeds::of(other)).collect::<Vec<_>>();
     match target {
         "agent_config" => texts(&CONFIGS),
+        "agent_docker" => texts(&DOCKER_LOGS),
         "agent_files" => texts(&FILES),
         "agent_journal" => vec![journal_file()],
         "agent_otlp" => {

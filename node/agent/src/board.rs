@@ -32,7 +32,7 @@ pub struct Status {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SourceState {
-    /// `file`, `journal`, `syslog`, `push`, `otlp` or `scrape`.
+    /// `file`, `journal`, `docker`, `syslog`, `push`, `otlp` or `scrape`.
     pub kind: String,
     pub job: String,
     /// Path, address or URL.

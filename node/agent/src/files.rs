@@ -15,7 +15,7 @@ mod checkpoint;
 mod claims;
 mod folders;
 mod format;
-mod former;
+pub(crate) mod former;
 mod generation;
 mod handle;
 mod inbox;

@@ -6,6 +6,7 @@
 //! command run                                   flags, start, reload, stop
 //! error                                         errors that end the command
 //! config server                                 Promtail's file; /ready, /metrics and /status
+//! docker                                        the source that asks Docker's API
 //! files journal syslog push_api otlp scrape     sources
 //! intake                                        parts that the journal and the listeners share
 //! targets stage outbox                          paths with labels, pipelines, the way to a receiver
@@ -16,6 +17,7 @@ pub mod board;
 pub mod columns;
 mod command;
 pub mod config;
+pub mod docker;
 mod error;
 pub mod files;
 pub mod intake;

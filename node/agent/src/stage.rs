@@ -36,6 +36,7 @@ pub use options::Size;
 pub use pipeline::Pipeline;
 pub use registry::{METRICS, Registry};
 pub use session::Session;
+pub(crate) use timestamp::read_rfc3339;
 
 use crate::line::{Labels, Line};
 

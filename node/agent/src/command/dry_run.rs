@@ -146,4 +146,25 @@ mod tests {
         assert!(printed.ends_with(&format!("\t{{filename={log:?}}}\tone\ttenant team\n")), "{printed}");
         assert!(receiver.requests().is_empty() && !state.exists());
     }
+
+    #[tokio::test]
+    async fn a_check_asks_no_daemon_and_a_dry_run_prints_the_lines_of_containers() {
+        let (dir, docker) = (tempfile::tempdir().unwrap(), trine_test_kit::DockerMock::start());
+        docker.run("web", serde_json::json!({}));
+        docker.write("web", trine_test_kit::DockerMock::STDOUT, crate::line::now_ns(), "one\n");
+        let rule = "{source_labels: [__meta_docker_container_name], target_label: name}";
+        let job =
+            format!("{{job_name: a, docker_sd_configs: [{{host: '{}'}}], relabel_configs: [{rule}]}}", docker.host);
+        std::fs::write(dir.path().join("config.yml"), format!("scrape_configs: [{job}]")).unwrap();
+        let plan =
+            Plan::load(&Options { config_file: Some(dir.path().join("config.yml")), ..Options::default() }).unwrap();
+        assert!(plan.all_notices().unwrap().is_empty() && docker.server.requests().is_empty());
+        let mut printed = String::new();
+        let print_once = |text: &str| {
+            printed += text;
+            Err(Error::ReaderGone)
+        };
+        assert!(matches!(run(plan, print_once, tokio::time::sleep(PATIENCE)).await, Err(Error::ReaderGone)));
+        assert!(printed.ends_with("\t{name=\"/web\"}\tone\n"), "{printed}");
+    }
 }

@@ -3,7 +3,9 @@ use std::sync::LazyLock;
 
 use serde::de::MapAccess;
 use serde::{Deserialize, Deserializer};
+use trine_actors::collect::config::discovery::DockerSdConfig;
 use trine_actors::collect::config::{Discovery, Place, settle_log_job};
+use trine_actors::collect::discovery::docker::Docker;
 use trine_actors::collect::relabel::Rule;
 use trine_actors::collect::section::{self, Section};
 use trine_query::yaml;
@@ -40,7 +42,8 @@ const UNSUPPORTED: [&str; 9] = [
     "windows_events",
 ];
 
-const SUPPORTED: &str = "static_configs, file_sd_configs, kubernetes_sd_configs, journal, syslog and loki_push_api";
+const SUPPORTED: &str =
+    "static_configs, file_sd_configs, kubernetes_sd_configs, docker_sd_configs, journal, syslog and loki_push_api";
 
 /// A job. All of its sources share its rules and stages.
 #[derive(Clone, Debug, Default)]
@@ -51,6 +54,8 @@ pub struct Job {
     /// `None` for a job that reads no files.
     pub finder: Option<Finder>,
     pub discovery: Discovery,
+    /// Daemons whose containers are read through their API. A loaded plan has none of them in `discovery`.
+    pub docker: Vec<DockerSdConfig>,
     pub encoding: Encoding,
     pub decompression: Decompression,
     pub journal: Option<JournalConfig>,
@@ -81,7 +86,13 @@ pub(super) fn settle(jobs: &mut [Job]) -> Vec<yaml::Error> {
         } else if let Some(line) = names.insert(name.clone(), place.line) {
             refuse(format!("the job at line {line} is called {name:?}, too; give each job a name of its own"));
         }
-        if job.finder.is_none() && job.journal.is_none() && job.syslog.is_none() && job.push.is_none() {
+        let has_containers = !job.discovery.docker_sd_configs.is_empty();
+        if job.finder.is_none()
+            && !has_containers
+            && job.journal.is_none()
+            && job.syslog.is_none()
+            && job.push.is_none()
+        {
             refuse(format!("the job {name:?} has nothing to read; give it one of {SUPPORTED}"));
         }
         if let Err(error) = Pipeline::new(&job.stages, name, &Registry::silent()) {
@@ -89,6 +100,11 @@ pub(super) fn settle(jobs: &mut [Job]) -> Vec<yaml::Error> {
             errors.push(yaml::Error::new((0, 0), error_chain(&error)));
         }
         errors.extend(settle_log_job(&mut job.discovery, &mut job.relabel));
+        job.docker = std::mem::take(&mut job.discovery.supported.docker_sd_configs);
+        for source in job.docker.iter().filter(|source| !source.host.is_empty()) {
+            let why = source.reason().or_else(|| Docker::new(source).err().map(|error| error_chain(&error)));
+            errors.extend(why.map(|why| yaml::Error::new((source.place.line, source.place.column), why)));
+        }
     }
     errors
 }
@@ -113,13 +129,9 @@ impl Section for Job {
                 self.finder = Some(Finder::Discovery);
                 return self.discovery.read_field(name, map);
             }
+            "docker_sd_configs" => return self.discovery.read_field(name, map),
             _ if UNSUPPORTED.contains(&name) || Discovery::names().contains(&name) => {
-                let hint = if name == "docker_sd_configs" {
-                    ". Without a file, the agent reads Docker's containers"
-                } else {
-                    ""
-                };
-                return Err(unsupported(name, &format!("one of {SUPPORTED}{hint}")));
+                return Err(unsupported(name, &format!("one of {SUPPORTED}")));
             }
             _ => return Ok(false),
         }

@@ -18,7 +18,7 @@ const TORN_LINES_MAX: usize = 8;
 
 /// The positions of the agent that ran before this one.
 #[derive(Debug, Default)]
-pub(super) struct Former {
+pub(crate) struct Former {
     positions: HashMap<PathBuf, Position>,
     /// Whether a file is torn, so that a path without a position may have had one.
     pub(super) is_damaged: bool,
@@ -26,16 +26,16 @@ pub(super) struct Former {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Position {
+pub(crate) struct Position {
     /// Bytes of a plain file, or lines of a compressed one.
-    pub(super) offset: u64,
+    pub(crate) offset: u64,
     /// Time at which the former agent wrote its file. The position belongs to the file that had the name then.
-    pub(super) saved_ns: i64,
+    pub(crate) saved_ns: i64,
 }
 
 impl Former {
     /// Reads the files that exist.
-    pub(super) fn load(paths: &[PathBuf]) -> Self {
+    pub(crate) fn load(paths: &[PathBuf]) -> Self {
         let mut former = Self::default();
         for path in paths {
             let problem = match former.add(path) {
@@ -70,7 +70,7 @@ impl Former {
         Ok(is_whole && (bytes.len() as u64) < FILE_BYTES_MAX)
     }
 
-    pub(super) fn get(&self, path: &Path) -> Option<Position> {
+    pub(crate) fn get(&self, path: &Path) -> Option<Position> {
         self.positions.get(path).copied()
     }
 }

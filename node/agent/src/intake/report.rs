@@ -12,7 +12,7 @@ use crate::board::{Board, Kind, Loss, Metric, Part, SourceState, Status};
 const RECEIVED: Metric = Metric {
     name: "trine_agent_received_total",
     kind: Kind::Counter,
-    help: "Journal entries, syslog messages, pushed lines and OTLP items that have arrived.",
+    help: "Journal entries, lines from Docker's API, syslog messages, pushed lines and OTLP items that have arrived.",
 };
 const FILTERED: Metric = Metric {
     name: "trine_agent_received_filtered_total",

@@ -7,6 +7,7 @@ use tracing::error;
 
 use crate::board::Board;
 use crate::config::{Finder, Job, Plan};
+use crate::docker::{Containers, DockerJob};
 use crate::error::Error;
 use crate::files::{self, FileJob, Files};
 use crate::journal::{self, Journal, JournalJob};
@@ -26,6 +27,7 @@ pub(super) struct Sources {
     targets: Vec<Option<Targets>>,
     files: Vec<Files>,
     journals: Vec<Journal>,
+    containers: Vec<Containers>,
     syslogs: Vec<Syslog>,
     pushes: Vec<PushApi>,
     otlp: Option<Otlp>,
@@ -70,14 +72,16 @@ impl Sources {
             let pipelines = first.take().map_or_else(|| pipelines(plan, &Registry::silent()), Ok)?;
             self.read_files(plan, &pipelines, outbox, board)?;
             self.read_journals(plan, &pipelines, outbox, board)?;
+            self.read_containers(plan, &pipelines, outbox, board)?;
         }
         Ok(())
     }
 
     /// Ends all sources at once. Each hands over what it holds.
     pub(super) async fn stop(&mut self) {
-        let Self { targets, files, journals, syslogs, pushes, otlp, scrapes } = std::mem::take(self);
+        let Self { targets, files, journals, containers, syslogs, pushes, otlp, scrapes } = std::mem::take(self);
         let mut listeners = JoinSet::new();
+        containers.into_iter().for_each(|containers| drop(listeners.spawn(containers.stop())));
         syslogs.into_iter().for_each(|syslog| drop(listeners.spawn(syslog.stop())));
         pushes.into_iter().for_each(|push| drop(listeners.spawn(push.stop())));
         otlp.into_iter().for_each(|otlp| drop(listeners.spawn(otlp.stop())));
@@ -171,6 +175,22 @@ impl Sources {
             let own =
                 JournalJob { name: job.name.clone(), config, relabel: job.relabel.clone(), pipeline: pipeline.clone() };
             self.journals.push(Journal::start(own, &settings, outbox.clone(), board).map_err(failed(job))?);
+        }
+        Ok(())
+    }
+
+    fn read_containers(
+        &mut self,
+        plan: &Plan,
+        pipelines: &[Pipeline],
+        outbox: &Outbox,
+        board: &Board,
+    ) -> Result<(), Error> {
+        for (job, pipeline) in plan.jobs.iter().zip(pipelines).filter(|(job, _)| !job.docker.is_empty()) {
+            let Job { name, docker, relabel, .. } = job.clone();
+            let own = DockerJob { name, sources: docker, relabel, pipeline: pipeline.clone() };
+            let started = Containers::start(own, &plan.former_positions, outbox.clone(), board);
+            self.containers.push(started.map_err(failed(job))?);
         }
         Ok(())
     }

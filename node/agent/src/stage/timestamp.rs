@@ -110,7 +110,7 @@ impl Format {
 }
 
 /// Unix ns of `2026-01-02T15:04:05.123+01:00`. It takes no layout, because it runs for every line of a container.
-pub(super) fn read_rfc3339(text: &[u8]) -> Option<i64> {
+pub(crate) fn read_rfc3339(text: &[u8]) -> Option<i64> {
     let (head, rest) = text.split_first_chunk::<19>()?;
     if [head[4], head[7], head[10], head[13], head[16]] != *b"--T::" {
         return None;

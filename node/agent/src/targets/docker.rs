@@ -20,6 +20,11 @@ use crate::line::Labels;
 
 pub const DOCKER_JOB: &str = "docker";
 const CONFIG: &str = "config.v2.json";
+const HOST_CONFIG: &str = "hostconfig.json";
+/// The only logging driver whose files the job reads.
+const JSON_FILE: &str = "json-file";
+/// Containers with another driver that the status names.
+const PASSED_OVER_MAX: usize = 50;
 const CONFIG_BYTES_MAX: u64 = 4 << 20;
 /// Entries of the folder that are looked at.
 const CONTAINERS_MAX: usize = 10_000;
@@ -63,6 +68,19 @@ struct Compose {
     service: String,
 }
 
+/// The field of `hostconfig.json` that names the logging driver.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct HostConfig {
+    log_config: LogConfig,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct LogConfig {
+    r#type: String,
+}
+
 struct Container {
     since: Instant,
     /// Inode, size and time of the last change of the configuration that was read.
@@ -71,6 +89,8 @@ struct Container {
     target: Option<Arc<FileTarget>>,
     /// Reason why the container has no name.
     error: Option<String>,
+    /// Logging driver, once it is known. It never changes.
+    driver: Option<String>,
 }
 
 struct Containers {
@@ -102,6 +122,20 @@ pub(super) async fn run(folder: PathBuf, host: Host, publisher: Publisher) {
     }
 }
 
+impl Container {
+    /// Says why the job has no lines of this container.
+    fn passed_over(&self) -> Option<String> {
+        let driver = self.driver.as_deref().filter(|driver| !["", JSON_FILE].contains(driver))?;
+        let name = self.target.as_ref()?.labels.get("container")?;
+        let advice = match driver {
+            "none" => "Docker keeps no log of it",
+            "journald" => "its lines are in the journal",
+            _ => "read it with docker_sd_configs in --config-file",
+        };
+        Some(format!("the container {name:?} is passed over, because its logging driver is {driver:?}; {advice}"))
+    }
+}
+
 impl Containers {
     /// The folder with one folder for each container.
     fn root(&self) -> PathBuf {
@@ -117,6 +151,10 @@ impl Containers {
         finding.waiting = self.living.len() - finding.targets.len();
         finding.targets.extend(self.removed.lingering().cloned());
         finding.problems.extend(self.living.values().find_map(|container| container.error.clone()));
+        let mut passed_over = self.living.values().filter_map(Container::passed_over);
+        finding.problems.extend(passed_over.by_ref().take(PASSED_OVER_MAX));
+        let more = passed_over.count();
+        finding.problems.extend((more > 0).then(|| format!("{more} more containers have another logging driver")));
         finding
     }
 
@@ -128,9 +166,10 @@ impl Containers {
         }
         let mut before = std::mem::take(&mut self.living);
         for id in ids {
-            let new = || Container { since: now, stamp: None, target: None, error: None };
+            let new = || Container { since: now, stamp: None, target: None, error: None, driver: None };
             let mut container = before.remove(&id).unwrap_or_else(new);
             self.refresh(&mut container, &root.join(&id), &id, now);
+            container.driver = container.driver.take().or_else(|| driver(&root.join(&id)));
             self.living.insert(id, container);
         }
         for (id, target) in before.into_iter().filter_map(|(id, container)| Some((id, container.target?))) {
@@ -148,7 +187,11 @@ impl Containers {
         if std::mem::replace(&mut container.stamp, stamp) == stamp && container.target.is_some() {
             return;
         }
-        let found = if stamp.is_some() { read(&path) } else { Err(io::Error::from(io::ErrorKind::NotFound).into()) };
+        let found = if stamp.is_some() {
+            read(&path).and_then(|bytes| labels(&bytes))
+        } else {
+            Err(io::Error::from(io::ErrorKind::NotFound).into())
+        };
         let mut labels = match found {
             Ok(labels) => {
                 container.error = None;
@@ -170,13 +213,20 @@ impl Containers {
     }
 }
 
-fn read(path: &Path) -> Result<Labels, ConfigError> {
+fn read(path: &Path) -> Result<Vec<u8>, ConfigError> {
     let mut bytes = Vec::new();
     File::open(path)?.take(CONFIG_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > CONFIG_BYTES_MAX {
         return Err(io::Error::from(io::ErrorKind::FileTooLarge).into());
     }
-    labels(&bytes)
+    Ok(bytes)
+}
+
+/// Reads the logging driver of a container. Returns `None` while its folder does not tell.
+fn driver(folder: &Path) -> Option<String> {
+    let bytes = Some(folder.join(HOST_CONFIG)).filter(|path| path.is_file()).and_then(|path| read(&path).ok());
+    let named = bytes.and_then(|bytes| serde_json::from_slice::<HostConfig>(&bytes).ok());
+    named.map(|config| config.log_config.r#type).or_else(|| folder.join("local-logs").is_dir().then(|| "local".into()))
 }
 
 /// Reads the labels of a container from its configuration.

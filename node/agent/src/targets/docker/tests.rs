@@ -65,3 +65,18 @@ async fn a_missing_folder_is_named() {
     let _targets = Targets::docker(&dir.path().join("none"), &Host::new(NODE), &board);
     assert!(problem_with(&board, "--docker-dir").await.contains("none: No such file"));
 }
+
+#[tokio::test]
+async fn a_container_with_another_logging_driver_is_named() {
+    let (dir, board) = (tempfile::tempdir().unwrap(), Board::default());
+    for (id, driver) in [("aa", "json-file"), ("bb", "local"), ("cc", "none")] {
+        write_config(dir.path(), id, &json!({"Name": format!("/{id}-1")}).to_string());
+        let config = json!({"LogConfig": {"Type": driver, "Config": {}}});
+        std::fs::write(dir.path().join(id).join(HOST_CONFIG), config.to_string()).unwrap();
+    }
+    let _targets = Targets::docker(dir.path(), &Host::new(NODE), &board);
+    let local = problem_with(&board, "\"bb-1\" is passed over").await;
+    assert!(local.contains("\"local\"; read it with docker_sd_configs"), "{local}");
+    assert!(problem_with(&board, "\"cc-1\"").await.ends_with("keeps no log of it"));
+    assert_eq!(board.status().problems.len(), 2);
+}
