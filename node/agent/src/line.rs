@@ -1,5 +1,9 @@
 //! A log line on its way from a pipeline to an outbox.
+mod equal;
+
 use std::collections::BTreeMap;
+
+pub use self::equal::EqualLines;
 
 /// Labels of a target or of a message, before the stages.
 pub type Labels = BTreeMap<String, String>;
@@ -21,6 +25,11 @@ pub struct Line<'a> {
 /// Receiver of finished lines. It copies them, and never waits.
 pub trait Sink {
     fn push(&mut self, line: Line<'_>);
+
+    /// The memory of the lines of all sessions that write here, if equal lines of different sessions are different lines.
+    fn equal_lines(&mut self) -> Option<&mut EqualLines> {
+        None
+    }
 }
 
 impl<F: FnMut(Line<'_>)> Sink for F {
@@ -29,8 +38,62 @@ impl<F: FnMut(Line<'_>)> Sink for F {
     }
 }
 
+/// Cuts a text into pieces that have at most `bytes_max` at a receiver, which puts U+FFFD in the place of invalid bytes.
+///
+/// No character is cut. An empty text is one piece.
+pub fn pieces(text: &[u8], bytes_max: usize) -> impl Iterator<Item = &[u8]> {
+    let mut rest = Some(text);
+    std::iter::from_fn(move || {
+        let text = rest?;
+        let (piece, behind) = text.split_at(fitting_bytes(text, bytes_max));
+        rest = (!behind.is_empty()).then_some(behind);
+        Some(piece)
+    })
+}
+
+/// Length of the first of the [`pieces`].
+fn fitting_bytes(text: &[u8], bytes_max: usize) -> usize {
+    const REPLACEMENT_BYTES: usize = char::REPLACEMENT_CHARACTER.len_utf8();
+    if text.len() <= bytes_max / REPLACEMENT_BYTES {
+        return text.len();
+    }
+    let (mut end, mut room) = (0, bytes_max.max(size_of::<char>()));
+    for chunk in text.utf8_chunks() {
+        let (valid, invalid) = (chunk.valid(), chunk.invalid());
+        let needed = valid.len() + if invalid.is_empty() { 0 } else { REPLACEMENT_BYTES };
+        if needed > room {
+            return end + valid.floor_char_boundary(room);
+        }
+        room -= needed;
+        end += valid.len() + invalid.len();
+    }
+    end
+}
+
 /// The clock of the host in Unix ns. It may jump.
 #[expect(clippy::disallowed_methods, reason = "this function owns the clock of the crate")]
 pub fn now_ns() -> i64 {
     i64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn pieces_fit_and_give_the_same_text(
+            parts in prop::collection::vec(prop::sample::select(vec![&b"a"[..], b"\xfc", b"\xe2\x82", "€𝄞".as_bytes()]), 0..40),
+            bytes_max in 4..30_usize,
+        ) {
+            let text = parts.concat();
+            let stored: Vec<_> = pieces(&text, bytes_max).map(String::from_utf8_lossy).collect();
+            prop_assert!(stored.iter().all(|piece| piece.len() <= bytes_max));
+            let whole = String::from_utf8_lossy(&text);
+            prop_assert_eq!(stored.len() == 1, whole.len() <= bytes_max);
+            prop_assert_eq!(stored.concat(), whole);
+        }
+    }
 }

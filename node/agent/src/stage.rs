@@ -37,7 +37,7 @@ pub use pipeline::Pipeline;
 pub use registry::{METRICS, Registry};
 pub use session::Session;
 
-use crate::line::{Labels, Line};
+use crate::line::{EqualLines, Labels, Line};
 
 /// Stages that read lines, for [`fuzz`].
 const FUZZED: &str = r"
@@ -54,7 +54,7 @@ const FUZZED: &str = r"
 - pack: {labels: [b]}
 ";
 
-/// Reads any bytes as lines, as the saved state of a session and as a JMESPath expression.
+/// Reads any bytes as lines, as the saved states of a session and of equal lines, and as a JMESPath expression.
 #[doc(hidden)]
 pub fn fuzz(bytes: &[u8]) {
     static PIPELINE: std::sync::LazyLock<Pipeline> = std::sync::LazyLock::new(|| {
@@ -69,5 +69,9 @@ pub fn fuzz(bytes: &[u8]) {
     let mut saved = Vec::new();
     session.save(&mut saved);
     PIPELINE.resume(&Labels::new(), &saved).finish(&mut sink);
+    let mut equal_lines = EqualLines::resume(&[(format!("{}0", EqualLines::PREFIX), bytes.to_vec())]);
+    for time_ns in [i64::MIN, 1, 1, i64::MAX] {
+        equal_lines.place(0, 0, time_ns, time_ns);
+    }
     drop(jmespath::parse(&String::from_utf8_lossy(bytes)));
 }

@@ -224,9 +224,15 @@ impl Log {
                     continue;
                 }
             };
-            desk.stamp_ns = desk.stamp_ns.saturating_add(1);
             desk.read_lines += 1;
-            session.feed(encoding.decode(text, &mut desk.text), desk.stamp_ns, time.wall_ns, output);
+            let text = encoding.decode(text, &mut desk.text);
+            // A line may have grown on its way to UTF-8.
+            let is_long = text.len() > LINE_BYTES_MAX;
+            desk.findings.troubles.extend(is_long.then_some(Trouble::LongLine));
+            for piece in crate::line::pieces(text, if is_long { LINE_BYTES_MAX } else { usize::MAX }) {
+                desk.stamp_ns = desk.stamp_ns.saturating_add(1);
+                session.feed(piece, desk.stamp_ns, time.wall_ns, output);
+            }
             if output.is_full() || session.pause_until_ns().is_some() {
                 is_exhausted = false;
                 break;

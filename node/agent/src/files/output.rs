@@ -1,7 +1,7 @@
 //! The reader's side of an outbox, and its clock. Tests put their own in the place of both.
 use std::time::{Duration, Instant};
 
-use crate::line::{self, Line, Sink};
+use crate::line::{self, EqualLines, Line, Sink};
 use crate::outbox::{Batch, Outbox};
 
 /// One batch of lines and checkpoints, with the outbox that takes it.
@@ -20,17 +20,30 @@ pub(super) trait Output: Sink {
 pub(super) struct Lane {
     outbox: Outbox,
     batch: Batch,
+    equal_lines: EqualLines,
 }
 
 impl Lane {
     pub(super) fn new(outbox: Outbox) -> Self {
-        Self { batch: outbox.batch(), outbox }
+        let equal_lines = EqualLines::resume(&outbox.checkpoints(EqualLines::PREFIX));
+        Self { batch: outbox.batch(), outbox, equal_lines }
+    }
+
+    fn mark_equal_lines(&mut self) {
+        self.equal_lines.save(&mut |key, state| match state {
+            Some(state) => self.batch.mark(key, state),
+            None => self.batch.forget(key),
+        });
     }
 }
 
 impl Sink for Lane {
     fn push(&mut self, line: Line<'_>) {
         self.batch.push(line);
+    }
+
+    fn equal_lines(&mut self) -> Option<&mut EqualLines> {
+        Some(&mut self.equal_lines)
     }
 }
 
@@ -56,10 +69,12 @@ impl Output for Lane {
     }
 
     fn append(&mut self) -> bool {
+        self.mark_equal_lines();
         self.outbox.try_append(&mut self.batch).is_ok()
     }
 
     fn append_to_reserve(&mut self) -> bool {
+        self.mark_equal_lines();
         self.outbox.append_last(&mut self.batch).is_ok()
     }
 }

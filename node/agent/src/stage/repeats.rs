@@ -56,6 +56,14 @@ impl Repeats {
             return time_ns;
         }
     }
+
+    /// Notes that the last line has got a later time than [`Self::place`] gave it. The later lines of its run follow.
+    pub(super) fn move_last(&mut self, time_ns: i64, line: u32) {
+        let Some(mut run) = self.runs.pop_back() else { return };
+        self.runs.retain(|other| other.last_ns < run.first_ns || time_ns < other.first_ns);
+        (run.last_ns, run.lines) = (time_ns, smallvec![line]);
+        self.runs.push_back(run);
+    }
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ thread_local! {
 /// The state of one file or connection: unfinished lines and blocks, and the lines that were last seen.
 ///
 /// Two equal lines with one timestamp get different timestamps within a session. A source whose clients repeat their
-/// requests therefore takes a new session for each request.
+/// requests therefore takes a new session for each request. [`Sink::equal_lines`] extends this to several sessions.
 #[derive(Debug)]
 pub struct Session {
     pipeline: Pipeline,
@@ -43,6 +43,8 @@ struct State {
     pause_until_ns: Option<i64>,
     /// The clock at the last call.
     now_ns: i64,
+    /// The time that the source has given the last line.
+    given_ns: i64,
     inspection: Option<String>,
 }
 

@@ -22,6 +22,7 @@ struct Agent {
     board: Board,
     targets: watch::Sender<Arc<Vec<FileTarget>>>,
     stages: &'static str,
+    encoding: Encoding,
     logs: PathBuf,
     folder: tempfile::TempDir,
 }
@@ -31,7 +32,8 @@ impl Agent {
         let folder = tempfile::tempdir().unwrap();
         let logs = folder.path().canonicalize().unwrap().join("logs");
         let targets = watch::Sender::default();
-        let agent = Self { running: None, mock: Mock::start(), board: Board::default(), targets, stages, logs, folder };
+        let (board, encoding) = Default::default();
+        let agent = Self { running: None, mock: Mock::start(), board, targets, stages, encoding, logs, folder };
         agent.targets.send_replace(Arc::new(vec![agent.target("**/*.log", "a")]));
         agent
     }
@@ -47,7 +49,7 @@ impl Agent {
             name: "job".to_owned(),
             targets: self.targets.subscribe(),
             pipeline: pipeline(self.stages),
-            encoding: Encoding::default(),
+            encoding: self.encoding,
             decompression: Decompression::default(),
         };
         let settings = Settings { pods_dir: Some(self.logs.clone()), ..Settings::default() };
@@ -132,6 +134,55 @@ fn equal_lines_with_one_timestamp_stay_apart_across_a_restart() {
     agent.send_unanswered(&line.repeat(2));
     let times: Vec<i64> = agent.stored_after(line, 3).iter().map(|line| line.time_ns % 1_000_000_000).collect();
     assert_eq!(times, [0, 1, 2]);
+}
+
+const ONE_STREAM: &str = r"[{labeldrop: [filename]}, {regex: {expression: '^(?P<time>\d+)'}},
+    {timestamp: {source: time, format: Unix}}]";
+
+#[test]
+fn equal_lines_of_several_files_are_all_stored_and_a_retry_adds_none() {
+    let line = "1798348344 GET /health 200\n";
+    let mut agent = Agent::new(ONE_STREAM);
+    ["b", "c", "d"].iter().for_each(|name| append(&agent.logs.join(format!("{name}.log")), line.as_bytes()));
+    agent.send_unanswered(line);
+    agent.stored_after("", 4);
+    append(&agent.logs.join("after_the_restart.log"), line.as_bytes());
+    let times: Vec<i64> = agent.stored_after("", 5).iter().map(|line| line.time_ns % 1_000_000_000).collect();
+    assert_eq!(times, [0, 1, 2, 3, 4]);
+}
+
+#[test]
+fn equal_lines_far_apart_in_one_file_are_all_stored_and_keep_their_order() {
+    let mut agent = Agent::new(ONE_STREAM);
+    let first: String = (100..200).map(|second| format!("{second} tick\n")).collect();
+    let stored = agent.stored_after(&(first + "100 tick\n100 behind\n101 other\n"), 103);
+    let times: Vec<i64> = stored.iter().map(|line| line.time_ns % 1_000_000_000).collect();
+    assert_eq!(times, [vec![0; 100], vec![1, 1, 0]].concat());
+}
+
+#[test]
+fn lines_that_differ_only_in_invalid_bytes_count_as_equal() {
+    let mut agent = Agent::new(ONE_STREAM);
+    append(&agent.logs.join("a.log"), b"100 \xfc\n100 \xf6\n");
+    let times: Vec<i64> = agent.stored_after("", 2).iter().map(|line| line.time_ns % 1_000_000_000).collect();
+    assert_eq!(times, [0, 1]);
+}
+
+#[test]
+fn a_line_that_grows_beyond_the_limit_as_utf8_is_sent_in_pieces_that_fit() {
+    let line = b"gr\xfc\xdfe aus K\xf6ln, ".repeat(20_000);
+    for (encoding, letters) in [("", "\u{fffd}"), ("latin1", "üß")] {
+        for length in [260_000, line.len()] {
+            let mut agent = Agent::new("[]");
+            agent.encoding = Encoding::from_name(encoding).unwrap();
+            append(&agent.logs.join("a.log"), &[&line[..length], b"\nend\n"].concat());
+            agent.start();
+            agent.wait(|_| agent.mock.texts().last().is_some_and(|text| text == "end"));
+            let texts = agent.mock.texts();
+            assert!(texts.iter().all(|text| text.len() <= 256 << 10) && texts[0].contains(letters));
+            assert_eq!(texts.concat().chars().count(), length + "end".len());
+        }
+    }
 }
 
 #[test]

@@ -3,9 +3,10 @@ use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::State;
-use crate::line::{Line, Sink};
-use crate::stage::entry::{Entry, Scratch};
+use crate::line::{self, Line, Sink};
+use crate::stage::entry::{Entry, Scratch, as_text};
 use crate::stage::inspect::{self, Outcome};
+use crate::stage::limits::Limiter;
 use crate::stage::pairs::{self, TENANT};
 use crate::stage::pipeline::{Action, Pipeline};
 use crate::stage::registry::Trouble;
@@ -31,7 +32,7 @@ impl Run<'_> {
             return self.inspect_limits();
         }
         entry.set_text(text);
-        entry.time_ns = time_ns;
+        (entry.time_ns, self.state.given_ns) = (time_ns, time_ns);
         entry.extracted.copy_from(entry.labels.pairs());
         self.go_on(0, entry);
         if !self.state.held.is_empty() {
@@ -86,12 +87,11 @@ impl Run<'_> {
             return self.inspect_limits();
         }
         // The check stands behind the stages, because the pieces of a line may begin or end inside a character.
-        self.note_odd_bytes(entry);
+        let is_utf8 = self.note_odd_bytes(entry);
         let metadata: SmallVec<[(&str, &str); 8]> = entry.metadata.iter().collect();
         let key = metadata
             .iter()
             .fold(entry.labels.key(), |key, (name, value)| key.wrapping_add(pairs::hash(name, value).rotate_left(17)));
-        let time_ns = self.state.repeats.place(entry.time_ns, (xxh3_64(&entry.text) ^ key) as u32);
         let mut labels: SmallVec<[(&str, &str); 32]> = SmallVec::new();
         let mut tenant = None;
         for (name, value) in entry.labels.pairs().iter() {
@@ -101,23 +101,59 @@ impl Run<'_> {
                 tenant = Some(value);
             }
         }
-        self.sink.push(Line { labels: &labels, tenant, time_ns, text: &entry.text, metadata: &metadata });
+        for (index, text) in line::pieces(&entry.text, self.piece_bytes(&entry.text, is_utf8)).enumerate() {
+            if index == 1 {
+                self.pipeline.reporter.note(Trouble::Grown, &entry.labels, &"");
+            }
+            // Trine compares lines after it has replaced invalid bytes.
+            let hash = if is_utf8 { xxh3_64(text) } else { xxh3_64(as_text(text).as_bytes()) };
+            let time_ns = self.place(entry, hash, key);
+            self.sink.push(Line { labels: &labels, tenant, time_ns, text, metadata: &metadata });
+        }
     }
 
-    fn note_odd_bytes(&self, entry: &Entry) {
+    /// Size of the pieces of a text that U+FFFD may make too long, be it from a stage or from the receiver.
+    ///
+    /// A line that is too long by itself stays whole, because its receiver may have a higher limit.
+    fn piece_bytes(&self, text: &[u8], is_utf8: bool) -> usize {
+        let bytes_max = Limiter::joined_bytes_max(self.pipeline.limiter.as_deref());
+        let added_bytes = || 2 * memchr::memmem::find_iter(text, "\u{fffd}").count();
+        let may_be_grown = if text.len() > bytes_max { text.len() - added_bytes() <= bytes_max } else { !is_utf8 };
+        if may_be_grown { bytes_max } else { usize::MAX }
+    }
+
+    /// The time at which a text with this hash is the only one. `key` stands for its labels and metadata.
+    fn place(&mut self, entry: &Entry, hash: u64, key: u64) -> i64 {
+        let time_ns = self.state.repeats.place(entry.time_ns, (hash ^ key) as u32);
+        // Each line of a file has another time of reading, so only a time from a stage can be taken.
+        let Some(equal_lines) = self.sink.equal_lines().filter(|_| entry.time_ns != self.state.given_ns) else {
+            return time_ns;
+        };
+        let free_ns = equal_lines.place(entry.labels.key(), hash, entry.time_ns, time_ns);
+        if free_ns > time_ns {
+            self.state.repeats.move_last(free_ns, (hash ^ key) as u32);
+        }
+        free_ns
+    }
+
+    /// Returns whether the text is UTF-8.
+    fn note_odd_bytes(&self, entry: &Entry) -> bool {
+        let mut is_utf8 = true;
         let note = |trouble| self.pipeline.reporter.note(trouble, &entry.labels, &"");
         // One pass without a branch clears the usual line, which has only ASCII and no NUL.
         if entry.text.iter().fold(0, |odd, byte| odd | byte | byte.wrapping_sub(1)) >= 0x80 {
             if entry.text.contains(&0) {
                 note(Trouble::Nul);
             }
-            if std::str::from_utf8(&entry.text).is_err() {
+            is_utf8 = std::str::from_utf8(&entry.text).is_ok();
+            if !is_utf8 {
                 note(Trouble::InvalidUtf8);
             }
         }
         if entry.text.ends_with(b"\r") {
             note(Trouble::CarriageReturn);
         }
+        is_utf8
     }
 
     fn inspect_limits(&mut self) {

@@ -65,3 +65,20 @@ proptest! {
         fuzz(&[&[1], &bytes[..]].concat());
     }
 }
+
+#[test]
+fn a_block_that_invalid_bytes_make_too_long_is_sent_in_parts() {
+    let lines = [b"a".to_vec(), vec![0xfc; 100_000], vec![0xf6; 100_000]];
+    let mut bench = Bench::new("[multiline: {firstline: a}]");
+    let texts = bench.feed(&lines).finish().texts();
+    assert!(texts.len() == 3 && texts.iter().all(|text| text.len() <= 256 << 10));
+    assert!(bench.out.iter().flat_map(|line| &line.text).eq(&lines.join(&b'\n')));
+    assert!(bench.samples().contains(&"trine_agent_stage_troubles_total{job=shop,kind=grown} 1".to_owned()));
+    let mut rewritten = Bench::new("[regex: {expression: '(?P<all>.*)'}, output: {source: all}]");
+    assert_eq!(
+        rewritten.feed([&lines[1], &vec![b'x'; 300_000]]).texts().iter().map(String::len).collect::<Vec<_>>(),
+        [262_143, 37_857, 300_000]
+    );
+    // A higher `max_line_size` stands for a receiver with a higher limit.
+    assert_eq!(Bench::limited("[]", "{max_line_size: 1MB}").feed([&lines[1]]).out.len(), 1);
+}
