@@ -51,6 +51,8 @@ const TARGET_FILES: [&str; 2] = [
 ];
 const REFUSAL: &str = "max entry size '3' bytes exceeded for stream '{app=\"a\", b=\"c\"}' while adding an entry with \
     length '6' bytes\n1 of 1 entries rejected, the others are stored\0";
+/// A file of parked requests.
+const PARKED: &[u8] = include_bytes!("../inputs/parked");
 
 /// Good inputs of a target; none for one of another crate.
 pub(crate) fn seeds(target: &str) -> Vec<Vec<u8>> {
@@ -65,7 +67,7 @@ pub(crate) fn seeds(target: &str) -> Vec<Vec<u8>> {
         }
         "agent_outbox" => {
             let refused = [REFUSAL.as_bytes(), &seeds::of("loki_protobuf")[0]].concat();
-            [outbox_files(), vec![refused], same_as(&["remote_write_v1", "otlp_logs"])].concat()
+            [outbox_files(), vec![refused, PARKED.to_vec()], same_as(&["remote_write_v1", "otlp_logs"])].concat()
         }
         "agent_push" => same_as(&["loki_json", "loki_legacy_json", "loki_protobuf"]),
         "agent_stages" => [texts(&LINES), vec![saved_session()]].concat(),

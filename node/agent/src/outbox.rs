@@ -7,6 +7,7 @@
 //! ```text
 //! sources -> batch -> writer (thread): bodies, record, segment -> backlog -> sender (task): schedule, delivery, nodes
 //!                     upkeep: positions, removal, compaction                 answer, refusal, split, set_aside
+//!                                                                            limit, streams -> parking -> prober
 //! ```
 mod answer;
 mod backlog;
@@ -16,10 +17,14 @@ mod config;
 mod delivery;
 mod error;
 mod folder;
+mod limit;
 #[cfg(test)]
 pub(crate) mod mock;
 mod nodes;
+mod parking;
 mod positions;
+mod prober;
+mod progress;
 mod protocol;
 mod push;
 mod receipt;
@@ -33,6 +38,7 @@ mod sender;
 mod set_aside;
 mod shared;
 mod split;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod upkeep;
@@ -56,7 +62,7 @@ pub use self::protocol::Protocol;
 pub use self::receipt::Receipt;
 pub use self::recovery::History;
 pub use self::report::METRICS;
-use self::shared::Shared;
+use self::shared::{Shared, State};
 use crate::board::Board;
 
 /// Bytes above the bounds that take the last batches of stopping sources.
@@ -82,6 +88,7 @@ pub struct Outbox {
 /// The thread that writes and the task that sends.
 struct Workers {
     shared: Arc<Shared>,
+    parking: Arc<parking::Parking>,
     writer: Mutex<Option<JoinHandle<()>>>,
     sender: AbortHandle,
 }
@@ -103,12 +110,14 @@ impl Outbox {
         }
         let recovered = recovery::recover(&shared)?;
         let history = recovered.history;
+        let parking = Arc::new(parking::Parking::open(shared.clone(), config.backoff_config)?);
         let writer = writer::Writer::new(shared.clone(), config, recovered);
         let writer = std::thread::Builder::new().name("outbox".to_owned()).spawn(|| writer.run());
         let writer = Mutex::new(Some(writer.map_err(Error::Thread)?));
-        let sender = tokio::spawn(sender::run(shared.clone(), nodes, config.backoff_config)).abort_handle();
+        let courier = delivery::Courier::new(shared.clone(), nodes, parking.clone());
+        let sender = tokio::spawn(sender::run(courier, config.backoff_config)).abort_handle();
         board.add(&shared);
-        Ok(Self { workers: Arc::new(Workers { shared: shared.clone(), writer, sender }), shared, history })
+        Ok(Self { workers: Arc::new(Workers { shared: shared.clone(), parking, writer, sender }), shared, history })
     }
 
     /// Name of the client.
@@ -195,9 +204,14 @@ impl Outbox {
     pub async fn stop(&self, grace: Duration) {
         self.shared.lock().is_stopping = true;
         self.shared.wake_writer();
-        let is_sent = self.shared.until(|state| state.is_closed || state.acknowledged_end() == state.appended_end);
-        if tokio::time::timeout(grace, is_sent).await.is_err() {
-            let bytes = self.shared.lock().backlog.waiting_bytes();
+        // A limit on streams does not pass within the grace.
+        let is_sent = |state: &State| {
+            state.acknowledged_end() == state.appended_end && state.parked.streams == state.parked.refused_streams
+        };
+        let waited = tokio::time::timeout(grace, self.shared.until(|state| state.is_closed || is_sent(state))).await;
+        let parked_bytes = self.shared.lock().parked.bytes;
+        if waited.is_err() || parked_bytes > 0 {
+            let bytes = self.shared.lock().backlog.waiting_bytes() + parked_bytes;
             warn!(client = self.name(), bytes, "requests stay in the outbox until the next start");
         }
         let workers = self.workers.clone();
@@ -210,6 +224,7 @@ impl Outbox {
 impl Workers {
     fn end(&self) {
         self.sender.abort();
+        self.parking.close();
         self.shared.lock().is_ending = true;
         self.shared.wake_writer();
         // The guard makes a second caller wait, too, until the folder is unlocked.
@@ -232,7 +247,7 @@ impl fmt::Debug for Outbox {
     }
 }
 
-/// Reads any bytes as a segment, a record, a positions file, a request and an answer.
+/// Reads any bytes as a segment, a record, a positions file, parked requests, a request and an answer.
 #[doc(hidden)]
 pub fn fuzz(bytes: &[u8]) {
     use std::hint::black_box;
@@ -240,11 +255,15 @@ pub fn fuzz(bytes: &[u8]) {
     black_box(record::Payload::decode(bytes).is_ok());
     black_box(positions::Positions::decode(bytes).is_ok());
     black_box(positions::Positions::decode_fields(bytes).is_ok());
+    parking::fuzz(bytes);
     black_box(answer::partial_success(bytes));
     for protocol in Protocol::ALL {
         black_box(split::halves(protocol, bytes));
+        black_box(streams::keys(&backlog::QueueKey { protocol, tenant: "".into() }, bytes));
+        streams::put_joined(protocol, &[bytes.to_vec()], &mut Vec::new());
     }
     let (answer, request) = bytes.split_at(memchr::memchr(0, bytes).unwrap_or(bytes.len()));
+    black_box(limit::Limit::from_answer(&String::from_utf8_lossy(answer), 1, false));
     let streams = push::decode(request.get(1..).unwrap_or_default()).unwrap_or_default();
     black_box(refusal::find(&String::from_utf8_lossy(answer), &streams));
 }

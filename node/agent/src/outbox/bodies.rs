@@ -8,13 +8,15 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::batch::Content;
 use super::protocol::Protocol;
-use super::push;
 use super::record::{ALL_STREAMS, Head, RecordBuilder};
+use super::{push, streams};
 
 /// Bytes of lines from which a record's streams are spread over several requests, which can travel at the same time.
 /// Below it one request costs the receiver less.
 const SPREAD_BYTES: usize = 256 << 10;
 const SPREAD: u64 = 4;
+/// Bytes in one record from which a stream may be over its rate.
+const BUSY_BYTES: usize = 16 << 10;
 
 /// The settings of a client that shape its pushes.
 #[derive(Debug)]
@@ -29,6 +31,8 @@ struct Stream<'a> {
     tenant: &'a str,
     labels: String,
     hash: u64,
+    /// Rank by the chance that the receiver refuses the stream.
+    risk: u8,
     /// Encoded entries and their number.
     runs: Vec<(&'a [u8], u64)>,
 }
@@ -43,11 +47,23 @@ struct Push {
 
 impl Encoder {
     /// Adds the requests of all batches. The lines of a stream keep their order.
-    pub(super) fn encode(&self, batches: &[Content], record: &mut RecordBuilder) -> io::Result<()> {
+    pub(super) fn encode(
+        &self,
+        batches: &[Content],
+        is_known: &dyn Fn(u64) -> bool,
+        record: &mut RecordBuilder,
+    ) -> io::Result<()> {
         let is_spread = batches.iter().map(|batch| batch.entries.len()).sum::<usize>() >= SPREAD_BYTES;
         let group = |stream: &Stream<'_>| if is_spread { stream.hash % SPREAD } else { 0 };
         let mut streams = self.streams(batches);
-        streams.sort_by_key(|stream| (stream.tenant, group(stream)));
+        // Loki answers only for the last stream of a push, and drops refused ones before it without a word. The
+        // streams that a limit may refuse therefore come last: the busy ones, and behind them the new ones.
+        for stream in &mut streams {
+            let is_busy = stream.runs.iter().map(|(entries, _)| entries.len()).sum::<usize>() >= BUSY_BYTES;
+            let key = streams::key(Protocol::LokiPush, stream.tenant, stream.labels.as_bytes());
+            stream.risk = if is_known(key) { u8::from(is_busy) } else { 2 };
+        }
+        streams.sort_by_key(|stream| (stream.tenant, group(stream), stream.risk));
         let mut push = Push::default();
         for streams in streams.chunk_by(|a, b| a.tenant == b.tenant && group(a) == group(b)) {
             for stream in streams {
@@ -121,7 +137,7 @@ impl Encoder {
             self.external_labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
         labels.extend(std::iter::from_fn(|| next().zip(next())));
         let labels = push::labels_text(labels);
-        Stream { tenant, hash: xxh3_64(labels.as_bytes()), labels, runs: Vec::new() }
+        Stream { tenant, hash: xxh3_64(labels.as_bytes()), labels, risk: 0, runs: Vec::new() }
     }
 }
 

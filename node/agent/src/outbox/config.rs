@@ -11,6 +11,8 @@ use trine_actors::collect::section::{self, Section};
 /// Largest message of a push. Loki passes it on by gRPC, where its default limit is 4 MiB.
 const BATCH_BYTES_MAX: usize = 3 << 20;
 const BATCH_BYTES_MIN: usize = 1 << 10;
+/// Shortest pause, whatever the configuration says.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
 
 /// A receiver and the way to it.
 #[derive(Clone, PartialEq)]
@@ -71,6 +73,14 @@ impl Default for ClientConfig {
 impl Default for BackoffConfig {
     fn default() -> Self {
         Self { min_period: Duration::from_millis(250), max_period: Duration::from_secs(10) }
+    }
+}
+
+impl BackoffConfig {
+    /// The pause that follows so many others.
+    pub(super) fn pause(self, pauses: u32) -> Duration {
+        let min_period = self.min_period.max(PAUSE_MIN);
+        min_period.saturating_mul(1 << pauses.min(30)).min(self.max_period.max(min_period))
     }
 }
 

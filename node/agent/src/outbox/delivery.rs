@@ -1,49 +1,47 @@
 //! One try to bring one request from the disk to one node, and to deal with the answer.
+mod limits;
+
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
 
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
-use rustix::io::Errno;
 use tracing::warn;
 use trine_actors::collect::http::HttpError;
+use trine_store::error_chain;
 
 use super::answer::{self, Answer, Verdict};
 use super::backlog::{QueueKey, Ticket};
 use super::error::Error;
+use super::limit::{Bursts, Limit};
 use super::nodes::Nodes;
+use super::parking::Parking;
+use super::progress::{Piece, Progress};
 use super::protocol::Protocol;
-use super::recovery::DAMAGED;
+use super::recovery::{DAMAGED, is_lasting};
 use super::schedule::Setback;
 use super::set_aside::{Case, SetAside};
 use super::shared::{Lost, Shared};
-use super::{push, record, refusal, segment, split};
+use super::{push, record, refusal, segment, streams};
 use crate::line;
 
 /// Further requests that one push may cost in the search for lines that an answer does not name.
 const SEARCHES_MAX: u32 = 64;
+/// Largest body whose streams are always noted as known.
+const NOTED_BYTES_MAX: usize = 32 << 10;
+/// The streams of larger ones are noted for one in so many, because a busy stream is in most of them.
+const NOTED_PERIOD: u64 = 15;
 
 /// All that the tries of one outbox share.
 pub(super) struct Courier {
     pub(super) shared: Arc<Shared>,
     pub(super) nodes: Nodes,
+    pub(super) parking: Arc<Parking>,
     set_aside: SetAside,
-}
-
-/// The parts of a request that are still to be sent. The next one is last.
-#[derive(Debug, Default)]
-pub(super) struct Progress {
-    pieces: Vec<Piece>,
-    is_divided: bool,
-    searches: u32,
-}
-
-#[derive(Clone, Debug)]
-struct Piece {
-    body: Bytes,
-    items: u64,
+    bursts: Mutex<Bursts>,
 }
 
 /// Reason why a request is to be sent again.
@@ -51,8 +49,10 @@ struct Piece {
 pub(super) enum Failure {
     #[error(transparent)]
     Http(#[from] HttpError),
-    #[error("the answer is {status}: {text}")]
-    Status { status: StatusCode, text: String, setback: Setback },
+    #[error("the answer is {status}: {}", answer::summary(.text))]
+    Status { status: StatusCode, text: String, setback: Setback, limit: Option<Limit> },
+    #[error("streams that the receiver takes only slowly fill their share of the outbox, so all streams wait")]
+    Crowded,
     #[error(transparent)]
     Disk(#[from] Error),
     #[error("divide the request")]
@@ -73,75 +73,118 @@ enum Objection {
     TooLarge,
 }
 
-impl Progress {
-    pub(super) fn bytes(&self) -> usize {
-        self.pieces.iter().map(|piece| piece.body.len()).sum()
-    }
-
-    /// Whether the request on disk no longer tells what is left.
-    pub(super) fn is_divided(&self) -> bool {
-        self.is_divided
-    }
-}
-
 impl Failure {
     pub(super) fn setback(&self) -> Setback {
-        if let Self::Status { setback, .. } = self { *setback } else { Setback::default() }
+        match self {
+            Self::Status { setback, .. } => *setback,
+            _ => Setback { retry_after: None, is_rate_limit: matches!(self, Self::Crowded) },
+        }
     }
 
-    fn status(answer: &Answer, protocol: Protocol) -> Self {
+    pub(super) fn limit(&self) -> Option<Limit> {
+        if let Self::Status { limit, .. } = self { *limit } else { None }
+    }
+
+    fn status(answer: &Answer, protocol: Protocol, limit: Option<Limit>) -> Self {
         let is_rate_limit = answer.verdict() == Verdict::RateLimited;
         let setback = Setback { retry_after: answer.retry_after(line::now_ns()), is_rate_limit };
-        Self::Status { status: answer.status, text: answer::summary(&answer.text(protocol)), setback }
+        Self::Status { status: answer.status, text: answer.text(protocol), setback, limit }
     }
 }
 
 impl Courier {
-    pub(super) fn new(shared: Arc<Shared>, nodes: Nodes) -> Self {
-        Self { shared, nodes, set_aside: SetAside::default() }
+    pub(super) fn new(shared: Arc<Shared>, nodes: Nodes, parking: Arc<Parking>) -> Self {
+        Self { shared, nodes, parking, set_aside: SetAside::default(), bursts: Mutex::default() }
     }
 
-    /// Succeeds once all of the request is stored, set aside or counted as damaged.
+    /// Succeeds once all of the request is stored, parked, set aside or counted as damaged.
     pub(super) async fn deliver(
         self: &Arc<Self>,
         ticket: &Ticket,
         node: usize,
         progress: &mut Progress,
     ) -> Result<(), Failure> {
-        if !progress.is_divided {
-            let (courier, ticket) = (self.clone(), ticket.clone());
-            progress.pieces.extend(tokio::task::spawn_blocking(move || courier.read(&ticket)).await??);
+        if !progress.is_divided() {
+            let ticket = ticket.clone();
+            progress.begin(self.blocking(move |courier| Ok(courier.read(&ticket)?)).await?);
         }
-        while let Some(piece) = progress.pieces.last().cloned() {
-            let objection = match self.send(&ticket.queue, node, &piece).await {
-                Ok(objection) => objection,
-                Err(failure) => {
-                    // Another address of the name may be well, unless the tenant is over a limit of the cluster.
-                    if !failure.setback().is_rate_limit {
-                        self.nodes.turn(node).await;
-                    }
-                    return Err(failure);
-                }
+        self.send_all(&ticket.queue, node, progress).await
+    }
+
+    /// Sends the pieces of a request until none is left, or one fails.
+    pub(super) async fn send_all(
+        self: &Arc<Self>,
+        queue: &QueueKey,
+        node: usize,
+        progress: &mut Progress,
+    ) -> Result<(), Failure> {
+        while let Some(piece) = progress.next_piece() {
+            let rest = match self.avoid_limits(queue, &piece, progress).await? {
+                Some(rest) => rest,
+                None => self.send_piece(queue, node, piece, progress).await?,
             };
-            let mut rest = Vec::new();
-            match objection {
-                None => self.count_stored(ticket.queue.protocol, piece.items),
-                Some((objection, answer)) => {
-                    progress.searches += u32::from(matches!(objection, Objection::Described));
-                    let may_search = progress.searches <= SEARCHES_MAX;
-                    let (courier, queue) = (self.clone(), ticket.queue.clone());
-                    let settle = move || {
-                        let case = Case { shared: &courier.shared, queue: &queue, answer: &answer };
-                        courier.settle(case, &piece, &objection, may_search)
-                    };
-                    rest = tokio::task::spawn_blocking(settle).await??;
-                }
-            }
-            progress.pieces.pop();
-            progress.pieces.extend(rest.into_iter().rev());
-            progress.is_divided = true;
+            progress.replace_next(rest);
         }
         Ok(())
+    }
+
+    /// Runs work that blocks on a thread for such work.
+    pub(super) async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let courier = self.clone();
+        // The box lets all callers with one result share the code of the task.
+        let work: Box<dyn FnOnce() -> Result<T, Failure> + Send> = Box::new(move || work(&courier));
+        tokio::task::spawn_blocking(work).await?
+    }
+
+    /// A failure with its URL and tenant, for the log and the status.
+    pub(super) fn describe(&self, queue: &QueueKey, node: usize, failure: &Failure) -> String {
+        let tenant = match &*queue.tenant {
+            "" => String::new(),
+            tenant => format!(" for tenant {tenant:.150}"),
+        };
+        format!("{}{tenant}: {}", self.nodes.url(node, queue.protocol), error_chain(failure))
+    }
+
+    /// Returns the pieces that are still to be sent in the place of this one, in order.
+    async fn send_piece(
+        self: &Arc<Self>,
+        queue: &QueueKey,
+        node: usize,
+        piece: Piece,
+        progress: &mut Progress,
+    ) -> Result<Vec<Piece>, Failure> {
+        match self.send(queue, node, &piece).await {
+            Ok(None) => {
+                self.count_stored(queue.protocol, piece.items);
+                self.shared.known().add(&piece.streams, Instant::now());
+                progress.has_advanced = true;
+                Ok(Vec::new())
+            }
+            Ok(Some((objection, answer))) => {
+                progress.searches += u32::from(matches!(objection, Objection::Described));
+                let (queue, may_search) = (queue.clone(), progress.searches <= SEARCHES_MAX);
+                let settle = move |courier: &Self| {
+                    let case = Case { shared: &courier.shared, queue: &queue, answer: &answer };
+                    Ok(courier.settle(case, &piece, &objection, may_search)?)
+                };
+                self.blocking(settle).await
+            }
+            Err(failure) => {
+                if let Failure::Status { text, limit: Some(limit), .. } = &failure
+                    && let Some(rest) = self.meet_limit(queue, piece, progress, (*limit, text)).await?
+                {
+                    return Ok(rest);
+                }
+                // Another address of the name may be well, unless the tenant is over a limit of the cluster.
+                if !failure.setback().is_rate_limit {
+                    self.nodes.turn(node).await;
+                }
+                Err(failure)
+            }
+        }
     }
 
     /// Reads a request. `None` if it is damaged, which is counted here.
@@ -153,7 +196,7 @@ impl Courier {
         let mut bytes = vec![0; slot.bytes as usize];
         let why = match File::open(&path).and_then(|file| file.read_exact_at(&mut bytes, slot.offset.into())) {
             Ok(()) => match record::decode_request(&bytes).map(|(head, start)| (head.items, start)) {
-                Some((items, start)) => return Ok(Some(Piece { body: Bytes::from(bytes).slice(start..), items })),
+                Some((items, start)) => return Ok(Some(self.piece(ticket, Bytes::from(bytes).slice(start..), items))),
                 None => "its checksum is wrong".to_owned(),
             },
             Err(error) if is_lasting(&error) => error.to_string(),
@@ -161,8 +204,15 @@ impl Courier {
         };
         let detail = format!("the request at byte {} of {} is damaged: {why}", slot.offset, path.display());
         warn!(client = shared.name, detail, "a request in the outbox is lost; check the disk");
-        shared.lock().counts.lose(None, DAMAGED, Lost { items: 0, bytes: slot.bytes.into(), detail });
+        shared.lose(None, DAMAGED, Lost { bytes: slot.bytes.into(), detail, ..Lost::default() });
         Ok(None)
+    }
+
+    fn piece(&self, Ticket { queue, turn }: &Ticket, body: Bytes, items: u64) -> Piece {
+        let is_noted = body.len() <= NOTED_BYTES_MAX || turn.is_multiple_of(NOTED_PERIOD) || self.is_parking();
+        let message = (is_noted && queue.protocol.has_streams()).then(|| queue.protocol.decompress(&body).ok());
+        let streams = message.flatten().map(|message| streams::keys(queue, &message)).unwrap_or_default();
+        Piece { body, items, streams }
     }
 
     /// Returns the objection with the receiver's words, or `None` if all is stored.
@@ -175,12 +225,21 @@ impl Courier {
         self.shared.lock().counts.sent_bytes += piece.body.len() as u64;
         let text = answer.text(protocol);
         let is_push = protocol == Protocol::LokiPush;
-        let objection = match answer.verdict() {
+        let has_retry_after = answer.headers.contains_key(http::header::RETRY_AFTER);
+        let is_limited = answer.verdict() == Verdict::RateLimited;
+        let limit = is_limited.then(|| Limit::from_answer(&text, piece.items, has_retry_after));
+        let verdict = match limit {
+            Some(Limit::Streams { .. }) => return Err(Failure::status(&answer, protocol, limit)),
+            // Trine gives this refusal a 400. Samples cannot wait while later ones of their series go on.
+            Some(Limit::Series) if !protocol.has_streams() => Verdict::Refused,
+            _ => answer.verdict(),
+        };
+        let objection = match verdict {
             Verdict::Stored => {
                 let partial = protocol.is_otlp().then(|| answer::partial_success(&answer.body)).flatten();
                 return Ok(partial.map(|(count, text)| (Objection::Counted(count), text)));
             }
-            Verdict::RateLimited if is_push && self.nodes.drops_rate_limited => Objection::Whole("rate_limited"),
+            Verdict::RateLimited if self.drops(queue) => Objection::Whole(limits::RATE_LIMITED),
             // A stage or a sender has chosen this tenant, so no change of the client can help.
             Verdict::Refused | Verdict::Retry
                 if answer.status.is_client_error()
@@ -193,13 +252,13 @@ impl Courier {
             Verdict::Retry if !is_push && answer.lacks_path() && self.shared.lock().is_half_full() => {
                 Objection::Whole("no_such_path")
             }
-            Verdict::RateLimited | Verdict::Retry => return Err(Failure::status(&answer, protocol)),
+            Verdict::RateLimited | Verdict::Retry => return Err(Failure::status(&answer, protocol, limit)),
             Verdict::TooLarge => Objection::TooLarge,
             Verdict::Refused => {
                 let count = refusal::rejected_count(&text);
                 let is_unclear = count.is_none() && matches!(refusal::reason(&text), refusal::OTHER | "invalid_tenant");
                 if is_unclear && self.refuses_anything(node, protocol, tenant.as_ref(), &answer).await? {
-                    return Err(Failure::status(&answer, protocol));
+                    return Err(Failure::status(&answer, protocol, None));
                 }
                 match count.or_else(|| Some(piece.items.saturating_sub(answer.written()?))) {
                     _ if is_push => Objection::Described,
@@ -227,7 +286,7 @@ impl Courier {
         // A proxy's page may hold the time or an id of the request, so its start must be enough.
         let start = |answer: &Answer| answer.body[..answer.body.len().min(24)].to_vec();
         match answer.verdict() {
-            Verdict::Retry | Verdict::RateLimited => Err(Failure::status(&answer, protocol)),
+            Verdict::Retry | Verdict::RateLimited => Err(Failure::status(&answer, protocol, None)),
             _ => Ok(answer.status == refusal.status && start(&answer) == start(refusal)),
         }
     }
@@ -259,7 +318,7 @@ impl Courier {
                 // The answer to the rest names further lines. The receiver recognises those that it has stored.
                 let mut reasons = found.reasons.iter();
                 streams.iter_mut().for_each(|stream| stream.entries.retain(|_| reasons.next() == Some(&None)));
-                return Ok(vec![Piece::new(protocol, &push::encode(&streams), items)?]);
+                return Ok(vec![Piece::new(case.queue, &push::encode(&streams), items)?]);
             }
         }
         let (reason, may_divide) = match *objection {
@@ -267,11 +326,8 @@ impl Courier {
             Objection::TooLarge => ("too_large", true),
             Objection::Described | Objection::Counted(_) => (refusal::reason(case.answer), may_search),
         };
-        if let Some([first, second]) = may_divide.then(|| split::halves(protocol, &message)).flatten() {
-            // A series or a metric holds several items. The halves share them by their numbers of such parts.
-            let [first_parts, second_parts] = [&first, &second].map(|half| split::parts_count(protocol, half));
-            let items = piece.items.saturating_mul(first_parts) / (first_parts + second_parts).max(1);
-            return Ok(vec![Piece::new(protocol, &first, items)?, Piece::new(protocol, &second, piece.items - items)?]);
+        if may_divide && let Some(halves) = piece.halves(case.queue, &message)? {
+            return Ok(halves);
         }
         match streams.iter().map(|stream| stream.entries.len()).sum() {
             0 => self.set_aside.items(case, reason, piece.items, Some(&piece.body)),
@@ -283,19 +339,4 @@ impl Courier {
     fn count_stored(&self, protocol: Protocol, items: u64) {
         *self.shared.lock().counts.items.entry(protocol).or_default() += items;
     }
-}
-
-impl Piece {
-    fn new(protocol: Protocol, message: &[u8], items: u64) -> io::Result<Self> {
-        let mut body = Vec::new();
-        protocol.compress(message, &mut body)?;
-        body.shrink_to_fit();
-        Ok(Self { body: body.into(), items })
-    }
-}
-
-/// Whether another read would fail, too.
-fn is_lasting(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
-        || Errno::from_io_error(error) == Some(Errno::IO)
 }

@@ -64,7 +64,7 @@ impl Folder {
         self.path.join(name)
     }
 
-    /// Opens a file for writing, and makes it if it is missing.
+    /// Opens a file for reading and writing, and makes it if it is missing.
     pub(super) fn open(&self, name: &str) -> Result<File, Error> {
         make(&self.path)?;
         options().open(self.join(name)).map_err(Error::file("open", self.join(name)))
@@ -110,7 +110,7 @@ impl Folder {
 /// Logs may hold secrets, so only the agent's user reads its files.
 fn options() -> OpenOptions {
     let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(false).mode(0o600);
+    options.read(true).write(true).create(true).truncate(false).mode(0o600);
     options
 }
 

@@ -10,7 +10,10 @@
 //!  16   4  crc32 of the fields
 //!  20  ..  fields: generation (8), durable_end (8), folded_end (8),
 //!                  count (varint) of: protocol (1), tenant (bytes), first waiting record (8),
-//!                  count (varint) of: key (bytes), state (bytes)
+//!                  count (varint) of: key (bytes), state (bytes),
+//!                  and only if there are losses:
+//!                  count (varint) of: protocol (1), reason (bytes), items and bytes (varints), time (8), detail (bytes),
+//!                  count (varint) of: hash of a damage (8)
 //!      ..  padding of any content
 //! ```
 use std::collections::BTreeMap;
@@ -21,6 +24,7 @@ use super::backlog::QueueKey;
 use super::protocol::Protocol;
 use super::record::Checkpoints;
 use super::segment::{self, UnknownVersion};
+use super::shared::{Losses, Lost};
 
 /// The two generations. One is written only after the other is synced, so a power cut tears at most one.
 pub(super) const NAMES: [&str; 2] = ["positions.a", "positions.b"];
@@ -39,6 +43,10 @@ pub(super) struct Positions {
     /// The first record with an unacknowledged request, for each queue that had one.
     pub(super) waiting: BTreeMap<QueueKey, u64>,
     pub(super) checkpoints: Checkpoints,
+    /// Saved with the progress of the queues, so that a request which a crash repeats is counted once.
+    pub(super) losses: Losses,
+    /// Hashes of the damaged places of segments that the losses include.
+    pub(super) damages: Vec<u64>,
 }
 
 impl Positions {
@@ -65,8 +73,25 @@ impl Positions {
             put_bytes(&mut fields, key.as_bytes());
             put_bytes(&mut fields, state);
         }
+        if !self.losses.is_empty() {
+            self.put_losses(&mut fields);
+        }
         let frame = [fields.len() as u32, crc32fast::hash(&fields)].map(u32::to_le_bytes).concat();
         [segment::file_header(MAGIC, VERSION), frame, fields].concat()
+    }
+
+    fn put_losses(&self, fields: &mut Vec<u8>) {
+        put_uvarint(fields, self.losses.len() as u64);
+        for ((protocol, reason), lost) in &self.losses {
+            fields.push(protocol.map_or(0, |protocol| protocol as u8));
+            put_bytes(fields, reason.as_bytes());
+            put_uvarint(fields, lost.items);
+            put_uvarint(fields, lost.bytes);
+            fields.extend(lost.time_ns.to_le_bytes());
+            put_bytes(fields, lost.detail.as_bytes());
+        }
+        put_uvarint(fields, self.damages.len() as u64);
+        fields.extend(self.damages.iter().flat_map(|hash| hash.to_le_bytes()));
     }
 
     /// Returns `None` for a torn, zeroed or damaged file.
@@ -96,6 +121,22 @@ impl Positions {
         for _ in 0..reader.count(2, "checkpoints")? {
             positions.checkpoints.insert(reader.str("key")?.into(), reader.bytes("state")?.into());
         }
+        if !reader.is_empty() {
+            positions.read_losses(&mut reader)?;
+        }
         Ok(positions)
+    }
+
+    fn read_losses(&mut self, reader: &mut Reader<'_>) -> Result<(), codec::Error> {
+        for _ in 0..reader.count(13, "losses")? {
+            let key = (Protocol::from_number(reader.u8("protocol")?), reader.str("reason")?.to_owned().into());
+            let (items, bytes, time_ns) = (reader.uvarint("items")?, reader.uvarint("bytes")?, reader.u64("time")?);
+            let detail = reader.str("detail")?.to_owned();
+            self.losses.insert(key, Lost { items, bytes, detail, time_ns: time_ns as i64 });
+        }
+        for _ in 0..reader.count(8, "damages")? {
+            self.damages.push(reader.u64("damage")?);
+        }
+        Ok(())
     }
 }

@@ -50,6 +50,11 @@ impl Protocol {
         matches!(self, Self::OtlpLogs | Self::OtlpMetrics | Self::OtlpTraces)
     }
 
+    /// Whether the protocol carries logs.
+    pub(super) fn has_streams(self) -> bool {
+        matches!(self, Self::LokiPush | Self::OtlpLogs)
+    }
+
     pub(super) fn headers(self) -> &'static [(&'static str, &'static str)] {
         const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
         const SNAPPY: (&str, &str) = ("content-encoding", "snappy");
@@ -78,6 +83,14 @@ impl Protocol {
         let written = snap::raw::Encoder::new().compress(message, &mut out[start..])?;
         out.truncate(start + written);
         Ok(())
+    }
+
+    /// Size of the message in a body that [`Self::compress`] has made. Gzip has it in its last bytes.
+    pub(super) fn message_bytes(self, body: &[u8]) -> usize {
+        if self.is_otlp() {
+            return body.last_chunk().map_or(0, |size| u32::from_le_bytes(*size) as usize);
+        }
+        snap::raw::decompress_len(body).unwrap_or_default()
     }
 
     /// The message in a body that [`Self::compress`] has made.

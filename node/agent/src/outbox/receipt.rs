@@ -25,8 +25,10 @@ impl Receipt {
     }
 
     /// Whether the receiver has taken, or refused for its content, all of this batch and of all earlier ones.
+    ///
+    /// It is `false` while any stream is parked.
     pub fn is_acknowledged(&self) -> bool {
-        self.shared.lock().acknowledged_end() >= self.end
+        self.shared.lock().is_acknowledged(self.end)
     }
 
     /// Blocks until the batch is durable or the outbox has stopped, or for `timeout`. Returns whether it is durable.
@@ -45,7 +47,7 @@ impl Receipt {
     /// Waits until [`Self::is_acknowledged`] or the outbox has stopped, and returns the former. It is cancel-safe.
     pub async fn acknowledged(&self) -> bool {
         self.hurry();
-        self.shared.until(|state| state.is_closed || state.acknowledged_end() >= self.end).await;
+        self.shared.until(|state| state.is_closed || state.is_acknowledged(self.end)).await;
         self.is_acknowledged()
     }
 

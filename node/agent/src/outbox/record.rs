@@ -133,21 +133,27 @@ fn header_checksum(header: &[u8], segment: u64, offset: u64) -> u32 {
     hasher.finalize()
 }
 
+/// Size of the record whose header is at the start of `bytes`. `None` if there is no whole header.
+pub(super) fn size(bytes: &[u8], segment: u64, offset: u64) -> Option<usize> {
+    let header = bytes.get(..HEADER_BYTES).filter(|header| header.starts_with(MAGIC))?;
+    let payload_bytes = Reader::new(&header[20..]).u32("length").ok()? as usize;
+    let is_whole = header[28..] == header_checksum(&header[..28], segment, offset).to_le_bytes();
+    HEADER_BYTES.checked_add(payload_bytes).filter(|_| is_whole)
+}
+
 /// Reads the record at the start of `bytes`, and gives its size. `None` if there is no whole record.
 pub(super) fn decode(bytes: &[u8], segment: u64, offset: u64) -> Option<(Header, Payload<'_>, usize)> {
-    let mut reader = Reader::new(bytes.strip_prefix(MAGIC)?);
+    let size = size(bytes, segment, offset)?;
+    let mut reader = Reader::new(&bytes[MAGIC.len()..]);
     let [kind, low, middle, high] = reader.array::<4>("kind").ok()?;
     let number = reader.u64("number").ok()?;
     let written_s = reader.u32("time").ok()?;
-    let payload_bytes = reader.u32("length").ok()? as usize;
+    reader.u32("length").ok()?;
     let checksum = reader.u32("checksum").ok()?;
-    if reader.u32("checksum").ok()? != header_checksum(&bytes[..28], segment, offset) {
-        return None;
-    }
-    let payload = reader.take(payload_bytes, "payload").ok().filter(|payload| crc32fast::hash(payload) == checksum)?;
+    let payload = bytes.get(HEADER_BYTES..size).filter(|payload| crc32fast::hash(payload) == checksum)?;
     let end = number.checked_add(u32::from_le_bytes([low, middle, high, 0]).into())?;
     let header = Header { is_snapshot: kind == 1, number, end, written_s };
-    Some((header, Payload::decode(payload).ok()?, HEADER_BYTES + payload_bytes))
+    Some((header, Payload::decode(payload).ok()?, size))
 }
 
 impl<'a> Payload<'a> {

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use rustix::io::Errno;
 use tracing::{info, warn};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::error::Error;
 use super::positions::{self, Positions};
@@ -19,8 +20,10 @@ use crate::line;
 pub(super) const DAMAGED: &str = "outbox_damaged";
 /// File in which compaction builds a segment.
 pub(super) const COMPACTING: &str = "compacting";
-/// Repairs that the status lists.
-const REPAIRS_MAX: usize = 8;
+/// A start forgets a loss whose last case is older. Losses of files are listed as long.
+const LISTED_NS: i64 = 7 * 24 * 3600 * 1_000_000_000;
+/// Damaged places that the next start does not count again.
+const DAMAGES_MAX: usize = 256;
 
 /// The past of an outbox's folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +67,8 @@ struct Recovery<'a> {
     has_past: bool,
     /// Number behind the last append that the segments account for, whole or damaged.
     found_end: u64,
+    /// Hashes of the descriptions of all damage that loses requests.
+    damages: Vec<u64>,
 }
 
 pub(super) fn recover(shared: &Shared) -> Result<Recovered, Error> {
@@ -77,6 +82,7 @@ pub(super) fn recover(shared: &Shared) -> Result<Recovered, Error> {
         has_base: false,
         has_past: false,
         found_end: 0,
+        damages: Vec::new(),
     };
     shared.folder.remove(COMPACTING)?;
     let spare = recovery.read_positions()?;
@@ -87,7 +93,8 @@ pub(super) fn recover(shared: &Shared) -> Result<Recovered, Error> {
     }
     shared.folder.sync()?;
     recovery.note_missing_end();
-    let Recovery { state, positions, has_base, has_past, .. } = recovery;
+    let Recovery { state, mut positions, has_base, has_past, damages, .. } = recovery;
+    positions.damages = damages;
     let history = match (has_past, has_base) {
         (false, _) => History::New,
         (true, true) => History::Whole,
@@ -128,6 +135,9 @@ impl Recovery<'_> {
         self.has_past = self.positions.durable_end > 0 || unreadable == positions::NAMES.len();
         self.state.durable_end = self.positions.durable_end;
         self.state.checkpoints = self.positions.checkpoints.clone();
+        let now_ns = line::now_ns();
+        self.positions.losses.retain(|_, lost| now_ns.saturating_sub(lost.time_ns) < LISTED_NS);
+        self.state.counts.losses = self.positions.losses.clone();
         Ok(spare)
     }
 
@@ -209,7 +219,7 @@ impl Recovery<'_> {
             return self.note_repair(format!("{detail}, but held nothing that was still to be sent"));
         }
         warn!(client = self.shared.name, detail, "requests in the outbox are lost; check the disk");
-        self.state.counts.lose(None, DAMAGED, Lost { items: 0, bytes: place.len() as u64, detail });
+        self.count_damage(place.len() as u64, detail);
     }
 
     /// Names requests that the positions wait for, and whose segment was removed or shortened.
@@ -218,20 +228,26 @@ impl Recovery<'_> {
             let folder = self.shared.folder.path().display();
             let detail = format!("the newest records in {folder} are missing; files and journal are read again");
             warn!(client = self.shared.name, detail, "requests in the outbox are lost");
-            self.state.counts.lose(None, DAMAGED, Lost { items: 0, bytes: 0, detail });
+            self.count_damage(0, detail);
+        }
+    }
+
+    /// Counts damage, unless the losses of the last run have it already.
+    fn count_damage(&mut self, bytes: u64, detail: String) {
+        let hash = xxh3_64(detail.as_bytes());
+        self.damages.extend((self.damages.len() < DAMAGES_MAX).then_some(hash));
+        if !self.positions.damages.contains(&hash) {
+            self.state.counts.lose(None, DAMAGED, Lost { bytes, detail, ..Lost::default() });
         }
     }
 
     fn note_repair(&mut self, detail: String) {
-        warn!(client = self.shared.name, detail, "found damage in the outbox");
-        if self.state.counts.repairs.len() < REPAIRS_MAX {
-            self.state.counts.repairs.push(detail);
-        }
+        self.shared.note_repair(self.state, detail);
     }
 }
 
 impl UnknownVersion {
-    fn error(self, path: &Path) -> Error {
+    pub(super) fn error(self, path: &Path) -> Error {
         Error::Version { path: path.to_owned(), version: self.0 }
     }
 }
@@ -244,6 +260,12 @@ fn read(path: &Path) -> Result<Option<Vec<u8>>, Error> {
         Err(error) if Errno::from_io_error(&error) == Some(Errno::IO) => read_sectors(path).map(Some),
         Err(error) => Err(Error::file("read", path)(error)),
     }
+}
+
+/// Whether another read would fail, too.
+pub(super) fn is_lasting(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
+        || Errno::from_io_error(error) == Some(Errno::IO)
 }
 
 /// Reads a file piece by piece, with zeros for the pieces that the device refuses.

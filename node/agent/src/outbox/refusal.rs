@@ -9,12 +9,17 @@ use super::push::{Entry, Stream, labels_text};
 
 /// Reason of a refusal whose words this release does not know.
 pub(super) const OTHER: &str = "refused";
+/// Reason of a refusal for too many series.
+pub(super) const SERIES_LIMIT: &str = "series_limit";
 /// Different limits that are taken from one answer.
 const RULES_MAX: usize = 256;
 const NS: i64 = 1_000_000_000;
 
 /// Words of Trine, Loki and Mimir, each with the reason that it stands for.
-const REASONS: [(&str, &str); 16] = [
+const REASONS: [(&str, &str); 19] = [
+    ("err-mimir-max-series-per-", SERIES_LIMIT),
+    ("err-mimir-max-active-series", SERIES_LIMIT),
+    ("no memory for new series", SERIES_LIMIT),
     ("too old", "too_old"),
     ("too-old", "too_old"),
     ("too new", "too_new"),
@@ -74,6 +79,11 @@ pub(super) fn rejected_count(answer: &str) -> Option<u64> {
     count.parse().ok()
 }
 
+/// Whether Trine has cut its answer, and the count with it.
+pub(super) fn is_cut(answer: &str) -> bool {
+    answer.trim_end().ends_with(" bytes more)")
+}
+
 pub(super) fn find(answer: &str, streams: &[Stream<'_>]) -> Finding {
     let rules = rules(answer);
     let mut reasons = Vec::new();
@@ -94,8 +104,8 @@ pub(super) fn find(answer: &str, streams: &[Stream<'_>]) -> Finding {
             false
         }
         Some(count) => found == count && found > 0,
-        // Loki names all that it refuses. Trine cuts a long answer, and its count with it.
-        None => found > 0 && !answer.trim_end().ends_with(" bytes more)"),
+        // Loki names all that it refuses.
+        None => found > 0 && !is_cut(answer),
     };
     Finding { reasons, is_complete }
 }
@@ -187,7 +197,7 @@ fn find_late_lines(answer: &str, streams: &[Stream<'_>], reasons: &mut [Option<&
 }
 
 /// The stream with the most labels that are all in the text. Loki adds labels of its own.
-fn named_stream(text: &str, streams: &[Stream<'_>]) -> Option<usize> {
+pub(super) fn named_stream(text: &str, streams: &[Stream<'_>]) -> Option<usize> {
     let is_named = |(name, value): &(String, String)| {
         let pair = labels_text([(name.as_str(), value.as_str())]);
         let pair = &pair[1..pair.len() - 1];

@@ -1,6 +1,7 @@
 //! An outbox on the board: its state, its losses and its metrics.
 use super::protocol::Protocol;
 use super::shared::{Shared, State};
+use super::writer::now_s;
 use crate::board::{ClientState, Kind, Loss, Metric, Part, Status};
 
 const fn counter(name: &'static str, help: &'static str) -> Metric {
@@ -28,10 +29,14 @@ const WAITING: Metric = gauge("trine_agent_outbox_waiting_bytes", "Bytes in the 
 const BEHIND: Metric = gauge("trine_agent_outbox_behind_seconds", "Age of the oldest request in the outbox.");
 const FULL: Metric = gauge("trine_agent_outbox_full", "1 while sources wait for room in the outbox.");
 const IN_MEMORY: Metric = gauge("trine_agent_outbox_in_memory", "1 if a reboot empties the outbox, as on tmpfs.");
+const PARKED: Metric = gauge(
+    "trine_agent_outbox_parked_streams",
+    "Streams that wait apart from the others, because a limit refuses them.",
+);
 
 /// Metrics of the outboxes. All have the label `client`.
 pub const METRICS: &[Metric] =
-    &[ACKNOWLEDGED, REFUSED, SENT, RETRIES, DAMAGED, USED, BOUND, WAITING, BEHIND, FULL, IN_MEMORY];
+    &[ACKNOWLEDGED, REFUSED, SENT, RETRIES, DAMAGED, USED, BOUND, WAITING, BEHIND, FULL, IN_MEMORY, PARKED];
 
 impl Part for Shared {
     fn report(&self, status: &mut Status) {
@@ -41,14 +46,16 @@ impl Part for Shared {
         }
         let items = |protocol| state.counts.items.get(&protocol).copied().unwrap_or_default();
         let age = |written_s| (self.opened.elapsed().as_secs_f64() - f64::from(written_s)).max(0.0);
+        let parked_s = state.parked.oldest_s.map_or(0, |oldest_s| now_s().saturating_sub(oldest_s));
+        let errors = [&state.write_error, &state.send_error, &state.parking_error];
         let client = ClientState {
             name: self.name.clone(),
             url: self.url.clone(),
-            waiting_bytes: state.backlog.waiting_bytes() + state.pending_bytes as u64,
+            waiting_bytes: state.backlog.waiting_bytes() + state.pending_bytes as u64 + state.parked.bytes,
             outbox_bytes_max: self.bounds.disk_bytes,
-            behind_seconds: state.backlog.oldest().map_or(0.0, |slot| age(slot.written_s)),
+            behind_seconds: state.backlog.oldest().map_or(0.0, |slot| age(slot.written_s)).max(parked_s.into()),
             acknowledged_lines: items(Protocol::LokiPush) + items(Protocol::OtlpLogs),
-            last_error: state.write_error.clone().or_else(|| state.send_error.clone()),
+            last_error: errors.into_iter().find_map(Clone::clone),
         };
         self.measure(&state, &client, status);
         status.clients.push(client);
@@ -56,14 +63,18 @@ impl Part for Shared {
             status.losses.push(Loss {
                 source: self.name.clone(),
                 pod: None,
-                reason: (*reason).to_owned(),
+                reason: reason.to_string(),
                 bytes: lost.bytes,
                 lines: protocol.map(|_| lost.items),
                 detail: Some(lost.detail.clone()),
             });
         }
         let has_failed = state.is_closed.then(|| "the writer has failed; restart the agent".to_owned());
-        let problems = state.counts.repairs.iter().chain(&state.upkeep_error).chain(&has_failed);
+        let refused = (state.parked.refused_streams > 0).then(|| {
+            let count = state.parked.refused_streams;
+            format!("the receiver has no room for {count} of the streams; raise its max_global_streams_per_user, or drop a label")
+        });
+        let problems = state.counts.repairs.iter().chain(&state.upkeep_error).chain(&has_failed).chain(&refused);
         status.problems.extend(problems.map(|problem| format!("outbox of {}: {problem}", self.name)));
     }
 }
@@ -79,7 +90,7 @@ impl Shared {
         for ((protocol, reason), lost) in &counts.losses {
             match protocol {
                 Some(protocol) => {
-                    let labels = [name, ("protocol", protocol.as_str()), ("reason", reason)];
+                    let labels = [name, ("protocol", protocol.as_str()), ("reason", &**reason)];
                     status.measure(&REFUSED, &labels, lost.items as f64);
                 }
                 None => damaged_bytes += lost.bytes,
@@ -95,6 +106,7 @@ impl Shared {
             (BEHIND, client.behind_seconds),
             (FULL, f64::from(!state.has_room(0))),
             (IN_MEMORY, f64::from(self.is_in_memory)),
+            (PARKED, state.parked.streams as f64),
         ] {
             status.measure(&metric, &[name], value);
         }

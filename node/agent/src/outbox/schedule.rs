@@ -16,8 +16,6 @@ const SHARE_MAX: usize = 4;
 const WINDOW: u64 = 16;
 /// Longest pause that a `Retry-After` can ask for. A wrong header must not stop the agent for days.
 const RETRY_AFTER_MAX: Duration = Duration::from_mins(10);
-/// Shortest pause, whatever the configuration says.
-const PAUSE_MIN: Duration = Duration::from_millis(1);
 
 /// The sender's view of all queues.
 #[derive(Debug)]
@@ -50,6 +48,13 @@ pub(super) struct Setback {
     pub(super) retry_after: Option<Duration>,
     /// Whether the tenant is over a limit, which all nodes would say.
     pub(super) is_rate_limit: bool,
+}
+
+impl Setback {
+    /// The pause that the receiver asks for.
+    pub(super) fn asked(self) -> Duration {
+        self.retry_after.unwrap_or_default().min(RETRY_AFTER_MAX)
+    }
 }
 
 impl Schedule {
@@ -114,12 +119,19 @@ impl Schedule {
         }
     }
 
+    /// Notes that the receiver has taken a piece of a request. The next pause is then a short one again.
+    pub(super) fn advance(&mut self, ticket: &Ticket) {
+        if let Some(trouble) = self.troubles.get_mut(&ticket.queue) {
+            trouble.pauses = 0;
+        }
+    }
+
     /// Notes a failure. `jitter` is between 0 and 1, and keeps the agents of a cluster from returning all at once.
     pub(super) fn fail(&mut self, ticket: &Ticket, node: usize, setback: Setback, now: Instant, jitter: f64) {
         self.flying.remove(ticket);
         let new = Trouble { node, tried: 0, pauses: 0, until: now };
         let trouble = self.troubles.entry(ticket.queue.clone()).or_insert(new);
-        let asked = now + setback.retry_after.unwrap_or_default().min(RETRY_AFTER_MAX);
+        let asked = now + setback.asked();
         // Requests that travelled together fail together, and count as one failure.
         if trouble.node == node && trouble.until <= now {
             trouble.node = (node + 1) % self.nodes_count;
@@ -127,10 +139,8 @@ impl Schedule {
         }
         if setback.is_rate_limit || trouble.tried >= self.nodes_count {
             if trouble.until <= now {
-                let BackoffConfig { min_period, max_period } = self.backoff;
-                let min_period = min_period.max(PAUSE_MIN);
-                let pause = min_period.saturating_mul(1 << trouble.pauses.min(30)).min(max_period.max(min_period));
-                trouble.until = now + pause.mul_f64(1.0 - jitter / 2.0).max(min_period);
+                let pause = self.backoff.pause(trouble.pauses).mul_f64(1.0 - jitter / 2.0);
+                trouble.until = now + pause.max(self.backoff.pause(0));
                 trouble.pauses = trouble.pauses.saturating_add(1);
             }
             trouble.tried = 0;

@@ -6,15 +6,16 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::time::Instant;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 use trine_store::error_chain;
 
 use super::backlog::Ticket;
 use super::config::BackoffConfig;
-use super::delivery::{Courier, Failure, Progress};
-use super::nodes::Nodes;
+use super::delivery::{Courier, Failure};
+use super::error::Error;
+use super::prober;
+use super::progress::Progress;
 use super::schedule::Schedule;
-use super::shared::Shared;
 
 /// Time between two warnings about a receiver that keeps failing.
 const WARNING_PERIOD: Duration = Duration::from_mins(1);
@@ -29,11 +30,26 @@ struct Sender {
     has_warned: bool,
 }
 
-pub(super) async fn run(shared: Arc<Shared>, nodes: Nodes, backoff: BackoffConfig) {
+/// Sends the backlog, and the parked streams beside it.
+pub(super) async fn run(courier: Courier, backoff: BackoffConfig) {
+    let courier = Arc::new(courier);
     // Agents begin at different nodes, so that the first URL does not get the load of all.
-    let first = rand::random_range(0..nodes.count());
-    let schedule = Schedule::new(backoff, nodes.count(), first, shared.bounds.memory_bytes / 4);
-    let courier = Arc::new(Courier::new(shared.clone(), nodes));
+    let first = rand::random_range(0..courier.nodes.count());
+    let parked = async {
+        match prober::run(courier.clone(), backoff, first).await {
+            Ok(()) | Err(Failure::Disk(Error::Stopped)) => {}
+            Err(failure) => {
+                let error = error_chain(&failure);
+                error!(client = courier.shared.name, error, "parked streams are no longer sent; restart the agent");
+            }
+        }
+    };
+    tokio::join!(send_backlog(courier.clone(), backoff, first), parked);
+}
+
+async fn send_backlog(courier: Arc<Courier>, backoff: BackoffConfig, first: usize) {
+    let shared = courier.shared.clone();
+    let schedule = Schedule::new(backoff, courier.nodes.count(), first, shared.bounds.memory_bytes / 4);
     let mut sender = Sender { courier, schedule, unfinished: BTreeMap::new(), warned_at: None, has_warned: false };
     let mut flying = FuturesUnordered::new();
     loop {
@@ -81,15 +97,14 @@ impl Sender {
         }
     }
 
-    fn fail(&mut self, ticket: Ticket, node: usize, failure: &Failure, progress: Progress) {
-        let Courier { shared, nodes, .. } = &*self.courier;
+    fn fail(&mut self, ticket: Ticket, node: usize, failure: &Failure, mut progress: Progress) {
+        let shared = &self.courier.shared;
         let now = Instant::now();
+        if progress.take_advance() {
+            self.schedule.advance(&ticket);
+        }
         self.schedule.fail(&ticket, node, failure.setback(), now, rand::random());
-        let tenant = match &*ticket.queue.tenant {
-            "" => String::new(),
-            tenant => format!(" for tenant {tenant:.150}"),
-        };
-        let error = format!("{}{tenant}: {}", nodes.url(node, ticket.queue.protocol), error_chain(failure));
+        let error = self.courier.describe(&ticket.queue, node, failure);
         if self.warned_at.is_none_or(|warned_at| now >= warned_at + WARNING_PERIOD) {
             warn!(client = shared.name, error, "a request failed; it stays in the outbox and is sent again");
             self.warned_at = Some(now);

@@ -65,7 +65,7 @@ impl SetAside {
         if let Some(body) = body.filter(|body| body.len() <= case.file_bytes() / 4) {
             row["body_base64"] = json!(BASE64_STANDARD.encode(body));
         }
-        let lost = Lost { items, bytes: body.map_or(0, |body| body.len() as u64), detail: String::new() };
+        let lost = Lost { items, bytes: body.map_or(0, |body| body.len() as u64), ..Lost::default() };
         self.keep(case, [(reason, lost)].into(), [row].into_iter());
     }
 
@@ -83,7 +83,7 @@ impl SetAside {
                 warned_at.insert(reason, Instant::now());
                 warn!(client = shared.name, reason, items = lost.items, detail, "the receiver has refused data");
             }
-            shared.lock().counts.lose(Some(queue.protocol), reason, Lost { detail: detail.clone(), ..lost });
+            shared.lose(Some(queue.protocol), reason, Lost { detail: detail.clone(), ..lost });
         }
     }
 }

@@ -1,10 +1,12 @@
 //! The state that sources, writer and sender share, and the waits for its changes.
+use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
+use tracing::warn;
 
 use super::Bounds;
 use super::backlog::Backlog;
@@ -13,11 +15,18 @@ use super::config::ClientConfig;
 use super::folder::{Folder, is_in_memory};
 use super::protocol::Protocol;
 use super::record::{self, Checkpoints};
+use super::streams::Known;
+use crate::line;
 
 /// Most bytes of batches that wait for the disk. More would not make the writer faster.
 const PENDING_BYTES_MAX: usize = 6 << 20;
 /// Least memory of the index, so that a small budget still spans an outage.
 const INDEX_BYTES_MIN: usize = 1 << 20;
+/// Repairs that the status lists.
+const REPAIRS_MAX: usize = 8;
+
+/// Losses by protocol, if it is known, and reason.
+pub(super) type Losses = BTreeMap<(Option<Protocol>, Cow<'static, str>), Lost>;
 
 /// One outbox as all its threads see it.
 #[derive(Debug)]
@@ -34,6 +43,9 @@ pub(super) struct Shared {
     pub(super) offsets: RwLock<()>,
     /// Tells the sender of new requests.
     pub(super) written: Notify,
+    /// Tells the prober of changes in the parking.
+    pub(super) parked: Notify,
+    known: Mutex<Known>,
     state: Mutex<State>,
     work: Condvar,
     changed: Condvar,
@@ -69,18 +81,33 @@ pub(super) struct State {
     pub(super) upkeep_error: Option<String>,
     /// The newest failure of a queue that has not succeeded since.
     pub(super) send_error: Option<String>,
+    /// The newest failure of a parked stream, while there are any.
+    pub(super) parking_error: Option<String>,
+    pub(super) parked: Parked,
     pub(super) counts: Counts,
 }
 
-/// Totals since the start.
+/// The content of the parking, for all that must not wait for its file.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Parked {
+    /// Whether streams are parked, or were lately refused.
+    pub(super) is_active: bool,
+    pub(super) streams: u64,
+    /// Streams that wait for a higher limit on streams.
+    pub(super) refused_streams: u64,
+    pub(super) bytes: u64,
+    /// Time at which the oldest request was parked, in Unix seconds.
+    pub(super) oldest_s: Option<u32>,
+}
+
+/// Totals since the start. The losses include those of earlier runs.
 #[derive(Debug, Default)]
 pub(super) struct Counts {
     /// Acknowledged lines, samples, data points or spans.
     pub(super) items: BTreeMap<Protocol, u64>,
     pub(super) sent_bytes: u64,
     pub(super) retries: u64,
-    /// By protocol, if it is known, and reason.
-    pub(super) losses: BTreeMap<(Option<Protocol>, &'static str), Lost>,
+    pub(super) losses: Losses,
     /// Damage of files that has cost nothing.
     pub(super) repairs: Vec<String>,
 }
@@ -92,6 +119,8 @@ pub(super) struct Lost {
     pub(super) bytes: u64,
     /// Words about the newest case.
     pub(super) detail: String,
+    /// Time of the newest case, in Unix ns.
+    pub(super) time_ns: i64,
 }
 
 impl Shared {
@@ -113,6 +142,8 @@ impl Shared {
             write_error: None,
             upkeep_error: None,
             send_error: None,
+            parking_error: None,
+            parked: Parked::default(),
             counts: Counts::default(),
         };
         Self {
@@ -125,6 +156,8 @@ impl Shared {
             opened: Instant::now(),
             offsets: RwLock::default(),
             written: Notify::new(),
+            parked: Notify::new(),
+            known: Mutex::new(Known::new(Instant::now())),
             state: Mutex::new(state),
             work: Condvar::new(),
             changed: Condvar::new(),
@@ -134,6 +167,27 @@ impl Shared {
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts a loss. The next positions make it durable, together with the end of its request.
+    pub(super) fn lose(&self, protocol: Option<Protocol>, reason: &'static str, lost: Lost) {
+        let mut state = self.lock();
+        state.counts.lose(protocol, reason, lost);
+        state.is_unsaved = true;
+        drop(state);
+        self.wake_writer();
+    }
+
+    /// Names damage that has cost nothing.
+    pub(super) fn note_repair(&self, state: &mut State, detail: String) {
+        warn!(client = self.name, detail, "found damage in the outbox");
+        if state.counts.repairs.len() < REPAIRS_MAX {
+            state.counts.repairs.push(detail);
+        }
     }
 
     pub(super) fn wake_writer(&self) {
@@ -184,7 +238,7 @@ impl State {
         self.used_bytes() >= self.bounds.disk_bytes / 2 || self.backlog.memory_bytes() >= self.index_bytes_max() / 2
     }
 
-    fn index_bytes_max(&self) -> usize {
+    pub(super) fn index_bytes_max(&self) -> usize {
         (self.bounds.memory_bytes / 4).max(INDEX_BYTES_MIN)
     }
 
@@ -211,13 +265,18 @@ impl State {
     pub(super) fn acknowledged_end(&self) -> u64 {
         self.backlog.oldest().map_or(self.durable_end, |slot| slot.record)
     }
+
+    /// Whether nothing of the appends below `end` waits. Any parked stream may hold lines of them.
+    pub(super) fn is_acknowledged(&self, end: u64) -> bool {
+        self.acknowledged_end() >= end && self.parked.streams == 0
+    }
 }
 
 impl Counts {
     pub(super) fn lose(&mut self, protocol: Option<Protocol>, reason: &'static str, lost: Lost) {
-        let total = self.losses.entry((protocol, reason)).or_default();
+        let total = self.losses.entry((protocol, reason.into())).or_default();
         total.items = total.items.saturating_add(lost.items);
         total.bytes = total.bytes.saturating_add(lost.bytes);
-        total.detail = lost.detail;
+        (total.detail, total.time_ns) = (lost.detail, line::now_ns());
     }
 }

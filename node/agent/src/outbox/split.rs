@@ -46,7 +46,7 @@ fn count(message: &[u8], path: &[u8]) -> u64 {
 }
 
 /// The bytes of all other fields, and the content of each field with this number.
-fn separate(message: &[u8], number: u8) -> Option<(Vec<u8>, Vec<&[u8]>)> {
+pub(super) fn separate(message: &[u8], number: u8) -> Option<(Vec<u8>, Vec<&[u8]>)> {
     let mut common = Vec::new();
     let mut children = Vec::new();
     let mut walk = fields(message, "request");

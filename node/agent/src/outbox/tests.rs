@@ -1,6 +1,8 @@
 //! Whole outboxes against a receiver on loopback.
 mod config;
 mod disk;
+mod limits;
+mod receiver;
 mod refusals;
 mod sending;
 
@@ -91,6 +93,12 @@ fn eventually(holds: impl Fn() -> bool) {
 #[track_caller]
 fn acknowledged(receipt: &Receipt) {
     eventually(|| receipt.is_acknowledged());
+}
+
+fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
+    let mut out = Vec::new();
+    push::put_field(&mut out, number, bytes);
+    out
 }
 
 /// A text of about `bytes` bytes that begins with its number, and that snappy cannot shorten.

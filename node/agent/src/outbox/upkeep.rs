@@ -153,6 +153,7 @@ impl Writer {
         let oldest = state.backlog.oldest().and_then(|slot| Some((state.backlog.segment_of(slot.record)?, slot)));
         self.positions.durable_end = state.durable_end;
         self.positions.waiting = state.backlog.cursors();
+        self.positions.losses.clone_from(&state.counts.losses);
         drop(state);
         self.saved_at = Some(Instant::now());
         let mut folded = Ok(());

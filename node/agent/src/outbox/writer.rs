@@ -185,7 +185,9 @@ impl Writer {
         let marks = batches.iter().flat_map(|batch| &batch.marks);
         let marks: BTreeMap<&str, Option<&[u8]>> = marks.map(|(key, state)| (&**key, state.as_deref())).collect();
         let mut record = RecordBuilder::new(marks.into_iter());
-        self.encoder.encode(batches, &mut record).map_err(failed("compress for"))?;
+        let now = Instant::now();
+        let is_known = |key| shared.known().contains(key, now);
+        self.encoder.encode(batches, &is_known, &mut record).map_err(failed("compress for"))?;
         let header = Header { is_snapshot: false, number, end: number + batches.len() as u64, written_s: now_s() };
         let bytes = record.finish(header, open.number, open.bytes).map_err(failed("write"))?;
         let payload = Payload::decode(&bytes[record::HEADER_BYTES..]);
@@ -238,6 +240,6 @@ impl Drop for Writer {
     }
 }
 
-fn now_s() -> u32 {
+pub(super) fn now_s() -> u32 {
     u32::try_from(line::now_ns() / 1_000_000_000).unwrap_or_default()
 }

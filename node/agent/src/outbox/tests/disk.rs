@@ -265,3 +265,41 @@ fn files_of_version_1_are_read() {
     assert_eq!((world.mock.texts(), checkpoint(&outbox)), (vec!["two".into()], Some("two".into())));
     assert_eq!((world.losses(), world.status().problems), (vec![], vec![]));
 }
+
+/// Later releases must read these bytes, too. The last case of the loss is in the year 2100.
+#[test]
+fn positions_with_losses_are_read_and_a_start_forgets_old_losses() {
+    const POSITIONS: &str = "\
+        5452415001000000acabaf443d000000d6771bca0200000000000000000000000000000000000000000000000000010107746f6f5f6f\
+        6c6405280000a656cfcfee3805776f726473010900000000000000";
+    let world = World::new();
+    fs::write(world.dir.path().join(NAMES[0]), hex::decode(POSITIONS).unwrap()).unwrap();
+    let mut positions = world.positions().unwrap();
+    assert_eq!((hex::encode(positions.encode()), &positions.damages[..]), (POSITIONS.to_owned(), &[9][..]));
+    let outbox = world.open();
+    let [loss] = &world.status().losses[..] else { panic!("{:?}", world.losses()) };
+    assert_eq!(
+        (&*loss.reason, loss.lines, loss.bytes, loss.detail.as_deref()),
+        ("too_old", Some(5), 40, Some("words"))
+    );
+    drop(outbox);
+    positions.losses.values_mut().for_each(|lost| lost.time_ns = 0);
+    NAMES.iter().for_each(|name| fs::write(world.dir.path().join(name), positions.encode()).unwrap());
+    let _outbox = world.open();
+    assert_eq!(world.losses(), []);
+}
+
+#[test]
+fn damage_stays_in_the_status_and_is_counted_once() {
+    let world = World::new();
+    world.crash_with(&["first", "second", "third"]);
+    spoil(&world.segments()[0], "second");
+    world.mock.answer(503);
+    let outbox = world.open();
+    let losses = world.status().losses;
+    drop(outbox);
+    for _ in 0..2 {
+        let _outbox = world.drain();
+        assert!(losses.len() == 1 && world.status().losses == losses, "{:?}", world.status().losses);
+    }
+}

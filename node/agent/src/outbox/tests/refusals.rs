@@ -2,7 +2,6 @@
 use serde_json::Value;
 
 use super::*;
-use crate::outbox::push::put_field;
 
 impl World {
     fn refused_rows(&self) -> Vec<Value> {
@@ -29,12 +28,6 @@ fn send_lines(outbox: &Outbox, texts: &[impl AsRef<str>]) {
 
 fn lost(reason: &str, lines: u64) -> (String, Option<u64>) {
     (reason.to_owned(), Some(lines))
-}
-
-fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_field(&mut out, number, bytes);
-    out
 }
 
 const TOO_LONG: &str = "max entry size '5' bytes exceeded for stream '{app=\"a\"}' while adding an entry";
@@ -215,4 +208,18 @@ fn samples_for_a_receiver_of_logs_never_stop_the_logs() {
     }
     world.mock.wait_for_lines(40);
     assert!(matches!(&world.losses()[..], [(reason, Some(20..))] if reason == "no_such_path"), "{:?}", world.losses());
+}
+
+#[test]
+fn refused_lines_stay_in_the_status_across_restarts() {
+    let world = World::new();
+    world.mock.answer_with(|_| Reply::new(400, format!("{TOO_LONG}\n5 of 5 entries rejected\n")));
+    let mut before = Vec::new();
+    for run in 1..=3 {
+        let outbox = world.open();
+        assert_eq!(world.status().losses, before);
+        send_lines(&outbox, &["too long"; 5]);
+        before = world.status().losses;
+        assert_eq!((world.losses(), before[0].bytes), (vec![lost("line_too_long", 5 * run)], 40 * run));
+    }
 }
