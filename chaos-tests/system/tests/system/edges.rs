@@ -3,6 +3,7 @@ mod agent;
 mod crowd;
 mod idle;
 mod no_drop;
+mod refused_streams;
 mod secured;
 mod syslog_tls;
 mod tls;

@@ -14,6 +14,11 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 ///
 /// It reports to no one: `analytics.reporting_enabled` is off.
 pub(crate) async fn start(program: &str, dir: &Path) -> (Http, Program) {
+    start_with(program, dir, "").await
+}
+
+/// The same with `further` sections in its configuration.
+pub(crate) async fn start_with(program: &str, dir: &Path, further: &str) -> (Http, Program) {
     let ports: [u16; 2] = localhost_ports();
     let files = dir.join("loki");
     std::fs::create_dir(&files).expect("a new directory can be made");
@@ -36,6 +41,7 @@ compactor: {{retention_enabled: true, delete_request_store: filesystem}}
 schema_config:
   configs:
     - {{from: 2020-10-24, store: tsdb, object_store: filesystem, schema: v13, index: {{prefix: index_, period: 24h}}}}
+{further}
 ",
         ports[0],
         ports[1],

@@ -39,12 +39,12 @@ async fn wait_stored(node: &Cluster, expected: &[&str]) {
     .await;
 }
 
-fn append(path: &Path, text: &str) {
+pub(crate) fn append(path: &Path, text: &str) {
     File::options().append(true).open(path).unwrap().write_all(text.as_bytes()).unwrap();
 }
 
 /// Sends SIGTERM, and requires an end without an error.
-async fn stop(program: &mut Program) {
+pub(crate) async fn stop(program: &mut Program) {
     let status = program.stop().await;
     assert!(status.success(), "{status}");
 }
@@ -95,7 +95,7 @@ async fn only_the_lines_that_a_node_refuses_are_set_aside_with_their_reasons() {
         format!("{now_s} b behind"),
     ];
     agent.write("app.log", &(lines.join("\n") + "\n"));
-    let _program = agent.start(&["--url", &node.url]).await;
+    let mut program = agent.start(&["--url", &node.url]).await;
     wait_stored(&node, &["app:before", "app:behind"]).await;
     let status = agent.status("an empty outbox", |status| status["clients"][0]["waiting_bytes"] == 0).await;
     let losses = status["losses"].as_array().unwrap().iter();
@@ -103,6 +103,29 @@ async fn only_the_lines_that_a_node_refuses_are_set_aside_with_their_reasons() {
         losses.map(|loss| (loss["reason"].as_str().unwrap(), &loss["lines"])).collect();
     assert_eq!(json!(counts), json!({"invalid_labels": 1, "too_new": 1, "too_old": 2}));
     assert_eq!(status["clients"][0]["acknowledged_lines"], 2);
+
+    stop(&mut program).await;
+    let _program = agent.start(&["--url", &node.url]).await;
+    agent.status("the losses of the last run", |later| later["losses"] == status["losses"]).await;
+}
+
+#[tokio::test]
+async fn equal_lines_of_four_files_and_a_long_line_in_latin_1_are_stored() {
+    let (node, agent) = (Cluster::one(&["cluster.shards=2"]).await, Agent::new());
+    let stages = r"[{labeldrop: [filename]}, {regex: {expression: '^(?P<time>\d+)'}},
+        {timestamp: {source: time, format: Unix}}]";
+    agent.write("config.yml", &files_config("app", stages).replace("app.log", "'*.log'"));
+    let line = format!("{} GET /health 200", now_ms() / 1000 - 1);
+    for name in ["a.log", "b.log", "c.log", "d.log"] {
+        agent.write(name, &format!("{line}\n"));
+    }
+    let _program = agent.start(&["--url", &node.url]).await;
+    wait_stored(&node, &[format!("app:{line}").as_str(); 4]).await;
+
+    let long = [&b"gr\xfc\xdfe ".repeat(50_000)[..260_000], b"\n"].concat();
+    std::fs::write(agent.write("e.log", ""), long).unwrap();
+    let status = agent.status("two pieces", |status| status["clients"][0]["acknowledged_lines"] == 6).await;
+    assert_eq!(status["losses"], json!([]));
 }
 
 #[tokio::test]
