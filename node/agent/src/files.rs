@@ -11,6 +11,7 @@
 //! generation             one of these files                              record, handle
 //! ```
 mod chain;
+mod charsets;
 mod checkpoint;
 mod claims;
 mod folders;
@@ -143,7 +144,10 @@ pub fn fuzz(bytes: &[u8]) {
     }
     black_box(names::bases(std::ffi::OsStr::from_bytes(&bytes[..bytes.len().min(255)])).count());
     black_box(lines::is_binary(bytes));
-    for newline in [&b"\n"[..], b"\n\0"] {
+    for encoding in ["IBM037", "HZ-GB-2312"].into_iter().flat_map(Encoding::from_name) {
+        black_box(encoding.decode(bytes, &mut String::new()).len());
+    }
+    for newline in [&b"\n"[..], b"\n\0", lines::EBCDIC_NEWLINE] {
         let mut rest = bytes;
         while let Some((_, length)) = lines::cut(rest, newline, true) {
             rest = &rest[length..];

@@ -111,6 +111,7 @@ fn put_record(out: &mut Vec<u8>, record: &Record, real: &Path) {
         None => 0,
         Some(Packing::Gzip) => 1,
         Some(Packing::Zlib) => 2,
+        Some(Packing::Bzip2) => 3,
     });
     put_uvarint(out, record.identity.device);
     put_uvarint(out, record.identity.inode);
@@ -131,6 +132,7 @@ fn read_record(reader: &mut Reader<'_>, real: &Path) -> Result<Record, Error> {
         0 => None,
         1 => Some(Packing::Gzip),
         2 => Some(Packing::Zlib),
+        3 => Some(Packing::Bzip2),
         value => return Err(Error::Unknown { what: "packing", value: value.into(), at }),
     };
     let (device, inode) = (reader.uvarint("device")?, reader.uvarint("inode")?);

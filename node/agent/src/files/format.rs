@@ -2,8 +2,11 @@
 use serde::{Deserialize, Deserializer, de};
 use trine_actors::collect::config::Duration;
 
+use super::charsets;
+use super::lines::EBCDIC_NEWLINE;
+
 /// Names of ISO-8859-1. Browsers read it as Windows-1252, and so would `encoding_rs`.
-const LATIN1: [&str; 7] = ["iso-8859-1", "iso_8859-1", "iso_8859-1:1987", "iso8859-1", "latin1", "l1", "cp819"];
+const LATIN1: &str = "iso-8859-1 iso_8859-1 iso_8859-1:1987 iso8859-1 iso-ir-100 latin1 l1 cp819 ibm819 csisolatin1";
 
 /// The character set of a job's files. The default passes all bytes on unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -16,30 +19,35 @@ enum Charset {
     Latin1,
     /// The first two bytes of a file give the byte order.
     Utf16,
+    /// The characters of all 256 byte values.
+    CodePage(&'static [char]),
+    /// GB 2312 in seven bits (RFC 1843).
+    Hz,
     Other(&'static encoding_rs::Encoding),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
-    #[error("unknown encoding {0:?}, use a name of IANA such as UTF-16LE, ISO-8859-1 or Shift_JIS")]
+    #[error("unknown encoding {0:?}, use a name of IANA such as UTF-16LE, ISO-8859-1, IBM437 or Shift_JIS")]
     Encoding(String),
-    #[error("decompression needs a `format`, use gz or z")]
+    #[error("decompression needs a `format`, use gz, z or bz2")]
     NoFormat,
-    #[error("the agent cannot decompress the format {0:?}, use gz or z")]
+    #[error("the agent cannot decompress the format {0:?}, use gz, z or bz2")]
     Format(String),
 }
 
 impl Encoding {
     pub fn from_name(name: &str) -> Result<Self, FormatError> {
-        let lower = name.to_ascii_lowercase();
-        Ok(Self(match lower.as_str() {
+        let lower = name.trim().to_ascii_lowercase();
+        Ok(Self(match charsets::usual_name(&lower) {
             "" => Charset::Bytes,
             "utf-16" => Charset::Utf16,
-            name if LATIN1.contains(&name) => Charset::Latin1,
-            _ => match encoding_rs::Encoding::for_label_no_replacement(lower.as_bytes()) {
-                Some(encoding) => Charset::Other(encoding),
-                None => return Err(FormatError::Encoding(name.to_owned())),
-            },
+            "hz-gb-2312" => Charset::Hz,
+            usual if LATIN1.split(' ').any(|own| own == usual) => Charset::Latin1,
+            usual => encoding_rs::Encoding::for_label_no_replacement(usual.as_bytes())
+                .map(Charset::Other)
+                .or_else(|| charsets::code_page(usual).map(Charset::CodePage))
+                .ok_or_else(|| FormatError::Encoding(name.to_owned()))?,
         }))
     }
 
@@ -57,6 +65,7 @@ impl Encoding {
         match self.0 {
             Charset::Other(encoding) if encoding == encoding_rs::UTF_16LE => b"\n\0",
             Charset::Other(encoding) if encoding == encoding_rs::UTF_16BE => b"\0\n",
+            Charset::CodePage(chars) if chars[usize::from(b'\n')] != '\n' => EBCDIC_NEWLINE,
             _ => b"\n",
         }
     }
@@ -67,6 +76,8 @@ impl Encoding {
         match self.0 {
             Charset::Bytes | Charset::Utf16 => return line,
             Charset::Latin1 => scratch.extend(line.iter().map(|&byte| char::from(byte))),
+            Charset::CodePage(chars) => scratch.extend(line.iter().map(|&byte| chars[usize::from(byte)])),
+            Charset::Hz => decode_hz(line, scratch),
             Charset::Other(encoding) => {
                 let mut decoder = encoding.new_decoder_with_bom_removal();
                 scratch.reserve(decoder.max_utf8_buffer_length(line.len()).unwrap_or(0));
@@ -75,6 +86,30 @@ impl Encoding {
             }
         }
         scratch.as_bytes()
+    }
+}
+
+/// `~{` begins pairs of GB 2312 without their high bits, and `~}` ends them. Each line begins with ASCII.
+fn decode_hz(mut line: &[u8], out: &mut String) {
+    let mut has_pairs = false;
+    while let Some(&first) = line.first() {
+        let mut length = 2;
+        match line {
+            [b'~', mark @ (b'{' | b'}'), ..] => has_pairs = *mark == b'{',
+            [b'~', b'~', ..] => out.push('~'),
+            [0x21..=0x7d, second @ 0x21..=0x7e, ..] if has_pairs => {
+                let pair = [first | 0x80, *second | 0x80];
+                let mut decoder = encoding_rs::GBK.new_decoder_without_bom_handling();
+                out.reserve(decoder.max_utf8_buffer_length(pair.len()).unwrap_or(0));
+                let (result, _, _) = decoder.decode_to_string(&pair, out, true);
+                debug_assert_eq!(result, encoding_rs::CoderResult::InputEmpty);
+            }
+            _ => {
+                out.push(if first.is_ascii() { char::from(first) } else { char::REPLACEMENT_CHARACTER });
+                length = 1;
+            }
+        }
+        line = &line[length..];
     }
 }
 
@@ -97,6 +132,7 @@ pub struct Decompression {
 pub enum Packing {
     Gzip,
     Zlib,
+    Bzip2,
 }
 
 #[derive(Default, Deserialize)]
@@ -115,6 +151,7 @@ impl TryFrom<Section> for Decompression {
             _ if !section.enabled => return Ok(Self::default()),
             "gz" | "tar.gz" => Packing::Gzip,
             "z" => Packing::Zlib,
+            "bz2" => Packing::Bzip2,
             "" => return Err(FormatError::NoFormat),
             _ => return Err(FormatError::Format(section.format)),
         };
@@ -140,6 +177,30 @@ mod tests {
         assert_eq!(decode("UTF-16", b"\xff\xfea\0"), "a");
         assert_eq!(decode("UTF-16", b"\0a"), "a");
         assert_eq!(decode("UTF-8", b"a\xff"), "a\u{fffd}");
+        assert_eq!(decode("IBM437", b"gr\x81\xe1e \xc9\xff"), "grüße ╔\u{a0}");
+        assert_eq!(decode(" cp850", b"\x9d\xd5"), "Øı");
+        assert_eq!(decode("IBM00858", b"\x9d\xd5"), "Ø€");
+        assert_eq!(decode("IBM037", b"\xc8\x89\x40\xba\xf1\xbb"), "Hi [1]");
+        assert_eq!(decode("IBM1047", b"\xc8\x89\x40\xad\xf1\xbd"), "Hi [1]");
+        assert_eq!(decode("MS936", b"\xd6\xd0"), "中");
+        assert_eq!(decode("HZ-GB-2312", b"a~~~{VPND~}b\xff"), "a~中文b\u{fffd}");
+    }
+
+    #[test]
+    fn each_encoding_of_promtail_is_known() {
+        let families = [
+            ("IBM", "037 437 850 852 855 00858 860 862 863 865 866 1047 01140"),
+            ("ISO-8859-", "1 2 3 4 5 6 6-E 6-I 7 8 8-E 8-I 9 10 13 14 15 16"),
+            ("windows-", "874 1250 1251 1252 1253 1254 1255 1256 1257 1258"),
+            ("UTF-", "8 16 16BE 16LE"),
+            ("", "US-ASCII KOI8-R KOI8-U macintosh EUC-JP ISO-2022-JP Shift_JIS EUC-KR GB18030 GBK HZ-GB-2312 Big5"),
+        ];
+        for name in families.iter().flat_map(|(start, ends)| ends.split(' ').map(move |end| format!("{start}{end}"))) {
+            if let Charset::CodePage(chars) = Encoding::from_name(&name).unwrap().0 {
+                let distinct: std::collections::BTreeSet<_> = chars.iter().collect();
+                assert_eq!((chars.len(), distinct.len()), (256, 256), "{name}");
+            }
+        }
     }
 
     #[test]
@@ -149,7 +210,8 @@ mod tests {
         let gzip = read("{enabled: true, format: gz, initial_delay: 10s}").unwrap();
         assert_eq!((gzip.packing, gzip.initial_delay.as_secs()), (Some(Packing::Gzip), 10));
         assert_eq!(read("{enabled: false, format: gz}").unwrap(), Decompression::default());
-        assert!(read("{enabled: true, format: bz2}").unwrap_err().message.contains("\"bz2\""));
+        assert_eq!(read("{enabled: true, format: bz2}").unwrap().packing, Some(Packing::Bzip2));
+        assert!(read("{enabled: true, format: zip}").unwrap_err().message.contains("\"zip\", use gz, z or bz2"));
         assert!(read("{enabled: true}").unwrap_err().message.contains("needs a `format`"));
     }
 }

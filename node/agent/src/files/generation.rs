@@ -3,6 +3,7 @@ use std::io;
 use std::time::Instant;
 
 use super::handle::{Handle, Rest, Stat, Tally};
+use super::lines::HOLE_BYTES_MIN;
 use super::record::{Digest, HEAD_BYTES, Record, TAIL_BYTES};
 use super::trouble::{Findings, Lost, Reason, Trouble};
 
@@ -164,6 +165,25 @@ impl Generation {
         record.offset = from + taken.len() as u64;
         record.size = record.size.max(record.offset);
         record.tail = Digest::new(&taken[taken.len().saturating_sub(TAIL_BYTES)..]);
+    }
+
+    /// Moves the offset over a hole of a sparse file without reading it. Returns the number of bytes that it has skipped.
+    pub(super) fn skip_hole(&mut self) -> io::Result<u64> {
+        let Some(handle) = self.handle.as_ref().filter(|handle| handle.packing.is_none()) else { return Ok(0) };
+        let record = &mut self.record;
+        let end = handle.end_of_hole(record.offset).min(record.size);
+        // The last NUL bytes stay, so that those at the start of the next block count as a hole. UTF-16 has even lengths.
+        let skipped = end.saturating_sub(record.offset + HOLE_BYTES_MIN as u64) & !1;
+        let zeros = [0; TAIL_BYTES];
+        // The file may have been truncated since its size was measured.
+        if skipped < TAIL_BYTES as u64
+            || handle.peek(record.offset + skipped - TAIL_BYTES as u64, &mut [0; TAIL_BYTES])? != zeros
+        {
+            return Ok(0);
+        }
+        record.offset += skipped;
+        record.tail = Digest::new(&zeros);
+        Ok(skipped)
     }
 
     /// Notes that all lines of the last read are taken. `is_over` says that the file will not grow.

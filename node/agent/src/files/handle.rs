@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use bzip2::read::MultiBzDecoder;
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{Mode, OFlags, SeekFrom};
+use rustix::io::Errno;
 
 use super::format::Packing;
 
@@ -164,6 +166,17 @@ impl Handle {
             None => Box::new(cursor),
             Some(Packing::Gzip) => Box::new(MultiGzDecoder::new(cursor)),
             Some(Packing::Zlib) => Box::new(ZlibDecoder::new(cursor)),
+            Some(Packing::Bzip2) => Box::new(MultiBzDecoder::new(cursor)),
+        }
+    }
+
+    /// The end of the hole of a sparse file at this offset. It is the offset itself if the file has data there.
+    pub(super) fn end_of_hole(&self, offset: u64) -> u64 {
+        match rustix::fs::seek(&*self.file, SeekFrom::Data(offset)) {
+            Ok(data) => data,
+            Err(Errno::NXIO) => u64::MAX,
+            // A file system that cannot tell has its holes read.
+            Err(_) => offset,
         }
     }
 

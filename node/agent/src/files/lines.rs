@@ -3,7 +3,9 @@
 /// A longer line is sent in pieces of this size. It is the longest line that Trine and Loki accept by default.
 pub(super) const LINE_BYTES_MAX: usize = 256 << 10;
 /// Shortest run of NUL bytes at the start of a line that counts as a hole.
-const HOLE_BYTES_MIN: usize = 16;
+pub(super) const HOLE_BYTES_MIN: usize = 16;
+/// The line feed of EBCDIC. Its "new line", which z/OS writes, ends a line, too.
+pub(super) const EBCDIC_NEWLINE: &[u8] = b"\x25";
 /// Bytes at the start of a file that decide whether it is binary.
 const SAMPLE_BYTES: usize = 4096;
 /// Text has a few kinds of control characters at most, such as a separator of fields.
@@ -46,11 +48,17 @@ pub(super) fn cut<'a>(bytes: &'a [u8], newline: &[u8], is_last: bool) -> Option<
     }
     let window = &bytes[..bytes.len().min(LINE_BYTES_MAX + unit)];
     let end = match newline {
+        EBCDIC_NEWLINE => memchr::memchr2(0x25, 0x15, window),
         [byte] => memchr::memchr(*byte, window),
         _ => window.chunks_exact(unit).position(|pair| pair == newline).map(|index| index * unit),
     };
     match end {
         Some(end) => Some((Cut::Line(&bytes[..end]), end + unit)),
+        // A hole ends a line, or each record of a sparse file would be filled up with NUL bytes.
+        None if window.len() == LINE_BYTES_MAX + unit && window.ends_with(&[0; HOLE_BYTES_MIN]) => {
+            let end = window.iter().rposition(|&byte| byte != 0).map_or(0, |last| last + 1).next_multiple_of(unit);
+            Some((Cut::Line(&bytes[..end]), end))
+        }
         None if window.len() == LINE_BYTES_MAX + unit => {
             let is_border = |index: &usize| unit > 1 || bytes[*index] & 0xc0 != 0x80;
             let end = (LINE_BYTES_MAX - 3..=LINE_BYTES_MAX).rev().find(is_border).unwrap_or(LINE_BYTES_MAX);

@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::chain::{Chain, Next};
 use super::checkpoint::{self, Name, Place};
-use super::format::Encoding;
+use super::format::{Encoding, Packing};
 use super::handle::{Rest, Tally};
 use super::lines::{self, Cut, LINE_BYTES_MAX};
 use super::output::{Output, Time};
@@ -21,6 +21,8 @@ use crate::stage::{Pipeline, Session};
 const BUFFER_BYTES: usize = TAIL_BYTES + LINE_BYTES_MAX + 2;
 /// Compressed files that are read at a time. Each takes a buffer and a decoder.
 const INFLATERS_MAX: usize = 8;
+/// The same for a file of bzip2, whose decoder takes 4 MiB.
+const BZIP2_INFLATERS_MAX: usize = 2;
 /// Time after which a file asks again for a decoder.
 const INFLATER_WAIT: Duration = Duration::from_millis(20);
 /// Time for which a trouble is not logged again for one log.
@@ -187,7 +189,8 @@ impl Log {
         let generation = &mut self.chain.generations[next.index];
         let needs_inflater =
             generation.handle.as_ref().is_some_and(|file| file.packing.is_some() && !file.is_inflating());
-        if needs_inflater && desk.inflaters.count() >= INFLATERS_MAX {
+        let is_bzip2 = generation.record.packing == Some(Packing::Bzip2);
+        if needs_inflater && desk.inflaters.count() >= if is_bzip2 { BZIP2_INFLATERS_MAX } else { INFLATERS_MAX } {
             self.not_before = Some(time.steady + INFLATER_WAIT);
             return Ok(());
         }
@@ -211,8 +214,10 @@ impl Log {
         let is_last = matches!(chunk.rest, Rest::End) && (next.is_over || generation.is_packed());
         let mut end = chunk.start;
         let mut is_exhausted = true;
+        let mut is_in_hole = false;
         while let Some((cut, length)) = lines::cut(&bytes[end..], newline, is_last) {
             end += length;
+            is_in_hole = cut == Cut::Hole;
             let text = match cut {
                 Cut::Line(text) => text,
                 Cut::Piece(text) => {
@@ -234,6 +239,9 @@ impl Log {
         }
         desk.read_bytes += (end - chunk.start) as u64;
         generation.advance(&bytes[..end]);
+        if is_in_hole && matches!(chunk.rest, Rest::More) {
+            desk.read_bytes += generation.skip_hole()?;
+        }
         if is_exhausted {
             generation.reach(chunk.rest, next.is_over, &mut desk.findings);
         }

@@ -99,3 +99,24 @@ fn a_damaged_gz_gives_its_good_lines_and_is_named_once() {
         assert_eq!(rig.losses(), [("damaged_file".to_owned(), 0, false)]);
     }
 }
+
+#[test]
+fn the_holes_of_a_sparse_file_are_skipped_at_once() {
+    use std::os::unix::fs::FileExt;
+    const GIB: u64 = 1 << 30;
+    let mut rig = Rig::new("*log");
+    let file = fs::File::create(rig.path("lastlog")).unwrap();
+    // The second record begins two bytes behind the start of a block.
+    for (offset, text) in [(0, "root"), (100 * GIB + 2, "user\n"), (300 * GIB - 2, "other\n")] {
+        file.write_all_at(text.as_bytes(), offset).unwrap();
+    }
+    file.set_len(400 * GIB).unwrap();
+    rig.boot();
+    assert!((0..20).any(|_| !rig.step()), "the holes are read");
+    rig.run();
+    assert!(rig.source("lastlog").behind_bytes.unwrap() < 32);
+    rig.kill();
+    rig.write("lastlog", "last\n");
+    rig.start();
+    assert_eq!((rig.take().as_str(), rig.losses()), ("root user other last", vec![]));
+}

@@ -3,7 +3,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::rig::{Rig, gzip};
+use super::rig::{Rig, bzip, gzip};
 use crate::files::handle::Stat;
 use crate::files::pattern::{self, Pattern};
 use crate::files::{Encoding, Packing};
@@ -318,4 +318,29 @@ fn utf16_keeps_its_byte_order_across_a_restart() {
     rig.write("a.log", wide("ei\n"));
     rig.start();
     assert_eq!(rig.take(), "grüße zwei");
+}
+
+#[test]
+fn files_of_bzip2_are_read_once_and_a_cut_one_is_named() {
+    // The output of bzip2 1.0.8 for two lines.
+    let two_lines = "425a6839314159265359a7142b77000002c180001002018480200021800c0238f51b8bb9229c2848538a15bb80";
+    let mut rig = Rig::new("*.bz2");
+    rig.decompression.packing = Some(Packing::Bzip2);
+    rig.write("a.bz2", hex::decode(two_lines).unwrap());
+    rig.start();
+    rig.kill();
+    rig.write("a.bz2", bzip(b"three\n"));
+    rig.write("b.bz2", &bzip(b"never\n")[..20]);
+    rig.start();
+    rig.run_after(3);
+    assert_eq!((rig.take().as_str(), rig.losses()), ("one two three", vec![("damaged_file".to_owned(), 0, false)]));
+}
+
+#[test]
+fn both_newlines_of_ebcdic_end_a_line() {
+    let mut rig = Rig::new("*.log");
+    rig.encoding = Encoding::from_name("IBM1047").unwrap();
+    rig.write("a.log", b"\xc1\x25\xc2\x15\xc3");
+    rig.start();
+    assert_eq!(rig.take(), "A B");
 }
