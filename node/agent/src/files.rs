@@ -7,8 +7,9 @@
 //! thread, inbox          waits for inotify, for targets and for room
 //! reader                 all logs of a lane: turns, batches, bounds      walker, folders, pattern: paths that match
 //! log                    one name of one job, with its session           lines, format: bytes into lines
-//! chain                  the files that have had this name               claims, names, former
+//! chain                  the files that have had this name               claims, names, listing, former
 //! generation             one of these files                              record, handle
+//! idle                   logs that are read and wait on disk             idle_index, idle_file
 //! ```
 mod chain;
 mod charsets;
@@ -19,9 +20,13 @@ mod format;
 mod former;
 mod generation;
 mod handle;
+mod idle;
+mod idle_file;
+mod idle_index;
 mod inbox;
 mod ledger;
 mod lines;
+mod listing;
 mod log;
 mod names;
 mod output;
@@ -68,7 +73,7 @@ pub struct FileJob {
 pub struct Settings {
     /// Positions files of Promtail or Alloy. One that does not exist is left out.
     pub former_positions: Vec<PathBuf>,
-    /// Memory for the table of logs and for their unfinished lines.
+    /// Memory for the table of logs, for their unfinished lines, and for the index of idle logs.
     pub memory_bytes: usize,
     /// Most files that are open at a time. The default is a quarter of the process's limit, and at most 4,096.
     pub open_files: usize,
@@ -136,13 +141,17 @@ pub fn fuzz(bytes: &[u8]) {
     black_box(checkpoint::Place::read(bytes, Path::new("/a/b")).is_ok());
     black_box(checkpoint::read_job(bytes).is_ok());
     black_box(checkpoint::read_ledger(bytes).is_ok());
+    black_box(checkpoint::read_extent(bytes).is_ok());
+    let frame = [bytes.len() as u32, crc32fast::hash(bytes)].map(u32::to_le_bytes);
+    black_box(idle_file::Entry::read(&[frame.as_flattened(), bytes].concat()).is_ok());
     black_box(former::parse(bytes));
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(512)]);
     let (pattern, path) = text.split_once('\n').unwrap_or((&text, &text));
     for pattern in pattern::Pattern::parse(pattern, Path::new("/a")).unwrap_or_default() {
         black_box(pattern.matches(Path::new(path)));
     }
-    black_box(names::bases(std::ffi::OsStr::from_bytes(&bytes[..bytes.len().min(255)])).count());
+    let name = std::ffi::OsStr::from_bytes(&bytes[..bytes.len().min(255)]);
+    black_box((names::bases(name).count(), names::originals(name).count(), names::shape(name)));
     black_box(lines::is_binary(bytes));
     for encoding in ["IBM037", "HZ-GB-2312"].into_iter().flat_map(Encoding::from_name) {
         black_box(encoding.decode(bytes, &mut String::new()).len());

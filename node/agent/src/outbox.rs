@@ -116,6 +116,11 @@ impl Outbox {
         &self.shared.name
     }
 
+    /// The locked folder. A source may keep files there that belong to its checkpoints.
+    pub fn dir(&self) -> &Path {
+        self.shared.folder.path()
+    }
+
     /// The bound of all segments.
     pub fn disk_bytes_max(&self) -> u64 {
         self.shared.bounds.disk_bytes

@@ -2,6 +2,7 @@
 mod agent;
 mod crowd;
 mod idle;
+mod idle_files;
 mod no_drop;
 mod secured;
 mod syslog_tls;

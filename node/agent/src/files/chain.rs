@@ -7,16 +7,19 @@ mod candidates;
 mod locate;
 mod search;
 mod start;
+mod strays;
 
 use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+pub(super) use self::candidates::is_copy_of;
 pub(super) use self::locate::{Context, Outcome};
 pub(super) use self::start::Start;
 use super::generation::Generation;
 use super::handle::{Handle, Identity, Stat};
-use super::names::{self, Listing, Rotated, Suffix};
+use super::listing::Listing;
+use super::names::{self, Rotated, Suffix};
 use super::record::Record;
 
 /// Time for which a renamed file is followed after its last write. Its writer may not have opened the new file yet.
@@ -44,6 +47,19 @@ pub(super) struct Chain {
     is_seen: bool,
     /// Files that were opened under the log's name before its target was known.
     pub(super) spares: Vec<Handle>,
+    pub(super) gap: Gap,
+}
+
+/// The reason why the live file may have grown since it was last measured. It matters if the file is not found again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Gap {
+    None,
+    /// An event has reported a write while the file was closed.
+    Written,
+    /// The agent did not run. A file that was quiet long before that has most likely been cleaned up.
+    Stopped {
+        was_quiet: bool,
+    },
 }
 
 /// The file whose turn it is.
@@ -67,6 +83,7 @@ impl Chain {
             is_watched: false,
             is_seen: false,
             spares,
+            gap: Gap::None,
         }
     }
 

@@ -9,6 +9,7 @@
 //! files/place/HASH  1 if dormant, floor time, count and kubelet's time stamps, count and files, state of the stages
 //!   a file          flags, packing, device, inode, birth, path, head, tail, offset, size, finished length, last write
 //! files/losses      4 totals, count and entries: path, pod, reason, bytes, 1 if exact, time
+//! files/idle        number and valid length of the file of idle logs
 //! ```
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -19,6 +20,7 @@ use trine_store::codec::{Error, Reader, put_bytes, put_ivarint, put_uvarint};
 use super::chain::{Chain, Start};
 use super::format::Packing;
 use super::handle::Identity;
+use super::idle_file::Extent;
 use super::ledger::{Entry, Ledger};
 use super::names;
 use super::record::{Digest, HEAD_BYTES, Record, TAIL_BYTES};
@@ -30,6 +32,7 @@ pub(super) const JOB: &str = "files/job/";
 pub(super) const NAME: &str = "files/name/";
 pub(super) const PLACE: &str = "files/place/";
 pub(super) const LOSSES: &str = "files/losses";
+pub(super) const IDLE: &str = "files/idle";
 const VERSION: u8 = 1;
 
 /// The part of a log's checkpoint that seldom changes.
@@ -89,7 +92,15 @@ impl Place {
         put_uvarint(out, chain.settled.len() as u64);
         chain.settled.iter().for_each(|stamp| put_uvarint(out, *stamp));
         put_uvarint(out, chain.generations.len() as u64);
-        chain.generations.iter().for_each(|generation| put_record(out, &generation.record, &chain.real));
+        for generation in &chain.generations {
+            let record = &generation.record;
+            if generation.is_binary {
+                // Its bytes are no lines, so they must not count as lost if the file is gone after a restart.
+                put_record(out, &Record { size: record.offset, ..record.clone() }, &chain.real);
+            } else {
+                put_record(out, record, &chain.real);
+            }
+        }
     }
 
     pub(super) fn read(bytes: &[u8], real: &Path) -> Result<Self, Error> {
@@ -174,6 +185,20 @@ pub(super) fn read_job(bytes: &[u8]) -> Result<(Start, u64), Error> {
     let mut reader = open(bytes)?;
     let start = Start { since_ns: reader.ivarint("first start")?, blind_ns: reader.ivarint("time of loss")? };
     Ok((start, reader.u64("boot")?))
+}
+
+pub(super) fn write_extent(extent: Extent) -> Vec<u8> {
+    let mut out = vec![VERSION];
+    put_uvarint(&mut out, extent.number);
+    put_uvarint(&mut out, extent.bytes.into());
+    out
+}
+
+pub(super) fn read_extent(bytes: &[u8]) -> Result<Extent, Error> {
+    let mut reader = open(bytes)?;
+    let number = reader.uvarint("number")?;
+    let invalid = Error::Invalid { what: "length", at: reader.position() };
+    Ok(Extent { number, bytes: u32::try_from(reader.uvarint("length")?).map_err(|_| invalid)? })
 }
 
 pub(super) fn write_ledger(ledger: &Ledger, out: &mut Vec<u8>) {
@@ -262,5 +287,14 @@ mod tests {
         let place = Place { is_dormant: true, floor_ns: 13, settled: vec![12], records: vec![record], session: vec![] };
         assert_eq!(Place::read(&bytes, &real), Ok(place));
         assert!((0..bytes.len()).all(|length| Place::read(&bytes[..length], &real).is_err()));
+    }
+
+    #[test]
+    fn an_extent_keeps_its_bytes() {
+        let extent = Extent { number: 2, bytes: 300 };
+        let bytes = write_extent(extent);
+        assert_eq!((hex::encode(&bytes).as_str(), read_extent(&bytes)), ("0102ac02", Ok(extent)));
+        // Release 0.2.0 reads an unknown key as a job. It must take it for lost positions, or it would repeat lines.
+        assert!(read_job(&write_extent(Extent { number: 1 << 14, bytes: u32::MAX })).is_err());
     }
 }

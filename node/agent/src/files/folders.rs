@@ -36,6 +36,8 @@ pub(super) struct Folder {
     logs: HashMap<OsString, SmallVec<[LogId; 1]>>,
     /// Logs that follow files under other names, and therefore hear of all events.
     attentive: BTreeSet<LogId>,
+    /// Sweeps for which the folder stays watched for its idle logs. A sweep that meets one of them renews this.
+    idle_sweeps: u8,
 }
 
 #[derive(Default)]
@@ -46,6 +48,15 @@ struct Poll {
 }
 
 impl Folder {
+    /// Whether the folder holds logs, be they open or idle.
+    pub(super) fn has_logs(&self) -> bool {
+        !self.logs.is_empty() || self.idle_sweeps > 0
+    }
+
+    pub(super) fn has_log(&self, name: &OsStr) -> bool {
+        self.logs.contains_key(name)
+    }
+
     pub(super) fn logs(&self) -> impl Iterator<Item = LogId> {
         self.logs.values().flatten().copied()
     }
@@ -96,8 +107,7 @@ impl Folders {
 
     /// Lists a folder, and watches whatever has its path now.
     pub(super) fn enter(&mut self, path: &Path) -> &mut Folder {
-        let (old, has_logs) =
-            self.folders.get(path).map_or((None, false), |folder| (folder.watch, !folder.logs.is_empty()));
+        let (old, has_logs) = self.folders.get(path).map_or((None, false), |folder| (folder.watch, folder.has_logs()));
         let new = self.notifier.as_ref().map(|notifier| notifier.watch(path, has_logs));
         if new == Some(Err(Errno::NOSPC)) && !std::mem::replace(&mut self.is_exhausted, true) {
             let folder = path.display();
@@ -123,7 +133,10 @@ impl Folders {
 
     /// Drops a folder that no pattern and no log needs.
     pub(super) fn prune(&mut self, path: &Path) {
-        if self.folders.get(path).is_some_and(|folder| folder.cursors.is_empty() && folder.logs.is_empty()) {
+        let is_unused = |folder: &Folder| {
+            folder.cursors.is_empty() && folder.logs.is_empty() && (folder.idle_sweeps == 0 || !path.exists())
+        };
+        if self.folders.get(path).is_some_and(is_unused) {
             let watch = self.folders.remove(path).and_then(|folder| folder.watch);
             self.unwatch(path, watch);
             self.polled.remove(path);
@@ -147,6 +160,29 @@ impl Folders {
         if is_first {
             self.enter(names::folder_of(real));
         }
+    }
+
+    /// Reports the events in the folder of an idle log. Returns whether that folder must be polled.
+    pub(super) fn keep(&mut self, real: &Path, folders_max: usize) -> bool {
+        let path = names::folder_of(real);
+        let count = self.folders.len();
+        let folder = match self.folders.get_mut(path) {
+            Some(folder) => folder,
+            // Only a sweep looks at a file behind a link then.
+            None if count >= folders_max => return false,
+            None => self.folders.entry(path.to_owned()).or_default(),
+        };
+        let is_first = !folder.has_logs();
+        folder.idle_sweeps = 2;
+        if is_first {
+            self.enter(path);
+        }
+        self.polled.contains_key(path)
+    }
+
+    /// Lets the next sweep drop the folders in which the last one has met no idle log.
+    pub(super) fn age(&mut self) {
+        self.folders.values_mut().for_each(|folder| folder.idle_sweeps = folder.idle_sweeps.saturating_sub(1));
     }
 
     pub(super) fn detach(&mut self, real: &Path, log: LogId) {

@@ -69,6 +69,12 @@ impl Generation {
         if self.is_binary { 0 } else { self.record.unread_bytes() }
     }
 
+    /// The file as it was last measured.
+    pub(super) fn stat(&self) -> Stat {
+        let Record { identity, modified_ns, .. } = self.record;
+        Stat { identity, bytes: self.disk_bytes, modified_ns, is_deleted: self.deleted.is_some() }
+    }
+
     pub(super) fn close(&mut self) {
         self.handle = None;
         self.deleted = None;

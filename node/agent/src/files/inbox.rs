@@ -73,7 +73,10 @@ impl Wake for Inbox {
 impl Events {
     fn add(&mut self, watch: i32, name: &OsStr, flags: ReadFlags) {
         if let Some(known) = self.changes.get_mut(&watch).and_then(|names| names.get_mut(name)) {
-            *known |= flags;
+            // A write behind a change of the name is one to another file, and the change leads to that file anyway.
+            let is_other =
+                known.intersects(ReadFlags::CREATE | ReadFlags::DELETE | ReadFlags::MOVED_FROM | ReadFlags::MOVED_TO);
+            *known |= if is_other { flags - ReadFlags::MODIFY } else { flags };
         } else if flags.contains(ReadFlags::QUEUE_OVERFLOW) || self.names == NAMES_MAX {
             self.is_overflowed = true;
         } else {

@@ -60,6 +60,11 @@ impl Ledger {
         self.entries.push(entry);
     }
 
+    /// Removes the entry of a file that may have vanished, and has turned up under another name.
+    pub(super) fn retract(&mut self, path: &Path) {
+        self.entries.retain(|entry| entry.path != path || entry.reason != Reason::Vanished || entry.bytes > 0);
+    }
+
     pub(super) fn expire(&mut self, now_ns: i64) {
         self.entries.retain(|entry| now_ns.saturating_sub(entry.time_ns) < LISTED_NS);
     }

@@ -49,6 +49,8 @@ pub(super) struct Log {
     pub(super) not_before: Option<Instant>,
     /// Time of the last look or read.
     pub(super) used: Instant,
+    /// Time at which the log was idle no more.
+    pub(super) woken: Option<Instant>,
     pub(super) is_queued: bool,
     /// Memory of the session that the reader has counted.
     pub(super) counted_bytes: usize,
@@ -103,6 +105,7 @@ impl Log {
             has_failed: false,
             not_before: None,
             used: now,
+            woken: None,
             is_queued: false,
             counted_bytes: 0,
             logged: SmallVec::new(),
@@ -141,6 +144,13 @@ impl Log {
         }
     }
 
+    /// Replaces the content of `out` by the checkpoint's place.
+    pub(super) fn write_place(&self, out: &mut Vec<u8>) {
+        out.clear();
+        Place::write(&self.chain, self.mode == Mode::Dormant, out);
+        self.save_session(out);
+    }
+
     /// Adds the parts of the checkpoint that have changed to the batch.
     pub(super) fn mark(&mut self, scratch: &mut Vec<u8>, output: &mut dyn Output) {
         if !self.chain.is_started {
@@ -152,9 +162,7 @@ impl Log {
             self.name.write(scratch);
             output.mark(&format!("{}{key}", checkpoint::NAME), scratch);
         }
-        scratch.clear();
-        Place::write(&self.chain, self.mode == Mode::Dormant, scratch);
-        self.save_session(scratch);
+        self.write_place(scratch);
         let hash = Some(xxh3_64(scratch));
         if std::mem::replace(&mut self.saved, hash) != hash {
             output.mark(&format!("{}{key}", checkpoint::PLACE), scratch);

@@ -1,17 +1,18 @@
-//! Names of rotated files, listings of folders, and the targets of symbolic links.
+//! Names of rotated files, and the targets of symbolic links.
 use std::cmp::Reverse;
 use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::DirEntryExt;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use rustix::io::Errno;
 
-/// Rotated files of one log that are looked at. The newest count.
-const ROTATED_MAX: usize = 256;
-/// Names in a listing. As many more are kept if they look like those of rotated files.
-const ENTRIES_MAX: usize = 131_072;
+use super::format::Packing;
+
+/// Bytes between the name of a log and the number or the date of a rotated file.
+pub(super) const SEPARATORS: [u8; 3] = *b"-._";
+/// Bytes of a date with a time.
+const TIME_BYTES: &[u8] = b"0123456789-_.:T";
 /// Links in a row that Linux follows.
 const LINKS_MAX: usize = 40;
 /// A longer number is a date.
@@ -48,7 +49,7 @@ impl Rotated {
             Suffix::Number(Reverse(digits().fold(0, |sum, digit| sum * 10 + u32::from(digit))))
         } else if *separator == b'.' && count == 14 && text.len() == 15 && text[8] == b'-' {
             Suffix::Kubelet(digits().fold(0, |sum, digit| sum * 10 + u64::from(digit)))
-        } else if count > NUMBER_DIGITS_MAX && text.iter().all(|byte| b"0123456789-_.:T".contains(byte)) {
+        } else if count > NUMBER_DIGITS_MAX && text.iter().all(|byte| TIME_BYTES.contains(byte)) {
             Suffix::Date(text.to_vec())
         } else {
             return None;
@@ -64,57 +65,41 @@ pub(super) fn bases(name: &OsStr) -> impl Iterator<Item = &OsStr> {
     prefixes.filter(move |base| !base.is_empty() && Rotated::parse(base, name).is_some())
 }
 
-/// The names and inodes in the folder that was asked for last. All logs of a folder share one listing.
-#[derive(Debug, Default)]
-pub(super) struct Listing {
-    folder: Option<PathBuf>,
-    entries: Vec<(Box<OsStr>, u64)>,
+/// The logs that a name such as `app-20260102.log` may be a copy of, here `app.log`. The flag says that it holds a date.
+pub(super) fn originals(name: &OsStr) -> impl Iterator<Item = (OsString, bool)> {
+    let stem = stem(name);
+    let extension = &name.as_bytes()[stem.len()..];
+    let start = stem.iter().rposition(|byte| !TIME_BYTES.contains(byte)).map_or(1, |last| last + 1);
+    (start..stem.len()).filter(move |&index| SEPARATORS.contains(&stem[index])).filter_map(move |index| {
+        let digits = stem[index..].iter().filter(|byte| byte.is_ascii_digit()).count();
+        (digits > 0).then(|| (OsString::from_vec([&stem[..index], extension].concat()), digits > NUMBER_DIGITS_MAX))
+    })
 }
 
-impl Listing {
-    /// Lists a folder, unless it is the one that is listed. A missing folder is empty.
-    pub(super) fn load(&mut self, folder: &Path) -> io::Result<()> {
-        if self.folder.as_deref() == Some(folder) {
-            return Ok(());
-        }
-        self.folder = None;
-        self.entries.clear();
-        match fs::read_dir(folder) {
-            Ok(entries) => {
-                for entry in entries {
-                    let entry = entry?;
-                    let name = entry.file_name();
-                    if self.entries.len() < ENTRIES_MAX
-                        || self.entries.len() < 2 * ENTRIES_MAX && bases(&name).next().is_some()
-                    {
-                        self.entries.push((name.into(), entry.ino()));
-                    }
-                }
-            }
-            // A folder that may only be passed through has readable files, but no rotated ones that can be found.
-            Err(error) if is_missing(&error) || error.kind() == io::ErrorKind::PermissionDenied => {}
-            Err(error) => return Err(error),
-        }
-        self.entries.sort_unstable();
-        self.folder = Some(folder.to_owned());
-        Ok(())
-    }
+/// A name without its last extension.
+pub(super) fn stem(name: &OsStr) -> &[u8] {
+    Path::new(name).file_stem().unwrap_or(name).as_bytes()
+}
 
-    /// The rotated files of a log, oldest first. A plain file hides its `.gz`, which may be unfinished.
-    pub(super) fn rotated(&self, base: &OsStr) -> Vec<Rotated> {
-        let first = self.entries.partition_point(|(name, _)| **name < *base);
-        let names = self.entries[first..].iter().map(|(name, _)| name);
-        let names = names.take_while(|name| name.as_bytes().starts_with(base.as_bytes()));
-        let mut rotated: Vec<Rotated> = names.filter_map(|name| Rotated::parse(base, name)).collect();
-        rotated.sort_unstable();
-        rotated.dedup_by(|later, earlier| later.suffix == earlier.suffix);
-        rotated.drain(..rotated.len().saturating_sub(ROTATED_MAX));
-        rotated
-    }
+/// The compression that a name stands for, and the name without it.
+pub(super) fn unpacked(name: &OsStr) -> (Option<Packing>, &[u8]) {
+    let name = name.as_bytes();
+    let strip = |(extension, packing): (&str, _)| Some((Some(packing), name.strip_suffix(extension.as_bytes())?));
+    [(".gz", Packing::Gzip), (".bz2", Packing::Bzip2)].into_iter().find_map(strip).unwrap_or((None, name))
+}
 
-    pub(super) fn name_of_inode(&self, inode: u64) -> Option<&OsStr> {
-        self.entries.iter().find(|entry| entry.1 == inode).map(|(name, _)| &**name)
-    }
+/// A name without its compression, and with 0 for each number. The files of one series have one shape.
+pub(super) fn shape(name: &OsStr) -> Vec<u8> {
+    let mut shape: Vec<u8> =
+        unpacked(name).1.iter().map(|&byte| if byte.is_ascii_digit() { b'0' } else { byte }).collect();
+    shape.dedup_by(|later, earlier| (*later, *earlier) == (b'0', b'0'));
+    shape
+}
+
+/// A key that orders the names of one shape by their numbers.
+pub(super) fn rank(name: &OsStr) -> (usize, &[u8]) {
+    let (_, name) = unpacked(name);
+    (name.len(), name)
 }
 
 pub(super) fn is_missing(error: &io::Error) -> bool {
@@ -150,20 +135,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rotated_files_are_listed_oldest_first() {
-        let check = |present: &str, expected: &str| {
-            let mut entries: Vec<_> = present.split(' ').map(|name| (OsStr::new(name).into(), 0)).collect();
-            entries.sort();
-            let rotated = Listing { folder: None, entries }.rotated(OsStr::new("a"));
-            let names: Vec<_> = rotated.iter().map(|file| file.name.to_str().unwrap()).collect();
-            assert_eq!(names.join(" "), expected);
-        };
-        check("a a.1 a.10.gz a.2.gz a.2 a.bak a-1 ab.1 a.gz a.", "a.10.gz a.2 a.1");
-        check("a-20260102 a-20260101.gz a-20251231.xz", "a-20260101.gz a-20260102");
-        check(
-            "a.20260102-150405.tmp a.20260102-150405 a.20260102-150404.gz a.20260102-150405.gz",
-            "a.20260102-150404.gz a.20260102-150405",
-        );
+    fn a_name_leads_to_the_logs_that_it_may_come_from() {
         assert_eq!(bases(OsStr::new("0.log.1.gz")).collect::<Vec<_>>(), ["0.log"]);
+        let found = |name| originals(OsStr::new(name)).collect::<Vec<_>>();
+        assert_eq!(found("app-20260102.log"), [("app.log".into(), true)]);
+        assert_eq!(found("app-1.20260102.log"), [("app.log".into(), true), ("app-1.log".into(), true)]);
+        assert_eq!(found("app_2.log"), [("app.log".into(), false)]);
+        assert!(["app-error.log", "20260102.log", ""].into_iter().all(|name| found(name).is_empty()));
+        assert_eq!(shape(OsStr::new("app-2026-01-02-9.log.gz")), shape(OsStr::new("app-2026-01-03-10.log")));
     }
 }

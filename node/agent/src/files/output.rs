@@ -15,6 +15,8 @@ pub(super) trait Output: Sink {
     fn append(&mut self) -> bool;
     /// The same with the outbox's reserve.
     fn append_to_reserve(&mut self) -> bool;
+    /// Whether all batches that were handed over would survive a power cut.
+    fn is_durable(&self) -> bool;
 }
 
 pub(super) struct Lane {
@@ -61,6 +63,11 @@ impl Output for Lane {
 
     fn append_to_reserve(&mut self) -> bool {
         self.outbox.append_last(&mut self.batch).is_ok()
+    }
+
+    fn is_durable(&self) -> bool {
+        // The receipt of an empty batch stands for all earlier ones.
+        self.outbox.try_append(&mut self.outbox.batch()).is_ok_and(|receipt| receipt.is_durable())
     }
 }
 

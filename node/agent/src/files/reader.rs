@@ -5,7 +5,10 @@
 mod bounds;
 mod found;
 mod held;
+mod idle;
 mod missed;
+mod places;
+mod relatives;
 mod restore;
 mod turns;
 
@@ -19,6 +22,7 @@ use smallvec::SmallVec;
 use self::held::Held;
 pub(super) use self::held::REPORT_DELAY;
 use self::missed::Missed;
+use self::places::Waiting;
 pub(super) use self::restore::{Saved, Setup};
 use super::chain::Start;
 use super::checkpoint;
@@ -26,7 +30,9 @@ use super::claims::{Claims, LogId};
 use super::format::{Decompression, Encoding};
 use super::former::Former;
 use super::handle::Tally;
+use super::idle::Idle;
 use super::inbox::Events;
+use super::listing::Listing;
 use super::log::{Desk, Log};
 use super::output::{Output, Time};
 use super::pattern::{Pattern, PatternError};
@@ -44,6 +50,8 @@ const RESERVE_BYTES_MAX: usize = 2 << 20;
 const POLL_EVERY: Duration = Duration::from_millis(250);
 /// Time between two looks at everything. They find what gives no event, such as a new mount.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
+/// Each idle log adds so much to that time once they are many, so that the looks take a fixed share of a core.
+const SWEEP_PER_IDLE_LOG: Duration = Duration::from_millis(3);
 /// Shortest time between two such looks after events were lost.
 const SWEEP_PAUSE: Duration = Duration::from_secs(1);
 /// Time between two checks of the bounds while the reader has work.
@@ -66,16 +74,26 @@ struct Job {
     walks: HashMap<Arc<FileTarget>, Result<Arc<Walk>, PatternError>>,
     /// Whether discovery has answered since the start.
     has_had_targets: bool,
+    /// Whether the host has booted since the job last ran.
+    is_rebooted: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bounds {
     pub(super) logs: usize,
+    pub(super) idle_logs: usize,
     pub(super) open_files: usize,
     /// Memory of the unfinished lines and blocks of all logs.
     pub(super) held_bytes: usize,
     /// Size of the outbox.
     pub(super) outbox_bytes: u64,
+}
+
+impl Bounds {
+    /// Files that one step takes from a large folder or wakes. They stay open until their turns.
+    fn portion(self) -> usize {
+        (self.open_files / 4).clamp(32, 256)
+    }
 }
 
 pub(super) struct Reader<O> {
@@ -86,7 +104,12 @@ pub(super) struct Reader<O> {
     former: Former,
     /// Folder of relative patterns.
     folder: PathBuf,
+    /// Hash of the host's boot id.
+    boot: u64,
+    /// The last write that the checkpoints know of. The agent has run at least until then.
+    ran_ns: i64,
     walker: Walker,
+    listing: Listing,
     /// Number of the last log or walk.
     last_id: u64,
 
@@ -94,7 +117,15 @@ pub(super) struct Reader<O> {
     by_real: HashMap<PathBuf, SmallVec<[LogId; 1]>>,
     log_counts: HashMap<WalkId, usize>,
     dormant: BTreeSet<LogId>,
+    idle: Idle,
+    /// The next idle log of the audit, and the time at which that became due.
+    audit: Option<(usize, Instant)>,
+    /// The next idle log that a poll looks at.
+    poll_cursor: usize,
+    waiting: Waiting,
     claims: Claims,
+    /// Losses of unknown size by job and inode. One is retracted if another log finds its file.
+    missing: HashMap<(usize, u64), PathBuf>,
     /// Files without a target, oldest first, and the patterns that find them.
     held: VecDeque<Held>,
     holding: Vec<Pattern>,
@@ -132,6 +163,9 @@ impl<O: Output> Reader<O> {
         let now = time.steady;
         self.follow_clock(time);
         self.listen(events, time);
+        self.wake_due(time);
+        self.scan();
+        self.audit(now);
         self.take_news(time);
         while let Some(&(_, id)) = self.timers.first().filter(|(due, _)| *due <= now) {
             self.ring(id, now);
@@ -154,13 +188,19 @@ impl<O: Output> Reader<O> {
             self.upkeep(time);
         }
 
-        if has_turns && has_room || !self.to_locate.is_empty() {
+        let has_chores = !self.to_locate.is_empty()
+            || !self.walker.news.found.is_empty()
+            || self.idle.index.has_due() && self.can_wake()
+            || self.next_scan().is_some()
+            || self.is_audit_due(now);
+        if has_turns && has_room || has_chores {
             return now;
         }
         let timer = self.timers.first().map(|(due, _)| *due);
         let poll = (self.walker.folders.polled_count() > 0).then_some(self.next_poll);
         let flush = self.flush_due(has_room).map(|due| due.unwrap_or(now));
-        [timer, poll, flush, self.next_upkeep].into_iter().flatten().fold(self.next_sweep, Instant::min)
+        let audit = self.audit.map(|(_, due)| due).filter(|due| *due > now);
+        [timer, poll, flush, audit, self.next_upkeep].into_iter().flatten().fold(self.next_sweep, Instant::min)
     }
 
     /// Whether the reader has work that waits for room in the outbox.
@@ -187,9 +227,11 @@ impl<O: Output> Reader<O> {
             self.next_sweep = self.next_sweep.min(self.swept + SWEEP_PAUSE);
         }
         self.walker.handle(events.changes);
+        self.take_touched();
         if self.next_poll <= now && self.walker.folders.polled_count() > 0 {
             self.next_poll = now + POLL_EVERY;
             self.walker.poll();
+            self.poll_idle();
         }
         if self.next_sweep <= now {
             self.sweep(time);
@@ -200,7 +242,8 @@ impl<O: Output> Reader<O> {
     pub(super) fn sweep(&mut self, time: Time) {
         self.report.expire(self.swept);
         self.report.lock().ledger.expire(time.wall_ns);
-        (self.swept, self.next_sweep) = (time.steady, time.steady + SWEEP_EVERY);
+        let pause = SWEEP_EVERY.max(SWEEP_PER_IDLE_LOG * self.idle.index.len() as u32);
+        (self.swept, self.next_sweep) = (time.steady, time.steady + pause);
         if self.jobs.iter().any(|job| job.start.takes_over(time.wall_ns)) {
             self.former.problems.iter().for_each(|problem| self.report.note(problem.clone(), time.steady));
         } else {
@@ -208,11 +251,18 @@ impl<O: Output> Reader<O> {
         }
         self.note_bad_patterns(time.steady);
         self.check_names(time);
+        if !self.walker.is_scanning() {
+            self.walker.folders.age();
+            self.missing.clear();
+        }
+        self.idle.index.begin_sweep();
+        self.audit = Some((0, time.steady));
         self.walker.walk_again(Path::new("/"));
     }
 
     fn has_unsaved(&self) -> bool {
-        !self.changed.is_empty() || !self.forgotten.is_empty() || self.is_ledger_changed || self.output.bytes() > 0
+        let has_marks = !self.changed.is_empty() || !self.forgotten.is_empty() || self.is_ledger_changed;
+        has_marks || self.idle.is_unsaved() || self.output.bytes() > 0
     }
 
     /// `None` if no flush is wanted, and `Some(None)` if it is wanted at once.
@@ -237,6 +287,7 @@ impl<O: Output> Reader<O> {
             checkpoint::write_ledger(&self.report.lock().ledger, &mut self.scratch);
             self.output.mark(checkpoint::LOSSES, &self.scratch);
         }
+        self.idle.mark(&mut self.output);
         let bytes = self.output.bytes();
         if bytes == 0 {
             return true;
@@ -244,10 +295,14 @@ impl<O: Output> Reader<O> {
         self.flushed = Some(now);
         if self.output.append() {
             self.reserve_bytes = 0;
-            return true;
+        } else {
+            self.reserve_bytes = self.reserve_bytes.saturating_add(bytes);
+            if !self.output.append_to_reserve() {
+                return false;
+            }
         }
-        self.reserve_bytes = self.reserve_bytes.saturating_add(bytes);
-        self.output.append_to_reserve()
+        self.idle.note_appended();
+        true
     }
 
     /// Reads one buffer of a deleted file, which the next start could not open. Returns whether there may be more.

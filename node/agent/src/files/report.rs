@@ -1,5 +1,5 @@
 //! The state of one lane's files for the board.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -16,6 +16,8 @@ const fn metric(name: &'static str, kind: Kind, help: &'static str) -> Metric {
 }
 
 const FOLLOWED: Metric = metric("trine_agent_files", Kind::Gauge, "Logs that are followed.");
+const IDLE: Metric =
+    metric("trine_agent_files_idle", Kind::Gauge, "Followed logs that are read, and closed until they change.");
 const OPEN: Metric = metric("trine_agent_files_open", Kind::Gauge, "Files that are open.");
 const READ: Metric = metric("trine_agent_files_read_bytes_total", Kind::Counter, "Bytes read from files.");
 const LINES: Metric = metric("trine_agent_files_read_lines_total", Kind::Counter, "Lines read from files.");
@@ -26,7 +28,7 @@ const POLLED: Metric =
     metric("trine_agent_files_polled_folders", Kind::Gauge, "Folders that are polled because they give no events.");
 const LOST: Metric =
     metric("trine_agent_files_lost_bytes_total", Kind::Counter, "Bytes of files that will never be read, by reason.");
-pub const METRICS: &[Metric] = &[FOLLOWED, OPEN, READ, LINES, BEHIND, DELETED, POLLED, LOST];
+pub const METRICS: &[Metric] = &[FOLLOWED, IDLE, OPEN, READ, LINES, BEHIND, DELETED, POLLED, LOST];
 
 /// Refused paths, and other problems, that are listed and logged.
 const NOTES_MAX: usize = 100;
@@ -40,6 +42,10 @@ pub(super) struct Report {
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) sources: BTreeMap<LogId, Source>,
+    /// Jobs that have idle logs, with the number of these.
+    pub(super) idle: Vec<(String, usize)>,
+    /// Problems of patterns whose files wait for a place.
+    crowded: BTreeSet<String>,
     /// Errors by job and path, each with the time at which it was last met.
     refused: BTreeMap<(String, PathBuf), (String, Instant)>,
     problems: BTreeMap<String, Instant>,
@@ -83,6 +89,13 @@ impl Report {
             drop(state);
             warn!("{problem}");
         }
+    }
+
+    /// Replaces the problems of patterns whose files wait for a place, and logs the new ones.
+    pub(super) fn set_crowded(&self, problems: impl Iterator<Item = String>) {
+        let problems: BTreeSet<String> = problems.take(NOTES_MAX).collect();
+        let before = std::mem::replace(&mut self.lock().crowded, problems.clone());
+        problems.difference(&before).for_each(|problem| warn!("{problem}"));
     }
 
     /// Lists a path that a pattern matches and that cannot be read, and logs it if it is new.
@@ -133,10 +146,13 @@ impl Part for Report {
         status
             .sources
             .extend(state.refused.iter().map(|((job, path), (error, _))| source(job, path, Some(error.clone()))));
+        let idle = |(job, count): &(String, usize)| source(job, Path::new(&format!("{count} idle files")), None);
+        status.sources.extend(state.idle.iter().map(idle));
+        let idle_count: usize = state.idle.iter().map(|(_, count)| count).sum();
         status.losses.extend(state.ledger.losses());
         let more = state.overflowed.map(|_| format!("more than {NOTES_MAX} paths match a pattern but cannot be read"));
         let blocked = state.is_blocked.then(|| format!("files wait for room in the outbox of client {}", self.client));
-        for problem in state.problems.keys().cloned().chain(more).chain(blocked) {
+        for problem in state.problems.keys().chain(&state.crowded).cloned().chain(more).chain(blocked) {
             // Each lane meets the same problems.
             if !status.problems.contains(&problem) {
                 status.problems.push(problem);
@@ -144,7 +160,8 @@ impl Part for Report {
         }
         let client = ("client", self.client.as_str());
         for (metric, value) in [
-            (FOLLOWED, state.sources.len() as u64),
+            (FOLLOWED, (state.sources.len() + idle_count) as u64),
+            (IDLE, idle_count as u64),
             (OPEN, state.open_files as u64),
             (READ, state.read_bytes),
             (LINES, state.read_lines),

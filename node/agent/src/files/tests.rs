@@ -2,12 +2,14 @@
 mod bad_input;
 mod bounds;
 mod disk;
+mod idle;
 mod kubelet;
 mod model;
 mod outbox;
 mod rig;
 mod rotation;
 mod starts;
+mod strays;
 
 #[test]
 fn any_bytes_are_survived() {

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use tracing::warn;
 
 use super::folders::Folders;
+use super::idle_index::SLOT_BYTES;
 use super::inbox::{Inbox, Notifier};
 use super::output::{Lane, Time};
 use super::pattern::{self, Pattern};
@@ -22,6 +23,8 @@ use crate::targets::FileTarget;
 const LOG_BYTES: usize = 4 << 10;
 /// Logs that even a small memory must hold. A full node has about as many.
 const LOGS_MIN: usize = 1024;
+/// Idle logs that even a small memory must hold. They take 4 MiB.
+const IDLE_LOGS_MIN: usize = 110_000;
 /// Longest wait for room, during which events are not taken.
 const ROOM_WAIT: Duration = Duration::from_millis(20);
 /// Time that a stop spends on deleted files.
@@ -66,6 +69,7 @@ impl Work {
             pods.chain(settings.docker_dir.iter().map(|root| below(&containers(root), 1, "-json.log"))).collect();
         let bounds = Bounds {
             logs: (settings.memory_bytes / 2 / LOG_BYTES).max(LOGS_MIN),
+            idle_logs: (settings.memory_bytes / 4 / SLOT_BYTES).max(IDLE_LOGS_MIN),
             open_files: settings.open_files.max(8),
             held_bytes: settings.memory_bytes / 4,
             outbox_bytes: outbox.disk_bytes_max(),
@@ -73,8 +77,8 @@ impl Work {
         // Without `/proc`, all boots look alike.
         let boot = xxhash_rust::xxh3::xxh3_64(&std::fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default());
         let former_positions = settings.former_positions.clone();
-        let setup =
-            Setup { jobs, bounds, former_positions, holding, folder, boot, folders: Folders::new(notifier.ok()) };
+        let (state_dir, folders) = (outbox.dir().to_owned(), Folders::new(notifier.ok()));
+        let setup = Setup { jobs, bounds, former_positions, holding, folder, state_dir, boot, folders };
         Self { setup, targets, outbox, inbox, report, started: Time::now() }
     }
 

@@ -2,6 +2,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use super::handle::Identity;
 use super::lines::LINE_BYTES_MAX;
 
 /// A trouble with one file. Other files are read on.
@@ -65,4 +66,8 @@ impl Reason {
 pub(super) struct Findings {
     pub(super) troubles: Vec<Trouble>,
     pub(super) losses: Vec<Lost>,
+    /// The file of a loss of unknown size. Another log may still find it.
+    pub(super) missing: Option<Identity>,
+    /// Files that were taken over from other logs, with their positions.
+    pub(super) inherited: Vec<Identity>,
 }

@@ -1,7 +1,9 @@
 //! Follows all patterns from the root folder down to their files, and turns events into news for the reader.
 //!
 //! Each folder keeps the cursors that have reached it. An event therefore costs only the folders below its name.
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+mod scan;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,6 +11,7 @@ use std::{fs, io};
 
 use rustix::fs::inotify::ReadFlags;
 
+use self::scan::Scan;
 use super::claims::LogId;
 use super::folders::Folders;
 use super::names;
@@ -50,23 +53,35 @@ pub(super) type Cursors = BTreeMap<Cursor, Arc<Walk>>;
 pub(super) struct News {
     /// Paths that match. They may be known already, and may be no files.
     pub(super) found: Vec<(Arc<Walk>, PathBuf)>,
-    found_counts: HashMap<WalkId, usize>,
+    /// Paths that listings have added to `found`.
+    listed_counts: HashMap<WalkId, usize>,
+    /// Paths with events in folders that hold logs, each with whether its file was written.
+    pub(super) touched: Vec<(PathBuf, bool)>,
     /// Logs whose files may have been renamed, replaced or removed.
     pub(super) moved: Vec<LogId>,
     pub(super) written: Vec<LogId>,
     /// Files and folders that have come, and were gone before the look.
     pub(super) missed: Vec<PathBuf>,
     pub(super) unlisted: Vec<(PathBuf, io::Error)>,
-    /// Walks that have matched more files than they may report.
-    pub(super) crowded: BTreeSet<WalkId>,
     pub(super) has_too_many_folders: bool,
 }
 
 pub(super) struct Walker {
     pub(super) folders: Folders,
-    /// Files that one walk reports at a time.
-    found_max: usize,
+    /// Files that the listings of one walk report at a time. A scan reports the others.
+    listed_max: usize,
+    scans: VecDeque<Scan>,
     pub(super) news: News,
+}
+
+/// The way by which the walker has come to a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Sight {
+    /// The path may not exist.
+    Named,
+    /// An event or a scan has shown the path.
+    Seen,
+    Listed,
 }
 
 impl Walk {
@@ -100,8 +115,8 @@ impl Cursor {
 }
 
 impl Walker {
-    pub(super) fn new(folders: Folders, found_max: usize) -> Self {
-        Self { folders, found_max, news: News::default() }
+    pub(super) fn new(folders: Folders, listed_max: usize) -> Self {
+        Self { folders, listed_max, scans: VecDeque::new(), news: News::default() }
     }
 
     pub(super) fn add(&mut self, walks: &[Arc<Walk>]) {
@@ -114,6 +129,7 @@ impl Walker {
     }
 
     pub(super) fn remove(&mut self, walks: &BTreeSet<WalkId>) {
+        self.scans.retain(|scan| !walks.contains(&scan.walk.id));
         let mut unused = Vec::new();
         for (path, folder) in self.folders.tree(Path::new("/")) {
             folder.cursors.retain(|cursor, _| !walks.contains(&cursor.walk));
@@ -135,8 +151,16 @@ impl Walker {
         if name.is_empty() {
             return self.walk_again(path);
         }
+        if folder.has_logs() {
+            self.news.touched.push((path.join(name), flags.contains(ReadFlags::MODIFY)));
+        }
         if flags == ReadFlags::MODIFY {
-            return self.news.written.extend(folder.readers(name));
+            self.news.written.extend(folder.readers(name));
+            // A file that is being written must not wait for the scan behind many old ones.
+            if !self.scans.is_empty() && !folder.has_log(name) {
+                self.visit_path(&path.join(name), false);
+            }
+            return;
         }
         self.news.moved.extend(folder.relatives(name));
         let path = path.join(name);
@@ -185,7 +209,7 @@ impl Walker {
         let Some(folder) = self.folders.get(names::folder_of(path)) else { return };
         let name = names::name_of(path).to_string_lossy();
         let matching = matching(&folder.cursors, &name);
-        self.visit(path, matching, has_come);
+        self.visit(path, matching, if has_come { Sight::Seen } else { Sight::Named });
     }
 
     fn descend(&mut self, path: &Path, cursors: &Cursors) {
@@ -209,7 +233,7 @@ impl Walker {
             }
         }
         for (name, matching) in named {
-            self.visit(&path.join(name), matching, false);
+            self.visit(&path.join(name), matching, Sight::Named);
         }
         if !wild.is_empty()
             && let Err(error) = self.list(path, &wild)
@@ -220,18 +244,33 @@ impl Walker {
     }
 
     fn list(&mut self, path: &Path, cursors: &Cursors) -> io::Result<()> {
+        let is_scanned = |walker: &Self, (cursor, walk): (&Cursor, &Arc<Walk>)| {
+            cursor.segments(walk).len() > 1 || walker.news.listed_counts.get(&walk.id) > Some(&walker.listed_max)
+        };
+        let mut skips_files = false;
         for entry in fs::read_dir(path)? {
-            let name = entry?.file_name();
+            let entry = entry?;
+            // A large folder is listed here only for the folders in it.
+            if entry.file_type().is_ok_and(|kind| kind.is_file())
+                && (skips_files || cursors.iter().all(|cursor| is_scanned(self, cursor)))
+            {
+                skips_files = true;
+                continue;
+            }
+            let name = entry.file_name();
             let matching = matching(cursors, &name.to_string_lossy());
             if !matching.is_empty() {
-                self.visit(&path.join(name), matching, true);
+                self.visit(&path.join(name), matching, Sight::Listed);
             }
+        }
+        for (_, walk) in cursors.iter().filter(|(cursor, walk)| skips_files && cursor.segments(walk).len() == 1) {
+            self.scan_later(walk, path);
         }
         Ok(())
     }
 
     /// Reports a path to the walks that end at it, and leads the others into it.
-    fn visit(&mut self, path: &Path, matching: Vec<(Cursor, Arc<Walk>)>, is_seen: bool) {
+    fn visit(&mut self, path: &Path, matching: Vec<(Cursor, Arc<Walk>)>, sight: Sight) {
         let mut entry = None;
         let mut look = || *entry.get_or_insert_with(|| Entry::look(path));
         let mut inner = Cursors::new();
@@ -239,7 +278,7 @@ impl Walker {
             match cursor.segments(&walk) {
                 // `**` at the end of a pattern matches folders, too, and that is no mistake.
                 [_] if walk.patterns[cursor.pattern].0.contains(&Segment::Folders) && look().is_folder() => {}
-                [_] if is_seen || look() != Entry::Missing => self.report(walk, path),
+                [_] if sight != Sight::Named || look() != Entry::Missing => self.report(walk, path, sight),
                 [Segment::Folders, ..] if look() == Entry::Folder => cursor.add(&walk, &mut inner),
                 [Segment::Folders, ..] if look() == Entry::LinkedFolder && !cursor.is_linked && !leads_up(path) => {
                     Cursor { is_linked: true, ..cursor }.add(&walk, &mut inner);
@@ -252,17 +291,18 @@ impl Walker {
         self.descend(path, &inner);
     }
 
-    fn report(&mut self, walk: Arc<Walk>, path: &Path) {
+    fn report(&mut self, walk: Arc<Walk>, path: &Path, sight: Sight) {
         if walk.excludes(path) {
             return;
         }
-        let count = self.news.found_counts.entry(walk.id).or_default();
-        if *count < self.found_max {
+        if sight == Sight::Listed {
+            let count = self.news.listed_counts.entry(walk.id).or_default();
             *count += 1;
-            self.news.found.push((walk, path.to_owned()));
-        } else {
-            self.news.crowded.insert(walk.id);
+            if *count > self.listed_max {
+                return self.scan_later(&walk, names::folder_of(path));
+            }
         }
+        self.news.found.push((walk, path.to_owned()));
     }
 }
 

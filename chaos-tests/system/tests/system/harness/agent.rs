@@ -1,5 +1,5 @@
 //! A `trine agent` process that reads only the files of its test.
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -23,6 +23,10 @@ impl Agent {
         let agent = Self { address: own_address().to_string(), dir };
         agent.write("config.yml", "");
         agent
+    }
+
+    pub(crate) fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
     /// Replaces a file in the agent's folder, and returns its path.
@@ -68,7 +72,7 @@ impl Agent {
         output_of(Command::new(binary()).args(["agent", "status", "--address", &self.address]))
     }
 
-    fn http(&self) -> Http {
+    pub(crate) fn http(&self) -> Http {
         Http::new(&format!("http://{}", self.address))
     }
 }

@@ -41,6 +41,8 @@ impl Chain {
             let is_border = index + 1 == first;
             if let (false, Some(Suffix::Kubelet(stamp))) = (is_new, &file.suffix) {
                 additions.settled.push(*stamp);
+            } else if is_new && let Some(slot) = context.idle.owner(context.owner.job, file.stat.identity) {
+                return Err(Stop::Idle(slot));
             } else if is_new && context.claims.is_foreign(context.owner, file.stat.identity) {
                 additions.is_incomplete |= file.suffix.is_none();
             } else if is_new || is_border {
@@ -82,6 +84,7 @@ impl Chain {
         if let Some(left) = left.filter(|left| left.has_content(&handle).unwrap_or(false) && left.can_compare(&handle))
         {
             record = Record { identity: stat.identity, path: file.path.clone(), size: record.size, ..left.clone() };
+            findings.inherited.push(stat.identity);
         } else if let Some(offset) = former {
             record.seek(&handle, offset).map_err(failed(&file.path))?;
         } else if is_blind && stat.bytes > 0 {

@@ -6,6 +6,7 @@ use super::Chain;
 use super::locate::Context;
 use crate::files::format::Packing;
 use crate::files::handle::{Handle, Stat, Tally};
+use crate::files::idle_index::SlotId;
 use crate::files::names::{self, Suffix};
 use crate::files::record::{self, Record};
 
@@ -14,6 +15,8 @@ use crate::files::record::{self, Record};
 pub(super) enum Stop {
     /// A file was renamed or removed during the look.
     Raced,
+    /// A new file may be that of an idle log.
+    Idle(SlotId),
     Failed(PathBuf, io::Error),
 }
 
@@ -90,7 +93,7 @@ pub(super) fn is_copy(path: &Path, handle: &Handle, stat: &Stat, descriptors: &T
 }
 
 /// Whether a plain file holds nothing but the start of an older one. It is made just before that one is truncated.
-pub(super) fn is_copy_of(original: &Path, handle: &Handle, stat: &Stat, descriptors: &Tally) -> bool {
+pub(in crate::files) fn is_copy_of(original: &Path, handle: &Handle, stat: &Stat, descriptors: &Tally) -> bool {
     let compare = || -> io::Result<bool> {
         let Some((original, found)) = Handle::open(original, None, descriptors)? else { return Ok(false) };
         Ok(found.identity.born_ns <= stat.identity.born_ns

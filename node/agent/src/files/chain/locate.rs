@@ -4,13 +4,15 @@ use std::time::Instant;
 use super::additions::border;
 use super::candidates::{Candidate, Stop, failed};
 use super::search::{Fit, Place};
-use super::{Chain, Start};
+use super::{Chain, Gap, Start};
 use crate::files::claims::{Claims, Owner};
 use crate::files::format::Packing;
 use crate::files::former::Position;
 use crate::files::generation::Generation;
-use crate::files::handle::{Stat, Tally};
-use crate::files::names::{Listing, Suffix};
+use crate::files::handle::{Identity, Stat, Tally};
+use crate::files::idle_index::{IdleIndex, SlotId};
+use crate::files::listing::Listing;
+use crate::files::names::Suffix;
 use crate::files::record::{self, Record};
 use crate::files::trouble::{Findings, Lost, Reason, Trouble};
 
@@ -18,6 +20,7 @@ use crate::files::trouble::{Findings, Lost, Reason, Trouble};
 pub(in crate::files) struct Context<'a> {
     pub(in crate::files) owner: Owner,
     pub(in crate::files) claims: &'a mut Claims,
+    pub(in crate::files) idle: &'a IdleIndex,
     /// A listing that is younger than the `live` of the call.
     pub(in crate::files) listing: &'a mut Listing,
     pub(in crate::files) descriptors: &'a Tally,
@@ -33,11 +36,20 @@ pub(in crate::files) struct Context<'a> {
     pub(in crate::files) findings: &'a mut Findings,
 }
 
+impl Context<'_> {
+    /// Whether another log of the job has a file, be it open or idle.
+    pub(super) fn is_taken(&self, file: Identity) -> bool {
+        self.claims.is_foreign(self.owner, file) || self.idle.owner(self.owner.job, file).is_some()
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::files) enum Outcome {
     Done,
     /// Files were renamed during the look. Nothing has changed, and the next look should follow at once.
     Raced,
+    /// An idle log may have read a new file under another name. Nothing has changed, and that log must look first.
+    Idle(SlotId),
     /// The live file belongs to another log for now, or a file cannot be opened.
     Later,
 }
@@ -47,6 +59,7 @@ impl Chain {
     pub(in crate::files) fn locate(&mut self, live: Option<Stat>, context: &mut Context<'_>) -> Outcome {
         let outcome = self.look(live, context).unwrap_or_else(|stop| match stop {
             Stop::Raced => Outcome::Raced,
+            Stop::Idle(slot) => Outcome::Idle(slot),
             Stop::Failed(path, error) => {
                 context.findings.troubles.push(Trouble::Unreadable { path, error });
                 Outcome::Later
@@ -61,6 +74,7 @@ impl Chain {
     fn look(&mut self, live: Option<Stat>, context: &mut Context<'_>) -> Result<Outcome, Stop> {
         self.refresh(context.now).map_err(failed(&self.real))?;
         if self.is_unchanged(live, context)? {
+            self.gap = Gap::None;
             return Ok(Outcome::Done);
         }
 
@@ -69,6 +83,8 @@ impl Chain {
         // An open file that the listing shows only as a `.gz` must be known as deleted, or that `.gz` would look new.
         self.refresh(context.now).map_err(failed(&self.real))?;
         let mut places = self.search(&candidates, context)?;
+        self.search_strays(&mut places, live, context)?;
+        let unseen_strays = self.unseen_strays(&places, context)?;
         // A live file counts as new until it is read, because it may have been copied and truncated without a trace.
         let is_traceless = self.live().is_some_and(Generation::is_untouched)
             && places.pop_if(|place| place.as_ref().is_some_and(|place| place.file.path == self.real)).is_some();
@@ -87,16 +103,18 @@ impl Chain {
         let has_unseen = additions.generations.iter().any(|generation| !generation.is_live);
         self.follow(places, live, has_unseen, context);
         self.take_spares(&candidates, context);
+        self.generations.extend(unseen_strays);
         self.generations.extend(additions.generations);
         self.generations.sort_by_key(|generation| generation.is_live);
         context.findings.losses.extend(additions.findings.losses);
+        context.findings.inherited.extend(additions.findings.inherited);
         self.settled.retain(|stamp| stamps.contains(stamp));
         self.settled.extend(additions.settled);
         if !std::mem::replace(&mut self.is_started, true) {
             self.floor_ns = context.start.since_ns;
         }
         self.has_names = !candidates.is_empty() || !stamps.is_empty();
-        (self.is_watched, self.is_seen) = (true, true);
+        (self.is_watched, self.is_seen, self.gap) = (true, true, Gap::None);
         self.retire(context);
         Ok(if additions.is_incomplete { Outcome::Later } else { Outcome::Done })
     }
@@ -132,7 +150,8 @@ impl Chain {
             if was_live && !generation.is_live {
                 generation.changed = context.now;
             }
-            let is_truncated = live.is_some_and(|live| live.identity.fits(generation.record.identity));
+            let identity = generation.record.identity;
+            let is_truncated = live.is_some_and(|live| live.identity.fits(identity));
             if was_live
                 && is_truncated
                 && !generation.is_live
@@ -141,12 +160,31 @@ impl Chain {
                 context.findings.troubles.push(Trouble::Truncated);
             }
             match place {
+                Some(place) if place.fit == Fit::Taken => {
+                    generation.record.offset = generation.record.offset.max(place.file.stat.bytes);
+                    lose(&generation, Reason::Truncated, false, context);
+                    continue;
+                }
                 Some(place) => settle_at(&mut generation, place, context),
                 None if generation.handle.is_some() => {}
                 None if generation.record.is_released => continue,
+                // The log of its new name has gone on at this position. Without a time of birth it may be another file.
+                None if !is_truncated
+                    && identity.born_ns != 0
+                    && context.claims.is_foreign(context.owner, identity) =>
+                {
+                    continue;
+                }
                 None => {
                     let reason = if is_truncated && !has_unseen { Reason::Truncated } else { Reason::Vanished };
-                    lose(&generation, reason, has_unseen && was_live, context);
+                    let may_have_grown = match self.gap {
+                        _ if generation.is_packed() => false,
+                        Gap::None => false,
+                        // A truncation is reported as a write, too.
+                        Gap::Written => !is_truncated,
+                        Gap::Stopped { was_quiet } => live.is_some() || !was_quiet,
+                    };
+                    lose(&generation, reason, was_live && (has_unseen || may_have_grown), context);
                     continue;
                 }
             }
@@ -210,7 +248,7 @@ fn settle_at(generation: &mut Generation, place: Place, context: &mut Context<'_
     record.is_released &= !generation.is_live;
     let Some((handle, stat)) = opened else { return };
     let result = match fit {
-        Fit::Same => Ok(()),
+        Fit::Same | Fit::Taken => Ok(()),
         Fit::Earlier => {
             record.size = record.offset;
             Ok(())
@@ -234,13 +272,14 @@ fn settle_at(generation: &mut Generation, place: Place, context: &mut Context<'_
     }
 }
 
-/// Counts the unread bytes of a file that cannot be found. `has_grown` says that it was filled and rotated unseen.
+/// Counts the unread bytes of a file that cannot be found. `has_grown` says that it may have been filled unseen.
 fn lose(generation: &Generation, reason: Reason, has_grown: bool, context: &mut Context<'_>) {
     let record = &generation.record;
     let bytes = generation.unread_bytes();
     if bytes > 0 || has_grown {
         let is_exact = record.is_size_final || record.packing.is_some();
         context.findings.losses.push(Lost { reason, bytes, is_exact });
+        context.findings.missing = (bytes == 0).then_some(record.identity);
     }
     if reason == Reason::Vanished && !record.is_size_final {
         context.claims.leave(context.owner, record);

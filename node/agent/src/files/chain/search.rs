@@ -29,6 +29,8 @@ pub(super) enum Fit {
     ShorterCopy,
     /// The file itself, whose last writes a power cut has undone.
     Rolledback,
+    /// A copy that another log reads from its start.
+    Taken,
 }
 
 impl Chain {

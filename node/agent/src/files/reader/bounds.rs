@@ -4,8 +4,9 @@ use std::time::{Duration, Instant};
 use super::{Reader, UPKEEP_EVERY};
 use crate::files::claims::LogId;
 use crate::files::generation::Generation;
+use crate::files::listing::Listing;
 use crate::files::log::Mode;
-use crate::files::names::{self, Listing};
+use crate::files::names;
 use crate::files::output::{Output, Time};
 use crate::files::trouble::{Lost, Reason};
 
@@ -30,6 +31,8 @@ impl<O: Output> Reader<O> {
             }
             self.publish(id, time);
         }
+        self.put_idle_away(time);
+        self.offer_places(now);
         self.queues.iter_mut().for_each(|queue| queue.retain(|id| self.logs.contains_key(id)));
         self.held.retain(|held| now < held.since + HOLD);
         self.missed.retain(|since| now < since + HOLD);
@@ -42,7 +45,14 @@ impl<O: Output> Reader<O> {
         (state.open_files, state.deleted_bytes, state.polled_folders) =
             (self.descriptors.count(), deleted_bytes, polled);
         state.is_blocked = self.is_outage(now);
-        let has_work = self.is_blocked() || deleted_bytes > 0 || !self.held.is_empty();
+        let counts = self.jobs.iter().zip(self.idle.counts()).filter(|(_, count)| *count > 0);
+        state.idle = counts.map(|(job, count)| (job.settings.name.clone(), count)).collect();
+        let is_catching_up = !self.waiting.is_empty() || self.walker.is_scanning() || self.idle.index.has_due();
+        if !is_catching_up {
+            self.listing = Listing::default();
+        }
+        let has_files = deleted_bytes > 0 || !self.held.is_empty() || self.idle.has_other_files();
+        let has_work = self.is_blocked() || is_catching_up || has_files;
         self.next_upkeep = has_work.then_some(now + UPKEEP_EVERY);
     }
 

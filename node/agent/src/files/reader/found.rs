@@ -20,8 +20,6 @@ use crate::targets::FileTarget;
 
 /// Patterns of files without a target. A node has one folder for its pods.
 const HOLDING_MAX: usize = 8;
-/// A target with fewer files may use the last quarter of the table, so that greedy patterns cannot shut out a pod.
-const FEW_FILES: usize = 16;
 
 impl<O: Output> Reader<O> {
     /// Replaces the targets of a job.
@@ -50,11 +48,17 @@ impl<O: Output> Reader<O> {
             let held = self.held.iter().filter(|held| walk.matches(&held.path));
             self.walker.news.found.extend(held.map(|held| (walk.clone(), held.path.clone())));
         }
+        // Known logs must not wait for the scan of a large folder.
+        if self.walker.scanning().any(|walk| added.iter().any(|added| added.id == walk)) {
+            let known = self.logs.values().filter(|log| !matches!(log.mode, Mode::Following(_)));
+            known.for_each(|log| self.walker.visit_path(&log.name.path, false));
+        }
         let is_first = !targets.is_empty() && !std::mem::replace(&mut self.jobs[job].has_had_targets, true);
         if gone.is_empty() && !is_first {
             return;
         }
         self.walker.remove(&gone);
+        self.waiting.forget(&gone);
         self.missed.accounted.retain(|walk| !gone.contains(walk));
         self.walker.news.found.retain(|(walk, _)| !gone.contains(&walk.id));
         let is_orphan = |log: &Log| match log.mode {
@@ -114,7 +118,7 @@ impl<O: Output> Reader<O> {
         let mut taken = HashSet::new();
         for (walk, path) in news.found {
             match walk.job {
-                Some(job) => taken.extend(self.adopt(job, &walk, &path, now).filter(|_| !self.held.is_empty())),
+                Some(job) => taken.extend(self.adopt(job, &walk, &path, time).filter(|_| !self.held.is_empty())),
                 None => self.hold(path, now),
             }
         }
@@ -122,10 +126,6 @@ impl<O: Output> Reader<O> {
             self.held.retain(|held| !taken.contains(&held.real));
         }
         news.missed.into_iter().for_each(|path| self.miss(path, now));
-        for walk in news.crowded {
-            let walks = self.jobs.iter().flat_map(|job| job.walks.values().flatten());
-            walks.filter(|other| other.id == walk).for_each(|walk| self.note_crowded(walk, now));
-        }
         for (folder, error) in news.unlisted {
             self.report.note(format!("cannot list the folder {}: {error}", folder.display()), now);
         }
@@ -137,17 +137,13 @@ impl<O: Output> Reader<O> {
         }
     }
 
-    fn note_crowded(&self, walk: &Walk, now: Instant) {
-        let (pattern, all) = (&walk.target.pattern, self.bounds.logs);
-        let problem = format!(
-            "the pattern {pattern} matches too many files, and some are not read: the memory is enough for \
-             {all} files, and one pattern gets half of them; narrow the pattern or raise --memory"
-        );
-        self.report.note(problem, now);
-    }
-
     /// Gives a path that a target matches its log. Returns the path without links if the target has got the log.
-    fn adopt(&mut self, job: usize, walk: &Walk, path: &Path, now: Instant) -> Option<PathBuf> {
+    fn adopt(&mut self, job: usize, walk: &Arc<Walk>, path: &Path, time: Time) -> Option<PathBuf> {
+        let now = time.steady;
+        // Most paths have no links, and a sweep over many idle logs need not prove that for each.
+        if self.meet_idle(job, path) {
+            return None;
+        }
         let job_name = &self.jobs[job].settings.name;
         let real = match inspect(path) {
             Ok(Some(real)) => real,
@@ -160,13 +156,14 @@ impl<O: Output> Reader<O> {
         self.report.accept(job_name, path);
         let (pod, labels) = (walk.target.pod.clone(), walk.target.labels.clone());
         let name = Name { job: job_name.clone(), path: path.to_owned(), real: real.clone(), pod, labels };
-        let known = |job| {
-            self.by_real.get(&real)?.iter().copied().find(|id| self.logs.get(id).is_some_and(|log| log.job == job))
-        };
+        if real != path && self.meet_idle(job, &real) {
+            return None;
+        }
         // A job that was renamed finds its logs under the old name.
-        let id = match known(Some(job)).or_else(|| known(None)) {
+        let id = match self.known(Some(job), &real).or_else(|| self.known(None, &real)) {
             Some(id) => id,
-            None => self.create(job, walk, name.clone(), now)?,
+            None if self.claim_place(walk, &name, time) => self.create(job, name.clone(), now),
+            None => return None,
         };
         let log = self.logs.get_mut(&id)?;
         if matches!(log.mode, Mode::Following(_)) {
@@ -186,23 +183,21 @@ impl<O: Output> Reader<O> {
         Some(real)
     }
 
-    fn create(&mut self, job: usize, walk: &Walk, name: Name, now: Instant) -> Option<LogId> {
-        let own = self.log_counts.get(&walk.id).copied().unwrap_or(0);
-        let logs_max = if own < FEW_FILES { self.bounds.logs } else { self.bounds.logs / 4 * 3 };
-        if own >= self.bounds.logs / 2 || self.logs.len() - self.dormant.len() >= logs_max {
-            self.note_crowded(walk, now);
-            return None;
-        }
-        if let Some(&oldest) = self.dormant.first().filter(|_| self.logs.len() >= self.bounds.logs) {
-            self.remove(oldest);
-        }
+    /// The log of a job with this path, unless it is idle. `None` stands for all jobs that the configuration has no more.
+    pub(super) fn known(&self, job: Option<usize>, real: &Path) -> Option<LogId> {
+        self.by_real.get(real)?.iter().copied().find(|id| self.logs.get(id).is_some_and(|log| log.job == job))
+    }
+
+    /// Adds a dormant log for a file that has never been read.
+    pub(super) fn create(&mut self, job: usize, name: Name, now: Instant) -> LogId {
+        self.evict_dormant();
         let mut chain = Chain::new(name.real.clone());
         let held = self.held.iter().filter(|held| held.real == name.real);
         chain.spares = held.map(|held| held.handle.share(&self.descriptors)).collect();
         let mut log = Log::new(name, Some(job), chain, Vec::new(), now);
         log.is_renamed = true;
         log.not_before = now.checked_add(self.jobs[job].settings.decompression.initial_delay);
-        Some(self.insert(log))
+        self.insert(log)
     }
 }
 

@@ -7,6 +7,7 @@ use tracing::warn;
 use super::Reader;
 use super::found::inspect;
 use crate::files::handle::{Handle, Identity};
+use crate::files::idle_index::path_hash;
 use crate::files::output::{Output, Time};
 use crate::files::trouble::{Lost, Reason};
 use crate::targets::split_name;
@@ -35,7 +36,7 @@ impl<O: Output> Reader<O> {
     pub(super) fn hold(&mut self, path: PathBuf, now: Instant) {
         let Ok(real) = inspect(&path) else { return };
         let Some(real) = real else { return self.miss(path, now) };
-        if self.by_real.contains_key(&real) {
+        if self.by_real.contains_key(&real) || !self.idle.index.with_path(path_hash(&real)).is_empty() {
             return;
         }
         let Ok(opened) = Handle::open(&real, None, &self.descriptors) else { return };

@@ -8,13 +8,16 @@ use tracing::warn;
 use trine_store::codec;
 
 use super::{Bounds, Job, JobSettings, Reader, SWEEP_EVERY};
-use crate::files::chain::{Chain, Start};
+use crate::files::chain::{Chain, Gap, Start};
 use crate::files::checkpoint::{self, Name, Place};
-use crate::files::claims::{Claims, Owner};
+use crate::files::claims::{Claims, LogId, Owner};
 use crate::files::folders::Folders;
 use crate::files::former::Former;
 use crate::files::handle::Tally;
+use crate::files::idle::Idle;
+use crate::files::listing::Listing;
 use crate::files::log::{Desk, Log, Mode};
+use crate::files::names;
 use crate::files::output::{Output, Time};
 use crate::files::pattern::Pattern;
 use crate::files::report::Report;
@@ -22,6 +25,10 @@ use crate::files::walker::Walker;
 
 /// Time for which the lines of a known log wait for its target after a start. Its saved labels serve after that.
 const TARGET_WAIT: Duration = Duration::from_secs(10);
+/// Time for which the audit of idle logs waits for the targets after a start.
+const AUDIT_WAIT: Duration = Duration::from_secs(2);
+/// A file that had no write for so long before a stop, and is gone without a successor after it, was cleaned up.
+const QUIET_NS: i64 = 48 * 3600 * 1_000_000_000;
 
 /// The state that an earlier run has left.
 pub(in crate::files) struct Saved {
@@ -38,6 +45,8 @@ pub(in crate::files) struct Setup {
     pub(in crate::files) holding: Vec<Pattern>,
     /// Folder of relative patterns.
     pub(in crate::files) folder: PathBuf,
+    /// Folder for the file of idle logs.
+    pub(in crate::files) state_dir: PathBuf,
     /// Hash of the host's boot id.
     pub(in crate::files) boot: u64,
     pub(in crate::files) folders: Folders,
@@ -46,7 +55,14 @@ pub(in crate::files) struct Setup {
 impl<O: Output> Reader<O> {
     pub(in crate::files) fn new(setup: Setup, saved: &Saved, output: O, report: Arc<Report>, time: Time) -> Self {
         let now = time.steady;
-        let job = |settings| Job { settings, start: Start::default(), walks: HashMap::new(), has_had_targets: false };
+        let job = |settings| Job {
+            settings,
+            start: Start::default(),
+            walks: HashMap::new(),
+            has_had_targets: false,
+            is_rebooted: false,
+        };
+        let idle = Idle::new(&setup.state_dir, setup.jobs.iter().map(|job| job.name.as_str()));
         let mut reader = Self {
             output,
             report,
@@ -54,13 +70,21 @@ impl<O: Output> Reader<O> {
             jobs: setup.jobs.into_iter().map(job).collect(),
             former: Former::default(),
             folder: setup.folder,
-            walker: Walker::new(setup.folders, setup.bounds.logs),
+            boot: setup.boot,
+            ran_ns: 0,
+            walker: Walker::new(setup.folders, setup.bounds.portion()),
+            listing: Listing::default(),
             last_id: 0,
             logs: HashMap::new(),
             by_real: HashMap::new(),
             log_counts: HashMap::new(),
             dormant: BTreeSet::new(),
+            idle,
+            audit: Some((0, now + AUDIT_WAIT)),
+            poll_cursor: 0,
+            waiting: super::Waiting::default(),
             claims: Claims::default(),
+            missing: HashMap::new(),
             held: VecDeque::new(),
             holding: Vec::new(),
             missed: super::Missed::default(),
@@ -82,13 +106,20 @@ impl<O: Output> Reader<O> {
             next_sweep: now + SWEEP_EVERY,
             swept: now,
             wall_ns: time.wall_ns,
-            next_upkeep: None,
+            next_upkeep: Some(now + super::UPKEEP_EVERY),
         };
         let (logs, is_whole) = reader.decode(saved);
-        let rebooted = reader.restore_jobs(saved, is_whole, &setup.former_positions, setup.boot, time);
+        reader.restore_jobs(saved, is_whole, &setup.former_positions, time);
+        let writes = logs.iter().flat_map(|(_, place, _)| &place.records).map(|record| record.modified_ns);
+        reader.ran_ns = writes.max().unwrap_or(0).min(time.wall_ns);
+        let mut ids = Vec::new();
         for (name, place, hash) in logs {
-            reader.restore_log(name, place, hash, &rebooted, time);
+            reader.idle.forget(&name);
+            let id = reader.restore_log(name, place, true, time);
+            reader.logs.get_mut(&id).into_iter().for_each(|log| log.saved = Some(hash));
+            ids.push(id);
         }
+        ids.into_iter().for_each(|id| reader.add_former_targets(id, time));
         setup.holding.into_iter().for_each(|pattern| reader.hold_pattern(pattern));
         reader
     }
@@ -106,16 +137,19 @@ impl<O: Output> Reader<O> {
                 let (name, place) = (Name::read(other(checkpoint::NAME, hash)?)?, other(checkpoint::PLACE, hash)?);
                 Ok((Place::read(place, &name.real)?, name, xxhash_rust::xxh3::xxh3_64(place)))
             };
+            let mut loaded = Ok(());
             let result = if let Some(hash) = key.strip_prefix(checkpoint::PLACE) {
                 read_log(hash).map(|(place, name, hash)| logs.push((name, place, hash)))
             } else if let Some(hash) = key.strip_prefix(checkpoint::NAME) {
                 read_log(hash).map(drop)
             } else if key == checkpoint::LOSSES {
                 checkpoint::read_ledger(state).map(|ledger| self.report.lock().ledger = ledger)
+            } else if key == checkpoint::IDLE {
+                checkpoint::read_extent(state).map(|extent| loaded = self.idle.load(extent))
             } else {
                 checkpoint::read_job(state).map(drop)
             };
-            if let Err(error) = result {
+            if let Err(error) = result.map_err(std::io::Error::other).and(loaded) {
                 warn!(key, %error, "cannot read a checkpoint, files without one are read from their end");
                 self.forgotten.push(key.clone());
                 is_whole = false;
@@ -126,10 +160,9 @@ impl<O: Output> Reader<O> {
         (logs, is_whole)
     }
 
-    /// Gives each job its history. Returns for each whether the host has booted since it last ran.
-    fn restore_jobs(&mut self, saved: &Saved, is_whole: bool, former: &[PathBuf], boot: u64, time: Time) -> Vec<bool> {
-        let now_ns = time.wall_ns;
-        let key = |job: &Job| format!("{}{}", checkpoint::JOB, job.settings.name);
+    /// Gives each job its history.
+    fn restore_jobs(&mut self, saved: &Saved, is_whole: bool, former: &[PathBuf], time: Time) {
+        let (now_ns, boot) = (time.wall_ns, self.boot);
         let known = |job: &Job| saved.checkpoints.get(&key(job)).and_then(|state| checkpoint::read_job(state).ok());
         if self.jobs.iter().any(|job| known(job).is_none_or(|(start, _)| start.takes_over(now_ns))) {
             self.former = Former::load(former);
@@ -139,7 +172,6 @@ impl<O: Output> Reader<O> {
         let is_unused = |key: &&String| key.starts_with(checkpoint::JOB) && !keys.contains(key);
         self.forgotten.extend(saved.checkpoints.keys().filter(is_unused).cloned());
         self.forgotten.drain(..).for_each(|key| self.output.forget(&key));
-        let mut rebooted = Vec::new();
         for (job, key) in self.jobs.iter_mut().zip(keys) {
             let known = known(job);
             job.start = match known {
@@ -153,23 +185,42 @@ impl<O: Output> Reader<O> {
             if known != Some((job.start, boot)) {
                 self.output.mark(&key, &checkpoint::write_job(job.start, boot));
             }
-            rebooted.push(known.is_some_and(|(_, known)| known != boot));
+            job.is_rebooted = known.is_some_and(|(_, known)| known != boot);
         }
-        rebooted
     }
 
-    fn restore_log(&mut self, name: Name, place: Place, hash: u64, rebooted: &[bool], time: Time) {
+    /// Lets all jobs read older files without a checkpoint from their end.
+    pub(super) fn lose_positions(&mut self, time: Time) {
+        for job in &mut self.jobs {
+            job.start = Start { since_ns: time.wall_ns, blind_ns: time.wall_ns };
+            self.output.mark(&key(job), &checkpoint::write_job(job.start, self.boot));
+        }
+    }
+
+    /// Adds a log from its checkpoints. `is_after_stop` says that this run has not seen its files yet.
+    pub(super) fn restore_log(&mut self, name: Name, place: Place, is_after_stop: bool, time: Time) -> LogId {
         let job = self.jobs.iter().position(|job| job.settings.name == name.job);
-        let chain = Chain::restore(name.real.clone(), place.records, place.settled, place.floor_ns, time.steady);
+        let mut chain = Chain::restore(name.real.clone(), place.records, place.settled, place.floor_ns, time.steady);
+        if let (Some(job), Some(live)) = (job.filter(|_| is_after_stop && !place.is_dormant), chain.live()) {
+            let ran_ns = self.ran_ns.max(self.jobs[job].start.since_ns);
+            chain.gap = Gap::Stopped { was_quiet: ran_ns.saturating_sub(live.record.modified_ns) > QUIET_NS };
+        }
+        // No target will match a file whose link leads elsewhere now.
+        let has_turned = name.path != name.real && !names::resolve(&name.path).is_ok_and(|real| real == name.real);
         let mut log = Log::new(name, job, chain, place.session, time.steady);
-        log.saved = Some(hash);
-        log.is_rebooted = job.map_or(rebooted.contains(&true), |job| rebooted[job]);
+        let jobs = job.map_or(&self.jobs[..], |job| &self.jobs[job..=job]);
+        log.is_rebooted = is_after_stop && jobs.iter().any(|job| job.is_rebooted);
         let id = self.insert(log);
-        let (Some(job), Some(log)) = (job, self.logs.get(&id)) else { return };
+        let (Some(job), Some(log)) = (job, self.logs.get(&id)) else { return id };
         // A file may have moved to a name whose log looks at its folder first.
         log.chain.followed().for_each(|generation| self.claims.leave(Owner { job, log: id }, &generation.record));
         if !place.is_dormant {
-            self.set_mode(id, Mode::Waiting(time.steady + TARGET_WAIT));
+            self.set_mode(id, if has_turned { Mode::Draining } else { Mode::Waiting(time.steady + TARGET_WAIT) });
         }
+        id
     }
+}
+
+fn key(job: &Job) -> String {
+    format!("{}{}", checkpoint::JOB, job.settings.name)
 }

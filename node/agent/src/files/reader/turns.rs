@@ -2,15 +2,16 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::Reader;
-use crate::files::chain::{Context, Outcome};
+use super::places::is_backlog;
+use crate::files::chain::{Context, Gap, Outcome};
 use crate::files::checkpoint::{self, Name};
 use crate::files::claims::{LogId, Owner};
 use crate::files::handle::Stat;
 use crate::files::log::{Log, Mode};
-use crate::files::names::{self, Listing};
+use crate::files::names;
 use crate::files::output::{Output, Time};
 use crate::files::report::Source;
 use crate::files::trouble::Trouble;
@@ -19,6 +20,8 @@ use crate::files::trouble::Trouble;
 const RACE_PAUSE: Duration = Duration::from_millis(2);
 /// Pause after a look or a read that has failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Missing files that are remembered, in case they turn up.
+const MISSING_MAX: usize = 4096;
 
 pub(super) fn keys(name: &Name) -> [String; 2] {
     [checkpoint::NAME, checkpoint::PLACE].map(|prefix| format!("{prefix}{}", name.hash()))
@@ -108,20 +111,22 @@ impl<O: Output> Reader<O> {
         self.enqueue(id, 0);
     }
 
-    /// Looks at the folders of these logs. Each folder is listed at most once.
-    pub(super) fn locate_all(&mut self, ids: BTreeSet<LogId>, time: Time) {
+    /// Looks at the folders of these logs. Known logs come first, because a new name may lead to one of their files.
+    pub(super) fn locate_all(&mut self, mut ids: BTreeSet<LogId>, time: Time) {
         if ids.is_empty() {
             return;
         }
+        self.add_originals(&mut ids, time);
         let logs =
             ids.into_iter().filter_map(|id| Some((id, self.logs.get(&id).filter(|log| log.mode != Mode::Dormant)?)));
         let mut logs: Vec<_> = logs.collect();
-        logs.sort_by_key(|(_, log)| names::folder_of(&log.name.real));
+        logs.sort_by_key(|(_, log)| (!log.chain.is_started, names::folder_of(&log.name.real)));
         let looks: Vec<_> = logs.into_iter().map(|(id, log)| (id, Stat::find(&log.name.real))).collect();
-        let mut listing = Listing::default();
+        self.listing.expire();
         for (id, live) in looks {
-            self.locate(id, live, &mut listing, time);
-            self.settle(id, 0, time);
+            let queue = usize::from(matches!(&live, Ok(Some(stat)) if is_backlog(stat, time)));
+            self.locate(id, live, time);
+            self.settle(id, queue, time);
             self.shed_descriptors(id);
         }
         if std::mem::take(&mut self.claims.has_news) {
@@ -131,7 +136,7 @@ impl<O: Output> Reader<O> {
         }
     }
 
-    fn locate(&mut self, id: LogId, live: std::io::Result<Option<Stat>>, listing: &mut Listing, time: Time) {
+    fn locate(&mut self, id: LogId, live: std::io::Result<Option<Stat>>, time: Time) {
         let Some((job, log)) = self.logs.get_mut(&id).and_then(|log| Some((log.job?, log))) else { return };
         let start = self.jobs[job].start;
         // Positions of a former agent are older than lost ones of this agent.
@@ -139,7 +144,8 @@ impl<O: Output> Reader<O> {
         let mut context = Context {
             owner: Owner { job, log: id },
             claims: &mut self.claims,
-            listing,
+            idle: &self.idle.index,
+            listing: &mut self.listing,
             descriptors: &self.descriptors,
             buffer: &mut self.desk.buffer,
             packing: self.jobs[job].settings.decompression.packing,
@@ -161,7 +167,7 @@ impl<O: Output> Reader<O> {
         log.used = time.steady;
         log.retry = match outcome {
             Outcome::Done => None,
-            Outcome::Raced => Some(time.steady + RACE_PAUSE),
+            Outcome::Raced | Outcome::Idle(_) => Some(time.steady + RACE_PAUSE),
             Outcome::Later => Some(time.steady + RETRY_PAUSE),
         };
         if outcome == Outcome::Done {
@@ -173,6 +179,23 @@ impl<O: Output> Reader<O> {
             }
         }
         self.changed.insert(id);
+        if let Some(file) = self.desk.findings.missing.take().filter(|_| self.missing.len() < MISSING_MAX) {
+            self.missing.insert((job, file.inode), log.name.path.clone());
+        }
+        for file in std::mem::take(&mut self.desk.findings.inherited) {
+            if let Some(path) = self.missing.remove(&(job, file.inode)) {
+                info!(path = %path.display(), "a missing log was found under another name, and nothing of it is lost");
+                self.report.lock().ledger.retract(&path);
+                self.is_ledger_changed = true;
+            }
+        }
+        if let Outcome::Idle(slot) = outcome
+            && let Some(owner) = self.wake(slot, time).and_then(|owner| self.logs.get_mut(&owner))
+            && owner.chain.live().is_some_and(|live| live.record.identity.born_ns != 0)
+        {
+            // Its file has been seen, so nothing has vanished.
+            owner.chain.gap = Gap::None;
+        }
     }
 
     pub(super) fn next_turn(&mut self, time: Time) {

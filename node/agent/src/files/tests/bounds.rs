@@ -104,11 +104,12 @@ fn more_files_than_descriptors_are_all_read() {
 #[test]
 fn a_pattern_with_too_many_files_leaves_room_for_others() {
     let mut rig = Rig::new("many/*");
+    rig.bounds.idle_logs = 0;
     (0..200).for_each(|number| rig.write(&format!("many/{number}"), "many\n"));
     rig.start();
     rig.write("one.log", "one\n");
     rig.set_targets(vec![rig.targets[0].clone(), rig.target("one.log", "b")]);
-    rig.run();
+    rig.run_after(4);
     assert_eq!(rig.take(), "many ".repeat(32) + "one");
     assert!(rig.status().problems[0].contains("many/* matches too many files"));
 }

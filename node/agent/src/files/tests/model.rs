@@ -12,8 +12,10 @@ const WRITERS: usize = 2;
 
 fn check(style: Style) {
     let seeds = std::env::var("TRINE_FILES_SEEDS").map_or(8, |count| count.parse().unwrap());
-    let reused_count: usize = (0..seeds).map(|seed| round(style, seed)).sum();
+    let reused_count: usize = (0..seeds).map(|seed| round(style, seed, false).0).sum();
     assert!(reused_count > 0, "no round has reused the inode of a known file");
+    let idle_count: usize = (0..seeds / 2).map(|seed| round(style, seed, true).1).sum();
+    assert!(idle_count > 0, "no round has had an idle log");
 }
 
 #[test]
@@ -39,8 +41,8 @@ fn stored<'a>(rig: &'a Rig, writer: &Writer) -> impl Iterator<Item = &'a str> {
     lines.map(|(_, text)| text.as_str())
 }
 
-/// Returns the number of known files whose inode was reused.
-fn round(style: Style, seed: u64) -> usize {
+/// Returns the number of known files whose inode was reused, and that of the moments at which a log was idle.
+fn round(style: Style, seed: u64, has_pauses: bool) -> (usize, usize) {
     let mut random = StdRng::seed_from_u64(seed);
     let mut rig = Rig::new("*/*.log");
     rig.stages = "[{cri: {}}]";
@@ -53,9 +55,16 @@ fn round(style: Style, seed: u64) -> usize {
     };
     let mut writers: Vec<Writer> = (0..WRITERS).map(writer).collect();
     let mut is_blocked = false;
+    let mut idle_count = 0;
+    if has_pauses {
+        // Two logs with unfinished lines fill the part of the table in which idle logs may stay.
+        (rig.bounds.logs, rig.targets[0].pod) = (8, None);
+        (0..2).for_each(|number| rig.write(&format!("other/{number}.log"), "unfinished"));
+    }
     let mut disk = Disk::new();
     disk.look(&rig);
     for _ in 0..700 {
+        idle_count += rig.metric("trine_agent_files_idle");
         let writer = &mut writers[random.random_range(0..WRITERS)];
         match (random.random_range(0..100), rig.reader.is_some()) {
             (0..25, _) => {
@@ -95,6 +104,9 @@ fn round(style: Style, seed: u64) -> usize {
             (25..65, true) if writers.iter().all(|writer| !writer.is_rotating()) => rig.pass(Duration::from_secs(40)),
             _ => {}
         }
+        if has_pauses && rig.reader.is_some() && !writers.iter().any(Writer::is_rotating) && random.random_ratio(1, 4) {
+            (0..2).for_each(|_| rig.run_after(301));
+        }
     }
     rig.kill();
     for writer in &mut writers {
@@ -117,5 +129,5 @@ fn round(style: Style, seed: u64) -> usize {
     let files: usize = writers.iter().map(|writer| writer.rotations + 1).sum();
     assert_eq!(banners, if has_banner { files } else { 0 }, "{style:?}, seed {seed}");
     assert_eq!(rig.losses(), [], "{style:?}, seed {seed}");
-    disk.reused_count
+    (disk.reused_count, idle_count)
 }

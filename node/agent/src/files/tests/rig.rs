@@ -79,10 +79,15 @@ impl Output for Memory {
         self.bytes = 0;
         true
     }
+
+    fn is_durable(&self) -> bool {
+        self.appended.is_empty()
+    }
 }
 
 pub(super) struct Rig {
     _folder: tempfile::TempDir,
+    pub(super) state_dir: tempfile::TempDir,
     pub(super) root: PathBuf,
     pub(super) job: String,
     pub(super) stages: &'static str,
@@ -111,12 +116,13 @@ impl Rig {
         let mut rig = Self {
             root: folder.path().canonicalize().unwrap(),
             _folder: folder,
+            state_dir: tempfile::tempdir().unwrap(),
             job: "job".to_owned(),
             stages: "[]",
             encoding: Encoding::default(),
             decompression: Decompression::default(),
             targets: Vec::new(),
-            bounds: Bounds { logs: 64, open_files: 64, held_bytes: 1 << 20, outbox_bytes: 1 << 30 },
+            bounds: Bounds { logs: 64, idle_logs: 1000, open_files: 64, held_bytes: 1 << 20, outbox_bytes: 1 << 30 },
             batch_bytes: 1 << 20,
             holding: Vec::new(),
             inbox: None,
@@ -182,6 +188,7 @@ impl Rig {
             former_positions: vec![self.path("positions.yaml")],
             holding: self.holding.clone(),
             folder: self.root.clone(),
+            state_dir: self.state_dir.path().to_owned(),
             boot: self.boot,
             folders: Folders::new(self.inbox.clone().map(|inbox| Notifier::start(inbox).unwrap())),
         };
@@ -226,7 +233,12 @@ impl Rig {
     /// Lets the reader see the folder and do all that it can within 0.6 s, and makes that durable.
     pub(super) fn run(&mut self) {
         self.sweep();
-        for _ in 0..3 {
+        self.work(3);
+    }
+
+    /// Lets the reader do all that it can, so many times with 0.3 s between them, and makes that durable.
+    pub(super) fn work(&mut self, times: usize) {
+        for _ in 0..times {
             assert!((0..10_000).any(|_| !self.step()), "the reader never rests");
             self.pass(Duration::from_millis(300));
         }
@@ -305,6 +317,11 @@ impl Rig {
     /// Reason, bytes, and whether the number is exact.
     pub(super) fn losses(&self) -> Vec<(String, u64, bool)> {
         self.status().losses.into_iter().map(|loss| (loss.reason, loss.bytes, loss.detail.is_none())).collect()
+    }
+
+    /// The value of a metric without further labels.
+    pub(super) fn metric(&self, name: &str) -> usize {
+        self.status().samples.iter().find(|sample| sample.family == name).unwrap().value as usize
     }
 
     /// Descriptors of this process that lead into the test's folder.
