@@ -26,7 +26,7 @@ pub struct Line<'a> {
 pub trait Sink {
     fn push(&mut self, line: Line<'_>);
 
-    /// The memory of the lines of all sessions that write here, if equal lines of different sessions are different lines.
+    /// The memory that keeps equal lines apart among all sessions that write here, if the source wants that.
     fn equal_lines(&mut self) -> Option<&mut EqualLines> {
         None
     }
@@ -38,7 +38,7 @@ impl<F: FnMut(Line<'_>)> Sink for F {
     }
 }
 
-/// Cuts a text into pieces that have at most `bytes_max` at a receiver, which puts U+FFFD in the place of invalid bytes.
+/// Cuts a text into pieces that have at most `bytes_max` once a receiver has replaced invalid bytes by U+FFFD.
 ///
 /// No character is cut. An empty text is one piece.
 pub fn pieces(text: &[u8], bytes_max: usize) -> impl Iterator<Item = &[u8]> {
@@ -82,10 +82,12 @@ mod tests {
 
     use super::*;
 
+    static PARTS: [&[u8]; 4] = [b"a", b"\xfc", b"\xe2\x82", "€𝄞".as_bytes()];
+
     proptest! {
         #[test]
         fn pieces_fit_and_give_the_same_text(
-            parts in prop::collection::vec(prop::sample::select(vec![&b"a"[..], b"\xfc", b"\xe2\x82", "€𝄞".as_bytes()]), 0..40),
+            parts in prop::collection::vec(prop::sample::select(&PARTS[..]), 0..40),
             bytes_max in 4..30_usize,
         ) {
             let text = parts.concat();

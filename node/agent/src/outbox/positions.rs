@@ -12,7 +12,8 @@
 //!                  count (varint) of: protocol (1), tenant (bytes), first waiting record (8),
 //!                  count (varint) of: key (bytes), state (bytes),
 //!                  and only if there are losses:
-//!                  count (varint) of: protocol (1), reason (bytes), items and bytes (varints), time (8), detail (bytes),
+//!                  count (varint) of: protocol (1), reason (bytes), items and bytes (varints), time (8),
+//!                                     detail (bytes),
 //!                  count (varint) of: hash of a damage (8)
 //!      ..  padding of any content
 //! ```

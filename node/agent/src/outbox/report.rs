@@ -72,7 +72,8 @@ impl Part for Shared {
         let has_failed = state.is_closed.then(|| "the writer has failed; restart the agent".to_owned());
         let refused = (state.parked.refused_streams > 0).then(|| {
             let count = state.parked.refused_streams;
-            format!("the receiver has no room for {count} of the streams; raise its max_global_streams_per_user, or drop a label")
+            let advice = "raise its max_global_streams_per_user, or drop a label";
+            format!("the receiver has no room for {count} of the streams; {advice}")
         });
         let problems = state.counts.repairs.iter().chain(&state.upkeep_error).chain(&has_failed).chain(&refused);
         status.problems.extend(problems.map(|problem| format!("outbox of {}: {problem}", self.name)));
