@@ -190,7 +190,7 @@ impl<O: Output> Reader<O> {
 
     /// Adds a dormant log for a file that has never been read.
     pub(super) fn create(&mut self, job: usize, name: Name, now: Instant) -> LogId {
-        self.evict_dormant();
+        self.evict_dormant(now);
         let mut chain = Chain::new(name.real.clone());
         let held = self.held.iter().filter(|held| held.real == name.real);
         chain.spares = held.map(|held| held.handle.share(&self.descriptors)).collect();

@@ -168,7 +168,7 @@ impl<O: Output> Reader<O> {
                 return None;
             }
         };
-        self.evict_dormant();
+        self.evict_dormant(time.steady);
         self.walker.visit_path(&name.path, false);
         let id = self.restore_log(name, place, !flags.is_checked(), time);
         let log = self.logs.get_mut(&id)?;

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::{Bounds, Reader};
 use crate::files::checkpoint::Name;
+use crate::files::claims::LogId;
 use crate::files::handle::Stat;
 use crate::files::names;
 use crate::files::output::{Output, Time};
@@ -82,9 +83,11 @@ impl<O: Output> Reader<O> {
         false
     }
 
-    /// Forgets the oldest dormant log if the table is full.
-    pub(super) fn evict_dormant(&mut self) {
-        if let Some(&oldest) = self.dormant.first().filter(|_| self.logs.len() >= self.bounds.logs) {
+    /// Forgets the oldest dormant log if the table is full. One that this step has woken may still get its target.
+    pub(super) fn evict_dormant(&mut self, now: Instant) {
+        let is_evictable = |id: &&LogId| self.logs.get(id).is_some_and(|log| log.woken != Some(now));
+        if let Some(&oldest) = self.dormant.first().filter(|_| self.logs.len() >= self.bounds.logs).filter(is_evictable)
+        {
             self.remove(oldest);
         }
     }

@@ -65,7 +65,7 @@ fn restart(rig: &mut Rig) {
     rig.work(80);
 }
 
-/// Hands events to the reader until the condition holds. The clock stands still for sweeps and polls.
+/// Hands events to the reader until the condition holds. The clock moves only with them.
 fn listen(rig: &mut Rig, holds: impl Fn(&Rig) -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !holds(rig) {
@@ -139,6 +139,8 @@ fn only_a_write_before_the_deletion_of_an_idle_file_is_a_loss() {
     idle[1..].iter().for_each(|name| rig.remove(name));
     listen(&mut rig, |rig| rig.metric(IDLE) == 1);
     assert_eq!(rig.losses(), []);
+    // The next sweep is then far away, and cannot find the deletion before its events.
+    rig.run();
     rig.write(&idle[0], "lost\n");
     rig.remove(&idle[0]);
     listen(&mut rig, |rig| !rig.losses().is_empty());

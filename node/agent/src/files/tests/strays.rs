@@ -164,8 +164,9 @@ fn a_copy_that_the_pattern_matches_gives_each_line_once_and_no_loss() {
 
 #[test]
 fn a_copy_that_was_read_as_a_log_of_its_own_is_no_loss() {
+    let banner = "#".repeat(2000) + "\n";
     let mut rig = Rig::new("*.log");
-    rig.write("app.log", "1\n");
+    rig.write("app.log", &banner);
     rig.start();
     rig.block(true);
     rig.write("app.log", "2\n");
@@ -175,7 +176,8 @@ fn a_copy_that_was_read_as_a_log_of_its_own_is_no_loss() {
     rig.truncate("app.log", 0);
     rig.block(false);
     rig.run();
-    assert_eq!((rig.take().as_str(), rig.losses()), ("1 1 2", vec![("truncated_unread".to_owned(), 5, false)]));
+    assert_eq!(rig.take().replace(banner.trim(), "#"), "# # 2");
+    assert_eq!(rig.losses(), [("truncated_unread".to_owned(), 5, false)]);
 }
 
 #[test]
