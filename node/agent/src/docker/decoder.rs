@@ -10,6 +10,7 @@
 //! ```
 use std::borrow::Cow;
 
+use crate::line::pieces;
 use crate::stage::read_rfc3339;
 
 /// A longer line is sent in parts. It is the longest line that Trine and Loki accept by default.
@@ -253,7 +254,7 @@ impl Joiner {
     fn release_part(&mut self, take: Take<'_>) {
         let time_ns = self.open_ns.unwrap_or(self.time_ns);
         let since_ns = time_ns.min(self.other_ns.unwrap_or(i64::MAX));
-        let end = fitting_bytes(&self.line);
+        let end = pieces(&self.line, LINE_BYTES_MAX).next().map_or(0, <[u8]>::len);
         take(Line { stream: self.stream, time_ns, end_ns: self.time_ns, since_ns, text: &self.line[..end] });
         self.line.drain(..end);
     }
@@ -272,24 +273,6 @@ fn behind<'c>(kept: &mut Vec<u8>, chunk: &'c [u8]) -> Cow<'c, [u8]> {
 fn stamp(bytes: &[u8]) -> Option<(i64, usize)> {
     let end = memchr::memchr(b' ', &bytes[..bytes.len().min(STAMP_BYTES_MAX)])?;
     Some((read_rfc3339(&bytes[..end])?, end + 1))
-}
-
-/// Length of the longest start of a text that a node takes. The node counts 3 bytes for each invalid one.
-fn fitting_bytes(text: &[u8]) -> usize {
-    if text.len() <= LINE_BYTES_MAX / 3 {
-        return text.len();
-    }
-    let mut end = 0;
-    let mut room = LINE_BYTES_MAX;
-    for chunk in text.utf8_chunks() {
-        let (valid, invalid) = (chunk.valid(), chunk.invalid());
-        let Some(left) = room.checked_sub(valid.len() + 3 * invalid.len()) else {
-            return end + valid.floor_char_boundary(room);
-        };
-        end += valid.len() + invalid.len();
-        room = left;
-    }
-    end
 }
 
 #[cfg(test)]
@@ -380,9 +363,9 @@ pub(super) mod tests {
     #[test]
     fn a_line_that_a_node_would_refuse_comes_in_parts() {
         for text in ["€".repeat(LINE_BYTES_MAX / 2).into_bytes(), vec![0xe9; LINE_BYTES_MAX / 2]] {
-            let pieces = text.chunks(PIECE_BYTES).map(|piece| frame(1, &[&message(1, "")[..], piece].concat()));
+            let frames = text.chunks(PIECE_BYTES).map(|piece| frame(1, &[&message(1, "")[..], piece].concat()));
             let parts: Vec<String> =
-                lines(false, &pieces.collect::<Vec<_>>().concat()).into_iter().map(|l| l.2).collect();
+                lines(false, &frames.collect::<Vec<_>>().concat()).into_iter().map(|l| l.2).collect();
             assert_eq!(parts.iter().map(String::len).collect::<Vec<_>>(), [262_143, 131_073]);
             assert!(parts.concat() == String::from_utf8_lossy(&text));
         }

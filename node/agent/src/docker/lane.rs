@@ -8,7 +8,7 @@ use tracing::warn;
 use super::position::Position;
 use crate::board::{Board, Loss, Part, SourceState, Status};
 use crate::files::former::Former;
-use crate::line::now_ns;
+use crate::line::{EqualLines, Line, Sink, now_ns};
 use crate::outbox::{Batch, Outbox};
 use crate::stage::Pipeline;
 
@@ -24,7 +24,28 @@ pub(super) struct Lane {
     former: Former,
     /// Time of the job's first start. A container that had stopped by then is not read.
     first_start_ns: i64,
+    /// Several containers may write one stream, and a stage may give their equal lines one time.
+    equal_lines: Mutex<EqualLines>,
     shown: Mutex<Shown>,
+}
+
+/// The batch of a container while the stages write into it.
+pub(super) struct Writing<'w> {
+    batch: &'w mut Batch,
+    lane: &'w Lane,
+    /// Most lines keep Docker's time and never need the lock.
+    equal_lines: Option<MutexGuard<'w, EqualLines>>,
+}
+
+impl Sink for Writing<'_> {
+    fn push(&mut self, line: Line<'_>) {
+        self.batch.push(line);
+    }
+
+    fn equal_lines(&mut self) -> Option<&mut EqualLines> {
+        let lane = self.lane;
+        Some(&mut **self.equal_lines.get_or_insert_with(|| lane.equal_lines()))
+    }
 }
 
 #[derive(Default)]
@@ -38,7 +59,15 @@ struct Shown {
 
 impl Lane {
     pub(super) fn new(job: String, pipeline: Pipeline, former: Former, outbox: Outbox, board: &Board) -> Arc<Self> {
-        let mut lane = Self { job, pipeline, outbox, former, first_start_ns: now_ns(), shown: Mutex::default() };
+        let mut lane = Self {
+            job,
+            pipeline,
+            outbox,
+            former,
+            first_start_ns: now_ns(),
+            equal_lines: Mutex::default(),
+            shown: Mutex::default(),
+        };
         match lane.saved("").and_then(|start| start.finished_ns) {
             Some(first_start_ns) => lane.first_start_ns = first_start_ns,
             None => lane.save_first_start(),
@@ -49,9 +78,30 @@ impl Lane {
         };
         let losses = lane.checkpoints(&lane.loss_key("")).filter_map(loss).collect();
         lane.shown().losses = losses;
+        let times = lane.checkpoints(&lane.times_key(""));
+        let times: Vec<_> = times.map(|(stream, state)| (format!("{}{stream}", EqualLines::PREFIX), state)).collect();
+        *lane.equal_lines() = EqualLines::resume(&times);
         let lane = Arc::new(lane);
         board.add(&lane);
         lane
+    }
+
+    pub(super) fn writing<'w>(&'w self, batch: &'w mut Batch) -> Writing<'w> {
+        Writing { batch, lane: self, equal_lines: None }
+    }
+
+    /// Appends a batch, and may use the outbox's reserve. Returns whether it did.
+    pub(super) fn append(&self, batch: &mut Batch) -> bool {
+        // The lock lasts until the append, so the checkpoints of equal lines reach the outbox in their order.
+        let mut equal_lines = self.equal_lines();
+        equal_lines.save(&mut |key, state| {
+            let key = self.times_key(key.trim_start_matches(EqualLines::PREFIX));
+            match state {
+                Some(state) => batch.mark(&key, state),
+                None => batch.forget(&key),
+            }
+        });
+        self.outbox.append_last(batch).is_ok()
     }
 
     /// Key of a container's checkpoint. The empty id stands for the job itself.
@@ -128,6 +178,10 @@ impl Lane {
         }
     }
 
+    fn times_key(&self, stream: &str) -> String {
+        format!("docker-times/{}/{stream}", self.job)
+    }
+
     fn loss_key(&self, name: &str) -> String {
         format!("docker-loss/{}/{name}", self.job)
     }
@@ -147,6 +201,10 @@ impl Lane {
         if self.outbox.append_last(&mut batch).is_err() {
             warn!(job = self.job, "the outbox is full, so the next start counts as the first one of this job");
         }
+    }
+
+    fn equal_lines(&self) -> MutexGuard<'_, EqualLines> {
+        self.equal_lines.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn shown(&self) -> MutexGuard<'_, Shown> {

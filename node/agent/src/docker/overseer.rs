@@ -129,14 +129,14 @@ impl Overseer {
             }
             let mut batch = outbox.batch();
             if let Some(position) = self.lane.saved(&id) {
-                pipeline.resume(&Labels::new(), &position.stages).finish(&mut batch);
+                pipeline.resume(&Labels::new(), &position.stages).finish(&mut self.lane.writing(&mut batch));
                 if !position.is_whole {
                     let cause = "the container was removed before its log was read to the end";
                     self.lane.lose(&mut batch, &position.name, position.time_ns(), cause);
                 }
             }
             batch.forget(&self.lane.key(&id));
-            if outbox.append_last(&mut batch).is_err() {
+            if !self.lane.append(&mut batch) {
                 return;
             }
         }

@@ -93,7 +93,7 @@ impl Reader {
         if self.moved.is_some() {
             self.mark();
             // The lines and their position are dropped together, so the next start reads them again.
-            if self.lane.outbox.append_last(&mut self.batch).is_err() {
+            if !self.lane.append(&mut self.batch) {
                 debug!(container = self.container.name, "the outbox has no room for the last lines");
             }
         }
@@ -226,14 +226,17 @@ impl Reader {
         let report = &self.container.daemon.report;
         report.received(1);
         match &self.container.labels[line.stream] {
-            Some(labels) => self.session.feed_with(labels, &[], line.text, line.time_ns, now_ns, &mut self.batch),
+            Some(labels) => {
+                let mut sink = self.lane.writing(&mut self.batch);
+                self.session.feed_with(labels, &[], line.text, line.time_ns, now_ns, &mut sink);
+            }
             None => report.filtered("relabelled"),
         }
     }
 
     fn expire(&mut self, now_ns: i64) {
         if self.session.deadline_ns().is_some() {
-            self.session.expire(now_ns, &mut self.batch);
+            self.session.expire(now_ns, &mut self.lane.writing(&mut self.batch));
             self.touch();
         }
     }
@@ -242,7 +245,7 @@ impl Reader {
     fn finish(&mut self, Answer { mut decoder, mut replay }: Answer) {
         let now_ns = now_ns();
         decoder.finish(&mut |line| self.take(line, &mut replay, now_ns));
-        self.session.finish(&mut self.batch);
+        self.session.finish(&mut self.lane.writing(&mut self.batch));
         self.position.is_whole = true;
         self.touch();
     }
@@ -273,7 +276,7 @@ impl Reader {
             return;
         }
         self.mark();
-        while self.lane.outbox.try_append(&mut self.batch).is_err() {
+        while !(self.lane.outbox.has_room() && self.lane.append(&mut self.batch)) {
             self.show(true);
             drop(timeout(Duration::from_secs(1), self.lane.outbox.room()).await);
         }

@@ -276,6 +276,25 @@ async fn a_job_goes_on_at_promtails_second_and_keeps_its_position_while_a_reload
     assert_eq!(site.texts("a"), ["one", "two"]);
 }
 
+#[tokio::test]
+async fn equal_lines_of_several_containers_in_one_stream_stay_apart_across_a_restart() {
+    let site = Site::new();
+    let stages = json!([{"regex": {"expression": "^(?P<t>[0-9]+)"}}, {"timestamp": {"source": "t", "format": "Unix"}}]);
+    site.configure(&[json!([])], &[json!({"regex": "container", "action": "labeldrop"})], stages);
+    for (names, count) in [(["a", "b"], 2), (["c", "d"], 4)] {
+        for name in names {
+            site.docker.run(name, json!({}));
+            site.docker.write(name, OUT, now_ns(), "1700000000 GET /health 200\n");
+        }
+        let agent = site.start().await;
+        site.receiver.until_lines(count).await;
+        agent.stop().await;
+    }
+    let mut moves: Vec<i64> = site.receiver.lines().iter().map(|line| line.time_ns - TIME_NS).collect();
+    moves.sort_unstable();
+    assert_eq!(moves, [0, 1, 2, 3]);
+}
+
 #[test]
 fn lines_wait_in_docker_while_the_outbox_is_full() {
     let (docker, lane) = (DockerMock::start(), Lane::full());
