@@ -16,7 +16,7 @@ const REFUSED: usize = 40;
 /// Lines of the known file that arrive one by one, before and after a restart.
 const TIMED_LINES: usize = 30;
 const DELAY_MAX: Duration = Duration::from_secs(2);
-const CONFIG: &str = "scrape_configs: [{job_name: files, static_configs: [{labels: {job: app, __path__: '*.log'}}]}]";
+const CONFIG: &str = "scrape_configs: [{job_name: files, static_configs: [{labels: {job: app, __path__: '*.txt'}}]}]";
 
 /// Waits until a receiver has exactly so many lines that contain a text.
 async fn wait_stored(receiver: &Http, text: &str, count: usize) {
@@ -36,10 +36,10 @@ async fn wait_stored(receiver: &Http, text: &str, count: usize) {
 async fn refuse_and_raise(receiver: &Http, raise: impl FnOnce()) -> usize {
     let (agent, arguments) = (Agent::new(), ["--url", receiver.base()]);
     agent.write("config.yml", CONFIG);
-    let known = agent.write("a.log", "known\n");
+    let known = agent.write("a.txt", "known\n");
     let mut program = agent.start(&arguments).await;
     wait_stored(receiver, "known", 1).await;
-    let refused: Vec<_> = (0..REFUSED).map(|number| agent.write(&format!("{number}.log"), "refused\n")).collect();
+    let refused: Vec<_> = (0..REFUSED).map(|number| agent.write(&format!("{number}.txt"), "refused\n")).collect();
 
     let mut longest = Duration::ZERO;
     for number in 1..=2 * TIMED_LINES {
@@ -84,12 +84,25 @@ async fn a_node_stores_known_streams_at_once_and_refused_ones_later() {
         output_of(command.env("TRINE_URL", &node.url).env("no_proxy", "*"));
     };
     set_limit(1);
+    // A node reads its limits once a second. Another tenant shows when this one applies.
+    until("the limit in force", PATIENCE, || async {
+        let now = now_ns().to_string();
+        let push = json!({"streams": [{"stream": {"new": now}, "values": [[now, "probe"]]}]}).to_string();
+        let headers = [("content-type", "application/json"), ("x-scope-orgid", "probe")];
+        let status = node.http.post("/loki/api/v1/push", &headers, push.into_bytes()).await.status;
+        if status == 429 { Ok(()) } else { Err(status.to_string()) }
+    })
+    .await;
     let lines = refuse_and_raise(&node.http, || set_limit(100)).await;
 
     node.http.post("/admin/v1/ledger/verify", &[], Vec::new()).await.success().unwrap();
     let row = until("the recount", PATIENCE, || async {
         let ledger = node.http.json("/admin/v1/ledger", &[]).await;
-        let row = ledger["facts"].as_array().unwrap().iter().find(|row| row["signal"] == "logs");
+        let row = ledger["facts"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|row| row["signal"] == "logs" && row["tenant"] == "default");
         row.filter(|row| row["readable"].is_u64()).cloned().ok_or_else(|| ledger.to_string())
     })
     .await;
