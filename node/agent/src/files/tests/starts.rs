@@ -126,6 +126,8 @@ fn lost_positions_cause_no_start_from_the_beginning() {
         rig.write("a.log", "f\n");
         write_after(&rig, blind_ns, "b.log", "3\n");
         rig.run_after(200);
+        // Two files have no order.
+        rig.stored.sort();
         assert_eq!(rig.take(), "half 3");
         assert_eq!(rig.losses(), [("position_lost".to_owned(), 0, false)]);
     }
