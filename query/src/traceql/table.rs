@@ -79,8 +79,10 @@ impl ColumnType {
     }
 }
 
+type Attributes = Vec<(String, Value)>;
+
 /// Visits the attributes of span sets and of spans. Grafana puts both into one table.
-fn each_list(hits: &mut [TraceHit], each: &mut dyn FnMut(&mut Vec<(String, Value)>)) {
+fn each_list(hits: &mut [TraceHit], each: &mut dyn FnMut(&mut Attributes)) {
     for set in hits.iter_mut().flat_map(|hit| &mut hit.span_sets) {
         each(&mut set.attrs);
         set.spans.iter_mut().for_each(|span| each(&mut span.attrs));
