@@ -114,7 +114,7 @@ async fn equal_lines_of_four_files_and_a_long_line_in_latin_1_are_stored() {
     let (node, agent) = (Cluster::one(&["cluster.shards=2"]).await, Agent::new());
     let stages = r"[{labeldrop: [filename]}, {regex: {expression: '^(?P<time>\d+)'}},
         {timestamp: {source: time, format: Unix}}]";
-    agent.write("config.yml", &files_config("app", stages).replace("app.log", "'*.log'"));
+    agent.write("config.yml", &files_config("app", stages).replace("app.log", "'[a-e].log'"));
     let line = format!("{} GET /health 200", now_ms() / 1000 - 1);
     for name in ["a.log", "b.log", "c.log", "d.log"] {
         agent.write(name, &format!("{line}\n"));
