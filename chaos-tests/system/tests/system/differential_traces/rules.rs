@@ -22,6 +22,8 @@
 //!   compared.
 //! - **shown**: Tempo shows an attribute of a condition only where this condition holds, of an array only the element, and
 //!   `nil` where there is none. Of several events or links it shows any. Trine shows more.
+//! - **elements**: Tempo also shows the elements of an array that fulfil a condition on another attribute. Trine shows only
+//!   those that fulfil one on the array.
 //! - **types**: Trine shows an array as a text, and all values of a name as texts if their types differ: these are
 //!   compared by their texts.
 //! - **siblings**: Tempo numbers siblings as they arrived, Trine by time: nested-set numbers are not compared.
@@ -127,17 +129,22 @@ fn is_same(ours: &Value, theirs: &Value, question: &Question) -> bool {
     }
 }
 
-/// Whether a span of ours shows what theirs does (rules `shown` and `siblings`).
+/// Whether a span of ours shows what theirs does (rules `shown`, `elements` and `siblings`).
 fn shows(ours: &Value, theirs: &Map<String, Value>, question: &Question) -> bool {
     let of_events = |key: &str| {
         question.features.contains(&Feature::Event) && (["a", "code"].contains(&key) || key.starts_with("event:"))
     };
     let is_element = |ours: &Value, theirs: &Value| {
-        let Ok(ours) = serde_json::from_str::<Vec<Value>>(ours["stringValue"].as_str().unwrap_or_default()) else {
-            return false;
-        };
-        let some = theirs["arrayValue"]["values"].as_array().map_or(std::slice::from_ref(theirs), Vec::as_slice);
-        some.iter().all(|value| ours.iter().any(|element| text(element) == scalar_text(value)))
+        let array = serde_json::from_str::<Vec<Value>>(ours["stringValue"].as_str().unwrap_or_default());
+        let ours = array.map_or_else(|_| vec![scalar_text(ours)], |array| array.iter().map(text).collect());
+        match theirs["arrayValue"]["values"].as_array() {
+            Some(theirs) => {
+                let theirs: Vec<String> = theirs.iter().map(scalar_text).collect();
+                let is_part = |part: &[String], whole: &[String]| part.iter().all(|element| whole.contains(element));
+                is_part(&theirs, &ours) || is_part(&ours, &theirs)
+            }
+            None => ours.contains(&scalar_text(theirs)),
+        }
     };
     theirs.iter().all(|(key, theirs)| {
         let ours = &ours[key];
