@@ -17,6 +17,7 @@ const TIME_BYTES: &[u8] = b"0123456789-_.:T";
 const LINKS_MAX: usize = 40;
 /// A longer number is a date.
 const NUMBER_DIGITS_MAX: usize = 5;
+const YEAR_DIGITS: usize = 4;
 
 /// The end of a rotated file's name, without `.gz`. Older files sort first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,11 +89,24 @@ pub(super) fn unpacked(name: &OsStr) -> (Option<Packing>, &[u8]) {
     [(".gz", Packing::Gzip), (".bz2", Packing::Bzip2)].into_iter().find_map(strip).unwrap_or((None, name))
 }
 
-/// A name without its compression, and with 0 for each number. The files of one series have one shape.
+/// A name without its compression, with 0 for each number, and with 1 for a date and the numbers right behind it. The files of
+/// one series have one shape.
 pub(super) fn shape(name: &OsStr) -> Vec<u8> {
-    let mut shape: Vec<u8> =
-        unpacked(name).1.iter().map(|&byte| if byte.is_ascii_digit() { b'0' } else { byte }).collect();
-    shape.dedup_by(|later, earlier| (*later, *earlier) == (b'0', b'0'));
+    let mut shape = Vec::new();
+    let mut rest = unpacked(name).1;
+    for run in rest.chunk_by(|one, other| one.is_ascii_digit() == other.is_ascii_digit()) {
+        if !run[0].is_ascii_digit() {
+            shape.extend_from_slice(run);
+        } else if matches!(shape[..], [.., b'1', separator] if SEPARATORS.contains(&separator)) {
+            shape.pop();
+        } else {
+            let time = rest.iter().take_while(|byte| TIME_BYTES.contains(byte));
+            let is_date =
+                run.len() >= YEAR_DIGITS && time.filter(|byte| byte.is_ascii_digit()).count() > NUMBER_DIGITS_MAX;
+            shape.push(if is_date { b'1' } else { b'0' });
+        }
+        rest = &rest[run.len()..];
+    }
     shape
 }
 
@@ -142,6 +156,17 @@ mod tests {
         assert_eq!(found("app-1.20260102.log"), [("app.log".into(), true), ("app-1.log".into(), true)]);
         assert_eq!(found("app_2.log"), [("app.log".into(), false)]);
         assert!(["app-error.log", "20260102.log", ""].into_iter().all(|name| found(name).is_empty()));
-        assert_eq!(shape(OsStr::new("app-2026-01-02-9.log.gz")), shape(OsStr::new("app-2026-01-03-10.log")));
+    }
+
+    #[test]
+    fn the_names_of_a_series_have_one_shape() {
+        let series = [
+            &["app-2026-01-02-9.log.gz", "app-2026-01-03-10.log", "app-2026-01-04.log", "app-20260105.log"][..],
+            &["app-1-2026-01-02.log", "app-10-2026-01-02.3.log"],
+            &["app-9.log", "app-10.log", "app-9999.log", "app-10000.log"],
+        ];
+        let shapes = series.map(|names| names.iter().map(|name| shape(OsStr::new(name))).collect::<Vec<_>>());
+        assert!(shapes.iter().all(|shapes| shapes.iter().all(|shape| *shape == shapes[0])), "{shapes:?}");
+        assert!(shapes[0][0] != shapes[1][0] && shapes[0][0] != shapes[2][0], "{shapes:?}");
     }
 }

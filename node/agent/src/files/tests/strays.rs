@@ -50,8 +50,9 @@ fn a_file_that_got_another_name_during_a_stop_is_read_to_its_end() {
 #[test]
 fn all_files_of_several_rotations_during_a_stop_are_read_in_order() {
     let log4j = ["app-2026-12-27-8.log", "app-2026-12-27-9.log", "app-2026-12-27-10.log"];
+    let indexed = ["app-2026-12-26.log", "app-2026-12-27.log", "app-2026-12-27-1.log"];
     let olddir = ["archive/app.log.3", "archive/app.log.2", "archive/app.log.1"];
-    for (names, is_compressed) in [(log4j, true), (log4j, false), (olddir, true), (olddir, false)] {
+    for (names, is_compressed) in [(log4j, true), (log4j, false), (indexed, true), (olddir, true), (olddir, false)] {
         let mut rig = stopped("app.log");
         rig.write_old(names[0], "old\n");
         rig.rename("app.log", names[1]);
