@@ -18,6 +18,17 @@ pub(crate) fn scalars(pairs: Vec<(String, Value)>) -> Vec<(String, Value)> {
     pairs.into_iter().filter_map(|(name, value)| Some((name, scalar(value)?))).collect()
 }
 
+/// Applies [`scalars`] to the labels of a series, and makes texts of the numbers that JSON lacks.
+pub(crate) fn labels(pairs: Vec<(String, Value)>) -> Vec<(String, Value)> {
+    let mut labels = scalars(pairs);
+    for (_, value) in &mut labels {
+        if matches!(value, Value::Double(double) if !double.is_finite()) {
+            *value = Value::Str(text(value));
+        }
+    }
+    labels
+}
+
 /// Writes arrays and maps as JSON, and bytes in base64. A text stays as it is.
 pub(crate) fn text(value: &Value) -> String {
     match value {

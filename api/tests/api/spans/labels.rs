@@ -75,6 +75,18 @@ fn values(series: Vec<(Value, f64)>) -> Vec<(Value, f64)> {
 }
 
 #[tokio::test]
+async fn a_number_that_json_lacks_is_a_text() {
+    let client = Client::new();
+    let of_number = |(trace, number): (u16, &str)| {
+        with(span(trace, (1, 0), "work", 100 * S), "attributes", pairs(&[("x", json!({"doubleValue": number}))]))
+    };
+    push(&client, "a", &(1..).zip(["NaN", "NaN", "-Infinity"]).map(of_number).collect::<Vec<_>>()).await;
+    let mut found = values(series(&client, "a", "{} | count_over_time() by (span.x)").await);
+    found.sort_by(|one, other| one.1.total_cmp(&other.1));
+    assert_eq!(found, [(text("-Inf"), 1.0), (text("NaN"), 2.0)]);
+}
+
+#[tokio::test]
 async fn an_array_is_its_element_or_a_text() {
     let client = client().await;
     let expected = |n: f64| [(text(r#"["a","b"]"#), n), (text("json"), 2.0 * n), (text("xml"), n)];

@@ -18,7 +18,7 @@ use crate::traceql::counting::{Grid, Sum, counted};
 use crate::traceql::fragment::{Ask, Series, SeriesMessage};
 use crate::traceql::model::SearchMetrics;
 use crate::traceql::parser::parse;
-use crate::traceql::scalar::scalars;
+use crate::traceql::scalar;
 use crate::traceql::validate::validate;
 use crate::traceql::wire::{decode_pairs, encode_pairs};
 
@@ -181,7 +181,7 @@ impl<'a> Run<'a> {
                     return Err(Error::Corrupt { what: "TraceQL message", reason: "unknown function".to_owned() });
                 };
                 // Series that show the same labels are one series, whichever release has counted them.
-                message.labels = encode_pairs(&scalars(decode_pairs(&message.labels)?));
+                message.labels = encode_pairs(&scalar::labels(decode_pairs(&message.labels)?));
                 self.held.add(merge(partials, *sum, first, message))?;
             }
             Ok(())
