@@ -1,4 +1,6 @@
 //! A release of 0.2.0's chart is upgraded by a plain `helm upgrade`.
+use std::time::Duration;
+
 use trine_store::level::Level;
 
 use super::TEST_VALUES;
@@ -6,6 +8,7 @@ use super::load::Load;
 use super::shell::Shell;
 use crate::error::Result;
 use crate::scenario::check::require;
+use crate::wait;
 
 /// Commit of 0.2.0.
 pub(super) const COMMIT: &str = "cb88b90";
@@ -31,10 +34,12 @@ pub(super) async fn go_back(shell: &Shell) -> Result<()> {
     let upgrade = format!(r#"helm4 upgrade trine "$CHART" {values} --set image.tag=new,replicaCount=5"#);
     load.step("helm upgrade to 5", 5, &upgrade).await?;
     load.step("helm rollback to 3 of 0.2.0", 3, "helm4 rollback trine 1").await?;
-    // The ledger of 0.2.0 asks drained nodes too, until the cluster has forgotten them.
-    for node in ["trine-3", "trine-4"] {
-        shell.admin(&format!("remove-node {node}")).await?;
-    }
+    // The ledger of 0.2.0 asks drained nodes too. A leader that has never seen them forgets them after 20 s.
+    wait::until("the cluster to forget the drained nodes", Duration::from_secs(60), || async {
+        let nodes = load.ask("/admin/v1/nodes").await.map_err(|error| error.to_string())?;
+        if nodes.as_array().is_some_and(|nodes| nodes.len() == 3) { Ok(()) } else { Err(nodes.to_string()) }
+    })
+    .await?;
     load.check_data().await?;
     load.finish()
 }
