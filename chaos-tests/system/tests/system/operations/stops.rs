@@ -197,6 +197,8 @@ async fn three_nodes_open_with_three_voters_and_take_turns_to_stop() {
     pods.logs(2..3, "the grace period ends").await;
     pods.ended(2..3).await;
     pods.admin("may-stop trine-0 --release").unwrap();
+    // An earlier process may have left its permit. For three seconds, that makes the next stop part of the same one.
+    pods.admin("may-stop trine-2 --release").unwrap();
 
     // A whole cluster stops, one node after the other and all together.
     pods.stop(1..2).await;
