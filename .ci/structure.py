@@ -30,10 +30,10 @@ RIDDLES_MAX = {
     "actors": 4.0,
     "api": 6.7,
     "node": 10.3,
-    "node/agent": 0,
+    "agent": 0,
     "chaos-tests": 17.4,
 }
-UNTYPED_MAX = {"actors": 0, "node/agent": 0}
+UNTYPED_MAX = {"actors": 0, "agent": 0}
 RIDDLE = re.compile(r"(what|who|whose|whom|whoever|whatever|which|whichever|how|why|where|when|of|as)\b", re.IGNORECASE)
 
 Path = tuple[str, ...]

@@ -1,7 +1,7 @@
 //! The outcomes that replace those of cases marked `quirk`. Any other quirk is kept on purpose.
 use serde_json::{Value, json};
 
-const PAGE: &str = include_str!("../../../../docs/agent/from-promtail.md");
+const PAGE: &str = include_str!("../../../docs/agent/from-promtail.md");
 
 pub(crate) fn apply(cases: &mut [Value]) {
     for case in cases.iter_mut().filter(|case| case.get("quirk").is_some()) {

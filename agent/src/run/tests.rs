@@ -231,6 +231,6 @@ fn the_manual_lists_every_metric() {
         rows.push(format!("| `{}` | {kind} | {} |\n", metric.name, metric.help));
     }
     let table = format!("| metric | kind | meaning |\n|---|---|---|\n{}", rows.concat());
-    let page = include_str!("../../../../docs/agent/README.md");
+    let page = include_str!("../../../docs/agent/README.md");
     assert!(page.ends_with(&table), "docs/agent/README.md must end with this table:\n{table}");
 }
