@@ -4,12 +4,11 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use tokio::sync::watch;
+use trine_collect::live::OperatorSource;
 use trine_raft::OwnCertificate;
 use trine_store::limits::StreamAge;
 use trine_store::model::Signal;
 use trine_store::shard::CompactionPolicy;
-
-use crate::collect::live::OperatorSource;
 
 /// Everything that [`crate::Cluster::start`] needs.
 #[derive(Clone, Debug)]

@@ -4,11 +4,11 @@ mod scraping;
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
+use trine_collect::names::NameScheme;
+use trine_collect::relabel::{self, LabelPairs, Rule};
 use trine_store::model::{SLOTS, Slot};
 use trine_store::shard::{Conflict, PartOutcome};
 
-use crate::collect::names::NameScheme;
-use crate::collect::relabel::{self, LabelPairs, Rule};
 use crate::healing::{self, Kind, Record, State};
 use crate::identity::Identity;
 use crate::meta::{self, Command, Export, META_SHARD, MetaState, NodeRecord};
@@ -16,7 +16,7 @@ use crate::planner::{self, Goals, NodeFacts, Policy, Situation};
 use crate::rpc::proto;
 use crate::shard::EntryReply;
 use crate::words::{Reason, Refusal};
-use crate::{backup, balancer, collect, gossip, rpc, scatter};
+use crate::{backup, balancer, gossip, rpc, scatter};
 
 /// Name and function of a decoder.
 pub type Decoder = (&'static str, fn(&[u8]));
@@ -33,9 +33,9 @@ pub const TARGETS: [Decoder; 15] = [
     ("healing_file", |bytes| with_checksum(bytes, crc_of, |text| drop(healing::decode(text.as_bytes())))),
     ("prometheus_configuration", configuration),
     ("relabelling", relabelling),
-    ("exposition", collect::exposition::fuzz),
-    ("http_answer", collect::http::fuzz),
-    ("discovery", collect::discovery::fuzz),
+    ("exposition", trine_collect::exposition::fuzz),
+    ("http_answer", trine_collect::http::fuzz),
+    ("discovery", trine_collect::discovery::fuzz),
     ("backup_catalogue", backup::fuzz::catalogue),
     ("backup_log", backup::fuzz::log),
 ];
@@ -84,7 +84,7 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
         "exposition" => scraping::pages(),
         "discovery" => scraping::answers(),
         "prometheus_configuration" => {
-            [CONFIGURATION, crate::manifests::FUZZ_SEED, "a=b,c notin (d,e),!f"].map(Vec::from).into()
+            [CONFIGURATION, trine_collect::manifests::FUZZ_SEED, "a=b,c notin (d,e),!f"].map(Vec::from).into()
         }
         "relabelling" => RULES.iter().map(|rule| [rule, "\0__name__\0up\0job\0a-b"].concat().into_bytes()).collect(),
         _ => Vec::new(),
@@ -114,10 +114,10 @@ const RULES: [&str; 4] = [
 
 fn configuration(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    crate::manifests::fuzz(&text);
+    trine_collect::manifests::fuzz(&text);
     drop(meta::import_limits(&text, None));
-    drop(text.parse::<collect::live::LabelSelector>());
-    if let Ok(config) = collect::config::parse(bytes.to_vec()) {
+    drop(text.parse::<trine_collect::live::LabelSelector>());
+    if let Ok(config) = trine_collect::config::parse(bytes.to_vec()) {
         drop(config.to_yaml());
     }
 }

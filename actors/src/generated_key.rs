@@ -14,9 +14,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use tracing::{info, warn};
+use trine_collect::kubernetes::{self, Client, Kind, Replaced};
 use trine_store::error_chain;
 
-use crate::collect::kubernetes::{self, Client, Kind, Replaced};
 use crate::error::{Error, io_error};
 use crate::identity::Identity;
 

@@ -30,13 +30,13 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tracing::warn;
+use trine_collect::config::Loaded;
+use trine_collect::live::Configuration;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup, Surroundings};
 use trine_query::rules::group::{Group, Kind, Language, read_group};
 use trine_query::rules::overlay::Overlay;
 use trine_query::scatter::QueryContext;
 
-use crate::collect::config::Loaded;
-use crate::collect::live::Configuration;
 use crate::config::{RulerClock, RulerConfig};
 use crate::context::NodeContext;
 use crate::error::WriteError;

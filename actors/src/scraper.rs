@@ -14,8 +14,10 @@ use trine_store::model::{Labels, Signal, Slot};
 use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) use self::states::{own_targets, targets};
+use trine_collect::scrape::{Ground, Memory, Policy, Samples, Terms};
+use trine_store::shard::ShardView;
+
 use crate::clock::unix_ms;
-use crate::collect::scrape::{Ground, Memory, Policy, Samples, Terms};
 use crate::config::RulerClock;
 use crate::context::NodeContext;
 use crate::ledger::NodeLedger;
@@ -23,7 +25,6 @@ use crate::limits::Limits;
 use crate::meta::Setting;
 use crate::router::Router;
 use crate::shard::Room;
-use trine_store::shard::ShardView;
 
 /// Time limit of the query for the last scrapes. The targets of a new owner wait for it.
 const PAST_PATIENCE: Duration = Duration::from_secs(2);

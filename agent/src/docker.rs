@@ -19,9 +19,9 @@ mod tests;
 
 use std::path::PathBuf;
 
-use trine_actors::collect::config::discovery::DockerSdConfig;
-use trine_actors::collect::discovery::ApiError;
-use trine_actors::collect::relabel::Rule;
+use trine_collect::config::discovery::DockerSdConfig;
+use trine_collect::discovery::ApiError;
+use trine_collect::relabel::Rule;
 
 use self::decoder::Decoder;
 use self::lane::Lane;

@@ -2,7 +2,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use trine_actors::collect::http::HttpError;
+use trine_collect::http::HttpError;
 
 use crate::config;
 

@@ -24,7 +24,7 @@ use std::thread::JoinHandle;
 
 use tokio::sync::watch;
 use tracing::error;
-use trine_actors::collect::relabel::Rule;
+use trine_collect::relabel::Rule;
 
 pub use self::config::{JournalConfig, Matches};
 pub use self::error::Error;

@@ -14,9 +14,9 @@ use hyper::body::Incoming;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
-use trine_actors::collect::relabel::Rule;
 use trine_api::relay::{self, Memory, Response};
 use trine_api::{ApiError, Family};
+use trine_collect::relabel::Rule;
 
 pub use self::config::{ClientAuth, PushApiConfig, PushServer, PushTls};
 use self::lines::{Body, Job};

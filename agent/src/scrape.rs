@@ -16,9 +16,9 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::warn;
-use trine_actors::collect::config::{LoadError, Loaded, load};
-use trine_actors::collect::live::Configuration;
-use trine_actors::collect::scrape::Scraper;
+use trine_collect::config::{LoadError, Loaded, load};
+use trine_collect::live::Configuration;
+use trine_collect::scrape::Scraper;
 
 use self::delivery::Delivery;
 use self::ground::NodeGround;

@@ -14,9 +14,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use tokio_rustls::TlsAcceptor;
-use trine_actors::collect::config::http::{TlsConfig, TlsVersion};
-use trine_actors::collect::relabel::Rule;
 use trine_api::syslog::{Message, next_message};
+use trine_collect::config::http::{TlsConfig, TlsVersion};
+use trine_collect::relabel::Rule;
 
 pub use self::config::{Format, Protocol, SyslogConfig};
 use self::lines::Lines;

@@ -20,9 +20,9 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use trine_actors::collect::config::Discovery;
-use trine_actors::collect::config::discovery::KubernetesRole;
-use trine_actors::collect::relabel::Rule;
+use trine_collect::config::Discovery;
+use trine_collect::config::discovery::KubernetesRole;
+use trine_collect::relabel::Rule;
 
 pub use self::default_job::DEFAULT_POD_JOB;
 pub use self::docker::DOCKER_JOB;

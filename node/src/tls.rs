@@ -11,8 +11,8 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use tracing::{info, warn};
 use trine_actors::Cluster;
-use trine_actors::certificate::presented;
 use trine_api::server::Tls;
+use trine_collect::certificate::presented;
 use x509_parser::parse_x509_certificate;
 
 pub(crate) use ends::{EXPIRY_NOTICE_MS, Ends};

@@ -1,8 +1,8 @@
 //! The use of each share of a node's memory budget. `docs/operations/sizing.md` explains them.
+use trine_collect::discovery::kubernetes_bytes;
 use trine_store::shard::ShardView;
 
 use super::services::Services;
-use crate::collect::discovery::kubernetes_bytes;
 use crate::context::NodeContext;
 use crate::rpc::proto::{MemoryShare, StatusReply};
 use crate::shard::ShardHandle;

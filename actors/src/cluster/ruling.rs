@@ -1,8 +1,8 @@
 //! Rules and alerts of the cluster, for the surfaces.
+use trine_collect::live::Configuration;
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 
 use super::Cluster;
-use crate::collect::live::Configuration;
 use crate::config::RulerConfig;
 use crate::ruler::notifier::AlertmanagerCounts;
 use crate::ruler::{Backtest, PastRules, RuledGroup, TooMany};

@@ -1,8 +1,8 @@
 //! Scrape targets of the cluster, for the surfaces.
+use trine_collect::scrape::CountRow;
 use trine_query::targets::{RelabelStep, TargetLabels, Targets, TargetsAsk};
 
 use super::Cluster;
-use crate::collect::scrape::CountRow;
 use crate::scraper;
 
 impl Cluster {

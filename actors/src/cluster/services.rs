@@ -2,7 +2,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::collect::scrape::Scraper;
+use trine_collect::scrape::Scraper;
+
 use crate::context::NodeContext;
 use crate::generator::Generators;
 use crate::ledger::NodeLedger;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tracing::warn;
+use trine_collect::kubernetes::{Client, Error, Kind};
 
-use crate::collect::kubernetes::{Client, Error, Kind};
 use crate::context::NodeContext;
 use crate::error::chain;
 use crate::meta::{MetaState, NodeRecord};

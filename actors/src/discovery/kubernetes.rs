@@ -2,9 +2,8 @@
 use std::net::IpAddr;
 
 use tokio::time::{Instant, sleep_until};
-
-use crate::collect::kubernetes::object::{Body, Object};
-use crate::collect::kubernetes::{Access, Api, Error, Freshness, Kind, Query, own_namespace};
+use trine_collect::kubernetes::object::{Body, Object};
+use trine_collect::kubernetes::{Access, Api, Error, Freshness, Kind, Query, own_namespace};
 
 /// A pod that a Service leads to, ready or not.
 #[derive(Clone, Debug, PartialEq, Eq)]

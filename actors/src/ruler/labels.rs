@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tracing::warn;
+use trine_collect::config::Loaded;
 use trine_store::model::signal::key_hash;
 
-use crate::collect::config::Loaded;
 use crate::gossip::{Peer, Peers};
 
 /// Key of the configuration's digest among the labels.

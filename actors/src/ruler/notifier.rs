@@ -12,13 +12,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use arc_swap::ArcSwap;
-use trine_query::rules::status::Alertmanagers;
-
-use crate::collect::config::{AlertingConfig, AlertmanagerConfig};
-use crate::collect::discovery::Labels;
-use crate::collect::http::HttpError;
-use crate::collect::relabel::Rule;
 use group::{Group, relabelled};
+use trine_collect::config::{AlertingConfig, AlertmanagerConfig};
+use trine_collect::discovery::Labels;
+use trine_collect::http::HttpError;
+use trine_collect::relabel::Rule;
+use trine_query::rules::status::Alertmanagers;
 
 pub(crate) use delivery::Delivery;
 pub(crate) use message::Notification;

@@ -3,10 +3,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use trine_collect::scrape::Scraper;
 use trine_query::targets::{ActiveTarget, Targets, TargetsAsk};
 
 use super::ClusterGround;
-use crate::collect::scrape::Scraper;
 use crate::context::NodeContext;
 use crate::error::PeerError;
 use crate::rpc::{answer, proto};

@@ -6,13 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use tracing::warn;
+use trine_collect::scrape::{Ground, Item, Memory, Samples};
 use trine_store::model::signal::key_hash;
 use trine_store::model::{STALE_NAN_BITS, Signal, TenantDemotions};
 use trine_store::part::MetricsPartBuilder;
 use trine_store::shard::PartOutcome;
 
 use super::ClusterGround;
-use crate::collect::scrape::{Ground, Item, Memory, Samples};
 use crate::context::NodeContext;
 use crate::error::WriteError;
 use crate::sample_parts::Parts;

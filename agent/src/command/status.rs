@@ -3,8 +3,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::Request;
-use trine_actors::collect::config::HttpClientConfig;
-use trine_actors::collect::http::{HttpClient, HttpLimits};
+use trine_collect::config::HttpClientConfig;
+use trine_collect::http::{HttpClient, HttpLimits};
 
 use super::flags::StatusFlags;
 use super::print;

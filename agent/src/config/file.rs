@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use trine_actors::collect::config::foreign_file;
+use trine_collect::config::foreign_file;
 use trine_query::yaml;
 
 use super::environment::{self, Variables};

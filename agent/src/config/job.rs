@@ -3,11 +3,11 @@ use std::sync::LazyLock;
 
 use serde::de::MapAccess;
 use serde::{Deserialize, Deserializer};
-use trine_actors::collect::config::discovery::DockerSdConfig;
-use trine_actors::collect::config::{Discovery, Place, settle_log_job};
-use trine_actors::collect::discovery::docker::Docker;
-use trine_actors::collect::relabel::Rule;
-use trine_actors::collect::section::{self, Section};
+use trine_collect::config::discovery::DockerSdConfig;
+use trine_collect::config::{Discovery, Place, settle_log_job};
+use trine_collect::discovery::docker::Docker;
+use trine_collect::relabel::Rule;
+use trine_collect::section::{self, Section};
 use trine_query::yaml;
 use trine_store::error_chain;
 

@@ -119,7 +119,7 @@ impl FromStr for Label {
     type Err = Expected;
 
     fn from_str(text: &str) -> Result<Self, Expected> {
-        let is_name = |name: &str| trine_actors::collect::names::NameScheme::Legacy.is_label(name);
+        let is_name = |name: &str| trine_collect::names::NameScheme::Legacy.is_label(name);
         let label = text.split_once('=').filter(|(name, _)| is_name(name));
         let (name, value) = label.ok_or(Expected("a label such as cluster=eu"))?;
         Ok(Self(name.to_owned(), value.to_owned()))

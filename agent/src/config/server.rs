@@ -1,8 +1,8 @@
 //! The section `server`: the address of the agent's own pages, and its log.
 use serde::de::{IgnoredAny, MapAccess};
 use serde::{Deserialize, Deserializer};
-use trine_actors::collect::config::Place;
-use trine_actors::collect::section::{self, Section};
+use trine_collect::config::Place;
+use trine_collect::section::{self, Section};
 
 use super::error::unsupported;
 use super::options::{Listen, LogFormat, LogLevel, Options};

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use trine_actors::collect::config::discovery::DockerSdConfig;
-use trine_actors::collect::discovery::docker::Docker;
-use trine_actors::collect::discovery::{ApiError, interval};
-use trine_actors::collect::relabel::{LabelPairs, Rule};
+use trine_collect::config::discovery::DockerSdConfig;
+use trine_collect::discovery::docker::Docker;
+use trine_collect::discovery::{ApiError, interval};
+use trine_collect::relabel::{LabelPairs, Rule};
 use trine_store::error_chain;
 
 use super::decoder::STREAMS;

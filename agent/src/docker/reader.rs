@@ -7,7 +7,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
-use trine_actors::collect::discovery::ApiError;
+use trine_collect::discovery::ApiError;
 use trine_store::error_chain;
 
 use super::decoder::{Decoder, Line, StreamError};

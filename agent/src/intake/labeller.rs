@@ -1,5 +1,5 @@
 //! The labels of one message: those of its source, then the job's `labels`, then `relabel_configs`.
-use trine_actors::collect::relabel::{LabelPairs, Rule, relabel};
+use trine_collect::relabel::{LabelPairs, Rule, relabel};
 
 use crate::line::Labels;
 

@@ -1,6 +1,6 @@
 //! Values that the sections `journal`, `syslog` and `loki_push_api` have in common.
 use serde::{Deserialize, Deserializer, de};
-use trine_actors::collect::names::NameScheme;
+use trine_collect::names::NameScheme;
 
 use crate::line::Labels;
 

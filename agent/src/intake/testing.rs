@@ -2,7 +2,7 @@
 use std::path::{Path, PathBuf};
 
 use rand::{Rng, SeedableRng};
-use trine_actors::collect::relabel::Rule;
+use trine_collect::relabel::Rule;
 use trine_query::yaml;
 
 use crate::board::Board;

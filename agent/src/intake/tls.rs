@@ -10,7 +10,7 @@ use rustls::{RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
-use trine_actors::certificate::presented;
+use trine_collect::certificate::presented;
 
 use super::error::Error;
 

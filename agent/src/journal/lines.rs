@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 
-use trine_actors::collect::relabel::{LabelPairs, Rule};
+use trine_collect::relabel::{LabelPairs, Rule};
 
 use super::config::JournalConfig;
 use super::entry::{Entry, VALUE_BYTES_MAX};

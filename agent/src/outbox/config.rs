@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde::de::{self, MapAccess};
 use serde::{Deserialize, Deserializer};
-use trine_actors::collect::config::{HttpClientConfig, Place, Secret};
-use trine_actors::collect::section::{self, Section};
+use trine_collect::config::{HttpClientConfig, Place, Secret};
+use trine_collect::section::{self, Section};
 
 use crate::period::Period;
 

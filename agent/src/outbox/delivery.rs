@@ -10,7 +10,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
 use tracing::warn;
-use trine_actors::collect::http::HttpError;
+use trine_collect::http::HttpError;
 use trine_store::error_chain;
 
 use super::answer::{self, Answer, Verdict};

@@ -2,8 +2,8 @@
 use std::io;
 use std::path::PathBuf;
 
-use trine_actors::collect::config::Invalid;
-use trine_actors::collect::http::HttpError;
+use trine_collect::config::Invalid;
+use trine_collect::http::HttpError;
 
 /// A failure of an outbox as a whole.
 #[derive(Debug, thiserror::Error)]

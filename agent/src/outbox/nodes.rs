@@ -5,10 +5,10 @@ use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri};
 use http_body_util::BodyExt;
-use trine_actors::collect::config::http::BasicAuth;
-use trine_actors::collect::config::{HttpClientConfig, Invalid, Secret};
-use trine_actors::collect::http::{HttpClient, HttpError};
 use trine_api::tenant::TENANT_HEADER;
+use trine_collect::config::http::BasicAuth;
+use trine_collect::config::{HttpClientConfig, Invalid, Secret};
+use trine_collect::http::{HttpClient, HttpError};
 
 use super::answer::Answer;
 use super::config::{ClientConfig, without_credentials};

@@ -1,8 +1,8 @@
 //! The section `loki_push_api` of a job.
 use serde::de::{IgnoredAny, MapAccess};
 use serde::{Deserialize, Deserializer};
-use trine_actors::collect::config::Place;
-use trine_actors::collect::section::{self, Section};
+use trine_collect::config::Place;
+use trine_collect::section::{self, Section};
 
 use crate::intake::Address;
 use crate::intake::setting::{labels, nullable};

@@ -2,10 +2,10 @@
 use std::borrow::Cow;
 
 use http::StatusCode;
-use trine_actors::collect::relabel::LabelPairs;
 use trine_api::ApiError;
 use trine_api::loki::relay::{Entries, read_legacy_push, read_push};
 use trine_api::relay::{self, Relayed};
+use trine_collect::relabel::LabelPairs;
 
 use crate::intake::batches::Batches;
 use crate::intake::http::{Admitted, Gate};

@@ -3,8 +3,8 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use trine_actors::collect::config::HttpClientConfig;
-use trine_actors::collect::http::{HttpClient, HttpLimits};
+use trine_collect::config::HttpClientConfig;
+use trine_collect::http::{HttpClient, HttpLimits};
 
 use super::*;
 use crate::board::Status;

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use tokio::sync::{RwLock, watch};
 use tokio::time::Instant;
 use tracing::warn;
-use trine_actors::collect::scrape::Samples;
+use trine_collect::scrape::Samples;
 
 use super::request::encode;
 use crate::line::Labels;

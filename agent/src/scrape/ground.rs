@@ -3,7 +3,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use trine_actors::collect::scrape::{Ground, Memory, Policy, Samples, Terms};
+use trine_collect::scrape::{Ground, Memory, Policy, Samples, Terms};
 use trine_store::model::{Labels, Slot};
 
 use super::delivery::Delivery;

@@ -1,7 +1,7 @@
 //! The jobs of a file, kept to this node. Every node runs the same file, and no two may scrape one target.
-use trine_actors::collect::config::discovery::KubernetesRole;
-use trine_actors::collect::config::{Loaded, ScrapeConfig};
-use trine_actors::collect::relabel::{Action, Regex, Rule};
+use trine_collect::config::discovery::KubernetesRole;
+use trine_collect::config::{Loaded, ScrapeConfig};
+use trine_collect::relabel::{Action, Regex, Rule};
 
 use crate::targets::Host;
 

@@ -3,8 +3,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use trine_actors::collect::live::Configuration;
-use trine_actors::collect::scrape::Scraper;
+use trine_collect::live::Configuration;
+use trine_collect::scrape::Scraper;
 use trine_query::targets::TargetsAsk;
 
 use super::ground::NodeGround;

@@ -3,7 +3,7 @@
 //! Version 1.0 carries floats, stale markers, native histograms, exemplars and metadata, and every receiver takes it.
 //! Version 2.0 would add only start timestamps. A request lies in the outbox as it will be sent, so the agent could not
 //! fall back for a receiver that refuses 2.0.
-use trine_actors::collect::scrape::{Item, Samples};
+use trine_collect::scrape::{Item, Samples};
 use trine_query::targets::MetricFamily;
 use trine_store::codec::{put_bytes, put_uvarint};
 use trine_store::model::labels::LabelsIter;

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use trine_actors::collect::scrape::Ground;
+use trine_collect::scrape::Ground;
 use trine_store::error_chain;
 use trine_store::model::STALE_NAN_BITS;
 

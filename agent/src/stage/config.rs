@@ -4,7 +4,7 @@ use std::fmt;
 use serde::Deserialize;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde_saphyr::Spanned;
-use trine_actors::collect::config::Place;
+use trine_collect::config::Place;
 
 use super::options::{Lenient, Mapping};
 use super::{container, extract, filter, geoip, json, labels, metrics, rewrite, timestamp};

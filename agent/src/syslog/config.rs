@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use serde::Deserialize;
-use trine_actors::collect::config::http::TlsConfig;
+use trine_collect::config::http::TlsConfig;
 
 use crate::intake::Address;
 use crate::intake::setting::{labels, nullable};

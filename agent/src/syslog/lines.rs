@@ -2,8 +2,8 @@
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use trine_actors::collect::relabel::{LabelPairs, Rule};
 use trine_api::syslog::{Message, priority};
+use trine_collect::relabel::{LabelPairs, Rule};
 
 use super::config::SyslogConfig;
 use crate::intake::labeller::Labeller;

@@ -1,7 +1,7 @@
 //! The rules of the job for all pods. They give the labels of Promtail's Helm chart, so queries stay as they are.
 use std::path::Path;
 
-use trine_actors::collect::relabel::{Regex, Rule, Template};
+use trine_collect::relabel::{Regex, Rule, Template};
 
 use super::relabelling::{CONTAINER, NAMESPACE, NODE_NAME, POD_NAME, POD_UID, literal};
 use crate::line::Labels;

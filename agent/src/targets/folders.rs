@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use trine_actors::collect::discovery::TargetGroup;
+use trine_collect::discovery::TargetGroup;
 
 use super::findings::{FileTarget, Finding};
 use super::host::Host;

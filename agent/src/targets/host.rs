@@ -2,7 +2,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use trine_actors::collect::config::discovery::{KubernetesRole, KubernetesSdConfig, KubernetesSelector};
+use trine_collect::config::discovery::{KubernetesRole, KubernetesSdConfig, KubernetesSelector};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Host {

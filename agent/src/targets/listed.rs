@@ -1,8 +1,8 @@
 //! Targets from static lists, from files, and from roles other than `pod`. Prometheus' discovery serves them as it is.
 use std::sync::Arc;
 
-use trine_actors::collect::config::Discovery;
-use trine_actors::collect::discovery::{Discoverer, Found};
+use trine_collect::config::Discovery;
+use trine_collect::discovery::{Discoverer, Found};
 
 use super::findings::{Finding, Publisher};
 use super::relabelling::{Relabelling, lacks_path};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use trine_actors::collect::config::discovery::KubernetesSdConfig;
-use trine_actors::collect::discovery::{PodChange, PodWatch};
+use trine_collect::config::discovery::KubernetesSdConfig;
+use trine_collect::discovery::{PodChange, PodWatch};
 use trine_store::error_chain;
 
 use super::default_job::folder_name;

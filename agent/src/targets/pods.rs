@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use trine_actors::collect::config::discovery::KubernetesSdConfig;
-use trine_actors::collect::discovery::PodChange;
+use trine_collect::config::discovery::KubernetesSdConfig;
+use trine_collect::discovery::PodChange;
 
 use super::host::Host;
 use super::pod_source::start_watch;

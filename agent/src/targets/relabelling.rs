@@ -2,8 +2,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use trine_actors::collect::discovery::{ADDRESS, TargetGroup};
-use trine_actors::collect::relabel::{LabelPairs, Rule, relabel};
+use trine_collect::discovery::{ADDRESS, TargetGroup};
+use trine_collect::relabel::{LabelPairs, Rule, relabel};
 
 use super::findings::FileTarget;
 use super::host::Host;

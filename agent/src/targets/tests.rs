@@ -8,9 +8,9 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use tokio::sync::watch;
-use trine_actors::collect::config::discovery::{FileSdConfig, StaticConfig};
-use trine_actors::collect::config::{Discovery, settle_log_job};
-use trine_actors::collect::relabel::Rule;
+use trine_collect::config::discovery::{FileSdConfig, StaticConfig};
+use trine_collect::config::{Discovery, settle_log_job};
+use trine_collect::relabel::Rule;
 use trine_query::yaml;
 
 use super::{FileTarget, Host, Targets};

@@ -3,7 +3,7 @@ use std::fmt::Write;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
-use trine_actors::collect::config::{self, Loaded};
+use trine_collect::config::{self, Loaded};
 
 use super::out;
 use crate::cli::{CheckFlags, CheckWhat, NodeFlags};

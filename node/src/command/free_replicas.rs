@@ -2,7 +2,7 @@
 //!
 //! Kubernetes notes which program has set a field, and refuses another value from a program that applies on the server.
 use serde_json::Value;
-use trine_actors::collect::kubernetes::{self, Client, Kind, Replaced};
+use trine_collect::kubernetes::{self, Client, Kind, Replaced};
 
 use super::client::block_on;
 use super::out;

@@ -9,7 +9,7 @@ mod test;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use trine_actors::manifests::{RuleText, rule_texts};
+use trine_collect::manifests::{RuleText, rule_texts};
 use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
 use trine_query::yaml;
 

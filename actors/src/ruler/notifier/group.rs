@@ -7,15 +7,15 @@ use arc_swap::ArcSwap;
 use http::Uri;
 use tokio::task::JoinSet;
 use tracing::warn;
+use trine_collect::config::AlertmanagerConfig;
+use trine_collect::discovery::{ADDRESS, Discoverer, Found, Labels};
+use trine_collect::http::{HttpClient, HttpError};
+use trine_collect::relabel::{LabelPairs, Rule, relabel};
 
 use super::delivery::Ticket;
 use super::message::{Message, Notification};
 use super::queue::{QueueLimits, Waiting};
 use super::sender::Sender;
-use crate::collect::config::AlertmanagerConfig;
-use crate::collect::discovery::{ADDRESS, Discoverer, Found, Labels};
-use crate::collect::http::{HttpClient, HttpError};
-use crate::collect::relabel::{LabelPairs, Rule, relabel};
 
 /// Labels by which relabelling changes the URL of an Alertmanager.
 const SCHEME: &str = "__scheme__";

@@ -9,9 +9,9 @@ use http::{HeaderValue, Method, Request, StatusCode, Uri};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tracing::warn;
+use trine_collect::http::{HttpClient, HttpError, HttpLimits};
 
 use super::queue::{Queue, QueueLimits, Waiting};
-use crate::collect::http::{HttpClient, HttpError, HttpLimits};
 use crate::error::chain;
 
 /// Alerts of one request, as in Prometheus.

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use serde_json::Value;
 use tokio::net::TcpListener;
+use trine_collect::config::discovery::{FileSdConfig, StaticConfig, Supported};
+use trine_collect::config::{self, Discovery};
+use trine_collect::http::mock::{Mock, status};
 
 use super::*;
-use crate::collect::config::discovery::{FileSdConfig, StaticConfig, Supported};
-use crate::collect::config::{self, Discovery};
-use crate::collect::http::mock::{Mock, status};
 
 /// Longest wait for what must happen.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -2,10 +2,10 @@
 //!
 //! Only known keys are followed, because many other things have `limits`, such as the resources of a container.
 use serde_json::{Map, Value};
+use trine_collect::manifests::{documents, has_key};
 use trine_query::yaml;
 
 use super::{ImportError, LimitsSource, OVERRIDES, SECTIONS};
-use crate::manifests::{documents, has_key};
 
 /// Values of a chart in the objects of Flux and Argo CD.
 const CHART_VALUES: [&str; 3] = ["/spec/values", "/spec/source/helm/values", "/spec/source/helm/valuesObject"];

@@ -2,8 +2,8 @@
 use std::process::Command;
 
 use serde_json::{Value, json};
-use trine_actors::collect::kubernetes::{Client, Kind, Replaced};
 use trine_actors::discovery::look_up;
+use trine_collect::kubernetes::{Client, Kind, Replaced};
 use trine_test_kit::{ApiServer, output_of};
 
 use super::discovery::{discover, finds, until};

@@ -2,8 +2,8 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use trine_actors::collect::config::ScrapeConfig;
-use trine_actors::collect::discovery::{ADDRESS, Discoverer, Found, TargetGroup};
+use trine_collect::config::ScrapeConfig;
+use trine_collect::discovery::{ADDRESS, Discoverer, Found, TargetGroup};
 use trine_test_kit::ApiServer;
 
 use super::{NODE, POD_IP, TIMEOUT, apply_yaml, become_node, clear, eventually, lists_count, pod};

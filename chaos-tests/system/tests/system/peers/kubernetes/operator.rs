@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::json;
 use tokio::task::JoinSet;
-use trine_actors::collect::config::Loaded;
-use trine_actors::collect::live::{Configuration, OperatorSource, Selection, Selectors};
+use trine_collect::config::Loaded;
+use trine_collect::live::{Configuration, OperatorSource, Selection, Selectors};
 use trine_test_kit::{ApiServer, until};
 
 use super::{TIMEOUT, apply_yaml, become_node, define_operator_kinds};

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
-use trine_actors::collect::config::{ScrapeConfig, settle_log_job};
-use trine_actors::collect::discovery::PodWatch;
 use trine_agent::board::Board;
 use trine_agent::targets::{FileTarget, Host, Pods, Targets, default_pod_job};
+use trine_collect::config::{ScrapeConfig, settle_log_job};
+use trine_collect::discovery::PodWatch;
 use trine_query::yaml;
 use trine_test_kit::ApiServer;
 

@@ -1,0 +1,63 @@
+//! Alertmanagers that get the alerts.
+use super::{Discovery, Duration, HttpClientConfig, Place};
+use crate::relabel::Rule;
+use crate::section::{Ignored, empty};
+
+section! {
+    /// Receivers of alerts.
+    #[derive(Default)]
+    pub struct AlertingConfig {
+        /// Rules for the labels of every alert, after the external labels are added.
+        #[serde(skip_serializing_if = "empty")]
+        pub alert_relabel_configs: Vec<Rule>,
+        #[serde(skip_serializing_if = "empty")]
+        pub alertmanagers: Vec<AlertmanagerConfig>,
+    }
+}
+
+section! {
+    /// A group of Alertmanagers with common settings.
+    pub struct AlertmanagerConfig {
+        pub scheme: String,
+        #[serde(skip_serializing_if = "empty")]
+        pub path_prefix: String,
+        pub timeout: Duration,
+        pub api_version: String,
+        /// Present if requests would need AWS' signature. Trine does not send to such Alertmanagers.
+        #[serde(skip)]
+        pub sigv4: Ignored,
+        /// Rules for the labels of the Alertmanagers.
+        #[serde(skip_serializing_if = "empty")]
+        pub relabel_configs: Vec<Rule>,
+        /// Rules for the labels of the alerts that these Alertmanagers get.
+        #[serde(skip_serializing_if = "empty")]
+        pub alert_relabel_configs: Vec<Rule>,
+        inline pub http: HttpClientConfig,
+        inline pub discovery: Discovery,
+    }
+}
+
+impl Default for AlertmanagerConfig {
+    fn default() -> Self {
+        Self {
+            scheme: "http".to_owned(),
+            path_prefix: String::new(),
+            timeout: Duration(10_000),
+            api_version: "v2".to_owned(),
+            sigv4: Ignored(false),
+            relabel_configs: Vec::new(),
+            alert_relabel_configs: Vec::new(),
+            http: HttpClientConfig::default(),
+            discovery: Discovery::default(),
+            place: Place::default(),
+        }
+    }
+}
+
+impl AlertmanagerConfig {
+    /// Says why Trine cannot send to these Alertmanagers.
+    pub fn reason(&self) -> Option<String> {
+        let signature = self.sigv4.0.then(|| "sigv4 is not supported".to_owned());
+        signature.or_else(|| self.discovery.reason()).or_else(|| self.http.reason())
+    }
+}
