@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use crate::overview_model::LastRefusal;
+use trine_protocol::overview::LastRefusal;
 
 /// Tenants that are remembered. The one with the oldest refusal makes room for another.
 const TENANTS_MAX: usize = 256;

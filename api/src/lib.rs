@@ -6,7 +6,6 @@
 //! what two of them need lies beside them.
 pub mod access;
 mod admin;
-pub mod admin_model;
 pub mod backend;
 mod body;
 mod budget;
@@ -35,14 +34,12 @@ mod last_refusals;
 mod latest;
 mod limits;
 mod links;
-pub mod links_model;
 mod log_entries;
 pub mod loki;
 pub mod metrics;
 mod notifications;
 mod number;
 pub mod otlp;
-pub mod overview_model;
 mod params;
 mod parts;
 mod prefixes;

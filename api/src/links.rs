@@ -5,12 +5,12 @@ mod matching;
 mod survey;
 
 use axum::Router;
+use trine_protocol::links::Links;
 
 use self::matching::{NAMESPACE, POD, SERVICE};
 use self::survey::Survey;
 use crate::call::{self, Call, Outcome};
 use crate::error::{ApiError, Family};
-use crate::links_model::Links;
 use crate::reply;
 use crate::state::Api;
 use crate::time::{bad_parameter, prom_time_ms};

@@ -4,11 +4,11 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwap;
 use tokio::sync::mpsc;
+use trine_protocol::admin::AdminLedgerRow;
 use trine_query::scatter::QueryContext;
 use trine_store::model::{Signal, Slot};
 use trine_store::shard::PartOutcome;
 
-use crate::admin_model::AdminLedgerRow;
 use crate::backend::{Admin, Backend, Health, Ingest, Read, Rules, ShardPart};
 use crate::budget::Budget;
 use crate::config::ApiConfig;

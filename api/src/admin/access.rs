@@ -4,9 +4,9 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post};
 use axum::{Extension, Json, Router};
 use bytes::Bytes;
+use trine_protocol::admin::{AdminAccess, AdminToken, RotateRequest, TokenRequest, TokenSecret};
 
 use super::known::Known;
-use crate::admin_model::{AdminAccess, AdminToken, RotateRequest, TokenRequest, TokenSecret};
 use crate::backend::NotChanged;
 use crate::credentials::Changed;
 use crate::error::{ApiError, Family};

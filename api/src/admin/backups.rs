@@ -4,10 +4,10 @@ use axum::extract::rejection::QueryRejection;
 use axum::response::Response;
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
+use trine_protocol::admin::{AdminBackupSchedule, AdminBackups, AdminRestore};
 
 use super::known::Known;
 use super::settings::respond;
-use crate::admin_model::{AdminBackupSchedule, AdminBackups, AdminRestore};
 use crate::error::ApiError;
 use crate::state::Api;
 

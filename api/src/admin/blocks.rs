@@ -3,9 +3,9 @@ use axum::extract::Query;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use trine_protocol::admin::AdminBlocks;
 
 use super::known::Known;
-use crate::admin_model::AdminBlocks;
 use crate::error::{ApiError, Family};
 use crate::state::Api;
 use crate::tenant::check_name;

@@ -6,14 +6,14 @@ use axum::extract::Query;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use trine_protocol::admin::{
+    AdminCardinality, AdminLabelCardinality, AdminMetricCardinality, AdminOffender, AdminPairCardinality,
+    AdminTenantCardinality,
+};
 use trine_query::promql::{self, TenantCensus};
 use trine_store::index::Matcher;
 
 use super::known::Known;
-use crate::admin_model::{
-    AdminCardinality, AdminLabelCardinality, AdminMetricCardinality, AdminOffender, AdminPairCardinality,
-    AdminTenantCardinality,
-};
 use crate::error::{ApiError, Family};
 use crate::limits::largest_label;
 use crate::state::Api;

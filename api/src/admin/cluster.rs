@@ -1,17 +1,16 @@
 //! `/admin/v1/*`: state of the cluster, flushes, repairs, removal of nodes, export of the metadata.
 use axum::extract::{Path, Query, State};
 use axum::http::header::CONTENT_TYPE;
-use axum::response::IntoResponse;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use trine_protocol::admin::{AdminCluster, AdminHealing, AdminNode, AdminShard, FlushReport, RemovedNode};
 
 use super::known::Known;
 use super::{
     access, backups, blocks, cardinality, demotion, ledger, node_state, openapi, operations, recovery, rules, scrub,
     settings, spread, upgrade,
 };
-use crate::admin_model::{AdminCluster, AdminHealing, AdminNode, AdminShard, FlushReport, RemovedNode};
 use crate::backend::NotRemoved;
 use crate::error::{ApiError, Family};
 use crate::state::Api;

@@ -2,11 +2,11 @@
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use trine_protocol::admin::{AdminDemotion, AdminDemotions, DemotionOutcome, DemotionRequest, RestoreRequest};
 use trine_query::promql::{self, InstantQuery, Value};
 use trine_store::model::{Demotion, LabelOfMetric};
 
 use super::known::Known;
-use crate::admin_model::{AdminDemotion, AdminDemotions, DemotionOutcome, DemotionRequest, RestoreRequest};
 use crate::error::{ApiError, Family};
 use crate::json::push_json_str;
 use crate::json_body;

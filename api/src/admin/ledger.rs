@@ -1,11 +1,10 @@
 //! `/admin/v1/ledger`: the account of every fact, and recounts that check it.
-use axum::Json;
-use axum::Router;
 use axum::extract::Query;
 use axum::routing::get;
+use axum::{Json, Router};
+use trine_protocol::admin::{AdminLedger, AdminVerification};
 
 use super::known::Known;
-use crate::admin_model::{AdminLedger, AdminVerification};
 use crate::state::Api;
 
 pub(super) fn routes() -> Router<Api> {

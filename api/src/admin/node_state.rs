@@ -5,9 +5,9 @@ use axum::routing::{get, patch, put};
 use axum::{Json, Router};
 use http::header::RETRY_AFTER;
 use http::{HeaderValue, StatusCode};
+use trine_protocol::admin::{MayStop, NodeMaintenance, NodeRequest, NodeState, StopRequest};
 
 use super::known::Known;
-use crate::admin_model::{MayStop, NodeMaintenance, NodeRequest, NodeState, StopRequest};
 use crate::backend::NotAllowed;
 use crate::error::{ApiError, Family};
 use crate::json_body;

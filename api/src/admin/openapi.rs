@@ -1,13 +1,7 @@
 //! The OpenAPI document of the admin REST.
 use axum::Json;
 use serde_json::{Value, json};
-use utoipa::OpenApi;
-
-use super::{
-    access, backups, blocks, cardinality, cluster, demotion, ledger, node_state, operations, recovery, rules, scrub,
-    settings, spread, upgrade,
-};
-use crate::admin_model::{
+use trine_protocol::admin::{
     AdminAccess, AdminBackfill, AdminBackup, AdminBackupSchedule, AdminBackups, AdminBlock, AdminBlockWindow,
     AdminBlocks, AdminBooks, AdminBooksRow, AdminCardinality, AdminChangeState, AdminCluster, AdminCompaction,
     AdminDemotion, AdminDemotions, AdminHealing, AdminHealingRecord, AdminImbalance, AdminIntake, AdminIntakeRow,
@@ -20,6 +14,12 @@ use crate::admin_model::{
     AdminVerifiedRow, DemotionOutcome, DemotionRequest, FlushReport, MayStop, NodeMaintenance, NodeRequest, NodeState,
     OperationKind, OperationRequest, RecoveryRequest, RemovedNode, RestoreRequest, RotateRequest, SettingsRequest,
     SpreadRequest, TokenRequest, TokenSecret,
+};
+use utoipa::OpenApi;
+
+use super::{
+    access, backups, blocks, cardinality, cluster, demotion, ledger, node_state, operations, recovery, rules, scrub,
+    settings, spread, upgrade,
 };
 
 #[derive(OpenApi)]

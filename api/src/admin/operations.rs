@@ -3,9 +3,9 @@ use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use trine_protocol::admin::{AdminOperation, AdminOperations, OperationRequest};
 
 use super::known::Known;
-use crate::admin_model::{AdminOperation, AdminOperations, OperationRequest};
 use crate::backend::{NotChanged, OperationChange};
 use crate::error::{ApiError, Family};
 use crate::json_body;

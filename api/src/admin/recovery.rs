@@ -4,10 +4,10 @@ use axum::extract::Query;
 use axum::extract::rejection::QueryRejection;
 use axum::response::Response;
 use axum::routing::get;
+use trine_protocol::admin::{AdminRecovery, RecoveryRequest};
 
 use super::known::Known;
 use super::settings::respond;
-use crate::admin_model::{AdminRecovery, RecoveryRequest};
 use crate::error::ApiError;
 use crate::json_body;
 use crate::state::Api;

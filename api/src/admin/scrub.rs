@@ -1,10 +1,9 @@
 //! `/admin/v1/scrub`: checks of every block against its checksum and the other replicas.
-use axum::Json;
-use axum::Router;
 use axum::routing::get;
+use axum::{Json, Router};
+use trine_protocol::admin::AdminScrub;
 
 use super::known::Known;
-use crate::admin_model::AdminScrub;
 use crate::state::Api;
 
 pub(super) fn routes() -> Router<Api> {

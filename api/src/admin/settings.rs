@@ -3,9 +3,9 @@ use axum::extract::{Path, Query};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
+use trine_protocol::admin::{AdminLimits, AdminSettings, AdminSettingsChange, SettingsRequest};
 
 use super::known::Known;
-use crate::admin_model::{AdminLimits, AdminSettings, AdminSettingsChange, SettingsRequest};
 use crate::backend::NotChanged;
 use crate::credentials::Changed;
 use crate::error::{ApiError, Family};

@@ -2,10 +2,10 @@
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use trine_protocol::admin::{AdminSpread, AdminSpreads, SpreadRequest};
 use trine_store::model::Labels;
 
 use super::known::Known;
-use crate::admin_model::{AdminSpread, AdminSpreads, SpreadRequest};
 use crate::credentials::AUDIT_SOURCE;
 use crate::error::{ApiError, Family};
 use crate::json_body;

@@ -2,9 +2,9 @@
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use trine_protocol::admin::{AdminUpgrade, FinalizeRequest};
 
 use super::known::Known;
-use crate::admin_model::{AdminUpgrade, FinalizeRequest};
 use crate::backend::NotFinalized;
 use crate::error::{ApiError, Family};
 use crate::json_body;

@@ -1,15 +1,15 @@
 //! Administration: views of the whole cluster, and changes that an operator asks for.
 use async_trait::async_trait;
-use trine_store::index::Matcher;
-use trine_store::model::{Demotion, LabelOfMetric, Labels};
-
-use super::WriteError;
-use crate::admin_model::{
+use trine_protocol::admin::{
     AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminHealing, AdminLedger, AdminLimits,
     AdminNode, AdminOperation, AdminOperations, AdminRecovery, AdminRestore, AdminScrub, AdminSettings,
     AdminSettingsChange, AdminShard, AdminSpreads, AdminToken, AdminUpgrade, AdminVerification, FlushReport,
     OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
 };
+use trine_store::index::Matcher;
+use trine_store::model::{Demotion, LabelOfMetric, Labels};
+
+use super::WriteError;
 
 /// Shows and changes the cluster. An `Err` with a text says why nothing was done.
 #[async_trait]

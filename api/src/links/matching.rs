@@ -2,7 +2,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crate::links_model::{Label, Match};
+use trine_protocol::links::{Label, Match};
 
 /// Usual names of one thing, the likeliest first.
 #[derive(Debug)]

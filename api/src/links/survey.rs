@@ -2,6 +2,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use trine_protocol::links::TraceId;
 use trine_query::logql::{self, Direction, LogQuery, LogValue};
 use trine_query::scatter::{Completeness, QueryContext, Scatter};
 use trine_query::{Result, promql, traceql};
@@ -11,7 +12,6 @@ use trine_store::part::SampleKind;
 use super::matching::{Candidate, Names, SERVICE, Values};
 use crate::call::Call;
 use crate::exemplar::Exemplar;
-use crate::links_model::TraceId;
 
 /// Values of a label that are compared.
 const VALUES_MAX: usize = 10_000;

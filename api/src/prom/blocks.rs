@@ -1,5 +1,6 @@
 //! `status/tsdb/blocks`: the sealed blocks with the tenant's samples, in the words of Prometheus.
-use crate::admin_model::{AdminBlock, AdminBlocks};
+use trine_protocol::admin::{AdminBlock, AdminBlocks};
+
 use crate::call::{Call, Outcome};
 use crate::json::{push_json_list, push_json_str, push_json_strs};
 use crate::reply;
@@ -59,8 +60,9 @@ fn render(document: &AdminBlocks) -> String {
 
 #[cfg(test)]
 mod tests {
+    use trine_protocol::admin::{AdminBlockWindow, AdminShardBlocks};
+
     use super::*;
-    use crate::admin_model::{AdminBlockWindow, AdminShardBlocks};
 
     fn block(min_unix_ms: i64, digest: &str) -> AdminBlock {
         AdminBlock {

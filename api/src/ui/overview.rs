@@ -6,11 +6,11 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use http::header::CACHE_CONTROL;
+use trine_protocol::admin::AdminLedgerRow;
+use trine_protocol::overview::{Access, Overview, Refused, Tenant};
 use trine_store::model::Signal;
 
-use crate::admin_model::AdminLedgerRow;
 use crate::credentials::{AccessMode, Holder};
-use crate::overview_model::{Access, Overview, Refused, Tenant};
 use crate::state::Api;
 use crate::tenant::{TENANT_DEFAULT, TENANT_OWN};
 

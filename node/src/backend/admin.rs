@@ -19,17 +19,16 @@ use trine_actors::cluster::{DeleteError, NodeView, RemoveError, ScrubView, Stand
 use trine_actors::ledger::{Summary, Verdict};
 use trine_actors::level::{Level, number_of};
 use trine_actors::meta::{self, META_SHARD, NodeOptions};
-use trine_actors::rpc::proto::MemoryShare;
-use trine_actors::rpc::proto::{ReplicaStatus, ScrubFinding};
-use trine_api::admin_model::{
+use trine_actors::rpc::proto::{MemoryShare, ReplicaStatus, ScrubFinding};
+use trine_api::backend::{
+    Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, Troubles, WriteError,
+};
+use trine_protocol::admin::{
     AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminHealing, AdminLedger, AdminLimits,
     AdminMemoryShare, AdminNode, AdminOperation, AdminOperations, AdminRecovery, AdminReplica, AdminRestore,
     AdminScrub, AdminScrubFinding, AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard, AdminSpreads,
     AdminToken, AdminUpgrade, AdminUpgradeNode, AdminVerification, FlushReport, OperationRequest, RecoveryRequest,
     RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
-};
-use trine_api::backend::{
-    Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, Troubles, WriteError,
 };
 use trine_store::index::Matcher;
 use trine_store::limits::DeleteSeries;

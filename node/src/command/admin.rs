@@ -31,7 +31,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use reqwest::StatusCode;
 use reqwest::header::RETRY_AFTER;
 use trine_actors::level::{Level, is_first_release, number_of, release_of};
-use trine_api::admin_model::{AdminCluster, AdminNode, AdminOperations, AdminShard, FlushReport, NodeState};
+use trine_protocol::admin::{AdminCluster, AdminNode, AdminOperations, AdminShard, FlushReport, NodeState};
 
 pub(super) use operations::backfill_details;
 pub(super) use trine_agent::size::short as bytes;

@@ -13,8 +13,8 @@ mod trial;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use trine_api::overview_model::Overview;
 use trine_api::tenant::{TENANT_DEFAULT, TENANT_OWN, check_name};
+use trine_protocol::overview::Overview;
 
 use self::sources::{Connection, Tenant};
 use self::trial::Trial;

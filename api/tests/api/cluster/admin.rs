@@ -2,15 +2,15 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use trine_api::admin_model::{
+use trine_api::backend::{
+    Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, WriteError,
+};
+use trine_protocol::admin::{
     AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminHealing, AdminLedger,
     AdminLedgerRow, AdminLimits, AdminLostShard, AdminNode, AdminOperation, AdminOperationState, AdminOperations,
     AdminRecovery, AdminRestore, AdminScrub, AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard,
     AdminSpread, AdminSpreads, AdminToken, AdminUpgrade, AdminVerification, FlushReport, OperationRequest,
     RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
-};
-use trine_api::backend::{
-    Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, WriteError,
 };
 use trine_store::index::Matcher;
 use trine_store::model::signal::key_hash;

@@ -1,13 +1,13 @@
 //! Administration of the shard in memory: it has nothing to show, and refuses changes.
 use async_trait::async_trait;
-use trine_api::admin_model::{
+use trine_api::backend::{
+    Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, WriteError,
+};
+use trine_protocol::admin::{
     AdminAccess, AdminBlocks, AdminCluster, AdminHealing, AdminLedger, AdminLimits, AdminNode, AdminOperation,
     AdminOperations, AdminScrub, AdminSettings, AdminSettingsChange, AdminShard, AdminSpreads, AdminToken,
     AdminUpgrade, AdminVerification, FlushReport, OperationRequest, RemovedNode, RotateRequest, SettingsRequest,
     TokenRequest, TokenSecret,
-};
-use trine_api::backend::{
-    Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, WriteError,
 };
 use trine_store::index::Matcher;
 use trine_store::model::{Demotion, LabelOfMetric, Labels};

@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use trine_actors::cluster::TokenError;
 use trine_actors::meta::{self, Rotation, Setting, TokenRecord, TokenValue};
 use trine_actors::{Cluster, Refusal};
-use trine_api::admin_model::{
-    AdminAccess, AdminRefused, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret,
-};
 use trine_api::backend::NotChanged;
 use trine_api::credentials::{SCOPES, hash_of, new_token};
 use trine_api::tenant::check_name;
+use trine_protocol::admin::{
+    AdminAccess, AdminRefused, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret,
+};
 
 use super::super::access::Told;
 use super::settings::{REQUIRED, has_admin};

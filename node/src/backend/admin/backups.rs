@@ -2,8 +2,8 @@
 use trine_actors::Cluster;
 use trine_actors::backup::{BackupError, BackupSummary, LaterDeletion, Overview};
 use trine_actors::meta::BackupPlan;
-use trine_api::admin_model::{AdminBackup, AdminBackupSchedule, AdminBackups, AdminLaterDeletion, AdminRestore};
 use trine_api::backend::NotChanged;
+use trine_protocol::admin::{AdminBackup, AdminBackupSchedule, AdminBackups, AdminLaterDeletion, AdminRestore};
 
 use super::operations;
 use crate::error::chain;

@@ -2,7 +2,7 @@
 use trine_actors::Cluster;
 use trine_actors::blocks::{BlockTable, BlockWindow, ShardBlocks, signal_of};
 use trine_actors::rpc::proto::{BlockRecord, NotedCompaction};
-use trine_api::admin_model::{AdminBlock, AdminBlockWindow, AdminBlocks, AdminCompaction, AdminRoom, AdminShardBlocks};
+use trine_protocol::admin::{AdminBlock, AdminBlockWindow, AdminBlocks, AdminCompaction, AdminRoom, AdminShardBlocks};
 use trine_store::model::Signal;
 
 pub(super) async fn blocks(cluster: &Cluster, tenant: Option<&str>) -> AdminBlocks {

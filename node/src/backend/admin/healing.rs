@@ -3,7 +3,7 @@ use trine_actors::Cluster;
 use trine_actors::cluster::NodeView;
 use trine_actors::meta::{LeavingReplica, META_SHARD, MetaState};
 use trine_actors::rpc::proto::HealingRecord;
-use trine_api::admin_model::{AdminHealing, AdminHealingRecord, AdminReplacement};
+use trine_protocol::admin::{AdminHealing, AdminHealingRecord, AdminReplacement};
 
 use super::replicas_of;
 

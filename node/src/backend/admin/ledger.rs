@@ -2,7 +2,7 @@
 use trine_actors::PeerError;
 use trine_actors::ledger::{FactSums, Imbalance, Recounted, Summary, Verdict};
 use trine_actors::rpc::proto::{BooksRow, IntakeRow, LedgerReply, Rejected, ReplicaBooks};
-use trine_api::admin_model::{
+use trine_protocol::admin::{
     AdminBooks, AdminBooksRow, AdminImbalance, AdminIntake, AdminIntakeRow, AdminLedger, AdminLedgerRow, AdminRejected,
     AdminVerification, AdminVerificationNode, AdminVerifiedRow,
 };

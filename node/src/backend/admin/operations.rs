@@ -3,13 +3,12 @@ use trine_actors::cluster::{OperationError, OperationView, Share, Wish, WishOpti
 use trine_actors::meta::{self, MetaState, MoveState, OperationState, Steering, Why, Work};
 use trine_actors::ruler::{BackfillError, BackfillWish, PastRules};
 use trine_actors::{Cluster, Refusal};
-use trine_api::admin_model::{
+use trine_api::backend::{NotChanged, OperationChange};
+use trine_api::tenant::{TENANT_DEFAULT, check_name};
+use trine_protocol::admin::{
     AdminBackfill, AdminMove, AdminMoveState, AdminOperation, AdminOperationState, AdminOperations, AdminShare,
     OperationKind, OperationRequest,
 };
-use trine_api::backend::{NotChanged, OperationChange};
-
-use trine_api::tenant::{TENANT_DEFAULT, check_name};
 use trine_query::rules::group::{Language, ReadOptions, read_file};
 
 use super::{backups, recovery, tasks};

@@ -1,8 +1,8 @@
 //! Shards without a majority, in the words of the admin API.
 use trine_actors::Cluster;
 use trine_actors::cluster::{RecoveryError, RecoveryPlan, Survivor};
-use trine_api::admin_model::{AdminKeptReplica, AdminLostShard, AdminRecovery, AdminSurvivor, RecoveryRequest};
 use trine_api::backend::NotChanged;
+use trine_protocol::admin::{AdminKeptReplica, AdminLostShard, AdminRecovery, AdminSurvivor, RecoveryRequest};
 
 use super::operations;
 

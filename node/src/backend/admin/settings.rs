@@ -6,11 +6,11 @@ use trine_actors::meta::{
     self, ChangeRecord, ChangeState, NewValues, Row, Setting, SettingValue, SettingsChange, SettingsTable, TokenRecord,
 };
 use trine_actors::{Cluster, Refusal};
-use trine_api::admin_model::{
-    AdminChangeState, AdminLimit, AdminLimits, AdminSettings, AdminSettingsChange, SettingsRequest,
-};
 use trine_api::backend::NotChanged;
 use trine_api::credentials::SCOPES;
+use trine_protocol::admin::{
+    AdminChangeState, AdminLimit, AdminLimits, AdminSettings, AdminSettingsChange, SettingsRequest,
+};
 use trine_store::model::Signal;
 
 use crate::error::chain;

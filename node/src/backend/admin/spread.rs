@@ -1,7 +1,7 @@
 //! `/admin/v1/spread`: the table of spread streams.
 use trine_actors::Cluster;
 use trine_actors::spread::text_of;
-use trine_api::admin_model::{AdminSpread, AdminSpreads};
+use trine_protocol::admin::{AdminSpread, AdminSpreads};
 
 const NS_PER_MS: i64 = 1_000_000;
 

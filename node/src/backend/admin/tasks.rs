@@ -2,7 +2,7 @@
 use trine_actors::backup::RestoreWish;
 use trine_actors::cluster::{BackupWish, Wish};
 use trine_actors::meta::{Task, TaskKind};
-use trine_api::admin_model::{AdminOperation, OperationKind, OperationRequest};
+use trine_protocol::admin::{AdminOperation, OperationKind, OperationRequest};
 
 use crate::moment::seconds;
 

@@ -4,7 +4,7 @@ mod list;
 use std::time::Duration;
 
 use serde::Serialize;
-use trine_api::admin_model::{
+use trine_protocol::admin::{
     AdminBackupSchedule, AdminBackups, AdminLaterDeletion, AdminRestore, OperationKind, OperationRequest,
 };
 

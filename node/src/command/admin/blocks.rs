@@ -1,7 +1,7 @@
 //! `trine admin blocks`.
 use std::fmt::Write;
 
-use trine_api::admin_model::{AdminBlockWindow, AdminBlocks};
+use trine_protocol::admin::{AdminBlockWindow, AdminBlocks};
 
 use super::super::out;
 use super::{Client, bytes};
@@ -109,7 +109,7 @@ fn table(blocks: &AdminBlocks) -> String {
 
 #[cfg(test)]
 mod tests {
-    use trine_api::admin_model::{AdminCompaction, AdminRoom, AdminShardBlocks};
+    use trine_protocol::admin::{AdminCompaction, AdminRoom, AdminShardBlocks};
 
     use super::*;
 

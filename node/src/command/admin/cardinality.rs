@@ -1,7 +1,7 @@
 //! `trine admin cardinality`.
 use std::fmt::Write;
 
-use trine_api::admin_model::{AdminCardinality, AdminTenantCardinality};
+use trine_protocol::admin::{AdminCardinality, AdminTenantCardinality};
 
 use super::super::out;
 use super::Client;
@@ -65,7 +65,7 @@ fn tenant(t: &AdminTenantCardinality) -> String {
 
 #[cfg(test)]
 mod tests {
-    use trine_api::admin_model::{AdminLabelCardinality, AdminMetricCardinality, AdminOffender, AdminPairCardinality};
+    use trine_protocol::admin::{AdminLabelCardinality, AdminMetricCardinality, AdminOffender, AdminPairCardinality};
 
     use super::*;
 

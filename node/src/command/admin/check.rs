@@ -1,5 +1,5 @@
 //! `trine admin check`.
-use trine_api::admin_model::{AdminAccess, AdminToken};
+use trine_protocol::admin::{AdminAccess, AdminToken};
 
 use super::super::out;
 use super::Client;
@@ -42,7 +42,7 @@ fn findings(access: &AdminAccess, tokens: &[AdminToken], now_ms: u64) -> Vec<Str
 
 #[cfg(test)]
 mod tests {
-    use trine_api::admin_model::AdminTokenValue;
+    use trine_protocol::admin::AdminTokenValue;
 
     use super::*;
 

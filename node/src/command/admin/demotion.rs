@@ -2,7 +2,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use trine_api::admin_model::{AdminDemotion, AdminDemotions, DemotionOutcome, DemotionRequest, RestoreRequest};
+use trine_protocol::admin::{AdminDemotion, AdminDemotions, DemotionOutcome, DemotionRequest, RestoreRequest};
 
 use super::super::out;
 use super::Client;

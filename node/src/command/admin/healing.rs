@@ -2,7 +2,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use trine_api::admin_model::{AdminHealing, RemovedNode};
+use trine_protocol::admin::{AdminHealing, RemovedNode};
 
 use super::super::out;
 use super::Client;
@@ -97,7 +97,7 @@ fn ago(ms: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use trine_api::admin_model::{AdminHealingRecord, AdminReplacement};
+    use trine_protocol::admin::{AdminHealingRecord, AdminReplacement};
 
     use super::*;
 

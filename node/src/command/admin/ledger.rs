@@ -1,7 +1,7 @@
 //! `trine admin ledger`: counts of all data at each step. With `--verify`, the nodes count all stored data again first.
 use std::fmt::Write;
 
-use trine_api::admin_model::{AdminImbalance, AdminLedger, AdminVerification};
+use trine_protocol::admin::{AdminImbalance, AdminLedger, AdminVerification};
 
 use super::super::out;
 use super::Client;
@@ -199,7 +199,7 @@ fn verdict(verification: &AdminVerification) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
-    use trine_api::admin_model::{AdminBooks, AdminIntake, AdminLedgerRow, AdminRejected};
+    use trine_protocol::admin::{AdminBooks, AdminIntake, AdminLedgerRow, AdminRejected};
 
     use super::*;
 

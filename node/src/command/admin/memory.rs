@@ -1,5 +1,5 @@
 //! `trine admin memory`: the shares of each node's memory budget, beside its resident size.
-use trine_api::admin_model::{AdminMemoryShare, AdminNode};
+use trine_protocol::admin::{AdminMemoryShare, AdminNode};
 
 use super::super::columns::{aligned, printable};
 use super::super::out;

@@ -3,7 +3,7 @@ use std::time::{Duration, Instant};
 
 use reqwest::StatusCode;
 use reqwest::header::RETRY_AFTER;
-use trine_api::admin_model::{NodeMaintenance, NodeRequest, NodeState, StopRequest};
+use trine_protocol::admin::{NodeMaintenance, NodeRequest, NodeState, StopRequest};
 
 use super::super::out;
 use super::Client;

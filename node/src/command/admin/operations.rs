@@ -2,7 +2,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use trine_api::admin_model::{
+use trine_protocol::admin::{
     AdminBackfill, AdminMoveState, AdminOperation, AdminOperationState, AdminOperations, OperationKind,
     OperationRequest,
 };
@@ -312,7 +312,7 @@ fn details(operation: &AdminOperation) -> String {
 
 #[cfg(test)]
 mod tests {
-    use trine_api::admin_model::{AdminMove, AdminShare};
+    use trine_protocol::admin::{AdminMove, AdminShare};
 
     use super::*;
 

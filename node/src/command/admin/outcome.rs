@@ -1,5 +1,5 @@
 //! Backups, verifications, restores and splits as a person reads them. These operations move no replicas.
-use trine_api::admin_model::{AdminOperation, AdminOperationState, OperationKind};
+use trine_protocol::admin::{AdminOperation, AdminOperationState, OperationKind};
 
 use super::super::columns::printable;
 use super::bytes;

@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use trine_api::admin_model::{AdminLostShard, AdminRecovery, AdminSurvivor, RecoveryRequest};
+use trine_protocol::admin::{AdminLostShard, AdminRecovery, AdminSurvivor, RecoveryRequest};
 
 use super::super::columns::{listed, printable};
 use super::super::out;

@@ -1,7 +1,7 @@
 //! `trine admin scrub`: one progress bar per node while blocks are read, then the result.
 use std::fmt::Write;
 
-use trine_api::admin_model::AdminScrub;
+use trine_protocol::admin::AdminScrub;
 
 use super::super::out;
 use super::follow::{NodeProgress, follow};
@@ -97,7 +97,7 @@ fn table(scrub: &AdminScrub) -> String {
 
 #[cfg(test)]
 mod tests {
-    use trine_api::admin_model::{AdminScrubFinding, AdminScrubNode};
+    use trine_protocol::admin::{AdminScrubFinding, AdminScrubNode};
 
     use super::*;
 

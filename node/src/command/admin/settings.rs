@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use trine_api::admin_model::{AdminChangeState, AdminSettings, AdminSettingsChange, SettingsRequest};
+use trine_protocol::admin::{AdminChangeState, AdminSettings, AdminSettingsChange, SettingsRequest};
 
 use super::super::columns::aligned;
 use super::super::out;

@@ -1,5 +1,5 @@
 //! `trine admin split`.
-use trine_api::admin_model::{OperationKind, OperationRequest};
+use trine_protocol::admin::{OperationKind, OperationRequest};
 
 use super::Client;
 use super::operations::carry_out;

@@ -2,7 +2,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use trine_api::admin_model::{AdminSpread, AdminSpreads, SpreadRequest};
+use trine_protocol::admin::{AdminSpread, AdminSpreads, SpreadRequest};
 
 use super::super::out;
 use super::{Client, bytes};

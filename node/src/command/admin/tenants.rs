@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use trine_api::admin_model::AdminLedger;
+use trine_protocol::admin::AdminLedger;
 
 use super::super::columns::aligned;
 use super::super::out;
@@ -52,7 +52,7 @@ fn table(tenants: &[Tenant]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use trine_api::admin_model::AdminLedgerRow;
+    use trine_protocol::admin::AdminLedgerRow;
 
     use super::*;
 

@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use reqwest::RequestBuilder;
-use trine_api::admin_model::{AdminAccess, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret};
+use trine_protocol::admin::{AdminAccess, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret};
 
 use super::super::columns::listed;
 use super::super::out;

@@ -1,7 +1,7 @@
 //! `trine admin upgrade`.
 use std::time::Duration;
 
-use trine_api::admin_model::{AdminUpgrade, FinalizeRequest};
+use trine_protocol::admin::{AdminUpgrade, FinalizeRequest};
 
 use super::super::columns::aligned;
 use super::super::out;
@@ -53,7 +53,7 @@ fn text(upgrade: &AdminUpgrade, now_ms: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use trine_api::admin_model::AdminUpgradeNode;
+    use trine_protocol::admin::AdminUpgradeNode;
 
     use super::*;
 

@@ -3,7 +3,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use trine_api::admin_model::{AdminCluster, AdminShard};
+use trine_protocol::admin::{AdminCluster, AdminShard};
 
 use super::super::url::server_url;
 use crate::cli::SignIn;

@@ -1,7 +1,7 @@
 //! The links between the signals, and the ways that each could take with a tenant's labels. Pure.
 //!
 //! Queries are templates in Grafana's syntax, so the text that is tried is the text that Grafana gets.
-use trine_api::links_model::{Label, Links, Match, TraceId};
+use trine_protocol::links::{Label, Links, Match, TraceId};
 
 /// Finds a trace id in the text of a line, as in `traceID=…` or `"trace_id":"…"`.
 pub(super) const TRACE_ID_PATTERN: &str = r#"[tT]race_?(?:id|ID|Id)"?[=:]\s*"?([0-9a-fA-F]{16,32})"#;

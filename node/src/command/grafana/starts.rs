@@ -6,7 +6,7 @@ use opentelemetry_proto::tonic::trace::v1::TracesData;
 use regex::Regex;
 use reqwest::{Method, StatusCode};
 use serde_json::Value as Json;
-use trine_api::links_model::Links;
+use trine_protocol::links::Links;
 
 use super::link::{self, TRACE_ID, TRACE_ID_PATTERN};
 use crate::command::client::{Client, Failure};

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use regex::Regex;
 use serde_json::Value as Json;
-use trine_api::links_model::Links;
+use trine_protocol::links::Links;
 
 use super::link::{self, Link, VALUE, Way};
 use super::starts::{self, Start, Starts, seconds, some_of};

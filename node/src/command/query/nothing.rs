@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::Value as Json;
-use trine_api::overview_model::{Overview, Tenant};
+use trine_protocol::overview::{Overview, Tenant};
 
 use crate::cli::{LogsNode, PromqlFlags};
 use crate::command::client::Client;

@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use trine_api::admin_model::{AdminOperation, AdminOperationState, OperationKind, OperationRequest};
+use trine_protocol::admin::{AdminOperation, AdminOperationState, OperationKind, OperationRequest};
 
 use super::node::Node;
 use super::{check_times, read_for_node};

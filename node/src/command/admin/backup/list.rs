@@ -1,5 +1,5 @@
 //! The catalogue of a backup directory as a person reads it, with a line of the times that can be restored.
-use trine_api::admin_model::{AdminBackup, AdminBackupSchedule, AdminBackups};
+use trine_protocol::admin::{AdminBackup, AdminBackupSchedule, AdminBackups};
 use trine_query::promql::format_duration_ms;
 
 use super::super::super::columns::{listed, printable};
