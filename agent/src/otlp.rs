@@ -15,7 +15,7 @@ use http::{Method, Request};
 use hyper::body::Incoming;
 use trine_api::ApiError;
 use trine_api::otlp::relay::{Transport, read_export};
-use trine_api::relay::{self, Memory, Response};
+use trine_api::request::relay::{self, Memory, Response};
 use trine_store::model::Signal;
 
 use self::batcher::Batcher;

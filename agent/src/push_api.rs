@@ -14,7 +14,7 @@ use hyper::body::Incoming;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
-use trine_api::relay::{self, Memory, Response};
+use trine_api::request::relay::{self, Memory, Response};
 use trine_api::{ApiError, Family};
 use trine_collect::relabel::Rule;
 

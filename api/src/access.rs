@@ -16,14 +16,14 @@ use http::{HeaderMap, HeaderValue, Method};
 
 pub(crate) use cookie::routes;
 
-use crate::connection::Connection;
 use crate::credentials::{
     AccessMode, AccessTable, AuditRecord, CertifiedNames, Changed, READING_TOKENS, Refused, short,
 };
 use crate::error::{ApiError, Family};
-use crate::headers::merge_equal;
+use crate::request::connection::Connection;
+use crate::request::headers::merge_equal;
+use crate::request::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 use crate::state::Api;
-use crate::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 use crate::ui;
 pub(crate) use rules::family_of;
 use rules::is_change;

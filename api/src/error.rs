@@ -1,4 +1,6 @@
 //! What can go wrong with a request, and the only place that maps it to a status, in each protocol's words.
+pub(crate) mod failures;
+
 use std::time::Duration;
 
 use axum::body::Body;
@@ -9,8 +11,7 @@ use prost::Message;
 use trine_query::memory::Exceeded;
 
 use crate::backend::{NotStored, WriteError};
-use crate::failures;
-use crate::json::push_json_str;
+use crate::text::json::push_json_str;
 
 /// Seconds after which a refused client may come back, where the cause does not say.
 const RETRY_AFTER_S: u64 = 5;

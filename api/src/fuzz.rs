@@ -6,26 +6,26 @@ use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequ
 use prost::Message;
 use trine_store::model::{Slot, Spread, Spreads};
 
-use crate::body::decode_content;
-use crate::budget::{Budget, Held};
 use crate::config::{ApiConfig, OtlpConfig, TranslationStrategy};
-use crate::connection::http2::Frames;
-use crate::deltas::Deltas;
+use crate::decode::body::decode_content;
+use crate::decode::budget::{Budget, Held};
+use crate::decode::deltas::Deltas;
+use crate::decode::histogram::{Histogram, Side};
+use crate::decode::series_cache::SeriesCache;
 use crate::error::ApiError;
-use crate::histogram::{Histogram, Side};
-use crate::log_entries::{Collector, EntryLimits};
+use crate::ingest::log_entries::{Collector, EntryLimits};
+use crate::ingest::refusals::Refusals;
+use crate::ingest::write_limits::WriteLimits;
 use crate::otlp::metrics::Rules;
 use crate::otlp::protobuf::Export;
 use crate::otlp::trace::{EncodedRequest, Request, SpanLimits};
-use crate::params::Params;
 use crate::prom::decode::{Context, decode};
 use crate::prom::read::request::ReadRequest;
 use crate::prom::search::SearchRequest;
 use crate::receivers::thrift::Encoding;
 use crate::receivers::{self, samples};
-use crate::refusals::Refusals;
-use crate::series_cache::SeriesCache;
-use crate::write_limits::WriteLimits;
+use crate::request::connection::http2::Frames;
+use crate::request::params::Params;
 
 /// Budget of a decoder, bytes.
 const BUDGET_BYTES: usize = 64 << 20;
@@ -41,7 +41,7 @@ pub const TARGETS: [Decoder; 27] = [
     ("remote_read", remote_read),
     ("ha_replica", replica),
     ("stored_records", stored_records),
-    ("snappy", |bytes| ignore(with_held(|held| crate::snappy::decode_block(bytes, 1 << 20, held)))),
+    ("snappy", |bytes| ignore(with_held(|held| crate::decode::snappy::decode_block(bytes, 1 << 20, held)))),
     ("content_encodings", content_encodings),
     ("loki_protobuf", |bytes| loki(bytes, crate::loki::push_decode::decode_protobuf)),
     ("loki_json", |bytes| loki(bytes, crate::loki::push_decode::decode_json)),
@@ -195,7 +195,7 @@ fn content_encodings(bytes: &[u8]) {
 
 fn syslog(mut bytes: &[u8]) {
     while let Some((message, rest)) = crate::syslog::next_message(bytes, true) {
-        drop(crate::syslog::Message::parse(&crate::utf8::lossy(message)));
+        drop(crate::syslog::Message::parse(&crate::text::utf8::lossy(message)));
         bytes = rest;
     }
 }
@@ -256,11 +256,11 @@ fn replica(bytes: &[u8]) {
 
 /// An exemplar and a histogram as they are read back.
 fn stored_records(bytes: &[u8]) {
-    ignore(crate::exemplar::Exemplar::decode(bytes).map_err(ApiError::from));
-    if let Ok(histogram) = crate::histogram::read(bytes) {
-        let again = crate::histogram::read(&histogram.encode());
+    ignore(crate::decode::exemplar::Exemplar::decode(bytes).map_err(ApiError::from));
+    if let Ok(histogram) = crate::decode::histogram::read(bytes) {
+        let again = crate::decode::histogram::read(&histogram.encode());
         assert!(again.is_ok(), "{histogram:?}");
-        if let Ok((_, Ok(blob))) = crate::histogram::check(bytes) {
+        if let Ok((_, Ok(blob))) = crate::decode::histogram::check(bytes) {
             drop(blob);
         }
     }
@@ -273,8 +273,8 @@ fn form(bytes: &[u8]) {
     let Ok(params) = Params::parse(bytes, &uri) else { return };
     for (name, value) in params.iter() {
         ignore(params.required(name));
-        ignore(crate::time::prom_time_ms(value).ok_or(ApiError::Timeout));
-        ignore(crate::tenant::check_name(value));
+        ignore(crate::decode::time::prom_time_ms(value).ok_or(ApiError::Timeout));
+        ignore(crate::request::tenant::check_name(value));
     }
     ignore(params.distinct("match[]", 10));
     search(&params);
@@ -294,18 +294,21 @@ fn search(params: &Params) {
 /// A time or duration as each protocol reads it.
 fn times(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
-    if let Some(ms) = crate::time::prom_time_ms(text) {
-        assert!((crate::time::TIME_MS_MIN..=crate::time::TIME_MS_MAX).contains(&ms), "{text:?} is {ms} ms");
+    if let Some(ms) = crate::decode::time::prom_time_ms(text) {
+        assert!(
+            (crate::decode::time::TIME_MS_MIN..=crate::decode::time::TIME_MS_MAX).contains(&ms),
+            "{text:?} is {ms} ms"
+        );
     }
-    if let Some(ns) = crate::time::loki_time_ns(text) {
-        drop(crate::time::rfc3339_text(ns));
+    if let Some(ns) = crate::decode::time::loki_time_ns(text) {
+        drop(crate::decode::time::rfc3339_text(ns));
     }
-    if let Some(ms) = crate::time::prom_duration_ms(text) {
+    if let Some(ms) = crate::decode::time::prom_duration_ms(text) {
         assert!(ms.checked_mul(1_000_000).is_some(), "{text:?} is {ms} ms");
     }
-    crate::time::rfc3339_time_ns(text);
-    crate::time::seconds_or_duration_ms(text);
-    crate::time::go_duration_ns(text);
+    crate::decode::time::rfc3339_time_ns(text);
+    crate::decode::time::seconds_or_duration_ms(text);
+    crate::decode::time::go_duration_ns(text);
 }
 
 fn tempo_params(bytes: &[u8]) {
@@ -338,6 +341,6 @@ mod tests {
             let pair = crate::prom::replica::of(bytes, is_v2, "cluster", "__replica__").unwrap();
             assert_eq!(pair, Some(("c".to_owned(), "r".to_owned())));
         }
-        assert!(crate::histogram::read(&seeds("stored_records")[0]).is_ok());
+        assert!(crate::decode::histogram::read(&seeds("stored_records")[0]).is_ok());
     }
 }

@@ -20,8 +20,8 @@ use axum::Router;
 use axum::routing::MethodRouter;
 use trine_query::rules::group::Language;
 
-use crate::call::{self, change, get, ingest, query as query_route};
 use crate::error::Family;
+use crate::request::call::{self, change, get, ingest, query as query_route};
 use crate::ruler;
 use crate::state::Api;
 

@@ -14,7 +14,7 @@ pub(crate) use registry::{Registry, Snapshot, TenantCount};
 pub use text::push_quoted;
 pub(crate) use text::render;
 
-pub use crate::number::push_float;
+pub use crate::text::number::push_float;
 
 /// Metrics that this crate defines.
 const METRICS: &[Metric<Snapshot>] = &[

@@ -26,9 +26,9 @@ pub(crate) use http::{media_type, open_body};
 pub(crate) use store::{Export, traces as store_traces};
 pub(crate) use weigh::json_bytes;
 
-use crate::call::ingest;
 use crate::config::ApiConfig;
 use crate::error::Family;
+use crate::request::call::ingest;
 use crate::state::Api;
 
 fn bytes_max(config: &ApiConfig) -> usize {

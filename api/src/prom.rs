@@ -27,10 +27,11 @@ use axum::routing::{MethodRouter, post};
 use http::StatusCode;
 use trine_query::rules::group::Language;
 
-use crate::call::{change, get, ingest, query as query_route, query_body};
 use crate::error::{ApiError, Family};
+use crate::request::call::{change, get, ingest, query as query_route, query_body};
+use crate::request::{prefixes, reply};
+use crate::ruler;
 use crate::state::Api;
-use crate::{prefixes, reply, ruler};
 
 /// Everything at the root, and the query API again under the prefixes of Mimir and Grafana Cloud.
 pub(crate) fn routes() -> Router<Api> {

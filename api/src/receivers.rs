@@ -17,17 +17,17 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use trine_store::model::Signal;
 pub use udp::{Packets, receive};
 
-use crate::budget::Held;
-use crate::call::{Call, Outcome, decode_off_thread, ingest};
 use crate::config::ApiConfig;
 use crate::credentials::{AccessMode, READING_TOKENS};
+use crate::decode::budget::Held;
 use crate::error::{ApiError, Family};
-use crate::limits::Piece;
+use crate::ingest::limits::Piece;
+use crate::ingest::refusals::Refusals;
 use crate::otlp::{self, Export};
-use crate::refusals::Refusals;
-use crate::reply;
+use crate::request::call::{Call, Outcome, decode_off_thread, ingest};
+use crate::request::reply;
+use crate::request::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 use crate::state::Api;
-use crate::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 
 /// About what one decoded message or structure takes.
 const MESSAGE_BYTES: usize = 320;
@@ -157,7 +157,7 @@ const DEPTH: usize = 6;
 /// Estimate of what a message in protobuf takes once decoded. A text that could be a message counts as one, too.
 fn protobuf_bytes(body: &[u8]) -> usize {
     fn messages(bytes: &[u8], depth: usize) -> usize {
-        let mut walk = crate::wire::fields(bytes, "PostSpansRequest");
+        let mut walk = crate::decode::wire::fields(bytes, "PostSpansRequest");
         let mut count = 0;
         while let Ok(Some((_, field))) = walk.next_field() {
             if let Some(inner) = field.bytes() {

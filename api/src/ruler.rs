@@ -2,6 +2,7 @@
 //!
 //! Groups of rule files are shown as groups of protected namespaces, which these APIs cannot change.
 mod files;
+pub(crate) mod shown_rules;
 
 use std::collections::BTreeMap;
 
@@ -12,9 +13,9 @@ use trine_query::rules::group::{Group, Language, ReadGroupError, read_group};
 use trine_query::yaml;
 
 use self::files::{groups_of_files, is_file};
-use crate::call::{Call, Outcome, decode_off_thread, delete, get, ingest};
 use crate::error::{ApiError, Family};
-use crate::reply;
+use crate::request::call::{Call, Outcome, decode_off_thread, delete, get, ingest};
+use crate::request::reply;
 use crate::state::Api;
 
 /// Largest YAML of a group.

@@ -4,6 +4,7 @@ mod connections;
 mod cors;
 mod deadline;
 mod drain;
+pub(crate) mod grpc;
 mod listen;
 mod not_found;
 mod tls;
@@ -23,10 +24,13 @@ pub use connections::Connections;
 pub use listen::{serve, serve_with};
 pub use tls::Tls;
 
-use crate::prefixes::is_remote_write;
 use crate::receivers::with_tenant;
+use crate::request::prefixes::is_remote_write;
+use crate::request::reply;
+use crate::ruler::shown_rules;
 use crate::state::Api;
-use crate::{access, admin, grpc, home, links, loki, otlp, prom, receivers, reply, shown_rules, tempo, ui};
+use crate::ui::{self, home, links};
+use crate::{access, admin, loki, otlp, prom, receivers, tempo};
 
 /// Every API path of every protocol: the main port, and again where Loki, Tempo and Mimir clients expect it.
 pub fn main_router(api: &Api) -> Router {

@@ -1,4 +1,13 @@
 //! What every request shares: the cluster, the settings, the budget, the counters, the clock.
+pub(crate) mod growths;
+pub(crate) mod last_refusals;
+pub(crate) mod latest;
+pub(crate) mod notifications;
+pub(crate) mod slow;
+pub(crate) mod stopping;
+pub(crate) mod tails;
+pub(crate) mod tenant_config;
+
 use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
@@ -9,23 +18,22 @@ use trine_query::scatter::QueryContext;
 use trine_store::model::{Signal, Slot};
 use trine_store::shard::PartOutcome;
 
+use self::growths::Growths;
+use self::last_refusals::LastRefusals;
+use self::latest::Latest;
+use self::notifications::Notifications;
+use self::tails::Places;
+use self::tenant_config::LimitedConfigs;
 use crate::backend::{Admin, Backend, Health, Ingest, Read, Rules, ShardPart};
-use crate::budget::Budget;
 use crate::config::ApiConfig;
-use crate::conflicts::Conflicts;
 use crate::credentials::{AccessMode, AccessTable, Audit, AuditRecord, READING_TOKENS, RefusedRequests};
-use crate::deltas::Deltas;
-use crate::error::ApiError;
-use crate::failures;
-use crate::growths::Growths;
-use crate::last_refusals::LastRefusals;
-use crate::latest::Latest;
+use crate::decode::budget::Budget;
+use crate::decode::conflicts::Conflicts;
+use crate::decode::deltas::Deltas;
+use crate::decode::series_cache::SeriesCache;
+use crate::decode::snappy::Buffers;
+use crate::error::{ApiError, failures};
 use crate::metrics::{MetricFamily, MetricsSource, Registry, TenantCount};
-use crate::notifications::Notifications;
-use crate::series_cache::SeriesCache;
-use crate::snappy::Buffers;
-use crate::tails::Places;
-use crate::tenant_config::LimitedConfigs;
 
 /// Nanoseconds since the Unix epoch.
 pub type Clock = fn() -> i64;

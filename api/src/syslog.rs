@@ -18,7 +18,7 @@ use tracing::{debug, warn};
 use self::batch::Batch;
 pub use self::framing::next_message;
 pub use self::message::{Message, priority};
-use crate::connection::{Socket, Wire};
+use crate::request::connection::{Socket, Wire};
 use crate::server::{Connections, Tls};
 use crate::state::Api;
 

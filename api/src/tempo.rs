@@ -15,8 +15,8 @@ use axum::Router;
 pub(crate) use params::{search as search_of, trace_id as trace_id_of};
 pub(crate) use stream::services;
 
-use crate::call::query;
 use crate::error::Family;
+use crate::request::call::query;
 use crate::state::Api;
 
 pub(crate) fn routes() -> Router<Api> {

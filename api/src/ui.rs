@@ -2,6 +2,8 @@
 //!
 //! Page and files hold no data, so they need no token. The sources are in `api/ui`.
 mod files;
+pub(crate) mod home;
+pub(crate) mod links;
 mod overview;
 
 use axum::Router;
@@ -14,7 +16,7 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 
-use crate::reply;
+use crate::request::reply;
 use crate::state::Api;
 
 /// The page may load only the node's own files. CodeMirror and uPlot write styles into the page.

@@ -10,6 +10,7 @@ mod traces;
 
 use std::time::Duration;
 
+use capture::LogLine;
 use tokio::sync::mpsc;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -19,10 +20,9 @@ use trine_api::{Api, Backend, Ingest, ShardPart};
 use crate::config::{Config, TelemetryConfig};
 use crate::error::Error;
 use crate::moment::now_ns;
-use capture::LogLine;
 
 /// Tenant of the nodes' own telemetry.
-pub(crate) const TENANT: &str = trine_api::tenant::TENANT_OWN;
+pub(crate) const TENANT: &str = trine_api::request::tenant::TENANT_OWN;
 /// Lines of own log that are kept a second; more are dropped and counted.
 const LINES_A_SECOND: usize = 100;
 /// Number of samples after the start that are only a second apart, so that a new cluster shows a curve at once.

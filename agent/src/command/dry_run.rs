@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tracing::debug;
 use trine_api::ApiError;
 use trine_api::loki::relay::{Entries, read_push};
-use trine_api::relay::{self, Memory};
+use trine_api::request::relay::{self, Memory};
 
 use super::lines::shown;
 use super::scratch::Scratch;

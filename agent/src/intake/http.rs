@@ -16,7 +16,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tracing::debug;
-use trine_api::relay::{Memory, Received, Response};
+use trine_api::request::relay::{Memory, Received, Response};
 use trine_api::{ApiError, Family};
 
 use super::batches::{Batches, RETRY_AFTER_S};

@@ -10,7 +10,7 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use prost::Message;
 use trine_api::ApiError;
 use trine_api::otlp::relay::Export;
-use trine_api::relay::Received;
+use trine_api::request::relay::Received;
 
 use crate::outbox::Protocol;
 use crate::targets::{Pod, Pods};

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use http::header::{DATE, RETRY_AFTER};
 use http::{HeaderMap, StatusCode};
-use trine_api::wire::Field;
+use trine_api::decode::wire::Field;
 
 use super::protocol::Protocol;
 use super::push::first_two;

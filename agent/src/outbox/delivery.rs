@@ -244,7 +244,7 @@ impl Courier {
             Verdict::Refused | Verdict::Retry
                 if answer.status.is_client_error()
                     && tenant.is_some()
-                    && trine_api::tenant::check_name(&queue.tenant).is_err() =>
+                    && trine_api::request::tenant::check_name(&queue.tenant).is_err() =>
             {
                 Objection::Whole("invalid_tenant")
             }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri};
 use http_body_util::BodyExt;
-use trine_api::tenant::TENANT_HEADER;
+use trine_api::request::tenant::TENANT_HEADER;
 use trine_collect::config::http::BasicAuth;
 use trine_collect::config::{HttpClientConfig, Invalid, Secret};
 use trine_collect::http::{HttpClient, HttpError};

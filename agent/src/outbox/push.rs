@@ -7,7 +7,7 @@
 //! time       1 seconds    2 nanoseconds
 //! pair       1 name    2 value
 //! ```
-use trine_api::wire::{Field, WireError, fields};
+use trine_api::decode::wire::{Field, WireError, fields};
 use trine_store::codec::put_uvarint;
 use trine_store::go_string;
 

@@ -1,5 +1,5 @@
 //! Divides the message of a request that is too large, or that holds an unknown bad line.
-use trine_api::wire::{Field, fields};
+use trine_api::decode::wire::{Field, fields};
 
 use super::protocol::Protocol;
 use super::push::put_field;

@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
-use trine_api::wire::Field;
+use trine_api::decode::wire::Field;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::backlog::QueueKey;

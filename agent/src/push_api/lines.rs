@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use http::StatusCode;
 use trine_api::ApiError;
 use trine_api::loki::relay::{Entries, read_legacy_push, read_push};
-use trine_api::relay::{self, Relayed};
+use trine_api::request::relay::{self, Relayed};
 use trine_collect::relabel::LabelPairs;
 
 use crate::intake::batches::Batches;

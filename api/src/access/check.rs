@@ -8,7 +8,7 @@ use super::cookie;
 use super::rules::Rule;
 use crate::credentials::{AccessTable, CertifiedNames, Holder};
 use crate::error::ApiError;
-use crate::tenant::{TENANT_DEFAULT, TENANT_HEADER};
+use crate::request::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 
 /// Longest credentials that are looked at.
 const VALUE_BYTES_MAX: usize = 1024;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, LOCATION, SET_COOKIE};
 use http::{HeaderValue, StatusCode};
 
-use crate::reply;
+use crate::request::reply;
 use crate::state::Api;
 
 const COOKIE: &str = "trine_token";

@@ -4,7 +4,7 @@ use http::{HeaderMap, Method};
 
 use super::{FAMILY_OF_OTHERS, is_grpc};
 use crate::error::Family;
-use crate::prefixes::{at_root, is_remote_write};
+use crate::request::prefixes::{at_root, is_remote_write};
 
 /// Right that a route needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

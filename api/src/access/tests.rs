@@ -8,7 +8,7 @@ use http::header::{AUTHORIZATION, COOKIE};
 use super::check::admit;
 use super::*;
 use crate::credentials::{AccessTable, Holder, hash_of};
-use crate::tenant::TENANT_HEADER;
+use crate::request::tenant::TENANT_HEADER;
 
 fn table() -> AccessTable {
     let holder = |name: &str, scopes, tenants: &[&str], ends_ms| Holder {

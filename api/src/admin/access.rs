@@ -10,8 +10,8 @@ use super::known::Known;
 use crate::backend::NotChanged;
 use crate::credentials::Changed;
 use crate::error::{ApiError, Family};
-use crate::json_body;
 use crate::state::Api;
+use crate::text::json_body;
 
 pub(super) fn routes() -> Router<Api> {
     Router::new()

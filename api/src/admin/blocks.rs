@@ -7,8 +7,8 @@ use trine_protocol::admin::AdminBlocks;
 
 use super::known::Known;
 use crate::error::{ApiError, Family};
+use crate::request::tenant::check_name;
 use crate::state::Api;
-use crate::tenant::check_name;
 
 pub(super) fn routes() -> Router<Api> {
     Router::new().route("/admin/v1/blocks", get(blocks))

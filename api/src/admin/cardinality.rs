@@ -15,9 +15,9 @@ use trine_store::index::Matcher;
 
 use super::known::Known;
 use crate::error::{ApiError, Family};
-use crate::limits::largest_label;
+use crate::ingest::limits::largest_label;
+use crate::request::tenant::check_name;
 use crate::state::Api;
-use crate::tenant::check_name;
 
 const HOUR_MS: i64 = 3_600_000;
 const NAME: &str = "__name__";

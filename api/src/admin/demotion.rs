@@ -8,10 +8,10 @@ use trine_store::model::{Demotion, LabelOfMetric};
 
 use super::known::Known;
 use crate::error::{ApiError, Family};
-use crate::json::push_json_str;
-use crate::json_body;
+use crate::request::tenant::{TENANT_DEFAULT, check_name};
 use crate::state::Api;
-use crate::tenant::{TENANT_DEFAULT, check_name};
+use crate::text::json::push_json_str;
+use crate::text::json_body;
 
 pub(super) fn routes() -> Router<Api> {
     Router::new()

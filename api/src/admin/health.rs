@@ -7,7 +7,7 @@ use http::StatusCode;
 
 use crate::error::ApiError;
 use crate::metrics::render;
-use crate::reply;
+use crate::request::reply;
 use crate::state::Api;
 
 pub(crate) fn routes() -> Router<Api> {

@@ -10,8 +10,8 @@ use trine_protocol::admin::{MayStop, NodeMaintenance, NodeRequest, NodeState, St
 use super::known::Known;
 use crate::backend::NotAllowed;
 use crate::error::{ApiError, Family};
-use crate::json_body;
 use crate::state::Api;
+use crate::text::json_body;
 
 /// Longest maintenance: a week. A node that is away for longer is better removed.
 const MAINTENANCE_S_MAX: u64 = 7 * 24 * 3600;

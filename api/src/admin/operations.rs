@@ -8,8 +8,8 @@ use trine_protocol::admin::{AdminOperation, AdminOperations, OperationRequest};
 use super::known::Known;
 use crate::backend::{NotChanged, OperationChange};
 use crate::error::{ApiError, Family};
-use crate::json_body;
 use crate::state::Api;
+use crate::text::json_body;
 
 pub(super) fn routes() -> Router<Api> {
     Router::new()

@@ -9,8 +9,8 @@ use trine_protocol::admin::{AdminRecovery, RecoveryRequest};
 use super::known::Known;
 use super::settings::respond;
 use crate::error::ApiError;
-use crate::json_body;
 use crate::state::Api;
+use crate::text::json_body;
 
 pub(super) fn routes() -> Router<Api> {
     Router::new().route("/admin/v1/recovery", get(plan).post(recover))

@@ -16,9 +16,9 @@ use super::known::Known;
 use crate::backend::BacktestEvent;
 use crate::credentials::Holder;
 use crate::error::{ApiError, Family};
-use crate::reply;
+use crate::request::reply;
+use crate::request::tenant::{TENANT_DEFAULT, check_name};
 use crate::state::Api;
-use crate::tenant::{TENANT_DEFAULT, check_name};
 
 pub(super) fn routes() -> Router<Api> {
     Router::new().route("/admin/v1/rules/backtest", post(backtest))

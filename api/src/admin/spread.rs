@@ -8,10 +8,10 @@ use trine_store::model::Labels;
 use super::known::Known;
 use crate::credentials::AUDIT_SOURCE;
 use crate::error::{ApiError, Family};
-use crate::json_body;
-use crate::log_entries::stream_labels;
+use crate::ingest::log_entries::stream_labels;
+use crate::request::tenant::{TENANT_DEFAULT, TENANT_OWN, check_name};
 use crate::state::Api;
-use crate::tenant::{TENANT_DEFAULT, TENANT_OWN, check_name};
+use crate::text::json_body;
 
 const NS_PER_MS: i64 = 1_000_000;
 

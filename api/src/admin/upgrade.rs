@@ -7,8 +7,8 @@ use trine_protocol::admin::{AdminUpgrade, FinalizeRequest};
 use super::known::Known;
 use crate::backend::NotFinalized;
 use crate::error::{ApiError, Family};
-use crate::json_body;
 use crate::state::Api;
+use crate::text::json_body;
 
 pub(super) fn routes() -> Router<Api> {
     Router::new()

@@ -2,7 +2,7 @@
 use std::borrow::Cow;
 use std::fmt::Display;
 
-use crate::log_entries::{Collector, Stream};
+use crate::ingest::log_entries::{Collector, Stream};
 
 /// A node's [`Collector`], which documents the methods, or a relay. Entries follow their stream.
 pub(super) trait Collect {

@@ -7,12 +7,12 @@ use trine_query::logql::parse;
 use trine_store::index::{MatchOp, Matcher};
 
 use crate::backend::{DeleteProgress, DeleteRequest};
-use crate::call::{Call, Outcome};
 use crate::credentials::{AUDIT_SOURCE, Changed};
+use crate::decode::time::{go_duration_ns, rfc3339_time_ns};
 use crate::error::ApiError;
-use crate::reply;
-use crate::tenant::TENANT_OWN;
-use crate::time::{go_duration_ns, rfc3339_time_ns};
+use crate::request::call::{Call, Outcome};
+use crate::request::reply;
+use crate::request::tenant::TENANT_OWN;
 
 const ID_HEADER: &str = "x-delete-request-id";
 

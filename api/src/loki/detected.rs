@@ -14,10 +14,10 @@ use self::line::Parser;
 use self::value_type::ValueType;
 use super::metadata::required_query;
 use super::{params, query_limits};
-use crate::call::{Call, Outcome};
 use crate::error::ApiError;
-use crate::json::{push_json_list, push_json_str, push_json_strs};
-use crate::reply;
+use crate::request::call::{Call, Outcome};
+use crate::request::reply;
+use crate::text::json::{push_json_list, push_json_str, push_json_strs};
 
 /// Fields or values of an answer that names no limit.
 const LIMIT: usize = 1000;

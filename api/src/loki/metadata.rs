@@ -4,11 +4,11 @@ use trine_query::logql::{self, Metadata, VolumeBy, VolumeQuery};
 use trine_query::scatter::QueryContext;
 
 use super::{params, query_limits, render};
-use crate::call::{Call, Outcome};
 use crate::error::ApiError;
-use crate::json::{push_json_list, push_json_map, push_json_str};
-use crate::reply;
-use crate::writer::Writer;
+use crate::request::call::{Call, Outcome};
+use crate::request::reply;
+use crate::request::writer::Writer;
+use crate::text::json::{push_json_list, push_json_map, push_json_str};
 
 /// Groups of a volume query that names no limit.
 const VOLUME_LIMIT: usize = 100;

@@ -2,10 +2,10 @@
 use trine_query::logql::{Direction, SeriesLimit};
 
 use super::query_limits;
-use crate::call::Call;
+use crate::decode::time::{loki_time_ns, prom_duration_ms, seconds_or_duration_ms};
 use crate::error::ApiError;
-use crate::time::{loki_time_ns, prom_duration_ms, seconds_or_duration_ms};
-use crate::units::{self, Unit};
+use crate::request::call::Call;
+use crate::text::units::{self, Unit};
 
 const NS: i64 = 1_000_000_000;
 /// Range of a query that names no start.

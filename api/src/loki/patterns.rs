@@ -3,8 +3,8 @@ use trine_query::logql;
 
 use super::metadata::{check_selector, required_query};
 use super::{params, query_limits, render};
-use crate::call::{Call, Outcome};
-use crate::json::{push_json_list, push_json_str};
+use crate::request::call::{Call, Outcome};
+use crate::text::json::{push_json_list, push_json_str};
 
 const NS: i64 = 1_000_000_000;
 /// Shortest step, as in Loki.

@@ -7,14 +7,17 @@ use trine_store::model::{Signal, Slot};
 use trine_store::part::Stamps;
 
 use super::push_decode::{decode_json, decode_legacy_json, decode_protobuf};
-use crate::body::decode_all;
-use crate::budget::Held;
-use crate::call::{Call, Outcome, decode_off_thread};
+use crate::decode::body::decode_all;
+use crate::decode::budget::Held;
+use crate::decode::snappy;
 use crate::error::ApiError;
-use crate::limits::Piece;
-use crate::log_entries::{Collector, Entries, EntryLimits, not_settled, write};
+use crate::ingest::limits;
+use crate::ingest::limits::Piece;
+use crate::ingest::log_entries::{Collector, Entries, EntryLimits, not_settled, write};
+use crate::otlp;
+use crate::request::call::{Call, Outcome, decode_off_thread};
+use crate::request::reply;
 use crate::state::Api;
-use crate::{limits, otlp, reply, snappy};
 
 /// How often a request is decoded again because the slots of its entries were not settled: once, unless its newest entry was
 /// refused as too new at first.

@@ -8,15 +8,14 @@ use std::collections::BTreeMap;
 use trine_query::logql::metadata_name;
 
 use super::collect::Collect;
-use crate::dotted;
+use crate::decode::time::rfc3339_time_ns;
+use crate::decode::wire::{Field, WireError, fields};
 use crate::error::ApiError;
-use crate::json_body;
-use crate::json_body::raw::{Raw, document};
-use crate::log_entries::selector::{is_label_name, parse_labels};
-use crate::log_entries::{Collector, bytes_of};
-use crate::time::rfc3339_time_ns;
-use crate::utf8::lossy;
-use crate::wire::{Field, WireError, fields};
+use crate::ingest::log_entries::selector::{is_label_name, parse_labels};
+use crate::ingest::log_entries::{Collector, bytes_of};
+use crate::text::json_body::raw::{Raw, document};
+use crate::text::utf8::lossy;
+use crate::text::{dotted, json_body};
 
 /// Longest label set in its text form.
 const LABELS_BYTES_MAX: usize = 16 << 20;

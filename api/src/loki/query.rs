@@ -8,13 +8,13 @@ use trine_query::logql::{self, LogAnswer, LogInstant, LogQuery, LogStats, LogVal
 use trine_query::scatter::{Completeness, QueryContext};
 
 use super::{params, query_limits, render};
-use crate::call::{Call, Outcome};
-use crate::dotted;
+use crate::decode::time::rfc3339_text;
 use crate::error::ApiError;
-use crate::json::{push_json_list, push_json_str};
-use crate::reply;
-use crate::time::rfc3339_text;
-use crate::writer::Writer;
+use crate::request::call::{Call, Outcome};
+use crate::request::reply;
+use crate::request::writer::Writer;
+use crate::text::dotted;
+use crate::text::json::{push_json_list, push_json_str};
 
 pub(super) fn query_text(call: &Call) -> Result<String, ApiError> {
     let text = call.params.get("query").unwrap_or_default();

@@ -8,10 +8,10 @@ use trine_query::scatter::QueryContext;
 
 use super::blocked::is_blocked;
 use crate::backend::TenantLimits;
-use crate::call::Call;
+use crate::decode::time::prom_duration_ms;
 use crate::error::ApiError;
-use crate::json_body;
-use crate::time::prom_duration_ms;
+use crate::request::call::Call;
+use crate::text::json_body;
 
 const HEADER: &str = "X-Loki-Query-Limits";
 const HEADER_BYTES_MAX: usize = 4 << 10;

@@ -1,4 +1,4 @@
-//! Push requests for a relay: see [`crate::relay`].
+//! Push requests for a relay: see [`crate::request::relay`].
 use std::borrow::Cow;
 use std::fmt::Display;
 
@@ -8,9 +8,9 @@ use super::collect::Collect;
 use super::push::{Form, decompress, form_of};
 use super::push_decode::{read_json, read_legacy_json, read_protobuf};
 use crate::error::{ApiError, Family};
-use crate::refusals::{INVALID, Stored};
-use crate::relay::{Received, Relayed};
-use crate::reply;
+use crate::ingest::refusals::{INVALID, Stored};
+use crate::request::relay::{Received, Relayed};
+use crate::request::reply;
 
 /// Receiver of the readable parts of a push request.
 pub trait Entries {

@@ -6,12 +6,12 @@ use trine_query::logql::{LogAnswer, LogEntry, LogStats, LogStream, LogValue, Ser
 use trine_query::scatter::{Completeness, QueryContext};
 use trine_store::model::Labels;
 
-use crate::call::Outcome;
 use crate::error::ApiError;
-use crate::json::{push_json_list, push_json_map, push_json_str, push_json_strs};
-use crate::number::{push_float_plain, push_seconds_short};
-use crate::reply;
-use crate::writer::Writer;
+use crate::request::call::Outcome;
+use crate::request::reply;
+use crate::request::writer::Writer;
+use crate::text::json::{push_json_list, push_json_map, push_json_str, push_json_strs};
+use crate::text::number::{push_float_plain, push_seconds_short};
 
 /// Loki names the charset.
 const JSON: &str = "application/json; charset=UTF-8";

@@ -5,9 +5,9 @@ use axum::response::Response;
 use axum::routing::get;
 use http::HeaderMap;
 
-use crate::reply;
+use crate::request::reply;
+use crate::request::tenant::{TENANT_DEFAULT, tenants_of};
 use crate::state::Api;
-use crate::tenant::{TENANT_DEFAULT, tenants_of};
 
 /// Loki release whose API is served.
 const API_VERSION: &str = "3.8.0";

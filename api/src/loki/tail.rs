@@ -20,12 +20,12 @@ use trine_query::logql::{Arrival, Tail};
 use self::backlog::Backlog;
 use super::{params, query_limits};
 use crate::access;
-use crate::call::{Call, Outcome, scatter_of};
 use crate::credentials::CertifiedNames;
 use crate::error::ApiError;
+use crate::request::call::{Call, Outcome, scatter_of};
+use crate::request::websocket::{self, Handshake, WebSocket};
 use crate::state::Api;
-use crate::stopping::Stopping;
-use crate::websocket::{self, Handshake, WebSocket};
+use crate::state::stopping::Stopping;
 
 /// Time between two rounds.
 const ROUND: Duration = Duration::from_millis(25);

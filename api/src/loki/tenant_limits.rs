@@ -4,9 +4,9 @@ use trine_query::promql::format_duration_ms;
 use trine_query::yaml;
 use trine_store::model::Signal;
 
-use crate::call::{Call, Outcome};
 use crate::error::ApiError;
-use crate::reply;
+use crate::request::call::{Call, Outcome};
+use crate::request::reply;
 use crate::state::Api;
 
 /// `/config/tenant/v1/limits`: YAML.

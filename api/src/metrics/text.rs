@@ -2,7 +2,7 @@
 use std::fmt::Write;
 
 use super::MetricFamily;
-use crate::number::push_float;
+use crate::text::number::push_float;
 
 /// Writes families as `/metrics` answers them.
 pub(crate) fn render(families: &[MetricFamily]) -> String {

@@ -17,13 +17,13 @@ use trine_store::model::Signal;
 use super::response::ExportResponse;
 use super::trace::EncodedRequest;
 use super::{bytes_max, pieces, store};
-use crate::body::decode_content;
-use crate::budget::Held;
-use crate::call::{Call, Outcome, ingest};
+use crate::decode::body::decode_content;
+use crate::decode::budget::Held;
 use crate::error::{ApiError, Family};
-use crate::limits::{Piece, check_rate};
-use crate::refusals::Partial;
-use crate::reply;
+use crate::ingest::limits::{Piece, check_rate};
+use crate::ingest::refusals::Partial;
+use crate::request::call::{Call, Outcome, ingest};
+use crate::request::reply;
 use crate::state::Api;
 
 /// Flag and length ahead of a message.
@@ -138,7 +138,7 @@ pub(crate) fn answer(message: &impl Message) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::budget::Budget;
+    use crate::decode::budget::Budget;
 
     fn read(content_type: &'static str, encoding: &'static str, body: &[u8]) -> Result<Bytes, ApiError> {
         let headers = HeaderMap::from_iter([

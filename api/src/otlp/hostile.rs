@@ -8,13 +8,13 @@ use trine_store::codec::put_bytes;
 use trine_store::model::{Slot, Spreads};
 
 use super::{json_logs, json_metrics, json_trace, logs, metrics, protobuf, trace, weigh};
-use crate::budget::Budget;
 use crate::config::ApiConfig;
-use crate::deltas::Deltas;
-use crate::log_entries::EntryLimits;
+use crate::decode::budget::Budget;
+use crate::decode::deltas::Deltas;
+use crate::ingest::log_entries::EntryLimits;
+use crate::ingest::refusals::Refusals;
+use crate::ingest::write_limits::WriteLimits;
 use crate::otlp::metrics::Rules;
-use crate::refusals::Refusals;
-use crate::write_limits::WriteLimits;
 
 fn all_protobuf(bytes: &[u8]) -> usize {
     let shard_of = |_: Slot| 0;

@@ -10,8 +10,8 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use serde_json::{Map, Value};
 
 use crate::error::ApiError;
-use crate::json_body;
-use crate::refusals::{INVALID, Refusals};
+use crate::ingest::refusals::{INVALID, Refusals};
+use crate::text::json_body;
 
 /// Decoding fails with what was wrong, worded for a client.
 pub(super) type Result<T> = std::result::Result<T, ApiError>;

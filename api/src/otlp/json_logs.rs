@@ -3,7 +3,7 @@ use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs, SeverityNumber};
 
 use super::json::{Object, Result, any_value, parse, resource, scope, whole};
-use crate::refusals::Refusals;
+use crate::ingest::refusals::Refusals;
 
 /// List of the facts of a request.
 const RECORDS: &str = "logRecords";

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::json::{Object, Result, double_of, parse, resource, scope, unsigned_of, whole};
 use crate::error::ApiError;
-use crate::refusals::Refusals;
+use crate::ingest::refusals::Refusals;
 
 /// List of the facts of a request.
 const POINTS: &str = "dataPoints";

@@ -5,7 +5,7 @@ use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
 
 use super::json::{Object, Result, parse, resource, scope, whole};
-use crate::refusals::Refusals;
+use crate::ingest::refusals::Refusals;
 
 /// List of the facts of a request.
 const SPANS: &str = "spans";

@@ -12,12 +12,12 @@ use trine_query::logql::metadata_name;
 use super::ids;
 use super::value::text_of;
 use crate::backend::{OtlpRules, Place};
-use crate::budget::Held;
+use crate::decode::budget::Held;
+use crate::decode::parts::ShardOf;
 use crate::error::ApiError;
-use crate::log_entries::streams::{Pairs, Streams};
-use crate::log_entries::{Collector, Entries, EntryLimits, bytes_of};
-use crate::parts::ShardOf;
-use crate::refusals::Refusals;
+use crate::ingest::log_entries::streams::{Pairs, Streams};
+use crate::ingest::log_entries::{Collector, Entries, EntryLimits, bytes_of};
+use crate::ingest::refusals::Refusals;
 
 /// Resource attributes that become stream labels.
 const INDEXED: [&str; 18] = [
@@ -230,7 +230,7 @@ mod tests {
             unread,
             &limits,
             &|_: Slot| 0,
-            &mut crate::budget::Budget::new(64 << 20).take(0).unwrap(),
+            &mut crate::decode::budget::Budget::new(64 << 20).take(0).unwrap(),
         )
         .unwrap();
         assert_eq!((entries.refused.facts, entries.parts.len()), (0, 1));
@@ -275,7 +275,7 @@ mod tests {
             }]});
             let (request, unread) = json_logs::decode(json.to_string().as_bytes()).unwrap();
             let limits = EntryLimits::new(&ApiConfig::default(), 1, Spreads::none());
-            let mut held = crate::budget::Budget::new(64 << 20).take(0).unwrap();
+            let mut held = crate::decode::budget::Budget::new(64 << 20).take(0).unwrap();
             let entries = decode("t", request, unread, &limits, &|_: Slot| 0, &mut held).unwrap();
             let part = PartRef::decode(&entries.parts[0].part).unwrap();
             assert_eq!(Labels::decode(part.defs[0].key).unwrap().to_string(), r#"{service_name="shop"}"#);
@@ -296,7 +296,7 @@ mod tests {
             vec!["{}"; 2000].join(",")
         );
         let limits = EntryLimits::new(&ApiConfig::default(), 1, Spreads::none());
-        let mut held = crate::budget::Budget::new(64 << 20).take(0).unwrap();
+        let mut held = crate::decode::budget::Budget::new(64 << 20).take(0).unwrap();
         let (request, unread) = json_logs::decode(json.as_bytes()).unwrap();
         let entries = decode("t", request, unread, &limits, &|_: Slot| 0, &mut held).unwrap();
         assert_eq!((entries.entries, entries.refused.facts, entries.parts.len()), (2000, 2000, 0));

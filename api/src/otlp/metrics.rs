@@ -14,16 +14,16 @@ use trine_store::model::{LabelsBuilder, STALE_NAN_BITS};
 use self::labels::{Pairs, ResourceLabels, point_labels, scope_labels, set};
 use super::names::{NameKind, metric_name, unit_text};
 use crate::backend::ShardPart;
-use crate::budget::Held;
 use crate::config::OtlpConfig;
-use crate::deltas::Deltas;
+use crate::decode::budget::Held;
+use crate::decode::deltas::Deltas;
+use crate::decode::histogram::{self, Histogram};
+use crate::decode::parts::{Blob, MetricsSplit, ShardOf};
 use crate::error::ApiError;
-use crate::histogram::{self, Histogram};
-use crate::number::push_float_plain;
-use crate::parts::{Blob, MetricsSplit, ShardOf};
-use crate::refusals::Refusals;
-use crate::units::Unit;
-use crate::write_limits::WriteLimits;
+use crate::ingest::refusals::Refusals;
+use crate::ingest::write_limits::WriteLimits;
+use crate::text::number::push_float_plain;
+use crate::text::units::Unit;
 
 /// Flag of a data point that only says that the series has no value now.
 const NO_RECORDED_VALUE: u32 = 1;
@@ -398,7 +398,7 @@ mod tests {
             &limits,
             &Rules { config, deltas },
             &|_: Slot| 0,
-            &mut crate::budget::Budget::new(64 << 20).take(0).unwrap(),
+            &mut crate::decode::budget::Budget::new(64 << 20).take(0).unwrap(),
         )
         .unwrap();
         let mut lines = Vec::new();

@@ -10,11 +10,11 @@ use trine_store::codec::{put_bytes, put_uvarint};
 
 use super::store::Export;
 use super::{protobuf, weigh};
-use crate::budget::Held;
+use crate::decode::budget::Held;
+use crate::decode::wire::{Field, fields};
 use crate::error::ApiError;
-use crate::limits::Piece;
-use crate::refusals::Refusals;
-use crate::wire::{Field, fields};
+use crate::ingest::limits::Piece;
+use crate::ingest::refusals::Refusals;
 
 /// Requests up to this size stay whole.
 const WHOLE_BYTES_MAX: usize = 4 << 20;
@@ -215,7 +215,7 @@ mod tests {
     use prost::Message;
 
     use super::*;
-    use crate::budget::Budget;
+    use crate::decode::budget::Budget;
 
     fn request(spans: &[usize], name_bytes: usize) -> ExportTraceServiceRequest {
         let span = |n: usize| Span { name: format!("{n}-{}", "x".repeat(name_bytes)), ..Span::default() };

@@ -8,10 +8,10 @@ use trine_store::codec::{put_bytes, put_uvarint};
 
 use self::texts::Kind;
 pub(crate) use self::texts::{Export, Fields};
-use crate::budget::Held;
+use crate::decode::budget::Held;
+use crate::decode::wire::{Field, WireError, fields};
 use crate::error::ApiError;
-use crate::utf8::lossy;
-use crate::wire::{Field, WireError, fields};
+use crate::text::utf8::lossy;
 
 /// Deepest message within a message, as in the generated decoders.
 const DEPTH_MAX: usize = 100;

@@ -1,4 +1,4 @@
-//! Export requests for a relay: see [`crate::relay`].
+//! Export requests for a relay: see [`crate::request::relay`].
 use bytes::Bytes;
 use http::HeaderMap;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
@@ -12,8 +12,8 @@ use super::pieces::Pieces;
 use super::response::{Rejected, success};
 use super::{grpc, json_logs, json_metrics, json_trace, protobuf, weigh};
 use crate::error::{ApiError, Family};
-use crate::refusals::{Partial, Refusals};
-use crate::relay::{Received, Relayed};
+use crate::ingest::refusals::{Partial, Refusals};
+use crate::request::relay::{Received, Relayed};
 
 /// Bytes of records that are decoded together.
 const PIECE_BYTES: usize = 256 << 10;

@@ -3,9 +3,9 @@ use axum::response::Response;
 use http::StatusCode;
 use prost::Message;
 
-use crate::json::push_json_str;
-use crate::refusals::Partial;
-use crate::reply;
+use crate::ingest::refusals::Partial;
+use crate::request::reply;
+use crate::text::json::push_json_str;
 
 /// Response of all three export services, whose fields have the same numbers.
 #[derive(Clone, PartialEq, Message)]

@@ -9,16 +9,16 @@ use trine_store::part::Stamps;
 use super::metrics::Points;
 use super::pieces::Outcome;
 use super::{logs, metrics, trace};
-use crate::budget::Held;
-use crate::call::decode_off_thread;
-use crate::conflicts::{Conflicts, conflict_texts};
+use crate::decode::budget::Held;
+use crate::decode::conflicts::{Conflicts, conflict_texts};
 use crate::error::ApiError;
-use crate::limits::{self, Piece};
-use crate::log_entries::{self, EntryLimits};
+use crate::ingest::limits::{self, Piece};
+use crate::ingest::log_entries::{self, EntryLimits};
+use crate::ingest::refusals::{INVALID, Partial, Refusals, Stored};
+use crate::ingest::write_limits::{WriteLimits, expired_before_ms};
 use crate::metrics::TenantCount;
-use crate::refusals::{INVALID, Partial, Refusals, Stored};
+use crate::request::call::decode_off_thread;
 use crate::state::Api;
-use crate::write_limits::{WriteLimits, expired_before_ms};
 
 /// A decoded request, and the facts that were left out of it because they cannot be read.
 #[derive(Debug)]

@@ -3,6 +3,7 @@ mod cutter;
 mod encoded;
 mod span;
 
+use cutter::{Cutter, fitting_limit, saved_bytes};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
 use opentelemetry_proto::tonic::resource::v1::Resource;
@@ -11,17 +12,15 @@ use prost::Message;
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Attr, AttrsBuilder, Scope, Signal, Value, intrinsic, slot_of_trace};
 
-use crate::backend::ShardPart;
-use crate::budget::Held;
-use crate::error::ApiError;
-use crate::parts::{RowsSplit, ShardOf, StreamKey};
-use crate::refusals::Refusals;
-use crate::time::rfc3339_text;
-use crate::units::{self, Unit};
-
 use super::ids::trace_id_of;
 use super::protobuf;
-use cutter::{Cutter, fitting_limit, saved_bytes};
+use crate::backend::ShardPart;
+use crate::decode::budget::Held;
+use crate::decode::parts::{RowsSplit, ShardOf, StreamKey};
+use crate::decode::time::rfc3339_text;
+use crate::error::ApiError;
+use crate::ingest::refusals::Refusals;
+use crate::text::units::{self, Unit};
 pub(crate) use encoded::EncodedRequest;
 use encoded::{Borrowed, read_usual};
 use span::{SPAN_BYTES_MAX, SpanColumns, fill_in_start};
@@ -261,7 +260,7 @@ mod tests {
     }
 
     fn run_without(unread: Refusals, request: ExportTraceServiceRequest) -> Decoded {
-        let mut held = crate::budget::Budget::new(64 << 20).take(0).unwrap();
+        let mut held = crate::decode::budget::Budget::new(64 << 20).take(0).unwrap();
         decode("t", request, unread, SpanLimits::of_any_time(LIMIT), &|s: Slot| u32::from(s.0) % 4, &mut held).unwrap()
     }
 
@@ -423,7 +422,7 @@ mod tests {
             resource_spans: vec![request(Vec::new(), vec![at(5), at(10), at(11), span(12)])],
         };
         let limits = SpanLimits { attribute_bytes: LIMIT, oldest_ns: 10, now_ns: 11 };
-        let mut held = crate::budget::Budget::new(64 << 20).take(0).unwrap();
+        let mut held = crate::decode::budget::Budget::new(64 << 20).take(0).unwrap();
         let decoded = decode("t", request, Refusals::default(), limits, &|_| 0, &mut held).unwrap();
         assert_eq!((rows(&decoded).len(), &decoded.refused.by_reason), (3, &[("too_old", 1)].into()));
         assert!(decoded.refused.texts[0].contains("oldest acceptable time is 1970-01-01T00:00:00"), "{decoded:?}");

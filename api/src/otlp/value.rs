@@ -5,8 +5,8 @@ use base64::Engine;
 use opentelemetry_proto::tonic::common::v1::AnyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 
-use crate::json::{push_json_list, push_json_object, push_json_str};
-use crate::number::float_text;
+use crate::text::json::{push_json_list, push_json_object, push_json_str};
+use crate::text::number::float_text;
 
 /// The value as a string: strings as they are, arrays and maps as JSON.
 pub(super) fn text_of(value: &AnyValue) -> String {

@@ -1,7 +1,7 @@
 //! How much memory a message will take once decoded, before it is: many tiny sub-messages decode to far more than their
 //! bytes.
+use crate::decode::wire::{Field, fields};
 use crate::error::ApiError;
-use crate::wire::{Field, fields};
 
 /// About what one decoded sub-message takes.
 const MESSAGE_BYTES: usize = 160;

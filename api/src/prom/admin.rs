@@ -3,10 +3,10 @@ use http::StatusCode;
 
 use super::query::time_param;
 use super::rules::go_bool;
-use crate::call::{Call, Outcome};
+use crate::decode::time::{TIME_MS_MAX, TIME_MS_MIN, bad_parameter};
 use crate::error::ApiError;
-use crate::reply;
-use crate::time::{TIME_MS_MAX, TIME_MS_MIN, bad_parameter};
+use crate::request::call::{Call, Outcome};
+use crate::request::reply;
 
 const DISABLED: ApiError = ApiError::Disabled("admin APIs disabled");
 

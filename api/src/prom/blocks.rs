@@ -1,9 +1,9 @@
 //! `status/tsdb/blocks`: the sealed blocks with the tenant's samples, in the words of Prometheus.
 use trine_protocol::admin::{AdminBlock, AdminBlocks};
 
-use crate::call::{Call, Outcome};
-use crate::json::{push_json_list, push_json_str, push_json_strs};
-use crate::reply;
+use crate::request::call::{Call, Outcome};
+use crate::request::reply;
+use crate::text::json::{push_json_list, push_json_str, push_json_strs};
 
 /// Crockford's base 32.
 const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";

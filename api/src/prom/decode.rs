@@ -8,16 +8,16 @@ use trine_store::part::SampleKind;
 
 use super::refused::{BadLabels, BadSeries, Named, shown};
 use crate::backend::ShardPart;
-use crate::budget::Held;
+use crate::decode::budget::Held;
+use crate::decode::exemplar::kept_time_ms;
+use crate::decode::histogram;
+use crate::decode::parts::{Blob, MetricsSplit, ShardOf};
+use crate::decode::series_cache::{Lookup, SeriesCache};
+use crate::decode::wire::{Field, WireError, fields};
 use crate::error::ApiError;
-use crate::exemplar::kept_time_ms;
-use crate::histogram;
-use crate::parts::{Blob, MetricsSplit, ShardOf};
-use crate::series_cache::{Lookup, SeriesCache};
-use crate::units::Unit;
-use crate::utf8::lossy;
-use crate::wire::{Field, WireError, fields};
-use crate::write_limits::WriteLimits;
+use crate::ingest::write_limits::WriteLimits;
+use crate::text::units::Unit;
+use crate::text::utf8::lossy;
 
 /// Longest family name, help and unit together that is kept as metadata.
 const METADATA_BYTES_MAX: usize = 8 << 10;
@@ -406,7 +406,7 @@ pub(crate) mod tests {
 
     fn run_with(cache: &SeriesCache, bytes: &[u8]) -> Result<Decoded, ApiError> {
         let context = Context { tenant: "t", limits: &limits(), shard_of: &|s: Slot| u32::from(s.0) % 2, cache };
-        decode(context, bytes, &mut crate::budget::Budget::new(64 << 20).take(0).unwrap())
+        decode(context, bytes, &mut crate::decode::budget::Budget::new(64 << 20).take(0).unwrap())
     }
 
     fn samples_of(decoded: &Decoded) -> Vec<(String, i64, f64)> {

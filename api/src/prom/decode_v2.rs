@@ -7,15 +7,15 @@ use trine_store::part::SampleKind;
 
 use super::refused::show;
 use crate::backend::ShardPart;
-use crate::budget::Held;
+use crate::decode::budget::Held;
+use crate::decode::exemplar::{CHARS_MAX, kept_time_ms};
+use crate::decode::histogram;
+use crate::decode::parts::{Blob, MetricsSplit, ShardOf};
+use crate::decode::wire::{Field, WireError, fields};
 use crate::error::ApiError;
-use crate::exemplar::{CHARS_MAX, kept_time_ms};
-use crate::histogram;
-use crate::parts::{Blob, MetricsSplit, ShardOf};
-use crate::refusals::Refusals;
-use crate::units::Unit;
-use crate::wire::{Field, WireError, fields};
-use crate::write_limits::WriteLimits;
+use crate::ingest::refusals::Refusals;
+use crate::ingest::write_limits::WriteLimits;
+use crate::text::units::Unit;
 
 /// Longest help and unit that are kept.
 const METADATA_BYTES_MAX: usize = 8 << 10;
@@ -424,7 +424,7 @@ mod tests {
     }
 
     fn run(bytes: &[u8]) -> Result<DecodedV2, ApiError> {
-        decode("t", bytes, &limits(), &|_: Slot| 0, &mut crate::budget::Budget::new(64 << 20).take(0).unwrap())
+        decode("t", bytes, &limits(), &|_: Slot| 0, &mut crate::decode::budget::Budget::new(64 << 20).take(0).unwrap())
     }
 
     fn message(out: &mut Vec<u8>, number: u8, body: &[u8]) {
@@ -502,7 +502,7 @@ mod tests {
             assert!(decoded.refused.texts[0].contains(text), "{:?}", decoded.refused.texts);
         }
         let limits = WriteLimits { now_ms: 1_700_000_000_000, ..limits() };
-        let mut held = crate::budget::Budget::new(1 << 20).take(0).unwrap();
+        let mut held = crate::decode::budget::Budget::new(1 << 20).take(0).unwrap();
         let request = request_with(&[1, 2], 1000, &[(3, &bad)]);
         let decoded = decode("t", &request, &limits, &|_: Slot| 0, &mut held).unwrap();
         assert_eq!((decoded.samples, decoded.histograms, decoded.refused.facts), (1, 0, 1));
@@ -530,7 +530,7 @@ mod tests {
     #[test]
     fn the_replica_is_taken_off() {
         let limits = WriteLimits { replica_label: Some("help".into()), ..limits() };
-        let mut held = crate::budget::Budget::new(1 << 20).take(0).unwrap();
+        let mut held = crate::decode::budget::Budget::new(1 << 20).take(0).unwrap();
         let decoded = decode("t", &request(&[1, 2, 3, 2], 1000), &limits, &|_: Slot| 0, &mut held).unwrap();
         assert_eq!(PartRef::decode(&decoded.parts[0].part).unwrap().defs[0].key, b"\x08__name__\x02up");
     }

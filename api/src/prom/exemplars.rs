@@ -5,13 +5,13 @@ use trine_store::part::SampleKind;
 
 use super::query::time_param;
 use super::render::{close, open, push_labels};
-use crate::call::{Call, Outcome};
+use crate::decode::exemplar::Exemplar;
+use crate::decode::time::{TIME_MS_MAX, TIME_MS_MIN};
 use crate::error::ApiError;
-use crate::exemplar::Exemplar;
-use crate::json::{push_json_list, push_json_map};
-use crate::number::{push_float, push_seconds};
-use crate::reply;
-use crate::time::{TIME_MS_MAX, TIME_MS_MIN};
+use crate::request::call::{Call, Outcome};
+use crate::request::reply;
+use crate::text::json::{push_json_list, push_json_map};
+use crate::text::number::{push_float, push_seconds};
 
 /// Exemplars that the shards may read for one question.
 const EXEMPLARS_MAX: u64 = 1_000_000;

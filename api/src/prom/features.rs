@@ -2,8 +2,8 @@
 use trine_query::{promql, template};
 
 use super::render::plain;
-use crate::call::{Call, Outcome};
-use crate::json::{push_json_object, push_json_str};
+use crate::request::call::{Call, Outcome};
+use crate::text::json::{push_json_object, push_json_str};
 
 const API: &[(&str, bool)] = &[
     ("admin", false),

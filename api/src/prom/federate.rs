@@ -12,10 +12,10 @@ use trine_store::model::{Labels, STALE_NAN_BITS};
 use trine_store::part::SampleKind;
 
 use self::format::{Encoding, negotiate};
-use crate::call::{Call, Outcome};
+use crate::decode::histogram::{self, Histogram, ResetHint};
 use crate::error::ApiError;
-use crate::histogram::{self, Histogram, ResetHint};
-use crate::reply;
+use crate::request::call::{Call, Outcome};
+use crate::request::reply;
 
 /// Samples that may be read for one page.
 const SAMPLES_MAX: u64 = 50_000_000;
@@ -149,7 +149,7 @@ fn count_of(h: &Histogram) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::histogram::Side;
+    use crate::decode::histogram::Side;
 
     #[test]
     fn bounds_of_their_own_become_classic_buckets() {

@@ -15,13 +15,13 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::render::plain;
-use crate::connection::Connection;
-use crate::json::{push_json_list, push_json_str};
-use crate::notifications::{Active, Notification};
-use crate::reply;
+use crate::decode::time::rfc3339_text;
+use crate::request::connection::Connection;
+use crate::request::reply;
 use crate::state::Api;
-use crate::stopping::Stopping;
-use crate::time::rfc3339_text;
+use crate::state::notifications::{Active, Notification};
+use crate::state::stopping::Stopping;
+use crate::text::json::{push_json_list, push_json_str};
 
 /// Between two looks of a stream.
 const LOOK: Duration = Duration::from_secs(1);

@@ -7,13 +7,13 @@ use trine_query::promql::{self, Answer, InstantQuery, RangeQuery, Stats, StepCou
 use trine_query::scatter::QueryContext;
 
 use super::render;
-use crate::call::{Call, Outcome, STATS};
-use crate::dotted;
+use crate::decode::time::{bad_parameter, prom_time_ms, seconds_or_duration_ms};
 use crate::error::ApiError;
-use crate::limits;
-use crate::params::Params;
-use crate::slow::Watched;
-use crate::time::{bad_parameter, prom_time_ms, seconds_or_duration_ms};
+use crate::ingest::limits;
+use crate::request::call::{Call, Outcome, STATS};
+use crate::request::params::Params;
+use crate::state::slow::Watched;
+use crate::text::dotted;
 
 /// Most points of one series of a range query.
 const POINTS_MAX: i64 = 11_000;

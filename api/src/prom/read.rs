@@ -15,9 +15,9 @@ use trine_store::index::{MatchOp, Matcher};
 use trine_store::part::SampleKind;
 
 use self::request::{ReadQuery, ReadRequest, ResponseType};
-use crate::call::{Call, Outcome, decode_off_thread};
+use crate::decode::snappy;
 use crate::error::ApiError;
-use crate::snappy;
+use crate::request::call::{Call, Outcome, decode_off_thread};
 
 /// Samples that one request may read, as Prometheus has it.
 const SAMPLES_MAX: u64 = 50_000_000;

@@ -3,7 +3,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use super::decode::{Decoded, label_bytes};
-use crate::wire::{Field, WireError, fields};
+use crate::decode::wire::{Field, WireError, fields};
 
 /// Series by the reason for which samples of them were refused, as texts.
 #[derive(Debug, Default)]

@@ -6,14 +6,14 @@ use trine_query::promql::{MatrixSeries, Value, VectorSample};
 use trine_query::scatter::Completeness;
 use trine_store::model::Labels;
 
-use crate::call::Outcome;
 use crate::error::ApiError;
-use crate::json::{push_json_list, push_json_map, push_json_str, push_json_strs};
-use crate::number::{push_float, push_seconds};
-use crate::params::Params;
-use crate::reply;
-use crate::units::{self, Unit};
-use crate::writer::Writer;
+use crate::request::call::Outcome;
+use crate::request::params::Params;
+use crate::request::reply;
+use crate::request::writer::Writer;
+use crate::text::json::{push_json_list, push_json_map, push_json_str, push_json_strs};
+use crate::text::number::{push_float, push_seconds};
+use crate::text::units::{self, Unit};
 
 /// Warning of every answer that a limit cut.
 pub(super) const TRUNCATED: &str = "results truncated due to limit";

@@ -1,7 +1,7 @@
 //! Which replica of which pair a remote write request is from: what its first series says, as Mimir does.
 use super::decode::decode_label;
+use crate::decode::wire::{Field, WireError, fields};
 use crate::error::ApiError;
-use crate::wire::{Field, WireError, fields};
 
 /// Labels of a series: how many there may be before it is not looked at any more.
 const LABELS_MAX: usize = 1000;

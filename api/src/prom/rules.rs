@@ -10,10 +10,10 @@ use trine_query::rules::status::RuleStates;
 use self::filter::Filter;
 use self::page::Page;
 use super::render::{end, open};
-use crate::call::{Call, Outcome, get};
 use crate::error::{ApiError, Family};
+use crate::request::call::{Call, Outcome, get};
+use crate::ruler::{self, shown_rules};
 use crate::state::Api;
-use crate::{ruler, shown_rules};
 
 /// Read paths below `/api/v1`, and those of Mimir's ruler.
 pub(super) fn routes() -> Router<Api> {

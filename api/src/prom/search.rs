@@ -17,11 +17,11 @@ use self::choose::{Chosen, Hit, Order, choose};
 use self::request::bool_param;
 pub(crate) use self::request::{LIMIT_MAX, SearchRequest};
 use super::series::type_name;
-use crate::call::{Call, Outcome};
+use crate::decode::time::bad_parameter;
 use crate::error::ApiError;
-use crate::json::push_json_str;
-use crate::number::push_float;
-use crate::time::bad_parameter;
+use crate::request::call::{Call, Outcome};
+use crate::text::json::push_json_str;
+use crate::text::number::push_float;
 
 /// Text times words up to which the choice is made on the thread that serves the request.
 const INLINE_BYTES_MAX: usize = 64 << 10;

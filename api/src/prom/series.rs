@@ -5,11 +5,11 @@ use trine_store::index::Matcher;
 
 use super::query::{limit_param, time_param};
 use super::render::{close, metadata_warnings, open, push_labels};
-use crate::call::{Call, Outcome};
+use crate::decode::time::{TIME_MS_MAX, TIME_MS_MIN, bad_parameter};
 use crate::error::ApiError;
-use crate::json::{push_json_list, push_json_str};
-use crate::params::Params;
-use crate::time::{TIME_MS_MAX, TIME_MS_MIN, bad_parameter};
+use crate::request::call::{Call, Outcome};
+use crate::request::params::Params;
+use crate::text::json::{push_json_list, push_json_str};
 
 /// Selectors of a request.
 const SELECTORS_MAX: usize = 1000;

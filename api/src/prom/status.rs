@@ -7,13 +7,13 @@ use trine_store::model::Signal;
 use super::query::query_error;
 use super::render::plain;
 use super::{blocks, features, notifications, search, tsdb};
-use crate::call::{Call, Outcome, get};
+use crate::decode::time::rfc3339_text;
 use crate::error::{ApiError, Family};
-use crate::json::push_json_str;
 use crate::metrics::{MetricFamily, MetricKind};
-use crate::number::float_text;
+use crate::request::call::{Call, Outcome, get};
 use crate::state::Api;
-use crate::time::rfc3339_text;
+use crate::text::json::push_json_str;
+use crate::text::number::float_text;
 
 /// Prometheus release whose API is served; clients choose features by it.
 const API_VERSION: &str = "3.14.0";
@@ -75,7 +75,7 @@ async fn flags(call: Call) -> Outcome {
         ("web.search.max-limit", search::LIMIT_MAX.to_string()),
     ];
     let mut data = String::new();
-    crate::json::push_json_map(&mut data, flags.iter().map(|(name, value)| (*name, value.as_str())));
+    crate::text::json::push_json_map(&mut data, flags.iter().map(|(name, value)| (*name, value.as_str())));
     Ok(plain(&data))
 }
 
@@ -113,7 +113,7 @@ async fn self_metrics(call: Call) -> Outcome {
     let families = call.api.families();
     let wanted = families.iter().filter(|f| filter.as_ref().is_none_or(|m| m.matches(f.name)));
     let mut data = String::new();
-    crate::json::push_json_list(&mut data, wanted, push_family);
+    crate::text::json::push_json_list(&mut data, wanted, push_family);
     Ok(plain(&data))
 }
 
@@ -127,10 +127,10 @@ fn push_family(out: &mut String, family: &MetricFamily) {
     out.push_str(",\"help\":");
     push_json_str(out, family.help);
     out.push_str(&format!(",\"type\":\"{kind}\",\"metric\":"));
-    crate::json::push_json_list(out, &family.samples, |out, sample| {
+    crate::text::json::push_json_list(out, &family.samples, |out, sample| {
         out.push_str("{\"label\":");
-        crate::json::push_json_list(out, &sample.labels, |out, (name, value)| {
-            crate::json::push_json_map(out, [("name", *name), ("value", value.as_str())]);
+        crate::text::json::push_json_list(out, &sample.labels, |out, (name, value)| {
+            crate::text::json::push_json_map(out, [("name", *name), ("value", value.as_str())]);
         });
         let value = float_text(sample.value);
         // Numbers that JSON has no form for are texts.

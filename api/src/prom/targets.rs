@@ -8,12 +8,12 @@ use trine_query::targets::{ActiveTarget, DroppedTarget, MetricFamily, RelabelSte
 
 use super::render::plain;
 use super::series::type_name;
-use crate::call::{Call, Outcome, get};
+use crate::decode::time::{bad_parameter, rfc3339_text};
 use crate::error::{ApiError, Family};
-use crate::notifications::idle_jobs;
-use crate::reply;
+use crate::request::call::{Call, Outcome, get};
+use crate::request::reply;
 use crate::state::Api;
-use crate::time::{bad_parameter, rfc3339_text};
+use crate::state::notifications::idle_jobs;
 
 pub(super) fn routes() -> Router<Api> {
     let family = Family::Prometheus;

@@ -11,12 +11,12 @@ use trine_store::part::SampleKind;
 
 use super::query::limit_param;
 use super::render::{close, open, push_labels};
-use crate::call::{Call, Outcome};
+use crate::decode::histogram;
 use crate::error::ApiError;
-use crate::histogram;
-use crate::json::{push_json_list, push_json_str};
-use crate::params::Params;
-use crate::reply;
+use crate::request::call::{Call, Outcome};
+use crate::request::params::Params;
+use crate::request::reply;
+use crate::text::json::{push_json_list, push_json_str};
 
 /// How far back a series may have its last sample.
 const WINDOW_MS: i64 = 2 * 3600 * 1000;
@@ -198,7 +198,7 @@ pub(super) async fn active_series(call: Call) -> Outcome {
     let ctx = call.context(None);
     let (min_ms, max_ms) = window(&call);
     let answer = promql::series(&call.scatter(), &ctx, &[matchers], min_ms, max_ms, limit).await?;
-    let mut writer = crate::writer::Writer::new(&ctx.memory);
+    let mut writer = crate::request::writer::Writer::new(&ctx.memory);
     writer.text().push_str("{\"data\":");
     writer.list(&answer.value, push_labels)?;
     writer.text().push('}');

@@ -11,15 +11,17 @@ use trine_store::shard::PartOutcome;
 use super::decode::{Context, Decoded, decode};
 use super::{decode_v2, replica};
 use crate::backend::{Election, ReplicaClaim};
-use crate::budget::Held;
-use crate::call::{Call, Outcome, decode_off_thread};
-use crate::conflicts::{Conflicts, conflict_texts};
+use crate::decode::budget::Held;
+use crate::decode::conflicts::{Conflicts, conflict_texts};
+use crate::decode::snappy;
 use crate::error::{ApiError, Family};
-use crate::limits::Piece;
-use crate::refusals::Refusals;
+use crate::ingest::limits;
+use crate::ingest::limits::Piece;
+use crate::ingest::refusals::Refusals;
+use crate::ingest::write_limits::WriteLimits;
+use crate::request::call::{Call, Outcome, decode_off_thread};
+use crate::request::reply;
 use crate::state::Api;
-use crate::write_limits::WriteLimits;
-use crate::{limits, reply, snappy};
 
 const FAMILY: Family = Family::RemoteWrite;
 

@@ -27,7 +27,7 @@ pub(crate) fn from_packet(packet: &[u8], encoding: Encoding) -> Result<Converted
     let mut reader = Reader::new(packet, encoding);
     let method = reader.call()?;
     if method != b"emitBatch" {
-        let method = crate::utf8::lossy(method);
+        let method = crate::text::utf8::lossy(method);
         return Err(ApiError::BadRequest(format!("the agent has no method {method:?}, only emitBatch")));
     }
     Ok(convert(thrift::arguments(&mut reader)?))

@@ -9,8 +9,8 @@ use tracing::warn;
 
 use super::{jaeger, store, tenant_without_credentials, thrift};
 use crate::error::{ApiError, Family};
+use crate::request::tenant::TENANT_DEFAULT;
 use crate::state::Api;
-use crate::tenant::TENANT_DEFAULT;
 
 /// Largest packet of UDP.
 const PACKET_BYTES_MAX: usize = 64 << 10;

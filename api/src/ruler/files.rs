@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use trine_query::rules::group::{Alert, Group, Kind, Language, Rule};
 use trine_query::rules::status::{GroupStatus, RuleStatus};
 
-use crate::call::Call;
+use crate::request::call::Call;
 
 /// Whether a namespace is a rule file. No client can store groups in a namespace that begins with a slash.
 pub(super) fn is_file(namespace: &str) -> bool {

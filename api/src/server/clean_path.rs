@@ -7,7 +7,7 @@ use axum::response::Response;
 use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderValue, Method, StatusCode, Uri};
 
-use crate::reply;
+use crate::request::reply;
 
 /// Middleware around all REST routes. gRPC clients follow no redirects, so their requests go on as they are.
 pub(super) async fn layer(request: Request, next: Next) -> Response {

@@ -11,8 +11,8 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 
+use crate::request::{prefixes, reply};
 use crate::state::Api;
-use crate::{prefixes, reply};
 
 /// Paths to which the exporters of browsers send.
 const EXPORTS: [&str; 3] = ["/v1/traces", "/v1/logs", "/v1/metrics"];

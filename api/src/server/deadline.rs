@@ -9,7 +9,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 
 use crate::access::family_of;
-use crate::body::BYTES_PER_SECOND_MIN;
+use crate::decode::body::BYTES_PER_SECOND_MIN;
 use crate::error::ApiError;
 
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(45);

@@ -20,12 +20,12 @@ use tower::ServiceExt;
 
 use super::connections::{Connections, Slot};
 use super::tls::Tls;
-use crate::connection::http2::HEADERS_BYTES_MAX;
-use crate::connection::{Socket, Watched, Wire, long_query};
-use crate::stopping::Stopping;
+use crate::request::connection::http2::HEADERS_BYTES_MAX;
+use crate::request::connection::{Socket, Watched, Wire, long_query};
+use crate::state::stopping::Stopping;
 
 /// Longest pause between two requests of a connection. Agents that send every minute keep theirs. A request head that has
-/// begun has less time: see [`crate::connection`].
+/// begun has less time: see [`crate::request::connection`].
 const IDLE_TIMEOUT: Duration = Duration::from_secs(150);
 /// Bytes read ahead of a connection, and the longest request head (P6: each connection may hold so much).
 const READ_AHEAD_BYTES: usize = 128 << 10;
@@ -204,9 +204,8 @@ mod tests {
     use hyper_util::client::legacy::Client;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-    use crate::connection::http2::tests::request;
-
     use super::*;
+    use crate::request::connection::http2::tests::request;
 
     /// Asks 20 times, and stops the server. Returns whether the answers have ended their connections.
     async fn asks(over_http2: bool, connections: Connections) -> bool {

@@ -3,8 +3,8 @@ use axum::extract::Request;
 use axum::response::Response;
 use http::StatusCode;
 
-use crate::prefixes::is_remote_write;
-use crate::reply;
+use crate::request::prefixes::is_remote_write;
+use crate::request::reply;
 
 /// Paths that people type into agents and scripts, by listener.
 pub(super) const MAIN: &[&str] = &[

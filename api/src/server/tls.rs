@@ -12,8 +12,8 @@ use tokio_rustls::TlsAcceptor;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
-use crate::connection::{Socket, Wire};
 use crate::credentials::CertifiedNames;
+use crate::request::connection::{Socket, Wire};
 
 /// Time for a client to finish its handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -9,15 +9,15 @@ use trine_store::model::{Signal, Slot};
 
 use super::Message;
 use super::fields::Fields;
-use crate::budget::Held;
-use crate::call::decode_off_thread;
+use crate::decode::budget::Held;
 use crate::error::{ApiError, Family};
-use crate::limits::{Piece, check_rate};
-use crate::log_entries::streams::Streams;
-use crate::log_entries::{Collector, Entries, EntryLimits, bytes_of, not_settled, write};
+use crate::ingest::limits::{Piece, check_rate};
+use crate::ingest::log_entries::streams::Streams;
+use crate::ingest::log_entries::{Collector, Entries, EntryLimits, bytes_of, not_settled, write};
 use crate::receivers::tenant_without_credentials;
+use crate::request::call::decode_off_thread;
 use crate::state::Api;
-use crate::utf8;
+use crate::text::utf8;
 
 /// Pause before a batch is written again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -69,7 +69,7 @@ impl Batch {
             let status = outcome.as_ref().map_or_else(|error| error.status(Family::Loki).as_u16(), |()| 204);
             api.registry().count_request(listener, status, started.elapsed());
             if !matches!(status, 429 | 503) {
-                let tenant = tenant.map_or(crate::tenant::TENANT_DEFAULT, |name| name);
+                let tenant = tenant.map_or(crate::request::tenant::TENANT_DEFAULT, |name| name);
                 return outcome.inspect_err(|error| api.tell_refused(tenant, listener, error));
             }
             tokio::time::sleep(RETRY_PAUSE).await;

@@ -7,9 +7,9 @@ use trine_query::logql::metadata_name;
 
 use super::Message;
 use crate::backend::{LogPolicy, Place};
-use crate::log_entries::SERVICE_NAME;
-use crate::log_entries::level::DETECTED_LEVEL;
-use crate::log_entries::streams::Pairs;
+use crate::ingest::log_entries::SERVICE_NAME;
+use crate::ingest::log_entries::level::DETECTED_LEVEL;
+use crate::ingest::log_entries::streams::Pairs;
 
 /// The fields of one message, in their places.
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 //! One syslog message: RFC 5424, and RFC 3164 as senders really write it. What is neither is a text without a header.
 use std::borrow::Cow;
 
-use crate::time::rfc3339_time_ns;
+use crate::decode::time::rfc3339_time_ns;
 
 const FACILITIES: [&str; 24] = [
     "kern", "user", "mail", "daemon", "auth", "syslog", "lpr", "news", "uucp", "cron", "authpriv", "ftp", "ntp",

@@ -10,7 +10,7 @@ use opentelemetry_proto::tonic::trace::v1::span::{Event, Link, SpanKind};
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
 
-use crate::json::{push_json_list, push_json_str};
+use crate::text::json::{push_json_list, push_json_str};
 
 /// Writes one object; fields that are at their default are left out.
 pub(super) struct Message<'o> {
@@ -112,7 +112,7 @@ pub(super) fn push_double(out: &mut String, v: f64) {
         v if v.is_nan() => out.push_str("\"NaN\""),
         v if v == f64::INFINITY => out.push_str("\"Infinity\""),
         v if v == f64::NEG_INFINITY => out.push_str("\"-Infinity\""),
-        v => crate::number::push_float(out, v),
+        v => crate::text::number::push_float(out, v),
     }
 }
 

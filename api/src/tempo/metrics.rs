@@ -8,12 +8,12 @@ use super::json::{Message, push_double, push_pair};
 use super::otlp::pair_of;
 use super::search::jobs_of;
 use super::{params, pb, search};
-use crate::call::{Call, Outcome};
+use crate::decode::time::{go_duration_ns, prom_duration_ms, rfc3339_time_ns};
 use crate::error::ApiError;
-use crate::params::Params;
-use crate::reply;
-use crate::slow::Watched;
-use crate::time::{go_duration_ns, prom_duration_ms, rfc3339_time_ns};
+use crate::request::call::{Call, Outcome};
+use crate::request::params::Params;
+use crate::request::reply;
+use crate::state::slow::Watched;
 
 const NS: i64 = 1_000_000_000;
 /// Range of a query that names no start.
@@ -235,7 +235,7 @@ pub(super) fn instant_message(answer: &MetricsAnswer, series_max: usize) -> pb::
 fn json_of_range(response: &pb::QueryRangeResponse) -> String {
     let mut out = String::new();
     let mut m = Message::open(&mut out);
-    crate::json::push_json_list(m.field("series"), &response.series, |out, series| {
+    crate::text::json::push_json_list(m.field("series"), &response.series, |out, series| {
         let mut m = Message::open(out);
         m.list("labels", &series.labels, push_pair);
         m.list("samples", &series.samples, |out, sample| push_sample(out, &[], sample.value, sample.timestamp_ms));
@@ -261,7 +261,7 @@ fn push_sample(out: &mut String, labels: &[KeyValue], value: f64, timestamp_ms: 
 fn json_of_instant(response: &pb::QueryInstantResponse) -> String {
     let mut out = String::new();
     let mut m = Message::open(&mut out);
-    crate::json::push_json_list(m.field("series"), &response.series, |out, series| {
+    crate::text::json::push_json_list(m.field("series"), &response.series, |out, series| {
         let mut m = Message::open(out);
         m.list("labels", &series.labels, push_pair);
         if series.value != 0.0 {

@@ -2,10 +2,10 @@
 use trine_query::traceql::{Around, SearchQuery, SearchRequest, TraceFilter};
 
 use crate::config::ApiConfig;
+use crate::decode::time::{go_duration_ns, prom_duration_ms};
 use crate::error::ApiError;
-use crate::params::Params;
-use crate::time::{go_duration_ns, prom_duration_ms};
-use crate::units::{self, Unit};
+use crate::request::params::Params;
+use crate::text::units::{self, Unit};
 
 const NS: i64 = 1_000_000_000;
 /// Range of a search that names none.

@@ -9,9 +9,9 @@ use super::accept::{Accept, accept_of};
 use super::json::{Message, push_pair};
 use super::otlp::pair_of;
 use super::{params, pb};
-use crate::call::{Call, Outcome};
-use crate::reply;
-use crate::slow::Watched;
+use crate::request::call::{Call, Outcome};
+use crate::request::reply;
+use crate::state::slow::Watched;
 
 /// `/api/search`.
 pub(super) async fn search(call: Call) -> Outcome {
@@ -96,7 +96,7 @@ fn span_set_of(set: &SpanSetHit) -> pb::SpanSet {
 pub(super) fn json_of(response: &pb::SearchResponse) -> String {
     let mut out = String::new();
     let mut m = Message::open(&mut out);
-    crate::json::push_json_list(m.field("traces"), &response.traces, push_trace);
+    crate::text::json::push_json_list(m.field("traces"), &response.traces, push_trace);
     push_metrics(m.field("metrics"), &response.metrics.unwrap_or_default());
     m.close();
     out

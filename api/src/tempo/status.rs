@@ -4,7 +4,7 @@ use axum::response::Response;
 use axum::routing::{any, get};
 use http::StatusCode;
 
-use crate::reply;
+use crate::request::reply;
 use crate::state::Api;
 
 /// Tempo release whose API is served; Grafana chooses streaming by it.

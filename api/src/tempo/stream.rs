@@ -17,12 +17,12 @@ use self::update::Update;
 use super::metrics::{self, Asked};
 use super::pb::streaming_querier_server::{StreamingQuerier, StreamingQuerierServer};
 use super::{params, pb, search, tags};
-use crate::call::scatter_of;
-use crate::completeness::is_strict;
 use crate::error::{ApiError, Family};
-use crate::slow::Watched;
+use crate::request::call::scatter_of;
+use crate::request::completeness::is_strict;
+use crate::request::tenant::tenants_of;
 use crate::state::Api;
-use crate::tenant::tenants_of;
+use crate::state::slow::Watched;
 
 const METRICS: &str = "tempo_metrics_stream";
 

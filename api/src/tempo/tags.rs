@@ -10,10 +10,10 @@ use super::accept::{Accept, accept_of};
 use super::json::Message;
 use super::search::jobs_of;
 use super::{params, pb};
-use crate::call::{Call, Outcome};
 use crate::error::ApiError;
-use crate::json::{push_json_list, push_json_str, push_json_strs};
-use crate::reply;
+use crate::request::call::{Call, Outcome};
+use crate::request::reply;
+use crate::text::json::{push_json_list, push_json_str, push_json_strs};
 
 fn limit(call: &Call) -> Result<usize, ApiError> {
     let Some(text) = call.params.get("limit") else { return Ok(0) };

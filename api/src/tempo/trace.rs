@@ -10,9 +10,9 @@ use super::json::{Message, push_resource_spans};
 use super::otlp::resource_spans;
 use super::params;
 use super::search::rendering;
-use crate::call::{Call, Outcome};
 use crate::error::ApiError;
-use crate::reply;
+use crate::request::call::{Call, Outcome};
+use crate::request::reply;
 
 /// Status of an answer that misses something.
 const PARTIAL: i32 = 1;

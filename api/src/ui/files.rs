@@ -10,7 +10,7 @@ use http::header::{
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 
 use crate::error::{ApiError, Family};
-use crate::reply;
+use crate::request::reply;
 
 /// The page of all views.
 pub(super) const INDEX: &str = include_str!("../../ui/dist/index.html");

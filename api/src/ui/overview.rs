@@ -11,8 +11,8 @@ use trine_protocol::overview::{Access, Overview, Refused, Tenant};
 use trine_store::model::Signal;
 
 use crate::credentials::{AccessMode, Holder};
+use crate::request::tenant::{TENANT_DEFAULT, TENANT_OWN};
 use crate::state::Api;
-use crate::tenant::{TENANT_DEFAULT, TENANT_OWN};
 
 pub(super) async fn overview(State(api): State<Api>, holder: Option<Extension<Holder>>) -> Response {
     let holder = holder.as_deref();

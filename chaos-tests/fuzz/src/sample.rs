@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use http::{Request, StatusCode};
 use http_body_util::Full;
-use trine_api::tenant::TENANT_DEFAULT;
+use trine_api::request::tenant::TENANT_DEFAULT;
 use trine_store::codec::{put_bytes, put_uvarint};
 use trine_store::model::Signal;
 use trine_store::model::signal::key_hash;

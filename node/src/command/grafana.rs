@@ -13,7 +13,7 @@ mod trial;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use trine_api::tenant::{TENANT_DEFAULT, TENANT_OWN, check_name};
+use trine_api::request::tenant::{TENANT_DEFAULT, TENANT_OWN, check_name};
 use trine_protocol::overview::Overview;
 
 use self::sources::{Connection, Tenant};

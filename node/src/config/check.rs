@@ -1,6 +1,6 @@
 //! Validation of a configuration.
 use trine_actors::discovery::Source;
-use trine_api::tenant::check_name;
+use trine_api::request::tenant::check_name;
 
 use super::{Config, FirstMode, NodeConfig, ReceiverTenants, UDP_LISTENERS, address};
 use crate::error::Error;

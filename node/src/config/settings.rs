@@ -96,7 +96,7 @@ impl Config {
             wal_bytes_soft: self.storage.wal_bytes,
             disk_reserve_bytes: self.storage.disk_reserve_bytes,
             snapshots_keep_ms: self.storage.snapshots_keep_s.saturating_mul(1000),
-            own_tenant: trine_api::tenant::TENANT_OWN.into(),
+            own_tenant: trine_api::request::tenant::TENANT_OWN.into(),
             scrub_interval_ms: self.scrub.interval_s.saturating_mul(1000),
             scrub_bytes_per_second: self.scrub.bytes_per_second,
             pool_threads: cores,

@@ -1,5 +1,5 @@
 //! The type that a text looks like, in Loki's words.
-use crate::time::go_duration_ns;
+use crate::decode::time::go_duration_ns;
 
 /// Type of a field's value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

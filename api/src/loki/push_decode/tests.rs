@@ -4,9 +4,9 @@ use trine_store::model::{Labels, Slot, Spreads, Value};
 use trine_store::part::{PartRef, RowsBody};
 
 use super::*;
-use crate::budget::Budget;
 use crate::config::ApiConfig;
-use crate::log_entries::{Entries, EntryLimits};
+use crate::decode::budget::Budget;
+use crate::ingest::log_entries::{Entries, EntryLimits};
 
 const NOW_NS: i64 = 1_700_000_000_000_000_000;
 

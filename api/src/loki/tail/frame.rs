@@ -2,9 +2,9 @@
 use trine_query::logql::TailLine;
 
 use super::backlog::Due;
-use crate::json::{push_json_list, push_json_map, push_json_str};
+use crate::decode::time::rfc3339_text;
 use crate::loki::render::{merged, push_categorized_line, push_line};
-use crate::time::rfc3339_text;
+use crate::text::json::{push_json_list, push_json_map, push_json_str};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {

@@ -8,9 +8,9 @@ use trine_store::part::SampleKind;
 use super::labels::labels_of;
 use super::ms_of;
 use crate::config::TranslationStrategy;
-use crate::exemplar::CHARS_MAX;
+use crate::decode::exemplar::CHARS_MAX;
+use crate::decode::parts::Blob;
 use crate::otlp::ids;
-use crate::parts::Blob;
 
 /// An exemplar's number.
 pub(super) fn value_of(e: &Exemplar) -> f64 {

@@ -6,7 +6,7 @@ use opentelemetry_proto::tonic::metrics::v1::{ExponentialHistogramDataPoint, His
 use trine_store::model::STALE_NAN_BITS;
 
 use super::{NO_RECORDED_VALUE, ms_of};
-use crate::histogram::{CUSTOM, Histogram, SCHEMA_MAX, Side, coarser};
+use crate::decode::histogram::{CUSTOM, Histogram, SCHEMA_MAX, Side, coarser};
 
 /// Coarsest resolution that native histograms have.
 const SCHEMA_MIN: i64 = -4;
@@ -108,7 +108,7 @@ mod tests {
         ] {
             let h = of_exponential(&p).unwrap();
             assert_eq!((h.schema, h.positive.spans.clone(), h.positive.absolute()), (schema, spans, counts));
-            assert!(crate::histogram::blob(&h).is_ok());
+            assert!(crate::decode::histogram::blob(&h).is_ok());
         }
         assert_eq!(of_exponential(&point(-5, 0, &[])).unwrap_err(), Fault::Scale(-5));
     }
@@ -126,7 +126,7 @@ mod tests {
             (&h.positive.spans[..], h.positive.absolute(), &h.custom[..]),
             (&[(1, 2)][..], vec![2, 4], &[0.5, 10.0][..])
         );
-        assert!(crate::histogram::blob(&h).is_ok());
+        assert!(crate::decode::histogram::blob(&h).is_ok());
         let ended = of_explicit(&HistogramDataPoint { flags: 1, ..p }).unwrap();
         assert!(ended.is_stale() && ended.positive.spans.is_empty());
     }

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use prost::Message;
 
 use super::*;
-use crate::budget::Budget;
+use crate::decode::budget::Budget;
 use crate::otlp::{json_logs, json_metrics, json_trace};
 
 /// Stands for two bad bytes, which JSON cannot have. One `#` may also be a length.

@@ -13,8 +13,8 @@ use trine_store::model::{Value, ValueType};
 use trine_store::part::RowValue;
 
 use super::span::SMALL_BYTES_MAX;
+use crate::decode::wire::{Field, fields};
 use crate::otlp::protobuf::{Export, Fields};
-use crate::wire::{Field, fields};
 
 /// Field of a span's attributes.
 const ATTRIBUTES: u32 = 9;
@@ -149,9 +149,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::ingest::refusals::Refusals;
     use crate::otlp::trace::{Request, SpanLimits, decode};
     use crate::otlp::{json_trace, protobuf};
-    use crate::refusals::Refusals;
 
     const REQUEST: &str = r#"{"resourceSpans": [{"scopeSpans": [{"spans": [
         {"traceId": "0102030405060708090a0b0c0d0e0f10", "spanId": "0102030405060708", "name": "usual", "kind": 2,
@@ -164,7 +164,7 @@ mod tests {
 
     /// The parts of a request, and the numbers of refused spans and cut texts.
     fn stored<M: Export + Request>(body: &[u8], limit: usize) -> Option<(Vec<bytes::Bytes>, u64, u64)> {
-        let mut held = crate::budget::Budget::new(64 << 20).take(0).unwrap();
+        let mut held = crate::decode::budget::Budget::new(64 << 20).take(0).unwrap();
         let request: M = protobuf::decode(body, &mut held).ok()?;
         let decoded =
             decode("t", request, Refusals::default(), SpanLimits::of_any_time(limit), &|_| 0, &mut held).ok()?;

@@ -19,7 +19,7 @@ mod tests {
     use super::super::Value;
     use super::super::message::{MetricFamily, UNTYPED};
     use super::*;
-    use crate::histogram::Histogram;
+    use crate::decode::histogram::Histogram;
 
     #[test]
     fn a_family_is_read_back() {

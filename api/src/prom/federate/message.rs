@@ -2,7 +2,7 @@
 //! [`super::delimited`]'s and [`super::prototext`]'s.
 use super::names::Escaping;
 use super::{Sample, Value, classic_buckets, count_of};
-use crate::histogram::{Histogram as Native, ResetHint};
+use crate::decode::histogram::{Histogram as Native, ResetHint};
 
 /// Of `MetricType`.
 pub(super) const UNTYPED: i32 = 3;
@@ -130,14 +130,14 @@ fn classic(h: &Native) -> Histogram {
 }
 
 fn native(h: &Native) -> Histogram {
-    let spans = |side: &crate::histogram::Side| {
+    let spans = |side: &crate::decode::histogram::Side| {
         let span = |(offset, length): &(i64, u64)| BucketSpan {
             offset: i32::try_from(*offset).ok(),
             length: u32::try_from(*length).ok(),
         };
         side.spans.iter().map(span).collect()
     };
-    let counts = |side: &crate::histogram::Side| {
+    let counts = |side: &crate::decode::histogram::Side| {
         if h.is_float { side.counts.clone() } else { side.absolute().into_iter().map(|c| c as f64).collect() }
     };
     Histogram {

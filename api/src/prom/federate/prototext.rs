@@ -6,7 +6,7 @@ use std::fmt::Write;
 use super::Sample;
 use super::message::{BucketSpan, Histogram, LabelPair, Metric, MetricFamily, families, kind_name};
 use super::names::Escaping;
-use crate::number::push_float;
+use crate::text::number::push_float;
 
 const INDENT: &str = "  ";
 
@@ -187,7 +187,7 @@ fn push_number_of(out: &mut String, prefix: &str, digits: usize, c: char) {
 mod tests {
     use super::super::Value;
     use super::*;
-    use crate::histogram::{self, ResetHint, Side};
+    use crate::decode::histogram::{self, ResetHint, Side};
 
     fn sample(name: &str, value: Value) -> Sample {
         let labels = vec![("job".to_owned(), "a\"b\n".to_owned())];

@@ -1,9 +1,9 @@
 //! The text format, version 0.0.4.
 use super::names::{Escaping, is_classic};
 use super::{Sample, Value, classic_buckets, count_of, families};
-use crate::histogram::ResetHint;
+use crate::decode::histogram::ResetHint;
 use crate::metrics::push_quoted;
-use crate::number::push_float;
+use crate::text::number::push_float;
 
 /// All samples as text; native histograms are left out, as the format has no words for them.
 pub(super) fn page(samples: &[Sample], escaping: Escaping) -> String {

@@ -3,8 +3,8 @@ use trine_query::promql::{SeriesRecords, chunk};
 use trine_store::part::SampleKind;
 
 use super::histogram_chunk;
+use crate::decode::histogram::{self, Histogram};
 use crate::error::ApiError;
-use crate::histogram::{self, Histogram};
 
 /// Samples of a chunk, as Prometheus has it.
 const SAMPLES_MAX: usize = 120;

@@ -5,7 +5,7 @@
 //! wherever a count falls.
 use trine_query::promql::chunk::{BitWriter, XorWriter};
 
-use crate::histogram::{Histogram, ResetHint, Side};
+use crate::decode::histogram::{Histogram, ResetHint, Side};
 
 /// Place of the flags behind the count of samples.
 const FLAGS_AT: usize = 2;

@@ -1,8 +1,8 @@
 //! `prometheus.ReadRequest`.
 use trine_store::index::{MatchOp, Matcher};
 
+use crate::decode::wire::{Field, WireError, fields};
 use crate::error::ApiError;
-use crate::wire::{Field, WireError, fields};
 
 /// Queries in one request; Prometheus sends one.
 const QUERIES_MAX: usize = 100;

@@ -8,9 +8,9 @@ use trine_store::codec::{Reader, put_bytes, put_uvarint};
 use trine_store::part::SampleKind;
 
 use super::stream::put_labels;
-use crate::call::{Outcome, decode_off_thread};
 use crate::error::ApiError;
-use crate::reply;
+use crate::request::call::{Outcome, decode_off_thread};
+use crate::request::reply;
 
 /// All results in the order of the queries.
 pub(super) async fn respond(ctx: &QueryContext, results: Vec<Found>, external: Vec<(String, String)>) -> Outcome {

@@ -13,9 +13,9 @@ use trine_store::model::Labels;
 
 use super::chunks::{self, Chunk};
 use super::crc32c::crc32c;
-use crate::call::Outcome;
 use crate::error::ApiError;
-use crate::reply;
+use crate::request::call::Outcome;
+use crate::request::reply;
 
 /// Bytes of chunks after which a frame is closed, and of frames that are made at a time.
 const FRAME_BYTES: usize = 1 << 20;

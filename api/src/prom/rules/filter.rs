@@ -7,10 +7,10 @@ use trine_query::rules::status::GroupStatus;
 use trine_store::index::Matcher;
 
 use super::go_bool;
+use crate::decode::time::bad_parameter;
 use crate::error::ApiError;
-use crate::params::Params;
 use crate::prom::series::match_sets;
-use crate::time::bad_parameter;
+use crate::request::params::Params;
 
 /// Rules that a request is for. An empty set of names allows all.
 pub(super) struct Filter {

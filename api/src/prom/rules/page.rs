@@ -2,9 +2,9 @@
 use trine_query::rules::status::GroupStatus;
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::decode::time::bad_parameter;
 use crate::error::ApiError;
-use crate::params::Params;
-use crate::time::bad_parameter;
+use crate::request::params::Params;
 
 /// Spelling of the parameters for pages, and of the token in the answer.
 #[derive(Clone, Copy)]

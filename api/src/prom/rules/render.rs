@@ -2,9 +2,9 @@
 use trine_query::rules::group::Language;
 use trine_query::rules::status::{AlertState, AlertStatus, AlertingStatus, GroupStatus, Health, RuleStatus};
 
-use crate::json::{push_json_list, push_json_map, push_json_str};
-use crate::number::{push_float_exponent, push_seconds_short};
-use crate::time::rfc3339_text;
+use crate::decode::time::rfc3339_text;
+use crate::text::json::{push_json_list, push_json_map, push_json_str};
+use crate::text::number::{push_float_exponent, push_seconds_short};
 
 /// Go's time of what has not happened.
 const NEVER: &str = "0001-01-01T00:00:00Z";

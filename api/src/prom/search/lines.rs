@@ -3,10 +3,10 @@
 use trine_query::memory::Account;
 use trine_query::scatter::Completeness;
 
-use crate::call::Outcome;
-use crate::json::push_json_strs;
-use crate::reply;
-use crate::writer::Writer;
+use crate::request::call::Outcome;
+use crate::request::reply;
+use crate::request::writer::Writer;
+use crate::text::json::push_json_strs;
 
 const CONTENT_TYPE: &str = "application/x-ndjson; charset=utf-8";
 

@@ -3,12 +3,12 @@ use trine_store::index::Matcher;
 
 use super::choose::Order;
 use super::terms::{Algorithm, Terms};
+use crate::decode::time::bad_parameter;
 use crate::error::ApiError;
-use crate::params::Params;
 use crate::prom::query::time_param;
 use crate::prom::rules::go_bool;
 use crate::prom::series::match_sets;
-use crate::time::bad_parameter;
+use crate::request::params::Params;
 
 /// Words of a search, repeated and empty ones included.
 const TERMS_MAX: usize = 32;

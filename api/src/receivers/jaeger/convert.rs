@@ -9,10 +9,10 @@ use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{Span as OtlpSpan, Status};
 
 use super::model::{Batch, CHILD_OF, FOLLOWS_FROM, KeyValue, Log, Process, Span, SpanRef, Time, ValueType};
+use crate::ingest::refusals::Refusals;
 use crate::receivers::Converted;
 use crate::receivers::grouped::{Grouped, padded, pair, take_scope, take_text, text};
-use crate::refusals::Refusals;
-use crate::utf8::lossy;
+use crate::text::utf8::lossy;
 
 /// Attributes of a resource that have another name in OpenTelemetry.
 const HOST: &str = "hostname";

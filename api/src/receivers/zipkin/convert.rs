@@ -8,9 +8,9 @@ use opentelemetry_proto::tonic::trace::v1::{Span as OtlpSpan, Status};
 use serde_json::Value as Json;
 
 use super::{Annotation, Endpoint, Kind, Span};
+use crate::ingest::refusals::Refusals;
 use crate::receivers::Converted;
 use crate::receivers::grouped::{Grouped, padded, pair, take_scope, take_text, text};
-use crate::refusals::Refusals;
 
 /// Beginnings of the names that OpenTelemetry gives to attributes of a resource. Zipkin has only tags.
 const OF_RESOURCE: [&str; 12] = [

@@ -5,9 +5,9 @@ use super::convert::convert;
 use super::old::{OldTag, modern};
 use super::{Annotation, Endpoint, Kind, Span};
 use crate::error::ApiError;
-use crate::json_body;
+use crate::ingest::refusals::{INVALID, Refusals};
 use crate::receivers::Converted;
-use crate::refusals::{INVALID, Refusals};
+use crate::text::json_body;
 
 /// Reason why a span cannot be read.
 type Result<T> = std::result::Result<T, String>;

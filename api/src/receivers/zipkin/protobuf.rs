@@ -6,9 +6,9 @@ use prost::Message;
 use super::convert::convert;
 use super::{Annotation, Endpoint, Kind, Span};
 use crate::error::ApiError;
+use crate::ingest::refusals::Refusals;
 use crate::receivers::Converted;
-use crate::refusals::Refusals;
-use crate::utf8::lossy;
+use crate::text::utf8::lossy;
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct ListOfSpans {

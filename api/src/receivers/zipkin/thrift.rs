@@ -7,10 +7,10 @@ use super::old::{OldTag, modern};
 use super::protobuf::address;
 use super::{Annotation, Endpoint, Span};
 use crate::error::ApiError;
+use crate::ingest::refusals::Refusals;
 use crate::receivers::Converted;
 use crate::receivers::thrift::{Encoding, Kind, Reader};
-use crate::refusals::Refusals;
-use crate::utf8::lossy;
+use crate::text::utf8::lossy;
 
 type Result<T> = std::result::Result<T, ApiError>;
 

@@ -7,7 +7,7 @@ use trine_actors::meta::{self, Rotation, Setting, TokenRecord, TokenValue};
 use trine_actors::{Cluster, Refusal};
 use trine_api::backend::NotChanged;
 use trine_api::credentials::{SCOPES, hash_of, new_token};
-use trine_api::tenant::check_name;
+use trine_api::request::tenant::check_name;
 use trine_protocol::admin::{
     AdminAccess, AdminRefused, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret,
 };

@@ -4,7 +4,7 @@ use trine_actors::meta::{self, MetaState, MoveState, OperationState, Steering, W
 use trine_actors::ruler::{BackfillError, BackfillWish, PastRules};
 use trine_actors::{Cluster, Refusal};
 use trine_api::backend::{NotChanged, OperationChange};
-use trine_api::tenant::{TENANT_DEFAULT, check_name};
+use trine_api::request::tenant::{TENANT_DEFAULT, check_name};
 use trine_protocol::admin::{
     AdminBackfill, AdminMove, AdminMoveState, AdminOperation, AdminOperationState, AdminOperations, AdminShare,
     OperationKind, OperationRequest,

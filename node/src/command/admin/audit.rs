@@ -1,7 +1,7 @@
 //! `trine admin audit`.
 use serde_json::Value;
 use trine_api::credentials::{AUDIT_SOURCE, AuditRecord};
-use trine_api::tenant::TENANT_HEADER;
+use trine_api::request::tenant::TENANT_HEADER;
 
 use super::super::columns::listed;
 use super::super::out;

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use trine_actors::meta::{ImportedLimits, LimitsSource, SettingsChange, import_limits};
-use trine_api::tenant::check_name;
+use trine_api::request::tenant::check_name;
 use trine_protocol::admin::{AdminLimit, AdminLimits, SettingsRequest};
 use trine_query::yaml;
 

@@ -1,0 +1,7 @@
+//! Text of requests and replies: JSON, numbers, broken UTF-8, and advice on names and units. Pure.
+pub mod dotted;
+pub(crate) mod json;
+pub(crate) mod json_body;
+pub(crate) mod number;
+pub(crate) mod units;
+pub(crate) mod utf8;
