@@ -1,9 +1,11 @@
-//! The task by which the metadata's leader places replicas and leaders, and drives operations. [`crate::planner`] decides what
+//! The task by which the metadata's leader places replicas and leaders, and drives operations. [`crate::placement::planner`] decides what
 //! goes where.
 mod automatic;
 mod decide;
 mod drained;
 mod known;
+pub(crate) mod majority;
+pub(crate) mod status;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,13 +19,14 @@ pub use decide::{Decision, decide};
 pub use drained::farewell;
 pub(crate) use known::Known;
 
-use crate::clock::unix_ms;
+use drained::Drained;
+
 use crate::context::NodeContext;
 use crate::error::chain;
 use crate::gossip::Peer;
+use crate::host::clock::unix_ms;
 use crate::meta::{self, Command, LeavingReplica, META_SHARD, MetaState, Setting, SettingsRows, ShardRecord};
-use crate::planner::{Goals, Policy, Situation};
-use drained::Drained;
+use crate::placement::planner::{Goals, Policy, Situation};
 
 /// Interval at which the nodes are asked while nothing moves, and while something does.
 const ASK_EVERY: Duration = Duration::from_secs(10);

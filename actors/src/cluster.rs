@@ -49,18 +49,18 @@ use trine_store::shard::PartOutcome;
 
 use crate::config::ClusterConfig;
 use crate::context::NodeContext;
+use crate::context::registers::ClusterRegisters;
+use crate::error::wire_text::Refusal;
 use crate::error::{Error, PeerError, WriteError};
-use crate::healing::Healing;
-use crate::limits::{OverRate, TenantLimits, Usage};
+use crate::host::healing::Healing;
+use crate::ingest::limits::{OverRate, TenantLimits, Usage};
+use crate::ingest::spread::{NotSettled, SpreadView};
 use crate::meta::{self, MetaState};
-use crate::registers::ClusterRegisters;
 use crate::rpc::{answer, proto};
-use crate::spread::{NotSettled, SpreadView};
-use crate::words::Refusal;
 
+pub use crate::backup_jobs::BackupWish;
+pub use crate::balancer::status::resident_bytes;
 pub use crate::context::{LiveNodes, NotReady, Replayed};
-pub use crate::status::resident_bytes;
-pub use crate::tasks::BackupWish;
 pub use access::TokenError;
 pub use deletions::{DeleteError, LineDeleteError, NotApplied};
 pub use flush::Flushed;
@@ -120,7 +120,7 @@ impl Cluster {
         }
     }
 
-    /// Writes the parts of one request, all of one tenant and signal: see [`crate::router::Router::write`].
+    /// Writes the parts of one request, all of one tenant and signal: see [`crate::ingest::router::Router::write`].
     pub async fn write(&self, parts: Vec<(u32, Bytes)>) -> Result<Vec<PartOutcome>, WriteError> {
         let on_their_way = self.services.ledger.intake.begin(parts.iter().map(|(_, part)| part));
         let outcomes = self.services.router.write(parts).await?;
@@ -128,7 +128,7 @@ impl Cluster {
         Ok(outcomes)
     }
 
-    /// Counts facts that were refused before they became parts: see [`crate::ledger::Intake::reject`].
+    /// Counts facts that were refused before they became parts: see [`crate::integrity::ledger::Intake::reject`].
     pub fn reject(&self, tenant: &str, signal: Signal, reason: &'static str, facts: u64) {
         self.services.ledger.intake.reject(tenant, signal, reason, facts);
     }
@@ -198,7 +198,7 @@ impl Cluster {
     /// possible when that is 0. Gives the beginning.
     pub async fn spread(&self, tenant: &str, stream: &[u8], slots: u16, from_ns: i64) -> Result<i64, meta::Error> {
         let from_ns = self.services.spreader.spread(tenant, stream, slots, from_ns).await?;
-        let stream = crate::spread::text_of(stream);
+        let stream = crate::ingest::spread::text_of(stream);
         tracing::info!(tenant, stream, slots, from_ns, "spreading a log stream on request");
         Ok(from_ns)
     }
@@ -222,7 +222,7 @@ impl Cluster {
     /// Replicas that stopped by themselves and were opened again, since the process started: over their storage, and
     /// over panics.
     pub fn reopened(&self) -> [(&'static str, u64); 2] {
-        self.services.steward.reopened()
+        self.services.reconciler.reopened()
     }
 
     /// Shows another certificate to other nodes, in new connections.
@@ -253,7 +253,7 @@ impl Cluster {
     }
 
     /// The account of the disk.
-    pub fn disk(&self) -> &crate::disk::DiskGuard {
+    pub fn disk(&self) -> &crate::host::disk::DiskGuard {
         &self.context.disk
     }
 
@@ -273,7 +273,7 @@ impl Cluster {
     }
 
     /// Counts of blocked threads.
-    pub fn watchdog(&self) -> &crate::watchdog::Watchdog {
+    pub fn watchdog(&self) -> &crate::host::watchdog::Watchdog {
         &self.context.watchdog
     }
 
@@ -348,7 +348,7 @@ impl Cluster {
 
     /// Replicas whose replacement this node has brought to its end, since the process started.
     pub fn replicas_replaced(&self) -> u64 {
-        self.services.steward.replaced()
+        self.services.reconciler.replaced()
     }
 
     /// Counts of what new replicas on this node have fetched since the process started.

@@ -1,4 +1,6 @@
 //! Settings of a node's part in the cluster. `node` fills it from file, environment and flags.
+pub(crate) mod retention_periods;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;

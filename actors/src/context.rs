@@ -1,8 +1,11 @@
 //! Configuration, identity and handles of a running node. Every service holds them, and each one owns its own state.
+pub(crate) mod background;
 mod commands;
+pub(crate) mod file_settings;
 mod leaders;
 mod presence;
 mod progress;
+pub mod registers;
 mod slots;
 mod waiting;
 mod work;
@@ -18,21 +21,20 @@ use trine_store::model::{Demotions, SLOTS, Slot, Spreads};
 use trine_store::shard::ShardView;
 use trine_store::wal::Wal;
 
-use crate::budget::Budget;
-use crate::clock::unix_ms;
-use crate::clocks::Clocks;
+use self::file_settings::FileSettings;
 use crate::config::ClusterConfig;
-use crate::declared::Declared;
-use crate::disk::DiskGuard;
 use crate::gossip::{self, Gossip};
-use crate::healing::Healing;
-use crate::identity::Identity;
-use crate::level::{Level, speaks_tls};
+use crate::host::budget::Budget;
+use crate::host::clock::unix_ms;
+use crate::host::clock_skew::ClockSkew;
+use crate::host::disk::DiskGuard;
+use crate::host::healing::Healing;
+use crate::host::identity::Identity;
+use crate::host::level::{Level, speaks_tls};
+use crate::host::watchdog::Watchdog;
 use crate::meta::{MetaMachine, MetaState, NodeRecord};
-use crate::rpc::Peers;
-use crate::rpc::proto;
+use crate::rpc::{Peers, proto};
 use crate::shard::{Fetches, Pool, SealCounts, ShardHandle};
-use crate::watchdog::Watchdog;
 
 pub(crate) use commands::COMMAND_PATIENCE;
 use leaders::LeaderHints;
@@ -89,10 +91,10 @@ pub(crate) struct NodeContext {
     pub(crate) boot: Arc<BootProgress>,
     pub(crate) budget: Arc<Budget>,
     pub(crate) disk: Arc<DiskGuard>,
-    pub(crate) clocks: Clocks,
+    pub(crate) clocks: ClockSkew,
     pub(crate) presence: Presence,
     /// Settings that the files of the nodes agree on. They count while the cluster has no table of settings.
-    pub(crate) declared: ArcSwapOption<Declared>,
+    pub(crate) declared: ArcSwapOption<FileSettings>,
     /// Pool of the shards: encoding and sealing. Queries have another one, so that neither starves the other.
     pub(crate) pool: Pool,
     pub(crate) seals: Arc<SealCounts>,
@@ -138,7 +140,7 @@ impl NodeContext {
             boot: Arc::new(BootProgress::default()),
             budget: Arc::new(Budget::new(config.memory_budget_bytes)),
             disk: Arc::new(DiskGuard::new(&config.data_dir, &config.node_name, config.disk_reserve_bytes)),
-            clocks: Clocks::new(config.future_ms_max),
+            clocks: ClockSkew::new(config.future_ms_max),
             presence: Presence::default(),
             declared: ArcSwapOption::default(),
             pool: Pool::new(config.pool_threads),

@@ -1,4 +1,5 @@
 //! Finding other nodes: the entries of `cluster.join`, with the addresses that they lead to now.
+pub mod generated_key;
 mod kubernetes;
 mod source;
 mod srv;

@@ -1,4 +1,6 @@
 //! Errors of the cluster layer: facts with their ids; `api` words them for each protocol.
+pub mod wire_text;
+
 use std::num::ParseIntError;
 use std::path::{Path, PathBuf};
 use std::str::Utf8Error;
@@ -7,7 +9,7 @@ use std::time::Duration;
 
 pub use trine_store::error_chain as chain;
 
-use crate::words::{Reason, Refusal};
+use self::wire_text::{Reason, Refusal};
 
 /// Boot and background errors.
 #[derive(Debug, thiserror::Error)]

@@ -9,13 +9,13 @@ use trine_collect::relabel::{self, LabelPairs, Rule};
 use trine_store::model::{SLOTS, Slot};
 use trine_store::shard::{Conflict, PartOutcome};
 
-use crate::healing::{self, Kind, Record, State};
-use crate::identity::Identity;
+use crate::error::wire_text::{Reason, Refusal};
+use crate::host::healing::{self, Kind, Record, State};
+use crate::host::identity::Identity;
 use crate::meta::{self, Command, Export, META_SHARD, MetaState, NodeRecord};
-use crate::planner::{self, Goals, NodeFacts, Policy, Situation};
+use crate::placement::planner::{self, Goals, NodeFacts, Policy, Situation};
 use crate::rpc::proto;
 use crate::shard::EntryReply;
-use crate::words::{Reason, Refusal};
 use crate::{backup, balancer, gossip, rpc, scatter};
 
 /// Name and function of a decoder.

@@ -16,10 +16,11 @@ use trine_raft::Address;
 
 pub(crate) use hostile::{receive, sample_datagrams};
 
-use crate::error::Error;
-use crate::level::speaks_tls;
-use crate::meta::NodeRecord;
 use transport::{KeyedTransport, Senders};
+
+use crate::error::Error;
+use crate::host::level::speaks_tls;
+use crate::meta::NodeRecord;
 
 /// State of a live peer, as it announces it.
 #[derive(Clone, Debug, PartialEq, Eq)]

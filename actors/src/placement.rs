@@ -1,4 +1,6 @@
 //! Memberships of groups: pure decisions that bring raft to what the metadata says.
+pub mod planner;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::meta::{ReplicaRecord, ShardRecord};

@@ -17,13 +17,13 @@ pub(crate) use self::states::{own_targets, targets};
 use trine_collect::scrape::{Ground, Memory, Policy, Samples, Terms};
 use trine_store::shard::ShardView;
 
-use crate::clock::unix_ms;
 use crate::config::RulerClock;
 use crate::context::NodeContext;
-use crate::ledger::NodeLedger;
-use crate::limits::Limits;
+use crate::host::clock::unix_ms;
+use crate::ingest::limits::Limits;
+use crate::ingest::router::Router;
+use crate::integrity::ledger::NodeLedger;
 use crate::meta::Setting;
-use crate::router::Router;
 use crate::shard::Room;
 
 /// Time limit of the query for the last scrapes. The targets of a new owner wait for it.

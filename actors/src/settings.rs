@@ -16,12 +16,12 @@ use tracing::{info, warn};
 
 pub(crate) use estimate::frees_bytes;
 
-use crate::ages::{Ages, RulesByTenant};
 use crate::config::ClusterConfig;
+use crate::config::retention_periods::{RetentionPeriods, RulesByTenant};
 use crate::context::NodeContext;
-use crate::declared::Declared;
+use crate::context::file_settings::FileSettings;
 use crate::error::chain;
-use crate::level::Level;
+use crate::host::level::Level;
 use crate::meta::{Command, MetaState, Setting, SettingValue, SettingsRows, SettingsTable};
 use crate::rpc::proto;
 use crate::shard::Expiry;
@@ -37,7 +37,7 @@ const JOIN_PATIENCE: Duration = Duration::from_secs(60);
 /// The settings that a cluster is founded with. `None` for an open cluster, whose table can wait for the files of all nodes.
 pub(crate) fn founding_rows(config: &ClusterConfig) -> Option<SettingsRows> {
     let mode = Some(config.named.first_access_mode).filter(|mode| *mode > 0)?;
-    let mut rows = SettingsRows::new(&Ages::from(&config.retention), config.replication_factor as u64);
+    let mut rows = SettingsRows::new(&RetentionPeriods::from(&config.retention), config.replication_factor as u64);
     rows.cluster.insert(Setting::AccessMode, SettingValue::Number(mode));
     Some(rows)
 }
@@ -67,7 +67,7 @@ struct Keeper {
     context: Arc<NodeContext>,
     expiry: Arc<Expiry>,
     /// Settings in the files of the nodes.
-    known: BTreeMap<u64, Declared>,
+    known: BTreeMap<u64, FileSettings>,
     /// Log index up to which each node had applied the metadata when it was asked.
     indexes: BTreeMap<u64, u64>,
     asked: Option<Instant>,
@@ -92,7 +92,7 @@ impl Keeper {
         // A node that was away may have a table of the past, with a shorter retention than today's.
         let is_current = self.indexes.values().all(|index| *index <= self.context.meta_index());
         let meta = self.context.meta();
-        let declared = Declared::agree(&self.known, &members, &live).map(Arc::new);
+        let declared = FileSettings::agree(&self.known, &members, &live).map(Arc::new);
         self.context.declared.store(declared.clone());
         let now_ms = self.context.clocks.median_ms(meta.nodes_in_use());
         let mut ages = declared.filter(|_| is_current && !meta.is_unconfirmed()).map(|declared| match &meta.settings {
@@ -109,7 +109,7 @@ impl Keeper {
         {
             trail::keep(own_tenant, streams, ages, Arc::make_mut(&mut rules));
         }
-        self.expiry.set(ages.map(Arc::<Ages>::new).zip(now_ms), rules);
+        self.expiry.set(ages.map(Arc::<RetentionPeriods>::new).zip(now_ms), rules);
         if let Some(table) = &meta.settings
             && !std::mem::replace(&mut self.told, true)
         {
@@ -129,7 +129,7 @@ impl Keeper {
         let me = self.context.node_id();
         self.known.retain(|node, _| members.contains(node));
         self.indexes.retain(|node, _| members.contains(node));
-        self.known.insert(me, Declared::from(&self.context.config));
+        self.known.insert(me, FileSettings::from(&self.context.config));
         let asks = members.intersection(live).filter(|node| **node != me).map(|node| ask(&self.context, *node));
         for (node, answer) in join_all(asks).await {
             match answer {
@@ -152,7 +152,7 @@ impl Keeper {
             return;
         }
         // A dead node may have the longest retention, so it counts as if it were alive.
-        let Some(declared) = Declared::agree(&self.known, members, members) else { return };
+        let Some(declared) = FileSettings::agree(&self.known, members, members) else { return };
         let rows = SettingsRows::new(&declared.ages, declared.replication_factor as u64);
         match self.context.meta_propose(&Command::StartSettings { rows }).await {
             Ok(_) => info!(nodes = meta.nodes.len(), "the cluster has settings now; files no longer count for them"),
@@ -177,7 +177,7 @@ impl Keeper {
 
 enum Answer {
     Declared {
-        declared: Declared,
+        declared: FileSettings,
         metadata_index: u64,
     },
     /// Its release does not know the question.
@@ -193,7 +193,7 @@ async fn ask(context: &NodeContext, node: u64) -> (u64, Answer) {
             let reply = reply.into_inner();
             context.clocks.note(node, i64::try_from(reply.unix_ms).unwrap_or(i64::MAX));
             let metadata_index = reply.metadata_index;
-            let declared = Declared::try_from(reply);
+            let declared = FileSettings::try_from(reply);
             declared.map_or(Answer::OldRelease, |declared| Answer::Declared { declared, metadata_index })
         }
         Ok(Err(status)) if status.code() == tonic::Code::Unimplemented => Answer::OldRelease,

@@ -13,7 +13,6 @@ mod generator;
 mod handle;
 mod healer;
 mod hot;
-mod keeper;
 mod load;
 mod machine;
 mod mark;
@@ -24,8 +23,10 @@ mod registers;
 mod repair;
 mod replica;
 mod reply;
+pub(crate) mod retired_replica;
 mod room;
 mod seal_policy;
+mod sealer;
 mod stream_ages;
 
 pub(crate) use actor::LedgerCut;

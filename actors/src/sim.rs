@@ -3,4 +3,4 @@
 pub use crate::balancer::{Decision, decide, farewell};
 pub use crate::cluster::founding::{Move, Sight, next_move};
 pub use crate::discovery::Seed;
-pub use crate::steward::disk::{Condition, Loss, Traces, judge};
+pub use crate::reconciler::disk::{Condition, Loss, Traces, judge};

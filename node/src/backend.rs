@@ -62,8 +62,8 @@ fn write_error(error: trine_actors::WriteError) -> WriteError {
     }
 }
 
-fn over_rate(over: trine_actors::limits::OverRate) -> OverRate {
-    let trine_actors::limits::OverRate { per_second, burst, retry_after } = over;
+fn over_rate(over: trine_actors::ingest::limits::OverRate) -> OverRate {
+    let trine_actors::ingest::limits::OverRate { per_second, burst, retry_after } = over;
     OverRate { per_second, burst, retry_after }
 }
 

@@ -9,7 +9,7 @@ use super::copy::read_checked;
 use super::directory::{Directory, names, read_document, read_entries, write_document};
 use super::error::BackupError;
 use super::verify::Meter;
-use crate::level::Level;
+use crate::host::level::Level;
 
 /// One backup. Times are Unix ms.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -16,7 +16,7 @@ use super::catalogue::{Catalogue, time_text};
 use super::directory::{Directory, names, read_entries, read_export};
 use super::error::BackupError;
 use super::point::Point;
-use crate::level::Level;
+use crate::host::level::Level;
 use crate::meta::{LineDelete, LineDeleteState, MetaState};
 
 /// Kind of an entry that deletes series: its second byte.

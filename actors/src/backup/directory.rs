@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use trine_store::shard::{ArchivedLog, BlockEntry, Manifest};
 
 use super::error::BackupError;
-use crate::level::Level;
+use crate::host::level::Level;
 use crate::meta::{Export, decode_export};
 
 const MARKER: &str = "trine-backup";

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use crate::level::Level;
+use crate::host::level::Level;
 
 /// Paths are shown as the operator gave them.
 #[derive(Debug, thiserror::Error)]

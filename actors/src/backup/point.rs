@@ -14,7 +14,7 @@ use super::error::BackupError;
 use super::tail::{Archive, Stretch};
 use super::verify::{Meter, Verification};
 use crate::error::chain;
-use crate::level::Level;
+use crate::host::level::Level;
 use crate::meta::{Export, MetaState};
 
 /// Bytes that are read back before a restore begins. Damage in the rest shows while the cluster fills up.

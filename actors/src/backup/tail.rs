@@ -16,7 +16,7 @@ use trine_store::shard::ArchivedLog;
 use super::catalogue::{Catalogue, LogFile};
 use super::directory::{Directory, decode_document, encode_document, read};
 use super::error::BackupError;
-use crate::level::Level;
+use crate::host::level::Level;
 use crate::meta::DoneSplit;
 
 /// The newest entries of a shard's log, which are too few for a file of their own.

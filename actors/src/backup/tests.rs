@@ -10,7 +10,7 @@ use trine_store::shard::{ArchivedLog, BlockEntry, LogPosition, Manifest};
 
 use super::catalogue::LogFile;
 use super::*;
-use crate::level::Level;
+use crate::host::level::Level;
 use crate::meta::{Export, encode_export};
 
 /// Makes a backup of one shard at a log index, with one block of its own and one that all backups have.

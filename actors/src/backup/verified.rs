@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::directory::{Directory, read_document, write_document};
 use super::error::BackupError;
-use crate::level::Level;
+use crate::host::level::Level;
 
 const FILE: &str = "verified";
 /// Damaged files that are noted. Later verifications find the others again.

@@ -2,11 +2,11 @@
 use std::collections::BTreeSet;
 
 use super::decide::runs;
-use crate::level::number_of;
+use crate::host::level::number_of;
 use crate::meta::{
     Command, MetaState, NewOperation, Operation, OperationState, Setting, TaskKind, Why, Work, even_cuts, hours_of,
 };
-use crate::planner::{Goals, NodeFacts, Situation, plan};
+use crate::placement::planner::{Goals, NodeFacts, Situation, plan};
 
 /// Modes of [`Setting::BalanceMode`].
 const REPAIR: u64 = 1;
@@ -157,7 +157,7 @@ fn lacks_none(situation: &Situation<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ages::Ages;
+    use crate::config::retention_periods::RetentionPeriods;
     use crate::meta::{NodeRecord, SettingsChange, SettingsRows, SettingsTable};
 
     #[test]
@@ -173,8 +173,10 @@ mod tests {
             version: version.to_owned(),
         };
         meta.nodes.insert(1, node(1, "1+level.2"));
-        meta.settings =
-            Some(SettingsTable { rows: SettingsRows::new(&Ages::default(), 3), ..SettingsTable::default() });
+        meta.settings = Some(SettingsTable {
+            rows: SettingsRows::new(&RetentionPeriods::default(), 3),
+            ..SettingsTable::default()
+        });
         let set = |meta: &mut MetaState, name: &str, text: &str| {
             let change = SettingsChange::parse(None, [(name, text)]).unwrap();
             let table = meta.settings.as_mut().unwrap();

@@ -3,11 +3,11 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::automatic;
-use crate::level::Level;
+use crate::host::level::Level;
 use crate::meta::{
     Command, MetaState, MoveRecord, MoveState, Operation, OperationState, ShardRecord, Steering, Why, Work,
 };
-use crate::planner::{Goals, Move, Plan, ShardVotes, Situation, next_moves, plan, plan_leaders};
+use crate::placement::planner::{Goals, Move, Plan, ShardVotes, Situation, next_moves, plan, plan_leaders};
 
 /// Commands for the metadata, in their order.
 #[derive(Clone, Debug, Default)]

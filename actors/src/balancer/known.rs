@@ -1,13 +1,13 @@
 //! Facts that the nodes report of themselves, as the planner needs them.
 use std::collections::BTreeMap;
 
-use crate::clock::unix_ms;
+use crate::balancer::majority::Statuses;
+use crate::balancer::status::statuses;
 use crate::context::NodeContext;
-use crate::majority::Statuses;
+use crate::host::clock::unix_ms;
 use crate::meta::META_SHARD;
-use crate::planner::{NodeFacts, ShardFacts};
+use crate::placement::planner::{NodeFacts, ShardFacts};
 use crate::rpc::proto;
-use crate::status::statuses;
 
 /// Facts of all nodes and shards at one time.
 #[derive(Clone, Debug, Default)]

@@ -6,7 +6,7 @@ use super::upgrade::{UpgradeError, unfinished};
 use super::{ADMIN_TIMEOUT, Cluster};
 use crate::context::TellAccess;
 use crate::error::PeerError;
-use crate::level::Level;
+use crate::host::level::Level;
 use crate::meta::{self, Command, MetaState, Rotation, Setting, TokenRecord, Tokens};
 use crate::rpc::{answer, proto};
 

@@ -4,8 +4,8 @@ use tracing::info;
 
 use super::{Cluster, OperationError};
 use crate::backup::{BackupHealth, Overview};
+use crate::backup_jobs::{blocking, directory_of};
 use crate::meta::Command;
-use crate::tasks::{blocking, directory_of};
 
 impl Cluster {
     /// The backups in a directory, or in that of the last backup or restore.

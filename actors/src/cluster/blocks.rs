@@ -16,9 +16,9 @@ pub use table::{BlockTable, BlockWindow, ShardBlocks};
 use super::{ADMIN_TIMEOUT, Cluster};
 use crate::context::NodeContext;
 use crate::error::PeerError;
+use crate::error::wire_text::Refusal;
 use crate::rpc::{answer, proto};
 use crate::shard::ShardHandle;
-use crate::words::Refusal;
 
 /// Between two looks at whether blocks have been rewritten.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);

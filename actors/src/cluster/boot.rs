@@ -17,13 +17,13 @@ use self::entering::enter_cluster;
 use self::running::run_services;
 use super::services::Services;
 use super::{Cluster, preflight};
-use crate::clock::unix_ms;
 use crate::config::ClusterConfig;
 use crate::context::{NodeContext, NodeLog};
 use crate::discovery::{self, Source};
 use crate::error::{Error, chain, io_error};
 use crate::gossip::{Gossip, Own, Peer};
-use crate::healing::Healing;
+use crate::host::clock::unix_ms;
+use crate::host::healing::Healing;
 use crate::meta::NodeRecord;
 
 /// Replica id of the founder in the metadata group.

@@ -3,11 +3,11 @@ use trine_store::limits::DeleteSeries;
 
 use super::Cluster;
 use super::upgrade::{UpgradeError, unfinished};
-use crate::deletions::delete_series;
-pub use crate::deletions::{DeleteError, NotApplied};
-use crate::level::Level;
-use crate::line_deletes::advance;
+use crate::host::level::Level;
 use crate::meta::{self, Command, LineDelete, LineDeleteChange, LineDeleteState, Setting};
+use crate::retention::deletions::delete_series;
+pub use crate::retention::deletions::{DeleteError, NotApplied};
+use crate::retention::line_deletes::advance;
 
 /// Failure to delete log lines, or to cancel that.
 #[derive(Debug, thiserror::Error)]
@@ -40,7 +40,7 @@ impl Cluster {
     ) -> Result<u64, LineDeleteError> {
         let (made_ms, id) = (self.time_of_change().await?, rand::random());
         let meta = self.context.meta();
-        let table = meta.settings.as_ref().ok_or(meta::Error::Refused(crate::words::Refusal::NoSettings))?;
+        let table = meta.settings.as_ref().ok_or(meta::Error::Refused(crate::error::wire_text::Refusal::NoSettings))?;
         let due_ms = made_ms.saturating_add(table.rows.get(Some(tenant), Setting::LogsCancelPeriod));
         let (tenant, query, state) = (tenant.to_owned(), query.to_owned(), LineDeleteState::Hiding);
         let request = LineDelete { id, tenant, query, start_ns, end_ns, made_ms, due_ms, state };

@@ -4,7 +4,7 @@ use tracing::info;
 use trine_store::model::{Demotion, Demotions, LabelOfMetric};
 
 use super::Cluster;
-use crate::clock::unix_ns;
+use crate::host::clock::unix_ns;
 use crate::meta::{self, Command, DemotionRecord, LEAD_MS, Reply};
 
 const NS_PER_MS: i64 = 1_000_000;

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use tracing::{debug, info};
 
+use crate::balancer::status::statuses;
 use crate::config::ClusterConfig;
 use crate::context::NodeContext;
 use crate::error::chain;
-use crate::level::Level;
+use crate::host::level::Level;
 use crate::meta::Command;
-use crate::status::statuses;
 
 const VOTERS_MIN: usize = 3;
 /// Interval at which the metadata's leader counts the voters.

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 
 use crate::discovery::Seed;
 use crate::gossip::{Peer, Peers};
-use crate::identity::ANY_CLUSTER;
+use crate::host::identity::ANY_CLUSTER;
 
 /// Knowledge of a node without a cluster.
 #[derive(Clone, Debug)]

@@ -10,13 +10,13 @@ use tracing::{debug, info, warn};
 use super::maintenance::Roll;
 use super::stateful_set::Scale;
 use super::{Cluster, scale_in};
-use crate::clock::unix_ms;
+use crate::balancer::majority::{MajorityLoss, Missing};
 use crate::context::NodeContext;
 use crate::error::{PeerError, chain};
-use crate::level::Level;
-use crate::majority::{MajorityLoss, Missing};
+use crate::host::clock::unix_ms;
+use crate::host::level::Level;
 use crate::meta::{Command, META_SHARD, MetaState};
-use crate::steward::heir;
+use crate::reconciler::heir;
 
 /// Interval at which a node looks for leaders that it has to hand over.
 const LOOK_EVERY: Duration = Duration::from_millis(200);

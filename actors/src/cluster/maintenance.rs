@@ -7,13 +7,13 @@ use tracing::info;
 
 use super::upgrade::unfinished;
 use super::{Cluster, UpgradeError};
-use crate::clock::unix_ms;
+use crate::balancer::majority::{Absent, MajorityLoss, Statuses, loss_without, stuck_without};
+use crate::balancer::status::statuses;
 use crate::context::NodeContext;
-use crate::level::Level;
-use crate::majority::{Absent, MajorityLoss, Statuses, loss_without, stuck_without};
+use crate::error::wire_text::Refusal;
+use crate::host::clock::unix_ms;
+use crate::host::level::Level;
 use crate::meta::{self, Command, MetaState, StopPermit};
-use crate::status::statuses;
-use crate::words::Refusal;
 
 /// Number of retries of a reservation that meets other ones.
 const RETRIES_MAX: u32 = 2;

@@ -8,15 +8,15 @@ use futures::stream::FuturesUnordered;
 use tracing::{error, info, warn};
 
 use crate::balancer::{Known, policy_of};
-use crate::clock::unix_ms;
 use crate::context::NodeContext;
 use crate::error::chain;
-use crate::identity::Identity;
-use crate::level::Level;
+use crate::error::wire_text::Refusal;
+use crate::host::clock::unix_ms;
+use crate::host::identity::Identity;
+use crate::host::level::Level;
 use crate::meta::{self, Command, META_SHARD, NewOperation, NodeRecord, Reply, Work};
-use crate::planner::{Goals, Situation, cannot_drain};
+use crate::placement::planner::{Goals, Situation, cannot_drain};
 use crate::rpc::proto;
-use crate::words::Refusal;
 
 /// Time limit for a node to show that it is alive.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(3);
@@ -237,7 +237,7 @@ impl NodeContext {
         // A copy of the metadata that knows the end of this node also knows its former replicas.
         let has_none =
             meta.gone.contains_key(&self.node_id()) && meta.aside.values().all(|aside| aside.node != self.node_id());
-        match if has_none { Ok(()) } else { crate::salvage::hand_over(self, &members).await } {
+        match if has_none { Ok(()) } else { crate::reconciler::salvage::hand_over(self, &members).await } {
             Ok(()) => self.end_as_gone(reason),
             Err(error) => {
                 warn!(%error, "this node no longer belongs to the cluster, and has not handed over its facts yet")
@@ -277,7 +277,7 @@ mod tests {
     fn a_removed_node_only_joins_its_cluster_again() {
         let dir = tempfile::tempdir().unwrap();
         let before = Identity { cluster: "c".to_owned(), meta_replica: 4, ..Identity::draw("n1", "") };
-        let healing = crate::healing::Healing::open(dir.path()).unwrap();
+        let healing = crate::host::healing::Healing::open(dir.path()).unwrap();
         let config = crate::cluster::tests::config(dir.path(), &[]);
         NodeContext::new(config, before.clone(), healing).return_as_new();
         let after = Identity::read(dir.path()).unwrap();

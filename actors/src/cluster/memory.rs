@@ -32,7 +32,7 @@ impl Services {
         ];
         let share =
             |(name, used_bytes, max_bytes): (&str, _, _)| MemoryShare { name: name.into(), used_bytes, max_bytes };
-        StatusReply { memory_shares: memory_shares.map(share).into(), ..crate::status::status(context) }
+        StatusReply { memory_shares: memory_shares.map(share).into(), ..crate::balancer::status::status(context) }
     }
 }
 

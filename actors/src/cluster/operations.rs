@@ -8,20 +8,21 @@ use super::maintenance::loss_by_removal;
 use super::upgrade::unfinished;
 use super::{Cluster, RecoveryError, UpgradeError};
 use crate::backup::{BackupError, LaterDeletions, RestoreWish};
+use crate::backup_jobs::{BackupWish, plan_backup, plan_restore, plan_verify};
+use crate::balancer::majority::MajorityLoss;
 use crate::balancer::{Known, Pause, able_nodes, move_rate, operation_of, pause_of, policy_of};
-use crate::clock::unix_ms;
 use crate::context::size;
-use crate::level::Level;
-use crate::majority::MajorityLoss;
+use crate::error::wire_text::Refusal;
+use crate::host::clock::unix_ms;
+use crate::host::level::Level;
 use crate::meta::{
-    self, Command, MetaState, MoveState, NewOperation, NodeOptions, Operation, OperationState, Reply, ShardRecord,
-    Steering, Work,
+    self, Command, MetaState, MoveState, NewOperation, NewRestore, NodeOptions, Operation, OperationState, Reply,
+    ShardRecord, Steering, Task, TaskKind, Work, even_cuts,
 };
-use crate::meta::{NewRestore, Task, TaskKind, even_cuts};
-use crate::planner::{Forecast, Goals, Held, Lack, Move, Problem, Situation, cannot_drain, copies_max, forecast};
+use crate::placement::planner::{
+    Forecast, Goals, Held, Lack, Move, Problem, Situation, cannot_drain, copies_max, forecast,
+};
 use crate::ruler::{BackfillError, BackfillWish};
-use crate::tasks::{BackupWish, plan_backup, plan_restore, plan_verify};
-use crate::words::Refusal;
 
 /// Longest wait of a request for its operation to arrive in this node's metadata.
 const ARRIVAL_PATIENCE: Duration = Duration::from_secs(5);

@@ -13,8 +13,8 @@ use trine_raft::{ReplicaId, check_store};
 
 use crate::config::ClusterConfig;
 use crate::error::{Error, io_error};
-use crate::healing::{Found, Healing, Kind, Reason, State};
-use crate::identity::{ANY_CLUSTER, Identity};
+use crate::host::healing::{Found, Healing, Kind, Reason, State};
+use crate::host::identity::{ANY_CLUSTER, Identity};
 use crate::meta::{mend_export, read_export};
 
 /// Directories with a node's part of its cluster.
@@ -136,7 +136,7 @@ fn mend_metadata(dir: &Path, healing: &Healing) {
 
 /// Bytes that a node must be able to write when it starts. A start needs less.
 const PROBE_BYTES: usize = 1 << 20;
-/// The first release has a probe of another name, which [`crate::level`] may have taken from it.
+/// The first release has a probe of another name, which [`crate::host::level`] may have taken from it.
 const PROBE: &str = "write.test";
 
 /// Writes a file, syncs it and removes it.

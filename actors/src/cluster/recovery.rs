@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 use tracing::warn;
 
 use super::{Cluster, OperationError};
+use crate::balancer::majority::Statuses;
+use crate::balancer::status::statuses;
 use crate::error::PeerError;
-use crate::majority::Statuses;
+use crate::error::wire_text::Refusal;
 use crate::meta::{self, Command, MetaState, Recovery, Source};
 use crate::rpc::proto::ReplicaStatus;
-use crate::status::statuses;
-use crate::words::Refusal;
 
 /// Time limit for the recovered shards to have leaders. Their logs are applied first.
 const OPEN_PATIENCE: Duration = Duration::from_secs(60);

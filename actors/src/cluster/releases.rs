@@ -7,10 +7,10 @@ use tracing::{error, warn};
 
 use super::{ADMIN_TIMEOUT, EXIT_GONE};
 use crate::context::NodeContext;
-use crate::level::{Level, is_first_release, release_of};
+use crate::error::wire_text::Refusal;
+use crate::host::level::{Level, is_first_release, release_of};
 use crate::meta::NodeRecord;
 use crate::rpc::proto;
-use crate::words::Refusal;
 
 const NEVER_BESIDE: &str = "this release never runs beside 0.1.0; upgrade all nodes to 0.2.0 first, or stop all nodes \
                             and start them all with this release";

@@ -5,9 +5,9 @@ use tracing::info;
 
 use super::Cluster;
 use super::upgrade::unfinished;
-use crate::level::Level;
+use crate::error::wire_text::Refusal;
+use crate::host::level::Level;
 use crate::meta::{self, Command, StoredGroup, StoredGroups};
-use crate::words::Refusal;
 
 /// Failure to store or delete rule groups. The texts are for people.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

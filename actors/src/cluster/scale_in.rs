@@ -7,10 +7,10 @@ use tracing::{debug, info};
 
 use super::Cluster;
 use super::stateful_set::Scale;
-use crate::clock::unix_ms;
 use crate::context::NodeContext;
 use crate::error::chain;
-use crate::level::Level;
+use crate::host::clock::unix_ms;
+use crate::host::level::Level;
 use crate::meta::{Command, MetaState, NewOperation, Steering, Work};
 
 /// Interval at which a running node looks for a reason to read the scale.

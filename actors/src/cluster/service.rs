@@ -13,7 +13,7 @@ use super::services::Services;
 use super::{blocks, flush, settings, upgrade};
 use crate::context::NodeContext;
 use crate::error::chain;
-use crate::meta;
+use crate::error::wire_text::Refusal;
 use crate::rpc::MESSAGE_BYTES_MAX;
 use crate::rpc::outcome::to_proto;
 use crate::rpc::proto::node_server::{Node, NodeServer};
@@ -26,8 +26,7 @@ use crate::rpc::proto::{
     SubmitRequest, TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
 };
 use crate::scatter::{self, Reply};
-use crate::scraper;
-use crate::words::Refusal;
+use crate::{meta, scraper};
 
 /// Bytes of a block in one message.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -170,7 +169,7 @@ impl Node for NodeService {
     async fn delete(&self, request: Request<DeleteRequest>) -> Result<Response<DeleteReply>, Status> {
         let request = request.into_inner();
         self.check(request.to.as_ref())?;
-        let reply = crate::deletions::answer_delete(&self.context, &request).await;
+        let reply = crate::retention::deletions::answer_delete(&self.context, &request).await;
         reply.map(Response::new).map_err(|e| Status::invalid_argument(e.to_string()))
     }
 
@@ -268,7 +267,7 @@ impl Node for NodeService {
     async fn backup(&self, request: Request<StepRequest>) -> Result<Response<StepReply>, Status> {
         let request = request.into_inner();
         self.check(request.to.as_ref())?;
-        let done = crate::tasks::answer_step(&self.context, &self.services.archiver, &request.step).await;
+        let done = crate::backup_jobs::answer_step(&self.context, &self.services.archiver, &request.step).await;
         Ok(Response::new(StepReply { done: done.into() }))
     }
 

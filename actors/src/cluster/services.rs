@@ -1,24 +1,24 @@
-//! The services of a node. Each one owns its state; the steward and the background tasks start with the boot.
+//! The services of a node. Each one owns its state; the reconciler and the background tasks start with the boot.
 use std::sync::Arc;
 use std::time::Duration;
 
 use trine_collect::scrape::Scraper;
 
+use crate::backup_jobs::Archiver;
 use crate::context::NodeContext;
-use crate::generator::Generators;
-use crate::ledger::NodeLedger;
-use crate::limits::Limits;
-use crate::registers::ClusterRegisters;
-use crate::router::Router;
+use crate::context::registers::ClusterRegisters;
+use crate::ingest::generator::Generators;
+use crate::ingest::limits::Limits;
+use crate::ingest::router::Router;
+use crate::ingest::spread::Spreader;
+use crate::integrity::ledger::NodeLedger;
+use crate::integrity::scrub::Scrubber;
+use crate::reconciler;
+use crate::reconciler::salvage::Salvage;
 use crate::ruler::Ruler;
-use crate::salvage::Salvage;
 use crate::scatter::ClusterScatter;
 use crate::scraper::ClusterGround;
-use crate::scrub::Scrubber;
 use crate::shard::{Expiry, HotStreams, Merges, Room};
-use crate::spread::Spreader;
-use crate::steward;
-use crate::tasks::Archiver;
 
 pub(crate) struct Services {
     pub(super) router: Router,
@@ -27,7 +27,7 @@ pub(crate) struct Services {
     pub(super) spreader: Arc<Spreader>,
     pub(super) scrubber: Arc<Scrubber>,
     pub(super) ledger: Arc<NodeLedger>,
-    pub(super) steward: Arc<steward::Counts>,
+    pub(super) reconciler: Arc<reconciler::Counts>,
     /// Retention and time that leaders expire facts by.
     pub(super) expiry: Arc<Expiry>,
     /// Oldest times that all nodes have room for.
@@ -91,7 +91,7 @@ impl Services {
             spreader,
             scrubber: Arc::new(Scrubber::new(context.clone())),
             ledger,
-            steward: Arc::default(),
+            reconciler: Arc::default(),
             expiry: Arc::default(),
             room,
             merges: Arc::new(Merges::new(config.compaction_bytes_per_second)),

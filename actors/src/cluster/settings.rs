@@ -6,15 +6,15 @@ use trine_store::model::Signal;
 
 use super::upgrade::{UpgradeError, unfinished};
 use super::{ADMIN_TIMEOUT, Cluster};
-use crate::clock::unix_ms;
 use crate::context::NodeContext;
-use crate::declared::Declared;
+use crate::context::file_settings::FileSettings;
 use crate::error::PeerError;
-use crate::level::Level;
+use crate::error::wire_text::Refusal;
+use crate::host::clock::unix_ms;
+use crate::host::level::Level;
 use crate::meta::{self, ChangeRecord, Command, Reply, Setting, SettingsChange, SettingsTable};
 use crate::rpc::{answer, proto};
 use crate::settings::frees_bytes;
-use crate::words::Refusal;
 
 /// Longest wait of a request for its change to arrive in this node's metadata.
 const ARRIVAL_PATIENCE: Duration = Duration::from_secs(5);
@@ -128,7 +128,7 @@ pub(super) fn answer_settings(
         true => None,
         false => Some(meta::decode::<SettingsChange>("change of settings", &request.change)?),
     };
-    let reply = proto::SettingsReply::from(Declared::from(&context.config));
+    let reply = proto::SettingsReply::from(FileSettings::from(&context.config));
     let frees_bytes = change.map_or(0, |change| frees_bytes(context, &change));
     Ok(proto::SettingsReply { unix_ms: unix_ms(), frees_bytes, metadata_index: context.meta_index(), ..reply })
 }

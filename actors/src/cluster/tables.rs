@@ -2,8 +2,8 @@
 use std::time::Duration;
 
 use super::Cluster;
+use crate::error::wire_text::Refusal;
 use crate::meta::{self, Command, MetaState, Reply};
-use crate::words::Refusal;
 
 /// Longest wait of a request for its change to arrive in this node's metadata.
 const ARRIVAL_PATIENCE: Duration = Duration::from_secs(5);

@@ -9,10 +9,10 @@ use futures::future::join_all;
 use tracing::{info, warn};
 
 use super::{ADMIN_TIMEOUT, Cluster};
-use crate::clock::unix_ms;
 use crate::context::NodeContext;
 use crate::error::{Error, PeerError, chain, io_error};
-use crate::level::{Level, as_absent, let_first_release_in, number_of, shut_first_release_out};
+use crate::host::clock::unix_ms;
+use crate::host::level::{Level, as_absent, let_first_release_in, number_of, shut_first_release_out};
 use crate::meta::{self, Command, NodeRecord};
 use crate::rpc::{answer, proto};
 

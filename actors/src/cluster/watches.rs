@@ -11,9 +11,9 @@ use trine_store::wal::WalStats;
 
 use super::membership::update_own_record;
 use crate::context::{NodeContext, NodeLog};
+use crate::host::watchdog::{RuntimeKind, Watching};
+use crate::reconciler::end_process;
 use crate::shard::Arbiters;
-use crate::steward::end_process;
-use crate::watchdog::{RuntimeKind, Watching};
 
 /// Interval at which a node looks at itself.
 const LOOK_EVERY: Duration = Duration::from_millis(200);

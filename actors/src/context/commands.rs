@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 use trine_raft::ProposeError;
 
 use super::NodeContext;
+use crate::error::wire_text::Refusal;
 use crate::meta::{self, Command, Reply};
 use crate::rpc::{answer, proto};
-use crate::words::Refusal;
 
 /// Time limit for the metadata group to take a command.
 pub(crate) const COMMAND_PATIENCE: Duration = Duration::from_secs(10);

@@ -8,8 +8,8 @@ use super::command::{Command, Reply};
 use super::operations::MoveState;
 use super::settings::SettingsTable;
 use super::state::{LeavingReplica, MetaState, NodeRecord, ReplicaRecord, ShardRecord};
-use crate::level::{Level, number_of};
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
+use crate::host::level::{Level, number_of};
 
 fn replied(result: Result<Reply, Refusal>) -> Reply {
     result.unwrap_or_else(Reply::Refused)

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use super::command::Reply;
 use super::operations::{OperationState, Work};
 use super::state::MetaState;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
 
 /// Longest rule file. It travels in one entry of the metadata's log.
 const RULES_BYTES_MAX: usize = 1 << 20;

@@ -16,7 +16,7 @@ use super::state::NodeRecord;
 use super::stops::StopPermit;
 use super::tasks::Outcome;
 use super::tokens::{Rotation, TokenRecord};
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
 
 /// A change of the metadata. Variants are added at the end only: their number is on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

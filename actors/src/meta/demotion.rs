@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use trine_store::model::{DEMOTIONS_OF_METRIC_MAX, Demotion, Demotions, LabelOfMetric, TENANT_BYTES_MAX};
 
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
 
 /// Most rows of the table.
 const ROWS_MAX: usize = 1024;

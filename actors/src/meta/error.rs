@@ -4,7 +4,7 @@ use trine_raft::ProposeError;
 use super::command::Reply;
 use super::envelope::CommandError;
 use crate::error::PeerError;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
 
 /// Failure of a command. After anything but a refusal the command may still be applied; each one is harmless when
 /// repeated.

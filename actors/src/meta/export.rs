@@ -29,7 +29,7 @@ use super::splits::Splits;
 use super::state::MetaState;
 use super::stops::Stops;
 use super::tokens::Tokens;
-use crate::level::{Level, shut_first_release_out};
+use crate::host::level::{Level, shut_first_release_out};
 
 /// Name of the file in the metadata's directory.
 pub(crate) const FILE: &str = "meta.state";
@@ -227,14 +227,14 @@ pub(crate) fn write_export(dir: &Path, export: &Export) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ages::Ages;
+    use crate::config::retention_periods::RetentionPeriods;
+    use crate::error::wire_text::Refusal;
     use crate::meta::{
         Claim, Command, DemotionRecord, DemotionTable, Elections, GoneNode, LeavingReplica, LineDelete,
         LineDeleteChange, LineDeleteState, MoveRecord, MoveState, NodeOptions, NodeRecord, Operation, OperationState,
         ReplicaRecord, Reply, SettingsChange, SettingsRows, ShardRecord, SpreadRecord, StopPermit, StoredGroup,
         StreamPlaces, TokenRecord, TokenValue, Why, Work,
     };
-    use crate::words::Refusal;
 
     fn sample() -> Export {
         let record = |replica| ShardRecord {
@@ -331,7 +331,7 @@ mod tests {
         );
         assert_eq!(decode_export(&bytes).unwrap(), export);
         export.state.maintenance.insert(7, 9);
-        let ages = Ages { all_ms: [1000, 2000, 0], tenants_ms: [("t".to_owned(), [3000; 3])].into() };
+        let ages = RetentionPeriods { all_ms: [1000, 2000, 0], tenants_ms: [("t".to_owned(), [3000; 3])].into() };
         export.state.settings = Some(SettingsTable { rows: SettingsRows::new(&ages, 3), ..SettingsTable::default() });
         let change = SettingsChange::parse(Some("t"), [("retention.logs", "2s")]).unwrap();
         let command = Command::ChangeSettings { request: 9, change, made_ms: 5, frees_bytes: 7 };

@@ -8,8 +8,8 @@ use trine_store::model::TENANT_BYTES_MAX;
 
 use super::command::Reply;
 use super::state::MetaState;
-use crate::level::Level;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
+use crate::host::level::Level;
 
 /// Longest query of a request.
 const QUERY_BYTES_MAX: usize = 64 << 10;

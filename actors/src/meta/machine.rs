@@ -1,8 +1,7 @@
 //! The metadata group's state machine: a copy in memory, exported to a checksummed file as its snapshot.
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::{fs, io};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -14,8 +13,8 @@ use super::command::{Command, Reply};
 use super::envelope::{decode, encode};
 use super::export::{Export, decode_export, encode_export, read_export, write_export};
 use super::state::MetaState;
-use crate::level::Level;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
+use crate::host::level::Level;
 
 /// Entries between two exports: bounds the replay of the metadata log.
 const EXPORT_ENTRIES: u64 = 64;

@@ -10,8 +10,8 @@ use super::backfill::Backfill;
 use super::command::Reply;
 use super::state::{LeavingReplica, MetaState, ReplicaRecord, ShardRecord};
 use super::tasks::{Task, TaskKind};
-use crate::level::Level;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
+use crate::host::level::Level;
 
 /// Operations that may be open.
 const OPEN_MAX: usize = 16;

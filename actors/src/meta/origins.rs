@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::command::Reply;
 use super::state::{MetaState, ReplicaRecord, ShardRecord};
-use crate::level::Level;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
+use crate::host::level::Level;
 
 /// The beginning of a replica whose group starts with data. The metadata forgets it once the replica exists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

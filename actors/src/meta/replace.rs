@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use super::META_SHARD;
 use super::command::Reply;
 use super::state::{GoneNode, LeavingReplica, MetaState, NodeRecord, ReplicaRecord, ShardRecord};
-use crate::level::{Level, number_of};
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
+use crate::host::level::{Level, number_of};
 
 /// Bound of [`MetaState::drained_names`], because each name becomes a series.
 const DRAINED_NAMES_MAX: usize = 1024;

@@ -16,7 +16,7 @@ use super::settings::{Setting, SettingValue};
 use super::state::MetaState;
 use super::tasks::TaskKind;
 use super::tokens::Tokens;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
 
 /// The backup that a cluster was restored from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,8 +6,8 @@ use trine_store::model::TENANT_BYTES_MAX;
 
 use super::command::Reply;
 use super::state::MetaState;
-use crate::level::Level;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
+use crate::host::level::Level;
 
 /// Longest name of a namespace or group.
 const NAME_BYTES_MAX: usize = 1024;

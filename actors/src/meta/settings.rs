@@ -23,8 +23,8 @@ pub use logs::LogSettings;
 pub use setting::{Setting, SettingError, hours_of};
 pub use value::SettingValue;
 
-use crate::ages::{Ages, SignalAges};
-use crate::words::Refusal;
+use crate::config::retention_periods::{RetentionPeriods, SignalAges};
+use crate::error::wire_text::Refusal;
 
 /// Tenants that may have values of their own: the table is in every copy of the metadata.
 const TENANTS_MAX: usize = 1024;
@@ -49,7 +49,7 @@ pub struct SettingsRows {
 
 impl SettingsRows {
     /// The first rows of a cluster.
-    pub fn new(ages: &Ages, replication_factor: u64) -> Self {
+    pub fn new(ages: &RetentionPeriods, replication_factor: u64) -> Self {
         let row = |ms: SignalAges| Setting::AGES.into_iter().zip(ms.map(SettingValue::Number)).collect::<Row>();
         let others = Setting::ALL.into_iter().map(|setting| (setting, SettingValue::Number(setting.first_value())));
         let mut cluster: Row = others.chain(row(ages.all_ms)).collect();
@@ -83,10 +83,10 @@ impl SettingsRows {
     }
 
     /// Retention of every tenant. For logs, it is that of the streams that are kept longest.
-    pub fn ages(&self) -> Ages {
+    pub fn ages(&self) -> RetentionPeriods {
         let ages = |tenant| Setting::AGES.map(|setting| self.longest_age_ms(tenant, setting));
         let tenants_ms = self.tenants.keys().map(|tenant| (tenant.clone(), ages(Some(tenant)))).collect();
-        Ages { all_ms: ages(None), tenants_ms }
+        RetentionPeriods { all_ms: ages(None), tenants_ms }
     }
 
     /// Replicas of a shard once the cluster has as many nodes.

@@ -14,7 +14,7 @@ use super::operations::{OperationState, Work};
 use super::origins::Source;
 use super::state::MetaState;
 use super::tasks::TaskKind;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Splits {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, SPREAD_SLOTS_MAX, Spread, Spreads, TENANT_BYTES_MAX};
 
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
 
 /// Most rows of the table.
 const ROWS_MAX: usize = 1024;

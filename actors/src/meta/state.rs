@@ -2,24 +2,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::backups::Backups;
-use super::demotion::DemotionTable;
-use super::election::Elections;
-use super::origins::{Aside, Origin};
-use super::restore::Restored;
-use super::splits::Splits;
 use serde::{Deserialize, Serialize};
 use trine_store::model::{SLOTS, Slot};
 
+use super::backups::Backups;
+use super::demotion::DemotionTable;
+use super::election::Elections;
 use super::line_deletes::LineDeletes;
 use super::operations::Balance;
+use super::origins::{Aside, Origin};
+use super::restore::Restored;
 use super::rules::StoredGroups;
 use super::settings::SettingsTable;
+use super::splits::Splits;
 use super::spread::StreamPlaces;
 use super::stops::Stops;
 use super::tokens::Tokens;
-use crate::level::Level;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
+use crate::host::level::Level;
 
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

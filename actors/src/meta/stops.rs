@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::command::Reply;
 use super::state::MetaState;
-use crate::level::Level;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
+use crate::host::level::Level;
 
 /// The right of one node to be away. Times are Unix ms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::command::Reply;
 use super::operations::{OperationState, Work};
 use super::state::MetaState;
-use crate::level::Level;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
+use crate::host::level::Level;
 
 /// Problems that an ended task keeps, and their longest text.
 const PROBLEMS_MAX: usize = 16;

@@ -7,8 +7,8 @@ use trine_store::model::TENANT_BYTES_MAX;
 
 use super::command::Reply;
 use super::state::MetaState;
-use crate::level::Level;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
+use crate::host::level::Level;
 
 const TOKENS_MAX: usize = 10_000;
 const TENANTS_MAX: usize = 256;

@@ -2,8 +2,9 @@
 use trine_raft::Address;
 
 use super::proto::{HealingRecord, NodeRecord};
-use crate::level::speaks_tls;
-use crate::{healing, meta};
+use crate::host::healing;
+use crate::host::level::speaks_tls;
+use crate::meta;
 
 impl From<healing::Record> for HealingRecord {
     fn from(r: healing::Record) -> Self {

@@ -4,7 +4,7 @@ use std::error::Error as _;
 use tonic::{Code, Status};
 
 use crate::error::PeerError;
-use crate::words::Refusal;
+use crate::error::wire_text::Refusal;
 
 impl From<Status> for PeerError {
     fn from(status: Status) -> Self {

@@ -8,21 +8,21 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use sending::{Accepted, RESEND_MS};
 use tracing::{debug, warn};
 use trine_query::rules::evaluate::{Evaluation, GroupState, PlannedGroup, Surroundings, Which};
 use trine_query::rules::group::Language;
 
 use super::changes::Changes;
-use super::ground::Ground;
 use super::key::GroupKey;
 use super::outage::Cadence;
 use super::saved::Saved;
 use super::states::Last;
 use super::times::{Pace, Times};
 use super::{Around, restore};
+use crate::context::registers::RegisterError;
 use crate::error::WriteError;
-use crate::registers::RegisterError;
-use sending::{Accepted, RESEND_MS};
+use crate::ruler::env::RuleEnv;
 
 /// Longest time that a query of a rule may take, whatever the interval. Prometheus has the same.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -72,7 +72,7 @@ struct Round {
     began_ms: i64,
 }
 
-impl<G: Ground> Drive<G> {
+impl<G: RuleEnv> Drive<G> {
     pub(super) fn new(
         ground: Arc<G>,
         key: GroupKey,

@@ -6,7 +6,7 @@ use trine_query::promql::histogram::wire::HistogramMessage;
 use trine_query::rules::Sample;
 use trine_store::model::Slot;
 
-use crate::sample_parts::Parts;
+use crate::ingest::sample_parts::Parts;
 
 /// Samples of a series that are added to a part at a time.
 const SAMPLES_AT_ONCE: usize = 1_000;

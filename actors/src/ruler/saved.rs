@@ -14,9 +14,9 @@ use trine_store::codec::{Error, Reader, put_bytes, put_ivarint, put_uvarint};
 use trine_store::model::Labels;
 use trine_store::model::signal::key_hash;
 
-use super::ground::Registers;
 use super::key::GroupKey;
-use crate::registers::{RegisterChange, RegisterError};
+use crate::context::registers::{RegisterChange, RegisterError};
+use crate::ruler::env::Registers;
 
 const VERSION: u8 = 1;
 /// First byte of the keys of all registers of rules.

@@ -1,8 +1,8 @@
 //! Time by which rules are evaluated.
 use std::time::Duration;
 
-use crate::clock::unix_ms;
 use crate::config::RulerClock;
+use crate::host::clock::unix_ms;
 
 /// Longest sleep without a look at the clock, which may be set meanwhile.
 const LOOK_EVERY_MS: u64 = 1_000;

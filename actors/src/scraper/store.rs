@@ -15,7 +15,7 @@ use trine_store::shard::PartOutcome;
 use super::ClusterGround;
 use crate::context::NodeContext;
 use crate::error::WriteError;
-use crate::sample_parts::Parts;
+use crate::ingest::sample_parts::Parts;
 
 /// Time for the write of all parts together. After it, only the parts of slow shards keep their memory.
 const TOGETHER_PATIENCE: Duration = Duration::from_secs(2);

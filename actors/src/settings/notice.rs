@@ -54,13 +54,13 @@ fn difference(rows: &SettingsRows, tenant: Option<&str>, file: &[(Setting, u64)]
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ages::Ages;
+    use crate::config::retention_periods::RetentionPeriods;
     use crate::config::{NamedSettings, Retention};
 
     #[test]
     fn a_file_that_differs_is_told_with_the_command() {
         let day_ms = 86_400_000;
-        let rows = SettingsRows::new(&Ages { all_ms: [30 * day_ms; 3], ..Ages::default() }, 3);
+        let rows = SettingsRows::new(&RetentionPeriods { all_ms: [30 * day_ms; 3], ..RetentionPeriods::default() }, 3);
         let mut config = crate::cluster::tests::config(std::path::Path::new("/nowhere"), &[]);
         config.retention = Retention { signals_ms: [30 * day_ms, 60_000, 30 * day_ms], ..Retention::default() };
         config.replication_factor = 1;

@@ -2,7 +2,7 @@
 use trine_store::limits::StreamAge;
 use trine_store::model::Signal;
 
-use crate::ages::{Ages, RulesByTenant, rank};
+use crate::config::retention_periods::{RetentionPeriods, RulesByTenant, rank};
 use crate::meta::{MetaState, Setting};
 
 /// Whether the cluster has a trail. One that was never configured has none, so its shards need no rules for streams.
@@ -12,7 +12,7 @@ pub(super) fn has_begun(meta: &MetaState) -> bool {
 }
 
 /// Keeps the `trail` for at least its own time. The other streams of its tenant expire as before.
-pub(super) fn keep(tenant: &str, trail: &StreamAge, ages: &mut Ages, rules: &mut RulesByTenant) {
+pub(super) fn keep(tenant: &str, trail: &StreamAge, ages: &mut RetentionPeriods, rules: &mut RulesByTenant) {
     let mut own = ages.of(tenant);
     let logs_ms = &mut own[Signal::Logs as usize - 1];
     let others = match rules.get(tenant).or_else(|| rules.get("")).filter(|rules| !rules.is_empty()) {

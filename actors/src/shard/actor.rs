@@ -28,9 +28,9 @@ use super::merger::{LastFetch, Merges, Merging, RETIRED_TICK, Retired};
 use super::pool::Pool;
 use super::repair::Repair;
 use super::reply::EntryReply;
-use crate::budget::Budget;
 use crate::error::chain;
-use crate::level::Level;
+use crate::host::budget::Budget;
+use crate::host::level::Level;
 
 /// State of a replica that can be read without asking its actor.
 #[derive(Debug)]

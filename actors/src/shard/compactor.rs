@@ -18,11 +18,11 @@ use super::expiry::Expiry;
 use super::handle::{ShardHandle, SubmitError};
 use super::room::{Room, unit_of};
 use super::stream_ages::{Searched, next_change};
-use crate::ages::{Ages, SignalAges};
-use crate::clock::unix_ms;
-use crate::level::Level;
+use crate::config::retention_periods::{RetentionPeriods, SignalAges};
+use crate::host::clock::unix_ms;
+use crate::host::level::Level;
 
-impl Ages {
+impl RetentionPeriods {
     /// The cut-offs of a signal at a time, in the signal's unit.
     pub(crate) fn cutoffs(&self, signal: Signal, now_ms: u64) -> Cutoffs {
         let unit = unit_of(signal);
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn cut_offs_follow_the_clock_in_steps_and_tenants_have_their_own() {
-        let retention = Ages {
+        let retention = RetentionPeriods {
             all_ms: [1_000_000, 0, 2_000_000],
             tenants_ms: [("long".to_owned(), [0; 3]), ("short".to_owned(), [200_000; 3])].into(),
         };
@@ -187,10 +187,10 @@ mod tests {
         assert_eq!((metrics.of("a"), metrics.of("long"), metrics.of("short")), (9_000_000, i64::MIN, 9_800_000));
         let logs = retention.cutoffs(Signal::Logs, 10_000_000);
         assert_eq!((logs.of("a"), logs.of("short")), (i64::MIN, 9_800_000_000_000));
-        let ages = Ages { all_ms: [20_000_000; 3], ..Ages::default() };
+        let ages = RetentionPeriods { all_ms: [20_000_000; 3], ..RetentionPeriods::default() };
         assert_eq!(ages.cutoffs(Signal::Logs, 10_000_000), Cutoffs::default(), "longer than there has been time");
         assert_eq!(retention.step_ms(), 2_000);
-        assert_eq!(Ages::default().step_ms(), STEP_MS_MOST);
+        assert_eq!(RetentionPeriods::default().step_ms(), STEP_MS_MOST);
         let later = |ms: u64| retention.cutoffs(Signal::Metrics, 10_000_000 + ms);
         let is_behind = |wanted: &Cutoffs| is_behind(&metrics, wanted, Signal::Metrics, 2_000);
         assert!(!is_behind(&later(1_999)) && is_behind(&later(2_000)));

@@ -16,7 +16,7 @@ use trine_store::tsdb::MetricsView;
 
 use super::handle::ShardHandle;
 use super::room::unit_of;
-use crate::level::{Level, number_of};
+use crate::host::level::{Level, number_of};
 use crate::meta::MetaState;
 
 /// Tenants that an entry names. Beyond that, it moves the cut-off of all tenants.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwapOption;
 use tracing::error;
 
-use crate::ages::{Ages, RulesByTenant};
+use crate::config::retention_periods::{RetentionPeriods, RulesByTenant};
 
 /// Time for which leaders go on without news.
 const FRESH: Duration = Duration::from_secs(30);
@@ -20,7 +20,7 @@ pub struct Expiry {
 
 #[derive(Debug)]
 struct Agreed {
-    ages: Arc<Ages>,
+    ages: Arc<RetentionPeriods>,
     streams: Arc<RulesByTenant>,
     /// Unix ms.
     now_ms: u64,
@@ -40,7 +40,7 @@ impl Expiry {
     }
 
     /// Sets the retention, the rules for log streams, and the time of now in Unix ms.
-    pub(crate) fn set(&self, agreed: Option<(Arc<Ages>, u64)>, streams: Arc<RulesByTenant>) {
+    pub(crate) fn set(&self, agreed: Option<(Arc<RetentionPeriods>, u64)>, streams: Arc<RulesByTenant>) {
         self.agreed.store(agreed.map(|(ages, now_ms)| Arc::new(Agreed { ages, streams, now_ms, at: Instant::now() })));
     }
 
@@ -51,7 +51,7 @@ impl Expiry {
 
     /// The retention, and the time of now in Unix ms. This node's clock may have jumped, so only the time since the last news is
     /// added.
-    pub(crate) fn agreed(&self) -> Option<(Arc<Ages>, u64)> {
+    pub(crate) fn agreed(&self) -> Option<(Arc<RetentionPeriods>, u64)> {
         let agreed = self.agreed.load_full()?;
         let since = agreed.at.elapsed();
         (since < FRESH).then(|| (agreed.ages.clone(), agreed.now_ms.saturating_add(since.as_millis() as u64)))

@@ -17,8 +17,8 @@ use super::error::WorkError;
 use super::healer::Complaint;
 use super::registers::ReadRegisters;
 use super::reply::EntryReply;
-use crate::budget::Budget;
-use crate::disk::DiskGuard;
+use crate::host::budget::Budget;
+use crate::host::disk::DiskGuard;
 
 /// Failure of a part, as the leader's node sees it.
 #[derive(Clone, Debug, thiserror::Error)]

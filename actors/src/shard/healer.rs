@@ -1,5 +1,5 @@
 //! The task beside a replica that heals its blocks: it looks at what readers and scrubs complain of, moves damaged
-//! files to the quarantine ([`crate::healing`]), and fetches copies from other replicas.
+//! files to the quarantine ([`crate::host::healing`]), and fetches copies from other replicas.
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use super::pool::Pool;
 use super::repair::{Lose, PutIn, SetHopeless};
 use crate::backup::{Directory, Meter, copy_checked};
 use crate::error::chain;
-use crate::healing::{Found, Healing, Kind, Reason, State};
+use crate::host::healing::{Found, Healing, Kind, Reason, State};
 use crate::meta::MetaState;
 
 /// Complaints that wait for the healer; a block complains once. What does not fit is met again by a scrub.

@@ -13,8 +13,8 @@ use trine_store::shard::{BlockOpener, LogPosition, Manifest, write_manifest};
 use super::actor::{Apply, Observed, Reset, ShardActor, WhenQuiet};
 use super::fetch::{self, BlockSource, Fetches, Neighbours};
 use super::pool::Pool;
-use crate::budget::Budget;
 use crate::error::chain;
+use crate::host::budget::Budget;
 
 /// A replay waits while more batches than this are not frozen. It applies small ones much faster than they are
 /// frozen, and a query pays for each one.

@@ -19,8 +19,8 @@ use super::actor::Observed;
 use super::cutoffs::{cutoffs_of, oldest_time};
 use super::handle::{Answered, Ends, SubmitError, Work};
 use super::reply::EntryReply;
-use crate::clock::unix_ms;
-use crate::level::Level;
+use crate::host::clock::unix_ms;
+use crate::host::level::Level;
 use crate::meta::MetaState;
 
 /// Entries proposed and not yet applied. One more than is being written keeps disk and network busy; what waits
@@ -164,7 +164,7 @@ impl Proposer {
         }
     }
 
-    /// The first writes of a new shard may come before the steward has raised it. They need the cluster's level, too.
+    /// The first writes of a new shard may come before the reconciler has raised it. They need the cluster's level, too.
     fn raise_if_behind(&mut self) {
         let level = self.meta.borrow().level;
         if self.observed.level() < level {

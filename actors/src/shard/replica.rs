@@ -21,7 +21,6 @@ use super::failure::Failure;
 use super::fetch::{BlockSource, Copying, Fetches, Neighbours};
 use super::handle::{QUEUE_PARTS, ShardHandle};
 use super::healer::{COMPLAINTS_QUEUED, Complaint, Healer};
-use super::keeper::keep;
 use super::load::Load;
 use super::machine::ShardMachine;
 use super::mark::{Marks, Unarchived};
@@ -29,11 +28,12 @@ use super::merger::{LastFetch, Merges};
 use super::pool::Pool;
 use super::proposer::Proposer;
 use super::seal_policy::SealCounts;
-use crate::budget::Budget;
-use crate::disk::DiskGuard;
 use crate::error::{Error, chain, io_error};
-use crate::healing::{Healing, Reason};
+use crate::host::budget::Budget;
+use crate::host::disk::DiskGuard;
+use crate::host::healing::{Healing, Reason};
 use crate::meta::MetaState;
+use crate::shard::sealer::keep;
 
 /// What all replicas of a node share.
 #[derive(Clone)]
@@ -201,7 +201,7 @@ impl Replica {
         };
         let healer = tokio::spawn(healer.run(stop_rx.clone()));
         let compactor = compact(handle.clone(), context.compactor.clone(), stop_rx.clone());
-        let keeper = keep(
+        let sealer = keep(
             handle.clone(),
             (context.head_age_max, context.meta.clone()),
             context.budget.clone(),
@@ -219,7 +219,7 @@ impl Replica {
             )
             .run(),
         );
-        let tasks = vec![proposer, tokio::spawn(keeper), tokio::spawn(compactor), healer];
+        let tasks = vec![proposer, tokio::spawn(sealer), tokio::spawn(compactor), healer];
         Ok(Self { handle, addr, writing, merging, failed: failed_rx, stop, tasks })
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use trine_store::entry::SealReason;
 use trine_store::model::Signal;
 
-use crate::budget::{Shares, beyond_series};
+use crate::host::budget::{Shares, beyond_series};
 use crate::meta::MetaState;
 
 /// A smaller head is sealed for its bytes only under memory pressure.

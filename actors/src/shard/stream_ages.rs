@@ -5,7 +5,7 @@ use trine_store::limits::{AgesChange, StreamAges};
 use trine_store::shard::ShardView;
 
 use super::expiry::Expiry;
-use crate::ages::RulesByTenant;
+use crate::config::retention_periods::RulesByTenant;
 use crate::error::chain;
 
 /// Tenants whose rules one entry changes. The rules of one tenant have a few KiB at most.

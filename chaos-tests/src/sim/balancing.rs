@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use trine_actors::planner::{NodeFacts, Policy, Situation};
+use trine_actors::placement::planner::{NodeFacts, Policy, Situation};
 use trine_actors::sim::{Decision, decide};
+use world::World;
 
 use super::{Outcome, Violation};
-use world::World;
 
 /// Plans for a large cluster, and events before each of them.
 const LARGE_PLANS: u32 = 2;

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use trine_actors::gossip::{Peer, Peers};
-use trine_actors::identity::ANY_CLUSTER;
+use trine_actors::host::identity::ANY_CLUSTER;
 use trine_actors::meta::NodeRecord;
 use trine_actors::sim::{Move, Seed, Sight, next_move};
 

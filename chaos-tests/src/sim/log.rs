@@ -9,16 +9,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::{Change, Model};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use trine_actors::device::WalDevice;
+use trine_actors::host::device::WalDevice;
 use trine_raft::sim::{KeptVote, LogStore, Pending, outcome};
 use trine_raft::{Position, ReplicaId};
 use trine_store::wal::sim::{MemDisk, Stepper, open};
 use trine_store::wal::{RecoveryReport, Wal, WalConfig};
 
 use super::{Outcome, Trace, Violation};
-use model::{Change, Model};
 
 /// Streams of the node, by replica id.
 const STREAMS: std::ops::RangeInclusive<u64> = 1..=4;

@@ -2,7 +2,7 @@
 //!
 //! The decisions are the product's own: what a metadata command does ([`MetaState::apply`](trine_actors::meta::MetaState)), who
 //! gets replicas, what a leader does to a membership, which replica a disk may open. Around them this module plays the nodes'
-//! stewards, each with its own copy of the metadata, which may lag, and its own idea of who is alive, which may be wrong.
+//! reconcilers, each with its own copy of the metadata, which may lag, and its own idea of who is alive, which may be wrong.
 //! They place lines of log streams that are being spread by what they know of the metadata.
 //! Nodes join, die, lose disks, come back as they were long ago, are drained and removed; messages get lost.
 mod check;
@@ -10,8 +10,8 @@ mod fault;
 mod group;
 mod lines;
 mod operator;
+mod reconciler;
 mod settle;
-mod steward;
 mod world;
 
 use rand::rngs::StdRng;

@@ -16,8 +16,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use trine_actors::Refusal;
 use trine_actors::cluster::{DeleteError, NodeView, RemoveError, ScrubView, StandDownError, UpgradeError, UpgradeNode};
-use trine_actors::ledger::{Summary, Verdict};
-use trine_actors::level::{Level, number_of};
+use trine_actors::host::level::{Level, number_of};
+use trine_actors::integrity::ledger::{Summary, Verdict};
 use trine_actors::meta::{self, META_SHARD, NodeOptions};
 use trine_actors::rpc::proto::{MemoryShare, ReplicaStatus, ScrubFinding};
 use trine_api::backend::{

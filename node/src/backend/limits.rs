@@ -1,5 +1,5 @@
 //! The limits of a tenant in the words of the API surfaces.
-use trine_actors::limits;
+use trine_actors::ingest::limits;
 use trine_actors::meta::{self, AttributeAction, LogSettings, Setting};
 use trine_api::backend::{AttributeRule, BlockedQuery, LogPolicy, OtlpRules, Place, TenantLimits};
 

@@ -30,7 +30,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 use reqwest::StatusCode;
 use reqwest::header::RETRY_AFTER;
-use trine_actors::level::{Level, is_first_release, number_of, release_of};
+use trine_actors::host::level::{Level, is_first_release, number_of, release_of};
 use trine_protocol::admin::{AdminCluster, AdminNode, AdminOperations, AdminShard, FlushReport, NodeState};
 
 pub(super) use operations::backfill_details;

@@ -5,7 +5,7 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 
-use trine_actors::identity::Identity;
+use trine_actors::host::identity::Identity;
 
 use self::banner::banner;
 use super::demo::{self, Demo};

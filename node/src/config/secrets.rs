@@ -3,7 +3,7 @@ use std::path::Path;
 
 use tracing::warn;
 use trine_actors::OwnCertificate;
-use trine_actors::generated_key::{Decision, GeneratedKey};
+use trine_actors::discovery::generated_key::{Decision, GeneratedKey};
 use trine_api::credentials::admin_token_of;
 
 use super::{ClusterSection, Config};

@@ -1,5 +1,5 @@
 //! What the configuration is to the layers below: each takes the settings that it defines.
-use trine_actors::budget::Shares;
+use trine_actors::host::budget::Shares;
 use trine_actors::{ClusterConfig, NamedSettings, Retention, RulerClock, RulerConfig};
 use trine_api::credentials::AUDIT_SOURCE;
 use trine_api::{ApiConfig, HaConfig, OtlpConfig};
@@ -129,7 +129,7 @@ impl Config {
                 series_bytes_max: ApiConfig::default().series_bytes_max,
                 keeps_start_timestamps: self.metrics.start_timestamps,
             },
-            version: trine_actors::level::announced(env!("CARGO_PKG_VERSION")),
+            version: trine_actors::host::level::announced(env!("CARGO_PKG_VERSION")),
         })
     }
 

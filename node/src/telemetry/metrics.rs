@@ -12,11 +12,11 @@ use std::collections::BTreeMap;
 
 use trine_actors::Cluster;
 use trine_actors::cluster::Replayed;
+use trine_actors::host::watchdog::RuntimeKind;
+use trine_actors::ingest::spread::SpreadView;
 use trine_actors::meta::{META_SHARD, Operation, OperationState};
 use trine_actors::rpc::proto::{ReplicaStatus, ScrubReply, StatusReply, Verification};
 use trine_actors::shard::{FetchCounts, MergeCounts, SealCause};
-use trine_actors::spread::SpreadView;
-use trine_actors::watchdog::RuntimeKind;
 use trine_api::MetricsSource;
 use trine_api::metrics::MetricKind::{Counter, Gauge};
 use trine_api::metrics::{Label, Metric, MetricFamily, Reading};
@@ -272,7 +272,7 @@ const METRICS: &[Metric<Snapshot>] = &[
     Metric::gauge(
         "trine_ledger_verify_imbalances",
         "Figures of the ledger that the current or last verification found to be wrong. Alert if it is above 0.",
-        |s| trine_actors::ledger::imbalances([("", &s.verification)]).len() as f64,
+        |s| trine_actors::integrity::ledger::imbalances([("", &s.verification)]).len() as f64,
     ),
     Metric::gauge(
         "trine_ledger_unbalanced_rows",

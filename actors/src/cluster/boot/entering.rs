@@ -16,8 +16,8 @@ use crate::context::NodeContext;
 use crate::discovery::{self, Seeds};
 use crate::error::{Error, chain, io_error};
 use crate::gossip::Peer;
-use crate::healing::{Found, Kind, Reason};
-use crate::identity::Identity;
+use crate::host::healing::{Found, Kind, Reason};
+use crate::host::identity::Identity;
 use crate::meta::NodeRecord;
 use crate::rpc::{answer, proto};
 
@@ -102,7 +102,7 @@ async fn hand_over_former(context: &NodeContext, mut members: Vec<NodeRecord>) {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     members.extend(context.live().into_values().map(|peer| peer.node));
-    if let Err(error) = crate::salvage::hand_over(context, &members).await {
+    if let Err(error) = crate::reconciler::salvage::hand_over(context, &members).await {
         error!(%error, "this node has facts that its former cluster lacks, and could not hand them over; start it again");
         std::process::exit(1);
     }

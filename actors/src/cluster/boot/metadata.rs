@@ -12,8 +12,8 @@ use crate::cluster::services::Services;
 use crate::cluster::{first_voters, listen};
 use crate::context::{MetaGroup, NodeContext};
 use crate::error::{Error, io_error};
-use crate::identity::Identity;
-use crate::level::{Level, number_of, shut_first_release_out};
+use crate::host::identity::Identity;
+use crate::host::level::{Level, number_of, shut_first_release_out};
 use crate::meta::{Command, MetaMachine, MetaState};
 use crate::settings;
 

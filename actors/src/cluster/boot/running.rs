@@ -1,4 +1,4 @@
-//! Runs the steward and the background tasks of a member until the node stops.
+//! Runs the reconciler and the background tasks of a member until the node stops.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use trine_store::shard::ShardConfig;
 use crate::cluster::services::Services;
 use crate::cluster::{first_voters, leave, scale_in, snapshots, upgrade, watches};
 use crate::context::{NodeContext, NodeLog};
-use crate::device::WalDevice;
-use crate::planner::near_sources;
+use crate::host::device::WalDevice;
+use crate::placement::planner::near_sources;
+use crate::reconciler::Reconciler;
 use crate::shard::{Arbiters, CompactorConfig, Neighbours, ReplicaContext};
-use crate::steward::Steward;
 use crate::{balancer, retention, settings};
 
 /// Replicas must not keep the context alive, because it holds their handles.
@@ -81,16 +81,18 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         tokio::spawn(first_voters::open_when_there(context.clone())),
         tokio::spawn(watches::measure_disk(context.clone())),
         tokio::spawn(balancer::run(context.clone())),
-        tokio::spawn(crate::tasks::run(context.clone())),
-        tokio::spawn(crate::split::run(context.clone())),
+        tokio::spawn(crate::backup_jobs::run(context.clone())),
+        tokio::spawn(crate::reconciler::split::run(context.clone())),
         tokio::spawn(services.archiver.clone().run()),
         tokio::spawn(snapshots::expire(context.clone())),
         tokio::spawn(services.clone().generate()),
         tokio::spawn(services.scraper.clone().run(services.ruler.configuration.subscribe())),
     ];
     let scrubbing = tokio::spawn(services.scrubber.clone().schedule());
-    let deletions =
-        futures::future::join(crate::deletions::finish(context.clone()), crate::line_deletes::finish(context.clone()));
+    let deletions = futures::future::join(
+        retention::deletions::finish(context.clone()),
+        retention::line_deletes::finish(context.clone()),
+    );
     let deleting = tokio::spawn(async move { deletions.await.0 });
     let making_room = tokio::spawn(retention::keep(context.clone(), services.room.clone()));
     let keeping_settings = tokio::spawn(settings::keep(context.clone(), services.expiry.clone()));
@@ -101,9 +103,9 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         let services = services.clone();
         tokio::spawn(async move { services.spreader.run().await })
     };
-    let steward =
-        Steward::new(context.clone(), services.steward.clone(), log, replica_context, services.salvage.clone());
-    steward.run(context.stopping.subscribe()).await;
+    let reconciler =
+        Reconciler::new(context.clone(), services.reconciler.clone(), log, replica_context, services.salvage.clone());
+    reconciler.run(context.stopping.subscribe()).await;
     tasks.iter().for_each(tokio::task::JoinHandle::abort);
     scrubbing.abort();
     deleting.abort();

@@ -8,7 +8,7 @@ use trine_store::limits::{DeleteSeries, StreamAge, StreamRules};
 
 use super::document::{DocumentError, each, from_json, from_value};
 use super::{Setting, SettingValue, SettingsRows};
-use crate::ages::{RulesByTenant, rank};
+use crate::config::retention_periods::{RulesByTenant, rank};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a rule with `selector`, `period` and perhaps `priority`")]

@@ -7,7 +7,7 @@ const HOUR_MS: u64 = 3_600_000;
 
 /// A cluster that keeps everything for 30 days, but the facts of `long` for ever.
 fn state() -> MetaState {
-    let ages = Ages { all_ms: [30 * DAY_MS; 3], tenants_ms: [("long".to_owned(), [0; 3])].into() };
+    let ages = RetentionPeriods { all_ms: [30 * DAY_MS; 3], tenants_ms: [("long".to_owned(), [0; 3])].into() };
     let mut state = MetaState::default();
     state.apply(Command::StartSettings { rows: SettingsRows::new(&ages, 3) });
     state
@@ -37,7 +37,7 @@ fn logs_days(state: &MetaState, tenant: &str) -> u64 {
 #[test]
 fn the_first_settings_stay_until_they_are_changed() {
     let mut state = state();
-    let other = SettingsRows::new(&Ages { all_ms: [1; 3], ..Ages::default() }, 1);
+    let other = SettingsRows::new(&RetentionPeriods { all_ms: [1; 3], ..RetentionPeriods::default() }, 1);
     assert_eq!(state.apply(Command::StartSettings { rows: other }), Reply::Done);
     assert_eq!((logs_days(&state, "a"), logs_days(&state, "long")), (30, 0));
     assert_eq!(table(&state).rows.replication_factor(), 3);

@@ -6,13 +6,13 @@ use trine_query::rules::group::Kind;
 use trine_query::rules::status::AlertState;
 
 use super::{Drive, Lost};
-use crate::ruler::ground::Ground;
+use crate::ruler::env::RuleEnv;
 use crate::ruler::saved::Saved;
 
 /// A group that is late by less may only have waited for an election.
 const LATE_MS_MIN: i64 = 5_000;
 
-impl<G: Ground> Drive<G> {
+impl<G: RuleEnv> Drive<G> {
     /// The end of a hole that the state does not have yet. Call it when all shards have just answered. `late_ms` is the time for
     /// which the group has waited for that.
     pub(super) fn new_hole(&self, state: &GroupState, late_ms: i64) -> Option<i64> {

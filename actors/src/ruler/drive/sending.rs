@@ -8,7 +8,7 @@ use trine_query::rules::evaluate::GroupState;
 use trine_store::model::Labels;
 
 use super::{Drive, Lost};
-use crate::ruler::ground::Ground;
+use crate::ruler::env::RuleEnv;
 use crate::ruler::notifier::Notification;
 
 /// Interval at which Alertmanagers hear of an alert that stays as it is.
@@ -25,7 +25,7 @@ type Sent = (usize, Labels, Option<i64>);
 #[derive(Clone, Debug, Default)]
 pub(super) struct Accepted(Arc<Mutex<Vec<Sent>>>);
 
-impl<G: Ground> Drive<G> {
+impl<G: RuleEnv> Drive<G> {
     /// Time after which an Alertmanager ends an alert that it does not hear of.
     fn lifetime_ms(&self) -> i64 {
         INTERVALS_UNTIL_END * RESEND_MS.max(self.times.interval_ms())

@@ -15,7 +15,7 @@ use trine_query::rules::evaluate::{GroupState, PlannedGroup, Which};
 
 use super::world::{Bug, CALM, END, INTERVAL, MINUTE, NODES, Node, SECOND, START, World, read_group};
 use crate::ruler::drive::{Drive, Lost};
-use crate::ruler::ground::Ground;
+use crate::ruler::env::RuleEnv;
 use crate::ruler::key::GroupKey;
 use crate::ruler::notifier::Notification;
 use crate::ruler::outage::Cadence;

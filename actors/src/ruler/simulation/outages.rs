@@ -14,7 +14,7 @@ use trine_store::model::{Labels, STALE_NAN_BITS};
 
 use super::world::{Bug, MINUTE, NODES, Node, SECOND, START, World, read_group};
 use crate::ruler::drive::{Drive, Lost};
-use crate::ruler::ground::Ground;
+use crate::ruler::env::RuleEnv;
 use crate::ruler::notifier::Notification;
 use crate::ruler::outage::{Cadence, Outage};
 use crate::ruler::{Around, Shown};

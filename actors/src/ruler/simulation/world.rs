@@ -19,11 +19,11 @@ use trine_query::rules::overlay::Overlay;
 use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
 use trine_store::model::{Labels, Slot};
 
+use crate::context::registers::{Register, RegisterChange, RegisterError};
 use crate::error::WriteError;
-use crate::registers::{Register, RegisterChange, RegisterError};
 use crate::ruler::Around;
 use crate::ruler::changes::Changes;
-use crate::ruler::ground::{Ground, Registers};
+use crate::ruler::env::{Registers, RuleEnv};
 use crate::ruler::key::{GroupKey, Source};
 use crate::ruler::notifier::Notification;
 use crate::ruler::outage::Outage;
@@ -134,7 +134,7 @@ impl Registers for Node {
     }
 }
 
-impl Ground for Node {
+impl RuleEnv for Node {
     type Registers = Self;
 
     fn now_ms(&self) -> i64 {

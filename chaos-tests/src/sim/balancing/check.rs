@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 
 use trine_actors::meta::{Command, META_SHARD, MetaState, MoveRecord, Why, Work};
-use trine_actors::planner::{Policy, replicas_wanted};
+use trine_actors::placement::planner::{Policy, replicas_wanted};
 
 use super::world::World;
 use crate::sim::Violation;

@@ -7,7 +7,7 @@ use trine_actors::meta::{
     Command, META_SHARD, MetaState, MoveRecord, NewOperation, NodeRecord, ReplicaRecord, Reply, Setting, SettingValue,
     SettingsRows, ShardRecord, Steering, Work,
 };
-use trine_actors::planner::{Goals, Move, NodeFacts, Policy, ShardFacts, Situation, cannot_drain, plan};
+use trine_actors::placement::planner::{Goals, Move, NodeFacts, Policy, ShardFacts, Situation, cannot_drain, plan};
 use trine_actors::sim::farewell;
 
 use super::Rules;

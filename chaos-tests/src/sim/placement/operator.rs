@@ -3,7 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::Rng;
 use trine_actors::meta::{Command, MetaState, NewOperation, Steering, Work};
-use trine_actors::planner::{Goals, NodeFacts, Policy, ShardFacts, Situation, cannot_drain};
+use trine_actors::placement::planner::{Goals, NodeFacts, Policy, ShardFacts, Situation, cannot_drain};
 
 use super::world::{REPLICATION_FACTOR, World};
 use crate::sim::Violation;

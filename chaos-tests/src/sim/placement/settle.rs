@@ -3,12 +3,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::seq::SliceRandom;
 use trine_actors::meta::{META_SHARD, MetaState};
-use trine_actors::planner::{cannot_drain, replicas_wanted};
+use trine_actors::placement::planner::{cannot_drain, replicas_wanted};
 
 use super::world::{REPLICATION_FACTOR, World, named};
 use crate::sim::Violation;
 
-/// Rounds within which a healed cluster must come to rest. Each node's steward acts once a round.
+/// Rounds within which a healed cluster must come to rest. Each node's reconciler acts once a round.
 const ROUNDS_MAX: usize = 400;
 
 impl World {
@@ -62,7 +62,7 @@ impl World {
         nodes.shuffle(&mut self.rng);
         for node in nodes {
             match self.nodes[&node].meta_replica {
-                Some(_) => self.steward_round(node)?,
+                Some(_) => self.reconciler_round(node)?,
                 None => {
                     let members = self.members();
                     if let Some(member) = self.pick(&members) {

@@ -28,7 +28,7 @@ pub(super) struct Node {
     pub(super) born: BTreeSet<u64>,
     /// It was told that it is none of the cluster any more.
     pub(super) ended: bool,
-    /// Its steward waits for what it proposed.
+    /// Its reconciler waits for what it proposed.
     pub(super) waits: Option<(u32, usize)>,
 }
 
@@ -185,7 +185,7 @@ impl World {
         match self.rng.random_range(0..100) {
             0..=29 => {
                 let members = self.members();
-                self.pick(&members).map_or(Ok(()), |node| self.steward_round(node))
+                self.pick(&members).map_or(Ok(()), |node| self.reconciler_round(node))
             }
             30..=64 => self.some_messages(),
             65..=72 => self.some_election(),

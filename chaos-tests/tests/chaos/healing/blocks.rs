@@ -1,5 +1,5 @@
 //! One block damaged in one replica, and in the only one.
-use trine_actors::healing::{Kind, Reason, Record, State};
+use trine_actors::host::healing::{Kind, Reason, Record, State};
 use trine_store::shard::{BlockEntry, read_manifest, write_manifest};
 
 use crate::healing::cluster::{Nodes, blocks, corrupt, until};

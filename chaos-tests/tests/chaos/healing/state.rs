@@ -4,7 +4,7 @@ use std::path::Path;
 use bytes::Bytes;
 use trine_actors::Retention;
 use trine_actors::cluster::RuleGroupError;
-use trine_actors::registers::{Register, RegisterChange, RegisterError};
+use trine_actors::context::registers::{Register, RegisterChange, RegisterError};
 use trine_store::shard::{CompactionPolicy, read_manifest};
 
 use crate::healing::cluster::{Nodes, PATIENCE, TENANT, until};

@@ -1,6 +1,6 @@
 //! `/admin/v1/ledger`: the accounts of all nodes in the words of the admin API.
 use trine_actors::PeerError;
-use trine_actors::ledger::{FactSums, Imbalance, Recounted, Summary, Verdict};
+use trine_actors::integrity::ledger::{FactSums, Imbalance, Recounted, Summary, Verdict};
 use trine_actors::rpc::proto::{BooksRow, IntakeRow, LedgerReply, Rejected, ReplicaBooks};
 use trine_protocol::admin::{
     AdminBooks, AdminBooksRow, AdminImbalance, AdminIntake, AdminIntakeRow, AdminLedger, AdminLedgerRow, AdminRejected,

@@ -289,7 +289,7 @@ fn why(meta: &MetaState, why: Why, from: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use trine_actors::planner::Lack;
+    use trine_actors::placement::planner::Lack;
 
     use super::*;
 

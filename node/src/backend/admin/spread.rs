@@ -1,6 +1,6 @@
 //! `/admin/v1/spread`: the table of spread streams.
 use trine_actors::Cluster;
-use trine_actors::spread::text_of;
+use trine_actors::ingest::spread::text_of;
 use trine_protocol::admin::{AdminSpread, AdminSpreads};
 
 const NS_PER_MS: i64 = 1_000_000;

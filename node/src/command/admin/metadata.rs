@@ -2,7 +2,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use trine_actors::recover::{Plan, read_plan, recover_metadata};
+use trine_actors::reconciler::recover::{Plan, read_plan, recover_metadata};
 
 use super::super::out;
 use super::Client;

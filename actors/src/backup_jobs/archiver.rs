@@ -1,0 +1,282 @@
+//! Archives the logs of the shards that this node leads, and the metadata's tables, behind a backup.
+//!
+//! A log is purged only behind a seal, so the archiver writes after each seal and at each backup. The purge waits for it,
+//! but not for long: a directory that fails must not fill the node's disk. The next backup then finds a gap, and the
+//! times before it cannot be restored.
+//!
+//! From level 3 on it also writes each log's tail every few seconds. Before that it proposes an entry that changes nothing,
+//! whose time proves that an idle shard's archive is whole.
+//!
+//! Followers wait too, until they see the entries in the directory, because any of them may be the next to archive.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use tokio::sync::Mutex;
+use tracing::warn;
+use trine_raft::{Payload, ReplicaId, read_log};
+use trine_store::entry::encode_raise;
+use trine_store::shard::ArchivedLog;
+use trine_store::slots::{PastSplit, Share};
+
+use super::blocking;
+use crate::backup::{BackupError, Directory, Tail, TailSplit, Verified};
+use crate::context::NodeContext;
+use crate::host::clock::unix_ms;
+use crate::host::device::WalDevice;
+use crate::host::level::Level;
+use crate::meta::{Export, MetaState, encode_export};
+use crate::shard::ShardHandle;
+
+const TICK: Duration = Duration::from_millis(500);
+/// Bytes of entries at which a file is closed.
+const FILE_BYTES: usize = 8 << 20;
+/// Bytes and entries at which a tail becomes a file. A smaller one is written again and again.
+const TAIL_BYTES: usize = 1 << 20;
+const TAIL_ENTRIES: u64 = 4096;
+const TAIL_EVERY: Duration = Duration::from_secs(5);
+/// Time limit for the entry that ends a tail.
+const ENTRY_PATIENCE: Duration = Duration::from_secs(2);
+/// Interval at which the result of the verifications is read. The end of an operation has it read at once.
+const VERIFIED_EVERY: Duration = Duration::from_secs(60);
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// The place of one replica in a shard's archive.
+#[derive(Debug)]
+struct Place {
+    /// Directory, replica and term of leadership that `next` holds for.
+    of: (Directory, u64, Option<u64>),
+    /// Index of the first entry that the archive lacks.
+    next: u64,
+}
+
+pub(crate) struct Archiver {
+    context: Arc<NodeContext>,
+    /// By shard. One shard is archived at a time.
+    places: Mutex<BTreeMap<u32, Place>>,
+}
+
+impl Archiver {
+    pub(crate) fn new(context: Arc<NodeContext>) -> Self {
+        Self { context, places: Mutex::default() }
+    }
+
+    /// Runs until it is aborted.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let (mut tables, mut warned) = (None, None::<Instant>);
+        let (mut tails_at, mut seen) = (Instant::now(), (None, Instant::now()));
+        loop {
+            tokio::time::sleep(TICK).await;
+            let meta = self.context.meta();
+            let news = Some((meta.backups.plan.clone(), meta.balance.past.last().map(|last| last.id.clone())));
+            if seen.0 != news || seen.1.elapsed() >= VERIFIED_EVERY {
+                seen = (news, Instant::now());
+                self.read_verified(&meta).await;
+            }
+            let Some(directory) = meta.backups.archive(unix_ms()).and_then(|to| Directory::new(to).ok()) else {
+                self.context.work().backups.has_archive_failed = false;
+                continue;
+            };
+            let mut done = self.round(&directory, &mut tables).await;
+            if tails_at.elapsed() >= TAIL_EVERY {
+                tails_at = Instant::now();
+                if done.is_ok() {
+                    done = self.write_tails(&directory).await;
+                }
+                self.context.work().backups.has_archive_failed = done.is_err();
+            }
+            if let Err(error) = done
+                && warned.is_none_or(|at| at.elapsed() >= WARN_EVERY)
+            {
+                warned = Some(Instant::now());
+                warn!(%error, "the logs are not archived; times up to the next backup may not be restorable");
+            }
+        }
+    }
+
+    /// A directory that cannot be read keeps its last result.
+    async fn read_verified(&self, meta: &MetaState) {
+        let to = meta.backups.plan.as_ref().map(|plan| plan.to.clone());
+        let read = |to: String| Directory::new(&to).and_then(|directory| directory.cluster().and(directory.verified()));
+        if let Ok(verified) = blocking(move || to.map_or(Ok(Verified::default()), read)).await {
+            let health = &mut self.context.work().backups;
+            (health.verified_ms, health.damaged_files) = (verified.time_ms, verified.damaged.len());
+        }
+    }
+
+    async fn write_tails(&self, directory: &Directory) -> Result<(), BackupError> {
+        let handles = self.context.handles();
+        let led: Vec<_> = handles
+            .values()
+            .filter(|handle| handle.group.leads() && handle.observed().level() >= Level::THIRD)
+            .collect();
+        let ends = join_all(
+            led.iter()
+                .map(|handle| tokio::time::timeout(ENTRY_PATIENCE, handle.propose(encode_raise(Level::THIRD), false))),
+        );
+        for (handle, end) in led.iter().zip(ends.await) {
+            let Ok(Ok(through)) = end else { continue };
+            let view = handle.view();
+            let own =
+                view.share().map_or(&[][..], Share::splits).rsplit(|past| past.is_child).next().unwrap_or_default();
+            let split = |&PastSplit { split, index, time_ms, .. }| TailSplit {
+                child: split.child,
+                at: split.at,
+                index,
+                time_ms,
+            };
+            self.write(handle, directory, through, Some(own.iter().map(split).collect())).await?;
+        }
+        Ok(())
+    }
+
+    async fn round(&self, directory: &Directory, tables: &mut Option<Arc<MetaState>>) -> Result<(), BackupError> {
+        for handle in self.context.handles().values() {
+            let sealed = handle.observed().manifest.load().position.index;
+            match handle.group.status().is_leader {
+                true => self.archive(handle, directory, sealed).await?,
+                false => self.follow(handle, directory, sealed).await?,
+            }
+        }
+        let meta = self.context.meta();
+        if !self.context.meta.get().is_some_and(|meta| meta.group.status().is_leader) {
+            *tables = None;
+        } else if tables.as_ref().is_none_or(|before| have_changed(before, &meta)) {
+            let (directory, state) = (directory.clone(), MetaState::clone(&meta));
+            let export = move || encode_export(&Export { state, ..Export::default() });
+            blocking(move || {
+                directory.cluster().and_then(|_| Directory::write(&directory.tables_at(unix_ms()), &export()))
+            })
+            .await?;
+            *tables = Some(meta);
+        }
+        Ok(())
+    }
+
+    /// Keeps a follower's log until the archive has it. An archive that makes no progress renews nothing.
+    async fn follow(&self, handle: &ShardHandle, directory: &Directory, sealed: u64) -> Result<(), BackupError> {
+        // Without a term, so that this replica looks into the directory again once it leads.
+        let (shard, of) = (handle.shard, (directory.clone(), handle.replica, None));
+        let mut places = self.places.lock().await;
+        let known = places.get(&shard).filter(|place| place.of == of).map(|place| place.next);
+        let next = match known {
+            Some(next) if next > sealed => next,
+            _ => {
+                let directory = directory.clone();
+                blocking(move || match known {
+                    Some(known) => Ok(directory.log_end(shard)?.unwrap_or(0).max(known)),
+                    None => directory.first_unarchived(shard, sealed),
+                })
+                .await?
+            }
+        };
+        if next > sealed || known != Some(next) {
+            handle.observed().unarchived.set(next);
+        }
+        places.insert(shard, Place { of, next });
+        Ok(())
+    }
+
+    /// Archives a shard's log up to an entry that is applied.
+    pub(super) async fn archive(
+        &self,
+        handle: &ShardHandle,
+        directory: &Directory,
+        through: u64,
+    ) -> Result<(), BackupError> {
+        self.write(handle, directory, through, None).await
+    }
+
+    /// With the shard's splits, the last entries become its tail.
+    async fn write(
+        &self,
+        handle: &ShardHandle,
+        directory: &Directory,
+        through: u64,
+        splits: Option<Vec<TailSplit>>,
+    ) -> Result<(), BackupError> {
+        let level = self.context.meta().level.max(handle.observed().level());
+        let Some(wal) = self.context.wal() else { return Ok(()) };
+        let (shard, replica, device) = (handle.shard, handle.replica, WalDevice(wal.clone()));
+        let of = (directory.clone(), replica, Some(handle.group.status().term));
+        let mut places = self.places.lock().await;
+        let known = places.get(&shard).filter(|place| place.of == of).map(|place| place.next);
+        let next = match known {
+            Some(next) if next > through => next,
+            // A new leader finds its place at a seal.
+            None if splits.is_some() => return Ok(()),
+            _ => {
+                let (directory, cluster) = (directory.clone(), self.context.cluster_id());
+                blocking(move || {
+                    if directory.cluster()? != cluster {
+                        return Err(BackupError::NotABackup { directory: directory.name() });
+                    }
+                    let next = known.map_or_else(|| directory.first_unarchived(shard, through), Ok)?;
+                    let last = write_full(&directory, (&device, ReplicaId(replica), shard), next..through + 1, level)?;
+                    match (last, splits) {
+                        (Some(log), Some(splits)) => write_tail(&directory, Tail { splits, log }),
+                        (None, Some(_)) => Ok(next),
+                        (last, None) => {
+                            last.map_or(Ok(()), |log| directory.write_log(&log)).map(|()| next.max(through + 1))
+                        }
+                    }
+                })
+                .await?
+            }
+        };
+        places.insert(shard, Place { of, next });
+        handle.observed().unarchived.set(next);
+        Ok(())
+    }
+}
+
+/// Writes the entries of a range that the log has, as far as they fill files. Returns the rest.
+fn write_full(
+    directory: &Directory,
+    (device, replica, shard): (&WalDevice, ReplicaId, u32),
+    Range { start: mut next, end }: Range<u64>,
+    level: Level,
+) -> Result<Option<ArchivedLog>, BackupError> {
+    let mut open: Option<ArchivedLog> = None;
+    while next < end {
+        let entries = read_log(device, replica, next..end)
+            .map_err(|error| BackupError::interrupted(format!("log of shard {shard}: {error}")))?;
+        next = entries.last().map_or(end, |last| last.position.index + 1);
+        for entry in entries {
+            let index = entry.position.index;
+            if let Some(log) = open.take_if(|log| log.end_index() != index || log.raw_bytes() >= FILE_BYTES) {
+                directory.write_log(&log)?;
+            }
+            let bytes: &[u8] = if let Payload::Normal(bytes) = &entry.payload { bytes } else { &[] };
+            if level >= Level::THIRD {
+                directory.note_deletion(shard, index, bytes)?;
+            }
+            open.get_or_insert_with(|| ArchivedLog::new(shard, index)).push(bytes);
+        }
+    }
+    Ok(open)
+}
+
+/// A large tail becomes a file, and keeps only its last entry. Returns the index of the first entry that the files lack.
+fn write_tail(directory: &Directory, tail: Tail) -> Result<u64, BackupError> {
+    let (first, end) = (tail.log.first_index, tail.log.end_index());
+    if tail.log.raw_bytes() < TAIL_BYTES && end - first < TAIL_ENTRIES {
+        return directory.write_tail(&tail).map(|()| first);
+    }
+    directory.write_log(&tail.log)?;
+    let mut log = ArchivedLog::new(tail.log.shard, end - 1);
+    log.push(tail.log.entries().last().map_or(&[][..], |(_, entry)| entry));
+    directory.write_tail(&Tail { log, ..tail }).map(|()| end)
+}
+
+/// Whether a table differs that a restore brings back.
+fn have_changed(before: &MetaState, now: &MetaState) -> bool {
+    let is_same = before.rules == now.rules && before.tokens == now.tokens && before.line_deletes == now.line_deletes;
+    !is_same
+        || before.settings != now.settings
+        || before.demotions != now.demotions
+        || before.places.spreads != now.places.spreads
+}

@@ -1,0 +1,121 @@
+//! One backup: a verification, the cut, the copies of all leaders, the catalogue, and the expiry of older backups.
+
+use std::time::{Duration, Instant};
+
+use futures::future::try_join_all;
+use tracing::{info, warn};
+
+use super::blocking;
+use super::cut::{Cut, cut};
+use super::steps::{Done, Step, ask};
+use super::verify::{Files, for_backup};
+use crate::backup::{BackupError, Catalogue, Directory, id_of};
+use crate::context::NodeContext;
+use crate::host::clock::unix_ms;
+use crate::meta::{Export, MetaState, Outcome, TaskKind, encode_export};
+
+/// A backup fails after tries for so long. An election, a restart or a split is over long before.
+const PATIENCE: Duration = Duration::from_secs(120);
+/// Tries in any case, because one copy may take longer than that.
+const TRIES_MIN: u32 = 5;
+/// Pause after a try. Each one makes writes wait, so the pause grows to the second value.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+
+/// Makes a backup. It begins again after a change of leaders, and keeps the blocks that were copied.
+pub(super) async fn make(context: &NodeContext, operation: &str, to: &str) -> Result<Outcome, BackupError> {
+    let directory = Directory::new(to)?;
+    // The verification comes first, so that this backup already replaces the damaged blocks.
+    if let Some(plan) = context.meta().backups.plan.clone().filter(|plan| plan.to == to && plan.every_ms > 0) {
+        for_backup(context, operation, &directory, Files::Share { every_ms: plan.every_ms }).await;
+    }
+    let (began, mut tries) = (Instant::now(), 0);
+    let (backup, missing) = loop {
+        tries += 1;
+        match try_once(context, operation, &directory).await {
+            Err(BackupError::Interrupted { reason }) if tries < TRIES_MIN || began.elapsed() < PATIENCE => {
+                info!(operation, reason, "the backup begins again");
+                tokio::time::sleep((PAUSES.0 * tries).min(PAUSES.1)).await;
+            }
+            done => break done.map_err(|error| error.on_node(to, &context.config.node_name))?,
+        }
+    };
+    expire(context, directory.clone(), backup.time_ms).await;
+    for_backup(context, operation, &directory, Files::Damaged).await;
+    let Catalogue { id, time_ms, bytes, copied_bytes, .. } = backup;
+    let problem = |damage| {
+        format!(
+            "backup {id} lacks a block, so its restore needs `--allow-missing`; see `trine admin healing`: {damage}"
+        )
+    };
+    let problems = missing.iter().map(problem).collect();
+    Ok(Outcome {
+        backup: missing.is_empty().then_some((id, time_ms)),
+        bytes,
+        copied_bytes,
+        problems,
+        ..Outcome::default()
+    })
+}
+
+/// Also returns the blocks that the backup lacks.
+async fn try_once(
+    context: &NodeContext,
+    operation: &str,
+    directory: &Directory,
+) -> Result<(Catalogue, Vec<BackupError>), BackupError> {
+    // A directory without its marker is not mounted any more. A backup into the mount point would fill the node's disk.
+    let (listed, cluster) = (directory.clone(), context.cluster_id());
+    let listing = blocking(move || listed.list()).await?;
+    if listing.cluster != cluster {
+        return Err(BackupError::OtherCluster { directory: listing.directory, cluster: listing.cluster });
+    }
+    let Cut { marks, meta, time_ms } = cut(context).await?;
+    let time_ms = time_ms.max(listing.backups.last().map_or(0, |last| last.time_ms + 1));
+    let id = id_of(time_ms);
+    // The table of spread streams must be no older than the marks.
+    let state = MetaState { places: context.meta().places.clone(), ..MetaState::clone(&meta) };
+
+    let copies = marks.iter().map(|(node, marks)| {
+        let (operation, to, backup, marks) = (operation.to_owned(), directory.name(), id.clone(), marks.clone());
+        ask(context, *node, Step::Copy { operation, to, backup, marks }, None)
+    });
+    let mut copied_bytes = 0;
+    for done in try_join_all(copies).await? {
+        let Done::Copied { bytes } = done else { return Err(done.unexpected()) };
+        copied_bytes += bytes;
+    }
+
+    let mut marks: Vec<_> = marks.into_values().flatten().collect();
+    marks.sort_unstable_by_key(|mark| mark.shard);
+    // The level may have risen since the cut was asked for, and the archived tables with it.
+    let level = context.meta().level.number();
+    let backup = Catalogue { id, time_ms, level, marks, copied_bytes, ..Catalogue::default() };
+    let directory = directory.clone();
+    blocking(move || {
+        Directory::write(&directory.metadata(&backup.id), &encode_export(&Export { state, ..Export::default() }))?;
+        let (backup, missing) = directory.complete(backup)?;
+        if !missing.is_empty() {
+            directory.note_damage(&missing, |_| {})?;
+        }
+        Ok((backup, missing))
+    })
+    .await
+}
+
+/// A failure costs only room, so the backup counts as done.
+async fn expire(context: &NodeContext, directory: Directory, time_ms: u64) {
+    let (meta, to) = (context.meta(), directory.name());
+    // A verification would take the files that go for damage. The next backup removes them.
+    if meta.open_tasks().any(|(_, kind)| matches!(kind, TaskKind::Verify { .. })) {
+        return;
+    }
+    let keep_ms = meta.backups.plan.as_ref().filter(|plan| plan.to == to).map_or(0, |plan| plan.keep_ms);
+    // One node's clock may be far ahead, and backups that it removed would be gone.
+    let now_ms = context.clocks.median_ms(meta.nodes_in_use()).unwrap_or(0).min(unix_ms()).min(time_ms);
+    let before_ms = if keep_ms == 0 { 0 } else { now_ms.saturating_sub(keep_ms) };
+    match blocking(move || directory.expire(before_ms)).await {
+        Ok(0) => {}
+        Ok(removed) => info!(to, removed, "removed backups that have expired"),
+        Err(error) => warn!(to, %error, "files of older backups were not removed"),
+    }
+}

@@ -1,0 +1,203 @@
+//! Checks of requests for backups, verifications and restores. A request that is refused has changed nothing.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::Duration;
+
+use futures::future::join_all;
+
+use super::blocking;
+use super::steps::{PROBE, Step, ask};
+use crate::backup::{BackupError, CheckedPoint, Directory, LaterDeletions, Point, RestoreWish, Stored};
+use crate::balancer::{Known, policy_of};
+use crate::context::NodeContext;
+use crate::error::PeerError;
+use crate::host::level::Level;
+use crate::meta::{MetaState, Outcome, Task, TaskKind, encode_export};
+use crate::rpc::proto;
+
+const PROBE_PATIENCE: Duration = Duration::from_secs(5);
+/// Missing blocks that the plan of a restore names.
+const MISSING_MAX: usize = 1024;
+
+/// Request for a backup. Times are ms.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BackupWish {
+    /// `None`: the directory of the last backup.
+    pub to: Option<String>,
+    /// Interval of further backups; 0 ends them, and `None` changes nothing.
+    pub every_ms: Option<u64>,
+    /// Age at which backups expire; 0: never. `None` keeps the value, which is 7 days for a new schedule.
+    pub keep_ms: Option<u64>,
+}
+
+/// The directory that is named, or that of the last backup or restore.
+pub(crate) fn directory_of(meta: &MetaState, named: Option<&str>) -> Result<Directory, BackupError> {
+    let last = meta.backups.directory.as_deref().or(meta.restored.as_ref().map(|restored| &*restored.from));
+    Directory::new(named.or(last).ok_or(BackupError::NoDirectory)?)
+}
+
+/// Checks a backup, and makes its directory this cluster's unless it is a dry run. Also returns the bytes of all shards.
+pub(crate) async fn plan_backup(
+    context: &NodeContext,
+    wish: &BackupWish,
+    known: &Known,
+    is_dry_run: bool,
+) -> Result<(TaskKind, u64), BackupError> {
+    BackupError::check_interval(wish.every_ms)?;
+    let meta = context.meta();
+    let directory =
+        Directory::new(wish.to.as_deref().or(meta.backups.directory.as_deref()).ok_or(BackupError::NoDirectory)?)?;
+    let (to, node, cluster) = (directory.name(), context.config.node_name.clone(), context.cluster_id());
+    let replicas = known.statuses.values().flatten().flat_map(|status| &status.replicas);
+    let bytes: u64 = replicas.filter(|held| held.leads).map(|held| held.blocks_bytes).sum();
+
+    let (looked_at, own, is_named) = (directory.clone(), cluster.clone(), wish.to.is_some());
+    let is_new = blocking(move || {
+        // The directory of earlier backups is empty or missing while its share is not mounted.
+        if !is_named {
+            looked_at.list()?;
+        }
+        looked_at.check_for(&own)?;
+        let is_new = !looked_at.root().exists();
+        // Only the last folder: a missing parent is a typo, or a share that is not mounted.
+        if is_new {
+            fs::create_dir(looked_at.root()).map_err(BackupError::io("create", looked_at.root()))?;
+        }
+        Ok(is_new)
+    });
+    let is_new = is_new.await.map_err(|error| error.on_node(&to, &node))?;
+    let shared = check_shared(context, &directory).await;
+    let (name, level) = (node.clone(), meta.level);
+    let claimed = blocking(move || {
+        let checked = shared.and_then(|()| {
+            let needed = bytes.saturating_sub(Stored::list(&directory)?.bytes());
+            match needed.saturating_sub(directory.free_bytes().unwrap_or(u64::MAX)) {
+                0 if is_dry_run => Ok(()),
+                0 => directory.claim(&cluster, level),
+                missing_bytes => Err(BackupError::Full { directory: directory.name(), node: name, missing_bytes }),
+            }
+        });
+        if is_new && (is_dry_run || checked.is_err()) {
+            // Only an empty directory goes, and one that stays does no harm.
+            drop(fs::remove_dir(directory.root()));
+        }
+        checked
+    });
+    claimed.await.map_err(|error| error.on_node(&to, &node))?;
+    Ok((TaskKind::Backup { to, every_ms: wish.every_ms, keep_ms: wish.keep_ms }, bytes))
+}
+
+/// Checks that each node that answers sees a new file in the directory. One that is down leads no shard, and copies nothing.
+async fn check_shared(context: &NodeContext, directory: &Directory) -> Result<(), BackupError> {
+    let path = directory.root().join(format!("{PROBE}{:016x}", rand::random::<u64>()));
+    let (written, file) = (path.clone(), path.display().to_string());
+    blocking(move || Directory::write(&written, b"probe")).await?;
+    let refused = refusing_node(context, Step::Probe { file }).await;
+    blocking(move || fs::remove_file(&path).map_err(BackupError::io("remove", &path))).await?;
+    refused.map_or(Ok(()), |node| Err(BackupError::NotShared { directory: directory.name(), node }))
+}
+
+/// The first node that answers and refuses a step.
+async fn refusing_node(context: &NodeContext, step: Step) -> Option<String> {
+    let (meta, live) = (context.meta(), context.live());
+    let nodes: Vec<_> =
+        meta.nodes.values().filter(|node| live.contains_key(&node.id) && !meta.is_drained(node.id)).collect();
+    let answers = join_all(nodes.iter().map(|node| ask(context, node.id, step.clone(), Some(PROBE_PATIENCE)))).await;
+    let refused = nodes.iter().zip(answers).find(|(_, answer)| matches!(answer, Err(BackupError::Remote { .. })));
+    refused.map(|(node, _)| node.name.clone())
+}
+
+pub(crate) async fn plan_verify(
+    context: &NodeContext,
+    from: Option<&str>,
+    backup: Option<String>,
+) -> Result<TaskKind, BackupError> {
+    let directory = directory_of(&context.meta(), from)?;
+    blocking(move || {
+        let listing = directory.list()?;
+        if listing.backups.is_empty() && listing.unreadable.is_empty() {
+            return Err(BackupError::Empty { directory: listing.directory });
+        }
+        Ok(TaskKind::Verify { backup: backup.map(|name| listing.find(&name)).transpose()?, from: listing.directory })
+    })
+    .await
+}
+
+/// A restore that has passed its checks.
+pub(crate) struct PlannedRestore {
+    pub(crate) task: Task,
+    pub(crate) deletions: LaterDeletions,
+    pub(crate) bytes: u64,
+    pub(crate) tables: Vec<u8>,
+    pub(crate) nodes: Vec<Vec<u64>>,
+}
+
+/// `books` are the ledgers of all nodes, by name; none for a request that is repeated.
+pub(crate) async fn plan_restore(
+    context: &NodeContext,
+    wish: &RestoreWish,
+    books: &[(String, Result<proto::LedgerReply, PeerError>)],
+) -> Result<PlannedRestore, BackupError> {
+    let (directory, meta) = (Directory::new(&wish.from)?, context.meta());
+    for (node, reply) in books {
+        let reply = reply.as_ref().map_err(|_| BackupError::Silent { node: node.clone() })?;
+        // The nodes write their own telemetry from the first second on.
+        let is_data = |row: &&proto::BooksRow| row.applied > 0 && row.tenant != context.config.own_tenant;
+        if let Some(row) = reply.replicas.iter().flat_map(|replica| &replica.rows).find(is_data) {
+            return Err(BackupError::HasData { cluster: meta.cluster.clone(), tenant: row.tenant.clone() });
+        }
+    }
+    let allows_missing = wish.allows_missing && meta.level >= Level::THIRD;
+    let (read, level, wish) = (directory.clone(), meta.level, wish.clone());
+    let (point, mut tables, mut problems, deletions) = blocking(move || {
+        let CheckedPoint { point, mut tables, missing, warning } = Point::choose(&read, &wish, level)?;
+        let mut deletions = point.repeat_deletions(&mut tables.state, &wish.skip_deletions)?;
+        deletions.warnings.extend(warning);
+        Ok((point, tables, missing, deletions))
+    })
+    .await?;
+    let (from, backup) = (directory.name(), point.base.id.clone());
+    if !problems.is_empty() && level < Level::THIRD {
+        return Err(BackupError::AboveCluster { backup, level: Level::THIRD.number(), cluster: level });
+    }
+    problems.truncate(MISSING_MAX);
+    let behind = point.is_behind().then(|| (backup.clone(), point.base.time_ms));
+    let outcome = Outcome { backup: behind, problems, ..Outcome::default() };
+    tables.state.restore_allows_missing = allows_missing;
+    if allows_missing {
+        // The export of a lower level lacks that field.
+        tables.state.level = level;
+    }
+    if let Some(node) = refusing_node(context, Step::Look { from: from.clone(), backup: backup.clone() }).await {
+        return Err(BackupError::NotShared { directory: from, node });
+    }
+    let shards = tables.state.slots.len();
+    let nodes = place(&meta, shards, policy_of(context, &meta).replication_factor);
+    let kind = TaskKind::Restore { from, backup, at_ms: point.at_ms, shards: shards as u32 };
+    Ok(PlannedRestore {
+        task: Task { kind, outcome },
+        deletions,
+        bytes: point.base.bytes,
+        tables: encode_export(&tables),
+        nodes,
+    })
+}
+
+/// Nodes for each shard: in zones of their own as far as there are some, and else those with the fewest replicas.
+fn place(meta: &MetaState, shards: usize, copies: usize) -> Vec<Vec<u64>> {
+    let staying = meta.nodes.keys().filter(|node| !meta.retiring.contains(node));
+    let mut held: BTreeMap<u64, usize> = staying.map(|node| (*node, 0)).collect();
+    let mut place_one = |_| {
+        let mut chosen: Vec<u64> = Vec::new();
+        while chosen.len() < copies {
+            let in_zone = |node: u64| chosen.iter().filter(|other| meta.zone_of(**other) == meta.zone_of(node)).count();
+            let free = held.iter_mut().filter(|(node, _)| !chosen.contains(node));
+            let Some((node, count)) = free.min_by_key(|(node, count)| (in_zone(**node), **count)) else { break };
+            *count += 1;
+            chosen.push(*node);
+        }
+        chosen
+    };
+    (0..shards).map(&mut place_one).collect()
+}

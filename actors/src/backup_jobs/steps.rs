@@ -1,0 +1,235 @@
+//! The steps of a backup that the driver asks of each node, and their way between nodes.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::{join_all, try_join_all};
+use serde::{Deserialize, Serialize};
+use trine_store::shard::{BLOCKS_DIR, Manifest};
+
+use super::archiver::Archiver;
+use super::blocking;
+use super::cut::HOLD_MAX;
+use super::heal::{heal, is_hopeless};
+use super::progress::Shown;
+use crate::backup::{BackupError, Directory, Mark, Stored, copy_checked};
+use crate::context::NodeContext;
+use crate::host::clock::unix_ms;
+use crate::host::level::Level;
+use crate::meta::{decode, encode};
+use crate::rpc::{answer, proto};
+use crate::shard::{ShardHandle, directory};
+
+/// Time limit for the blocks of a mark's seal.
+const SEAL_PATIENCE: Duration = Duration::from_secs(120);
+/// Interval at which a copy says that it still needs blocks which compactions have dropped.
+const PIN_EVERY: Duration = Duration::from_secs(5);
+/// Stands for "no limit" where a call needs one.
+const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
+
+/// Variants are added at the end only, because their number travels between nodes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Step {
+    /// Opens a file for writing that the driver has made. That proves that the node shares the directory and may write to it.
+    Probe { file: String },
+    /// Holds acknowledgements back and proposes marks. Each shard comes with the end of its slots.
+    Mark { hold: u64, shards: Vec<(u32, u16)> },
+    /// Lets the acknowledgements go, and fails unless they were held back all along.
+    Release { hold: u64, shards: Vec<u32> },
+    /// Copies the manifests at the marks, their blocks, and the logs up to them.
+    Copy { operation: String, to: String, backup: String, marks: Vec<Mark> },
+    /// Looks for a backup that is to be restored.
+    Look { from: String, backup: String },
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Done {
+    Nothing,
+    Marked { marks: Vec<Mark>, time_ms: u64 },
+    Copied { bytes: u64 },
+    Failed { reason: String, may_retry: bool },
+}
+
+impl Done {
+    pub(super) fn unexpected(self) -> BackupError {
+        BackupError::Remote { reason: format!("a node answered {self:?} to a step of a backup") }
+    }
+}
+
+/// Asks a node, this one included, for a step.
+pub(super) async fn ask(
+    context: &NodeContext,
+    node: u64,
+    step: Step,
+    patience: Option<Duration>,
+) -> Result<Done, BackupError> {
+    let asked = async {
+        let request = proto::StepRequest { to: context.peers.to(node), step: encode(&step).into() };
+        answer(patience.unwrap_or(YEAR), context.peers.client(node)?.backup(request)).await
+    };
+    let reply =
+        asked.await.map_err(|error| BackupError::interrupted(format!("node {} {error}", context.node_name(node))))?;
+    match decode("step", &reply.done).map_err(|error| BackupError::Remote { reason: error.to_string() })? {
+        Done::Failed { reason, may_retry: true } => Err(BackupError::Interrupted { reason }),
+        Done::Failed { reason, may_retry: false } => Err(BackupError::Remote { reason }),
+        done => Ok(done),
+    }
+}
+
+/// Carries out an encoded step, and encodes the answer.
+pub(crate) async fn answer_step(context: &NodeContext, archiver: &Archiver, step: &[u8]) -> Vec<u8> {
+    let done = match decode("step", step) {
+        Ok(Step::Probe { file }) => probe(file).await,
+        Ok(Step::Look { from, backup }) => {
+            blocking(move || Directory::new(&from)?.list()?.find(&backup).map(|_| Done::Nothing)).await
+        }
+        Ok(Step::Mark { hold, shards }) => mark(context, hold, &shards).await,
+        Ok(Step::Release { hold, shards }) => release(context, hold, &shards).await,
+        Ok(Step::Copy { operation, to, backup, marks }) => {
+            let copied = copy(context, archiver, (&operation, &to, backup), &marks).await;
+            copied.map_err(|error| error.on_node(&to, &context.config.node_name))
+        }
+        Err(error) => Err(BackupError::Remote { reason: error.to_string() }),
+    };
+    encode(&done.unwrap_or_else(|error| Done::Failed {
+        may_retry: matches!(error, BackupError::Interrupted { .. }),
+        reason: error.to_string(),
+    }))
+}
+
+/// Begins the names of probes. A node touches no other file for one.
+pub(super) const PROBE: &str = ".trine-probe-";
+
+async fn probe(file: String) -> Result<Done, BackupError> {
+    blocking(move || {
+        let path = std::path::Path::new(&file);
+        if !path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(PROBE)) {
+            return Err(BackupError::damaged(path, "it is no probe"));
+        }
+        std::fs::OpenOptions::new().append(true).open(path).map_err(BackupError::io("open", path))?;
+        Ok(Done::Nothing)
+    })
+    .await
+}
+
+fn handle_of(context: &NodeContext, shard: u32) -> Result<ShardHandle, BackupError> {
+    let handle = context.handles().get(&shard).cloned();
+    handle.ok_or_else(|| BackupError::interrupted(format!("shard {shard} has left node {}", context.config.node_name)))
+}
+
+async fn mark(context: &NodeContext, hold: u64, shards: &[(u32, u16)]) -> Result<Done, BackupError> {
+    let marks = shards.iter().map(|&(shard, end)| async move {
+        let handle = handle_of(context, shard)?;
+        let interrupted = |reason: &dyn std::fmt::Display| BackupError::interrupted(format!("shard {shard}: {reason}"));
+        if handle.observed().level() < Level::SECOND {
+            return Err(interrupted(&"its feature level is still 1"));
+        }
+        let index = handle.mark(hold, HOLD_MAX).await.map_err(|error| interrupted(&error))?;
+        match handle.view().share().is_none_or(|share| share.slots().end == end) {
+            true => Ok(Mark { shard, index }),
+            false => Err(interrupted(&"it is being split")),
+        }
+    });
+    Ok(Done::Marked { marks: try_join_all(marks).await?, time_ms: unix_ms() })
+}
+
+async fn release(context: &NodeContext, hold: u64, shards: &[u32]) -> Result<Done, BackupError> {
+    let handles = context.handles();
+    let terms: Vec<Option<u64>> = shards.iter().map(|shard| handles.get(shard)?.release(hold)).collect();
+    // Another leader would have acknowledged writes meanwhile. None has led if this one still does, in the same term.
+    let (_, not_led) = context.confirmed_views(shards).await;
+    for (shard, term) in shards.iter().zip(terms) {
+        let has_led = term.is_some() && term == handles.get(shard).map(|handle| handle.group.status().term);
+        if !has_led || not_led.iter().any(|(other, _)| other == shard) {
+            return Err(BackupError::interrupted(format!("shard {shard} could not wait for the marks of the others")));
+        }
+    }
+    Ok(Done::Nothing)
+}
+
+async fn copy(
+    context: &NodeContext,
+    archiver: &Archiver,
+    (operation, to, backup): (&str, &str, String),
+    marks: &[Mark],
+) -> Result<Done, BackupError> {
+    let target = Directory::new(to)?;
+    let (checked, node) = (target.clone(), context.config.node_name.clone());
+    blocking(move || checked.cluster().map_err(|_| BackupError::NotShared { directory: checked.name(), node })).await?;
+    let handles = marks.iter().map(|mark| handle_of(context, mark.shard)).collect::<Result<Vec<_>, _>>()?;
+    let shown = Shown::new(context, operation);
+    let work = async {
+        let mut shards = Vec::new();
+        for (handle, mark) in handles.iter().zip(marks) {
+            let marked = handle.marked(mark.index, SEAL_PATIENCE).await;
+            let manifest =
+                marked.map_err(|error| BackupError::interrupted(format!("shard {}: {error}", mark.shard)))?;
+            shards.push((handle.clone(), directory(&context.config.data_dir, handle.shard, handle.replica), manifest));
+            if context.meta().backups.archive(unix_ms()) == Some(to) {
+                archiver.archive(handle, &target, mark.index).await?;
+            }
+        }
+        let (target, meter) = (target.clone(), shown.meter());
+        let unread = blocking(move || copy_shards(&target, &backup, &shards, &meter)).await?;
+        join_all(unread.iter().map(|block| heal(&block.handle, &block.file, &block.path))).await;
+        // A healed block may be encoded in another way than the mark's manifest says, so the backup needs a new cut.
+        match unread.first() {
+            Some(block) => Err(BackupError::interrupted(format!("{}; see `trine admin healing`", block.error))),
+            None => Ok(shown.meter().bytes_done.load(Ordering::Relaxed)),
+        }
+    };
+    let pin = async {
+        loop {
+            handles.iter().for_each(|handle| handle.observed().fetched.now());
+            tokio::time::sleep(PIN_EVERY).await;
+        }
+    };
+    tokio::select! {
+        copied = work => Ok(Done::Copied { bytes: copied? }),
+        never = pin => never,
+    }
+}
+
+/// Blocks that one try of a backup has healed on a node.
+const UNREAD_MAX: usize = 64;
+
+/// A block that is damaged or being healed, or whose replica has moved.
+struct Unread {
+    handle: ShardHandle,
+    file: String,
+    path: PathBuf,
+    error: BackupError,
+}
+
+/// Copies the blocks that the directory lacks, and then each manifest. Leaves out blocks that no replica has any more.
+fn copy_shards(
+    target: &Directory,
+    backup: &str,
+    shards: &[(ShardHandle, PathBuf, Arc<Manifest>)],
+    meter: &crate::backup::Meter,
+) -> Result<Vec<Unread>, BackupError> {
+    let (mut stored, mut unread) = (Stored::list(target)?, Vec::new());
+    let blocks = shards.iter().flat_map(|(.., manifest)| &manifest.blocks);
+    let missing = blocks.filter(|block| stored.find(target, block).is_none()).map(|block| block.bytes).sum();
+    meter.bytes.store(missing, Ordering::Relaxed);
+    for (handle, dir, manifest) in shards {
+        let mut manifest = Manifest::clone(manifest);
+        for block in &mut manifest.blocks {
+            if let Some(copy) = stored.find(target, block) {
+                *block = copy;
+                continue;
+            }
+            let path = dir.join(BLOCKS_DIR).join(&block.file);
+            match copy_checked(&path, &target.block(block), block, meter) {
+                Ok(()) => stored.add(block),
+                Err(error) if error.file() != Some(path.as_path()) => return Err(error),
+                Err(_) if is_hopeless(handle, &block.file) || unread.len() >= UNREAD_MAX => {}
+                Err(error) => unread.push(Unread { handle: handle.clone(), file: block.file.clone(), path, error }),
+            }
+        }
+        Directory::write(&target.manifest(backup, manifest.shard), &manifest.encode())?;
+    }
+    Ok(unread)
+}

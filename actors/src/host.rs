@@ -1,0 +1,12 @@
+//! The machine of a node: its clock, memory, disk, identity, release and list of damage. Nothing here runs a shard.
+pub mod budget;
+pub(crate) mod clock;
+pub(crate) mod clock_skew;
+pub mod device;
+pub mod disk;
+pub mod healing;
+pub mod identity;
+pub mod level;
+pub(crate) mod owner;
+pub(crate) mod pace;
+pub mod watchdog;

@@ -1,0 +1,88 @@
+//! Collections as parts, in the encodings of remote write.
+use std::sync::Arc;
+
+use bytes::Bytes;
+use prost::Message;
+use trine_query::promql::histogram::wire::{HistogramMessage, SpanMessage};
+use trine_store::generator::{Collection, Native, Overflow, Point};
+use trine_store::model::Slot;
+use trine_store::part::SampleKind;
+
+use crate::ingest::sample_parts::Parts;
+
+/// Bytes at which a batch is closed.
+const BATCH_BYTES: usize = 512 << 10;
+
+#[derive(Message)]
+struct ExemplarMessage {
+    #[prost(message, required, tag = "1")]
+    label: LabelMessage,
+    #[prost(double, tag = "2")]
+    value: f64,
+    #[prost(int64, tag = "3")]
+    timestamp: i64,
+}
+
+#[derive(Message)]
+struct LabelMessage {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(string, tag = "2")]
+    value: String,
+}
+
+/// Samples for one write.
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    pub(super) parts: Vec<(u32, Bytes)>,
+    /// Overflows with their tenants.
+    pub(super) overflows: Vec<(Arc<str>, Overflow)>,
+}
+
+/// Takes the next samples out of collections. `instance` is the value of their label `__metrics_gen_instance`.
+pub(super) fn next_batch(instance: &str, left: &mut Vec<Collection>, shard_of: impl Fn(Slot) -> u32) -> Batch {
+    let mut batch = Batch::default();
+    let mut bytes = 0;
+    while let Some(collection) = left.last_mut().filter(|_| bytes < BATCH_BYTES) {
+        let tenant = collection.tenant.clone();
+        let mut parts = Parts::new(&tenant, 0, &shard_of);
+        let overflows =
+            collection.write(instance, BATCH_BYTES - bytes, |key, time_ms, point| add(&mut parts, key, time_ms, point));
+        batch.overflows.extend(overflows.into_iter().map(|overflow| (tenant.clone(), overflow)));
+        batch.parts.extend(parts.finish().into_iter().inspect(|(_, part)| bytes += part.len()));
+        left.pop_if(|collection| collection.is_done());
+    }
+    batch
+}
+
+fn add(parts: &mut Parts<'_, impl Fn(Slot) -> u32>, key: &[u8], timestamp: i64, point: Point<'_>) {
+    match point {
+        Point::Float(value) => {
+            parts.write(key, |part, series| part.floats(series, [(timestamp, value.to_bits())].into_iter()));
+        }
+        Point::Histogram { count, sum, buckets } => {
+            parts.histogram(key, &HistogramMessage { count_float: Some(count), sum, timestamp, ..native(buckets) });
+        }
+        Point::Exemplar { label, trace_id, seconds } => {
+            let label = LabelMessage { name: label.to_owned(), value: format!("{:x}", u128::from_be_bytes(trace_id)) };
+            let message = ExemplarMessage { label, value: seconds, timestamp }.encode_to_vec();
+            parts.write(key, |part, series| part.blob(series, SampleKind::Exemplar, timestamp, &message));
+        }
+    }
+}
+
+fn native(native: &Native) -> HistogramMessage {
+    let mut next = 0;
+    let span = |run: &[(i16, f64)]| {
+        let offset = i32::from(run[0].0) - next;
+        next += offset + run.len() as i32;
+        SpanMessage { offset, length: run.len() as u32 }
+    };
+    HistogramMessage {
+        schema: native.schema(),
+        zero_count_float: Some(native.zeros),
+        positive_spans: native.buckets.chunk_by(|a, b| a.0 + 1 == b.0).map(span).collect(),
+        positive_counts: native.buckets.iter().map(|(_, count)| *count).collect(),
+        ..HistogramMessage::default()
+    }
+}

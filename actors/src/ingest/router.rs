@@ -1,0 +1,246 @@
+//! The way of a write: every part to its shard's leader, here or by gRPC, retried through elections.
+
+mod pieces;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use pieces::{Numbered, Pieces};
+use tracing::debug;
+use trine_store::part::{PartRef, PlaceError};
+use trine_store::shard::PartOutcome;
+
+use crate::context::NodeContext;
+use crate::error::{PeerError, WriteError};
+use crate::ingest::generator::Generators;
+use crate::ingest::limits::Limits;
+use crate::rpc::outcome::from_proto;
+use crate::rpc::{answer, proto};
+use crate::shard::{HotStreams, ShardHandle, SubmitError};
+
+/// Time for which a write is retried: below the clients' usual 10 s, so that they hear a typed answer.
+pub const WRITE_DEADLINE: Duration = Duration::from_secs(8);
+/// Between attempts while a shard has no leader.
+const RETRY_PAUSE: Duration = Duration::from_millis(40);
+/// Pause that a refused client is asked to make.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The same when a disk is full: that does not pass in a second.
+const RETRY_AFTER_FULL: Duration = Duration::from_secs(10);
+/// Time that a write waits for a leader to move away from a full disk.
+const MOVE_PATIENCE: Duration = Duration::from_secs(3);
+
+/// Time limit for the answer of one node. A node that hangs must not use up the whole deadline, because another try may
+/// find a new leader.
+const ANSWER_PATIENCE: Duration = Duration::from_secs(4);
+/// Reason for a part that a leader on this node has not answered.
+const NOT_COMMITTED: &str = "a majority of its replicas has not stored the write in time; see `trine admin status`";
+
+/// Hands parts to leaders.
+#[derive(Clone)]
+pub(crate) struct Router {
+    context: Arc<NodeContext>,
+    /// Counts what leaders on this node take.
+    hot: Arc<HotStreams>,
+    limits: Arc<Limits>,
+    generators: Arc<Generators>,
+}
+
+impl Router {
+    pub(crate) fn new(
+        context: Arc<NodeContext>,
+        hot: Arc<HotStreams>,
+        limits: Arc<Limits>,
+        generators: Arc<Generators>,
+    ) -> Self {
+        Self { context, hot, limits, generators }
+    }
+
+    /// Hands a part to a shard's replica on this node.
+    pub(crate) async fn submit(&self, shard: u32, part: Bytes) -> Result<PartOutcome, SubmitError> {
+        let handle = self.context.handles.load().get(&shard).cloned();
+        match (handle, self.context.closed.load().get(&shard)) {
+            (Some(handle), _) => self.submit_admitted(&handle, part).await,
+            (None, Some(why)) => Err(SubmitError::Unknown { reason: why.clone() }),
+            (None, None) => Err(SubmitError::NotLeader { leader_node: None }),
+        }
+    }
+
+    /// Leaves out the new series and streams that have no room.
+    async fn submit_admitted(&self, handle: &ShardHandle, part: Bytes) -> Result<PartOutcome, SubmitError> {
+        let unchecked = self.limits.unchecked(handle);
+        let (part, left_out) = self.limits.admit_series(handle, part, unchecked.as_ref()).await?;
+        self.generators.before_part(handle, &part);
+        let outcome = match &left_out {
+            // Nothing is left to store.
+            Some(left_out) if left_out.is_all => PartOutcome::default(),
+            _ => handle.submit(part.clone()).await?,
+        };
+        let outcome = match left_out {
+            Some(left_out) => left_out.complete(outcome),
+            None => outcome,
+        };
+        if outcome.accepted > 0 && self.context.config.spread_bytes_per_second > 0 {
+            self.hot.took(handle.shard, &part);
+        }
+        Ok(outcome)
+    }
+
+    /// All parts of one request. Ok once each is fsynced on a majority and visible; outcomes in the order of the parts.
+    /// On an error some parts may have been applied: repeating the request completes it.
+    pub(crate) async fn write(&self, parts: Vec<(u32, Bytes)>) -> Result<Vec<PartOutcome>, WriteError> {
+        let started = Instant::now();
+        let deadline = started + WRITE_DEADLINE;
+        let mut pieces = Pieces::new(parts.len());
+        let mut left: Vec<Numbered> =
+            parts.into_iter().enumerate().map(|(i, (shard, part))| (i, shard, part)).collect();
+        let mut last_reason = String::from("no leader");
+        let mut attempt = 0u32;
+        while !left.is_empty() {
+            if attempt > 0 {
+                if Instant::now() + RETRY_PAUSE >= deadline {
+                    let shard = left[0].1;
+                    return Err(WriteError::Unavailable { shard, reason: last_reason, retry_after: RETRY_AFTER });
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+                let meta = self.context.meta();
+                if meta.slots_generation > 1 {
+                    left = pieces.follow(left, &meta, &self.context.spreads());
+                }
+            }
+            attempt += 1;
+            let mut by_node: BTreeMap<u64, Vec<Numbered>> = BTreeMap::new();
+            for numbered in left.drain(..) {
+                let node = self.context.leader_of(numbered.1, attempt);
+                by_node.entry(node.unwrap_or(0)).or_default().push(numbered);
+            }
+            let sends = by_node.into_iter().map(|(node, parts)| self.send(node, parts, deadline));
+            for (part, result) in join_all(sends).await.into_iter().flatten() {
+                match result {
+                    Ok(outcome) => pieces.note(part.0, outcome),
+                    Err(SubmitError::Invalid { reason }) => return Err(WriteError::Invalid { reason }),
+                    Err(SubmitError::Busy { what }) => {
+                        return Err(WriteError::Busy { what: what.to_owned(), retry_after: RETRY_AFTER });
+                    }
+                    Err(SubmitError::DiskFull { reason }) => {
+                        if started.elapsed() >= MOVE_PATIENCE || !self.may_move(part.1) {
+                            return Err(WriteError::DiskFull { reason, retry_after: RETRY_AFTER_FULL });
+                        }
+                        last_reason = reason;
+                        left.push(part);
+                    }
+                    Err(SubmitError::NotLeader { leader_node }) => {
+                        self.context.leaders.set(part.1, leader_node);
+                        last_reason = "its leader has changed".to_owned();
+                        left.push(part);
+                    }
+                    Err(SubmitError::Unknown { reason }) => {
+                        self.context.leaders.set(part.1, None);
+                        debug!(shard = part.1, reason, "outcome of a write unknown, repeating it");
+                        last_reason = reason;
+                        left.push(part);
+                    }
+                }
+            }
+        }
+        Ok(pieces.into_outcomes())
+    }
+
+    /// Cuts a part with facts of any slots into one for each shard.
+    pub(crate) fn divide(&self, part: &[u8]) -> Result<Vec<(u32, Bytes)>, PlaceError> {
+        let meta = self.context.meta();
+        let pieces = PartRef::decode(part)?.divide(&self.context.spreads(), |slot| meta.shard_of(slot))?;
+        Ok(pieces.into_iter().map(|(shard, piece)| (shard, piece.part.into())).collect())
+    }
+
+    /// Whether a shard has a replica on a live node with room, so that its leader may move there.
+    fn may_move(&self, shard: u32) -> bool {
+        let (live, meta) = (self.context.live(), self.context.meta());
+        let replicas = meta.shards.get(&shard).map(|record| record.replicas.as_slice()).unwrap_or_default();
+        replicas.iter().any(|r| live.get(&r.node).is_some_and(|p| p.ready && !p.disk_full))
+    }
+
+    async fn send(
+        &self,
+        node: u64,
+        parts: Vec<Numbered>,
+        deadline: Instant,
+    ) -> Vec<(Numbered, Result<PartOutcome, SubmitError>)> {
+        if node == 0 {
+            return parts.into_iter().map(|p| (p, Err(SubmitError::NotLeader { leader_node: None }))).collect();
+        }
+        if node == self.context.node_id() {
+            let submits = parts.iter().map(|(_, shard, part)| self.submit(*shard, part.clone())).collect();
+            let results = while_progressing(submits, (deadline - RETRY_PAUSE).into()).await;
+            let late = || Err(SubmitError::Unknown { reason: NOT_COMMITTED.to_owned() });
+            return parts.into_iter().zip(results).map(|(part, result)| (part, result.unwrap_or_else(late))).collect();
+        }
+        let results = self.send_remote(node, &parts, deadline).await;
+        match results {
+            Ok(results) => parts.into_iter().zip(results).collect(),
+            Err(error) => {
+                let reason = format!("node {node}: {error}");
+                let unknown = |p| (p, Err(SubmitError::Unknown { reason: reason.clone() }));
+                parts.into_iter().map(unknown).collect()
+            }
+        }
+    }
+
+    async fn send_remote(
+        &self,
+        node: u64,
+        parts: &[Numbered],
+        deadline: Instant,
+    ) -> Result<Vec<Result<PartOutcome, SubmitError>>, PeerError> {
+        let mut client = self.context.peers.client(node)?;
+        let mut request = tonic::Request::new(proto::SubmitRequest {
+            to: self.context.peers.to(node),
+            parts: parts
+                .iter()
+                .map(|(_, shard, part)| proto::ShardPart { shard: *shard, part: part.clone() })
+                .collect(),
+        });
+        let patience = deadline.saturating_duration_since(Instant::now());
+        request.set_timeout(patience);
+        let reply = answer(patience.min(ANSWER_PATIENCE), client.submit(request)).await?;
+        if reply.results.len() != parts.len() {
+            return Err(PeerError::PartsMissing { answered: reply.results.len(), asked: parts.len() });
+        }
+        Ok(reply.results.into_iter().map(from_proto).collect())
+    }
+}
+
+/// Returns the results in order, with `None` for the late ones. Each result gives the others more time, so a large write
+/// that makes progress may pass the deadline.
+async fn while_progressing<F: Future>(work: Vec<F>, mut deadline: tokio::time::Instant) -> Vec<Option<F::Output>> {
+    let mut results = Vec::new();
+    let mut running = FuturesUnordered::new();
+    for (index, future) in work.into_iter().enumerate() {
+        results.push(None);
+        running.push(async move { (index, future.await) });
+    }
+    while let Ok(Some((index, result))) = tokio::time::timeout_at(deadline, running.next()).await {
+        results[index] = Some(result);
+        deadline = deadline.max(tokio::time::Instant::now() + ANSWER_PATIENCE);
+    }
+    results
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_write_passes_its_deadline_only_while_parts_are_stored() {
+        for (takes_s, stored, ends_s) in [([1, 2, 9, 99], 2, 8), ([7, 10, 13, 16], 4, 16), ([7, 10, 15, 16], 2, 14)] {
+            let started = tokio::time::Instant::now();
+            let parts = takes_s.map(|seconds| tokio::time::sleep(Duration::from_secs(seconds)));
+            let results = while_progressing(Vec::from(parts), started + WRITE_DEADLINE).await;
+            assert_eq!((results.iter().flatten().count(), started.elapsed().as_secs()), (stored, ends_s));
+        }
+    }
+}

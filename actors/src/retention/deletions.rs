@@ -1,0 +1,221 @@
+//! Deleting series: a request is recorded in the metadata, then applied by every shard. Who took it waits for that;
+//! should it end before, the metadata's leader brings it to its end.
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use tracing::{info, warn};
+use trine_store::codec::{self, Reader};
+use trine_store::entry::{encode_delete, encode_delete_lines};
+use trine_store::limits::{DeleteSeries, DeleteStep, LinesStep};
+
+use crate::backup::draw_deletion_id;
+use crate::context::NodeContext;
+use crate::error::{PeerError, chain};
+use crate::host::level::Level;
+use crate::meta::{self, Command};
+use crate::rpc::{answer, proto};
+use crate::shard::ShardHandle;
+
+/// Time that a request waits for all shards.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+/// Between two rounds over the shards that are left.
+const PAUSE: Duration = Duration::from_millis(200);
+/// Interval at which the metadata leader looks for requests that are not done.
+const FINISH_TICK: Duration = Duration::from_secs(5);
+/// Longest encoding of a request: it has to fit an entry of a log.
+const BYTES_MAX: usize = 64 << 10;
+
+/// Failure to delete series, or to do it in time.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum DeleteError {
+    /// Nothing was recorded, and repeating it cannot help.
+    #[error("{matchers} matchers in {bytes} bytes; a request may have {} in {BYTES_MAX}", DeleteSeries::MATCHERS_MAX)]
+    TooLong { matchers: usize, bytes: usize },
+    /// Nothing is known to be recorded.
+    #[error("the request to delete series was not recorded")]
+    NotRecorded(#[source] meta::Error),
+    /// It will be carried out.
+    #[error("the request to delete series is recorded and not applied by every shard yet")]
+    NotYet(#[source] NotApplied),
+}
+
+/// Reason why a recorded request to delete is not done.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum NotApplied {
+    /// `reasons` are for people: what leaders and their nodes said last.
+    #[error("shards {shards:?}: {}", reasons.join("; "))]
+    Shards { shards: BTreeSet<u32>, reasons: Vec<String> },
+    /// Every shard has applied it, and the metadata does not know that yet.
+    #[error(transparent)]
+    Meta(#[from] meta::Error),
+}
+
+/// Deletes samples of series. Returns once no query sees them any more. Series that are written later are seen.
+pub(crate) async fn delete_series(context: &Arc<NodeContext>, mut delete: DeleteSeries) -> Result<(), DeleteError> {
+    delete.id = draw_deletion_id(delete.id);
+    let mut bytes = Vec::new();
+    delete.encode(&mut bytes);
+    if delete.matchers.len() > DeleteSeries::MATCHERS_MAX || bytes.len() > BYTES_MAX {
+        return Err(DeleteError::TooLong { matchers: delete.matchers.len(), bytes: bytes.len() });
+    }
+    let deadline = Instant::now() + PATIENCE;
+    let command = Command::RequestDelete { id: delete.id, delete: bytes.clone() };
+    loop {
+        match context.meta_submit(&command).await {
+            Ok(_) => break,
+            Err(error) if Instant::now() >= deadline => return Err(DeleteError::NotRecorded(error)),
+            Err(_) => tokio::time::sleep(PAUSE).await,
+        }
+    }
+    finish_one(context, delete.id, &bytes, deadline).await.map_err(DeleteError::NotYet)
+}
+
+/// Ticks at which this node leads the metadata.
+pub(crate) struct LeaderTurns(tokio::time::Interval);
+
+impl LeaderTurns {
+    pub(crate) fn every(period: Duration) -> Self {
+        let mut ticks = tokio::time::interval(period);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        Self(ticks)
+    }
+
+    pub(crate) async fn next(&mut self, context: &NodeContext) {
+        self.0.tick().await;
+        while !context.meta.get().is_some_and(|meta| meta.group.status().is_leader) {
+            self.0.tick().await;
+        }
+    }
+}
+
+/// Brings recorded requests to their end while this node leads the metadata. Runs until it is aborted.
+pub(crate) async fn finish(context: Arc<NodeContext>) {
+    let mut turns = LeaderTurns::every(FINISH_TICK);
+    loop {
+        turns.next(&context).await;
+        // A restore does this itself, once its shards are there.
+        if context.meta().open_restore().is_none() {
+            finish_all(&context).await;
+        }
+    }
+}
+
+/// Tries each recorded request once.
+pub(crate) async fn finish_all(context: &Arc<NodeContext>) {
+    for (id, delete) in context.meta().deletes.clone() {
+        if let Err(error) = finish_one(context, id, &delete, Instant::now() + PATIENCE).await {
+            warn!(id, error = chain(&error), "a request to delete series is not done yet, retrying");
+        }
+    }
+}
+
+/// Has every shard apply a request, and forgets it. Shards know one that is repeated.
+async fn finish_one(context: &Arc<NodeContext>, id: u64, delete: &[u8], deadline: Instant) -> Result<(), NotApplied> {
+    let request = proto::DeleteRequest { delete: delete.to_vec().into(), ..Default::default() };
+    in_shards(context, context.meta().shards.keys().copied().collect(), &request, deadline).await?;
+    info!(id, "every shard has applied a request to delete series");
+    // Should this fail, it is asked for again and does nothing.
+    context.meta_submit(&Command::FinishDelete { id }).await?;
+    Ok(())
+}
+
+/// Has the leaders of some shards propose a request. Returns the shards that hide log lines for it afterwards.
+pub(crate) async fn in_shards(
+    context: &Arc<NodeContext>,
+    mut left: BTreeSet<u32>,
+    request: &proto::DeleteRequest,
+    deadline: Instant,
+) -> Result<BTreeSet<u32>, NotApplied> {
+    let (mut reasons, mut hiding) = (Vec::new(), BTreeSet::new());
+    let mut asked = left.clone();
+    let mut attempt = 0;
+    while !left.is_empty() {
+        if attempt > 0 {
+            if Instant::now() >= deadline {
+                return Err(NotApplied::Shards { shards: left, reasons });
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        attempt += 1;
+        let mut by_node: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
+        for shard in &left {
+            by_node.entry(context.leader_of(*shard, attempt).unwrap_or(0)).or_default().push(*shard);
+        }
+        let asks = by_node.into_iter().map(|(node, shards)| ask(context, node, shards, request, deadline));
+        reasons.clear();
+        for (node, result) in join_all(asks).await {
+            match result {
+                Ok(reply) => {
+                    left.retain(|shard| !reply.shards_done.contains(shard));
+                    hiding.extend(reply.shards_hiding);
+                    // A new shard lacks the request if its split came first.
+                    left.extend(reply.children.into_iter().filter(|child| asked.insert(*child)));
+                    reasons.extend(reply.errors);
+                }
+                Err(error) => reasons.push(format!("{node}: {}", chain(&error))),
+            }
+        }
+    }
+    Ok(hiding)
+}
+
+async fn ask(
+    context: &NodeContext,
+    node: u64,
+    shards: Vec<u32>,
+    request: &proto::DeleteRequest,
+    deadline: Instant,
+) -> (String, Result<proto::DeleteReply, PeerError>) {
+    let asked = async {
+        let mut client = context.peers.client(node)?;
+        let request = proto::DeleteRequest { to: context.peers.to(node), shards, ..request.clone() };
+        answer(deadline.saturating_duration_since(Instant::now()), client.delete(request)).await
+    };
+    (context.node_name(node), asked.await)
+}
+
+/// Proposes a request in those of its shards that this node leads.
+pub(crate) async fn answer_delete(
+    context: &NodeContext,
+    request: &proto::DeleteRequest,
+) -> Result<proto::DeleteReply, codec::Error> {
+    let lines = (!request.lines.is_empty()).then(|| LinesStep::decode(&mut Reader::new(&request.lines))).transpose()?;
+    let entry = match &lines {
+        Some(step) => encode_delete_lines(step),
+        None => encode_delete(&DeleteSeries::decode(&mut Reader::new(&request.delete))?),
+    };
+    let (handles, mut reply) = (context.handles(), proto::DeleteReply::default());
+    let led = request.shards.iter().filter_map(|s| handles.get(s)).filter(|h| h.group.status().is_leader);
+    // A replica that a restore has replaced may still lead its old group.
+    let meta = context.meta();
+    let led = led.filter(|h| meta.shards.get(&h.shard).is_some_and(|record| record.knows(h.replica)));
+    // A shard reaches the cluster's level a moment after the metadata.
+    let (able, behind): (Vec<_>, Vec<_>) = led.partition(|h| lines.is_none() || h.observed().level() >= Level::SECOND);
+    reply.errors.extend(behind.iter().map(|h| format!("shard {}: its feature level is still 1", h.shard)));
+    // A removal is asked for again and again until it is done. One entry is enough.
+    let removes = |h: &&ShardHandle| {
+        let step = lines.as_ref().filter(|step| step.step == DeleteStep::Remove);
+        step.is_some_and(|step| {
+            h.view().logs.hidden.tombstones.get(step.delete.id).is_some_and(|t| t.removes_at.is_some())
+        })
+    };
+    let (busy, able): (Vec<_>, Vec<_>) = able.into_iter().partition(removes);
+    reply.shards_hiding = busy.iter().map(|h| h.shard).collect();
+    reply.shards_done = reply.shards_hiding.clone();
+    let proposed = able.iter().map(|h| async { (*h, h.propose(entry.clone(), true).await) });
+    for (handle, result) in join_all(proposed).await {
+        if let Err(error) = result {
+            reply.errors.push(format!("shard {}: {error}", handle.shard));
+            continue;
+        }
+        reply.shards_done.push(handle.shard);
+        if lines.as_ref().is_some_and(|step| handle.view().logs.hidden.tombstones.get(step.delete.id).is_some()) {
+            reply.shards_hiding.push(handle.shard);
+        }
+    }
+    let done = reply.shards_done.iter().filter_map(|shard| handles.get(shard));
+    reply.children = done.flat_map(|handle| handle.view().children()).map(|(child, _)| child).collect();
+    Ok(reply)
+}

@@ -1,0 +1,159 @@
+//! Services of a node for the groups that it evaluates. The ruler has them, and so does a simulation of a cluster.
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use trine_query::rules::evaluate::{Evaluation, Surroundings};
+use trine_store::model::Slot;
+
+use super::changes::Changes;
+use super::notifier::Notification;
+use super::outage::Outage;
+use super::{Around, Ruler, results};
+use crate::context::registers::{ClusterRegisters, Register, RegisterChange, RegisterError};
+use crate::error::WriteError;
+
+/// Pause between two tries while a shard or a majority is missing.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// Time for which the Alertmanagers' answers are awaited.
+const ANSWER_PATIENCE: Duration = Duration::from_secs(60);
+
+/// Registers of the shards that a node leads.
+pub(super) trait Registers: Send + Sync + 'static {
+    fn read(&self, shard: u32, prefix: &[u8]) -> impl Future<Output = Result<Vec<Register>, RegisterError>> + Send;
+
+    /// Returns the version of the new value.
+    fn write(&self, shard: u32, change: RegisterChange) -> impl Future<Output = Result<u64, RegisterError>> + Send;
+}
+
+impl Registers for ClusterRegisters {
+    async fn read(&self, shard: u32, prefix: &[u8]) -> Result<Vec<Register>, RegisterError> {
+        Self::read(self, shard, prefix).await
+    }
+
+    async fn write(&self, shard: u32, change: RegisterChange) -> Result<u64, RegisterError> {
+        Self::write(self, shard, change).await
+    }
+}
+
+/// A node, as one group sees it.
+pub(super) trait RuleEnv: Send + Sync + 'static {
+    type Registers: Registers;
+
+    /// Unix time in ms by the clock of the node.
+    fn now_ms(&self) -> i64;
+
+    /// Returns once the clock shows a time.
+    fn reach(&self, time_ms: i64) -> impl Future<Output = ()> + Send;
+
+    /// Waits before another try.
+    fn pause(&self) -> impl Future<Output = ()> + Send;
+
+    /// Does the work of an evaluation once there is a place for it. It may be dropped and begun again. `usual` is the time that it
+    /// took before.
+    fn in_place<'a, T: Send + 'a>(
+        &'a self,
+        tenant: &'a Arc<str>,
+        usual: Duration,
+        work: impl Fn() -> BoxFuture<'a, T> + Send + 'a,
+    ) -> BoxFuture<'a, T>;
+
+    /// Unix ms at which the node started.
+    fn started_ms(&self) -> i64;
+
+    /// The last outage of the cluster that the node has noticed.
+    fn outage(&self) -> Option<Outage>;
+
+    fn shard_of(&self, slot: Slot) -> u32;
+
+    fn registers(&self) -> Self::Registers;
+
+    /// Surroundings of an evaluation. Each query may take as long as `patience`.
+    fn surroundings(&self, tenant: &Arc<str>, around: &Around, patience: Duration) -> Surroundings;
+
+    /// Whether a majority confirms that the node leads a shard.
+    fn leads(&self, shard: u32) -> impl Future<Output = bool> + Send;
+
+    /// Stores the samples of an evaluation, and log lines about alerts. A sample that is stored for the same time stays.
+    fn store(
+        &self,
+        evaluation: &Evaluation,
+        changes: &Changes<'_>,
+    ) -> impl Future<Output = Result<(), WriteError>> + Send;
+
+    /// Sends alerts, and says later which ones every Alertmanager has accepted.
+    fn send(&self, alerts: Vec<Notification>, accepted: impl FnOnce(Vec<bool>) + Send + 'static);
+
+    /// Tenant whose alerts do not name it.
+    fn own_tenant(&self) -> &str;
+}
+
+impl RuleEnv for Ruler {
+    type Registers = ClusterRegisters;
+
+    fn now_ms(&self) -> i64 {
+        self.clock().now_ms()
+    }
+
+    async fn reach(&self, time_ms: i64) {
+        self.clock().reach(time_ms).await;
+    }
+
+    async fn pause(&self) {
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+
+    fn in_place<'a, T: Send + 'a>(
+        &'a self,
+        tenant: &'a Arc<str>,
+        usual: Duration,
+        work: impl Fn() -> BoxFuture<'a, T> + Send + 'a,
+    ) -> BoxFuture<'a, T> {
+        Box::pin(self.lanes.run(tenant, usual, work))
+    }
+
+    fn started_ms(&self) -> i64 {
+        self.started_ms
+    }
+
+    fn outage(&self) -> Option<Outage> {
+        self.outage.load().as_deref().copied()
+    }
+
+    fn shard_of(&self, slot: Slot) -> u32 {
+        self.context.shard_of(slot)
+    }
+
+    fn registers(&self) -> ClusterRegisters {
+        self.registers.clone()
+    }
+
+    fn surroundings(&self, tenant: &Arc<str>, around: &Around, patience: Duration) -> Surroundings {
+        Self::surroundings(self, tenant, around, patience)
+    }
+
+    async fn leads(&self, shard: u32) -> bool {
+        let (views, _) = self.context.confirmed_views(&[shard]).await;
+        !views.is_empty()
+    }
+
+    async fn store(&self, evaluation: &Evaluation, changes: &Changes<'_>) -> Result<(), WriteError> {
+        let shard_of = |slot| self.context.shard_of(slot);
+        let mut parts = results::parts(&changes.key.tenant, &evaluation.samples, shard_of);
+        parts.extend(changes.parts(&self.spreader.spreads(), shard_of));
+        if parts.is_empty() { Ok(()) } else { self.write(parts).await }
+    }
+
+    fn send(&self, alerts: Vec<Notification>, accepted: impl FnOnce(Vec<bool>) + Send + 'static) {
+        // The old cluster may still send the same alerts. These stay due, so they go out after the confirmation.
+        if self.context.meta().is_unconfirmed() {
+            return accepted(vec![false; alerts.len()]);
+        }
+        let delivery = self.notifier.send(alerts);
+        tokio::spawn(async move { accepted(delivery.wait(ANSWER_PATIENCE).await) });
+    }
+
+    fn own_tenant(&self) -> &str {
+        &self.config.tenant
+    }
+}
