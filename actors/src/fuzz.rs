@@ -127,7 +127,7 @@ fn relabelling(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let mut parts = text.split('\0');
     let rules = parts.next().unwrap_or_default();
-    let Ok(mut rules) = trine_query::yaml::read::<Vec<Rule>>(rules) else { return };
+    let Ok(mut rules) = trine_query::go::yaml::read::<Vec<Rule>>(rules) else { return };
     let texts: Vec<&str> = parts.collect();
     let pairs = texts.chunks_exact(2).map(|pair| (pair[0], pair[1]));
     let mut labels: LabelPairs<'_> = pairs.filter(|(name, value)| !name.is_empty() && !value.is_empty()).collect();

@@ -1,4 +1,4 @@
-//! The cluster as the ground of scraping: its leaders own the targets, and its shards store the samples.
+//! The cluster as the environment of scraping: its leaders own the targets, and its shards store the samples.
 mod states;
 mod store;
 
@@ -14,7 +14,7 @@ use trine_store::model::{Labels, Signal, Slot};
 use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) use self::states::{own_targets, targets};
-use trine_collect::scrape::{Ground, Memory, Policy, Samples, Terms};
+use trine_collect::scrape::{Memory, Policy, Samples, ScrapeEnv, Terms};
 use trine_store::shard::ShardView;
 
 use crate::config::RulerClock;
@@ -30,7 +30,7 @@ use crate::shard::Room;
 const PAST_PATIENCE: Duration = Duration::from_secs(2);
 const SERIES_PATIENCE: Duration = Duration::from_secs(10);
 
-pub(crate) struct ClusterGround {
+pub(crate) struct ClusterEnv {
     pub(crate) context: Arc<NodeContext>,
     pub(crate) router: Router,
     pub(crate) scatter: Arc<dyn Scatter>,
@@ -39,7 +39,7 @@ pub(crate) struct ClusterGround {
     pub(crate) room: Arc<Room>,
 }
 
-impl Ground for ClusterGround {
+impl ScrapeEnv for ClusterEnv {
     fn now_ms(&self) -> i64 {
         unix_ms() as i64
     }
@@ -124,7 +124,7 @@ impl Ground for ClusterGround {
     }
 }
 
-impl ClusterGround {
+impl ClusterEnv {
     async fn query(&self, tenant: &Arc<str>, query: &InstantQuery, patience: Duration) -> Option<Vec<VectorSample>> {
         let (deadline, memory) = (Instant::now() + patience, self.context.budget.queries.account());
         let ctx =

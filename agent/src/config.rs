@@ -22,8 +22,8 @@ use self::file::File;
 pub use self::job::{Finder, Job};
 pub use self::options::{Label, Listen, LogFormat, LogLevel, Options};
 pub use self::server::ServerConfig;
-use crate::board::Board;
 use crate::stage::{Limits, Pipeline, Registry};
+use crate::status::StatusBoard;
 use crate::targets::Host;
 use crate::{memory, scrape};
 
@@ -112,7 +112,7 @@ impl Plan {
 
     /// The notices of the plan, of its stages and of its scrape jobs. A running part shows its own.
     pub fn all_notices(&self) -> Result<Vec<String>, Error> {
-        let board = Board::default();
+        let board = StatusBoard::default();
         let registry = Registry::new(&board);
         let pipelines = self.jobs.iter().map(|job| self.pipeline(job, &registry)).collect::<Result<Vec<_>, _>>()?;
         let stages = board.status().problems;

@@ -27,11 +27,11 @@ use self::decoder::Decoder;
 use self::lane::Lane;
 use self::listing::Daemon;
 use self::position::Position;
-use crate::board::Board;
-use crate::files::former::Former;
+use crate::files::promtail_positions::PromtailPositions;
 use crate::intake::running::Running;
 use crate::outbox::Outbox;
 use crate::stage::Pipeline;
+use crate::status::StatusBoard;
 
 /// A job with `docker_sd_configs`.
 #[derive(Clone)]
@@ -54,12 +54,12 @@ impl Containers {
         job: DockerJob,
         former_positions: &[PathBuf],
         outbox: Outbox,
-        board: &Board,
+        board: &StatusBoard,
     ) -> Result<Self, ApiError> {
         let DockerJob { name, sources, relabel, pipeline } = job;
         let daemon = |config| Daemon::new(config, &name, relabel.clone(), &outbox, board);
         let daemons = sources.into_iter().map(daemon).collect::<Result<_, _>>()?;
-        let lane = Lane::new(name, pipeline, Former::load(former_positions), outbox, board);
+        let lane = Lane::new(name, pipeline, PromtailPositions::load(former_positions), outbox, board);
         let (mut running, stop) = Running::new();
         running.spawn(overseer::run(daemons, lane, stop));
         Ok(Self(running))

@@ -17,7 +17,6 @@ mod checkpoint;
 mod claims;
 mod folders;
 mod format;
-pub(crate) mod former;
 mod generation;
 mod handle;
 mod idle;
@@ -31,6 +30,7 @@ mod log;
 mod names;
 mod output;
 mod pattern;
+pub(crate) mod promtail_positions;
 mod reader;
 mod record;
 mod report;
@@ -53,9 +53,9 @@ pub use self::format::{Decompression, Encoding, FormatError, Packing};
 use self::inbox::Inbox;
 pub use self::report::METRICS;
 use self::report::Report;
-use crate::board::Board;
 use crate::outbox::Outbox;
 use crate::stage::Pipeline;
+use crate::status::StatusBoard;
 use crate::targets::FileTarget;
 
 /// The files of one item of `scrape_configs`.
@@ -108,7 +108,7 @@ pub struct Files {
 
 impl Files {
     /// Resumes at the outbox's checkpoints. Files that cannot be read are no error: the board names them.
-    pub fn start(jobs: Vec<FileJob>, settings: Settings, outbox: Outbox, board: &Board) -> Result<Self, Error> {
+    pub fn start(jobs: Vec<FileJob>, settings: Settings, outbox: Outbox, board: &StatusBoard) -> Result<Self, Error> {
         let inbox = Arc::new(Inbox::default());
         let report = Arc::new(Report::new(outbox.name()));
         board.add(&report);
@@ -144,7 +144,7 @@ pub fn fuzz(bytes: &[u8]) {
     black_box(checkpoint::read_extent(bytes).is_ok());
     let frame = [bytes.len() as u32, crc32fast::hash(bytes)].map(u32::to_le_bytes);
     black_box(idle_file::Entry::read(&[frame.as_flattened(), bytes].concat()).is_ok());
-    black_box(former::parse(bytes));
+    black_box(promtail_positions::parse(bytes));
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(512)]);
     let (pattern, path) = text.split_once('\n').unwrap_or((&text, &text));
     for pattern in pattern::Pattern::parse(pattern, Path::new("/a")).unwrap_or_default() {

@@ -31,11 +31,11 @@ pub use self::error::Error;
 use self::file::{Chain, FieldCache, Header, Objects};
 use self::lines::Lines;
 use self::reader::Reader;
-use crate::board::Board;
 use crate::intake::report::Report;
 use crate::intake::running::Stop;
 use crate::outbox::Outbox;
 use crate::stage::Pipeline;
+use crate::status::StatusBoard;
 
 /// The folders of a host's journal.
 const HOST_DIRS: [&str; 2] = ["/var/log/journal", "/run/log/journal"];
@@ -67,7 +67,7 @@ pub struct Journal {
 
 impl Journal {
     /// Starts the reader. A folder that is missing or cannot be read is no error here; the board shows it.
-    pub fn start(job: JournalJob, settings: &Settings, outbox: Outbox, board: &Board) -> Result<Self, Error> {
+    pub fn start(job: JournalJob, settings: &Settings, outbox: Outbox, board: &StatusBoard) -> Result<Self, Error> {
         let JournalJob { name, config, relabel, pipeline } = job;
         let own = Some(&config.path).filter(|path| !path.as_os_str().is_empty()).or(settings.dir.as_ref());
         let roots = own.map_or_else(|| HOST_DIRS.map(PathBuf::from).to_vec(), |dir| vec![dir.clone()]);

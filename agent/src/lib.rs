@@ -13,7 +13,6 @@
 //! line board period                             a finished line; the state of every part; durations in the file
 //! columns memory size                           tables, the cgroup's limit and byte counts, for the node, too
 //! ```
-pub mod board;
 pub mod columns;
 mod command;
 pub mod config;
@@ -33,6 +32,7 @@ pub mod scrape;
 pub mod server;
 pub mod size;
 pub mod stage;
+pub mod status;
 pub mod syslog;
 pub mod targets;
 

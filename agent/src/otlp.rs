@@ -20,7 +20,6 @@ use trine_store::model::Signal;
 
 use self::batcher::Batcher;
 use self::parts::Parts;
-use crate::board::Board;
 use crate::intake::Address;
 pub use crate::intake::Error;
 use crate::intake::http::{Gate, discard, refuse, serve};
@@ -28,6 +27,7 @@ use crate::intake::report::Report;
 use crate::intake::running::Running;
 use crate::line::now_ns;
 use crate::outbox::Outbox;
+use crate::status::StatusBoard;
 use crate::targets::Pods;
 
 /// Time after the start in which requests wait for the first list of pods, and the interval at which they look for it.
@@ -65,7 +65,7 @@ impl Otlp {
         pods: Pods,
         memory_bytes: usize,
         outboxes: Vec<Outbox>,
-        board: &Board,
+        board: &StatusBoard,
     ) -> Result<Self, Error> {
         let mut addresses = config;
         let mut listeners = Vec::new();

@@ -63,7 +63,7 @@ pub use self::receipt::Receipt;
 pub use self::recovery::History;
 pub use self::report::METRICS;
 use self::shared::{Shared, State};
-use crate::board::Board;
+use crate::status::StatusBoard;
 
 /// Bytes above the bounds that take the last batches of stopping sources.
 const RESERVE_BYTES: u64 = 4 << 20;
@@ -97,7 +97,12 @@ impl Outbox {
     /// Locks the folder, reads all that it holds, and starts to send. Call it inside a tokio runtime.
     ///
     /// Damaged files are no error: the outbox names them on the board, and keeps the rest.
-    pub fn open(dir: impl AsRef<Path>, config: &ClientConfig, bounds: Bounds, board: &Board) -> Result<Self, Error> {
+    pub fn open(
+        dir: impl AsRef<Path>,
+        config: &ClientConfig,
+        bounds: Bounds,
+        board: &StatusBoard,
+    ) -> Result<Self, Error> {
         let nodes = nodes::Nodes::new(config)?;
         let folder = folder::Folder::lock(dir.as_ref())?;
         let shared = Arc::new(Shared::new(folder, config, nodes.shown_url(), bounds));

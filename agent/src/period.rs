@@ -40,7 +40,7 @@ pub(crate) struct Period(#[serde(deserialize_with = "read")] pub(crate) Option<D
 
 #[cfg(test)]
 mod tests {
-    use trine_query::yaml;
+    use trine_query::go::yaml;
 
     use super::*;
 

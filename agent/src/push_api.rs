@@ -20,7 +20,6 @@ use trine_collect::relabel::Rule;
 
 pub use self::config::{ClientAuth, PushApiConfig, PushServer, PushTls};
 use self::lines::{Body, Job};
-use crate::board::Board;
 pub use crate::intake::Error;
 use crate::intake::batches::Unsafe;
 use crate::intake::http::{Gate, discard, refuse, serve};
@@ -31,6 +30,7 @@ use crate::intake::time_until;
 use crate::intake::tls::{Material, read_pem};
 use crate::outbox::Outbox;
 use crate::stage::Pipeline;
+use crate::status::StatusBoard;
 
 /// A job with a section `loki_push_api`.
 #[derive(Clone)]
@@ -60,7 +60,12 @@ struct Server {
 
 impl PushApi {
     /// Opens the port. The requests in flight share `memory_bytes`.
-    pub async fn start(job: PushJob, memory_bytes: usize, outboxes: Vec<Outbox>, board: &Board) -> Result<Self, Error> {
+    pub async fn start(
+        job: PushJob,
+        memory_bytes: usize,
+        outboxes: Vec<Outbox>,
+        board: &StatusBoard,
+    ) -> Result<Self, Error> {
         let PushJob { name, config, relabel, pipeline } = job;
         let PushApiConfig { server, labels, use_incoming_timestamp } = config;
         let tls = acceptor(&server.tls).await?;

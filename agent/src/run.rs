@@ -22,11 +22,11 @@ use self::lanes::Lanes;
 pub use self::own::METRICS;
 use self::own::Own;
 use self::sources::Sources;
-use crate::board::Board;
 use crate::config::Plan;
 use crate::error::Error;
 use crate::outbox::Outbox;
 use crate::server::{self, Pages, Reloaded};
+use crate::status::StatusBoard;
 use crate::targets::Pods;
 
 /// Time for the last requests at a stop. Docker ends a process 10 s after SIGTERM.
@@ -38,7 +38,7 @@ pub type Reloads = mpsc::Sender<oneshot::Sender<Reloaded>>;
 /// An agent whose sources read and whose outboxes send. End it by [`Agent::run`] or [`Agent::stop`].
 pub struct Agent {
     plan: Plan,
-    board: Board,
+    board: StatusBoard,
     own: Arc<Own>,
     is_ready: Arc<AtomicBool>,
     address: Option<SocketAddr>,
@@ -55,7 +55,7 @@ impl Agent {
     /// Starts all parts. After an error, nothing runs.
     pub async fn start(plan: Plan) -> Result<Self, Error> {
         plan.require_client()?;
-        let board = Board::default();
+        let board = StatusBoard::default();
         let own = Own::new(plan.budget.bytes, &board);
         let (reloads, asked) = mpsc::channel(1);
         let has_otlp = plan.options.otlp_grpc.or(plan.options.otlp_http).is_some();
@@ -97,7 +97,7 @@ impl Agent {
         self.address
     }
 
-    pub fn board(&self) -> &Board {
+    pub fn board(&self) -> &StatusBoard {
         &self.board
     }
 

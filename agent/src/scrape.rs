@@ -1,9 +1,9 @@
 //! Metrics of this node: Prometheus' `scrape_configs` for its targets, as remote write in the outboxes.
 //!
-//! Start at [`Scrapes`]. The scraper is the cluster's own. The agent gives it another ground, on which it owns every
+//! Start at [`Scrapes`]. The scraper is the cluster's own. The agent gives it another environment, on which it owns every
 //! target and stores into outboxes.
 mod delivery;
-mod ground;
+mod env;
 mod jobs;
 mod report;
 mod request;
@@ -21,12 +21,12 @@ use trine_collect::live::Configuration;
 use trine_collect::scrape::Scraper;
 
 use self::delivery::Delivery;
-use self::ground::NodeGround;
+use self::env::NodeEnv;
 use self::jobs::NodeJobs;
 pub use self::report::METRICS;
 use self::report::Report;
-use crate::board::Board;
 use crate::outbox::Outbox;
+use crate::status::StatusBoard;
 use crate::targets::Host;
 
 /// Reason why the file with the jobs cannot be used.
@@ -49,11 +49,11 @@ impl Scrapes {
         host: &Host,
         outboxes: Vec<Outbox>,
         memory_bytes: u64,
-        board: &Board,
+        board: &StatusBoard,
     ) -> Result<Self, Error> {
         let first = load(file)?;
         // The empty tenant leaves the choice to each client.
-        let scraper = Scraper::new(NodeGround::new(Delivery::new(outboxes)), "", memory_bytes);
+        let scraper = Scraper::new(NodeEnv::new(Delivery::new(outboxes)), "", memory_bytes);
         let scraper = Arc::new(scraper.with_memory_setting("--memory"));
         let report = Arc::new(Report::new(scraper.clone(), Configuration::new(Some(file.to_owned()))));
         board.add(&report);
@@ -66,7 +66,7 @@ impl Scrapes {
 
     /// Hands the finished scrapes to the outboxes, and ends all others.
     pub async fn stop(mut self) {
-        self.report.scraper.ground().delivery.stop().await;
+        self.report.scraper.env().delivery.stop().await;
         self.tasks.shutdown().await;
     }
 }
@@ -96,7 +96,7 @@ async fn follow(host: Host, report: Arc<Report>, jobs: watch::Sender<Arc<Loaded>
 /// Sets the external labels and the notices of a configuration, and returns its jobs for the scraper.
 fn put_in_force(loaded: Loaded, host: &Host, report: &Report) -> Arc<Loaded> {
     let NodeJobs { loaded, notices } = NodeJobs::new(loaded, host);
-    report.scraper.ground().set_external_labels(loaded.config.global.external_labels.clone());
+    report.scraper.env().set_external_labels(loaded.config.global.external_labels.clone());
     let before = report.notices.send_replace(notices.clone());
     for notice in notices.iter().filter(|notice| !before.contains(notice)) {
         warn!(notice, "a part of the file with the scrape jobs has no effect");

@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
-use crate::board::Board;
+use crate::status::StatusBoard;
 
 /// Open connections. Further ones wait in the kernel.
 const CONNECTIONS_MAX: usize = 32;
@@ -44,7 +44,7 @@ pub enum Reloaded {
 /// Sources of the answers.
 #[derive(Debug)]
 pub struct Pages {
-    pub board: Board,
+    pub board: StatusBoard,
     /// Start of all paths.
     pub prefix: String,
     pub is_ready: Arc<AtomicBool>,

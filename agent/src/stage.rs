@@ -62,7 +62,7 @@ const FUZZED: &str = r"
 #[doc(hidden)]
 pub fn fuzz(bytes: &[u8]) {
     static PIPELINE: std::sync::LazyLock<Pipeline> = std::sync::LazyLock::new(|| {
-        let stages: Vec<StageConfig> = trine_query::yaml::read(FUZZED).expect("the stages are valid YAML");
+        let stages: Vec<StageConfig> = trine_query::go::yaml::read(FUZZED).expect("the stages are valid YAML");
         Pipeline::new(&stages, "fuzz", &Registry::silent()).expect("the stages are valid")
     });
     let mut sink = |_: Line<'_>| {};

@@ -21,13 +21,13 @@ use trine_collect::relabel::Rule;
 pub use self::config::{Format, Protocol, SyslogConfig};
 use self::lines::Lines;
 use self::sockets::Sockets;
-use crate::board::Board;
 use crate::intake::batches::Batches;
 use crate::intake::report::Report;
 use crate::intake::running::Running;
 use crate::intake::tls::{Material, read_pem};
 use crate::outbox::Outbox;
 use crate::stage::Pipeline;
+use crate::status::StatusBoard;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -62,7 +62,7 @@ impl Syslog {
         job: SyslogJob,
         memory_bytes: usize,
         outboxes: Vec<Outbox>,
-        board: &Board,
+        board: &StatusBoard,
     ) -> Result<Self, Error> {
         let SyslogJob { name, config, relabel, pipeline } = job;
         let tls = acceptor(&config.tls_config).await?;

@@ -33,7 +33,7 @@ pub use self::host::Host;
 use self::pod_source::PodSource;
 pub use self::pods::{Pod, Pods};
 use self::relabelling::Relabelling;
-use crate::board::Board;
+use crate::status::StatusBoard;
 
 /// The running discovery of one job. It starts inside the runtime, and ends when it is dropped.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ pub struct Targets {
 
 impl Targets {
     /// Follows the sources of a job of Promtail's file. Static targets are there at once.
-    pub fn start(job: &str, discovery: &Discovery, relabel: &[Rule], host: &Host, board: &Board) -> Self {
+    pub fn start(job: &str, discovery: &Discovery, relabel: &[Rule], host: &Host, board: &StatusBoard) -> Self {
         let mut targets = Self::new(job, board);
         let relabelling = Arc::new(Relabelling::new(relabel, host));
         let mut others = discovery.clone();
@@ -62,7 +62,7 @@ impl Targets {
     /// Follows Docker's containers. `folder` is Docker's data root, or the folder `containers` in it.
     ///
     /// The files need the stage `docker`.
-    pub fn docker(folder: &Path, host: &Host, board: &Board) -> Self {
+    pub fn docker(folder: &Path, host: &Host, board: &StatusBoard) -> Self {
         let mut targets = Self::new(DOCKER_JOB, board);
         targets.tasks.spawn(docker::run(folder.to_owned(), host.clone(), targets.findings.publisher()));
         targets
@@ -73,7 +73,7 @@ impl Targets {
         self.findings.subscribe()
     }
 
-    fn new(job: &str, board: &Board) -> Self {
+    fn new(job: &str, board: &StatusBoard) -> Self {
         let findings = Arc::new(Findings::new(job));
         board.add(&findings);
         Self { findings, tasks: JoinSet::new() }
@@ -83,7 +83,7 @@ impl Targets {
 /// Follows all pods of the node, with the labels of Promtail's Helm chart. The files need the stage `cri`.
 ///
 /// A pod that the API does not report within [`Host::label_wait`] gets the labels that its folder's name gives.
-pub fn default_pod_job(host: &Host, board: &Board) -> Targets {
+pub fn default_pod_job(host: &Host, board: &StatusBoard) -> Targets {
     let mut targets = Targets::new(DEFAULT_POD_JOB, board);
     let relabelling = Arc::new(Relabelling::new(&default_job::rules(&host.pods_dir), host));
     let pods = PodSource::new(relabelling, host, targets.findings.publisher()).with_folders(host);

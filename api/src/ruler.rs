@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use axum::Router;
 use http::StatusCode;
 use serde::Serialize;
+use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Language, ReadGroupError, read_group};
-use trine_query::yaml;
 
 use self::files::{groups_of_files, is_file};
 use crate::error::{ApiError, Family};

@@ -19,8 +19,8 @@ mod size;
 #[cfg(test)]
 mod tests;
 
+use trine_query::go::yaml;
 pub use trine_query::rules::group::Duration;
-use trine_query::yaml;
 
 pub use self::alerting::{AlertingConfig, AlertmanagerConfig};
 pub use self::check::settle_log_job;

@@ -6,7 +6,7 @@ mod tree;
 
 use std::borrow::Cow;
 
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 pub use self::rules::{RuleText, rule_texts};
 

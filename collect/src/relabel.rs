@@ -120,7 +120,7 @@ impl<'de> Deserialize<'de> for Action {
         let text = String::deserialize(deserializer)?;
         let known = Self::ALL.into_iter().find(|action| action.name().eq_ignore_ascii_case(&text));
         let names = Self::ALL.into_iter().map(Self::name);
-        known.ok_or_else(|| de::Error::custom(trine_query::yaml::unknown("relabel action", &text, names)))
+        known.ok_or_else(|| de::Error::custom(trine_query::go::yaml::unknown("relabel action", &text, names)))
     }
 }
 

@@ -1,12 +1,12 @@
 //! Scraping: each target is scraped by the leader of the shard that has its slot.
 //!
-//! Start at [`Scraper`]. It knows the cluster only through [`Ground`], so a simulation runs the same code. ADR 0026 has
+//! Start at [`Scraper`]. It knows the cluster only through [`ScrapeEnv`], so a simulation runs the same code. ADR 0026 has
 //! the reasons.
 mod counts;
 mod drive;
 mod ending;
+mod env;
 mod fetch;
-mod ground;
 mod job;
 mod known;
 mod listing;
@@ -33,17 +33,18 @@ use tracing::warn;
 pub use self::counts::CountRow;
 use self::counts::Counts;
 use self::drive::{Drive, Owned, Pasts};
+pub use self::env::{Policy, ScrapeEnv, Terms};
 pub use self::fetch::{Body, Failure, fetch};
-pub use self::ground::{Ground, Policy, Terms};
 pub use self::job::Job;
 use self::listing::{Lister, Listing};
 pub use self::memory::{Held, Memory};
 pub use self::samples::{Item, Samples};
 pub use self::target::Target;
+use trine_store::error_chain;
+
 use self::times::Unscheduled;
 use self::writer::Writer;
 use super::config::Loaded;
-use trine_store::error_chain;
 
 /// Interval at which a node looks which targets it owns.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -58,7 +59,7 @@ const QUERIES_AT_ONCE: usize = 2;
 
 /// Scrapes the targets that this node owns.
 pub struct Scraper<G> {
-    ground: G,
+    env: G,
     /// Tenant of the targets that name none.
     tenant: Arc<str>,
     memory: Memory,
@@ -101,12 +102,12 @@ impl Running {
     /// Keeps the scraping of a target that is in `shard` now, which this node leads in `term` or not at all.
     ///
     /// A takeover costs seconds, and splits in a row would lose a scrape. So a target stays with its owner across a split.
-    fn follow(mut self, ground: &impl Ground, shard: u32, term: Option<u64>) -> Option<Self> {
+    fn follow(mut self, env: &impl ScrapeEnv, shard: u32, term: Option<u64>) -> Option<Self> {
         let (old_shard, old_term) = self.owned.lead();
         if (shard, term) == (old_shard, Some(old_term)) {
             return Some(self);
         }
-        if !ground.has_only_split(old_shard, old_term) {
+        if !env.has_only_split(old_shard, old_term) {
             return None;
         }
         let Some(term) = term else {
@@ -114,7 +115,7 @@ impl Running {
             return (self.waits_since.get_or_insert_with(Instant::now).elapsed() < SPLIT_PATIENCE).then_some(self);
         };
         self.waits_since = None;
-        (shard == old_shard || ground.is_first_leader(shard)).then(|| {
+        (shard == old_shard || env.is_first_leader(shard)).then(|| {
             self.owned.pass_to((shard, term));
             self
         })
@@ -127,10 +128,10 @@ impl Running {
     }
 }
 
-impl<G: Ground> Scraper<G> {
-    pub fn new(ground: G, tenant: &str, memory_bytes: u64) -> Self {
+impl<G: ScrapeEnv> Scraper<G> {
+    pub fn new(env: G, tenant: &str, memory_bytes: u64) -> Self {
         Self {
-            ground,
+            env,
             tenant: Arc::from(tenant),
             memory: Memory::new(memory_bytes),
             counts: Counts::default(),
@@ -152,8 +153,8 @@ impl<G: Ground> Scraper<G> {
         self
     }
 
-    pub fn ground(&self) -> &G {
-        &self.ground
+    pub fn env(&self) -> &G {
+        &self.env
     }
 
     pub fn has_jobs(&self) -> bool {
@@ -179,7 +180,7 @@ impl<G: Ground> Scraper<G> {
                 },
                 () = tokio::time::sleep(LOOK_EVERY), if self.has_jobs() => {}
             }
-            let (terms, pasts) = (self.ground.led(), Arc::new(Pasts::default()));
+            let (terms, pasts) = (self.env.led(), Arc::new(Pasts::default()));
             self.pools().values_mut().for_each(|pool| self.settle(pool, &terms, &pasts));
         }
     }
@@ -216,13 +217,13 @@ impl<G: Ground> Scraper<G> {
         let refused_before = std::mem::take(&mut pool.refused);
         pool.waiting = 0;
         for (place, discovered) in listing.kept() {
-            let shard = self.ground.shard_of(place.slot);
+            let shard = self.env.shard_of(place.slot);
             let known = before.remove(&place.id).filter(|known| Arc::ptr_eq(&known.owned.job, &pool.job));
             if pool.running.contains_key(&place.id) {
                 continue;
             }
             let term = terms.get(&shard).copied();
-            let running = match (known.and_then(|known| known.follow(&self.ground, shard, term)), term) {
+            let running = match (known.and_then(|known| known.follow(&self.env, shard, term)), term) {
                 (Some(known), _) => known,
                 (None, None) => continue,
                 (None, Some(term)) => {
@@ -283,9 +284,9 @@ impl Pool {
 }
 
 /// Ends all scrapes when it is dropped. Their tasks hold the scraper.
-struct EndsAll<'a, G: Ground>(&'a Scraper<G>);
+struct EndsAll<'a, G: ScrapeEnv>(&'a Scraper<G>);
 
-impl<G: Ground> Drop for EndsAll<'_, G> {
+impl<G: ScrapeEnv> Drop for EndsAll<'_, G> {
     fn drop(&mut self) {
         self.0.pools().clear();
     }

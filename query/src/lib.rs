@@ -4,16 +4,14 @@
 //! `plan`, `fragment` (its messages), `local` (runs a fragment over [`trine_store::shard::ShardView`]s), `engine` (asks,
 //! merges, evaluates). Nothing here knows HTTP, JSON or OTLP.
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests may read clocks"))]
-mod calendar;
 pub mod completeness;
 pub mod error;
 pub mod fragment;
-pub mod go_regex;
-mod go_values;
+pub mod go;
 pub mod helpers;
-mod lanes;
 pub mod logql;
 pub mod memory;
+mod parallel;
 pub mod promql;
 pub mod rules;
 mod run;
@@ -21,10 +19,8 @@ pub mod scatter;
 mod segments;
 pub mod stop;
 pub mod targets;
-pub mod template;
 pub mod tenants;
 pub mod traceql;
-pub mod yaml;
 
 pub use error::{Error, Result};
 pub use run::run_fragment;

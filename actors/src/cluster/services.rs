@@ -17,7 +17,7 @@ use crate::reconciler;
 use crate::reconciler::salvage::Salvage;
 use crate::ruler::Ruler;
 use crate::scatter::ClusterScatter;
-use crate::scraper::ClusterGround;
+use crate::scraper::ClusterEnv;
 use crate::shard::{Expiry, HotStreams, Merges, Room};
 
 pub(crate) struct Services {
@@ -35,7 +35,7 @@ pub(crate) struct Services {
     /// Bounds how much is compacted at a time.
     pub(super) merges: Arc<Merges>,
     pub(super) ruler: Arc<Ruler>,
-    pub(super) scraper: Arc<Scraper<ClusterGround>>,
+    pub(super) scraper: Arc<Scraper<ClusterEnv>>,
     pub(super) limits: Arc<Limits>,
     pub(super) generators: Arc<Generators>,
     pub(super) archiver: Arc<Archiver>,
@@ -64,7 +64,7 @@ impl Services {
         let ledger = Arc::new(NodeLedger::new(context.clone()));
         let spreader = Arc::new(Spreader::new(context.clone(), hot));
         let room = Arc::<Room>::default();
-        let ground = ClusterGround {
+        let env = ClusterEnv {
             context: context.clone(),
             router: router.clone(),
             scatter: Arc::new(scatter.clone()),
@@ -75,7 +75,7 @@ impl Services {
         Self {
             archiver: Arc::new(Archiver::new(context.clone())),
             salvage: Arc::new(Salvage::new(context.clone(), router.clone(), ledger.clone())),
-            scraper: Arc::new(Scraper::new(ground, &config.ruler.tenant, context.budget.shares.scrape)),
+            scraper: Arc::new(Scraper::new(env, &config.ruler.tenant, context.budget.shares.scrape)),
             ruler: Arc::new(Ruler::new(
                 context.clone(),
                 router.clone(),

@@ -44,7 +44,7 @@ pub(super) struct Seeding {
     failed: BTreeMap<u64, Instant>,
     /// Replicas that stand for election as soon as they are open.
     pub(super) candidates: BTreeSet<u64>,
-    /// Former replicas whose contribution has begun.
+    /// PromtailPositions replicas whose contribution has begun.
     contributing: BTreeSet<u64>,
     contributions: JoinSet<()>,
 }

@@ -40,7 +40,7 @@ pub(super) struct Lost;
 
 /// A group and its state on this node.
 pub(super) struct Drive<G> {
-    ground: Arc<G>,
+    env: Arc<G>,
     key: GroupKey,
     group: Arc<PlannedGroup>,
     around: Arc<Around>,
@@ -74,19 +74,19 @@ struct Round {
 
 impl<G: RuleEnv> Drive<G> {
     pub(super) fn new(
-        ground: Arc<G>,
+        env: Arc<G>,
         key: GroupKey,
         group: Arc<PlannedGroup>,
         around: Arc<Around>,
         shown: Arc<super::Shown>,
     ) -> Self {
-        let shard = ground.shard_of(key.slot());
+        let shard = env.shard_of(key.slot());
         let times = Times::new(key.hash(), group.group.interval_ms.unwrap_or(around.interval_ms));
         // Logs are never scraped.
         let cadence = if group.language == Language::LogQl { Cadence::default() } else { around.cadence };
         Self {
-            answered_ms: ground.now_ms(),
-            ground,
+            answered_ms: env.now_ms(),
+            env,
             key,
             group,
             around,
@@ -112,7 +112,7 @@ impl<G: RuleEnv> Drive<G> {
     /// Evaluates the group until it belongs to another node. `before` is the state that an earlier version of the group has
     /// left on this node.
     pub(super) async fn run(mut self, before: Option<GroupState>) -> Lost {
-        let mut saved = Saved::new(self.ground.registers(), self.shard, &self.key);
+        let mut saved = Saved::new(self.env.registers(), self.shard, &self.key);
         let mut state = match self.take_over(&mut saved, before).await {
             Ok(state) => state,
             Err(lost) => return lost,
@@ -127,7 +127,7 @@ impl<G: RuleEnv> Drive<G> {
     /// Evaluates the group at its next time, unless the data turn out to have a hole.
     async fn step(&mut self, saved: &mut Saved<G::Registers>, state: &mut GroupState) -> Result<(), Lost> {
         let at_ms = self.next(state);
-        self.ground.reach(at_ms).await;
+        self.env.reach(at_ms).await;
         self.take_accepted(state);
         let started = Instant::now();
         let which = if at_ms < state.alerts_from_ms { Which::Recording } else { self.all_rules() };
@@ -146,7 +146,7 @@ impl<G: RuleEnv> Drive<G> {
         let is_newest = self.times.after(at_ms) > began_ms;
         self.pace.note(started.elapsed(), is_newest, &self.times);
         // An alert that is sent as of an old time could have expired on arrival.
-        let sent_ms = if is_newest { at_ms } else { self.ground.now_ms() };
+        let sent_ms = if is_newest { at_ms } else { self.env.now_ms() };
         self.send(&evaluation.state, sent_ms, |alert| alert.is_due(at_ms, state.evaluated_ms, RESEND_MS));
         *state = evaluation.state;
         self.shown.set(state.clone());
@@ -161,7 +161,7 @@ impl<G: RuleEnv> Drive<G> {
     /// The next evaluation time: the one after the last, unless that is too long ago. A group skips the times that it has missed
     /// if it takes longer than its interval, or too long for the times in a hole.
     fn next(&self, state: &GroupState) -> i64 {
-        let (now_ms, interval_ms) = (self.ground.now_ms(), self.times.interval_ms());
+        let (now_ms, interval_ms) = (self.env.now_ms(), self.times.interval_ms());
         let next_ms = self.times.after(state.evaluated_ms.max(now_ms - CATCH_UP_MS));
         let newest_ms = self.times.last(now_ms);
         let delays_alerts =
@@ -194,18 +194,18 @@ impl<G: RuleEnv> Drive<G> {
                 },
                 Err(error) => debug!(group = self.key.name, %error, "the state of a group cannot be read yet"),
             }
-            self.ground.pause().await;
+            self.env.pause().await;
         };
         if let Some(before) = before
             && kept.as_ref().is_none_or(|kept| kept.evaluated_ms <= before.evaluated_ms)
         {
             return Ok(before);
         }
-        let newest_ms = self.times.last(self.ground.now_ms());
+        let newest_ms = self.times.last(self.env.now_ms());
         let Some(mut state) = kept else {
             let evaluated_ms = newest_ms - self.times.interval_ms();
             let state = GroupState { evaluated_ms, alerts_from_ms: self.first_scrapes_ms(), ..GroupState::default() };
-            self.outages_from_ms = self.ground.now_ms();
+            self.outages_from_ms = self.env.now_ms();
             // If this node dies within the first evaluation, the next owner begins with the same one, and not with a later one.
             self.save(saved, &state).await?;
             return Ok(state);
@@ -241,11 +241,11 @@ impl<G: RuleEnv> Drive<G> {
     }
 
     async fn restored(&self) -> trine_query::Result<Option<GroupState>> {
-        restore::state(&self.group, &self.surroundings(), &self.times, self.ground.now_ms()).await
+        restore::state(&self.group, &self.surroundings(), &self.times, self.env.now_ms()).await
     }
 
     fn surroundings(&self) -> Surroundings {
-        self.ground.surroundings(&self.key.tenant, &self.around, QUERY_TIMEOUT)
+        self.env.surroundings(&self.key.tenant, &self.around, QUERY_TIMEOUT)
     }
 
     /// Evaluates the group once there is a place for it. Also returns the time that it took there.
@@ -260,24 +260,24 @@ impl<G: RuleEnv> Drive<G> {
             let group: &'a PlannedGroup = &self.group;
             async move { (group.evaluate(state, at_ms, &around, which).await, placed.elapsed()) }.boxed()
         };
-        self.ground.in_place(&self.key.tenant, self.ran, work)
+        self.env.in_place(&self.key.tenant, self.ran, work)
     }
 
     /// Evaluates the group at a time. Repeats that while a shard is missing, because its absence would end alerts.
     async fn evaluate(&mut self, state: &GroupState, at_ms: i64, which: Which) -> Result<Round, Lost> {
-        let mut reminded_ms = self.ground.now_ms();
+        let mut reminded_ms = self.env.now_ms();
         loop {
-            let (started, began_ms) = (Instant::now(), self.ground.now_ms());
+            let (started, began_ms) = (Instant::now(), self.env.now_ms());
             let (evaluation, ran) = self.try_once(state, at_ms, which).await;
-            if !evaluation.is_passing_failure || self.ground.now_ms() - at_ms > CATCH_UP_MS {
-                (self.answered_ms, self.ran) = (self.ground.now_ms(), ran);
+            if !evaluation.is_passing_failure || self.env.now_ms() - at_ms > CATCH_UP_MS {
+                (self.answered_ms, self.ran) = (self.env.now_ms(), ran);
                 return Ok(Round { evaluation, took: started.elapsed(), began_ms });
             }
             let errors = evaluation.state.rules.iter().filter_map(|rule| rule.error.as_deref());
             debug!(group = self.key.name, error = errors.clone().next(), "a group is evaluated again");
             self.shown.set_tried(GroupState { evaluated_ms: state.evaluated_ms, ..evaluation.state });
             self.remind(state, &mut reminded_ms).await?;
-            self.ground.pause().await;
+            self.env.pause().await;
         }
     }
 
@@ -293,7 +293,7 @@ impl<G: RuleEnv> Drive<G> {
                 }
                 Err(error) => {
                     debug!(group = self.key.name, %error, "the state of a group is written again");
-                    self.ground.pause().await;
+                    self.env.pause().await;
                     // A change may have arrived nevertheless.
                     match saved.read(&self.group).await {
                         Err(RegisterError::NotLeader) => return Err(Lost),
@@ -308,16 +308,16 @@ impl<G: RuleEnv> Drive<G> {
 
     /// Returns once a majority has confirmed that this node leads the group's shard.
     async fn confirm(&self) -> Result<(), Lost> {
-        if self.ground.leads(self.shard).await { Ok(()) } else { Err(Lost) }
+        if self.env.leads(self.shard).await { Ok(()) } else { Err(Lost) }
     }
 
     /// Stores the samples, and log lines about alerts. A sample that an earlier owner has stored at the same time stays.
     async fn store(&self, before: &GroupState, evaluation: &Evaluation) -> Result<(), Lost> {
         let (rules, after) = (&self.group.group.rules, &evaluation.state);
         let changes = Changes { key: &self.key, rules, before, after };
-        let mut reminded_ms = self.ground.now_ms();
+        let mut reminded_ms = self.env.now_ms();
         loop {
-            match self.ground.store(evaluation, &changes).await {
+            match self.env.store(evaluation, &changes).await {
                 Ok(()) => return Ok(()),
                 Err(error @ WriteError::Invalid { .. }) => {
                     warn!(group = self.key.name, %error, "the results of a group are refused");
@@ -327,7 +327,7 @@ impl<G: RuleEnv> Drive<G> {
             }
             // A full disk must not silence the alert about it.
             self.remind(&evaluation.state, &mut reminded_ms).await?;
-            self.ground.pause().await;
+            self.env.pause().await;
         }
     }
 }

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use trine_collect::scrape::Scraper;
 use trine_query::targets::{ActiveTarget, Targets, TargetsAsk};
 
-use super::ClusterGround;
+use super::ClusterEnv;
 use crate::context::NodeContext;
 use crate::error::PeerError;
 use crate::rpc::{answer, proto};
@@ -14,14 +14,14 @@ use crate::rpc::{answer, proto};
 /// Time limit for another node's answer.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-pub(crate) fn own_targets(scraper: &Scraper<ClusterGround>, ask: &TargetsAsk) -> Vec<ActiveTarget> {
-    let context = &scraper.ground().context;
+pub(crate) fn own_targets(scraper: &Scraper<ClusterEnv>, ask: &TargetsAsk) -> Vec<ActiveTarget> {
+    let context = &scraper.env().context;
     scraper.own_targets(ask, &context.node_name(context.node_id()))
 }
 
 /// The targets of the cluster. A node that does not answer causes a warning.
-pub(crate) async fn targets(scraper: &Arc<Scraper<ClusterGround>>, ask: TargetsAsk) -> Targets {
-    let (context, asked) = (&scraper.ground().context, &ask);
+pub(crate) async fn targets(scraper: &Arc<Scraper<ClusterEnv>>, ask: TargetsAsk) -> Targets {
+    let (context, asked) = (&scraper.env().context, &ask);
     let is_asked = |node: &u64| *node != context.node_id() && ask.with_active && scraper.has_jobs();
     let asks = context
         .live()

@@ -6,13 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use tracing::warn;
-use trine_collect::scrape::{Ground, Item, Memory, Samples};
+use trine_collect::scrape::{Item, Memory, Samples, ScrapeEnv};
 use trine_store::model::signal::key_hash;
 use trine_store::model::{STALE_NAN_BITS, Signal, TenantDemotions};
 use trine_store::part::MetricsPartBuilder;
 use trine_store::shard::PartOutcome;
 
-use super::ClusterGround;
+use super::ClusterEnv;
 use crate::context::NodeContext;
 use crate::error::WriteError;
 use crate::ingest::sample_parts::Parts;
@@ -26,35 +26,35 @@ const INLINE_SAMPLES_MAX: u64 = 30_000;
 
 /// Returns the number of samples whose series had another value at their time.
 pub(super) async fn store(
-    ground: &ClusterGround,
+    env: &ClusterEnv,
     tenant: &Arc<str>,
     scrapes: Vec<Samples>,
     until_ms: i64,
     memory: &Memory,
 ) -> u64 {
-    let intake = &ground.ledger.intake;
+    let intake = &env.ledger.intake;
     let reject = |reason, count| intake.reject(tenant, Signal::Metrics, reason, count);
     scrapes.iter().flat_map(|scrape| &scrape.refused).for_each(|(reason, count)| reject(reason, *count));
     let count = scrapes.iter().map(Samples::count).sum();
-    while let Err(over) = ground.limits.admit(tenant, Signal::Metrics, count).await {
-        let is_late = ground.now_ms().saturating_add(over.retry_after.as_millis() as i64) >= until_ms;
+    while let Err(over) = env.limits.admit(tenant, Signal::Metrics, count).await {
+        let is_late = env.now_ms().saturating_add(over.retry_after.as_millis() as i64) >= until_ms;
         if is_late || memory.hold_spare(0).is_none() {
             reject("rate_limited", count);
             return 0;
         }
         tokio::time::sleep(over.retry_after.max(RETRY_PAUSE)).await;
     }
-    let (context, owner) = (ground.context.clone(), tenant.clone());
+    let (context, owner) = (env.context.clone(), tenant.clone());
     // The scrapes hold the memory of the parts.
     let split = move || (parts(&context, &owner, &scrapes), scrapes);
-    let split = if count > INLINE_SAMPLES_MAX { ground.context.pool.run(split).await } else { Ok(split()) };
+    let split = if count > INLINE_SAMPLES_MAX { env.context.pool.run(split).await } else { Ok(split()) };
     let Ok((parts, scrapes)) = split else { return 0 };
     let on_their_way: Vec<_> = parts.iter().map(|(_, part)| intake.begin(std::iter::once(part))).collect();
-    let together = tokio::time::timeout(TOGETHER_PATIENCE, ground.router.write(parts.clone())).await;
+    let together = tokio::time::timeout(TOGETHER_PATIENCE, env.router.write(parts.clone())).await;
     drop(scrapes);
     let outcomes: Vec<Result<PartOutcome, WriteError>> = match together {
         Ok(Ok(outcomes)) => outcomes.into_iter().map(Ok).collect(),
-        _ => join_all(parts.into_iter().map(|part| write_alone(ground, part, until_ms, memory))).await,
+        _ => join_all(parts.into_iter().map(|part| write_alone(env, part, until_ms, memory))).await,
     };
     if let Some(Err(error)) = outcomes.iter().find(|outcome| outcome.is_err()) {
         warn!(%tenant, %error, "scraped samples may be lost, because a shard does not take them");
@@ -70,15 +70,15 @@ pub(super) async fn store(
 
 /// Tries until `until_ms`, but only once if the scrapes need the memory.
 async fn write_alone(
-    ground: &ClusterGround,
+    env: &ClusterEnv,
     part: (u32, Bytes),
     until_ms: i64,
     memory: &Memory,
 ) -> Result<PartOutcome, WriteError> {
     let (held, mut pause) = (memory.hold_spare(part.1.len() as u64), RETRY_PAUSE);
     loop {
-        let is_last = held.is_none() || ground.now_ms() + pause.as_millis() as i64 >= until_ms;
-        match ground.router.write(vec![part.clone()]).await {
+        let is_last = held.is_none() || env.now_ms() + pause.as_millis() as i64 >= until_ms;
+        match env.router.write(vec![part.clone()]).await {
             Ok(mut outcomes) => return Ok(outcomes.pop().unwrap_or_default()),
             Err(error) if is_last || matches!(error, WriteError::Invalid { .. }) => return Err(error),
             Err(_) => tokio::time::sleep(pause).await,

@@ -8,10 +8,10 @@ use trine_collect::http::{HttpClient, HttpLimits};
 
 use super::flags::StatusFlags;
 use super::print;
-use crate::board::{ClientState, Loss, SourceState, Status};
 use crate::columns::{listed, printable};
 use crate::error::Error;
 use crate::size::short;
+use crate::status::{ClientState, Loss, SourceState, Status};
 
 const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(30), answer_bytes_max: 256 << 20 };
 

@@ -8,13 +8,13 @@ use tracing::warn;
 use super::lines::shown;
 use super::output_error;
 use super::scratch::Scratch;
-use crate::board::Board;
 use crate::config::{Job, Plan};
 use crate::error::Error;
 use crate::line::{Labels, Line, Sink, now_ns};
 use crate::outbox::{Batch, Outbox, Receipt};
 use crate::run::Agent;
 use crate::stage::{Registry, Session};
+use crate::status::StatusBoard;
 
 /// A longer line is cut into several. Trine and Loki refuse longer ones unless they are told otherwise.
 const LINE_BYTES_MAX: u64 = 256 << 10;
@@ -137,7 +137,7 @@ fn session(plan: &Plan) -> Result<Session, Error> {
         labels.extend([("job".to_owned(), "stdin".to_owned()), ("hostname".to_owned(), plan.host.node_name.clone())]);
     }
     // A registry with a board logs the errors of stages.
-    Ok(plan.pipeline(job, &Registry::new(&Board::default()))?.session(&labels))
+    Ok(plan.pipeline(job, &Registry::new(&StatusBoard::default()))?.session(&labels))
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! The clients of the file and of `--url`, each with the name of its folder.
-use trine_query::yaml;
+use trine_query::go::yaml;
 use trine_store::error_chain;
 use xxhash_rust::xxh3::xxh3_64;
 

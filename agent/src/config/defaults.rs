@@ -1,5 +1,5 @@
 //! The jobs of an agent without a file.
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::file::File;
 use super::job::{Finder, Job};

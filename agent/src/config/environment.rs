@@ -1,7 +1,7 @@
 //! Variables of the environment in the file, for `-config.expand-env`.
 //!
 //! Only `${…}` is replaced, so `$1` in a rule stays. `$$`, `\\` and `\/` lose their first character, as in Promtail.
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 /// References inside the defaults of references.
 const DEPTH_MAX: usize = 8;

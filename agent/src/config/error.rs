@@ -2,7 +2,7 @@
 use std::path::{Path, PathBuf};
 
 use serde::de;
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use crate::size::short;
 use crate::{outbox, scrape, stage};

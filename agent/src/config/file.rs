@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use trine_collect::config::foreign_file;
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::environment::{self, Variables};
 use super::job::Job;

@@ -8,7 +8,7 @@ use trine_collect::config::{Discovery, Place, settle_log_job};
 use trine_collect::discovery::docker::Docker;
 use trine_collect::relabel::Rule;
 use trine_collect::section::{self, Section};
-use trine_query::yaml;
+use trine_query::go::yaml;
 use trine_store::error_chain;
 
 use super::error::unsupported;

@@ -117,7 +117,7 @@ impl<'de> Deserialize<'de> for ServerSection {
 
 #[cfg(test)]
 mod tests {
-    use trine_query::yaml;
+    use trine_query::go::yaml;
 
     use super::*;
 

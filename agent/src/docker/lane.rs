@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tracing::warn;
 
 use super::position::Position;
-use crate::board::{Board, Loss, Part, SourceState, Status};
-use crate::files::former::Former;
+use crate::files::promtail_positions::PromtailPositions;
 use crate::line::{EqualLines, Line, Sink, now_ns};
 use crate::outbox::{Batch, Outbox};
 use crate::stage::Pipeline;
+use crate::status::{Loss, Part, SourceState, Status, StatusBoard};
 
 /// Losses that are kept. Older ones are only in the log.
 const LOSSES_MAX: usize = 100;
@@ -21,7 +21,7 @@ pub(super) struct Lane {
     job: String,
     pub(super) pipeline: Pipeline,
     pub(super) outbox: Outbox,
-    former: Former,
+    former: PromtailPositions,
     /// Time of the job's first start. A container that had stopped by then is not read.
     first_start_ns: i64,
     /// Several containers may write one stream, and a stage may give their equal lines one time.
@@ -58,7 +58,13 @@ struct Shown {
 }
 
 impl Lane {
-    pub(super) fn new(job: String, pipeline: Pipeline, former: Former, outbox: Outbox, board: &Board) -> Arc<Self> {
+    pub(super) fn new(
+        job: String,
+        pipeline: Pipeline,
+        former: PromtailPositions,
+        outbox: Outbox,
+        board: &StatusBoard,
+    ) -> Arc<Self> {
         let mut lane = Self {
             job,
             pipeline,

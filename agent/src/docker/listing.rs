@@ -12,11 +12,11 @@ use trine_collect::relabel::{LabelPairs, Rule};
 use trine_store::error_chain;
 
 use super::decoder::STREAMS;
-use crate::board::Board;
 use crate::intake::labeller::Labeller;
 use crate::intake::report::Report;
 use crate::line::Labels;
 use crate::outbox::Outbox;
+use crate::status::StatusBoard;
 
 const LOG_STREAM: &str = "__meta_docker_container_log_stream";
 /// Max pause after a listing has failed.
@@ -58,7 +58,7 @@ impl Daemon {
         job: &str,
         rules: Vec<Rule>,
         outbox: &Outbox,
-        board: &Board,
+        board: &StatusBoard,
     ) -> Result<Arc<Self>, ApiError> {
         let docker = Docker::new(&config)?;
         let name = config.address().map(|address| address.to_string()).unwrap_or_default();

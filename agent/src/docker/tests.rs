@@ -4,13 +4,13 @@ use tokio::sync::oneshot;
 use trine_test_kit::DockerMock;
 
 use super::{Containers, DockerJob};
-use crate::board::SourceState;
 use crate::config::{Options, Plan};
 use crate::intake::testing::{Lane, pipeline, rules};
 use crate::line::now_ns;
 use crate::outbox::mock::{Mock, Received};
 use crate::run::Agent;
 use crate::server::Reloaded;
+use crate::status::SourceState;
 use crate::targets::tests::{eventually, labels};
 
 const OUT: u8 = DockerMock::STDOUT;
@@ -303,7 +303,7 @@ fn lines_wait_in_docker_while_the_outbox_is_full() {
     docker.write("a", OUT, TIME_NS, &format!("{}\n", lines.join("\n")));
     let job = DockerJob {
         name: "docker".to_owned(),
-        sources: vec![trine_query::yaml::read(&json!({"host": docker.host}).to_string()).unwrap()],
+        sources: vec![trine_query::go::yaml::read(&json!({"host": docker.host}).to_string()).unwrap()],
         relabel: rules("[{target_label: job, replacement: docker}]"),
         pipeline: pipeline("[]"),
     };

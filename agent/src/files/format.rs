@@ -161,7 +161,7 @@ impl TryFrom<Section> for Decompression {
 
 #[cfg(test)]
 mod tests {
-    use trine_query::yaml;
+    use trine_query::go::yaml;
 
     use super::*;
 

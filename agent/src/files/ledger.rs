@@ -2,7 +2,7 @@
 use std::path::{Path, PathBuf};
 
 use super::trouble::{Lost, Reason};
-use crate::board::Loss;
+use crate::status::Loss;
 
 /// Entries with a path. Older ones are summed up by reason.
 const ENTRIES_MAX: usize = 200;

@@ -28,7 +28,6 @@ use super::chain::Start;
 use super::checkpoint;
 use super::claims::{Claims, LogId};
 use super::format::{Decompression, Encoding};
-use super::former::Former;
 use super::handle::Tally;
 use super::idle::Idle;
 use super::inbox::Events;
@@ -38,6 +37,7 @@ use super::output::{Output, Time};
 use super::pattern::{Pattern, PatternError};
 use super::report::Report;
 use super::walker::{Walk, WalkId, Walker};
+use crate::files::promtail_positions::PromtailPositions;
 use crate::stage::Pipeline;
 use crate::targets::FileTarget;
 
@@ -101,7 +101,7 @@ pub(super) struct Reader<O> {
     report: Arc<Report>,
     bounds: Bounds,
     jobs: Vec<Job>,
-    former: Former,
+    former: PromtailPositions,
     /// Folder of relative patterns.
     folder: PathBuf,
     /// Hash of the host's boot id.
@@ -247,7 +247,7 @@ impl<O: Output> Reader<O> {
         if self.jobs.iter().any(|job| job.start.takes_over(time.wall_ns)) {
             self.former.problems.iter().for_each(|problem| self.report.note(problem.clone(), time.steady));
         } else {
-            self.former = Former::default();
+            self.former = PromtailPositions::default();
         }
         self.note_bad_patterns(time.steady);
         self.check_names(time);

@@ -9,7 +9,7 @@ use tracing::warn;
 use super::claims::LogId;
 use super::ledger::Ledger;
 use super::trouble::Reason;
-use crate::board::{Kind, Metric, Part, SourceState, Status};
+use crate::status::{Kind, Metric, Part, SourceState, Status};
 
 const fn metric(name: &'static str, kind: Kind, help: &'static str) -> Metric {
     Metric { name, kind, help }

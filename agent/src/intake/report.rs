@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tracing::warn;
 
-use crate::board::{Board, Kind, Loss, Metric, Part, SourceState, Status};
+use crate::status::{Kind, Loss, Metric, Part, SourceState, Status, StatusBoard};
 
 const RECEIVED: Metric = Metric {
     name: "trine_agent_received_total",
@@ -51,7 +51,7 @@ struct State {
 }
 
 impl Report {
-    pub(crate) fn new(kind: &str, job: &str, name: String, client: Option<&str>, board: &Board) -> Arc<Self> {
+    pub(crate) fn new(kind: &str, job: &str, name: String, client: Option<&str>, board: &StatusBoard) -> Arc<Self> {
         let (kind, job, client) = (kind.to_owned(), job.to_owned(), client.map(str::to_owned));
         let source = SourceState { kind, job, name, client, ..SourceState::default() };
         let report =

@@ -3,13 +3,13 @@ use std::path::{Path, PathBuf};
 
 use rand::{Rng, SeedableRng};
 use trine_collect::relabel::Rule;
-use trine_query::yaml;
+use trine_query::go::yaml;
 
-use crate::board::Board;
 use crate::line::Labels;
 use crate::outbox::mock::{BOUNDS, Mock, PATIENCE, outbox_dir, wait_until};
 use crate::outbox::{Bounds, Outbox, Protocol};
 use crate::stage::{Pipeline, Registry, StageConfig};
+use crate::status::StatusBoard;
 
 /// Memory of a listener.
 pub(crate) const MEMORY_BYTES: usize = 16 << 20;
@@ -18,7 +18,7 @@ pub(crate) const MEMORY_BYTES: usize = 16 << 20;
 pub(crate) struct Lane {
     pub(crate) outbox: Outbox,
     pub(crate) mock: Mock,
-    pub(crate) board: Board,
+    pub(crate) board: StatusBoard,
     pub(crate) folder: tempfile::TempDir,
 }
 
@@ -29,7 +29,7 @@ impl Lane {
 
     fn with(bounds: Bounds) -> Self {
         let mock = Mock::start();
-        let board = Board::default();
+        let board = StatusBoard::default();
         let folder = outbox_dir();
         Self { outbox: mock.outbox(&folder.path().join("outbox"), bounds, &board), mock, board, folder }
     }

@@ -64,7 +64,7 @@ impl<'de> Deserialize<'de> for Matches {
 
 #[cfg(test)]
 mod tests {
-    use trine_query::yaml;
+    use trine_query::go::yaml;
 
     use super::*;
 

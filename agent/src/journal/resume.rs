@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use tracing::info;
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::config::JournalConfig;
 use super::cursor::Cursor;

@@ -14,8 +14,8 @@ use tokio::runtime::Runtime;
 use trine_test_kit::{until, until_blocking};
 
 use super::{BackoffConfig, Bounds, ClientConfig, Outbox, Protocol, push};
-use crate::board::Board;
 use crate::line::Labels;
+use crate::status::StatusBoard;
 
 /// Longest wait of a test for a condition.
 pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
@@ -101,7 +101,7 @@ impl Mock {
     }
 
     /// Opens an outbox that sends to this receiver. It runs on the receiver's runtime, so the test needs none.
-    pub(crate) fn outbox(&self, dir: &Path, bounds: Bounds, board: &Board) -> Outbox {
+    pub(crate) fn outbox(&self, dir: &Path, bounds: Bounds, board: &StatusBoard) -> Outbox {
         let _runtime = self.runtime().enter();
         Outbox::open(dir, &self.client(), bounds, board).unwrap()
     }

@@ -2,7 +2,7 @@
 use super::protocol::Protocol;
 use super::shared::{Shared, State};
 use super::writer::now_s;
-use crate::board::{ClientState, Kind, Loss, Metric, Part, Status};
+use crate::status::{ClientState, Kind, Loss, Metric, Part, Status};
 
 const fn counter(name: &'static str, help: &'static str) -> Metric {
     Metric { name, kind: Kind::Counter, help }

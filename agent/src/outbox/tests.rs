@@ -12,19 +12,19 @@ use tempfile::TempDir;
 
 use super::mock::{BOUNDS, Mock, PATIENCE, Reply};
 use super::*;
-use crate::board::Status;
 use crate::line::{Line, Sink};
+use crate::status::Status;
 
 /// A receiver, a folder and a board.
 struct World {
     mock: Mock,
     dir: TempDir,
-    board: Board,
+    board: StatusBoard,
 }
 
 impl World {
     fn new() -> Self {
-        Self { mock: Mock::start(), dir: TempDir::new().unwrap(), board: Board::default() }
+        Self { mock: Mock::start(), dir: TempDir::new().unwrap(), board: StatusBoard::default() }
     }
 
     fn open(&self) -> Outbox {

@@ -1,5 +1,5 @@
 //! Requests of push clients, from the port to the receiver.
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::*;
 use crate::intake::testing::{Certificates, Lane, MEMORY_BYTES, client, gzip, labels, pipeline, rules};
@@ -40,7 +40,7 @@ fn a_push_in_protobuf_keeps_tenant_time_and_metadata() {
     // Another agent is the client.
     let _runtime = lane.mock.runtime().enter();
     let config = ClientConfig::new(format!("http://{}{PUSH}", api.address()));
-    let sender = Outbox::open(lane.folder.path().join("sender"), &config, BOUNDS, &Board::default()).unwrap();
+    let sender = Outbox::open(lane.folder.path().join("sender"), &config, BOUNDS, &StatusBoard::default()).unwrap();
     let mut batch = sender.batch();
     let own = &[("__own", "x"), ("app", "a"), ("job", "other")];
     batch.push(Line { labels: own, tenant: Some("shop"), time_ns: 7, text: b"one", metadata: &[("trace_id", "1")] });

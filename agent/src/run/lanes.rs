@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures::future::join_all;
 
 use super::state_dir::StateDir;
-use crate::board::Board;
 use crate::config::{Client, Plan};
 use crate::error::Error;
 use crate::outbox::{Bounds, Outbox};
+use crate::status::StatusBoard;
 
 #[derive(Debug)]
 pub(super) struct Lanes {
@@ -34,7 +34,7 @@ impl Lanes {
     }
 
     /// Opens the outboxes of a plan and closes the others. No source may run. Returns a notice for each former client.
-    pub(super) async fn follow(&mut self, plan: &Plan, board: &Board) -> Result<Vec<String>, Error> {
+    pub(super) async fn follow(&mut self, plan: &Plan, board: &StatusBoard) -> Result<Vec<String>, Error> {
         let bounds = plan.budget.outbox(&plan.state_dir, plan.clients.len());
         let has_changed = |lane: &mut Lane| lane.bounds != bounds || !plan.clients.contains(&lane.client);
         let changed: Vec<Lane> = self.lanes.extract_if(.., has_changed).collect();
@@ -59,7 +59,7 @@ impl Lanes {
         stop(std::mem::take(&mut self.lanes), grace).await;
     }
 
-    async fn open(&self, client: &Client, bounds: Bounds, board: &Board) -> Result<Outbox, Error> {
+    async fn open(&self, client: &Client, bounds: Bounds, board: &StatusBoard) -> Result<Outbox, Error> {
         let dir = self.dir.client(&client.folder);
         let (config, board) = (client.config.clone(), board.clone());
         let failed = |source| Error::Outbox { client: client.config.name(), source };

@@ -3,7 +3,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tracing::warn;
 
-use crate::board::{Board, Kind, Metric, Part, Status};
+use crate::status::{Kind, Metric, Part, Status, StatusBoard};
 
 const BUILD: Metric =
     Metric { name: "trine_agent_build_info", kind: Kind::Gauge, help: "Always 1. The label names the version." };
@@ -40,7 +40,7 @@ struct State {
 }
 
 impl Own {
-    pub(super) fn new(budget_bytes: u64, board: &Board) -> Arc<Self> {
+    pub(super) fn new(budget_bytes: u64, board: &StatusBoard) -> Arc<Self> {
         let own = Arc::new(Self { budget_bytes, state: Mutex::default() });
         board.add(&own);
         own

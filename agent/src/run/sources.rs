@@ -5,7 +5,6 @@ use futures::future::join_all;
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::error;
 
-use crate::board::Board;
 use crate::config::{Finder, Job, Plan};
 use crate::docker::{Containers, DockerJob};
 use crate::error::Error;
@@ -16,6 +15,7 @@ use crate::outbox::Outbox;
 use crate::push_api::{self, PushApi, PushJob};
 use crate::scrape::Scrapes;
 use crate::stage::{Pipeline, Registry};
+use crate::status::StatusBoard;
 use crate::syslog::{self, Syslog, SyslogJob};
 use crate::targets::{Pods, Targets, default_pod_job};
 
@@ -56,7 +56,7 @@ impl Sources {
         plan: &Plan,
         outboxes: &[Outbox],
         pods: &Pods,
-        board: &Board,
+        board: &StatusBoard,
     ) -> Result<(), Error> {
         // Only the first lane counts for the metrics of stages, because the others read the same lines.
         let first = pipelines(plan, &Registry::new(board))?;
@@ -105,7 +105,7 @@ impl Sources {
         pipelines: &[Pipeline],
         outboxes: &[Outbox],
         pods: &Pods,
-        board: &Board,
+        board: &StatusBoard,
     ) -> Result<(), Error> {
         let otlp = OtlpConfig { grpc: plan.options.otlp_grpc, http: plan.options.otlp_http };
         let has_otlp = otlp != OtlpConfig::default();
@@ -130,7 +130,13 @@ impl Sources {
         Ok(())
     }
 
-    fn read_files(&mut self, plan: &Plan, pipelines: &[Pipeline], outbox: &Outbox, board: &Board) -> Result<(), Error> {
+    fn read_files(
+        &mut self,
+        plan: &Plan,
+        pipelines: &[Pipeline],
+        outbox: &Outbox,
+        board: &StatusBoard,
+    ) -> Result<(), Error> {
         let file_job = |((job, pipeline), targets): ((&Job, &Pipeline), &Option<Targets>)| {
             Some(FileJob {
                 name: job.name.clone(),
@@ -164,7 +170,7 @@ impl Sources {
         plan: &Plan,
         pipelines: &[Pipeline],
         outbox: &Outbox,
-        board: &Board,
+        board: &StatusBoard,
     ) -> Result<(), Error> {
         let settings = journal::Settings {
             dir: plan.options.journal_dir.clone(),
@@ -184,7 +190,7 @@ impl Sources {
         plan: &Plan,
         pipelines: &[Pipeline],
         outbox: &Outbox,
-        board: &Board,
+        board: &StatusBoard,
     ) -> Result<(), Error> {
         for (job, pipeline) in plan.jobs.iter().zip(pipelines).filter(|(job, _)| !job.docker.is_empty()) {
             let Job { name, docker, relabel, .. } = job.clone();
@@ -200,7 +206,7 @@ fn pipelines(plan: &Plan, registry: &Registry) -> Result<Vec<Pipeline>, Error> {
     plan.jobs.iter().map(|job| Ok(plan.pipeline(job, registry)?)).collect()
 }
 
-fn targets(finder: Finder, job: &Job, plan: &Plan, board: &Board) -> Targets {
+fn targets(finder: Finder, job: &Job, plan: &Plan, board: &StatusBoard) -> Targets {
     match finder {
         Finder::Discovery => Targets::start(&job.name, &job.discovery, &job.relabel, &plan.host, board),
         Finder::Pods => default_pod_job(&plan.host, board),

@@ -7,10 +7,10 @@ use trine_collect::config::HttpClientConfig;
 use trine_collect::http::{HttpClient, HttpLimits};
 
 use super::*;
-use crate::board::Status;
 use crate::config::Options;
 use crate::intake::testing::Certificates;
 use crate::outbox::mock::{Mock, PATIENCE, Received};
+use crate::status::Status;
 
 /// A folder with the configuration, the state and one log file.
 struct Site(tempfile::TempDir);

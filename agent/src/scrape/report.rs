@@ -7,8 +7,8 @@ use trine_collect::live::Configuration;
 use trine_collect::scrape::Scraper;
 use trine_query::targets::TargetsAsk;
 
-use super::ground::NodeGround;
-use crate::board::{Kind, Loss, Metric, Part, SourceState, Status};
+use crate::scrape::env::NodeEnv;
+use crate::status::{Kind, Loss, Metric, Part, SourceState, Status};
 
 const TARGETS: Metric = Metric {
     name: "trine_agent_scrape_targets",
@@ -25,14 +25,14 @@ const LOST: Metric = Metric {
 pub const METRICS: &[Metric] = &[TARGETS, SAMPLES, LOST];
 
 pub(super) struct Report {
-    pub(super) scraper: Arc<Scraper<NodeGround>>,
+    pub(super) scraper: Arc<Scraper<NodeEnv>>,
     pub(super) configuration: Configuration,
     /// Parts of the file that have no effect.
     pub(super) notices: watch::Sender<Vec<String>>,
 }
 
 impl Report {
-    pub(super) fn new(scraper: Arc<Scraper<NodeGround>>, configuration: Configuration) -> Self {
+    pub(super) fn new(scraper: Arc<Scraper<NodeEnv>>, configuration: Configuration) -> Self {
         Self { scraper, configuration, notices: watch::Sender::default() }
     }
 
@@ -62,7 +62,7 @@ impl Report {
 impl Part for Report {
     fn report(&self, status: &mut Status) {
         self.report_targets(status);
-        let counts = self.scraper.ground().delivery.counts().clone();
+        let counts = self.scraper.env().delivery.counts().clone();
         status.measure(&SAMPLES, &[], counts.samples as f64);
         for ((source, reason), (samples, bytes)) in counts.lost {
             status.measure(&LOST, &[("reason", reason)], samples as f64);

@@ -7,36 +7,36 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use trine_collect::scrape::Ground;
+use trine_collect::scrape::ScrapeEnv;
 use trine_store::error_chain;
 use trine_store::model::STALE_NAN_BITS;
 
 use self::site::{Receiver, Series, Site, TEXT};
 use super::{Scrapes, check};
-use crate::board::Board;
 use crate::line::now_ns;
 use crate::outbox::mock::outbox_dir;
 use crate::outbox::{Bounds, Outbox};
+use crate::status::StatusBoard;
 use crate::targets::Host;
 use crate::targets::tests::{NODE, eventually, labels, measured};
 
 const STALE: f64 = f64::from_bits(STALE_NAN_BITS);
 const DISK_BYTES: u64 = 64 << 20;
 
-fn outbox(dir: &Path, name: &str, receiver: &Receiver, disk_bytes: u64, board: &Board) -> Outbox {
+fn outbox(dir: &Path, name: &str, receiver: &Receiver, disk_bytes: u64, board: &StatusBoard) -> Outbox {
     let url = format!("http://127.0.0.1:{}", receiver.site.port);
     let client = format!("{{name: {name}, url: '{url}', backoff_config: {{min_period: 20ms, max_period: 50ms}}}}");
     let bounds = Bounds { disk_bytes, memory_bytes: 8 << 20 };
-    Outbox::open(dir.join(name), &trine_query::yaml::read(&client).unwrap(), bounds, board).unwrap()
+    Outbox::open(dir.join(name), &trine_query::go::yaml::read(&client).unwrap(), bounds, board).unwrap()
 }
 
-fn start(dir: &Path, file: &str, host: &Host, outboxes: Vec<Outbox>, board: &Board) -> Scrapes {
+fn start(dir: &Path, file: &str, host: &Host, outboxes: Vec<Outbox>, board: &StatusBoard) -> Scrapes {
     std::fs::write(dir.join("jobs.yml"), file).unwrap();
     Scrapes::start(&dir.join("jobs.yml"), host, outboxes, 32 << 20, board).unwrap()
 }
 
 /// Scrapes into one outbox, and returns its receiver.
-async fn start_one(dir: &Path, file: &str, host: &Host, board: &Board) -> (Scrapes, Receiver) {
+async fn start_one(dir: &Path, file: &str, host: &Host, board: &StatusBoard) -> (Scrapes, Receiver) {
     let receiver = Receiver::start().await;
     (start(dir, file, host, vec![outbox(dir, "one", &receiver, DISK_BYTES, board)], board), receiver)
 }
@@ -60,7 +60,7 @@ wait_sum 4.5
 wait_count 3
 # EOF
 "#;
-    let (dir, board) = (outbox_dir(), Board::default());
+    let (dir, board) = (outbox_dir(), StatusBoard::default());
     let site = Site::plain(|_| (200, "application/openmetrics-text; version=1.0.0", PAGE.to_owned())).await;
     let file = format!(
         "global: {{scrape_interval: 1s, external_labels: {{A: first, k: middle, zone: external, zz: last, none: ''}}}}
@@ -91,7 +91,7 @@ scrape_configs:
 
 #[tokio::test]
 async fn series_and_targets_that_end_get_stale_markers_unless_another_target_goes_on() {
-    let (dir, board) = (outbox_dir(), Board::default());
+    let (dir, board) = (outbox_dir(), StatusBoard::default());
     let has_second = Arc::new(AtomicBool::new(true));
     let shows = has_second.clone();
     let site = Site::plain(move |request| {
@@ -122,15 +122,15 @@ async fn series_and_targets_that_end_get_stale_markers_unless_another_target_goe
     let moved = receiver.first("the moved target", |series| series.is("first", 4.0)).await;
 
     let target = trine_store::model::Labels::from_pairs([("instance", "moves"), ("job", "j")]).unwrap();
-    let (ground, tenant) = (scrapes.report.scraper.ground(), Arc::from(""));
-    let newer = |from_ms| ground.series(&tenant, &target, (from_ms, i64::MAX));
+    let (env, tenant) = (scrapes.report.scraper.env(), Arc::from(""));
+    let newer = |from_ms| env.series(&tenant, &target, (from_ms, i64::MAX));
     assert_eq!(newer(moved.samples[0].time_ms - 1).await, None, "the scraper marks nothing without an answer");
     assert_eq!(newer(i64::MAX).await, Some(Vec::new()));
 }
 
 #[tokio::test]
 async fn an_outage_of_the_receiver_leaves_no_gap() {
-    let (dir, board) = (outbox_dir(), Board::default());
+    let (dir, board) = (outbox_dir(), StatusBoard::default());
     let (site, receiver) = (Site::plain(|_| (200, TEXT, "a 1\n".to_owned())).await, Receiver::start().await);
     receiver.is_away.store(true, Ordering::Relaxed);
     let outboxes = vec![outbox(dir.path(), "one", &receiver, DISK_BYTES, &board)];
@@ -148,7 +148,7 @@ async fn an_outage_of_the_receiver_leaves_no_gap() {
 #[tokio::test]
 async fn a_full_outbox_counts_its_loss_and_holds_up_neither_another_client_nor_the_stop() {
     const SERIES: usize = 4000;
-    let (dir, board) = (outbox_dir(), Board::default());
+    let (dir, board) = (outbox_dir(), StatusBoard::default());
     let mut page = String::new();
     for number in 0..SERIES {
         let noise = [0, 1, 2, 3].map(|seed| xxhash_rust::xxh3::xxh3_64_with_seed(&number.to_le_bytes(), seed));

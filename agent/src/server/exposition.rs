@@ -4,7 +4,7 @@ use std::collections::hash_map::{Entry, HashMap};
 
 use trine_api::metrics::{push_float, push_quoted};
 
-use crate::board::{Kind, Sample};
+use crate::status::{Kind, Sample};
 
 /// Writes the families by name, and adds up samples with equal names and labels. The samples of a family keep their
 /// order, because the buckets of a histogram must rise.
@@ -56,7 +56,7 @@ fn push_sample(out: &mut String, sample: &Sample, value: f64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::board::{Metric, Status};
+    use crate::status::{Metric, Status};
 
     #[test]
     fn equal_samples_are_added_up_and_texts_are_escaped() {

@@ -1,6 +1,6 @@
 //! The stages that find values in a text: `regex`, `logfmt` and `eventlogmessage`.
 use serde::Deserialize;
-use trine_query::go_regex::GoRegex;
+use trine_query::go::regex::GoRegex;
 use trine_query::logql::logfmt_pairs;
 
 use super::entry::Entry;

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use serde::Deserialize;
 use serde::de::{self, Deserializer, SeqAccess, Visitor};
-use trine_query::go_regex::GoRegex;
+use trine_query::go::regex::GoRegex;
 use trine_query::logql::LineSelector;
 use xxhash_rust::xxh3::xxh3_64;
 

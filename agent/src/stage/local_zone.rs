@@ -3,7 +3,7 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::LazyLock;
 
-use trine_query::template::Zone;
+use trine_query::go::template::Zone;
 
 /// Most bytes that are read of a zone's file. The largest of the database has 4 KiB.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -36,7 +36,7 @@ fn read(path: &Path) -> Option<Zone> {
 
 #[cfg(test)]
 mod tests {
-    use trine_query::template::TimeLayout;
+    use trine_query::go::template::TimeLayout;
 
     use super::*;
 

@@ -13,7 +13,7 @@ use super::error::Reason;
 use super::options::{self, Lenient, is_label_name, present};
 use super::registry::{Registry, Trouble};
 use super::step::{Context, Stage, Verdict};
-use crate::board::Kind;
+use crate::status::Kind;
 
 /// Bounds of a histogram without `buckets`, as in Prometheus' clients.
 const BUCKETS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];

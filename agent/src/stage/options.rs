@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 
 use serde::Deserialize;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, IntoDeserializer, MapAccess, Visitor};
-use trine_query::go_regex::GoRegex;
+use trine_query::go::regex::GoRegex;
 use trine_query::logql::parse_duration_ns;
 
 use super::error::Reason;
@@ -137,7 +137,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for KnownKeys<'_, A> {
                 return seed.deserialize((*known).into_deserializer()).map(Some);
             }
             self.map.next_value::<IgnoredAny>()?;
-            self.ignored.push(trine_query::yaml::unknown("key", &key, self.known.iter().copied()));
+            self.ignored.push(trine_query::go::yaml::unknown("key", &key, self.known.iter().copied()));
         }
         Ok(None)
     }

@@ -1,7 +1,7 @@
 //! The stages of a job, checked and compiled into one flat list.
 use std::sync::Arc;
 
-use trine_query::go_regex::GoRegex;
+use trine_query::go::regex::GoRegex;
 use trine_query::logql::LineSelector;
 
 use super::config::{MatchConfig, MultilineConfig, Settings, StageConfig};

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use super::pairs::LabelSet;
 use super::step::Verdict;
-use crate::board::{Board, Kind, Metric, Part, Status};
+use crate::status::{Kind, Metric, Part, Status, StatusBoard};
 
 const DROPPED: Metric = Metric {
     name: "logentry_dropped_lines_total",
@@ -32,14 +32,14 @@ pub struct Registry(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     /// `None` for a registry that shows nothing.
-    board: Option<Board>,
+    board: Option<StatusBoard>,
     dropped: Mutex<BTreeMap<String, DropCounter>>,
     limiter: Mutex<Weak<super::limits::Limiter>>,
 }
 
 impl Registry {
     /// A registry that reports to the board for as long as it or one of its pipelines lives.
-    pub fn new(board: &Board) -> Self {
+    pub fn new(board: &StatusBoard) -> Self {
         let shared = Arc::new(Shared { board: Some(board.clone()), ..Shared::default() });
         board.add(&shared);
         Self(shared)

@@ -3,9 +3,9 @@ use std::borrow::Cow;
 
 use serde::Deserialize;
 use sha2::Digest as _;
-use trine_query::go_regex::GoRegex;
+use trine_query::go::regex::GoRegex;
+use trine_query::go::template::Zone;
 use trine_query::logql::{ANSI, Digest, Host, StageScope, StageTemplate, TemplateError};
-use trine_query::template::Zone;
 
 use super::entry::{Entry, as_text};
 use super::error::Reason;

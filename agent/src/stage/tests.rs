@@ -8,7 +8,7 @@ mod rates;
 mod resume;
 
 use super::*;
-use crate::board::Board;
+use crate::status::StatusBoard;
 
 const SECOND_NS: i64 = 1_000_000_000;
 /// 2026-01-02T15:04:05Z.
@@ -27,7 +27,7 @@ struct Out {
 
 /// A session with its board, its clock and all that has come out.
 struct Bench {
-    board: Board,
+    board: StatusBoard,
     pipeline: Pipeline,
     session: Session,
     now_ns: i64,
@@ -60,10 +60,10 @@ impl Bench {
     }
 
     fn limited(stages: &str, limits: &str) -> Self {
-        let board = Board::default();
-        let stages: Vec<StageConfig> = trine_query::yaml::read(stages).unwrap();
+        let board = StatusBoard::default();
+        let stages: Vec<StageConfig> = trine_query::go::yaml::read(stages).unwrap();
         let pipeline = Pipeline::new(&stages, "shop", &Registry::new(&board)).unwrap();
-        let pipeline = pipeline.with_limits(&trine_query::yaml::read(limits).unwrap());
+        let pipeline = pipeline.with_limits(&trine_query::go::yaml::read(limits).unwrap());
         let session = pipeline.session(&labels(&[("job", "shop")]));
         Self { board, pipeline, session, now_ns: TIME_NS, out: Vec::new() }
     }
@@ -113,7 +113,7 @@ impl Bench {
     /// The samples on the board as `name{labels} value`, sorted.
     fn samples(&self) -> Vec<String> {
         let samples = self.board.status().samples;
-        let show = |s: &crate::board::Sample| format!("{}{}{{{}}} {}", s.family, s.suffix, joined(&s.labels), s.value);
+        let show = |s: &crate::status::Sample| format!("{}{}{{{}}} {}", s.family, s.suffix, joined(&s.labels), s.value);
         let mut shown: Vec<String> = samples.iter().map(show).collect();
         shown.sort();
         shown

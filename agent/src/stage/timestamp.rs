@@ -1,6 +1,6 @@
 //! The stage `timestamp`.
 use serde::Deserialize;
-use trine_query::template::{TimeLayout, Zone};
+use trine_query::go::template::{TimeLayout, Zone};
 
 use super::entry::Entry;
 use super::error::Reason;
@@ -167,7 +167,7 @@ mod tests {
             ("format: '2006-01-02 15:04:05 MST', location: Asia/Riyadh", "1970-01-02 09:00:00 +03", 6),
             ("format: '2006-01-02 15:04:05 -07'", "1970-01-02 09:00:00 +03", 6),
         ] {
-            let config = trine_query::yaml::read(&format!("{{source: t, {settings}}}")).unwrap();
+            let config = trine_query::go::yaml::read(&format!("{{source: t, {settings}}}")).unwrap();
             let read_ns = Timestamp::new(&config, &tokyo).unwrap().formats[0].read(text, 0);
             assert_eq!(read_ns, Some((24 + utc_hour) * 3600 * SECOND_NS), "{settings}: {text}");
         }

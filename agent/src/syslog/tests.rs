@@ -2,7 +2,7 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, UdpSocket};
 
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::*;
 use crate::intake::testing::{Lane, MEMORY_BYTES, pipeline, rules};

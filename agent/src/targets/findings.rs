@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 use tracing::warn;
 
-use crate::board::{Kind, Metric, Part, Status};
 use crate::line::Labels;
+use crate::status::{Kind, Metric, Part, Status};
 
 const TARGETS: Metric =
     Metric { name: "trine_agent_targets", kind: Kind::Gauge, help: "Patterns of log files that a job has found." };

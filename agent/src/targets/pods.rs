@@ -12,8 +12,8 @@ use super::host::Host;
 use super::pod_source::start_watch;
 use super::relabelling::{NAMESPACE, NODE_NAME, POD_IP, POD_NAME, POD_UID};
 use super::table::{Table, reach};
-use crate::board::{Board, Part, Status};
 use crate::line::Labels;
+use crate::status::{Part, Status, StatusBoard};
 
 /// Estimated memory of a [`Pod`].
 const POD_BYTES: usize = 768;
@@ -54,7 +54,7 @@ struct State {
 
 impl Pods {
     /// Watches the pods until the last clone is dropped. Call it inside the runtime.
-    pub fn start(host: &Host, board: &Board) -> Self {
+    pub fn start(host: &Host, board: &StatusBoard) -> Self {
         let known = Arc::new(Known::new(Table::new(host.linger), false));
         board.add(&known);
         let mut task = JoinSet::new();

@@ -11,11 +11,11 @@ use tokio::sync::watch;
 use trine_collect::config::discovery::{FileSdConfig, StaticConfig};
 use trine_collect::config::{Discovery, settle_log_job};
 use trine_collect::relabel::Rule;
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::{FileTarget, Host, Targets};
-use crate::board::{Board, Status};
 use crate::line::Labels;
+use crate::status::{Status, StatusBoard};
 
 pub(crate) const NODE: &str = "node-1";
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -32,7 +32,7 @@ struct Job {
 }
 
 impl Job {
-    fn start(mut self, host: &Host, board: &Board) -> Targets {
+    fn start(mut self, host: &Host, board: &StatusBoard) -> Targets {
         let mut discovery = Discovery::default();
         discovery.supported.static_configs = self.static_configs;
         discovery.supported.file_sd_configs = self.file_sd_configs;
@@ -41,7 +41,7 @@ impl Job {
     }
 }
 
-fn start(job: &str, host: &Host, board: &Board) -> Targets {
+fn start(job: &str, host: &Host, board: &StatusBoard) -> Targets {
     yaml::read::<Job>(job).unwrap().start(host, board)
 }
 
@@ -60,7 +60,7 @@ pub(crate) async fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T
     trine_test_kit::until(what, PATIENCE, || std::future::ready(look().ok_or_else(String::new))).await
 }
 
-pub(crate) async fn problem_with(board: &Board, words: &str) -> String {
+pub(crate) async fn problem_with(board: &StatusBoard, words: &str) -> String {
     eventually(words, || board.status().problems.into_iter().find(|problem| problem.contains(words))).await
 }
 
@@ -75,7 +75,7 @@ async fn static_targets_are_there_at_once_with_their_final_labels() {
 - {targets: [one, two], labels: {__path__: /b.log, __host__: node-1}}
 - {targets: [localhost], labels: {__path__: /c.log, __host__: node-2}}
 - {targets: [localhost], labels: {job: pathless}}";
-    let board = Board::default();
+    let board = StatusBoard::default();
     let targets = start(job, &Host::new(NODE), &board);
     let first = FileTarget {
         pattern: "/a/*.log".to_owned(),
@@ -97,7 +97,7 @@ async fn a_bad_file_of_targets_is_named_and_its_last_targets_stay() {
         std::fs::rename(dir.path().join("new"), dir.path().join("a.yaml")).unwrap();
     };
     write("- {targets: [localhost], labels: {__path__: /a.log}}");
-    let board = Board::default();
+    let board = StatusBoard::default();
     let job = format!("file_sd_configs: [{{files: ['{}/*.yaml']}}]", dir.path().display());
     let targets = start(&job, &Host::new(NODE), &board);
     let found = until(&targets, |all| !all.is_empty()).await;
@@ -128,7 +128,7 @@ async fn targets_have_the_paths_and_labels_that_promtail_gave_them() {
         if job.pipeline_stages.is_some() {
             continue;
         }
-        let targets = job.start(&Host::new(NODE), &Board::default()).subscribe().borrow().clone();
+        let targets = job.start(&Host::new(NODE), &StatusBoard::default()).subscribe().borrow().clone();
         let stream = |target: &FileTarget| {
             let mut labels = json!(target.labels);
             labels["filename"] = json!(target.pattern);

@@ -8,10 +8,10 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use trine_agent::board::{SourceState, Status};
 use trine_agent::config::{Options, Plan};
 use trine_agent::line::now_ns;
 use trine_agent::run::Agent;
+use trine_agent::status::{SourceState, Status};
 use trine_conformance::receiver::{Entry, Key, Receiver};
 use trine_test_kit::Http;
 

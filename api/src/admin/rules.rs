@@ -9,8 +9,8 @@ use axum::{Extension, Router};
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use http::StatusCode;
+use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
-use trine_query::yaml;
 
 use super::known::Known;
 use crate::backend::BacktestEvent;

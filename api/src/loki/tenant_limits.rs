@@ -1,7 +1,7 @@
 //! The limits that are in force for a tenant's logs, under Loki's keys.
 use serde_json::{Value, json};
+use trine_query::go::yaml;
 use trine_query::promql::format_duration_ms;
-use trine_query::yaml;
 use trine_store::model::Signal;
 
 use crate::error::ApiError;

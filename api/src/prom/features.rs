@@ -1,5 +1,6 @@
 //! `features`: what of Prometheus is there, by category.
-use trine_query::{promql, template};
+use trine_query::go::template;
+use trine_query::promql;
 
 use super::render::plain;
 use crate::request::call::{Call, Outcome};

@@ -284,7 +284,7 @@ async fn both_pages_show_the_values_in_force() {
         ..TenantLimits::default()
     };
     let client = client(policy, limits);
-    let shown: Value = trine_query::yaml::read(&client.get("/config/tenant/v1/limits").await.text()).unwrap();
+    let shown: Value = trine_query::go::yaml::read(&client.get("/config/tenant/v1/limits").await.text()).unwrap();
     assert_eq!(shown, client.get("/loki/api/v1/drilldown-limits").await.json()["limits"]);
     for (key, value) in [
         ("max_line_size_truncate", json!(true)),

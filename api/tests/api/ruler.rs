@@ -183,7 +183,8 @@ async fn names_stay_text_in_paths_and_yaml() {
         assert_eq!(read_group(&text, Language::PromQl).map(|group| group.name), Ok(name.to_owned()), "{text}");
     }
     let text = client.get("/config/v1/rules").await.text();
-    let listed: BTreeMap<String, Vec<BTreeMap<String, serde_json::Value>>> = trine_query::yaml::read(&text).unwrap();
+    let listed: BTreeMap<String, Vec<BTreeMap<String, serde_json::Value>>> =
+        trine_query::go::yaml::read(&text).unwrap();
     let mut sorted = names;
     sorted.sort_unstable();
     assert_eq!(listed.keys().map(String::as_str).collect::<Vec<_>>(), sorted, "{text}");

@@ -1,10 +1,10 @@
 //! Decoders of `trine agent`, and their seeds.
 use std::time::Duration;
 
-use trine_agent::board::Board;
 use trine_agent::line::Labels;
 use trine_agent::outbox::{Bounds, ClientConfig, Outbox};
 use trine_agent::stage::{Pipeline, Registry, StageConfig};
+use trine_agent::status::StatusBoard;
 use trine_agent::{config, docker, files, journal, otlp, outbox, push_api, stage, syslog, targets};
 
 use crate::seeds::{self, texts};
@@ -88,7 +88,8 @@ pub(crate) fn seeds(target: &str) -> Vec<Vec<u8>> {
 
 /// The state of a session that holds a partial line and a block.
 fn saved_session() -> Vec<u8> {
-    let stages: Vec<StageConfig> = trine_query::yaml::read("[cri: {}, multiline: {firstline: '^a'}]").expect("YAML");
+    let stages: Vec<StageConfig> =
+        trine_query::go::yaml::read("[cri: {}, multiline: {firstline: '^a'}]").expect("YAML");
     let mut session = Pipeline::new(&stages, "seed", &Registry::silent()).expect("stages").session(&Labels::new());
     for line in ["2026-01-02T15:04:05Z stdout F a block", "2026-01-02T15:04:06Z stdout P a piece"] {
         session.feed(line.as_bytes(), 1, 1, &mut |_: trine_agent::line::Line<'_>| {});
@@ -105,7 +106,7 @@ fn outbox_files() -> Vec<Vec<u8>> {
     runtime.block_on(async {
         let bounds = Bounds { disk_bytes: 1 << 20, memory_bytes: 1 << 20 };
         let client = ClientConfig::new("http://127.0.0.1:0");
-        let outbox = Outbox::open(dir.path(), &client, bounds, &Board::default()).expect("a new outbox");
+        let outbox = Outbox::open(dir.path(), &client, bounds, &StatusBoard::default()).expect("a new outbox");
         let mut batch = outbox.batch();
         batch.mark("a key", b"a state");
         outbox.try_append(&mut batch).expect("room").durable().await.expect("a disk");

@@ -1,7 +1,7 @@
 //! Texts of queries and templates.
 use std::collections::BTreeMap;
 
-use trine_query::template::{AlertScope, Queries, QuerySample, check_alert, expand_alert};
+use trine_query::go::template::{AlertScope, Queries, QuerySample, check_alert, expand_alert};
 use trine_query::{logql, promql, traceql};
 
 pub(crate) const TARGETS: [crate::Decoder; 7] = [

@@ -5,7 +5,7 @@ mod section;
 
 use std::collections::BTreeMap;
 
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::{
     AlertmanagerConfig, Discovery, Duration, GlobalConfig, Place, PrometheusConfig, ScrapeConfig, ScrapeProtocol,

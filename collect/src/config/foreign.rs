@@ -1,5 +1,5 @@
 //! Files of other programs that users pass by mistake.
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 /// Returns the error that names the program of a file that could not be read, if it is Alloy or the OpenTelemetry Collector.
 pub fn foreign_file(text: &str) -> Option<yaml::Error> {

@@ -6,8 +6,8 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
+use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
-use trine_query::yaml;
 use trine_store::model::signal::key_hash;
 
 use super::check::Checker;

@@ -4,7 +4,7 @@ mod go_json;
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::{Labels, TargetGroup};
 

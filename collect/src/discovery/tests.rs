@@ -3,7 +3,7 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use http::{Response, StatusCode};
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::*;
 use crate::config::ScrapeConfig;

@@ -7,7 +7,7 @@ use base64::prelude::BASE64_STANDARD;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use tokio::io::AsyncReadExt;
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::access::Server;
 use crate::config::http::{Authorization, BasicAuth, ProxyConfig, TlsConfig};

@@ -1,6 +1,6 @@
 //! Rule files inside other files. Charts keep them under many keys, so they are recognised by their shape.
 use serde_json::Value;
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::tree::{Place, Tree, place};
 use super::{documents, has_key};

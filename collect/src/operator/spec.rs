@@ -1,7 +1,7 @@
 //! Fields of an object's `spec`. The API server has checked their types, so a value of another type counts as missing.
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use crate::config::Invalid;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use trine_query::go::yaml;
 use trine_query::rules::group::{Language, ReadOptions, read_file};
-use trine_query::yaml;
 use trine_store::model::signal::key_hash;
 
 use super::choice::spec;

@@ -5,7 +5,7 @@ use std::fmt;
 use regex::Captures;
 use serde::de::MapAccess;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use trine_query::go_regex::{GoRegex, Reference};
+use trine_query::go::regex::{GoRegex, Reference};
 
 use crate::names::NameScheme;
 use crate::section::{Field, Invalid};

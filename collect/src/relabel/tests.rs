@@ -3,7 +3,7 @@ use super::*;
 
 /// Rules as a configuration has them, checked.
 fn rules(text: &str) -> Vec<Rule> {
-    let mut rules: Vec<Rule> = trine_query::yaml::read(text).unwrap_or_else(|why| panic!("{text}: {why}"));
+    let mut rules: Vec<Rule> = trine_query::go::yaml::read(text).unwrap_or_else(|why| panic!("{text}: {why}"));
     rules.iter_mut().for_each(|rule| rule.check(NameScheme::Utf8).unwrap_or_else(|why| panic!("{text}: {why}")));
     rules
 }
@@ -114,7 +114,7 @@ fn copies_of_a_map_do_not_see_each_other() {
 #[test]
 fn wrong_rules_are_refused_in_the_words_of_prometheus() {
     let check = |rule: &str, names: NameScheme, expected: &str| {
-        let rules = trine_query::yaml::read::<Vec<Rule>>(&format!("[{{{rule}}}]"));
+        let rules = trine_query::go::yaml::read::<Vec<Rule>>(&format!("[{{{rule}}}]"));
         let why = rules
             .map_err(|error| error.message)
             .and_then(|mut rules| rules[0].check(names).map_err(|why| why.0))

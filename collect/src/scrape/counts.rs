@@ -7,10 +7,10 @@ use trine_query::promql::format_duration_ms;
 
 use super::Scraper;
 use super::fetch::Failure;
-use super::ground::Ground;
 use super::known::Scrape;
 use super::page::{TOO_NEW, TOO_OLD};
 use crate::discovery;
+use crate::scrape::env::ScrapeEnv;
 
 /// Name, labels and value of a metric.
 pub type CountRow = (&'static str, Vec<(&'static str, String)>, f64);
@@ -69,7 +69,7 @@ impl Counts {
     }
 }
 
-impl<G: Ground> Scraper<G> {
+impl<G: ScrapeEnv> Scraper<G> {
     /// The metrics of this node. There are none without a job.
     pub fn counts(&self) -> Vec<CountRow> {
         let mut rows: Vec<CountRow> = Vec::new();

@@ -16,12 +16,12 @@ use trine_store::model::signal::key_hash;
 use super::Scraper;
 use super::ending::selectors;
 use super::fetch::{Failure, INLINE_BYTES_MAX};
-use super::ground::Ground;
 use super::job::{Families, Job};
 use super::known::{Known, Scrape};
 use super::memory::Held;
 use super::target::Target;
 use super::writer::Lead;
+use crate::scrape::env::ScrapeEnv;
 
 /// Time that the last owner has to store a scrape that it has begun.
 const HANDOVER_MS: i64 = 1000;
@@ -88,17 +88,17 @@ impl Pasts {
     }
 
     /// The time of the target's last scrape. Without an answer it is the last scheduled time before the takeover.
-    async fn of(&self, ground: &impl Ground, target: &Target) -> Option<i64> {
-        let taken_ms = ground.now_ms();
+    async fn of(&self, env: &impl ScrapeEnv, target: &Target) -> Option<i64> {
+        let taken_ms = env.now_ms();
         let cell = {
             let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);
             tenants.entry(target.tenant.clone()).or_default().clone()
         };
         let ask = || async {
-            ground.reach(ground.now_ms() + HANDOVER_MS.min(target.times.interval_ms / 4)).await;
-            let asked_ms = ground.now_ms();
+            env.reach(env.now_ms() + HANDOVER_MS.min(target.times.interval_ms / 4)).await;
+            let asked_ms = env.now_ms();
             let from_ms = asked_ms - AHEAD_MS - 2 * self.interval_ms.load(Ordering::Relaxed);
-            ground.last_scrapes(&target.tenant, (from_ms, asked_ms + AHEAD_MS)).await
+            env.last_scrapes(&target.tenant, (from_ms, asked_ms + AHEAD_MS)).await
         };
         match cell.get_or_init(ask).await {
             Some(past) => past.get(&target.labels).copied(),
@@ -117,7 +117,7 @@ pub(super) struct Drive<G> {
     _held: Held,
 }
 
-impl<G: Ground> Drive<G> {
+impl<G: ScrapeEnv> Drive<G> {
     pub(super) fn new(scraper: Arc<Scraper<G>>, owned: Arc<Owned>, held: Held) -> Self {
         Self { scraper, owned, known: None, last_ms: None, _held: held }
     }
@@ -134,16 +134,16 @@ impl<G: Ground> Drive<G> {
 
     async fn scrape_on(&mut self, pasts: Arc<Pasts>) {
         let (scraper, owned) = (self.scraper.clone(), self.owned.clone());
-        let (ground, times) = (&scraper.ground, owned.target.times);
+        let (env, times) = (&scraper.env, owned.target.times);
         self.take_over(pasts).await;
         loop {
-            let now_ms = ground.now_ms();
+            let now_ms = env.now_ms();
             let due_ms = times.due(self.last_ms.filter(|last_ms| *last_ms < now_ms + AHEAD_MS), now_ms);
             let due_ms = if due_ms < now_ms { scraper.unscheduled.take(now_ms, times.next(now_ms)) } else { due_ms };
-            ground.reach(due_ms - CHECK_BEFORE_MS).await;
-            let leads = || scraper.writer.leads(ground, owned.lead());
+            env.reach(due_ms - CHECK_BEFORE_MS).await;
+            let leads = || scraper.writer.leads(env, owned.lead());
             // The second check is for a node that has slept meanwhile.
-            if !leads().await || !ground.reach(due_ms).then(|()| leads()).await || !self.scrape().await {
+            if !leads().await || !env.reach(due_ms).then(|()| leads()).await || !self.scrape().await {
                 // No other node owns the target in this term, so the history stays true.
                 tokio::time::sleep(UNCONFIRMED_PAUSE).await;
             }
@@ -152,20 +152,20 @@ impl<G: Ground> Drive<G> {
 
     /// Learns the last scrape and its series from the store.
     async fn take_over(&mut self, pasts: Arc<Pasts>) {
-        let Scraper { ground, memory, .. } = &*self.scraper;
+        let Scraper { env, memory, .. } = &*self.scraper;
         let Owned { job, target, .. } = &*self.owned;
-        let mut last_ms = pasts.of(ground, target).await;
+        let mut last_ms = pasts.of(env, target).await;
         drop(pasts);
         let mut known = Known::new(job, target, memory);
         if let Some(up_ms) = last_ms {
-            let until_due = Duration::from_millis((target.times.next(up_ms) - ground.now_ms()).max(0) as u64);
+            let until_due = Duration::from_millis((target.times.next(up_ms) - env.now_ms()).max(0) as u64);
             let least = INHERIT_PATIENCE.min(Duration::from_millis(target.times.interval_ms as u64 / 4));
             let deadline = Instant::now() + until_due.max(least);
             let series = self.series_within((up_ms - 1, up_ms), deadline).await;
             known.inherit(job, target, &series);
             // A write is not atomic across shards. An owner that died in it may have stored a scrape without its `up`.
             // That time may lie ahead of this node's clock.
-            let scheduled_ms = target.times.last(ground.now_ms()).max(target.times.next(up_ms));
+            let scheduled_ms = target.times.last(env.now_ms()).max(target.times.next(up_ms));
             let newer = self.series_within((scheduled_ms - 1, target.times.next(scheduled_ms) - 1), deadline).await;
             let newer: HashSet<Labels> = newer.into_iter().collect();
             last_ms = series.iter().any(|labels| newer.contains(labels)).then_some(scheduled_ms).or(last_ms);
@@ -175,10 +175,10 @@ impl<G: Ground> Drive<G> {
 
     /// The series with the target's labels and a sample in a range. Empty without an answer before the deadline.
     async fn series_within(&self, range_ms: (i64, i64), deadline: Instant) -> Vec<Labels> {
-        let (Scraper { ground, queries, .. }, target) = (&*self.scraper, &self.owned.target);
+        let (Scraper { env, queries, .. }, target) = (&*self.scraper, &self.owned.target);
         let ask = async {
             let _place = queries.acquire().await;
-            ground.series(&target.tenant, &target.labels, range_ms).await
+            env.series(&target.tenant, &target.labels, range_ms).await
         };
         timeout_at(deadline, ask).await.ok().flatten().unwrap_or_default()
     }
@@ -186,19 +186,18 @@ impl<G: Ground> Drive<G> {
     /// Scrapes once. Returns whether the node still owns the target, and the scrape counts.
     async fn scrape(&mut self) -> bool {
         let (scraper, owned) = (self.scraper.clone(), self.owned.clone());
-        let (Scraper { ground, memory, counts, .. }, Owned { job, target, .. }) = (&*scraper, &*owned);
-        let (open, began, time_ms) = (scraper.writer.open(), Instant::now(), target.times.stamp(ground.now_ms()));
+        let (Scraper { env, memory, counts, .. }, Owned { job, target, .. }) = (&*scraper, &*owned);
+        let (open, began, time_ms) = (scraper.writer.open(), Instant::now(), target.times.stamp(env.now_ms()));
         let (targets, limit) = (job.target_count.load(Ordering::Relaxed), job.config.target_limit);
         let body = match limit > 0 && targets > limit {
             true => Err(Failure::TargetLimit { targets, limit }),
             false => {
-                let fetched =
-                    timeout(Duration::from_millis(target.timeout_ms), ground.fetch(job, target, memory)).await;
+                let fetched = timeout(Duration::from_millis(target.timeout_ms), env.fetch(job, target, memory)).await;
                 fetched.unwrap_or_else(|_| Err(Failure::Timeout { url: target.url.to_string() }))
             }
         };
         let is_large = body.as_ref().is_ok_and(|body| body.bytes.len() > INLINE_BYTES_MAX);
-        let (policy, reader) = (ground.policy(&target.tenant), owned.clone());
+        let (policy, reader) = (env.policy(&target.tenant), owned.clone());
         let mut known = self.known.take().unwrap_or_else(|| Known::new(job, target, memory));
         let stored = known.stored();
         let read = move || (known.read((&reader.job, &reader.target, &policy), body, time_ms), known);
@@ -225,10 +224,10 @@ impl<G: Ground> Drive<G> {
     /// Marks the series of a target that is gone as stale, unless another target goes on with them.
     async fn end(mut self) {
         let (Some(known), Some(last_ms)) = (self.known.take(), self.last_ms) else { return };
-        let (Scraper { ground, writer, .. }, target) = (&*self.scraper, &self.owned.target);
+        let (Scraper { env, writer, .. }, target) = (&*self.scraper, &self.owned.target);
         let mut markers = known.markers(target, target.times.next(last_ms));
         drop(known);
-        ground.reach(ground.now_ms() + 2 * target.times.interval_ms).await;
+        env.reach(env.now_ms() + 2 * target.times.interval_ms).await;
         let (selectors, covered) = selectors(&target.labels, &markers);
         let mut newer = HashSet::new();
         for labels in &selectors {
@@ -239,17 +238,17 @@ impl<G: Ground> Drive<G> {
         if !markers.others.is_empty() {
             writer
                 .open()
-                .store(self.owned.lead(), target.tenant.clone(), markers, target.times.next(ground.now_ms()))
+                .store(self.owned.lead(), target.tenant.clone(), markers, target.times.next(env.now_ms()))
                 .await;
         }
     }
 
     /// Hashes of the series with some labels that have a sample after a time.
     async fn series_after(&self, labels: &Labels, last_ms: i64) -> Option<HashSet<u64>> {
-        let (Scraper { ground, queries, .. }, tenant) = (&*self.scraper, &self.owned.target.tenant);
+        let (Scraper { env, queries, .. }, tenant) = (&*self.scraper, &self.owned.target.tenant);
         for _ in 0..END_ATTEMPTS {
             let place = queries.acquire().await;
-            if let Some(found) = ground.series(tenant, labels, (last_ms, ground.now_ms() + AHEAD_MS)).await {
+            if let Some(found) = env.series(tenant, labels, (last_ms, env.now_ms() + AHEAD_MS)).await {
                 return Some(found.iter().map(|labels| key_hash(tenant, labels.as_bytes())).collect());
             }
             drop(place);

@@ -5,7 +5,6 @@ use hashbrown::HashSet;
 use trine_store::model::{Labels, STALE_NAN_BITS};
 
 use super::fetch::{Body, Failure};
-use super::ground::Policy;
 use super::job::{Families, Job};
 use super::memory::{Held, Memory};
 use super::page::{FamilyList, Page};
@@ -13,6 +12,7 @@ use super::samples::Samples;
 use super::series::{Line, NAME};
 use super::target::Target;
 use crate::exposition::parse;
+use crate::scrape::env::Policy;
 
 /// The series that describe a scrape. The last three come with `extra_scrape_metrics`.
 const REPORT: [&str; 8] = [

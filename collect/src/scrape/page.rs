@@ -10,13 +10,13 @@ use trine_store::part::SampleKind;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::fetch::Failure;
-use super::ground::Policy;
 use super::job::Job;
 use super::samples::Samples;
 use super::series::{Line, Namer, refusal};
 use super::target::Target;
 use crate::exposition::{Exemplar, ParseError, Sample, Series, Sink, Value, limit_buckets};
 use crate::relabel::LabelPairs;
+use crate::scrape::env::Policy;
 
 /// Memory of a line while its page changes.
 const LINE_BYTES: u64 = 64;

@@ -10,11 +10,11 @@ use trine_store::model::{Labels, LabelsBuilder};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::fetch::Failure;
-use super::ground::Policy;
 use super::job::Job;
 use super::target::Target;
 use crate::names::NameScheme;
 use crate::relabel::{LabelPairs, relabel};
+use crate::scrape::env::Policy;
 
 pub(super) const NAME: &str = "__name__";
 /// Bytes of shared labels besides their text.

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use trine_query::targets::{ActiveTarget, DroppedTarget, RelabelStep, TargetLabels, Targets, TargetsAsk};
 
 use super::Scraper;
-use super::ground::Ground;
 use super::job::Job;
 use super::listing::Listing;
 use super::target::{Target, before_relabelling};
 use crate::relabel::LabelPairs;
+use crate::scrape::env::ScrapeEnv;
 
 /// Bytes of the labels of the active targets in one answer, and the same for dropped ones. A small node takes less.
 const LABEL_BYTES_MAX: usize = 64 << 20;
@@ -18,7 +18,7 @@ const LABEL_BYTES: usize = 80;
 /// Bytes of the metric families that one node sends.
 const FAMILY_BYTES_MAX: usize = 32 << 20;
 
-impl<G: Ground> Scraper<G> {
+impl<G: ScrapeEnv> Scraper<G> {
     /// The targets that this node scrapes, without their labels.
     pub fn own_targets(&self, ask: &TargetsAsk, owner: &str) -> Vec<ActiveTarget> {
         let (pools, mut room) = (self.pools(), FAMILY_BYTES_MAX);

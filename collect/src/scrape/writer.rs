@@ -8,8 +8,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Scraper;
-use super::ground::Ground;
 use super::samples::Samples;
+use crate::scrape::env::ScrapeEnv;
 
 /// Longest time that a scrape waits for others that have begun.
 const GATHER: Duration = Duration::from_millis(25);
@@ -76,20 +76,20 @@ impl Writer {
     }
 
     /// Whether a majority has confirmed a lead a moment ago, or does so now.
-    pub(super) async fn leads(&self, ground: &impl Ground, (shard, term): Lead) -> bool {
+    pub(super) async fn leads(&self, env: &impl ScrapeEnv, (shard, term): Lead) -> bool {
         let is_fresh = |(confirmed, at): &(u64, Instant)| *confirmed == term && at.elapsed() < LEASE;
-        if ground.term(shard) != Some(term) {
+        if env.term(shard) != Some(term) {
             return false;
         }
         if self.state().confirmed.get(&shard).is_some_and(is_fresh) {
             return true;
         }
-        self.confirm(ground, &[shard]).await.get(&shard) == Some(&term)
+        self.confirm(env, &[shard]).await.get(&shard) == Some(&term)
     }
 
-    async fn confirm(&self, ground: &impl Ground, shards: &[u32]) -> super::Terms {
+    async fn confirm(&self, env: &impl ScrapeEnv, shards: &[u32]) -> super::Terms {
         let began = Instant::now();
-        let terms = ground.confirm(shards).await;
+        let terms = env.confirm(shards).await;
         let confirmed = &mut self.state().confirmed;
         confirmed.retain(|shard, _| !shards.contains(shard));
         confirmed.extend(terms.iter().map(|(shard, term)| (*shard, (*term, began))));
@@ -108,7 +108,7 @@ impl Writer {
 }
 
 /// Stores scrapes until the future is dropped. A write that waits for a shard holds up no later one.
-pub(super) async fn run<G: Ground>(scraper: &Arc<Scraper<G>>) {
+pub(super) async fn run<G: ScrapeEnv>(scraper: &Arc<Scraper<G>>) {
     let (writer, mut writes) = (&scraper.writer, JoinSet::new());
     loop {
         writer.until(|state| !state.waiting.is_empty()).await;
@@ -121,11 +121,11 @@ pub(super) async fn run<G: Ground>(scraper: &Arc<Scraper<G>>) {
     }
 }
 
-async fn write<G: Ground>(scraper: Arc<Scraper<G>>, scrapes: Vec<Waiting>) {
+async fn write<G: ScrapeEnv>(scraper: Arc<Scraper<G>>, scrapes: Vec<Waiting>) {
     let mut shards: Vec<u32> = scrapes.iter().map(|scrape| scrape.lead.0).collect();
     shards.sort_unstable();
     shards.dedup();
-    let terms = scraper.writer.confirm(&scraper.ground, &shards).await;
+    let terms = scraper.writer.confirm(&scraper.env, &shards).await;
     let mut by_tenant: BTreeMap<Arc<str>, (Vec<Samples>, i64)> = BTreeMap::new();
     for Waiting { lead: (shard, term), tenant, samples, until_ms, is_owner } in scrapes {
         let leads = terms.get(&shard) == Some(&term);
@@ -137,9 +137,9 @@ async fn write<G: Ground>(scraper: Arc<Scraper<G>>, scrapes: Vec<Waiting>) {
             *latest_ms = until_ms.max(*latest_ms);
         }
     }
-    let Scraper { ground, memory, .. } = &*scraper;
+    let Scraper { env, memory, .. } = &*scraper;
     let stores = by_tenant
         .into_iter()
-        .map(|(tenant, (all, until_ms))| async move { ground.store(&tenant, all, until_ms, memory).await });
+        .map(|(tenant, (all, until_ms))| async move { env.store(&tenant, all, until_ms, memory).await });
     scraper.counts.duplicates(futures::future::join_all(stores).await.into_iter().sum());
 }

@@ -9,10 +9,10 @@ use trine_actors::cluster::RuleGroupError;
 use trine_actors::ruler::{Backtest, LOGQL, PROMQL, PastRules};
 use trine_api::backend::{BacktestEvent, NotStored, Rules};
 use trine_collect::config::ScrapeConfig;
+use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Language, read_group};
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 use trine_query::targets::{RelabelStep, TargetLabels, Targets, TargetsAsk};
-use trine_query::yaml;
 
 use super::ClusterBackend;
 

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use trine_collect::manifests::{RuleText, rule_texts};
+use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
-use trine_query::yaml;
 
 use crate::cli::{RulesCommand, RulesFlags, RulesLanguage};
 use crate::error::{Error, io};

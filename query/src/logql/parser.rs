@@ -13,7 +13,7 @@ use super::QUERY_BYTES_MAX;
 use super::ast::{Expr, LogExpr, MetricExpr};
 use super::lexer::{Token, lex};
 use crate::error::{Error, Result};
-use crate::go_regex::portable;
+use crate::go::regex::portable;
 
 /// Parses and checks a query.
 pub fn parse(query: &str) -> Result<Expr> {

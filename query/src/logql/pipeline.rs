@@ -35,7 +35,7 @@ pub use self::template::{Digest, Host, StageScope, StageTemplate, TemplateError}
 use self::template::{Failed, Template};
 use super::ast::{LabelFilter, LabelFormat, LabelPick, Stage};
 use crate::error::{Error, Result};
-use crate::go_regex::{GoRegex, RegexError, portable};
+use crate::go::regex::{GoRegex, RegexError, portable};
 use crate::memory::Exceeded;
 
 /// Label that names the first error of an entry.

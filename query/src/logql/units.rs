@@ -1,7 +1,7 @@
 //! Text forms of durations, byte sizes and quoted strings.
 use trine_store::go_string;
 
-use crate::go_values::size_bytes;
+use crate::go::values::size_bytes;
 
 /// Go's `time.ParseDuration`, extended by the units `d`, `w` and `y` of Prometheus; a sign is allowed. Nanoseconds.
 pub fn parse_duration_ns(text: &str) -> Option<i64> {
@@ -103,7 +103,7 @@ pub(super) fn range_ns(text: &str) -> Result<i64, BadRange> {
     Ok(total)
 }
 
-/// Units of sizes in queries. A size in a line may have others, see [`crate::go_values::size_bytes`].
+/// Units of sizes in queries. A size in a line may have others, see [`crate::go::values::size_bytes`].
 const SIZE_UNITS: [&str; 25] = [
     "B", "k", "K", "kB", "KB", "ki", "Ki", "kiB", "KiB", "M", "MB", "Mi", "MiB", "G", "GB", "Gi", "GiB", "T", "TB",
     "Ti", "TiB", "P", "PB", "Pi", "PiB",

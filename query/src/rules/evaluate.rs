@@ -17,9 +17,9 @@ use super::hold::{self, Hold};
 use super::overlay::Overlay;
 use super::status::{AlertingStatus, GroupStatus, Health, RuleStatus};
 use super::waves::waves;
+use crate::go::template::{self, AlertScope, Queries, QuerySample};
 use crate::memory::Account;
 use crate::scatter::{QueryContext, Scatter};
-use crate::template::{self, AlertScope, Queries, QuerySample};
 
 /// Rules of a group that are evaluated at once.
 pub(super) const RULES_AT_ONCE: usize = 4;

@@ -6,8 +6,9 @@ use serde::de::{self, Deserializer, Unexpected, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_saphyr::Spanned;
 
+use crate::go::{template, yaml};
 use crate::promql::{format_duration_ms, parse_duration_ms};
-use crate::{logql, promql, template, yaml};
+use crate::{logql, promql};
 
 /// Language of a group's expressions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]

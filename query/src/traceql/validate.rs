@@ -7,7 +7,6 @@ use crate::traceql::ast::{
     Aggregate, AttributeScope, BinaryOp, Body, Field, FieldExpr, Intrinsic, MetricsExpr, MetricsFunction, Pipeline,
     Query, ScalarExpr, SpansetExpr, Stage, Static, UnaryOp,
 };
-
 use crate::traceql::parser::INVALID_QUERY;
 
 /// Most `by` fields of a metrics query; one less where a bucket or quantile label is added.
@@ -204,7 +203,7 @@ fn binary_type(expr: &FieldExpr, op: BinaryOp, left: &FieldExpr, right: &FieldEx
 
 /// The pattern as TraceQL matches it: against the whole text, the dot takes newlines too.
 pub(crate) fn compile(pattern: &str) -> std::result::Result<Regex, String> {
-    re2::compile(&crate::go_regex::portable(&format!("^(?s:{pattern})$")))
+    re2::compile(&crate::go::regex::portable(&format!("^(?s:{pattern})$")))
 }
 
 /// `= nil` of what every span has is refused.

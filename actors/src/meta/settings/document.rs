@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use trine_query::yaml;
+use trine_query::go::yaml;
 use trine_store::index::{MatchOp, Matcher, MatcherError};
 
 use super::list::{NONE, items};

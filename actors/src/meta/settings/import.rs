@@ -4,7 +4,7 @@ mod places;
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::Setting;
 

@@ -16,9 +16,9 @@ impl<G: RuleEnv> Drive<G> {
     /// The end of a hole that the state does not have yet. Call it when all shards have just answered. `late_ms` is the time for
     /// which the group has waited for that.
     pub(super) fn new_hole(&self, state: &GroupState, late_ms: i64) -> Option<i64> {
-        let (now_ms, hole_ms) = (self.ground.now_ms(), self.cadence.hole_ms);
+        let (now_ms, hole_ms) = (self.env.now_ms(), self.cadence.hole_ms);
         let known_ms = state.alerts_from_ms.max(self.outages_from_ms);
-        let noticed = self.ground.outage().filter(|outage| outage.noticed_ms > known_ms).and_then(|outage| {
+        let noticed = self.env.outage().filter(|outage| outage.noticed_ms > known_ms).and_then(|outage| {
             let begin_ms = if outage.is_start { state.evaluated_ms } else { state.evaluated_ms.max(outage.noticed_ms) };
             Some(outage.end_ms.unwrap_or(now_ms)).filter(|end_ms| end_ms - begin_ms > hole_ms && *end_ms <= now_ms)
         });
@@ -28,8 +28,8 @@ impl<G: RuleEnv> Drive<G> {
 
     /// The end of the hole that a new group begins with, or 0. The time before the first scrapes is no missing data.
     pub(super) fn first_scrapes_ms(&self) -> i64 {
-        let end_ms = self.ground.outage().map_or(self.ground.started_ms(), |outage| outage.end_ms.unwrap_or(i64::MAX));
-        if self.cadence.has_scrapes { end_ms.min(self.ground.now_ms()) } else { 0 }
+        let end_ms = self.env.outage().map_or(self.env.started_ms(), |outage| outage.end_ms.unwrap_or(i64::MAX));
+        if self.cadence.has_scrapes { end_ms.min(self.env.now_ms()) } else { 0 }
     }
 
     /// The Unix ms from which on the group is late for its next evaluation.
@@ -45,7 +45,7 @@ impl<G: RuleEnv> Drive<G> {
         end_ms: i64,
     ) -> Result<(), Lost> {
         debug!(group = self.key.name, end_ms, "the data of a group have a hole, so its alerts wait for new data");
-        let now_ms = self.ground.now_ms();
+        let now_ms = self.env.now_ms();
         let last_ms = state.evaluated_ms.max(state.alerts_from_ms);
         for (rule, of_rule) in self.group.group.rules.iter().zip(&mut state.rules) {
             let Kind::Alert(alert) = &rule.kind else { continue };

@@ -40,7 +40,7 @@ impl<G: RuleEnv> Drive<G> {
     /// Sends the alerts that are due, as of a time, and notes later which ones were accepted.
     pub(super) fn send(&self, state: &GroupState, time_ms: i64, is_due: impl Fn(&ActiveAlert) -> bool) {
         let ends_ms = time_ms + self.lifetime_ms();
-        let is_shared = *self.key.tenant != *self.ground.own_tenant();
+        let is_shared = *self.key.tenant != *self.env.own_tenant();
         let evaluated_ms = state.evaluated_ms;
         let mut sent = Vec::new();
         let mut notifications = Vec::new();
@@ -66,7 +66,7 @@ impl<G: RuleEnv> Drive<G> {
             return;
         }
         let (accepted, sending) = (self.accepted.clone(), self.shown.sending());
-        self.ground.send(notifications, move |delivered| {
+        self.env.send(notifications, move |delivered| {
             let delivered =
                 sent.into_iter().zip(delivered).filter_map(|(alert, is_accepted)| is_accepted.then_some(alert));
             accepted.0.lock().unwrap_or_else(PoisonError::into_inner).extend(delivered);
@@ -77,7 +77,7 @@ impl<G: RuleEnv> Drive<G> {
     /// Sends the firing alerts again if the last time is long ago, because Alertmanagers end an alert that they do not hear of.
     /// For a group that cannot be evaluated or stored now.
     pub(super) async fn remind(&self, state: &GroupState, last_ms: &mut i64) -> Result<(), Lost> {
-        let now_ms = self.ground.now_ms();
+        let now_ms = self.env.now_ms();
         if now_ms - *last_ms < RESEND_MS / 2 {
             return Ok(());
         }
@@ -89,7 +89,7 @@ impl<G: RuleEnv> Drive<G> {
     pub(super) async fn send_firing(&self, state: &GroupState) -> Result<(), Lost> {
         self.confirm().await?;
         let is_due = |alert: &ActiveAlert| alert.fired_ms.is_some() && (alert.resolved_ms.is_none() || !alert.is_sent);
-        let now_ms = self.ground.now_ms();
+        let now_ms = self.env.now_ms();
         self.send(state, now_ms, is_due);
         self.reminded_ms.store(now_ms, Relaxed);
         Ok(())

@@ -45,7 +45,7 @@ fn names(request: &Request<Bytes>) -> Vec<String> {
 }
 
 fn rules(yaml: &str) -> Vec<Rule> {
-    trine_query::yaml::read(yaml).unwrap()
+    trine_query::go::yaml::read(yaml).unwrap()
 }
 
 #[tokio::test]

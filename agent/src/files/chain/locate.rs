@@ -7,12 +7,12 @@ use super::search::{Fit, Place};
 use super::{Chain, Gap, Start};
 use crate::files::claims::{Claims, Owner};
 use crate::files::format::Packing;
-use crate::files::former::Position;
 use crate::files::generation::Generation;
 use crate::files::handle::{Identity, Stat, Tally};
 use crate::files::idle_index::{IdleIndex, SlotId};
 use crate::files::listing::Listing;
 use crate::files::names::Suffix;
+use crate::files::promtail_positions::Position;
 use crate::files::record::{self, Record};
 use crate::files::trouble::{Findings, Lost, Reason, Trouble};
 

@@ -3,8 +3,8 @@ use std::io::{self, BufRead, BufReader};
 
 use super::candidates::{Candidate, Stop, failed};
 use super::locate::Context;
-use crate::files::former::Position;
 use crate::files::handle::{Handle, Stat};
+use crate::files::promtail_positions::Position;
 
 /// Time after the first start for which the positions of a former agent count. Targets may be that late.
 const FORMER_NS: i64 = 24 * 3600 * 1_000_000_000;

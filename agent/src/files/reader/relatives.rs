@@ -18,7 +18,7 @@ use crate::files::output::{Output, Time};
 const COPY_PATIENCE_NS: u64 = 5_000_000_000;
 /// Time between two looks at such a file.
 const COPY_PAUSE: Duration = Duration::from_millis(250);
-/// Former targets of a link that are read after a restart. The newest count.
+/// PromtailPositions targets of a link that are read after a restart. The newest count.
 const TARGETS_MAX: usize = 256;
 
 impl<O: Output> Reader<O> {

@@ -12,7 +12,6 @@ use crate::files::chain::{Chain, Gap, Start};
 use crate::files::checkpoint::{self, Name, Place};
 use crate::files::claims::{Claims, LogId, Owner};
 use crate::files::folders::Folders;
-use crate::files::former::Former;
 use crate::files::handle::Tally;
 use crate::files::idle::Idle;
 use crate::files::listing::Listing;
@@ -20,6 +19,7 @@ use crate::files::log::{Desk, Log, Mode};
 use crate::files::names;
 use crate::files::output::{Output, Time};
 use crate::files::pattern::Pattern;
+use crate::files::promtail_positions::PromtailPositions;
 use crate::files::report::Report;
 use crate::files::walker::Walker;
 
@@ -68,7 +68,7 @@ impl<O: Output> Reader<O> {
             report,
             bounds: setup.bounds,
             jobs: setup.jobs.into_iter().map(job).collect(),
-            former: Former::default(),
+            former: PromtailPositions::default(),
             folder: setup.folder,
             boot: setup.boot,
             ran_ns: 0,
@@ -165,7 +165,7 @@ impl<O: Output> Reader<O> {
         let (now_ns, boot) = (time.wall_ns, self.boot);
         let known = |job: &Job| saved.checkpoints.get(&key(job)).and_then(|state| checkpoint::read_job(state).ok());
         if self.jobs.iter().any(|job| known(job).is_none_or(|(start, _)| start.takes_over(now_ns))) {
-            self.former = Former::load(former);
+            self.former = PromtailPositions::load(former);
             self.former.problems.iter().for_each(|problem| self.report.note(problem.clone(), time.steady));
         }
         let keys: Vec<String> = self.jobs.iter().map(key).collect();

@@ -9,17 +9,17 @@ use tokio::sync::watch;
 
 use super::kubelet::{Style, Writer};
 use super::rig::{append, open_files, pipeline};
-use crate::board::{Board, Status};
 use crate::files::{Decompression, Encoding, FileJob, Files, Settings};
 use crate::line::Labels;
 use crate::outbox::Outbox;
 use crate::outbox::mock::{BOUNDS, Mock, PATIENCE, Received};
+use crate::status::{Status, StatusBoard};
 use crate::targets::FileTarget;
 
 struct Agent {
     running: Option<(Files, Outbox)>,
     mock: Mock,
-    board: Board,
+    board: StatusBoard,
     targets: watch::Sender<Arc<Vec<FileTarget>>>,
     stages: &'static str,
     encoding: Encoding,

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use crate::board::{Part, SourceState, Status};
 use crate::files::chain::Chain;
 use crate::files::checkpoint::{self, Name, Place};
 use crate::files::folders::Folders;
@@ -19,6 +18,7 @@ use crate::files::report::Report;
 use crate::files::{Decompression, Encoding};
 use crate::line::{Labels, Line, Sink};
 use crate::stage::{Pipeline, Registry, StageConfig};
+use crate::status::{Part, SourceState, Status};
 use crate::targets::FileTarget;
 
 const HOUR_NS: i64 = 3600 * 1_000_000_000;
@@ -336,7 +336,7 @@ pub(super) fn open_files(folder: &Path) -> usize {
 }
 
 pub(super) fn pipeline(stages: &str) -> Pipeline {
-    let stages: Vec<StageConfig> = trine_query::yaml::read(stages).unwrap();
+    let stages: Vec<StageConfig> = trine_query::go::yaml::read(stages).unwrap();
     Pipeline::new(&stages, "job", &Registry::silent()).unwrap()
 }
 

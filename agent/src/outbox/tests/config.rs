@@ -1,5 +1,5 @@
 //! Items of `clients`.
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::*;
 

@@ -2,9 +2,9 @@
 use std::collections::HashMap;
 use std::sync::Mutex;
 
-use crate::board::{Kind, Part, Sample, Status};
 use crate::stage::pairs::{self, LabelSet, Pairs, TENANT};
 use crate::stage::registry::lock;
+use crate::status::{Kind, Part, Sample, Status};
 
 /// Memory of the series of one metric. Labels that come from lines may have any number of values.
 const BYTES_MAX: usize = 2 << 20;

@@ -22,7 +22,7 @@ fn a_stage_that_cannot_run_is_refused_by_line() {
         ("limit: {rate: 1}", "`rate` and `burst`"),
     ] {
         let text = format!("- cri:\n- match:\n    selector: '{{a=\"b\"}}'\n    stages:\n      - {stage}\n");
-        let stages: Vec<StageConfig> = trine_query::yaml::read(&text).unwrap();
+        let stages: Vec<StageConfig> = trine_query::go::yaml::read(&text).unwrap();
         let error = Pipeline::new(&stages, "shop", &Registry::silent()).unwrap_err().to_string();
         assert!(error.starts_with("line 5: ") && error.contains(expected), "{error}");
     }
@@ -37,7 +37,7 @@ fn an_item_that_is_no_stage_is_refused_by_line() {
         ("static_labels: {build: 1.10}", "put the value in quotes"),
         ("drop: {longer_than: big}", "\"big\" is no size"),
     ] {
-        let error = trine_query::yaml::read::<Vec<StageConfig>>(&format!("- cri:\n- {stage}\n")).unwrap_err();
+        let error = trine_query::go::yaml::read::<Vec<StageConfig>>(&format!("- cri:\n- {stage}\n")).unwrap_err();
         assert!(error.line == 2 && error.message.contains(expected), "{stage}: {error}");
     }
 }

@@ -4,7 +4,7 @@ use serde_json::json;
 use super::super::Targets;
 use super::super::tests::{NODE, labels, problem_with, until};
 use super::*;
-use crate::board::Board;
+use crate::status::StatusBoard;
 
 const ID: &str = "0123456789abcdef0123";
 
@@ -21,7 +21,7 @@ async fn containers_have_their_names_and_projects() {
     let compose = json!({"com.docker.compose.project": "shop", "com.docker.compose.service": "web", "other": "x"});
     let config = json!({"ID": ID, "Name": "/shop-web-1", "Config": {"Env": ["A=b"], "Labels": compose}});
     write_config(&root, ID, &config.to_string());
-    let targets = Targets::docker(dir.path(), &Host::new(NODE), &Board::default());
+    let targets = Targets::docker(dir.path(), &Host::new(NODE), &StatusBoard::default());
     let own = [("container", "shop-web-1"), ("compose_project", "shop"), ("compose_service", "web")];
     let expected = FileTarget {
         pattern: format!("{}/{ID}/{ID}-json.log", root.display()),
@@ -61,14 +61,14 @@ fn a_container_waits_for_its_name_follows_it_and_lingers() {
 
 #[tokio::test]
 async fn a_missing_folder_is_named() {
-    let (dir, board) = (tempfile::tempdir().unwrap(), Board::default());
+    let (dir, board) = (tempfile::tempdir().unwrap(), StatusBoard::default());
     let _targets = Targets::docker(&dir.path().join("none"), &Host::new(NODE), &board);
     assert!(problem_with(&board, "--docker-dir").await.contains("none: No such file"));
 }
 
 #[tokio::test]
 async fn a_container_with_another_logging_driver_is_named() {
-    let (dir, board) = (tempfile::tempdir().unwrap(), Board::default());
+    let (dir, board) = (tempfile::tempdir().unwrap(), StatusBoard::default());
     for (id, driver) in [("aa", "json-file"), ("bb", "local"), ("cc", "none")] {
         write_config(dir.path(), id, &json!({"Name": format!("/{id}-1")}).to_string());
         let config = json!({"LogConfig": {"Type": driver, "Config": {}}});

@@ -27,7 +27,7 @@ fn make_folder(host: &Host, name: &str) {
 async fn answers_of_429_and_500_are_named_and_cost_no_target() {
     for status in [429, 500] {
         let (dir, server) = (tempfile::tempdir().unwrap(), ScriptedApi::start().await);
-        let (board, refusal) = (Board::default(), format!("answered {status}"));
+        let (board, refusal) = (StatusBoard::default(), format!("answered {status}"));
         let targets = default_pod_job(&host_in(dir.path(), &server), &board);
         server.expect("/pods").await.refuse(status).await;
         problem_with(&board, &refusal).await;
@@ -49,7 +49,7 @@ async fn answers_of_429_and_500_are_named_and_cost_no_target() {
 async fn an_unreported_folder_gets_the_labels_of_its_path_until_the_api_knows_better() {
     let (dir, server) = (tempfile::tempdir().unwrap(), ScriptedApi::start().await);
     let host = Host { label_wait: Duration::from_millis(20), linger: Duration::ZERO, ..host_in(dir.path(), &server) };
-    let board = Board::default();
+    let board = StatusBoard::default();
     make_folder(&host, "shop_a_1");
     make_folder(&host, "no-pod");
     let targets = default_pod_job(&host, &board);
@@ -76,7 +76,7 @@ async fn an_unreported_folder_gets_the_labels_of_its_path_until_the_api_knows_be
 #[tokio::test]
 async fn a_thousand_pods_that_are_deleted_at_once_all_get_their_labels() {
     let (dir, server) = (tempfile::tempdir().unwrap(), ScriptedApi::start().await);
-    let (host, board) = (Host { linger: 10 * PATIENCE, ..host_in(dir.path(), &server) }, Board::default());
+    let (host, board) = (Host { linger: 10 * PATIENCE, ..host_in(dir.path(), &server) }, StatusBoard::default());
     let (targets, pods) = (default_pod_job(&host, &board), Pods::start(&host, &board));
     let mut events = server.list_and_watch(1, &[]).await;
     for number in 0..1000 {

@@ -130,7 +130,7 @@ fn decode_matcher(bytes: &[u8]) -> Result<Matcher, ApiError> {
         3 => MatchOp::NotRegex,
         other => return Err(ApiError::BadRequest(format!("invalid matcher type {other}"))),
     };
-    let value = trine_query::go_regex::matcher_value(op, value.to_owned());
+    let value = trine_query::go::regex::matcher_value(op, value.to_owned());
     Matcher::new(name, op, value).map_err(|e| ApiError::BadRequest(format!("matcher of {name:?}: {e}")))
 }
 

@@ -196,7 +196,7 @@ impl ConsulSdConfig {
 
 #[cfg(test)]
 mod tests {
-    use trine_query::yaml;
+    use trine_query::go::yaml;
 
     use super::*;
 

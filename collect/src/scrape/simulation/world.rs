@@ -9,13 +9,13 @@ use tokio::time::{Instant, sleep};
 use trine_store::model::{Labels, STALE_NAN_BITS, Slot};
 
 use crate::exposition::Format;
-use crate::scrape::{Body, Failure, Ground, Item, Job, Memory, Policy, Samples, Target, Terms};
+use crate::scrape::{Body, Failure, Item, Job, Memory, Policy, Samples, ScrapeEnv, Target, Terms};
 
 pub(super) const NODES: usize = 3;
 pub(super) const SHARDS: u32 = 4;
 const START_MS: i64 = 1_800_000_000_000;
 
-/// A guard that the ground takes away.
+/// A guard that the environment takes away.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Bug {
     /// Stale markers are written without a look for newer samples.
@@ -103,7 +103,7 @@ impl Node {
     }
 }
 
-impl Ground for Node {
+impl ScrapeEnv for Node {
     fn now_ms(&self) -> i64 {
         START_MS + self.0.began.elapsed().as_millis() as i64 - self.own().lag_ms
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use trine_actors::meta::{ImportedLimits, LimitsSource, SettingsChange, import_limits};
 use trine_api::request::tenant::check_name;
 use trine_protocol::admin::{AdminLimit, AdminLimits, SettingsRequest};
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::super::columns::aligned;
 use super::super::out;

@@ -243,7 +243,7 @@ fn external_labels(yaml: &str) -> Vec<(String, String)> {
     struct Global {
         external_labels: Labels,
     }
-    let configuration: Configuration = trine_query::yaml::read(yaml).unwrap_or_default();
+    let configuration: Configuration = trine_query::go::yaml::read(yaml).unwrap_or_default();
     configuration.global.external_labels.into_iter().collect()
 }
 

@@ -11,7 +11,7 @@ use super::ask::{Account, ask};
 use super::binary::binary;
 use super::series::{Collector, Series, Work, without_empty};
 use crate::error::{Error, Result};
-use crate::go_regex::GoRegex;
+use crate::go::regex::GoRegex;
 use crate::logql::ast::{MetricExpr, RangeExpr, RangeOp};
 use crate::logql::fragment::{Ask, KEEPS_EMPTY, MetricAsk, Reply, SeriesPart, corrupt};
 use crate::logql::pipeline::{Filter, Pipeline, Wanted};

@@ -8,8 +8,8 @@ use trine_store::shard::ShardView;
 
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
-use crate::lanes;
 use crate::logql::answer::Direction;
+use crate::parallel;
 
 /// Work on each chunk of log lines.
 pub(super) trait ChunkJob: Send + Sync + 'static {
@@ -83,7 +83,7 @@ pub(super) fn run<J: ChunkJob>(
             let stride = round.chunks.len() * rounds.len() / count + 1;
             round.chunks = round.chunks.into_iter().step_by(stride).collect();
         }
-        lanes::run(&Arc::new(round), limits)?.into_iter().try_for_each(&mut each)?;
+        parallel::run(&Arc::new(round), limits)?.into_iter().try_for_each(&mut each)?;
     }
     Ok(())
 }
@@ -112,7 +112,7 @@ struct Round<J> {
     chunks: Vec<((i64, i64), usize, usize)>,
 }
 
-impl<J: ChunkJob> lanes::Job for Round<J> {
+impl<J: ChunkJob> parallel::Job for Round<J> {
     type Partial = J::Partial;
 
     fn chunk_count(&self) -> usize {

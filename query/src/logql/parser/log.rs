@@ -12,8 +12,8 @@ use super::cursor::Cursor;
 use super::meaning;
 use super::metric::DEPTH_MAX;
 use crate::error::Result;
-use crate::go_regex::{GoRegex, matcher_value};
-use crate::go_values;
+use crate::go;
+use crate::go::regex::{GoRegex, matcher_value};
 
 /// `{a="b", c=~"d"}`.
 pub(super) fn selector(c: &mut Cursor<'_>) -> Result<LogExpr> {
@@ -321,5 +321,5 @@ fn filter_value(c: &mut Cursor<'_>, label: String, op: Compare) -> Result<LabelF
 
 /// The value of a number token.
 pub(super) fn number(text: &str) -> Result<f64> {
-    go_values::number(text).map_err(|reason| meaning(&format!("unable to parse literal as a float: {reason}")))
+    go::values::number(text).map_err(|reason| meaning(&format!("unable to parse literal as a float: {reason}")))
 }

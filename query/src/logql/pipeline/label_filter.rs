@@ -5,7 +5,8 @@ use super::super::ast::{Compare, LabelFilter, Stage};
 use super::ip::IpSet;
 use super::{Checked, ERROR_DETAILS_LABEL, ERROR_LABEL, EntryLabels};
 use crate::error::Result;
-use crate::go_values::{self, Unreadable};
+use crate::go;
+use crate::go::values::Unreadable;
 
 const FILTER_ERROR: &str = "LabelFilterErr";
 
@@ -81,9 +82,9 @@ impl Filter {
                 keeps
             }
             Self::Always(keeps) => *keeps,
-            Self::Number { label, op, value } => typed(labels, label, go_values::number, |v| op.holds(&v, value)),
-            Self::Duration { label, op, ns } => typed(labels, label, go_values::duration_ns, |v| op.holds(&v, ns)),
-            Self::Bytes { label, op, bytes } => typed(labels, label, go_values::size_bytes, |v| op.holds(&v, bytes)),
+            Self::Number { label, op, value } => typed(labels, label, go::values::number, |v| op.holds(&v, value)),
+            Self::Duration { label, op, ns } => typed(labels, label, go::values::duration_ns, |v| op.holds(&v, ns)),
+            Self::Bytes { label, op, bytes } => typed(labels, label, go::values::size_bytes, |v| op.holds(&v, bytes)),
             Self::Ip { label, negated, set } => match typed_value(labels, label) {
                 Some(value) => set.occurs_in(value) != *negated,
                 // Alone among the typed filters, it keeps an entry that lacks the label because of an error.

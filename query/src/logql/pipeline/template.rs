@@ -11,13 +11,13 @@ use std::sync::Arc;
 
 use self::function::{Clock, LineFunction};
 use super::EntryLabels;
-use crate::go_regex::RegexError;
+use crate::go::regex::RegexError;
+use crate::go::template::{self, Called, Compiled, Scope, Value, Zone};
 use crate::memory::Account;
-use crate::template::{self, Called, Compiled, Scope, Value, Zone};
 
 pub use self::sprig::host::Host;
 pub use self::stage::{Digest, StageScope, StageTemplate, TemplateError};
-pub(super) use crate::template::Failed;
+pub(super) use crate::go::template::Failed;
 
 /// A parsed template.
 #[derive(Debug)]

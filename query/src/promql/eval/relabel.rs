@@ -1,7 +1,7 @@
 //! `label_replace` and `label_join`.
 use super::{Evaluator, Series, Val, execution, merge_same_labels};
 use crate::error::Result;
-use crate::go_regex::GoRegex;
+use crate::go::regex::GoRegex;
 use crate::promql::labels;
 use crate::promql::parser::METRIC_NAME;
 use crate::promql::plan::{Grid, Node};

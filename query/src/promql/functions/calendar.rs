@@ -1,5 +1,5 @@
 //! Calendar functions of Unix times in seconds, in UTC.
-use crate::calendar::{Civil, civil};
+use crate::go::calendar::{Civil, civil};
 
 fn is_leap(year: i64) -> bool {
     (year % 4 == 0 && year % 100 != 0) || year % 400 == 0

@@ -2,7 +2,7 @@
 use trine_store::index::{MatchOp, Matcher};
 
 use super::{Parse, Parser, fail, unquote};
-use crate::go_regex::matcher_value;
+use crate::go::regex::matcher_value;
 use crate::promql::ast::{At, Expr, Selector, Shift, Span};
 use crate::promql::lexer::{Tok, Token};
 use crate::promql::numbers::format_number;

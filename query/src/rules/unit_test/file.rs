@@ -5,9 +5,9 @@ use serde::Deserialize;
 use trine_store::model::Labels;
 
 use super::{Annotated, Shown};
+use crate::go::yaml;
 use crate::promql::notation;
 use crate::rules::group::Duration;
-use crate::yaml;
 
 const INTERVAL_MS_DEFAULT: i64 = 60_000;
 

@@ -15,8 +15,8 @@ use super::chunks::Chunks;
 use super::frames::Frames;
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
-use crate::lanes::{self, Job};
 use crate::memory::Charge;
+use crate::parallel::{self, Job};
 use crate::traceql::ast::Pipeline;
 use crate::traceql::columns::Selector;
 use crate::traceql::conditions;
@@ -61,7 +61,7 @@ pub(super) fn search(
         tags,
         bounds,
     });
-    let readers = lanes::run(&search, limits)?;
+    let readers = parallel::run(&search, limits)?;
     let mut metrics = SearchMetrics { inspected_bytes: search.chunks.bytes_decompressed(), ..SearchMetrics::default() };
     readers.into_iter().for_each(|reader| metrics.add(reader.metrics));
     search.newest().hits.values().rev().try_for_each(|hit| frames.trace(encode_trace(hit)))?;

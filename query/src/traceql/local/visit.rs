@@ -8,8 +8,8 @@ use super::Shards;
 use super::chunks::Chunks;
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
-use crate::lanes::{self, Job};
 use crate::memory::Account;
+use crate::parallel::{self, Job};
 use crate::traceql::ast::{Field, Pipeline};
 use crate::traceql::columns::{Filter, Selector, Traces, is_own};
 use crate::traceql::conditions;
@@ -75,7 +75,7 @@ pub(super) fn visit<V: Visitor>(
         plan,
         range,
     });
-    let lanes = lanes::run(&job, limits)?;
+    let lanes = parallel::run(&job, limits)?;
     lanes.iter().for_each(|lane| metrics.add(lane.reader.metrics));
     metrics.inspected_bytes += job.chunks.bytes_decompressed();
     Ok(lanes.into_iter().map(|lane| lane.partial).collect())

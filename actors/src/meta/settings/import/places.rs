@@ -3,7 +3,7 @@
 //! Only known keys are followed, because many other things have `limits`, such as the resources of a container.
 use serde_json::{Map, Value};
 use trine_collect::manifests::{documents, has_key};
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::{ImportError, LimitsSource, OVERRIDES, SECTIONS};
 

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use trine_agent::journal::{Journal, JournalJob, Settings};
-use trine_query::yaml;
+use trine_query::go::yaml;
 use trine_test_kit::now_ns;
 
 use self::real::*;

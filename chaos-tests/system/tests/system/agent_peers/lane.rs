@@ -5,13 +5,13 @@ use std::time::Duration;
 use rand::{Rng, SeedableRng};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
-use trine_agent::board::Board;
 use trine_agent::line::Labels;
 use trine_agent::outbox::{BackoffConfig, Bounds, ClientConfig, Outbox, Protocol};
 use trine_agent::stage::{Pipeline, Registry, StageConfig};
+use trine_agent::status::StatusBoard;
 use trine_collect::relabel::Rule;
 use trine_conformance::receiver::Receiver;
-use trine_query::yaml;
+use trine_query::go::yaml;
 use trine_test_kit::until_blocking;
 
 /// Longest wait for a condition.
@@ -24,7 +24,7 @@ pub(super) struct Lane {
     pub(super) outbox: Outbox,
     pub(super) runtime: Runtime,
     pub(super) receiver: Receiver,
-    pub(super) board: Board,
+    pub(super) board: StatusBoard,
     pub(super) folder: TempDir,
 }
 
@@ -44,7 +44,7 @@ impl Lane {
     fn with(bounds: Bounds) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let receiver = Receiver::start();
-        let board = Board::default();
+        let board = StatusBoard::default();
         let folder = tempfile::tempdir().unwrap();
         let outbox = runtime.block_on(async { outbox(folder.path(), &receiver.url, bounds, &board) });
         Self { outbox, runtime, receiver, board, folder }
@@ -111,7 +111,7 @@ impl Lane {
 }
 
 /// Opens the outbox of a folder on the caller's runtime, with short pauses between retries.
-pub(super) fn outbox(folder: &Path, url: &str, bounds: Bounds, board: &Board) -> Outbox {
+pub(super) fn outbox(folder: &Path, url: &str, bounds: Bounds, board: &StatusBoard) -> Outbox {
     let backoff_config = BackoffConfig { min_period: Duration::from_millis(5), max_period: Duration::from_millis(50) };
     let client = ClientConfig { name: "mock".to_owned(), backoff_config, timeout: TIMEOUT, ..ClientConfig::new(url) };
     Outbox::open(folder.join("outbox"), &client, bounds, board).unwrap()

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use prost::Message;
 use serde_json::Value;
-use trine_agent::board::Board;
 use trine_agent::line::Labels;
 use trine_agent::scrape::Scrapes;
+use trine_agent::status::StatusBoard;
 use trine_agent::targets::Host;
 use trine_test_kit::mock::reply;
 use trine_test_kit::remote::WriteRequest;
@@ -77,7 +77,7 @@ fn comparable(mut values: Values) -> Values {
 
 #[tokio::test]
 async fn the_agent_sends_the_series_and_values_that_prometheus_stores() {
-    let (dir, board) = (tempfile::tempdir().unwrap(), Board::default());
+    let (dir, board) = (tempfile::tempdir().unwrap(), StatusBoard::default());
     let mut arguments = vec!["--collector.disable-defaults".to_owned()];
     arguments.extend(COLLECTORS.map(|name| format!("--collector.{name}")));
     let (_exporter, exporter) = start("prometheus-node-exporter", &arguments, "/metrics", dir.path()).await;

@@ -3,7 +3,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use trine_agent::syslog::{Syslog, SyslogJob};
-use trine_query::yaml;
+use trine_query::go::yaml;
 use trine_test_kit::{Http, Program, installed, output_of};
 
 use super::lane::{Lane, TIMEOUT, labels, pipeline, rules};

@@ -111,7 +111,8 @@ async fn slow_queries_are_logged(hour: &Hour<'_>, log: &Path) {
 async fn verdicts_are_those_of_tempo(hours: &[Hour<'_>]) {
     let Some(path) = trine_samples::outside("conformance/traceql/examples.yaml", "left out") else { return };
     let text = std::fs::read_to_string(path).expect("the corpus can be read");
-    let lists: BTreeMap<String, Vec<String>> = trine_query::yaml::read(&text).expect("the corpus has lists of queries");
+    let lists: BTreeMap<String, Vec<String>> =
+        trine_query::go::yaml::read(&text).expect("the corpus has lists of queries");
     let mut wrong = Vec::new();
     for list in ["valid", "parse_fails", "validate_fails", "unsupported"] {
         println!("{list}: {} queries", lists[list].len());

@@ -2,8 +2,8 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
+use trine_query::go::yaml;
 use trine_query::rules::group::Duration;
-use trine_query::yaml;
 
 use super::alertmanager::Received;
 use super::{BASE_MS, Ruling};

@@ -62,7 +62,7 @@ impl Finder {
     }
 
     pub(super) fn from_json(source: &Value) -> Self {
-        Self::new(&trine_query::yaml::read(&source.to_string()).unwrap())
+        Self::new(&trine_query::go::yaml::read(&source.to_string()).unwrap())
     }
 
     pub(super) fn groups(&mut self, objects: &Objects) -> Vec<Arc<TargetGroup>> {

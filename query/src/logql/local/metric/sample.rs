@@ -6,7 +6,8 @@ use trine_store::model::LabelsBuilder;
 
 use super::fields::only_unwraps;
 use crate::error::{Error, Result};
-use crate::go_values::{self, Unreadable};
+use crate::go;
+use crate::go::values::Unreadable;
 use crate::logql::ast::{Conversion, Grouping, RangeOp, Stage};
 use crate::logql::local::select::Selector;
 use crate::logql::pipeline::{EntryLabels, Filter, Wanted, filter_names};
@@ -155,10 +156,10 @@ fn wanted(plan: &RangePlan) -> Wanted {
 
 pub(super) fn convert(text: &str, conversion: Option<Conversion>) -> std::result::Result<f64, Unreadable> {
     match conversion {
-        None => go_values::number(text),
-        Some(Conversion::Bytes) => go_values::size_bytes(text).map(|bytes| bytes as f64),
+        None => go::values::number(text),
+        Some(Conversion::Bytes) => go::values::size_bytes(text).map(|bytes| bytes as f64),
         Some(Conversion::Duration | Conversion::DurationSeconds) => {
-            go_values::duration_ns(text).map(|ns| (ns / NS) as f64 + (ns % NS) as f64 / 1e9)
+            go::values::duration_ns(text).map(|ns| (ns / NS) as f64 + (ns % NS) as f64 / 1e9)
         }
     }
 }

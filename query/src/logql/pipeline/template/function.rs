@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use self::decimal::Decimal;
 pub(super) use self::text::url_decode;
-use crate::go_values;
-use crate::template::{
+use crate::go;
+use crate::go::template::{
     Called, Compiled, Duration, Function, Functions, Kind, Time, Value, Zone, check_length, functions, regex_of,
     replace_matches, text_of,
 };
@@ -159,9 +159,9 @@ impl LineFunction {
             }
             Self::FromJson => parse_json(text(0)?).unwrap_or(Value::Nil),
             Self::Default => arguments.get(1).filter(|given| given.is_true()).unwrap_or(&arguments[0]).clone(),
-            Self::Bytes => Value::Float(go_values::size_bytes(text(0)?).map_err(|error| error.to_string())? as f64),
+            Self::Bytes => Value::Float(go::values::size_bytes(text(0)?).map_err(|error| error.to_string())? as f64),
             Self::Duration => {
-                let ns = go_values::duration_ns(text(0)?).map_err(|error| error.to_string())?;
+                let ns = go::values::duration_ns(text(0)?).map_err(|error| error.to_string())?;
                 Value::Float(Duration(ns).seconds())
             }
             Self::UnixEpoch => epoch(1_000_000_000)?,

@@ -12,7 +12,7 @@ pub(super) mod value;
 
 use std::sync::Arc;
 
-use crate::template::{Called, Value};
+use crate::go::template::{Called, Value};
 
 /// Longest list that a function makes.
 const ITEMS_MAX: usize = 1 << 16;

@@ -15,10 +15,10 @@ use super::sprig::map::MapFunction;
 use super::sprig::text::{RegexFunction, SplitFunction, TextFunction};
 use super::sprig::time::TimeFunction;
 use super::sprig::value::ValueFunction;
-use crate::memory::{Account, QueryMemory};
-use crate::template::{
+use crate::go::template::{
     Called, Compiled, Failed, Function, Functions, Kind, Scope, Template, Value, Zone, check_length,
 };
+use crate::memory::{Account, QueryMemory};
 
 /// Longest text that a template makes.
 const OUTPUT_BYTES_MAX: usize = 4 << 20;

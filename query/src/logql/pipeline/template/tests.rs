@@ -213,6 +213,6 @@ fn no_query_or_alert_has_the_functions_that_read_the_machine() {
         let template = format!("{{{{ {name} }}}}");
         let expected = format!("function {name:?} not defined");
         assert!(render(&template).ends_with(&expected), "{name}");
-        assert!(crate::template::check_alert("a", &template).unwrap_err().ends_with(&expected), "{name}");
+        assert!(crate::go::template::check_alert("a", &template).unwrap_err().ends_with(&expected), "{name}");
     }
 }

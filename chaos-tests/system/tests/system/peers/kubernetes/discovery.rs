@@ -64,7 +64,7 @@ async fn targets_follow_the_objects() {
 
 pub(super) fn discover(source: &Value) -> Discoverer {
     let job = json!({"job_name": "job", "kubernetes_sd_configs": [source]});
-    let job: ScrapeConfig = trine_query::yaml::read(&job.to_string()).unwrap();
+    let job: ScrapeConfig = trine_query::go::yaml::read(&job.to_string()).unwrap();
     Discoverer::start_for(&job.job_name, &job.discovery)
 }
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
-use trine_agent::board::Board;
+use trine_agent::status::StatusBoard;
 use trine_agent::targets::{FileTarget, Host, Pods, Targets, default_pod_job};
 use trine_collect::config::{ScrapeConfig, settle_log_job};
 use trine_collect::discovery::PodWatch;
-use trine_query::yaml;
+use trine_query::go::yaml;
 use trine_test_kit::ApiServer;
 
 use super::promtail_chart::the_chart_and_the_default_job_give_the_same_labels;
@@ -38,7 +38,7 @@ async fn the_agent_follows_the_pods_of_its_node() {
     assert!(requests.iter().all(|request| request.target.contains("spec.nodeName%3Dnode-1")), "{requests:?}");
 }
 
-fn start(job: &str, host: &Host, board: &Board) -> Targets {
+fn start(job: &str, host: &Host, board: &StatusBoard) -> Targets {
     let mut job: ScrapeConfig = yaml::read(job).unwrap();
     assert_eq!(settle_log_job(&mut job.discovery, &mut job.relabel_configs), []);
     Targets::start("test", &job.discovery, &job.relabel_configs, host, board)
@@ -68,7 +68,7 @@ async fn the_default_job_gives_the_labels_of_the_chart(api: &ApiServer, host: &H
     api.apply(mirror).await;
     let d = create(api, escaping).await;
 
-    let board = Board::default();
+    let board = StatusBoard::default();
     let targets = default_pod_job(host, &board);
     let found = until(&targets, |all| !all.is_empty()).await;
     let target = |pod: &str, uid: &str, container: &str, app: &str, more: &[(&str, &str)]| {
@@ -97,7 +97,7 @@ async fn all_users_share_one_watch_for_the_pods_of_the_node(api: &ApiServer, hos
         api.apply(pod(&format!("pod-{number}"), &format!("node-{}", number % 20))).await;
     }
     let lists_before = lists_count(api);
-    let board = Board::default();
+    let board = StatusBoard::default();
     let job = "{kubernetes_sd_configs: [{role: pod}], relabel_configs: [
         {source_labels: [__meta_kubernetes_pod_uid], target_label: __path__},
         {source_labels: [__meta_kubernetes_pod_node_name], target_label: __host__}]}";
@@ -116,7 +116,7 @@ async fn the_selectors_of_a_job_stay_beside_the_one_for_the_node(api: &ApiServer
     }
     let job = "{kubernetes_sd_configs: [{role: pod, selectors: [{role: pod, field: 'metadata.name!=b'}]}],
         relabel_configs: [{source_labels: [__meta_kubernetes_pod_name], target_label: __path__}]}";
-    let targets = start(job, host, &Board::default());
+    let targets = start(job, host, &StatusBoard::default());
     let found = until(&targets, |all| !all.is_empty()).await;
     assert_eq!(found.iter().map(|target| &target.pattern).collect::<Vec<_>>(), ["a"]);
 }
@@ -129,14 +129,14 @@ async fn a_pod_waits_for_its_address_only_if_the_rules_use_it(api: &ApiServer, h
     let job = "{kubernetes_sd_configs: [{role: pod}], relabel_configs: [
         {source_labels: [__meta_kubernetes_pod_name], target_label: __path__},
         {source_labels: [__meta_kubernetes_pod_ip], target_label: ip}]}";
-    let targets = start(job, host, &Board::default());
+    let targets = start(job, host, &StatusBoard::default());
     assert_eq!(until(&targets, |all| !all.is_empty()).await.len(), 1);
     api.apply(pod("a", NODE)).await;
     assert_eq!(until(&targets, |all| all.len() == 2).await[0].labels, labels(&[("ip", POD_IP)]));
 }
 
 async fn a_folder_waits_for_its_pod(api: &ApiServer, host: &Host) {
-    let (host, board) = (Host { label_wait: 10 * TIMEOUT, ..host.clone() }, Board::default());
+    let (host, board) = (Host { label_wait: 10 * TIMEOUT, ..host.clone() }, StatusBoard::default());
     let targets = default_pod_job(&host, &board);
     api.watches_are(1).await;
     let uid = create(api, pod("late", "")).await;
@@ -162,7 +162,7 @@ async fn an_address_leads_to_the_pod_that_runs_with_it(api: &ApiServer, host: &H
     let mut of_host = pod("c", NODE);
     of_host["status"]["podIP"] = json!(NODE_IP);
     let uids = [create(api, finished).await, create(api, running).await, create(api, of_host).await];
-    let pods = Pods::start(host, &Board::default());
+    let pods = Pods::start(host, &StatusBoard::default());
     let found = eventually("the pods", || pods.by_ip(format!("::ffff:{POD_IP}").parse().unwrap())).await;
     let attributes = [
         ("k8s.namespace.name", "shop"),
@@ -186,7 +186,7 @@ async fn an_address_leads_to_the_pod_that_runs_with_it(api: &ApiServer, host: &H
 async fn a_watch_reports_a_pod_that_came_and_went_between_two_reads_once(api: &ApiServer, host: &Host) {
     let source = format!("{{role: pod, selectors: [{{role: pod, field: spec.nodeName={NODE}}}]}}");
     let mut slow = PodWatch::start(&yaml::read(&source).unwrap()).await.unwrap();
-    let pods = Pods::start(host, &Board::default());
+    let pods = Pods::start(host, &StatusBoard::default());
     api.watches_are(1).await;
     let mut read = || {
         let mut changes = Vec::new();
@@ -206,7 +206,7 @@ async fn the_target_of_a_deleted_pod_ends_after_its_time(api: &ApiServer, host: 
     let host = Host { linger: Duration::from_millis(30), ..host.clone() };
     api.apply(pod("a", NODE)).await;
     let job = "{kubernetes_sd_configs: [{role: pod}], relabel_configs: [{target_label: __path__, replacement: /a}]}";
-    let targets = start(job, &host, &Board::default());
+    let targets = start(job, &host, &StatusBoard::default());
     until(&targets, |all| all.len() == 1).await;
     api.delete("Pod", "shop", "a").await;
     until(&targets, <[_]>::is_empty).await;
@@ -230,7 +230,7 @@ async fn a_pod_that_returns_under_its_name_does_not_take_the_labels_of_the_old_o
     let by_name = "{kubernetes_sd_configs: [{role: pod}], relabel_configs: [
         {source_labels: [__meta_kubernetes_pod_name], target_label: __path__},
         {source_labels: [__meta_kubernetes_pod_label_instance], target_label: instance}]}";
-    let (lasting, board) = (Host { linger: 10 * TIMEOUT, ..host.clone() }, Board::default());
+    let (lasting, board) = (Host { linger: 10 * TIMEOUT, ..host.clone() }, StatusBoard::default());
     let first = create("first");
     let (default, by_name) = (default_pod_job(&lasting, &board), start(by_name, &lasting, &board));
     until(&default, |all| all.len() == 1).await;

@@ -1,7 +1,7 @@
 //! Exact decimal arithmetic, in which `0.1 + 0.2` is `0.3`.
 use num_bigint::{BigInt, Sign};
 
-use crate::template::{Called, Value};
+use crate::go::template::{Called, Value};
 
 /// Digits of a quotient behind the point.
 const QUOTIENT_DIGITS: i64 = 16;

@@ -1,7 +1,7 @@
 //! Functions of texts.
 use super::super::encoding;
 use super::{Called, LineFunction, Value, check_length, text_of};
-use crate::template::{lower, title, upper, url_encode};
+use crate::go::template::{lower, title, upper, url_encode};
 
 /// Applies a function of texts.
 pub(super) fn apply(function: LineFunction, arguments: &[Value]) -> Called<Value> {

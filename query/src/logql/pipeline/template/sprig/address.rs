@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use super::super::function::url_decode;
-use crate::template::{Called, Value, functions, text_of};
+use crate::go::template::{Called, Value, functions, text_of};
 
 functions! {
     /// Functions of paths and URLs.

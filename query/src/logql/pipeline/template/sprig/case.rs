@@ -1,5 +1,5 @@
 //! Names in other spellings: `snake_case`, `kebab-case`, `CamelCase`.
-use crate::template::{lower, lower_letter, upper_letter};
+use crate::go::template::{lower, lower_letter, upper_letter};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {

@@ -1,6 +1,6 @@
 //! Sprig's functions that need the machine: its environment, and random numbers.
 use super::super::encoding;
-use crate::template::{Called, Value, check_length, functions, text_of};
+use crate::go::template::{Called, Value, check_length, functions, text_of};
 
 /// Longest random text, in characters or bytes.
 const RANDOM_MAX: usize = 4096;

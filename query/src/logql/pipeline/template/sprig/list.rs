@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{items, list_of, words};
-use crate::template::{Called, Value, functions};
+use crate::go::template::{Called, Value, functions};
 
 functions! {
     /// Functions of lists.

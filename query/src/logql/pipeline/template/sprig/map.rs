@@ -3,7 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::list_of;
-use crate::template::{Called, Value, functions, text_of};
+use crate::go::template::{Called, Value, functions, text_of};
 
 type Pairs = BTreeMap<String, Value>;
 

@@ -3,8 +3,8 @@ use std::sync::Arc;
 
 use super::super::encoding;
 use super::{ITEMS_MAX, case, list_of, words};
-use crate::go_regex::GoRegex;
-use crate::template::{Called, Compiled, Value, check_length, functions, quote, regex_of, text_of};
+use crate::go::regex::GoRegex;
+use crate::go::template::{Called, Compiled, Value, check_length, functions, quote, regex_of, text_of};
 
 functions! {
     /// Functions that make a text.

@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use super::super::function::{add_exactly, parse_json};
-use crate::template::{Called, Value, check_length, functions, text_of};
+use crate::go::template::{Called, Value, check_length, functions, text_of};
 
 functions! {
     /// Functions of any value.

@@ -1,7 +1,7 @@
 //! Times read by layouts.
 use super::layout::{Part, part};
 use super::{DAY_S, MONTHS, Time, WEEKDAYS, Zone, days_of};
-use crate::calendar::civil;
+use crate::go::calendar::civil;
 
 /// A layout of Go with the zones that it reads times in.
 #[derive(Clone, Debug)]

@@ -3,15 +3,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::{Evaluation, humanize};
-use crate::go_regex::GoRegex;
-use crate::promql::parse_duration_ms;
-use crate::template::builtin::Builtin;
-use crate::template::duration::{Duration, SECOND_NS};
-use crate::template::function::{
+use crate::go::regex::GoRegex;
+use crate::go::template::builtin::Builtin;
+use crate::go::template::duration::{Duration, SECOND_NS};
+use crate::go::template::function::{
     Called, Function, Functions, Kind, check_length, functions, lower, replace_matches, text_of, title, upper,
     url_encode,
 };
-use crate::template::value::{Record, Value};
+use crate::go::template::value::{Record, Value};
+use crate::promql::parse_duration_ms;
 
 /// Most queries that one template may ask.
 const QUERIES_MAX: usize = 200;

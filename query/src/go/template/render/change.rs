@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Dot, Rendered, Renderer};
-use crate::template::function::Scope;
-use crate::template::value::Value;
+use crate::go::template::function::Scope;
+use crate::go::template::value::Value;
 
 /// New values of lists and maps by their addresses; `None` for those that stay.
 type Changes = BTreeMap<usize, Option<Value>>;

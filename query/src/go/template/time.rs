@@ -9,7 +9,7 @@ use std::fmt;
 pub use self::read::TimeLayout;
 pub use self::zone::Zone;
 use super::duration::{Duration, SECOND_NS};
-use crate::calendar::{Civil, civil};
+use crate::go::calendar::{Civil, civil};
 
 pub(super) const MONTHS: [&str; 12] = [
     "January",

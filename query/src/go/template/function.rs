@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use super::builtin::Builtin;
 use super::time::Zone;
 use super::value::Value;
-use crate::go_regex::{GoRegex, RegexError};
+use crate::go::regex::{GoRegex, RegexError};
 use crate::memory::{Account, Exceeded};
 
 /// Longest text that a function makes, in bytes.
@@ -172,8 +172,8 @@ macro_rules! functions {
                 }
             }
 
-            pub(crate) fn kinds(self) -> &'static [$crate::template::Kind] {
-                match self { $(Self::$function => &[$($crate::template::Kind::$kind),*]),+ }
+            pub(crate) fn kinds(self) -> &'static [$crate::go::template::Kind] {
+                match self { $(Self::$function => &[$($crate::go::template::Kind::$kind),*]),+ }
             }
         }
     };

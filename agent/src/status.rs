@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The parts that run now. It is cheap to clone.
 #[derive(Clone, Default)]
-pub struct Board {
+pub struct StatusBoard {
     parts: Arc<Mutex<Vec<Weak<dyn Part>>>>,
 }
 
@@ -105,7 +105,7 @@ pub struct Metric {
     pub help: &'static str,
 }
 
-impl Board {
+impl StatusBoard {
     /// Lists a part until its last `Arc` is dropped.
     pub fn add<P: Part + 'static>(&self, part: &Arc<P>) {
         let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
@@ -121,9 +121,9 @@ impl Board {
     }
 }
 
-impl fmt::Debug for Board {
+impl fmt::Debug for StatusBoard {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_struct("Board").finish_non_exhaustive()
+        out.debug_struct("StatusBoard").finish_non_exhaustive()
     }
 }
 

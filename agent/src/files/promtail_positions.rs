@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
 use tracing::{info, warn};
-use trine_query::yaml;
+use trine_query::go::yaml;
 
 use super::handle::Stat;
 
@@ -18,7 +18,7 @@ const TORN_LINES_MAX: usize = 8;
 
 /// The positions of the agent that ran before this one.
 #[derive(Debug, Default)]
-pub(crate) struct Former {
+pub(crate) struct PromtailPositions {
     positions: HashMap<PathBuf, Position>,
     /// Whether a file is torn, so that a path without a position may have had one.
     pub(super) is_damaged: bool,
@@ -33,7 +33,7 @@ pub(crate) struct Position {
     pub(crate) saved_ns: i64,
 }
 
-impl Former {
+impl PromtailPositions {
     /// Reads the files that exist.
     pub(crate) fn load(paths: &[PathBuf]) -> Self {
         let mut former = Self::default();

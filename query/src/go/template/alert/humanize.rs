@@ -1,9 +1,9 @@
 //! Numbers, durations and times as people read them.
-use crate::go_values;
-use crate::template::function::Called;
-use crate::template::printf::general;
-use crate::template::time::Time;
-use crate::template::value::{Value, shortest};
+use crate::go;
+use crate::go::template::function::Called;
+use crate::go::template::printf::general;
+use crate::go::template::time::Time;
+use crate::go::template::value::{Value, shortest};
 
 const LARGE: [&str; 8] = ["k", "M", "G", "T", "P", "E", "Z", "Y"];
 const LARGE_BINARY: [&str; 8] = ["ki", "Mi", "Gi", "Ti", "Pi", "Ei", "Zi", "Yi"];
@@ -15,7 +15,7 @@ pub(super) fn number(value: &Value) -> Called<f64> {
         Value::Float(float) => Ok(*float),
         Value::Int(int) => Ok(*int as f64),
         Value::Duration(duration) => Ok(duration.seconds()),
-        Value::Text(text) => go_values::number(text).map_err(|error| error.to_string()),
+        Value::Text(text) => go::values::number(text).map_err(|error| error.to_string()),
         Value::Nil => Err("can't convert <nil> to float".to_owned()),
         other => Err(format!("can't convert {} to float", other.kind())),
     }

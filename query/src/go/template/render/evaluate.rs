@@ -1,11 +1,11 @@
 //! Evaluates pipes, calls and values of a template.
 use super::{Dot, Rendered, Renderer, STEP_BYTES, failed};
+use crate::go::template::builtin::Builtin;
+use crate::go::template::function::{Function, Functions, Kind, Scope};
+use crate::go::template::method::Method;
+use crate::go::template::tree::{Call, Head, Operand, Pipe};
+use crate::go::template::value::Value;
 use crate::memory::Charge;
-use crate::template::builtin::Builtin;
-use crate::template::function::{Function, Functions, Kind, Scope};
-use crate::template::method::Method;
-use crate::template::tree::{Call, Head, Operand, Pipe};
-use crate::template::value::Value;
 
 type Arguments<'t, F> = &'t [Operand<F>];
 

@@ -1,9 +1,9 @@
-//! One node as the ground of scraping: it owns every target, and has no store to ask for the past.
+//! One node as the environment of scraping: it owns every target, and has no store to ask for the past.
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use trine_collect::scrape::{Ground, Memory, Policy, Samples, Terms};
+use trine_collect::scrape::{Memory, Policy, Samples, ScrapeEnv, Terms};
 use trine_store::model::{Labels, Slot};
 
 use super::delivery::Delivery;
@@ -21,14 +21,14 @@ const REMEMBER_MS: u64 = 15 * 60_000;
 /// Tenant and labels of a target.
 type TargetKey = (Arc<str>, Labels);
 
-pub(super) struct NodeGround {
+pub(super) struct NodeEnv {
     pub(super) delivery: Delivery,
     external_labels: Mutex<Arc<line::Labels>>,
     /// Unix ms of the last scrape of each target.
     scraped: Mutex<HashMap<TargetKey, i64>>,
 }
 
-impl NodeGround {
+impl NodeEnv {
     pub(super) fn new(delivery: Delivery) -> Self {
         Self { delivery, external_labels: Mutex::default(), scraped: Mutex::default() }
     }
@@ -46,7 +46,7 @@ impl NodeGround {
     }
 }
 
-impl Ground for NodeGround {
+impl ScrapeEnv for NodeEnv {
     fn now_ms(&self) -> i64 {
         now_ns() / 1_000_000
     }

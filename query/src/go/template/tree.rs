@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use super::function::{Compiled, Function};
 use super::value::Value;
-use crate::go_regex::RegexError;
+use crate::go::regex::RegexError;
 
 /// Bytes of a piece in the template's text.
 #[derive(Clone, Copy, Debug, Default)]

@@ -11,7 +11,7 @@ use self::function::AlertFunction;
 use super::function::{Called, Compiled, Failed, Scope};
 use super::tree::Template;
 use super::value::{Record, Value};
-use crate::go_regex::GoRegex;
+use crate::go::regex::GoRegex;
 use crate::memory::{Account, QueryMemory};
 
 /// Declares the variables of alerts. Errors count its columns, too.

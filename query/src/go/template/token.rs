@@ -3,7 +3,7 @@
 //! A fault is a token, too, so that the parser reports the first fault of the text, be it one of tokens or of syntax.
 use trine_store::go_string;
 
-use crate::go_values;
+use crate::go;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Token {
@@ -259,10 +259,10 @@ impl<'t> Lexer<'t> {
         let end = text.char_indices().find(|part| !is_part(*part)).map_or(text.len(), |(at, _)| at);
         self.at += end;
         let digits = &text[..end];
-        if let Some(int) = go_values::integer(digits) {
+        if let Some(int) = go::values::integer(digits) {
             return Ok(Token::Int(int));
         }
-        match go_values::number(digits) {
+        match go::values::number(digits) {
             Ok(float) if digits.contains(|c: char| c.is_ascii_digit()) => Ok(Token::Float(float)),
             _ => Err(format!("bad number syntax: {digits:?}")),
         }

@@ -21,7 +21,7 @@ pub struct Policy {
     pub keeps_start_timestamps: bool,
 }
 
-pub trait Ground: Send + Sync + 'static {
+pub trait ScrapeEnv: Send + Sync + 'static {
     /// Unix ms.
     fn now_ms(&self) -> i64;
 

@@ -2,7 +2,7 @@
 use trine_store::go_string;
 
 use super::Form;
-use crate::template::value::{shortest, with_go_exponent};
+use crate::go::template::value::{shortest, with_go_exponent};
 
 /// A text by its verb; `None` if texts do not have the verb.
 pub(super) fn text(form: &Form, text: &str) -> Option<String> {
@@ -110,7 +110,7 @@ pub(super) fn float(form: &Form, value: f64) -> Option<String> {
 }
 
 /// `%g` with a precision: significant digits without zeros at the end.
-pub(in crate::template) fn general(value: f64, precision: usize) -> String {
+pub(in crate::go::template) fn general(value: f64, precision: usize) -> String {
     let scientific = format!("{value:.*e}", precision - 1);
     let exponent: i64 = scientific.split_once('e').and_then(|(_, exponent)| exponent.parse().ok()).unwrap_or(0);
     let trim = |text: &str| match text.contains('.') {

@@ -1,10 +1,10 @@
 //! Pipelines, calls and values within an action.
 use super::{DEPTH_MAX, Parsed, Parser};
-use crate::go_regex::GoRegex;
-use crate::template::function::{Function, Functions};
-use crate::template::token::{Item, Token};
-use crate::template::tree::{Call, Head, Operand, Pipe};
-use crate::template::value::Value;
+use crate::go::regex::GoRegex;
+use crate::go::template::function::{Function, Functions};
+use crate::go::template::token::{Item, Token};
+use crate::go::template::tree::{Call, Head, Operand, Pipe};
+use crate::go::template::value::Value;
 
 impl<F: Functions> Parser<'_, F> {
     /// A pipe and the `}}` behind it.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::duration::Duration;
 use super::time::{MONTHS, Time, WEEKDAYS};
-use crate::go_values;
+use crate::go;
 
 /// Deepest nesting of a value. JSON may go down 128 times.
 const DEPTH_MAX: usize = 150;
@@ -110,7 +110,7 @@ impl Value {
             Self::Float(float) if float.is_nan() || *float >= i64::MAX as f64 => i64::MIN,
             Self::Float(float) => *float as i64,
             Self::Bool(truth) => i64::from(*truth),
-            Self::Text(text) => go_values::integer(without_fraction(text)).unwrap_or(0),
+            Self::Text(text) => go::values::integer(without_fraction(text)).unwrap_or(0),
             other => other.whole().unwrap_or(0),
         }
     }
@@ -120,7 +120,7 @@ impl Value {
         match self {
             Self::Float(float) => *float,
             Self::Bool(truth) => f64::from(u8::from(*truth)),
-            Self::Text(text) => go_values::number(text).unwrap_or(0.0),
+            Self::Text(text) => go::values::number(text).unwrap_or(0.0),
             other => other.whole().map_or(0.0, |int| int as f64),
         }
     }

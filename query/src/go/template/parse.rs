@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::function::Functions;
 use super::token::{Item, Token, items};
 use super::tree::{Node, Pipe, Place, Template};
-use crate::go_regex::RegexError;
+use crate::go::regex::RegexError;
 
 /// Deepest nesting of blocks and parentheses.
 const DEPTH_MAX: usize = 100;

@@ -2,7 +2,7 @@
 use std::fmt::{self, Write};
 
 use super::{MONTHS, Time, WEEKDAYS};
-use crate::calendar::Civil;
+use crate::go::calendar::Civil;
 
 /// A part of a layout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
