@@ -6,6 +6,7 @@ use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 pub use axum::body::{Body, Bytes};
 use axum::http::HeaderMap;
@@ -21,6 +22,8 @@ pub struct Mock {
     /// `http://host:port`.
     pub url: String,
     requests: Arc<Mutex<Vec<Request>>>,
+    /// The number of requests that [`Self::next`] has returned.
+    taken: usize,
     /// Dropping the sender ends the thread.
     server: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
 }
@@ -81,12 +84,20 @@ impl Mock {
         });
         let (stop, stopped) = oneshot::channel();
         let thread = std::thread::spawn(move || serve(listener, socket, router, stopped).expect("the mock serves"));
-        Self { address, url: format!("http://{address}"), requests, server: Some((stop, thread)) }
+        Self { address, url: format!("http://{address}"), requests, taken: 0, server: Some((stop, thread)) }
     }
 
     /// Returns all requests so far, in the order of their arrival. A request is recorded before it is answered.
     pub fn requests(&self) -> Vec<Request> {
         self.requests.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Waits for the first request that it has not returned yet. Panics after 30 s.
+    pub async fn next(&mut self) -> Request {
+        let look = || async { self.requests().into_iter().nth(self.taken).ok_or_else(|| "none came".to_owned()) };
+        let request = crate::until("a request", Duration::from_secs(30), look).await;
+        self.taken += 1;
+        request
     }
 }
 

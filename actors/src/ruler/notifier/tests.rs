@@ -1,16 +1,16 @@
 //! Tests of the notifier against Alertmanagers on this machine.
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::{Request, Response, StatusCode};
 use serde_json::Value;
 use tokio::net::TcpListener;
 use trine_collect::config::discovery::{FileSdConfig, StaticConfig, Supported};
 use trine_collect::config::{self, Discovery};
-use trine_collect::http::mock::{Mock, status};
+use trine_test_kit::mock::{Mock, Request, Response, reply};
+use trine_test_kit::own_address;
 
 use super::*;
 
@@ -22,7 +22,11 @@ fn alert(name: &str, time_ms: i64) -> Notification {
     Notification { labels, time_ms, ends_at_ms: time_ms + 240_000, ..Notification::default() }
 }
 
-fn group(addresses: &[&str]) -> AlertmanagerConfig {
+fn accepting() -> Mock {
+    Mock::start(|_| Response::default())
+}
+
+fn group(addresses: &[SocketAddr]) -> AlertmanagerConfig {
     let targets = addresses.iter().map(|address| address.to_string()).collect();
     let static_configs = vec![StaticConfig { targets, ..StaticConfig::default() }];
     discovered(Supported { static_configs, ..Supported::default() })
@@ -39,8 +43,8 @@ fn notifier(alertmanagers: Vec<AlertmanagerConfig>) -> Notifier {
 }
 
 /// Names of the alerts in a request.
-fn names(request: &Request<Bytes>) -> Vec<String> {
-    let alerts: Vec<Value> = serde_json::from_slice(request.body()).unwrap();
+fn names(request: &Request) -> Vec<String> {
+    let alerts: Vec<Value> = serde_json::from_slice(&request.body).unwrap();
     alerts.iter().map(|alert| alert["labels"]["alertname"].as_str().unwrap().to_owned()).collect()
 }
 
@@ -50,21 +54,21 @@ fn rules(yaml: &str) -> Vec<Rule> {
 
 #[tokio::test]
 async fn alerts_are_relabelled_for_all_groups_and_for_each() {
-    let (mut first, mut second) = (Mock::accepting().await, Mock::accepting().await);
-    let gone = Mock::accepting().await;
+    let (mut first, mut second) = (accepting(), accepting());
+    let gone = accepting();
     let notifier = Notifier::new(QueueLimits::default());
     let second_config = AlertmanagerConfig {
         path_prefix: "/am/".into(),
         relabel_configs: rules(&format!("[{{source_labels: [__address__], regex: '{}', action: drop}}]", gone.address)),
         alert_relabel_configs: rules("[{source_labels: [alertname], regex: quiet, action: drop}]"),
-        ..group(&[&second.address, &gone.address])
+        ..group(&[second.address, gone.address])
     };
     let external_labels = [("site", "b"), ("team", "none")].map(|(name, value)| (name.into(), value.into()));
     let config = AlertingConfig {
         alert_relabel_configs: rules(
             "[{regex: replica, action: labeldrop}, {source_labels: [alertname], regex: none, action: drop}]",
         ),
-        alertmanagers: vec![group(&[&first.address]), second_config],
+        alertmanagers: vec![group(&[first.address]), second_config],
         ..AlertingConfig::default()
     };
     notifier.apply(&external_labels.into(), &config).unwrap();
@@ -75,11 +79,11 @@ async fn alerts_are_relabelled_for_all_groups_and_for_each() {
     assert_eq!(notifier.send(alerts).wait(PATIENCE).await, [true; 3], "a dropped alert needs no other try");
 
     let seen = first.next().await;
-    assert_eq!((seen.method().as_str(), seen.uri().path()), ("POST", "/api/v2/alerts"));
+    assert_eq!((&*seen.method, &*seen.path), ("POST", "/api/v2/alerts"));
     assert_eq!(names(&seen), ["loud", "quiet"]);
     let seen = second.next().await;
-    assert_eq!(seen.uri(), "/am/api/v2/alerts");
-    let sent: Value = serde_json::from_slice(seen.body()).unwrap();
+    assert_eq!(seen.path, "/am/api/v2/alerts");
+    let sent: Value = serde_json::from_slice(&seen.body).unwrap();
     assert_eq!(sent[0]["labels"], serde_json::json!({"alertname": "loud", "site": "b", "team": "db"}));
     assert_eq!(sent[0]["endsAt"], "1970-01-01T00:04:00.001Z");
     assert_eq!(names(&seen), ["loud"]);
@@ -88,25 +92,25 @@ async fn alerts_are_relabelled_for_all_groups_and_for_each() {
     let known = notifier.alertmanagers();
     assert_eq!(known.active, [url(&first, ""), url(&second, "/am")]);
     assert_eq!(known.dropped, [url(&gone, "/am")]);
-    assert!(!gone.has_more());
+    assert!(gone.requests().is_empty());
     let counts = notifier.counts();
     assert_eq!((counts[0].sent, counts[0].errors, counts[0].requests, counts[0].queue_length), (2, 0, 1, 0));
 }
 
 #[tokio::test]
 async fn a_dead_and_a_slow_alertmanager_delay_no_other() {
-    let mut good = Mock::accepting().await;
-    let slow = Mock::start(async |_| std::future::pending().await).await;
+    let mut good = accepting();
+    let slow = Mock::start_at(own_address(), async |_| std::future::pending().await);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let dead = listener.local_addr().unwrap().to_string();
+    let dead = listener.local_addr().unwrap();
     let closing = tokio::spawn(async move { while listener.accept().await.is_ok() {} });
 
-    let one_group = notifier(vec![group(&[&dead, &slow.address, &good.address])]);
+    let one_group = notifier(vec![group(&[dead, slow.address, good.address])]);
     for i in 0..3 {
         assert_eq!(one_group.send(vec![alert("a", i)]).wait(PATIENCE).await, [true], "one member of a group is enough");
         assert_eq!(names(&good.next().await), ["a"]);
     }
-    let three_groups = notifier(vec![group(&[&dead]), group(&[&slow.address]), group(&[&good.address])]);
+    let three_groups = notifier(vec![group(&[dead]), group(&[slow.address]), group(&[good.address])]);
     let delivery = three_groups.send(vec![alert("b", 1)]);
     assert_eq!(names(&good.next().await), ["b"]);
     assert_eq!(delivery.wait(Duration::from_millis(300)).await, [false], "two groups have not accepted the alert");
@@ -116,12 +120,11 @@ async fn a_dead_and_a_slow_alertmanager_delay_no_other() {
 #[tokio::test]
 async fn failed_alerts_are_tried_again_with_their_newest_state() {
     let tries = AtomicUsize::new(0);
-    let mut server = Mock::start(move |_| {
+    let mut server = Mock::start_at(own_address(), move |_| {
         let is_ready = tries.fetch_add(1, Relaxed) >= 2;
-        async move { if is_ready { Response::default() } else { status(StatusCode::SERVICE_UNAVAILABLE) } }
-    })
-    .await;
-    let notifier = notifier(vec![group(&[&server.address])]);
+        async move { if is_ready { Response::default() } else { reply(503, &[], "") } }
+    });
+    let notifier = notifier(vec![group(&[server.address])]);
     let first = notifier.send(vec![alert("a", 1), alert("b", 1)]);
     assert_eq!(names(&server.next().await), ["a", "b"]);
     let resolved = Notification { ends_at_ms: 2, ..alert("a", 2) };
@@ -129,8 +132,8 @@ async fn failed_alerts_are_tried_again_with_their_newest_state() {
     let (first, second) = tokio::join!(first.wait(PATIENCE), second.wait(PATIENCE));
     assert_eq!((first, second), (vec![true, true], vec![true]));
     let mut ends = BTreeMap::new();
-    while server.has_more() {
-        for alert in serde_json::from_slice::<Vec<Value>>(server.next().await.body()).unwrap() {
+    for request in &server.requests()[1..] {
+        for alert in serde_json::from_slice::<Vec<Value>>(&request.body).unwrap() {
             ends.insert(alert["labels"]["alertname"].to_string(), alert["endsAt"].to_string());
         }
     }
@@ -142,12 +145,11 @@ async fn failed_alerts_are_tried_again_with_their_newest_state() {
 
 #[tokio::test]
 async fn a_bad_alert_does_not_hold_up_the_good_ones() {
-    let server = Mock::start(async |request| {
+    let server = Mock::start_at(own_address(), async |request| {
         let is_bad = names(&request).iter().any(|name| name == "bad");
-        if is_bad { status(StatusCode::BAD_REQUEST) } else { Response::default() }
-    })
-    .await;
-    let notifier = notifier(vec![group(&[&server.address])]);
+        if is_bad { reply(400, &[], "") } else { Response::default() }
+    });
+    let notifier = notifier(vec![group(&[server.address])]);
     let mut alerts: Vec<_> = (0..200).map(|i| alert(&i.to_string(), 1)).collect();
     alerts.insert(77, alert("bad", 1));
     let good = alerts.len() - 1;
@@ -163,14 +165,13 @@ async fn fifty_thousand_alerts_at_once_arrive_within_the_bounds() {
     let seen = Arc::new(Mutex::new(BTreeSet::new()));
     let largest = Arc::new(AtomicUsize::new(0));
     let (known, most) = (seen.clone(), largest.clone());
-    let server = Mock::start(move |request| {
+    let server = Mock::start_at(own_address(), move |request| {
         let names = names(&request);
         most.fetch_max(names.len(), Relaxed);
         known.lock().unwrap().extend(names);
         async { Response::default() }
-    })
-    .await;
-    let notifier = notifier(vec![group(&[&server.address])]);
+    });
+    let notifier = notifier(vec![group(&[server.address])]);
     let mut missing: Vec<String> = (0..ALL).map(|i| i.to_string()).collect();
     let mut time_ms = 0;
     while !missing.is_empty() {
@@ -187,19 +188,18 @@ async fn fifty_thousand_alerts_at_once_arrive_within_the_bounds() {
 #[tokio::test]
 async fn a_reload_keeps_the_queues_of_unchanged_groups() {
     let (sender, opened) = tokio::sync::watch::channel(false);
-    let mut kept = Mock::start(move |_| {
+    let mut kept = Mock::start_at(own_address(), move |_| {
         let mut opened = opened.clone();
         async move {
             opened.wait_for(|opened| *opened).await.unwrap();
             Response::default()
         }
-    })
-    .await;
-    let mut new = Mock::accepting().await;
-    let notifier = notifier(vec![group(&[&kept.address])]);
+    });
+    let mut new = accepting();
+    let notifier = notifier(vec![group(&[kept.address])]);
     let first = notifier.send(vec![alert("a", 1)]);
     assert_eq!(names(&kept.next().await), ["a"]);
-    let alertmanagers = vec![group(&[&new.address]), group(&[&kept.address])];
+    let alertmanagers = vec![group(&[new.address]), group(&[kept.address])];
     notifier.apply(&Labels::new(), &AlertingConfig { alertmanagers, ..AlertingConfig::default() }).unwrap();
     sender.send_replace(true);
     assert_eq!(first.wait(PATIENCE).await, [true]);
@@ -207,16 +207,16 @@ async fn a_reload_keeps_the_queues_of_unchanged_groups() {
     assert_eq!(names(&new.next().await), ["b"]);
     assert_eq!(names(&kept.next().await), ["b"]);
 
-    let mut bad = group(&[&new.address]);
+    let mut bad = group(&[new.address]);
     bad.http.proxy.proxy_url = "ftp://a".into();
-    let alerting = AlertingConfig { alertmanagers: vec![bad, group(&[&kept.address])], ..AlertingConfig::default() };
+    let alerting = AlertingConfig { alertmanagers: vec![bad, group(&[kept.address])], ..AlertingConfig::default() };
     assert!(notifier.apply(&Labels::new(), &alerting).is_err());
     assert_eq!(notifier.alertmanagers().active.len(), 1, "the good one is used");
 }
 
 #[tokio::test]
 async fn alertmanagers_come_and_go_with_discovery() {
-    let (first, mut second) = (Mock::accepting().await, Mock::accepting().await);
+    let (first, mut second) = (accepting(), accepting());
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("alertmanagers.yml");
     let config = FileSdConfig {
@@ -227,7 +227,7 @@ async fn alertmanagers_come_and_go_with_discovery() {
     let notifier = notifier(vec![discovered(Supported { file_sd_configs: vec![config], ..Supported::default() })]);
     assert_eq!(notifier.send(vec![alert("early", 1)]).wait(PATIENCE).await, [false], "nothing can accept the alert");
 
-    let look = async |address: &str| {
+    let look = async |address: SocketAddr| {
         std::fs::write(&path, format!("- targets: ['{address}']\n")).unwrap();
         let url = format!("http://{address}/api/v2/alerts");
         trine_test_kit::until(&url, PATIENCE, || async {
@@ -236,9 +236,9 @@ async fn alertmanagers_come_and_go_with_discovery() {
         })
         .await;
     };
-    look(&first.address).await;
-    look(&second.address).await;
+    look(first.address).await;
+    look(second.address).await;
     assert_eq!(notifier.send(vec![alert("late", 2)]).wait(PATIENCE).await, [true]);
     assert_eq!(names(&second.next().await), ["late"]);
-    assert!(!first.has_more());
+    assert!(first.requests().is_empty());
 }
