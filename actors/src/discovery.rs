@@ -1,6 +1,5 @@
 //! Finding other nodes: the entries of `cluster.join`, with the addresses that they lead to now.
 pub mod generated_key;
-mod kubernetes;
 mod source;
 mod srv;
 
@@ -15,7 +14,8 @@ use tracing::{debug, warn};
 
 pub use source::{Source, SourceError};
 
-use self::kubernetes::Lister;
+use trine_collect::kubernetes::peers::Lister;
+
 use self::source::Found;
 use crate::context::NodeContext;
 

@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 pub use self::api::ApiError;
-pub(crate) use self::counters::kubernetes_bytes;
+pub use self::counters::kubernetes_bytes;
 pub use self::counters::{Counter, counters};
 pub use self::kubernetes::pod_watch::{NoNamespace, PodChange, PodWatch, PodWatchState};
 use super::config::discovery::StaticConfig;

@@ -154,7 +154,7 @@ impl HttpClient {
 }
 
 /// Reads `bytes` as the start of an answer, as the place of a redirect and as a certificate. Panics only at a bug.
-pub(crate) fn fuzz(bytes: &[u8]) {
+pub fn fuzz(bytes: &[u8]) {
     lenient::fuzz(bytes);
     if let Some(to) = redirect::resolve(&Uri::from_static("http://host/a/b?c"), bytes) {
         let mut request = Request::new(());

@@ -10,6 +10,7 @@ mod departed;
 mod error;
 mod kubeconfig;
 pub(crate) mod object;
+pub mod peers;
 mod reflector;
 mod resource;
 mod store;

@@ -82,7 +82,7 @@ macro_rules! section {
             }
 
             fn read_field<'de, A: serde::de::MapAccess<'de>>(&mut self, name: &str, map: &mut A) -> Result<bool, A::Error> {
-                use $crate::collect::{section};
+                use $crate::{section};
                 $(if name == section::name(stringify!($field)) {
                     if let Some(value) = <$type as section::Field>::read(map)? {
                         self.$field = value;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use tracing::debug;
+use trine_collect::kubernetes::peers::{Lister, Pod};
 
-use super::kubernetes::{Lister, Pod};
 use super::srv;
 use crate::error::chain;
 

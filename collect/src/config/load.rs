@@ -93,7 +93,7 @@ fn load_parts(path: &Path) -> (Loaded, Vec<FileError>) {
 }
 
 /// Reads a configuration without the files that it names.
-pub(crate) fn parse(bytes: Vec<u8>) -> Result<PrometheusConfig, Vec<yaml::Error>> {
+pub fn parse(bytes: Vec<u8>) -> Result<PrometheusConfig, Vec<yaml::Error>> {
     let text = yaml::decode(bytes).map_err(|error| vec![error])?;
     let (config, mut errors) = yaml::read_all::<PrometheusConfig>(&yaml::first_document(&text).0);
     let mut config = config.unwrap_or_default();

@@ -28,7 +28,7 @@ pub(super) fn refresh_failures(mechanism: &'static str, job: &str) -> Arc<Atomic
 }
 
 /// Estimated memory of all groups of targets from Kubernetes.
-pub(crate) fn kubernetes_bytes() -> u64 {
+pub fn kubernetes_bytes() -> u64 {
     KUBERNETES_BYTES.load(Relaxed)
 }
 

@@ -2,22 +2,23 @@
 use std::net::IpAddr;
 
 use tokio::time::{Instant, sleep_until};
-use trine_collect::kubernetes::object::{Body, Object};
-use trine_collect::kubernetes::{Access, Api, Error, Freshness, Kind, Query, own_namespace};
+
+use crate::kubernetes::object::{Body, Object};
+use crate::kubernetes::{Access, Api, Error, Freshness, Kind, Query, own_namespace};
 
 /// A pod that a Service leads to, ready or not.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Pod {
-    pub(super) name: String,
-    pub(super) ip: IpAddr,
-    pub(super) zone: Option<String>,
+pub struct Pod {
+    pub name: String,
+    pub ip: IpAddr,
+    pub zone: Option<String>,
     /// The Service's port named `gossip`.
-    pub(super) gossip_port: Option<u16>,
+    pub gossip_port: Option<u16>,
 }
 
 /// Asks for the pods of a Service again and again, over one connection.
 #[derive(Default)]
-pub(super) struct Lister {
+pub struct Lister {
     /// `None` after a request that has failed or was given up, because its connection may be dead.
     api: Option<Api>,
     /// End of the pause that the server has asked for.
@@ -28,7 +29,7 @@ pub(super) struct Lister {
 
 impl Lister {
     /// Lists the pods behind a Service, in this pod's namespace unless one is named.
-    pub(super) async fn pods(&mut self, namespace: Option<&str>, service: &str) -> Result<Vec<Pod>, Error> {
+    pub async fn pods(&mut self, namespace: Option<&str>, service: &str) -> Result<Vec<Pod>, Error> {
         if let Some(end) = self.not_before {
             sleep_until(end).await;
         }
@@ -49,7 +50,7 @@ impl Lister {
     }
 
     /// Whether a `host:port` names the Service of the last request.
-    pub(super) fn covers(&self, address: &str) -> bool {
+    pub fn covers(&self, address: &str) -> bool {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let host = host.find(".svc.").map_or(host, |start| &host[..start + ".svc".len()]);
         self.names.iter().any(|name| name == host)
