@@ -19,6 +19,7 @@ mod deployed;
 mod document;
 #[cfg(test)]
 mod hostile;
+mod problems;
 mod refusal;
 mod secrets;
 mod sections;
@@ -99,6 +100,11 @@ impl Config {
             }
             figment = figment.merge(Toml::file_exact(path));
         }
+        Self::load_over(figment, flags)
+    }
+
+    /// Adds the environment and the flags to the values of the file.
+    fn load_over(mut figment: Figment, flags: &NodeFlags) -> Result<Self, Error> {
         // A name in capitals below a table, such as a tenant's, means the one in lower case, too: earlier releases knew no other.
         let in_capitals = Env::prefixed("TRINE__").filter(|key| !key.as_str().contains(char::is_lowercase));
         figment = figment.merge(in_capitals.split("__"));

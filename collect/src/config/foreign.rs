@@ -3,9 +3,8 @@ use trine_query::go::yaml;
 
 /// Returns the error that names the program of a file that could not be read, if it is Alloy or the OpenTelemetry Collector.
 pub fn foreign_file(text: &str) -> Option<yaml::Error> {
-    let lines = || text.trim_start_matches('\u{feff}').lines().map(str::trim_end);
-    let has_section = |name: &str| lines().any(|line| line.split_once(':').is_some_and(|(key, _)| key == name));
-    let program = if lines().any(opens_block) {
+    let has_section = |name: &str| keys(text).any(|key| key == name);
+    let program = if lines(text).any(opens_block) {
         "Grafana Alloy"
     } else if has_section("service") && (has_section("receivers") || has_section("exporters")) {
         "the OpenTelemetry Collector"
@@ -14,6 +13,34 @@ pub fn foreign_file(text: &str) -> Option<yaml::Error> {
     };
     let advice = "Keep that program, and point it at Trine as docs/start/collectors.md shows";
     Some(yaml::Error::new((0, 0), format!("this is a file of {program}, which Trine does not read. {advice}")))
+}
+
+/// Returns the error that names the right command for a file of Promtail or of rules in place of one of Prometheus.
+pub(super) fn misplaced_file(text: &str) -> Option<yaml::Error> {
+    let has = |names: &[&str]| keys(text).any(|key| names.contains(&key));
+    let is_about_logs =
+        |key: &str| ["pipeline_stages", "journal", "syslog"].contains(&key.trim_start_matches([' ', '-']));
+    let message = if has(&["tests"]) {
+        "this file has tests of rules. Run them with `trine rules test FILE`"
+    } else if has(&["rule_files", "alerting"]) {
+        return None;
+    } else if has(&["clients", "client", "positions"]) || keys(text).any(is_about_logs) {
+        "this is a file of Promtail, which the agent reads. Check it with `trine agent --config-file FILE --check`"
+    } else if keys(text).any(|key| key.trim_start() == "groups") && !has(&["global", "scrape_configs"]) {
+        "this is a file of rules. Check it with `trine rules check FILE`"
+    } else {
+        return None;
+    };
+    Some(yaml::Error::new((0, 0), message))
+}
+
+fn lines(text: &str) -> impl Iterator<Item = &str> {
+    text.trim_start_matches('\u{feff}').lines().map(str::trim_end)
+}
+
+/// The first key of each line, with its indentation.
+fn keys(text: &str) -> impl Iterator<Item = &str> {
+    lines(text).filter_map(|line| Some(line.split_once(':')?.0))
 }
 
 /// Whether a line is like `loki.write "default" {`.

@@ -11,6 +11,7 @@ use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
 use trine_store::model::signal::key_hash;
 
 use super::check::Checker;
+use super::foreign::misplaced_file;
 use super::{PrometheusConfig, ScrapeFile, environment, foreign_file};
 
 /// Size of the largest file that is read.
@@ -171,7 +172,7 @@ impl Loader {
         let Some(text) = self.text(path) else { return (T::default(), vec![0]) };
         let (document, errors) = yaml::read_all::<T>(&text);
         let lines = lines(&errors);
-        let foreign = errors.first().and_then(|_| foreign_file(&text));
+        let foreign = errors.first().and_then(|_| foreign_file(&text).or_else(|| misplaced_file(&text)));
         self.note(path, foreign.map_or(errors, |error| vec![error]));
         (document.unwrap_or_default(), lines)
     }

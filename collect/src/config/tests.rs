@@ -222,3 +222,28 @@ fn a_duration_without_its_unit_gets_a_correction() {
         assert!(errors[0].error.to_string().ends_with(&format!("did you mean \"{likely}\"?")), "{}", errors[0].error);
     }
 }
+
+#[test]
+fn a_file_for_another_command_gets_one_error_that_names_it() {
+    for (text, words) in [
+        ("server: {}\nclients: [{url: u}]\nscrape_configs: []\n", "trine agent --config-file FILE --check"),
+        ("scrape_configs:\n- job_name: a\n  pipeline_stages: []\n", "trine agent"),
+        ("groups:\n- name: a\n", "trine rules check"),
+        ("kind: PrometheusRule\nspec:\n  groups: []\n", "trine rules check"),
+        ("rule_files: [a.yml]\ntests: []\n", "trine rules test"),
+        ("global: {}\ngroups: []\n", "unknown field \"groups\""),
+    ] {
+        let error = loaded(text).map(drop).unwrap_err().to_string();
+        assert!(error.contains(words) && error.lines().count() == 1, "{text}: {error}");
+    }
+}
+
+#[test]
+fn a_file_that_is_only_null_is_empty() {
+    use trine_query::rules::group::{Language, ReadOptions, read_file};
+    for text in ["null", "~\n", "# none\n---\nnull # yet\n", ""] {
+        assert_eq!(config(text), config("{}"), "{text}");
+        assert_eq!(read_file(text, Language::PromQl, ReadOptions::default()), Ok(Vec::new()), "{text}");
+    }
+    assert!(loaded("[-]").is_err() && loaded("null null").is_err());
+}

@@ -34,7 +34,11 @@ fn is_toml(file: &Path) -> bool {
 fn check_own(file: &Path, syntax_only: bool) -> Result<(), Error> {
     let flags = NodeFlags { config: Some(file.to_owned()), ..NodeFlags::default() };
     let refused = |error: Error| failed(file, &[chain(&error)]);
-    let config = Config::load(&flags).map_err(refused)?;
+    let config = Config::load(&flags).map_err(|error| {
+        let text = file.is_file().then(|| std::fs::read_to_string(file).ok()).flatten();
+        let problems = text.map(|text| Config::problems(&text)).unwrap_or_default();
+        if problems.is_empty() { refused(error) } else { failed(file, &problems) }
+    })?;
     if !syntax_only {
         let inputs =
             config.input_files().into_iter().filter(|(_, path)| !path.as_os_str().is_empty() && !path.exists());
@@ -163,5 +167,24 @@ mod tests {
             let why = check_named(name, text, false).unwrap_err();
             assert!(why.starts_with("1 problem") && why.contains("docs/start/collectors.md"), "{why}");
         }
+    }
+
+    #[test]
+    fn each_error_of_a_file_of_trine_has_its_line() {
+        let text =
+            "[cluster]\nshards = 0\nshard = 8\njoin = [[1]]\n\n[retention]\ntenants_s = { \"a.b\" = true }\n[nod]\n";
+        let why = check_named("trine.toml", text, true).unwrap_err();
+        let keys = [
+            (2, "cluster.shards`: 0"),
+            (3, "cluster.shard`: unknown"),
+            (4, "cluster.join"),
+            (7, "retention."),
+            (8, "nod`"),
+        ];
+        assert!(why.starts_with("5 problems"), "{why}");
+        for (said, (line, key)) in why.lines().skip(1).zip(keys) {
+            assert!(said.starts_with(&format!("  line {line}: configuration key `{key}")), "{why}");
+        }
+        assert!(check_named("trine.toml", "\n[node\n", true).unwrap_err().contains("line 2"));
     }
 }

@@ -62,5 +62,5 @@ fn place(error: &figment::Error) -> String {
     if metadata.name.contains("environment") {
         return " in the environment (TRINE__SECTION__KEY)".to_owned();
     }
-    " in --set".to_owned()
+    if metadata.name.starts_with("TOML") { String::new() } else { " in --set".to_owned() }
 }

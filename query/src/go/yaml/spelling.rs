@@ -5,11 +5,16 @@ use serde_saphyr::{Error, ExternalMessageSource};
 /// Returns the text with the cause of an error respelt, or `None` if Go's reader refuses it, too.
 pub(super) fn respell(text: &str, error: &Error) -> Option<String> {
     match error.original_error() {
+        _ if is_null(text) => Some("{}".to_owned()),
         error @ Error::InvalidScalar { ty, .. } if ty.starts_with(['u', 'i']) => whole_number(text, error.location()?),
         Error::ExternalMessage { source, .. } => {
-            let ExternalMessageSource::Parser(error) = &**source else { return None };
+            let ExternalMessageSource::Parser(cause) = &**source else { return None };
+            if matches!(cause.kind(), ErrorKind::PlainScalarStartsWithDashFlowIndicator) {
+                let (before, rest) = text.split_at(offset(text, error.location()?)?);
+                return Some(format!("{before}'-'{}", rest.strip_prefix('-')?));
+            }
             let is_about_spaces = matches!(
-                error.kind(),
+                cause.kind(),
                 ErrorKind::CommentNotSeparated
                     | ErrorKind::TabInBlockIndentation
                     | ErrorKind::TabInPlainScalar
@@ -21,11 +26,22 @@ pub(super) fn respell(text: &str, error: &Error) -> Option<String> {
     }
 }
 
-/// Cuts the float at a place to a whole number. Helm writes a million as `1e+06`.
-fn whole_number(text: &str, at: serde_saphyr::Location) -> Option<String> {
+/// Whether the whole document is `null`, which templates write for a configuration without fields.
+fn is_null(text: &str) -> bool {
+    let words = text.lines().flat_map(|line| line.split_whitespace().take_while(|word| !word.starts_with('#')));
+    let mut words = words.filter(|word| *word != "---");
+    matches!((words.next(), words.next()), (Some("null" | "Null" | "NULL" | "~"), None))
+}
+
+fn offset(text: &str, at: serde_saphyr::Location) -> Option<usize> {
     let lines_before = usize::try_from(at.line()).ok()?.checked_sub(1)?;
     let line: usize = text.split_inclusive('\n').take(lines_before).map(str::len).sum();
-    let start = line + text[line..].char_indices().nth(usize::try_from(at.column()).ok()?.checked_sub(1)?)?.0;
+    Some(line + text[line..].char_indices().nth(usize::try_from(at.column()).ok()?.checked_sub(1)?)?.0)
+}
+
+/// Cuts the float at a place to a whole number. Helm writes a million as `1e+06`.
+fn whole_number(text: &str, at: serde_saphyr::Location) -> Option<String> {
+    let start = offset(text, at)?;
     let rest = text[start..].trim_start_matches(|c: char| c.is_ascii_alphanumeric() || "+-._".contains(c));
     let float = &text[start..text.len() - rest.len()];
     let number = float.replace('_', "").parse::<f64>().ok().filter(|_| float.contains(['.', 'e', 'E']))?;
@@ -162,6 +178,12 @@ mod tests {
             assert_eq!(read::<Value>(text), Ok(expected), "{text}");
         }
         assert_eq!(read::<Value>("a:\n\tb: c\n").unwrap_err().line, 2, "tabs do not indent a mapping");
+    }
+
+    #[test]
+    fn a_lone_dash_in_brackets_is_a_text() {
+        let expected = json!({"é": ["-"], "b": {"c": "-", "d": "[-]", "e": "-"}});
+        assert_eq!(read::<Value>("é: [-]\nb: {c: -, d: '[-]', e: -}\n"), Ok(expected));
     }
 
     #[test]
