@@ -23,7 +23,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 pub use self::arguments::arguments;
 use self::flags::Command;
 pub use self::flags::Flags;
-use crate::columns::printable;
+use trine_protocol::text::columns::printable;
+
 use crate::config::{LogFormat, LogLevel, Plan, ServerConfig};
 use crate::error::Error;
 use crate::run::Agent;

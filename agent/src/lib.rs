@@ -11,9 +11,8 @@
 //! intake                                        parts that the journal and the listeners share
 //! targets stage outbox                          paths with labels, pipelines, the way to a receiver
 //! line board period                             a finished line; the state of every part; durations in the file
-//! columns memory size                           tables, the cgroup's limit and byte counts, for the node, too
+//! memory                                        the cgroup's limit, for the node, too
 //! ```
-pub mod columns;
 mod command;
 pub mod config;
 pub mod docker;
@@ -30,7 +29,6 @@ pub mod push_api;
 pub mod run;
 pub mod scrape;
 pub mod server;
-pub mod size;
 pub mod stage;
 pub mod status;
 pub mod syslog;

@@ -16,12 +16,13 @@ use http::{HeaderMap, HeaderValue, Method};
 
 pub(crate) use cookie::routes;
 
+use trine_protocol::headers::merge_equal;
+
 use crate::credentials::{
     AccessMode, AccessTable, AuditRecord, CertifiedNames, Changed, READING_TOKENS, Refused, short,
 };
 use crate::error::{ApiError, Family};
 use crate::request::connection::Connection;
-use crate::request::headers::merge_equal;
 use crate::request::tenant::{TENANT_DEFAULT, TENANT_HEADER};
 use crate::state::Api;
 use crate::ui;

@@ -5,11 +5,11 @@ mod table;
 
 use std::sync::Arc;
 
-pub use audit::{AUDIT_SOURCE, AuditRecord};
 pub(crate) use audit::{Audit, Changed};
 pub(crate) use refused::short;
 pub use refused::{Refused, RefusedRequests};
-pub use table::{AccessMode, AccessTable, Holder, SCOPES, Use, Uses, admin_token_of, hash_of, new_token};
+pub use table::{AccessMode, AccessTable, Holder, SCOPES, Use, Uses, hash_of, new_token};
+pub(crate) use trine_protocol::audit::{AUDIT_SOURCE, AuditRecord};
 
 /// Names in the certificate of a client.
 #[derive(Clone, Debug)]

@@ -2,7 +2,6 @@
 pub(crate) mod call;
 pub(crate) mod completeness;
 pub(crate) mod connection;
-pub mod headers;
 pub(crate) mod params;
 pub(crate) mod prefixes;
 pub mod relay;

@@ -1,5 +1,4 @@
-//! Text of requests and replies: JSON, numbers, broken UTF-8, and advice on names and units. Pure.
-pub mod dotted;
+//! Text of requests and replies: JSON, numbers, broken UTF-8, and advice on units. Pure.
 pub(crate) mod json;
 pub(crate) mod json_body;
 pub(crate) mod number;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 use tracing::warn;
-use trine_api::credentials::{AUDIT_SOURCE, AuditRecord};
 use trine_api::{Api, Backend, Ingest, ShardPart};
+use trine_protocol::audit::{AUDIT_SOURCE, AuditRecord};
 use trine_store::model::signal::{key_hash, slot_of_hash};
 use trine_store::model::{Labels, Scope, Signal, Value};
 use trine_store::part::RowsPartBuilder;

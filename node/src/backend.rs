@@ -15,6 +15,7 @@ use trine_actors::{Cluster, Refusal};
 use trine_api::backend::{
     Election, Health, Ingest, LogPolicy, OverRate, Read, ReplicaClaim, ShardPart, TenantLimits, Troubles, WriteError,
 };
+use trine_protocol::credentials::EXPIRY_NOTICE_MS;
 use trine_query::memory::QueryMemory;
 use trine_query::scatter::Scatter;
 use trine_store::model::{Signal, Slot, Spreads, TenantDemotions};
@@ -22,7 +23,7 @@ use trine_store::shard::PartOutcome;
 
 use crate::error::chain;
 use crate::moment::now_ms;
-use crate::tls::{EXPIRY_NOTICE_MS, Ends};
+use crate::tls::Ends;
 
 /// Pause before a client repeats a request whose replica could not be elected. The metadata group has a leader by then.
 const ELECTION_PAUSE: Duration = Duration::from_secs(2);

@@ -24,4 +24,4 @@ mod transfer;
 mod url;
 mod words;
 
-use trine_agent::columns;
+use trine_protocol::text::columns;

@@ -3,8 +3,8 @@ use std::fmt;
 
 use serde::Deserializer;
 use serde::de::{Error, Visitor};
-use trine_agent::size::EXPECTED;
-pub(crate) use trine_agent::size::parse;
+use trine_protocol::text::size::EXPECTED;
+pub(crate) use trine_protocol::text::size::parse;
 
 /// For a key of the configuration whose value is a byte count.
 pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {

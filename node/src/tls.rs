@@ -15,7 +15,7 @@ use trine_api::server::Tls;
 use trine_collect::certificate::presented;
 use x509_parser::parse_x509_certificate;
 
-pub(crate) use ends::{EXPIRY_NOTICE_MS, Ends};
+pub(crate) use ends::Ends;
 
 use crate::config::{ClusterSection, TlsSection};
 use crate::error::{Error, chain, io};

@@ -5,6 +5,7 @@
 //! merges, evaluates). Nothing here knows HTTP, JSON or OTLP.
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests may read clocks"))]
 pub mod completeness;
+pub mod dotted;
 pub mod error;
 pub mod fragment;
 pub mod go;

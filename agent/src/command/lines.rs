@@ -1,7 +1,8 @@
 //! Finished lines as a dry run prints them.
 use std::collections::BTreeMap;
 
-use crate::columns::printable;
+use trine_protocol::text::columns::printable;
+
 use crate::line::{Labels, Line};
 
 /// Time, labels, text, and then metadata and tenant if there are any. `external` are the labels that a client adds.

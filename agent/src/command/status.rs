@@ -5,12 +5,12 @@ use bytes::Bytes;
 use http::Request;
 use trine_collect::config::HttpClientConfig;
 use trine_collect::http::{HttpClient, HttpLimits};
+use trine_protocol::text::columns::{listed, printable};
+use trine_protocol::text::size::short;
 
 use super::flags::StatusFlags;
 use super::print;
-use crate::columns::{listed, printable};
 use crate::error::Error;
-use crate::size::short;
 use crate::status::{ClientState, Loss, SourceState, Status};
 
 const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(30), answer_bytes_max: 256 << 20 };

@@ -2,9 +2,9 @@
 use std::path::{Path, PathBuf};
 
 use serde::de;
+use trine_protocol::text::size::short;
 use trine_query::go::yaml;
 
-use crate::size::short;
 use crate::{outbox, scrape, stage};
 
 #[derive(Debug, thiserror::Error)]

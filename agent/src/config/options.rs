@@ -6,8 +6,7 @@ use std::str::FromStr;
 use clap::builder::FalseyValueParser;
 use clap::{Args, ValueEnum};
 use serde::Deserialize;
-
-use crate::size;
+use trine_protocol::text::size;
 
 /// Settings of a running agent.
 #[derive(Clone, Debug, Default, Args)]

@@ -3,9 +3,8 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use serde::{Deserialize, Serialize};
+pub use trine_protocol::backtest::BacktestEvent;
 use trine_query::rules::group::{Group, Language};
-use trine_query::rules::past::report::Report;
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 use trine_query::targets::{RelabelStep, TargetLabels, Targets, TargetsAsk};
 
@@ -60,16 +59,6 @@ pub trait Rules: Send + Sync + 'static {
 
     /// Reads Prometheus' configuration and the rule files again. `Err` says why the old ones stay in force.
     async fn reload(&self) -> Result<(), String>;
-}
-
-/// Event of a backtest that is being evaluated, as a line of JSON.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum BacktestEvent {
-    /// Share that is done, from 0 to 1.
-    Progress(f64),
-    Report(Report),
-    Error(String),
 }
 
 /// Reason for not storing or deleting groups.

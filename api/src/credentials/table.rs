@@ -6,12 +6,11 @@ use std::sync::Arc;
 use arc_swap::ArcSwapOption;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use trine_protocol::credentials::PREFIX;
 
 /// Scopes with their bits, which are on disk. The last three need feature level 3.
 pub const SCOPES: [(&str, u8); 6] =
     [("read", 1), ("write", 2), ("admin", 4), ("ingest", 8), ("rules", 16), ("delete", 32)];
-/// Beginning of each token, so that scanners of source code find those that were committed.
-const PREFIX: &str = "trine_";
 /// Uses of one value are noted this often, in ms.
 const USES_EVERY_MS: i64 = 1000;
 
@@ -135,14 +134,10 @@ pub fn new_token() -> String {
     format!("{PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(random))
 }
 
-/// The value by which whoever has the cluster's key gets all rights.
-pub fn admin_token_of(cluster_key: &str) -> String {
-    let derived = blake3::derive_key("trine 2026 admin token of the cluster key v1", cluster_key.as_bytes());
-    format!("{PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(derived))
-}
-
 #[cfg(test)]
 mod tests {
+    use trine_protocol::credentials::admin_token_of;
+
     use super::*;
 
     #[test]

@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use trine_query::dotted;
 use trine_query::logql::metadata_name;
 
 use super::collect::Collect;
@@ -13,9 +14,9 @@ use crate::decode::wire::{Field, WireError, fields};
 use crate::error::ApiError;
 use crate::ingest::log_entries::selector::{is_label_name, parse_labels};
 use crate::ingest::log_entries::{Collector, bytes_of};
+use crate::text::json_body;
 use crate::text::json_body::raw::{Raw, document};
 use crate::text::utf8::lossy;
-use crate::text::{dotted, json_body};
 
 /// Longest label set in its text form.
 const LABELS_BYTES_MAX: usize = 16 << 20;

@@ -3,6 +3,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use http::StatusCode;
+use trine_query::dotted;
 use trine_query::logql::ast::{Expr, LogExpr};
 use trine_query::logql::{self, LogAnswer, LogInstant, LogQuery, LogStats, LogValue};
 use trine_query::scatter::{Completeness, QueryContext};
@@ -13,7 +14,6 @@ use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
 use crate::request::reply;
 use crate::request::writer::Writer;
-use crate::text::dotted;
 use crate::text::json::{push_json_list, push_json_str};
 
 pub(super) fn query_text(call: &Call) -> Result<String, ApiError> {

@@ -3,6 +3,7 @@ use std::num::{IntErrorKind, ParseIntError};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use trine_query::dotted;
 use trine_query::promql::{self, Answer, InstantQuery, RangeQuery, Stats, StepCounts};
 use trine_query::scatter::QueryContext;
 
@@ -13,7 +14,6 @@ use crate::ingest::limits;
 use crate::request::call::{Call, Outcome, STATS};
 use crate::request::params::Params;
 use crate::state::slow::Watched;
-use crate::text::dotted;
 
 /// Most points of one series of a range query.
 const POINTS_MAX: i64 = 11_000;

@@ -6,11 +6,11 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use hyper::body::Incoming;
+use trine_protocol::headers::merge_equal;
 
 use crate::decode::body;
 use crate::decode::budget::{Budget, Held};
 use crate::error::ApiError;
-use crate::request::headers::merge_equal;
 use crate::request::reply;
 use crate::request::tenant::{TENANT_HEADER, tenant_of};
 

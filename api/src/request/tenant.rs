@@ -2,15 +2,9 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
+pub use trine_protocol::tenant::{TENANT_DEFAULT, TENANT_HEADER, TENANT_OWN};
 
 use crate::error::ApiError;
-
-/// Header and gRPC metadata key.
-pub const TENANT_HEADER: &str = "x-scope-orgid";
-/// Tenant of requests without the header, unless tenants are required.
-pub const TENANT_DEFAULT: &str = "default";
-/// Tenant of the nodes' own telemetry and of the audit trail.
-pub const TENANT_OWN: &str = "trine";
 
 /// The tenant of a request whose equal headers have been merged. Headers are the same for HTTP and gRPC.
 pub fn tenant_of(headers: &HeaderMap, require_tenant: bool) -> Result<Arc<str>, ApiError> {

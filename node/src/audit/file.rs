@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use tracing::warn;
-use trine_api::credentials::{AUDIT_SOURCE, AuditRecord};
+use trine_protocol::audit::{AUDIT_SOURCE, AuditRecord};
 
 use crate::error::{self, Error};
 

@@ -30,11 +30,11 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 use reqwest::StatusCode;
 use reqwest::header::RETRY_AFTER;
-use trine_actors::host::level::{Level, is_first_release, number_of, release_of};
 use trine_protocol::admin::{AdminCluster, AdminNode, AdminOperations, AdminShard, FlushReport, NodeState};
+use trine_store::level::{Level, is_first_release, number_of, release_of};
 
 pub(super) use operations::backfill_details;
-pub(super) use trine_agent::size::short as bytes;
+pub(super) use trine_protocol::text::size::short as bytes;
 
 use super::columns::{listed, printable};
 use super::out;

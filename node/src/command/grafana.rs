@@ -13,8 +13,8 @@ mod trial;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use trine_api::request::tenant::{TENANT_DEFAULT, TENANT_OWN, check_name};
 use trine_protocol::overview::Overview;
+use trine_protocol::tenant::{TENANT_DEFAULT, TENANT_OWN, check_name};
 
 use self::sources::{Connection, Tenant};
 use self::trial::Trial;

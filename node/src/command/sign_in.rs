@@ -10,8 +10,8 @@ use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
-use trine_api::credentials::admin_token_of;
 use trine_collect::certificate::presented;
+use trine_protocol::credentials::admin_token_of;
 
 use crate::cli::SignIn;
 

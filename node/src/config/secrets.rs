@@ -4,7 +4,7 @@ use std::path::Path;
 use tracing::warn;
 use trine_actors::OwnCertificate;
 use trine_actors::discovery::generated_key::{Decision, GeneratedKey};
-use trine_api::credentials::admin_token_of;
+use trine_protocol::credentials::admin_token_of;
 
 use super::{ClusterSection, Config};
 use crate::error::{Error, io};

@@ -1,9 +1,9 @@
 //! What the configuration is to the layers below: each takes the settings that it defines.
 use trine_actors::host::budget::Shares;
 use trine_actors::{ClusterConfig, NamedSettings, Retention, RulerClock, RulerConfig};
-use trine_api::credentials::AUDIT_SOURCE;
 use trine_api::{ApiConfig, HaConfig, OtlpConfig};
 use trine_collect::live::{LabelSelector, OperatorSource, Selection, Selectors};
+use trine_protocol::audit::AUDIT_SOURCE;
 use trine_store::index::Matcher;
 use trine_store::limits::StreamAge;
 use trine_store::shard::CompactionPolicy;

@@ -4,12 +4,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use trine_protocol::credentials::EXPIRY_NOTICE_MS;
 use x509_parser::parse_x509_certificate;
 
 use crate::moment::now_ms;
 
-/// Time before the end of a certificate or token from which a node warns of it.
-pub(crate) const EXPIRY_NOTICE_MS: u64 = 14 * 86_400_000;
 /// Subjects of one file that are watched: those that end first.
 const SUBJECTS_MAX: usize = 16;
 

@@ -1,21 +1,20 @@
 //! `trine admin audit`.
 use serde_json::Value;
-use trine_api::credentials::{AUDIT_SOURCE, AuditRecord};
-use trine_api::request::tenant::TENANT_HEADER;
+use trine_protocol::audit::{AUDIT_SOURCE, AuditRecord};
+use trine_protocol::tenant::{TENANT_HEADER, TENANT_OWN};
 
 use super::super::columns::listed;
 use super::super::out;
 use super::Client;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms};
-use crate::telemetry::TENANT;
 
 pub(super) async fn run(client: &Client, start: Moment, limit: usize, json: bool) -> Result<(), Error> {
     let query = format!("{{source={AUDIT_SOURCE:?}}}");
     let start = format!("{}000000", start.resolve(now_ms()));
     let form = [("query", query), ("start", start), ("limit", limit.to_string())];
     let request = client.http.post(format!("{}/loki/api/v1/query_range", client.url)).form(&form);
-    let answer: Value = client.call(request.header(TENANT_HEADER, TENANT)).await?;
+    let answer: Value = client.call(request.header(TENANT_HEADER, TENANT_OWN)).await?;
     let streams = answer["data"]["result"].as_array().into_iter().flatten();
     let lines = streams.flat_map(|stream| stream["values"].as_array().into_iter().flatten());
     let mut records: Vec<AuditRecord> = lines

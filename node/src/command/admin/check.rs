@@ -1,11 +1,11 @@
 //! `trine admin check`.
 use trine_protocol::admin::{AdminAccess, AdminToken};
+use trine_protocol::credentials::EXPIRY_NOTICE_MS;
 
 use super::super::out;
 use super::Client;
 use crate::error::Error;
 use crate::moment::now_ms;
-use crate::tls::EXPIRY_NOTICE_MS;
 
 /// Age from which a token counts as unused: one day.
 const UNUSED_MS: u64 = 86_400_000;

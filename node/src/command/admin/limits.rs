@@ -3,8 +3,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use trine_actors::meta::{ImportedLimits, LimitsSource, SettingsChange, import_limits};
-use trine_api::request::tenant::check_name;
 use trine_protocol::admin::{AdminLimit, AdminLimits, SettingsRequest};
+use trine_protocol::tenant::check_name;
 use trine_query::go::yaml;
 
 use super::super::columns::aligned;

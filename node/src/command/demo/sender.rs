@@ -39,7 +39,7 @@ pub(super) struct Sender {
 
 impl Sender {
     pub(super) fn new(url: &str, sign_in: &SignIn, tenant: &str) -> Result<Self, Error> {
-        trine_api::request::tenant::check_name(tenant).map_err(|error| Error::Query(format!("--tenant: {error}")))?;
+        trine_protocol::tenant::check_name(tenant).map_err(|error| Error::Query(format!("--tenant: {error}")))?;
         Ok(Self { client: Client::new(url, sign_in, PATIENCE)?.for_tenant(Some(tenant)) })
     }
 

@@ -2,7 +2,7 @@
 use std::path::Path;
 
 use serde_json::{Value as Json, json};
-use trine_api::request::tenant::TENANT_DEFAULT;
+use trine_protocol::tenant::TENANT_DEFAULT;
 
 use super::dashboards::Dashboard;
 use super::sources::{self, Connection, Tenant};

@@ -3,7 +3,7 @@
 mod releases;
 
 use serde_json::{Value as Json, json};
-use trine_api::request::tenant::TENANT_DEFAULT;
+use trine_protocol::tenant::TENANT_DEFAULT;
 use trine_store::model::signal::key_hash;
 
 use super::link::{TRACE_ID_PATTERN, VALUE, Way};

@@ -1,5 +1,5 @@
 //! `trine query logql`: log lines, or the series of a metric query.
-use trine_api::text::dotted;
+use trine_query::dotted;
 use trine_query::logql::{self, ast::Expr};
 
 use super::lines::{self, Line};

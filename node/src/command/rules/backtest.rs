@@ -3,7 +3,7 @@ mod table;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
-use trine_api::backend::BacktestEvent;
+use trine_protocol::backtest::BacktestEvent;
 use trine_query::rules::past::report::Report;
 
 use super::node::Node;

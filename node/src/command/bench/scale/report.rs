@@ -1,6 +1,6 @@
 //! The figures of one run.
 use serde::Serialize;
-use trine_agent::size::short;
+use trine_protocol::text::size::short;
 
 use super::super::report::{Machine, markdown};
 use crate::command::columns::printable;

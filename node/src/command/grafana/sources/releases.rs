@@ -73,7 +73,7 @@ impl Release {
                 headers.append(name.parse::<HeaderName>().unwrap(), value.parse().unwrap());
             }
         }
-        trine_api::request::headers::merge_equal(&mut headers);
+        trine_protocol::headers::merge_equal(&mut headers);
         headers
     }
 }

@@ -10,7 +10,7 @@ fn advice(text: &str) -> Option<String> {
 }
 
 /// An error with the advice for a text behind it, if there is any.
-pub(crate) fn advised(error: String, text: &str) -> String {
+pub fn advised(error: String, text: &str) -> String {
     match advice(text) {
         Some(advice) => format!("{error}. {advice}"),
         None => error,
@@ -18,9 +18,9 @@ pub(crate) fn advised(error: String, text: &str) -> String {
 }
 
 /// The error of a query, with advice if the query does not parse.
-pub fn of_query(error: trine_query::Error, query: &str) -> trine_query::Error {
+pub fn of_query(error: crate::Error, query: &str) -> crate::Error {
     match error {
-        trine_query::Error::Parse { message } => trine_query::Error::Parse { message: advised(message, query) },
+        crate::Error::Parse { message } => crate::Error::Parse { message: advised(message, query) },
         other => other,
     }
 }

@@ -1,0 +1,3 @@
+//! Tables and byte counts, which the node, the agent and the commands read and write alike.
+pub mod columns;
+pub mod size;
