@@ -32,6 +32,7 @@ RIDDLES_MAX = {
     "protocol": 0.2,
     "actors": 4.0,
     "api": 6.7,
+    "cli": 4.1,
     "node": 10.3,
     "agent": 0,
     "chaos-tests": 17.4,

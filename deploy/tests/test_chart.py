@@ -236,7 +236,7 @@ class Chart(unittest.TestCase):
         self.assertEqual({name: json.loads(text) for name, text in dashboards["data"].items()}, files)
 
     def test_data_sources_follow_tokens_and_tls(self) -> None:
-        """node/src/command/grafana/sources/releases.rs has the releases of Grafana that need these settings."""
+        """cli/src/grafana/sources/releases.rs has the releases of Grafana that need these settings."""
         tls = {"tls": {"existingSecret": "tls"}}
         required = {"access": {"mode": "required", "existingSecret": "token"}}
         named_token = {"grafana": {"datasources": {"tokenVariable": "OWN"}}}

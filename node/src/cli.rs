@@ -1,54 +1,29 @@
 //! The command line.
-mod admin;
-mod backup;
-mod bench;
-mod bench_scale;
-mod bench_scraping;
-mod check;
-mod demo;
 #[cfg(test)]
 mod document;
-mod grafana;
-mod logs;
-mod node;
-mod rules;
-mod shell;
-mod sign_in;
-mod targets;
-mod tools;
-mod traces;
-mod transfer;
 
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Parser, Subcommand};
+use trine_cli::admin::AdminFlags;
+use trine_cli::admin::backup::BackupFlags;
+use trine_cli::bench::BenchCommand;
+use trine_cli::completions::{CandidatesFlags, CompletionsFlags};
+use trine_cli::demo::DemoFlags;
+use trine_cli::export::ExportFlags;
+use trine_cli::grafana::GrafanaFlags;
+use trine_cli::import::ImportFlags;
+use trine_cli::inspect::InspectFlags;
+use trine_cli::man::ManFlags;
+use trine_cli::query::QueryFlags;
+use trine_cli::rules::RulesFlags;
+use trine_cli::tail::TailFlags;
+use trine_cli::targets::TargetsFlags;
 
-pub(crate) use self::admin::{
-    AdminCommand, AdminFlags, DemotionCommand, DrainFlags, LimitsCommand, LimitsSystem, NewOperationFlags,
-    RebalanceFlags, RecoverMetadataFlags, RecoverShardFlags, SettingsCommand, Shards, SplitFlags, SpreadCommand,
-    TokenCommand, UpgradeCommand,
-};
-pub(crate) use self::backup::{BackupCommand, BackupFlags, FollowFlags};
-pub(crate) use self::bench::{BenchCommand, BenchFlags, BenchKind, BenchSignal, BenchTarget, BenchTraces, Switch};
-pub(crate) use self::bench_scale::BenchScale;
-pub(crate) use self::bench_scraping::BenchScraping;
-pub(crate) use self::check::{CheckFlags, CheckWhat};
-pub(crate) use self::demo::DemoFlags;
-pub(crate) use self::grafana::GrafanaFlags;
-pub(crate) use self::logs::{LogqlFlags, LogsNode, TailFlags};
-pub(crate) use self::node::{DevFlags, NodeFlags};
-pub(crate) use self::rules::{
-    BackfillFlags, BacktestFlags, BacktestFormat, RulesCommand, RulesFlags, RulesLanguage, RulesNode,
-};
-pub(crate) use self::shell::{CandidatesFlags, CompletionsFlags, ManFlags, Shell};
-pub(crate) use self::sign_in::SignIn;
-pub(crate) use self::targets::{TargetHealth, TargetsFlags};
-pub(crate) use self::tools::{
-    InspectFlags, InspectFormat, InspectWhat, PromqlFlags, QueryFlags, QueryFormat, QueryLanguage,
-};
-pub(crate) use self::traces::TraceqlFlags;
-pub(crate) use self::transfer::{ExportFlags, ExportSignal, ImportFlags, Resume};
+use crate::command::check::CheckFlags;
+use crate::command::dev::DevFlags;
+use crate::config::flags::NodeFlags;
 
 /// Metrics, logs and traces in one replicated binary.
 #[derive(Debug, Parser)]
@@ -177,5 +152,16 @@ mod tests {
         assert!(refused.contains("--zone") && refused.contains("--weight"), "{refused}");
         let both = ["trine", "admin", "configure-node", "n1", "--zone", "b", "--weight", "200"];
         assert!(Cli::try_parse_from(both).is_ok());
+    }
+
+    #[test]
+    fn each_visible_command_has_a_page_with_its_examples() {
+        let dir = tempfile::tempdir().unwrap();
+        trine_cli::man::run(&ManFlags { dir: dir.path().join("man1") }, Cli::command()).unwrap();
+        let page = |name: &str| std::fs::read_to_string(dir.path().join("man1").join(name));
+        assert!(page("trine.1").unwrap().contains("trine\\-dev(1)"));
+        let traceql = page("trine-query-traceql.1").unwrap();
+        assert!(traceql.contains(".SH EXAMPLES\n.nf\n\\&  trine query traceql \\(aq{ status"), "{traceql}");
+        assert!(page("trine-shell-candidates.1").is_err() && page("trine-help.1").is_err());
     }
 }

@@ -7,16 +7,17 @@ use figment::providers::{Env, Format, Serialized, Toml};
 use serde::{Deserialize, Serialize};
 use trine_actors::NamedSettings;
 
+use self::flags::NodeFlags;
 use crate::address::listen_address;
-use crate::cli::NodeFlags;
 use crate::error::Error;
 use crate::memory;
 
 mod check;
 #[cfg(test)]
-mod deployed;
+mod deployed_tests;
 #[cfg(test)]
 mod document;
+pub(crate) mod flags;
 #[cfg(test)]
 mod hostile;
 mod problems;

@@ -1,4 +1,4 @@
-//! Errors that end a command, worded for the person at the terminal.
+//! Errors that end a node or a command of this crate, worded for the person at the terminal.
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
@@ -23,38 +23,13 @@ pub(crate) enum Error {
     Start(#[from] trine_actors::Error),
     #[error(transparent)]
     Agent(trine_agent::Error),
-    /// An admin call did not work; the text says what to do next.
-    #[error("{0}")]
-    Admin(String),
+    #[error(transparent)]
+    Command(#[from] trine_cli::Error),
     #[error("{0}")]
     Dev(String),
-    /// The reader of the output has closed it. Never printed.
-    #[error("the reader closed the output")]
-    ReaderGone,
-    /// A query was not answered.
-    #[error("{0}")]
-    Query(String),
-    /// Rules cannot be used, or their tests failed.
-    #[error("{0}")]
-    Rules(String),
-    /// A block cannot be read; the text says where it is damaged.
-    #[error("{0}")]
-    Inspect(String),
-    /// An export did not come about; the text says what to do next.
-    #[error("{0}")]
-    Export(String),
-    /// An import was refused, was interrupted, or lacks some data; the text says what to do next.
-    #[error("{0}")]
-    Import(String),
-    /// Grafana was not set up; the text says what to do next.
-    #[error("{0}")]
-    Grafana(String),
     /// A file has problems; the text lists them.
     #[error("{0}")]
     Check(String),
-    /// A measurement did not come about or cannot be used.
-    #[error("{0}")]
-    Bench(String),
 }
 
 impl Error {

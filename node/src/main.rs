@@ -2,6 +2,17 @@
 //!
 //! Start at [`run`] for how a node boots and stops. Only this crate and the agent read files, flags and the
 //! environment. It composes the settings of the other crates, validates them once, and passes plain values down.
+//!
+//! ```text
+//! cli command                     the list of all commands; `node`, `dev`, `check`, and the offline parts of `admin`
+//! run                             boot and stop order
+//! backend                         the cluster of `actors` behind the traits of `api`
+//! telemetry audit                 a node's own metrics, logs and traces; the audit trail
+//! config address size             trine.toml, variables and flags; the forms of their values
+//! listener tls                    sockets and certificates
+//! allocator memory descriptors    limits of the process
+//! data_lock error document        one node for each data directory; errors; generated pages
+//! ```
 mod address;
 mod allocator;
 mod audit;
@@ -16,14 +27,15 @@ mod document;
 mod error;
 mod listener;
 mod memory;
-mod moment;
 mod run;
 mod size;
-mod stop;
 mod telemetry;
 mod tls;
 
 use std::io::Write;
+
+use clap::CommandFactory;
+use trine_cli::moment;
 
 use crate::cli::{Cli, Command};
 use crate::error::Error;
@@ -37,41 +49,47 @@ fn main() -> std::process::ExitCode {
     let provider = rustls::crypto::ring::default_provider();
     drop(provider.install_default());
     let cli = Cli::read(&trine_agent::arguments(std::env::args_os().collect())).unwrap_or_else(|error| error.exit());
-    let result = match cli.command {
-        Command::Node(flags) => {
-            allocator::settle();
-            command::node::run(&flags)
-        }
-        Command::Agent(flags) => {
-            allocator::settle();
-            trine_agent::main(*flags).map_err(Error::Agent)
-        }
-        Command::Dev(flags) => command::dev::run(flags),
-        Command::Demo(flags) => command::demo::run(&flags),
-        Command::Admin(flags) => command::admin::run(flags),
-        Command::Backup(flags) => command::admin::backup::run(flags),
-        Command::Query(flags) => command::query::run(&flags),
-        Command::Tail(flags) => command::tail::run(&flags),
-        Command::Targets(flags) => command::targets::run(&flags),
-        Command::Rules(flags) => command::rules::run(&flags),
-        Command::Inspect(flags) => command::inspect::run(&flags),
-        Command::Export(flags) => command::export::run(&flags),
-        Command::Import(flags) => command::import::run(&flags),
-        Command::Grafana(flags) => command::grafana::run(&flags),
-        Command::Check(flags) => command::check::run(&flags),
-        Command::Bench(flags) => command::bench::run(flags),
-        Command::Completions(flags) => command::completions::script(&flags),
-        Command::ShellCandidates(flags) => command::completions::candidates(&flags),
-        Command::FreeReplicas { stateful_set } => command::free_replicas::run(&stateful_set),
-        Command::Man(flags) => command::man::run(&flags),
-    };
-    match result {
+    match run_command(cli.command) {
         Ok(()) => std::process::ExitCode::SUCCESS,
-        Err(Error::ReaderGone | Error::Agent(trine_agent::Error::ReaderGone)) => READER_GONE.into(),
+        Err(Error::Command(trine_cli::Error::ReaderGone) | Error::Agent(trine_agent::Error::ReaderGone)) => {
+            READER_GONE.into()
+        }
         Err(error) => {
             // Nowhere is left to say so if this fails too.
             drop(writeln!(std::io::stderr(), "error: {}", error::chain(&error)));
             std::process::ExitCode::FAILURE
         }
     }
+}
+
+fn run_command(command: Command) -> Result<(), Error> {
+    match command {
+        Command::Node(flags) => {
+            allocator::settle();
+            command::node::run(&flags)?;
+        }
+        Command::Agent(flags) => {
+            allocator::settle();
+            trine_agent::main(*flags).map_err(Error::Agent)?;
+        }
+        Command::Dev(flags) => command::dev::run(flags)?,
+        Command::Demo(flags) => trine_cli::demo::run(&flags)?,
+        Command::Admin(flags) => trine_cli::admin::run(flags, &command::admin::Files)?,
+        Command::Backup(flags) => trine_cli::admin::backup::run(flags)?,
+        Command::Query(flags) => trine_cli::query::run(&flags)?,
+        Command::Tail(flags) => trine_cli::tail::run(&flags)?,
+        Command::Targets(flags) => trine_cli::targets::run(&flags)?,
+        Command::Rules(flags) => trine_cli::rules::run(&flags)?,
+        Command::Inspect(flags) => trine_cli::inspect::run(&flags)?,
+        Command::Export(flags) => trine_cli::export::run(&flags)?,
+        Command::Import(flags) => trine_cli::import::run(&flags)?,
+        Command::Grafana(flags) => trine_cli::grafana::run(&flags)?,
+        Command::Check(flags) => command::check::run(&flags)?,
+        Command::Bench(flags) => trine_cli::bench::run(flags)?,
+        Command::Completions(flags) => trine_cli::completions::script(&flags)?,
+        Command::ShellCandidates(flags) => trine_cli::completions::candidates(&flags, Cli::command())?,
+        Command::FreeReplicas { stateful_set } => trine_cli::free_replicas::run(&stateful_set)?,
+        Command::Man(flags) => trine_cli::man::run(&flags, Cli::command())?,
+    }
+    Ok(())
 }

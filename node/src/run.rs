@@ -11,11 +11,11 @@ use tracing::{info, warn};
 use trine_actors::Cluster;
 use trine_api::receivers::{Packets, receive};
 use trine_api::{Api, Backend, server, syslog};
+use trine_cli::Stop;
 
 use crate::backend::ClusterBackend;
 use crate::config::{Config, address};
 use crate::error::{Error, io};
-use crate::stop::Stop;
 use crate::{audit, backend, data_lock, descriptors, listener, memory, telemetry, tls};
 
 /// Longest wait for the last records of the audit trail.

@@ -3,8 +3,7 @@ use std::fmt;
 
 use serde::Deserializer;
 use serde::de::{Error, Visitor};
-use trine_protocol::text::size::EXPECTED;
-pub(crate) use trine_protocol::text::size::parse;
+use trine_protocol::text::size::{EXPECTED, parse};
 
 /// For a key of the configuration whose value is a byte count.
 pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
@@ -29,9 +28,4 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
         }
     }
     deserializer.deserialize_any(Size)
-}
-
-/// Reads `200` or `200%`.
-pub(crate) fn percent(text: &str) -> Result<u32, String> {
-    text.trim_end_matches('%').parse().map_err(|_| "expected a percentage, such as 200".to_owned())
 }

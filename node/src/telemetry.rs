@@ -16,10 +16,10 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
 use trine_api::{Api, Backend, Ingest, ShardPart};
+use trine_cli::moment::now_ns;
 
 use crate::config::{Config, TelemetryConfig};
 use crate::error::Error;
-use crate::moment::now_ns;
 
 /// Tenant of the nodes' own telemetry.
 pub(crate) const TENANT: &str = trine_api::request::tenant::TENANT_OWN;

@@ -24,7 +24,7 @@ pub struct AuditRecord {
     /// New values, or the token that changed.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub change: String,
-    /// Why the request was refused.
+    /// Reason for a refusal.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }

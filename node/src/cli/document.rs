@@ -75,7 +75,7 @@ fn the_page_says_what_the_definitions_say() {
     page.line(
         "# Command line\n\n\
          `trine COMMAND --help` shows the same texts. `trine --version` prints the version.\n\
-         `.ci/fix` makes this page from `node/src/cli.rs` and `node/src/cli/`.",
+         `.ci/fix` makes this page from `node/src/cli.rs` and the flags of each command.",
     );
     let mut trine = Cli::command();
     trine.build();

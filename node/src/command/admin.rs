@@ -1,352 +1,79 @@
-//! `trine admin`: the admin REST API in a terminal, and what is done to a node that does not run.
-mod audit;
-pub(crate) mod backup;
-mod bars;
-mod blocks;
-mod cardinality;
-mod check;
-mod demotion;
-mod follow;
-mod healing;
-mod ledger;
-mod limits;
-mod memory;
-mod metadata;
-mod node_state;
-mod operations;
-mod outcome;
-mod recovery;
-mod scrub;
-mod settings;
-mod split;
-mod spread;
-mod tenants;
-mod token;
-mod upgrade;
+//! The parts of `trine admin` that read files with the cluster's own code: limits and metadata.
+use std::fmt::Display;
+use std::path::Path;
 
-use std::io::Write as _;
-use std::time::{Duration, Instant};
+use trine_actors::meta::{LimitsSource, SettingsChange, import_limits};
+use trine_actors::reconciler::recover::{Plan, read_plan, recover_metadata};
+use trine_cli::admin::{LimitsSystem, Offline, RecoverMetadataFlags};
+use trine_cli::{Error, out};
+use trine_protocol::admin::SettingsRequest;
+use trine_protocol::tenant::check_name;
+use trine_query::go::yaml;
 
-use indicatif::{ProgressBar, ProgressStyle};
-use reqwest::StatusCode;
-use reqwest::header::RETRY_AFTER;
-use trine_protocol::admin::{AdminCluster, AdminNode, AdminOperations, AdminShard, FlushReport, NodeState};
-use trine_store::level::{Level, is_first_release, number_of, release_of};
+use crate::error::chain;
 
-pub(super) use operations::backfill_details;
-pub(super) use trine_protocol::text::size::short as bytes;
+pub(crate) struct Files;
 
-use super::columns::{listed, printable};
-use super::out;
-use super::url::server_url;
-use crate::cli::{AdminCommand, AdminFlags, SignIn};
-use crate::error::{Error, chain, io};
-use crate::stop::Stop;
-
-pub(crate) fn run(flags: AdminFlags) -> Result<(), Error> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
-    // The status of a node that is not ready is an answer, too.
-    let patience = if matches!(flags.command, AdminCommand::Status { .. }) { Duration::ZERO } else { READY_PATIENCE };
-    let client = Client::new(&flags.url, &flags.sign_in, patience)?;
-    runtime.block_on(async {
-        match flags.command {
-            AdminCommand::Status { watch, json } => status(&client, watch, json).await,
-            AdminCommand::Flush => flush(&client).await,
-            AdminCommand::Scrub { watch } => scrub::run(&client, watch).await,
-            AdminCommand::Healing { json } => healing::show(&client, json).await,
-            AdminCommand::Ledger { verify, tenant, json } => {
-                ledger::run(&client, verify, tenant.as_deref(), json).await
-            }
-            AdminCommand::Memory { json } => memory::run(&client, json).await,
-            AdminCommand::Tenants { json } => tenants::run(&client, json).await,
-            AdminCommand::Settings { command, json } => settings::run(&client, command, json).await,
-            AdminCommand::Limits { command } => limits::run(&client, command).await,
-            AdminCommand::Token { command } => token::run(&client, command).await,
-            AdminCommand::Audit { start, limit, json } => audit::run(&client, start, limit, json).await,
-            AdminCommand::Check => check::run(&client).await,
-            AdminCommand::Access { json } => token::access(&client, json).await,
-            AdminCommand::Upgrade { command, json } => upgrade::run(&client, command, json).await,
-            AdminCommand::Blocks { tenant, json } => blocks::run(&client, tenant.as_deref(), json).await,
-            AdminCommand::Cardinality { tenant, limit, json } => {
-                cardinality::run(&client, tenant.as_deref(), limit, json).await
-            }
-            AdminCommand::Demotions { command, json } => demotion::run(&client, command, json).await,
-            AdminCommand::Spread { command, json } => spread::run(&client, command, json).await,
-            AdminCommand::RemoveNode { name, drain } => healing::remove_node(&client, &name, drain).await,
-            AdminCommand::Maintenance { name, for_s } => {
-                node_state::change(&client, &name, NodeState::Maintenance, Some(for_s.ceil() as u64)).await
-            }
-            AdminCommand::Rebalance(flags) => operations::rebalance(&client, flags).await,
-            AdminCommand::Drain(flags) => operations::drain(&client, flags).await,
-            AdminCommand::Split(flags) => split::run(&client, &flags).await,
-            AdminCommand::Operations { id, json } => operations::list(&client, id.as_deref(), json).await,
-            AdminCommand::ConfigureNode { name, zone, weight } => {
-                node_state::configure(&client, &name, zone, weight).await
-            }
-            AdminCommand::Activate { name } => node_state::change(&client, &name, NodeState::Active, None).await,
-            AdminCommand::MayStop { name, release: true, .. } => node_state::release_stop(&client, &name).await,
-            AdminCommand::MayStop { name, wait, reserve, .. } => {
-                let wait = Duration::try_from_secs_f64(wait.unwrap_or(0.0)).unwrap_or(Duration::MAX);
-                node_state::may_stop(&client, &name, wait, reserve.map(|for_s| for_s.ceil() as u64)).await
-            }
-            AdminCommand::ExportMetadata { out } => metadata::export(&client, &out).await,
-            AdminCommand::RecoverMetadata(flags) => metadata::recover(&flags).await,
-            AdminCommand::RecoverShard(flags) => recovery::run(&client, flags).await,
-        }
-    })
-}
-
-/// How the admin API words a failure.
-#[derive(serde::Deserialize)]
-struct AdminRefusal {
-    error: String,
-}
-
-struct Client {
-    http: reqwest::Client,
-    url: String,
-    /// Longest wait for a node that asks to repeat the request later.
-    patience: Duration,
-}
-
-/// Longest wait for a node that starts.
-const READY_PATIENCE: Duration = Duration::from_secs(30);
-/// Interval between two requests to a node that starts.
-const READY_POLL: Duration = Duration::from_millis(500);
-
-impl Client {
-    fn new(url: &str, sign_in: &SignIn, patience: Duration) -> Result<Self, Error> {
-        let url = server_url(url).map_err(Error::Admin)?.as_str().trim_end_matches('/').to_owned();
-        let http = sign_in.client(reqwest::Client::builder()).map_err(Error::Admin)?;
-        Ok(Self { http, url, patience })
-    }
-
-    async fn call<T: serde::de::DeserializeOwned>(&self, request: reqwest::RequestBuilder) -> Result<T, Error> {
-        let body = self.send(request).await?;
-        serde_json::from_slice(&body).map_err(|e| Error::Admin(format!("{} gave an unexpected answer: {e}", self.url)))
-    }
-
-    /// Sends a request and returns the body of the answer. Waits for a node that is not ready, and says so once.
-    async fn send(&self, request: reqwest::RequestBuilder) -> Result<Vec<u8>, Error> {
-        let unreachable = |e: reqwest::Error| {
-            Error::Admin(format!("no answer from {}: {}; use --url to give a node's address", self.url, chain(&e)))
-        };
-        let began = Instant::now();
-        let mut is_told = false;
-        loop {
-            let again = request.try_clone().ok_or_else(|| Error::Admin("the request cannot be repeated".into()))?;
-            let reply = again.send().await.map_err(unreachable)?;
-            let (status, is_temporary) = (reply.status(), reply.headers().contains_key(RETRY_AFTER));
-            let body = reply.bytes().await.map_err(unreachable)?;
-            if status.is_success() {
-                return Ok(body.into());
-            }
-            let refusal = self.refused(status, &body).await;
-            if !is_temporary || status != StatusCode::SERVICE_UNAVAILABLE || began.elapsed() >= self.patience {
-                return Err(refusal);
-            }
-            if !std::mem::replace(&mut is_told, true) {
-                drop(writeln!(std::io::stderr(), "waiting up to {} s: {refusal}", self.patience.as_secs()));
-            }
-            tokio::time::sleep(READY_POLL).await;
-        }
-    }
-
-    /// Failure of a request, in the node's words. Names the release of a node that lacks the route.
-    async fn refused(&self, status: StatusCode, body: &[u8]) -> Error {
-        if let Ok(AdminRefusal { error }) = serde_json::from_slice(body) {
-            // The text may quote a path or a name. Its own line breaks stay.
-            let lines: Vec<String> = error.lines().map(printable).collect();
-            return Error::Admin(format!("{}: {}", self.url, lines.join("\n")));
-        }
-        if matches!(status, StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED)
-            && let Some(release) = self.older_release().await
-        {
-            return Error::Admin(format!(
-                "{} runs {release}, which does not have this command. `trine admin status` works with every release, and \
-                 docs/operations/upgrades.md has the steps of an upgrade from {release}",
-                self.url
-            ));
-        }
-        Error::Admin(format!("{} answered {status}: {}", self.url, String::from_utf8_lossy(body)))
-    }
-
-    /// The node's release, if it is older than this program.
-    async fn older_release(&self) -> Option<String> {
-        let request = self.http.get(format!("{}/admin/v1/cluster", self.url)).timeout(Duration::from_secs(10));
-        let AdminCluster { version, .. } = request.send().await.ok()?.json().await.ok()?;
-        (number_of(&version) < Level::NEWEST.number()).then(|| printable(release_of(&version)))
-    }
-
-    /// What the node says of its readiness.
-    async fn readiness(&self) -> Result<String, Error> {
-        let unreachable = |e: reqwest::Error| Error::Admin(format!("no answer from {}: {}", self.url, chain(&e)));
-        let request = self.http.get(format!("{}/ready", self.url)).timeout(Duration::from_secs(10));
-        let reply = request.send().await.map_err(unreachable)?;
-        Ok(reply.text().await.map_err(unreachable)?.trim_end().to_owned())
-    }
-
-    /// As [`Self::get`] with a query of these names and values, which may be any text.
-    async fn get_with<T: serde::de::DeserializeOwned>(
-        &self,
-        path: &str,
-        params: impl IntoIterator<Item = (&'static str, &str)>,
-    ) -> Result<T, Error> {
-        let mut params = params.into_iter().peekable();
-        if params.peek().is_none() {
-            return self.get(path).await;
-        }
-        let url = reqwest::Url::parse_with_params(&format!("{}{path}", self.url), params);
-        let url = url.map_err(|e| Error::Admin(format!("{}{path} is not a valid URL: {e}", self.url)))?;
-        self.call(self.http.get(url).timeout(Duration::from_secs(60))).await
-    }
-
-    async fn get<T: serde::de::DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
-        self.call(self.http.get(format!("{}{path}", self.url)).timeout(Duration::from_secs(10))).await
-    }
-}
-
-async fn status(client: &Client, watch: bool, json: bool) -> Result<(), Error> {
-    loop {
-        let cluster: AdminCluster = client.get("/admin/v1/cluster").await?;
-        let (nodes, shards): (Vec<AdminNode>, Vec<AdminShard>) = match cluster.shards_count {
-            0 => (Vec::new(), Vec::new()),
-            _ => (client.get("/admin/v1/nodes").await?, client.get("/admin/v1/shards").await?),
-        };
-        let text = if json {
-            let document = serde_json::json!({ "cluster": cluster, "nodes": nodes, "shards": shards });
-            format!("{document:#}\n")
-        } else if shards.is_empty() {
-            let text = without_cluster(&client.url, &cluster, &client.readiness().await?);
-            if !watch {
-                return Err(Error::Admin(text));
-            }
-            format!("{text}\n")
-        } else if is_first_release(&cluster.version) {
-            // That release has no operations.
-            table(&cluster, &nodes, &shards)
-        } else {
-            let operations: AdminOperations = client.get("/admin/v1/operations").await?;
-            table(&cluster, &nodes, &shards) + &operations::open(&operations)
-        };
-        if !watch {
-            return out::print(text);
-        }
-        // Clear the screen and go home.
-        out::print(format_args!("\x1b[2J\x1b[H{text}"))?;
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
-}
-
-/// The status of a node that knows no shards, in one sentence.
-fn without_cluster(url: &str, cluster: &AdminCluster, readiness: &str) -> String {
-    // It may have found its cluster since it was asked.
-    let why = if readiness == "ready" { "it has just joined its cluster; try again" } else { readiness };
-    format!("{} at {url}, version {}, has no shards yet: {why}", cluster.node, cluster.version)
-}
-
-/// The status as a person reads it.
-fn table(cluster: &AdminCluster, nodes: &[AdminNode], shards: &[AdminShard]) -> String {
-    let health = match cluster.shards_without_leader.len() {
-        0 => "every shard has a leader".to_owned(),
-        n => format!("{n} shards WITHOUT A LEADER: {:?}", cluster.shards_without_leader),
-    };
-    let mut lines = vec![
-        format!("cluster {}  version {}  {} nodes  {} shards", cluster.id, cluster.version, nodes.len(), shards.len()),
-        format!("metadata leader {}  {health}", cluster.metadata_leader.as_deref().unwrap_or("NONE")),
-    ];
-    lines.extend(cluster.warnings.iter().map(|warning| format!("WARNING: {}", printable(warning))));
-    format!("{}\n\n{}\n{}", lines.join("\n"), node_table(nodes), shard_table(shards))
-}
-
-fn node_table(nodes: &[AdminNode]) -> String {
-    let head =
-        ["NODE", "STATE", "VERSION", "ADDRESS", "ZONE", "LEADERS", "REPLICAS", "MEMORY", "DISK USED", "DISK FREE"];
-    let mut rows = vec![head.map(str::to_owned).to_vec()];
-    rows.extend(nodes.iter().map(|node| {
-        vec![
-            node.name.clone(),
-            state_of(node).to_owned(),
-            node.version.clone(),
-            node.http_address.as_ref().unwrap_or(&node.address).clone(),
-            node.zone.clone(),
-            node.leaders_count.to_string(),
-            node.replicas_count.to_string(),
-            format!("{} of {}", bytes(node.memory_bytes), bytes(node.memory_budget_bytes)),
-            bytes(node.disk_used_bytes),
-            bytes(node.disk_free_bytes),
-        ]
-    }));
-    listed(&rows)
-}
-
-fn shard_table(shards: &[AdminShard]) -> String {
-    let head = ["SHARD", "LEADER", "TERM", "APPLIED", "HEAD", "BLOCKS", "FILES", "REPLICAS (lag)"];
-    let mut rows = vec![head.map(str::to_owned).to_vec()];
-    for shard in shards {
-        let applied = shard.applied.unwrap_or(0);
-        let replicas = shard.replicas.iter().map(|replica| {
-            let kind = if replica.voter { "" } else { " learner" };
-            let lag = replica.matched.map_or_else(|| "?".to_owned(), |at| applied.saturating_sub(at).to_string());
-            format!("{}{kind} ({lag})", replica.node)
+impl Offline for Files {
+    fn read_limits(&self, file: &Path, from: Option<LimitsSystem>) -> Result<SettingsRequest, Error> {
+        let place = |reason: &dyn Display| Error::Admin(format!("{}: {reason}", file.display()));
+        let bytes = std::fs::read(file).map_err(|source| Error::Io { what: "read the limits".into(), source })?;
+        let text = yaml::decode(bytes).map_err(|error| place(&error))?;
+        let source = from.map(|system| match system {
+            LimitsSystem::Mimir => LimitsSource::Mimir,
+            LimitsSystem::Loki => LimitsSource::Loki,
+            LimitsSystem::Tempo => LimitsSource::Tempo,
         });
-        rows.push(vec![
-            shard.shard.to_string(),
-            shard.leader.as_deref().unwrap_or("NONE").to_owned(),
-            shard.term.to_string(),
-            applied.to_string(),
-            bytes(shard.head_bytes.unwrap_or(0)),
-            bytes(shard.blocks_bytes.unwrap_or(0)),
-            shard.blocks_count.unwrap_or(0).to_string(),
-            replicas.collect::<Vec<_>>().join(", "),
-        ]);
+        let found = import_limits(&text, source).map_err(|error| place(&error))?;
+        for tenant in found.tenants.keys() {
+            check_name(tenant).map_err(|error| place(&format!("tenant {tenant:?}: {error}")))?;
+        }
+        let of_cluster = found.cluster.iter().map(|(name, text)| (name.as_str(), text.as_str()));
+        SettingsChange::parse_all(None, of_cluster, &found.tenants).map_err(|error| place(&error))?;
+        for key in &found.unused {
+            out::line(format_args!("not used, Trine has no such limit: {key}"))?;
+        }
+        for key in &found.templates {
+            out::line(format_args!("not read, `{key}` is a template: import the output of `helm template` for it"))?;
+        }
+        Ok(SettingsRequest { tenant: None, settings: found.cluster, tenants: found.tenants })
     }
-    listed(&rows)
-}
 
-fn state_of(node: &AdminNode) -> &'static str {
-    match (node.alive, node.disk_full, node.ready) {
-        _ if node.drained => "drained",
-        (false, _, _) => "DEAD",
-        // It answers queries, and takes no writes until there is room.
-        (true, true, _) => "DISK FULL",
-        (true, false, false) => "not ready",
-        (true, false, true) if node.draining => "draining",
-        (true, false, true) if node.maintenance_until_unix_ms.is_some() => "maintenance",
-        (true, false, true) => "ready",
+    fn describe_export(&self, export: &[u8]) -> Result<impl Display, impl Display> {
+        Plan::of_export(export)
     }
-}
 
-/// Ends when the work does, or when the person at the terminal has seen enough: the nodes go on then, and `then` says how to
-/// look again.
-pub(super) async fn unless_interrupted<T>(
-    work: impl Future<Output = Result<T, Error>>,
-    then: &str,
-) -> Result<T, Error> {
-    let mut stop = Stop::by_signals()?;
-    tokio::select! {
-        done = work => done,
-        () = stop.asked() => Err(Error::Admin(format!("interrupted. The nodes continue in the background. {then}"))),
+    async fn recover_metadata(&self, flags: &RecoverMetadataFlags) -> Result<(), Error> {
+        let admin = |e: trine_actors::Error| Error::Admin(chain(&e));
+        let plan = read_plan(&flags.data_dir, flags.from.as_deref()).await.map_err(admin)?;
+        out::line(&plan)?;
+        let own = match &flags.from {
+            Some(_) => read_plan(&flags.data_dir, None).await.ok(),
+            None => None,
+        };
+        if let Some(warning) = own.as_ref().and_then(|own| plan.is_older_than(own)) {
+            if !flags.take_older {
+                return Err(Error::Admin(format!(
+                    "{warning}; no changes made. Omit --from to use the node's own copy, or add --take-older to use this export"
+                )));
+            }
+            out::line(format_args!("warning: {warning}"))?;
+        }
+        let Some(confirmed) = &flags.confirm_cluster else {
+            return out::line(format_args!(
+                "no changes made. If a majority of the metadata's replicas is lost for good, and all nodes of the cluster are \
+                 stopped, run the command again with --confirm-cluster {}",
+                plan.cluster()
+            ));
+        };
+        recover_metadata(&flags.data_dir, plan, confirmed).await.map_err(admin)?;
+        out::line(format_args!(
+            "done: {} now has the only copy of the metadata. Start this node first. Start the other survivors once it is the \
+             metadata leader (see `trine admin status`). Then run `trine admin recover-shard all`. The node's previous \
+             metadata is in its quarantine",
+            flags.data_dir.display()
+        ))
     }
-}
-
-async fn flush(client: &Client) -> Result<(), Error> {
-    let spinner = ProgressBar::new_spinner();
-    if let Ok(style) = ProgressStyle::with_template("{spinner} writing data in memory to blocks {elapsed}") {
-        spinner.set_style(style);
-    }
-    spinner.enable_steady_tick(Duration::from_millis(100));
-    let request = client.http.post(format!("{}/admin/v1/flush", client.url)).timeout(Duration::from_secs(120));
-    let report: Result<FlushReport, Error> = client.call(request).await;
-    spinner.finish_and_clear();
-    let report = report?;
-    out::line(format_args!(
-        "{} shards flushed: {} blocks, {}",
-        report.shards.len(),
-        report.blocks_count,
-        bytes(report.bytes)
-    ))
 }
 
 #[cfg(test)]
@@ -354,40 +81,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_names_what_is_wrong() {
-        let cluster = AdminCluster { shards_without_leader: vec![3], ..AdminCluster::default() };
-        let text =
-            table(&cluster, &[AdminNode { name: "n1".into(), ..AdminNode::default() }], &[AdminShard::default()]);
-        assert!(text.contains("WITHOUT A LEADER: [3]") && text.contains("DEAD") && text.contains("NONE"), "{text}");
-    }
-
-    #[test]
-    fn the_names_and_addresses_of_pods_keep_their_columns() {
-        let name = "observability-trine-10".to_owned();
-        let address = format!("{name}.observability-trine-headless.monitoring.svc.cluster.local:9090");
-        let short = AdminNode { zone: "ZONE".into(), drained: true, ..AdminNode::default() };
-        let text = node_table(&[AdminNode { name, address, ..short.clone() }, short]);
-        assert!(text.lines().all(|line| line.find("ZONE") == text.find("ZONE")), "{text}");
-        assert_eq!(text.matches("drained").count(), 2, "{text}");
-    }
-
-    #[test]
-    fn a_node_that_takes_no_writes_is_not_ready_for_an_operator() {
-        for (alive, disk_full, ready, state) in [
-            (true, false, true, "ready"),
-            (true, true, true, "DISK FULL"),
-            (true, true, false, "DISK FULL"),
-            (true, false, false, "not ready"),
-            (false, true, true, "DEAD"),
-        ] {
-            assert_eq!(state_of(&AdminNode { alive, disk_full, ready, ..AdminNode::default() }), state);
-        }
-    }
-
-    #[test]
-    fn a_node_without_a_cluster_says_what_it_waits_for() {
-        let cluster = AdminCluster { node: "n1".into(), version: "1".into(), ..AdminCluster::default() };
-        let said = without_cluster("http://a:1", &cluster, "not in a cluster yet: it waits for n2");
-        assert_eq!(said, "n1 at http://a:1, version 1, has no shards yet: not in a cluster yet: it waits for n2");
+    fn a_wrong_value_refuses_the_whole_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("overrides.yaml");
+        let read = |text: &str| {
+            std::fs::write(&file, text).unwrap();
+            Files.read_limits(&file, None).map_err(|error| error.to_string())
+        };
+        let error = read("overrides:\n  a:\n    ingestion_rate: 10\n  b:\n    ingestion_rate: lots\n").unwrap_err();
+        assert!(error.contains("overrides.yaml: tenant \"b\": metrics.ingestion_rate: \"lots\""), "{error}");
+        let found = read("overrides:\n  a:\n    ingestion_rate: 10\n").unwrap();
+        assert_eq!(found.tenants["a"]["metrics.ingestion_rate"], "10");
+        let found = read("limits_config:\n  ingestion_rate_mb: 4\n  retention_period: 168h\n").unwrap();
+        assert_eq!(Vec::from_iter(found.settings.keys()), ["logs.ingestion_rate_mb", "retention.logs"]);
+        assert!(read("overrides:\n  a|b:\n    ingestion_rate: 10\n").unwrap_err().contains("tenant \"a|b\""));
     }
 }

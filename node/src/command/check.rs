@@ -1,18 +1,45 @@
 //! `trine check config`: finds out whether Trine can use its own configuration or one of Prometheus. Needs no node.
 use std::fmt::Write;
 use std::io::{BufRead, BufReader, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::{Args, Subcommand};
+use trine_cli::out;
 use trine_collect::config::{self, Loaded};
 
-use super::out;
-use crate::cli::{CheckFlags, CheckWhat, NodeFlags};
 use crate::config::Config;
+use crate::config::flags::NodeFlags;
 use crate::error::{Error, chain};
 use crate::tls::{self, Ends};
 
 /// Start of a file that tells its format.
 const HEAD_BYTES: u64 = 64 << 10;
+
+#[derive(Debug, Args)]
+pub(crate) struct CheckFlags {
+    #[command(subcommand)]
+    pub(crate) what: CheckWhat,
+}
+
+const CONFIG_EXAMPLES: &str = "Examples:
+  trine check config /etc/prometheus/prometheus.yml
+  trine check config --syntax-only prometheus.yml    without the files that exist only on the server
+  trine check config /etc/trine/trine.toml           a node's own file, and the prometheus.yml that it names
+
+Exit status: 0 if everything in the file works with Trine, 1 if the file has an error or a job that Trine cannot run.";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CheckWhat {
+    /// Check a trine.toml, or a prometheus.yml and its rule files. Starts no node.
+    #[command(after_help = CONFIG_EXAMPLES)]
+    Config {
+        /// Configuration file of Trine or of Prometheus.
+        file: PathBuf,
+        /// Ignore missing files, such as certificates and passwords.
+        #[arg(long)]
+        syntax_only: bool,
+    },
+}
 
 pub(crate) fn run(flags: &CheckFlags) -> Result<(), Error> {
     let CheckWhat::Config { file, syntax_only } = &flags.what;

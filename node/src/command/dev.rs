@@ -3,20 +3,19 @@ mod banner;
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::net::{TcpListener, UdpSocket};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::Args;
 use trine_actors::host::identity::Identity;
+use trine_cli::demo::{self, Demo};
+use trine_cli::peers::{Peer, Peers, taken};
+use trine_cli::{Quote, SignIn, Stop, out};
+use trine_protocol::text::size;
 
 use self::banner::banner;
-use super::demo::{self, Demo};
-use super::out;
-use super::peers::{Peer, Peers, taken};
-use super::words::Quote;
-use crate::cli::{DevFlags, SignIn};
 use crate::config::UDP_LISTENERS;
 use crate::error::{Error, io};
 use crate::memory;
-use crate::stop::Stop;
 
 /// Nodes that have room between the ports of the first one.
 const NODES_MAX: u16 = 9;
@@ -45,6 +44,32 @@ const OWN_PORTS: [(&str, u16); 12] = [
 
 /// Which of [`OWN_PORTS`] the first node opens.
 type OwnPorts = [bool; OWN_PORTS.len()];
+
+const DEV_EXAMPLES: &str = "Examples:
+  trine dev                 then open the address that it prints
+  trine dev --demo          with a simulated shop that has an incident every few minutes
+  trine dev --port 9190     beside a Prometheus that uses port 9090";
+
+#[derive(Clone, Debug, Args)]
+#[command(after_help = DEV_EXAMPLES)]
+pub(crate) struct DevFlags {
+    /// Send the metrics, logs and traces of a simulated shop to the tenant `demo`.
+    #[arg(long)]
+    pub(crate) demo: bool,
+    /// Directory for the data of the nodes.
+    #[arg(long, default_value = "data")]
+    pub(crate) data_dir: PathBuf,
+    /// HTTP port of the first node. The others use the ports that follow. With the default port, the first node also listens
+    /// on those usual ports of Loki, Tempo, Mimir, OTLP, Jaeger, Zipkin and syslog that are free.
+    #[arg(long, default_value_t = 9090)]
+    pub(crate) port: u16,
+    /// Number of nodes, up to 9. A cluster may grow from one start to the next.
+    #[arg(long, default_value_t = 3)]
+    pub(crate) nodes: u16,
+    /// Memory budget of each node in bytes, or with a unit such as 512MiB [default: an equal share of one node's default].
+    #[arg(long, env = "TRINE__NODE__MEMORY_BYTES", value_parser = size::parse)]
+    pub(crate) memory_bytes: Option<u64>,
+}
 
 pub(crate) fn run(flags: DevFlags) -> Result<(), Error> {
     check(&flags)?;
@@ -162,7 +187,7 @@ async fn dev(flags: &DevFlags) -> Result<(), Error> {
     };
     drop(out::line("Stopping"));
     peers.stop().await;
-    ended
+    Ok(ended?)
 }
 
 /// Whether the nodes can have all their ports. The error names the first port that they cannot have.

@@ -1,8 +1,9 @@
 //! `trine node`: one peer.
-use crate::cli::NodeFlags;
+use trine_cli::Stop;
+
 use crate::config::Config;
+use crate::config::flags::NodeFlags;
 use crate::error::{Error, io};
-use crate::stop::Stop;
 use crate::{run, telemetry};
 
 pub(crate) fn run(flags: &NodeFlags) -> Result<(), Error> {

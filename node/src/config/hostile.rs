@@ -1,6 +1,6 @@
 //! Configuration files with damage: refused in words or read, never a panic.
 use super::Config;
-use crate::cli::NodeFlags;
+use crate::config::flags::NodeFlags;
 
 /// What is put into a file somewhere.
 const PIECES: [&str; 10] = ["[", "]", "\"", "=", "\n", "-1", "18446744073709551616", "1e999", "é", "\u{0}"];

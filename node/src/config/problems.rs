@@ -5,7 +5,7 @@ use toml::Table;
 use toml::de::DeTable;
 
 use super::Config;
-use crate::cli::NodeFlags;
+use crate::config::flags::NodeFlags;
 use crate::error::Error;
 
 /// Errors that are reported for one file.

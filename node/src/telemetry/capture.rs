@@ -37,7 +37,7 @@ impl<S: Subscriber> Layer<S> for CaptureLayer {
         let mut text = Logfmt::default();
         event.record(&mut text);
         let line = LogLine {
-            time_ns: crate::moment::now_ns(),
+            time_ns: trine_cli::moment::now_ns(),
             level: *meta.level(),
             target: meta.target(),
             line: format!("level={} target={} msg={:?}{}", meta.level(), meta.target(), text.message, text.fields),

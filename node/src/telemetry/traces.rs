@@ -3,12 +3,12 @@ use std::cell::RefCell;
 use std::time::Instant;
 
 use trine_api::{Backend, Ingest, ShardPart};
+use trine_cli::moment::now_ns;
 use trine_store::model::signal::key_hash;
 use trine_store::model::{AttrsBuilder, Scope, Signal, Value, intrinsic, slot_of_trace};
 use trine_store::part::RowsPartBuilder;
 
 use super::TENANT;
-use crate::moment::now_ns;
 
 /// OTLP's SpanKind.
 const KIND_INTERNAL: i64 = 1;

@@ -4,10 +4,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use trine_cli::moment::now_ms;
 use trine_protocol::credentials::EXPIRY_NOTICE_MS;
 use x509_parser::parse_x509_certificate;
-
-use crate::moment::now_ms;
 
 /// Subjects of one file that are watched: those that end first.
 const SUBJECTS_MAX: usize = 16;

@@ -1,7 +1,8 @@
 //! The text that `trine dev` prints once all nodes are ready. It has one address.
+use trine_cli::demo;
+
 use super::{HTTP_PORT, OWN_PORTS, OwnPorts};
-use crate::cli::DevFlags;
-use crate::command::demo;
+use crate::command::dev::DevFlags;
 
 /// Protocols of the listeners, in the order of [`OWN_PORTS`].
 const PROTOCOLS: [&str; OWN_PORTS.len()] = [

@@ -1,0 +1,233 @@
+//! `trine backup`.
+mod list;
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use serde::Serialize;
+use trine_protocol::admin::{
+    AdminBackupSchedule, AdminBackups, AdminLaterDeletion, AdminRestore, OperationKind, OperationRequest,
+};
+use trine_protocol::text::columns::{listed, printable};
+
+use super::super::client::block_on;
+use super::super::out;
+use super::operations::{begin, carry_out, finish};
+use super::outcome::time;
+use super::{Client, READY_PATIENCE};
+use crate::admin::operations::FollowFlags;
+use crate::client::sign_in::SignIn;
+use crate::error::Error;
+use crate::moment::{Moment, now_ms, seconds, utc};
+
+/// Longest wait for a change of the metadata.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+const EXAMPLES: &str = "Examples:
+  trine backup create --to /mnt/backup --every 15m --keep 7d    back up now, and then every 15 minutes
+  trine backup list                                             backups, and the times that can be restored
+  trine backup verify 2026-12-01T14:00Z                         read one backup back
+  trine backup restore --from /mnt/backup --at 2026-12-01T14:05Z --dry-run
+  trine backup confirm                                          let a restored cluster send alerts and accept its tokens
+  trine backup stop                                             end the schedule
+
+A directory is an absolute path on the nodes, and all nodes must share it. See docs/operations/backups.md.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct BackupFlags {
+    /// Base URL of any node.
+    #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090", global = true)]
+    pub(crate) url: String,
+    #[command(flatten)]
+    pub(crate) sign_in: SignIn,
+    #[command(subcommand)]
+    pub(crate) command: BackupCommand,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BackupCommand {
+    /// Back up all shards while the cluster runs. Copies only the blocks that the directory lacks.
+    #[command(after_help = EXAMPLES)]
+    Create {
+        /// Directory that all nodes share [default: that of the last backup].
+        #[arg(long, value_name = "DIR")]
+        to: Option<String>,
+        /// Repeat the backup at this interval, such as 15m. Each one also verifies a share of the directory.
+        #[arg(long, value_name = "TIME", value_parser = duration)]
+        every: Option<String>,
+        /// Age at which backups expire, such as 30d, or `forever` [default: 7d for a new schedule].
+        #[arg(long, value_name = "TIME", value_parser = age)]
+        keep: Option<String>,
+        #[command(flatten)]
+        follow: FollowFlags,
+    },
+    /// List the backups in a directory, and draw the times that can be restored.
+    List {
+        /// Backup directory [default: that of the last backup].
+        #[arg(long, value_name = "DIR")]
+        from: Option<String>,
+        /// Print the JSON document of the admin API.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Read backups back and check every byte. Names the damaged files, and fails if there is one.
+    #[command(after_help = EXAMPLES)]
+    Verify {
+        /// Id of a backup, or its time in UTC down to any unit [default: all].
+        backup: Option<String>,
+        /// Backup directory [default: that of the last backup].
+        #[arg(long, value_name = "DIR")]
+        from: Option<String>,
+        #[command(flatten)]
+        follow: FollowFlags,
+    },
+    /// Fill an empty cluster of any size from a backup, and repeat later deletions. The cluster answers requests meanwhile.
+    #[command(after_help = EXAMPLES)]
+    Restore {
+        /// Backup directory that all nodes share.
+        #[arg(long, value_name = "DIR")]
+        from: String,
+        /// Time to restore, such as 2026-12-01T14:05Z or -2h [default: the newest archived time].
+        #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+        at: Option<Moment>,
+        /// Do not repeat this deletion, which came after the restored time, or `all`. `--dry-run` lists them. Repeatable.
+        #[arg(long, value_name = "ID")]
+        skip_deletion: Vec<String>,
+        /// Go on without the blocks that are damaged in the backup, and name them.
+        #[arg(long)]
+        allow_missing: bool,
+        #[command(flatten)]
+        follow: FollowFlags,
+    },
+    /// Let a restored cluster send alerts and accept the restored tokens. Stop the old cluster first.
+    Confirm {
+        /// Print the JSON document of the admin API.
+        #[arg(long)]
+        json: bool,
+    },
+    /// End the schedule of backups and the archive of logs. The backups stay in their directory.
+    Stop {
+        /// Print the JSON document of the admin API.
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+fn age(text: &str) -> Result<String, String> {
+    if text == "forever" { Ok(text.to_owned()) } else { duration(text) }
+}
+
+/// Checks a duration, which the admin API takes as text.
+fn duration(text: &str) -> Result<String, String> {
+    seconds(text).map(|_| text.to_owned())
+}
+
+pub fn run(flags: BackupFlags) -> Result<(), Error> {
+    let client = Client::new(&flags.url, &flags.sign_in, READY_PATIENCE)?;
+    block_on(async {
+        match flags.command {
+            BackupCommand::Create { to, every, keep, follow } => {
+                let request = OperationRequest { to, every, keep, ..request(OperationKind::Backup, follow) };
+                create(&client, &request, follow).await
+            }
+            BackupCommand::List { from, json } => {
+                let from = from.as_deref().map(|from| ("from", from));
+                let backups: AdminBackups = client.get_with("/admin/v1/backups", from).await?;
+                tell(&backups, json, &list::text(&backups))?;
+                match backups.problems.len() {
+                    0 => Ok(()),
+                    count => Err(Error::Admin(format!(
+                        "{count} of the catalogues cannot be read; replace them from a copy, or remove the folders of these backups"
+                    ))),
+                }
+            }
+            BackupCommand::Verify { backup, from, follow } => {
+                let request = OperationRequest { backup, from, ..request(OperationKind::Verify, follow) };
+                carry_out(&client, &request, follow).await.map(drop)
+            }
+            BackupCommand::Restore { from, at, skip_deletion: skip_deletions, allow_missing, follow } => {
+                let (from, at) = (Some(from), at.map(|at| utc(at.resolve(now_ms()), "%FT%T%.fZ")));
+                let request = OperationRequest {
+                    from,
+                    at,
+                    skip_deletions,
+                    allow_missing,
+                    ..request(OperationKind::Restore, follow)
+                };
+                restore(&client, &request, follow).await
+            }
+            BackupCommand::Confirm { json } => confirm(&client, json).await,
+            BackupCommand::Stop { json } => stop(&client, json).await,
+        }
+    })
+}
+
+fn request(kind: OperationKind, follow: FollowFlags) -> OperationRequest {
+    OperationRequest { kind, dry_run: follow.dry_run, ..OperationRequest::default() }
+}
+
+fn tell(document: &impl Serialize, json: bool, text: &str) -> Result<(), Error> {
+    match json {
+        true => out::line(format_args!("{:#}", serde_json::json!(document))),
+        false => out::line(text.trim_end()),
+    }
+}
+
+/// Makes a backup, and names the schedule if the request has changed it.
+async fn create(client: &Client, request: &OperationRequest, follow: FollowFlags) -> Result<(), Error> {
+    let operation = begin(client, request).await?;
+    if (request.every.is_some() || request.keep.is_some()) && !follow.dry_run && !follow.json {
+        let backups: AdminBackups = client.get("/admin/v1/backups").await?;
+        backups.schedule.iter().try_for_each(|schedule| out::line(list::schedule(schedule)))?;
+    }
+    finish(client, operation, follow).await.map(drop)
+}
+
+async fn restore(client: &Client, request: &OperationRequest, follow: FollowFlags) -> Result<(), Error> {
+    let operation = begin(client, request).await?;
+    if !follow.json {
+        out::line(deletions(&operation.deletions))?;
+        operation.warnings.iter().try_for_each(|warning| out::line(format_args!("WARNING: {}", printable(warning))))?;
+        out::line(
+            "A restored cluster sends no alerts and accepts no restored token, and no data expire. Make sure that the old \
+             cluster is stopped and that the retention is long enough, and then run `trine backup confirm`.",
+        )?;
+    }
+    finish(client, operation, follow).await.map(drop)
+}
+
+fn deletions(deletions: &[AdminLaterDeletion]) -> String {
+    const OTHERS: &str = "Repeat any that were made after its archive ends.";
+    if deletions.is_empty() {
+        return format!("The directory knows no deletion after the restored time. {OTHERS}");
+    }
+    let mut rows = vec![["ID", "TIME", "RESTORE", "SIGNAL", "TENANT", "QUERY"].map(str::to_owned).to_vec()];
+    rows.extend(deletions.iter().map(|AdminLaterDeletion { id, time_ms, signal, tenant, query, skipped }| {
+        let action = if *skipped { "skips it" } else { "repeats it" };
+        [id.as_str(), &time(*time_ms), action, signal, tenant, query].map(printable).to_vec()
+    }));
+    format!(
+        "The directory knows these deletions after the restored time. {OTHERS}\n\n{}\n\
+         To get the data of a deletion back, restore into an empty cluster with `--skip-deletion ID`.",
+        listed(&rows)
+    )
+}
+
+async fn confirm(client: &Client, json: bool) -> Result<(), Error> {
+    let request = client.http.post(format!("{}/admin/v1/restore/confirm", client.url)).timeout(PATIENCE);
+    let restore: AdminRestore = client.call(request).await?;
+    let text = "confirmed: the cluster sends alerts and accepts the restored tokens. Check `trine admin token list` for \
+                tokens that were revoked after the backup";
+    tell(&restore, json, text)
+}
+
+async fn stop(client: &Client, json: bool) -> Result<(), Error> {
+    let request = client.http.delete(format!("{}/admin/v1/backups/schedule", client.url)).timeout(PATIENCE);
+    let ended: Option<AdminBackupSchedule> = client.call(request).await?;
+    let text = match &ended {
+        Some(schedule) => format!("ended the schedule and the archive of logs; the backups stay in {}", schedule.to),
+        None => "the cluster had no schedule; it archives no logs now".to_owned(),
+    };
+    tell(&ended, json, &printable(&text))
+}

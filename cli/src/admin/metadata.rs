@@ -1,0 +1,45 @@
+//! `trine admin export-metadata` and `recover-metadata`.
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+
+use super::super::out;
+use super::{Client, Offline};
+use crate::error::{Error, io};
+
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Stop all nodes first. Afterwards, nodes whose data survived can be started again. Metadata that only the \
+lost nodes had is gone for good. See docs/operations/recovery.md."
+)]
+pub struct RecoverMetadataFlags {
+    /// Data directory of the surviving node. The node must not be running.
+    #[arg(long)]
+    pub data_dir: PathBuf,
+    /// Id of the cluster to recover. Without it, the command changes nothing and shows what it would do.
+    #[arg(long, value_name = "CLUSTER_ID")]
+    pub confirm_cluster: Option<String>,
+    /// Restore from this export file instead of the data directory.
+    #[arg(long)]
+    pub from: Option<PathBuf>,
+    /// Use the export even if the node's own copy is newer. Changes that are only in that copy are lost.
+    #[arg(long, requires = "from")]
+    pub take_older: bool,
+}
+
+pub(super) async fn export(client: &Client, to: &Path, offline: &impl Offline) -> Result<(), Error> {
+    let url = format!("{}/admin/v1/metadata/export", client.url);
+    let bytes = client.send(client.http.get(url).timeout(Duration::from_secs(30))).await?;
+    // What does not decode must not replace a backup that does.
+    let plan = offline
+        .describe_export(&bytes)
+        .map_err(|e| Error::Admin(format!("{} did not return a valid export: {e}", client.url)))?;
+    let mut temporary = to.as_os_str().to_owned();
+    temporary.push(".new");
+    let temporary = Path::new(&temporary);
+    std::fs::write(temporary, &bytes).map_err(io(format!("write {}", temporary.display())))?;
+    std::fs::File::open(temporary).and_then(|f| f.sync_all()).map_err(io(format!("sync {}", temporary.display())))?;
+    std::fs::rename(temporary, to).map_err(io(format!("replace {}", to.display())))?;
+    out::line(format_args!("{}: {} bytes; {plan}", to.display(), bytes.len()))
+}

@@ -1,0 +1,198 @@
+//! `trine admin settings`.
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use clap::Subcommand;
+use trine_protocol::admin::{AdminChangeState, AdminSettings, AdminSettingsChange, SettingsRequest};
+use trine_protocol::text::columns::aligned;
+
+use super::super::out;
+use super::{Client, bytes};
+use crate::error::Error;
+use crate::moment::now_ms;
+
+/// Longest wait for an answer, for which all nodes are asked.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+pub(super) const SETTINGS_EXAMPLES: &str = "Examples:
+  trine admin settings                                           show all settings and the changes that wait
+  trine admin settings set retention.logs=14d --tenant team-a    keep the logs of a tenant for 14 days
+  trine admin settings set retention.logs=default --tenant team-a
+  trine admin settings set retention.metrics=forever replication_factor=5
+  trine admin settings undo 31                                   take a change back before it deletes data";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum SettingsCommand {
+    /// Change settings on all nodes. A change that deletes data waits for `retention.delay`, one hour by default.
+    #[command(after_help = SETTINGS_EXAMPLES)]
+    Set {
+        /// Settings with their new values.
+        #[arg(required = true, value_name = "SETTING=VALUE")]
+        values: Vec<String>,
+        /// Tenant whose settings change [default: the whole cluster].
+        #[arg(long)]
+        tenant: Option<String>,
+    },
+    /// Take back a change that is not in force yet.
+    Undo {
+        /// Id of the change.
+        id: u64,
+    },
+}
+
+pub(super) async fn run(client: &Client, command: Option<SettingsCommand>, json: bool) -> Result<(), Error> {
+    let changed: AdminSettingsChange = match command {
+        None => {
+            let settings: AdminSettings = client.get("/admin/v1/settings").await?;
+            return match json {
+                true => out::line(format_args!("{:#}", serde_json::json!(settings))),
+                false => out::print(table(&settings, now_ms())),
+            };
+        }
+        Some(SettingsCommand::Set { values, tenant }) => {
+            let request = SettingsRequest { tenant, settings: pairs(&values)?, ..SettingsRequest::default() };
+            patched(client, &request).await?
+        }
+        Some(SettingsCommand::Undo { id }) => {
+            let url = format!("{}/admin/v1/settings/changes/{id}/undo", client.url);
+            client.call(client.http.post(url).timeout(PATIENCE)).await?
+        }
+    };
+    match json {
+        true => out::line(format_args!("{:#}", serde_json::json!(changed))),
+        false => out::line(format_args!("{}", outcome(&changed, now_ms()))),
+    }
+}
+
+/// Changes settings and prints the outcome.
+pub(super) async fn change(client: &Client, request: &SettingsRequest) -> Result<(), Error> {
+    let changed = patched(client, request).await?;
+    out::line(format_args!("{}", outcome(&changed, now_ms())))
+}
+
+async fn patched(client: &Client, request: &SettingsRequest) -> Result<AdminSettingsChange, Error> {
+    let patch = client.http.patch(format!("{}/admin/v1/settings", client.url)).timeout(PATIENCE);
+    client.call(patch.json(request)).await
+}
+
+fn pairs(values: &[String]) -> Result<BTreeMap<String, String>, Error> {
+    let pair = |text: &String| {
+        let (name, value) = text.split_once('=')?;
+        Some((name.to_owned(), value.to_owned()))
+    };
+    let wrong = |text: &String| Error::Admin(format!("{text:?} is not SETTING=VALUE, such as retention.logs=14d"));
+    values.iter().map(|text| pair(text).ok_or_else(|| wrong(text))).collect()
+}
+
+/// A change and its effect in one sentence.
+fn outcome(change: &AdminSettingsChange, now_ms: i64) -> String {
+    let AdminSettingsChange { id, frees_bytes, not_counted, .. } = change;
+    let what = format!("change {id}: {}", described(change));
+    match change.state {
+        AdminChangeState::InForce => {
+            let note = change
+                .settings
+                .get("retention.delay")
+                .map(|delay| format!("; changes that delete data now wait {delay}"))
+                .unwrap_or_default();
+            format!("{what}, in force{note}")
+        }
+        AdminChangeState::Undone => format!("{what}, undone"),
+        AdminChangeState::Waiting => {
+            let silent = match not_counted.is_empty() {
+                true => String::new(),
+                false => format!(" (without {}, which did not answer)", not_counted.join(", ")),
+            };
+            format!(
+                "{what}, frees {} in {}{silent}; `trine admin settings undo {id}` takes it back until then",
+                bytes(*frees_bytes),
+                left(change, now_ms)
+            )
+        }
+    }
+}
+
+fn described(change: &AdminSettingsChange) -> String {
+    let values: Vec<String> = change.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    let tenant = change.tenant.as_ref().map(|tenant| format!(" for tenant {tenant}")).unwrap_or_default();
+    let of_others: usize = change.tenants.values().map(BTreeMap::len).sum();
+    let others = (of_others > 0).then(|| format!("{of_others} values of {} tenants", change.tenants.len()));
+    let own = (!values.is_empty()).then(|| format!("{}{tenant}", values.join(" ")));
+    [own, others].into_iter().flatten().collect::<Vec<_>>().join(" and ")
+}
+
+/// Time until a change is in force, rounded up.
+fn left(change: &AdminSettingsChange, now_ms: i64) -> String {
+    let at_ms = i64::try_from(change.in_force_unix_ms).unwrap_or(i64::MAX);
+    let seconds = at_ms.saturating_sub(now_ms).max(1).unsigned_abs().div_ceil(1000);
+    let minutes = seconds.div_ceil(60);
+    if seconds < 120 {
+        format!("{seconds} s")
+    } else if minutes.is_multiple_of(60) || minutes > 180 {
+        format!("{} h", minutes.div_ceil(60))
+    } else {
+        format!("{minutes} min")
+    }
+}
+
+/// The settings as a person reads them.
+fn table(settings: &AdminSettings, now_ms: i64) -> String {
+    let row = |tenant: &str, name: &str, value: &str| vec![tenant.to_owned(), name.to_owned(), value.to_owned()];
+    let mut rows = vec![row("TENANT", "SETTING", "VALUE")];
+    rows.extend(settings.cluster.iter().map(|(name, value)| row("(all)", name, value)));
+    for (tenant, values) in &settings.tenants {
+        rows.extend(values.iter().map(|(name, value)| row(tenant, name, value)));
+    }
+    let mut text = aligned(&rows);
+    let waiting = settings.changes.iter().filter(|change| change.state == AdminChangeState::Waiting);
+    for (n, change) in waiting.enumerate() {
+        let gap = if n == 0 { "\n" } else { "" };
+        text.push_str(&format!("{gap}{}\n", outcome(change, now_ms)));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(state: AdminChangeState) -> AdminSettingsChange {
+        AdminSettingsChange {
+            id: 31,
+            tenant: Some("team-a".to_owned()),
+            settings: [("retention.logs".to_owned(), "14d".to_owned())].into(),
+            state,
+            in_force_unix_ms: 3_600_000,
+            frees_bytes: 212 << 30,
+            ..AdminSettingsChange::default()
+        }
+    }
+
+    #[test]
+    fn a_change_that_deletes_data_is_announced() {
+        let waiting = change(AdminChangeState::Waiting);
+        let text = outcome(&waiting, 0);
+        let expected = "change 31: retention.logs=14d for tenant team-a, frees 212.0 GiB in 1 h; `trine admin settings undo 31` \
+                        takes it back until then";
+        assert_eq!(text, expected);
+        for (now_ms, text) in [(3_600_001, " in 1 s;"), (3_300_000, " in 5 min;"), (-3_000_000, " in 110 min;")] {
+            assert!(outcome(&waiting, now_ms).contains(text), "{text}");
+        }
+        let silent = AdminSettingsChange { not_counted: vec!["n2".to_owned()], ..waiting.clone() };
+        assert!(outcome(&silent, 0).contains("212.0 GiB in 1 h (without n2, which did not answer);"));
+        assert!(outcome(&change(AdminChangeState::Undone), 0).ends_with("team-a, undone"));
+        let settings = AdminSettings {
+            cluster: [("retention.logs".to_owned(), "30d".to_owned())].into(),
+            changes: vec![change(AdminChangeState::InForce), waiting],
+            ..AdminSettings::default()
+        };
+        let text = table(&settings, 0);
+        assert!(text.contains("(all)") && text.matches("change 31").count() == 1, "{text}");
+    }
+
+    #[test]
+    fn a_value_without_a_name_is_refused() {
+        assert!(pairs(&["14d".to_owned()]).unwrap_err().to_string().contains("SETTING=VALUE"));
+        assert_eq!(pairs(&["a=b=c".to_owned()]).unwrap(), [("a".to_owned(), "b=c".to_owned())].into());
+    }
+}

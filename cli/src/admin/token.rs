@@ -1,0 +1,212 @@
+//! `trine admin token` and `trine admin access`.
+use std::time::Duration;
+
+use clap::Subcommand;
+use reqwest::RequestBuilder;
+use trine_protocol::admin::{AdminAccess, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret};
+use trine_protocol::text::columns::listed;
+
+use super::super::out;
+use super::Client;
+use crate::error::Error;
+use crate::moment::{now_ms, seconds, seconds_or_none};
+
+/// Longest wait for an answer, for which all nodes are asked.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+pub(super) const TOKEN_EXAMPLES: &str = "Examples:
+  trine admin token create agents --scope ingest --tenant team-a       for Prometheus and other agents of a team
+  trine admin token create grafana --scope read --tenant '*'
+  trine admin token create ops --scope admin --expires 90d
+  trine admin token rotate agents --overlap 7d                         the old value counts for a week
+  trine admin token revoke agents";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum TokenCommand {
+    /// Make a token and print its value, this once.
+    #[command(after_help = TOKEN_EXAMPLES)]
+    Create {
+        /// Name of the token: letters, digits, `-`, `_`, `.` and `@`.
+        name: String,
+        /// Scope: `read`, `ingest`, `rules`, `write` and `delete` for tenants, `admin` for the cluster. May be repeated.
+        #[arg(long = "scope", value_name = "SCOPE", required = true)]
+        scopes: Vec<String>,
+        /// Tenant, or a pattern such as `team-*`. May be repeated.
+        #[arg(long = "tenant", value_name = "TENANT")]
+        tenants: Vec<String>,
+        /// Time after which the token is refused, such as 90d [default: it does not expire].
+        #[arg(long, value_name = "TIME", value_parser = seconds)]
+        expires: Option<f64>,
+    },
+    /// List the tokens with the latest use of their values.
+    List {
+        /// Print the JSON document of the admin API.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Give a token a new value and print it, this once.
+    Rotate {
+        /// Name of the token.
+        name: String,
+        /// New time after which the token is refused, such as 90d [default: the token keeps its end].
+        #[arg(long, value_name = "TIME", value_parser = seconds)]
+        expires: Option<f64>,
+        /// Time for which the old value still counts; 0 for a value that others know [default: 1d].
+        #[arg(long, value_name = "TIME", value_parser = seconds_or_none)]
+        overlap: Option<f64>,
+    },
+    /// Revoke a token with all of its values.
+    Revoke {
+        /// Name of the token.
+        name: String,
+    },
+}
+
+fn whole_seconds(seconds: f64) -> u64 {
+    seconds.ceil() as u64
+}
+
+pub(super) async fn run(client: &Client, command: TokenCommand) -> Result<(), Error> {
+    let url = format!("{}/admin/v1/tokens", client.url);
+    let secret = async |request: RequestBuilder| -> Result<(), Error> {
+        let TokenSecret { name, token } = client.call(request.timeout(PATIENCE)).await?;
+        drop(std::io::Write::write_all(
+            &mut std::io::stderr(),
+            format!("token {name}; keep its value now, no node can show it again:\n").as_bytes(),
+        ));
+        out::line(format_args!("{token}"))
+    };
+    match command {
+        TokenCommand::Create { name, scopes, tenants, expires } => {
+            let expires_s = expires.map(whole_seconds);
+            secret(client.http.post(url).json(&TokenRequest { name, scopes, tenants, expires_s })).await
+        }
+        TokenCommand::Rotate { name, overlap, expires } => {
+            let request =
+                RotateRequest { overlap_s: overlap.map(whole_seconds), expires_s: expires.map(whole_seconds) };
+            secret(client.http.post(format!("{url}/{}/rotate", encoded(&name))).json(&request)).await
+        }
+        TokenCommand::Revoke { name } => {
+            let request = client.http.delete(format!("{url}/{}", encoded(&name))).timeout(PATIENCE);
+            client.send(request).await?;
+            out::line(format_args!("revoked {name}; every node refuses it within 5 s"))
+        }
+        TokenCommand::List { json } => {
+            let tokens: Vec<AdminToken> = client.get("/admin/v1/tokens").await?;
+            match json {
+                true => out::line(format_args!("{:#}", serde_json::json!(tokens))),
+                false if tokens.is_empty() => {
+                    out::line(format_args!("no tokens; `trine admin token create` makes one"))
+                }
+                false => out::print(table(&tokens, now_ms())),
+            }
+        }
+    }
+}
+
+/// A name as part of a path.
+fn encoded(name: &str) -> String {
+    name.bytes()
+        .map(|b| if b.is_ascii_alphanumeric() { char::from(b).to_string() } else { format!("%{b:02X}") })
+        .collect()
+}
+
+/// Time between two, in one unit.
+fn span(ms: i64) -> String {
+    match ms.max(0) / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ 120..7200 => format!("{} min", seconds / 60),
+        seconds @ 7200..172_800 => format!("{} h", seconds / 3600),
+        seconds => format!("{} d", seconds / 86_400),
+    }
+}
+
+fn table(tokens: &[AdminToken], now_ms: i64) -> String {
+    let head = ["NAME", "SCOPES", "TENANTS", "MADE", "ENDS", "LAST USED"].map(str::to_owned).to_vec();
+    let ago = |ms: u64| format!("{} ago", span(now_ms - ms as i64));
+    let ends = |token: &AdminToken, value: &AdminTokenValue| match [token.expires_unix_ms, value.ends_unix_ms]
+        .into_iter()
+        .flatten()
+        .min()
+    {
+        None => "never".to_owned(),
+        Some(ms) if (ms as i64) <= now_ms => "EXPIRED".to_owned(),
+        Some(ms) => format!("in {}", span(ms as i64 - now_ms)),
+    };
+    let used = |value: &AdminTokenValue| match (value.last_used_unix_ms, &value.last_used_from) {
+        (None, _) => "not since the nodes started".to_owned(),
+        (Some(ms), None) => ago(ms),
+        (Some(ms), Some(from)) => format!("{} from {from}", ago(ms)),
+    };
+    let rows = tokens.iter().flat_map(|token| {
+        token.values.iter().map(|value| {
+            let (scopes, tenants) = (token.scopes.join(" "), token.tenants.join(" "));
+            vec![token.name.clone(), scopes, tenants, ago(value.made_unix_ms), ends(token, value), used(value)]
+        })
+    });
+    listed(&std::iter::once(head).chain(rows).collect::<Vec<_>>())
+}
+
+pub(super) async fn access(client: &Client, json: bool) -> Result<(), Error> {
+    let access: AdminAccess = client.get("/admin/v1/access").await?;
+    if json {
+        return out::line(format_args!("{:#}", serde_json::json!(access)));
+    }
+    out::print(described(&access, now_ms()))
+}
+
+fn described(access: &AdminAccess, now_ms: i64) -> String {
+    let meaning = match access.mode.as_str() {
+        "off" => "nobody needs a token; `trine admin settings set access.mode=observe` lists requests without one",
+        "observe" => "requests without a valid token are accepted and listed here",
+        _ => "requests without a valid token are refused",
+    };
+    let mut text = format!("access.mode {}: {meaning}\n", access.mode);
+    if !access.silent.is_empty() {
+        text.push_str(&format!("no answer from {}\n", access.silent.join(", ")));
+    }
+    if access.refused.is_empty() {
+        return text;
+    }
+    let head = ["LAST", "COUNT", "FROM", "CLIENT", "TENANT", "PATH", "REASON"].map(str::to_owned).to_vec();
+    let rows = access.refused.iter().map(|kind| {
+        vec![
+            format!("{} ago", span(now_ms - kind.last_unix_ms as i64)),
+            kind.count.to_string(),
+            kind.from.clone().unwrap_or_default(),
+            kind.client.clone(),
+            kind.tenant.clone(),
+            kind.path.clone(),
+            kind.reason.clone(),
+        ]
+    });
+    text.push('\n');
+    text.push_str(&listed(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_value_of_a_token_has_a_row() {
+        let value =
+            |made_unix_ms, ends_unix_ms| AdminTokenValue { made_unix_ms, ends_unix_ms, ..AdminTokenValue::default() };
+        let used = AdminTokenValue {
+            last_used_unix_ms: Some(990_000),
+            last_used_from: Some("10.0.0.7".into()),
+            ..value(900_000, None)
+        };
+        let token = AdminToken {
+            name: "agents".into(),
+            scopes: vec!["write".into()],
+            tenants: vec!["a".into()],
+            expires_unix_ms: None,
+            values: vec![value(0, Some(1_060_000)), used],
+        };
+        let text = table(&[token], 1_000_000);
+        assert!(text.contains("in 60 s") && text.contains("10 s ago from 10.0.0.7"), "{text}");
+        assert_eq!(text.matches("agents").count(), 2);
+    }
+}

@@ -1,0 +1,102 @@
+//! `trine admin upgrade`.
+use std::time::Duration;
+
+use clap::Subcommand;
+use trine_protocol::admin::{AdminUpgrade, FinalizeRequest};
+use trine_protocol::text::columns::aligned;
+
+use super::super::out;
+use super::Client;
+use crate::error::Error;
+use crate::moment::now_ms;
+
+/// Longest wait for an answer, for which all nodes are asked.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+pub(super) const UPGRADE_EXAMPLES: &str = "Examples:
+  trine admin upgrade            which nodes still run the old release
+  trine admin upgrade finalize   rise to the new level; no node can return to the old release
+  trine admin upgrade hold       stay at the old level until you finalise the upgrade";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum UpgradeCommand {
+    /// Raise the cluster to the newest feature level. No node can return to the release before.
+    Finalize {
+        /// Lost nodes, with commas between them. They need not answer, and can only return with the new release.
+        #[arg(long, value_name = "NODES", value_delimiter = ',')]
+        lost: Vec<String>,
+    },
+    /// Keep the cluster at its level. Otherwise it rises once all nodes have run the new release for a day.
+    Hold,
+}
+
+pub(super) async fn run(client: &Client, command: Option<UpgradeCommand>, json: bool) -> Result<(), Error> {
+    let post = |action: &str| client.http.post(format!("{}/admin/v1/upgrade/{action}", client.url)).timeout(PATIENCE);
+    let upgrade: AdminUpgrade = match command {
+        None => client.get("/admin/v1/upgrade").await?,
+        Some(UpgradeCommand::Finalize { lost }) => {
+            client.call(post("finalize").json(&FinalizeRequest { lost })).await?
+        }
+        Some(UpgradeCommand::Hold) => client.call(post("hold")).await?,
+    };
+    match json {
+        true => out::line(format_args!("{:#}", serde_json::json!(upgrade))),
+        false => out::print(text(&upgrade, now_ms())),
+    }
+}
+
+fn text(upgrade: &AdminUpgrade, now_ms: i64) -> String {
+    let head = ["NODE", "RELEASE", "STATE"].map(str::to_owned).to_vec();
+    let state = |blocks: &Option<String>| blocks.clone().unwrap_or_else(|| "ready".to_owned());
+    let rows = upgrade.nodes.iter().map(|node| vec![node.name.clone(), node.version.clone(), state(&node.blocks)]);
+    let table = aligned(&std::iter::once(head).chain(rows).collect::<Vec<_>>());
+    let next = if upgrade.level >= upgrade.newest_level {
+        "nothing to do: the cluster has the newest level of this release".to_owned()
+    } else if upgrade.nodes.iter().any(|node| node.blocks.is_some()) {
+        "the cluster stays at this level until every node is ready".to_owned()
+    } else if upgrade.held {
+        "an operator holds the upgrade; `trine admin upgrade finalize` ends it".to_owned()
+    } else {
+        let left_ms = upgrade.finalize_unix_ms.map_or(0, |at_ms| (at_ms as i64).saturating_sub(now_ms).max(0));
+        format!(
+            "level {} comes by itself in {} h, and no node can return to the release before then; `trine admin upgrade \
+             finalize` does it now, `trine admin upgrade hold` prevents it",
+            upgrade.newest_level,
+            (left_ms + 3_599_999) / 3_600_000
+        )
+    };
+    format!("feature level {}\n{next}\n\n{table}", upgrade.level)
+}
+
+#[cfg(test)]
+mod tests {
+    use trine_protocol::admin::AdminUpgradeNode;
+
+    use super::*;
+
+    #[test]
+    fn the_next_step_is_named() {
+        let node = |blocks: Option<&str>| AdminUpgradeNode {
+            name: "n1".to_owned(),
+            version: "0.2.0+level.2".to_owned(),
+            level: 2,
+            blocks: blocks.map(str::to_owned),
+        };
+        let upgrade = |level, held, blocks| AdminUpgrade {
+            level,
+            newest_level: 2,
+            held,
+            finalize_unix_ms: Some(7_200_000),
+            nodes: vec![node(blocks)],
+        };
+        for (upgrade, part) in [
+            (upgrade(2, false, None), "nothing to do"),
+            (upgrade(1, false, Some("runs 0.1.0; install the new release there")), "until every node is ready"),
+            (upgrade(1, true, None), "an operator holds"),
+            (upgrade(1, false, None), "comes by itself in 2 h"),
+        ] {
+            let text = text(&upgrade, 1);
+            assert!(text.contains(part) && text.contains("n1"), "{text}");
+        }
+    }
+}

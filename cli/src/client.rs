@@ -1,0 +1,171 @@
+//! Requests to one server, with errors that say what to do next.
+pub(crate) mod sign_in;
+pub(crate) mod url;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use reqwest::{Method, RequestBuilder, StatusCode};
+use serde::de::DeserializeOwned;
+use trine_protocol::text::columns::printable;
+
+use self::sign_in::SignIn;
+use self::url::url_in;
+use crate::error::{Error, chain, io};
+
+/// Characters of a server's error text that a message quotes.
+const QUOTED_CHARS_MAX: usize = 500;
+
+/// A failed request.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Failure {
+    #[error("no answer from {url}: {cause}; check {flag}")]
+    Silent { url: String, flag: &'static str, cause: String },
+    #[error("{url} answered {status}: {text}")]
+    Refused { url: String, status: StatusCode, text: String },
+    #[error("the answer of {url} has an unknown form: {cause}")]
+    Unreadable { url: String, cause: String },
+}
+
+impl Failure {
+    /// Whether the same request may work later.
+    pub(crate) fn is_temporary(&self) -> bool {
+        match self {
+            Self::Silent { .. } => true,
+            Self::Refused { status, .. } => [429, 502, 503, 504].contains(&status.as_u16()),
+            Self::Unreadable { .. } => false,
+        }
+    }
+
+    /// Whether the node will not run this query, as for a limit of its tenant.
+    pub(crate) fn is_about_query(&self) -> bool {
+        self.has_status(StatusCode::BAD_REQUEST) || self.has_status(StatusCode::UNPROCESSABLE_ENTITY)
+    }
+
+    pub(crate) fn has_status(&self, wanted: StatusCode) -> bool {
+        matches!(self, Self::Refused { status, .. } if *status == wanted)
+    }
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Self {
+        Self::Query(failure.to_string())
+    }
+}
+
+/// A successful answer.
+#[derive(Debug)]
+pub(crate) struct Answer {
+    url: String,
+    pub(crate) body: Bytes,
+    /// Shards that answered, such as `14/16`, unless all did.
+    pub(crate) partial: Option<String>,
+}
+
+impl Answer {
+    pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+        serde_json::from_slice(&self.body).map_err(|error| self.unreadable(&error))
+    }
+
+    pub(crate) fn protobuf<T: prost::Message + Default>(&self) -> Result<T, Failure> {
+        T::decode(self.body.clone()).map_err(|error| self.unreadable(&error))
+    }
+
+    fn unreadable(&self, cause: &dyn std::error::Error) -> Failure {
+        Failure::Unreadable { url: self.url.clone(), cause: cause.to_string() }
+    }
+}
+
+/// A client of one server. Cheap to clone.
+#[derive(Clone, Debug)]
+pub(crate) struct Client {
+    /// Base URL without a slash at its end.
+    pub(crate) url: String,
+    http: reqwest::Client,
+    /// Flag that has named the URL.
+    flag: &'static str,
+    tenant: Option<String>,
+    is_strict: bool,
+}
+
+impl Client {
+    /// A client of the node that `--url` names.
+    pub(crate) fn new(url: &str, sign_in: &SignIn, timeout: Duration) -> Result<Self, Error> {
+        Self::with("--url", url, sign_in.client(reqwest::Client::builder().no_proxy().timeout(timeout)))
+    }
+
+    /// A client of another server, which gets none of the credentials for the cluster.
+    pub(crate) fn of_other_server(flag: &'static str, url: &str, timeout: Duration) -> Result<Self, Error> {
+        Self::with(
+            flag,
+            url,
+            SignIn::default().client_without_token(reqwest::Client::builder().no_proxy().timeout(timeout)),
+        )
+    }
+
+    fn with(flag: &'static str, url: &str, http: Result<reqwest::Client, String>) -> Result<Self, Error> {
+        let url = url_in(flag, url).map_err(Error::Query)?;
+        if url.password().is_some() {
+            return Err(Error::Query(format!("{flag} has a password, which messages would show; use a token instead")));
+        }
+        let url = url.as_str().trim_end_matches('/').to_owned();
+        Ok(Self { url, http: http.map_err(Error::Query)?, flag, tenant: None, is_strict: false })
+    }
+
+    /// The same client, whose queries fail unless every shard answers if `is_strict`.
+    pub(crate) fn strict(self, is_strict: bool) -> Self {
+        Self { is_strict, ..self }
+    }
+
+    /// The same client for a tenant. `None` is the tenant of requests that name none.
+    pub(crate) fn for_tenant(&self, tenant: Option<&str>) -> Self {
+        Self { tenant: tenant.map(str::to_owned), ..self.clone() }
+    }
+
+    pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
+        let request = self.http.request(method, format!("{}{path}", self.url));
+        let request = if self.is_strict { request.header("x-trine-strict", "true") } else { request };
+        match &self.tenant {
+            Some(tenant) => request.header("x-scope-orgid", tenant),
+            None => request,
+        }
+    }
+
+    pub(crate) async fn send(&self, request: RequestBuilder) -> Result<Answer, Failure> {
+        let url = self.url.clone();
+        let silent = |error: reqwest::Error| Failure::Silent {
+            url: url.clone(),
+            flag: self.flag,
+            cause: chain(&error.without_url()),
+        };
+        let reply = request.send().await.map_err(silent)?;
+        let status = reply.status();
+        let completeness = reply.headers().get("x-trine-completeness").and_then(|value| value.to_str().ok());
+        let is_partial = |text: &&str| text.split_once('/').is_some_and(|(answered, all)| answered != all);
+        let partial = completeness.filter(is_partial).map(str::to_owned);
+        let body = reply.bytes().await.map_err(silent)?;
+        if !status.is_success() {
+            return Err(Failure::Refused { url, status, text: quoted(&body) });
+        }
+        Ok(Answer { url, body, partial })
+    }
+
+    /// The JSON answer to a `GET`.
+    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<T, Failure> {
+        self.send(self.request(Method::GET, path).query(query)).await?.json()
+    }
+}
+
+/// The start of a server's text, safe for a terminal.
+fn quoted(body: &[u8]) -> String {
+    printable(&String::from_utf8_lossy(body).trim().chars().take(QUOTED_CHARS_MAX).collect::<String>())
+}
+
+/// Runs a command's requests on this thread. It does not wait for a lookup of a name that still hangs afterwards.
+pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
+    let result = runtime.block_on(work);
+    runtime.shutdown_background();
+    result
+}

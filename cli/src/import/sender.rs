@@ -1,0 +1,117 @@
+//! Requests of an import: one at a time, at the pace that the cluster allows, and repeated while the cluster is busy.
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use reqwest::header::{HeaderMap, RETRY_AFTER};
+use reqwest::{Method, StatusCode};
+use serde_json::Value as Json;
+use tokio::runtime::{Builder, Runtime};
+use trine_protocol::text::columns::printable;
+
+use super::pace::Pace;
+use crate::client::{Client, Failure};
+use crate::error::{Error, chain, io};
+use crate::import::ImportFlags;
+use crate::transfer::bar::Bar;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Time for which a request is repeated.
+const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_MAX: Duration = Duration::from_secs(60);
+/// Statuses with which the cluster refuses facts for good. The import goes on after them.
+const ABOUT_FACTS: [u16; 4] = [400, 409, 413, 422];
+/// Characters of an answer that a message quotes.
+const QUOTED_CHARS_MAX: usize = 500;
+
+pub(super) struct Request<'a> {
+    pub(super) path: &'a str,
+    pub(super) headers: &'a [(&'a str, &'a str)],
+    pub(super) body: Bytes,
+    pub(super) facts: u64,
+}
+
+pub(super) struct Reply {
+    pub(super) status: StatusCode,
+    pub(super) headers: HeaderMap,
+    pub(super) body: Bytes,
+}
+
+impl Reply {
+    /// The start of the body in one line.
+    pub(super) fn text(&self) -> String {
+        let start: String = String::from_utf8_lossy(&self.body).trim().chars().take(QUOTED_CHARS_MAX).collect();
+        printable(&start.replace('\n', "; "))
+    }
+
+    fn retry_after(&self) -> Option<Duration> {
+        self.headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok().map(Duration::from_secs)
+    }
+}
+
+pub(super) struct Sender {
+    runtime: Runtime,
+    client: Client,
+    pace: Pace,
+    /// End of the rest after the last request. Reading the next one is part of the rest.
+    rested_at: Instant,
+}
+
+impl Sender {
+    pub(super) fn new(flags: &ImportFlags) -> Result<Self, Error> {
+        let runtime = Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
+        let client = Client::new(&flags.url, &flags.sign_in, TIMEOUT)?.for_tenant(flags.tenant.as_deref());
+        Ok(Self { runtime, client, pace: Pace::new(flags.rate), rested_at: Instant::now() })
+    }
+
+    pub(super) fn get(&self, path: &str) -> Result<Json, Failure> {
+        self.runtime.block_on(self.client.get(path, &[]))
+    }
+
+    pub(super) fn request_facts(&self) -> u64 {
+        self.pace.request_facts()
+    }
+
+    /// Sends a request until the cluster has stored its facts, or has refused some for good. Repeating it adds nothing (P3).
+    pub(super) fn send(&mut self, request: &Request<'_>, bar: &Bar) -> Result<Reply, Error> {
+        std::thread::sleep(self.rested_at.saturating_duration_since(Instant::now()));
+        let deadline = Instant::now() + PATIENCE;
+        let mut tries = 0;
+        loop {
+            let started = Instant::now();
+            let (failure, asked) = match self.runtime.block_on(self.try_once(request)) {
+                Ok(reply) if reply.status.is_success() || ABOUT_FACTS.contains(&reply.status.as_u16()) => {
+                    self.rested_at = Instant::now() + self.pace.answered(request.facts, started.elapsed());
+                    return Ok(reply);
+                }
+                Ok(reply) => (
+                    Failure::Refused { url: self.client.url.clone(), status: reply.status, text: reply.text() },
+                    reply.retry_after(),
+                ),
+                Err(error) => (
+                    Failure::Silent { url: self.client.url.clone(), flag: "--url", cause: chain(&error.without_url()) },
+                    None,
+                ),
+            };
+            let may_pass = failure.is_temporary()
+                || matches!(&failure, Failure::Refused { status, .. } if status.is_server_error());
+            if !may_pass || Instant::now() > deadline {
+                return Err(Error::Import(format!("{failure}; repeat the command to continue the import")));
+            }
+            let wait = asked.unwrap_or(Duration::from_secs(1 << tries.min(4))).clamp(Duration::from_secs(1), WAIT_MAX);
+            if tries == 0 {
+                self.pace.refused(request.facts, wait);
+                bar.note(format_args!("waiting, and slowing down: {failure}"))?;
+            }
+            tries += 1;
+            std::thread::sleep(wait);
+        }
+    }
+
+    async fn try_once(&self, request: &Request<'_>) -> Result<Reply, reqwest::Error> {
+        let post = self.client.request(Method::POST, request.path).body(request.body.clone());
+        let mut reply =
+            request.headers.iter().fold(post, |post, (name, value)| post.header(*name, *value)).send().await?;
+        let (status, headers) = (reply.status(), std::mem::take(reply.headers_mut()));
+        Ok(Reply { status, headers, body: reply.bytes().await? })
+    }
+}

@@ -1,0 +1,104 @@
+//! The position of an import, and its counts of the data that is stored, left out or missing.
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::Error;
+use crate::transfer::Range;
+
+/// A signal. Its number is the position in lists that have a value for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Signal {
+    Metrics,
+    Logs,
+    Traces,
+}
+
+impl Signal {
+    pub(super) const ALL: [Self; 3] = [Self::Metrics, Self::Logs, Self::Traces];
+
+    pub(super) fn name(self) -> &'static str {
+        ["metrics", "logs", "traces"][self as usize]
+    }
+
+    /// Name of its facts.
+    pub(super) fn noun(self) -> &'static str {
+        ["samples", "lines", "spans"][self as usize]
+    }
+}
+
+/// A place between two units of an input.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Place {
+    /// In a block: offset of a series in the index.
+    pub(super) offset: u64,
+    /// Number of the lines, groups of spans, or chunks of that series that come before the place.
+    pub(super) units: u64,
+}
+
+/// The cluster has answered for everything before this position.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Position {
+    /// Times such as `-1d` keep the meaning that they had in the first run.
+    pub(super) range: Range,
+    /// Number of the inputs that are complete.
+    pub(super) input: usize,
+    pub(super) place: Place,
+    /// Share of all bytes, from 0 to 1.
+    pub(super) share: f64,
+    pub(super) tally: Tally,
+}
+
+impl Position {
+    pub(super) fn new(range: Range) -> Self {
+        Self { range, input: 0, place: Place::default(), share: 0.0, tally: Tally::default() }
+    }
+}
+
+/// The facts of one input that lie in the range.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Seen {
+    pub(super) facts: u64,
+    pub(super) times: Option<Range>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Tally {
+    /// Facts that are taken, by signal.
+    pub(super) facts: [u64; 3],
+    pub(super) exemplars: u64,
+    /// Facts that have reached the end of their retention since the import began.
+    pub(super) expired: u64,
+    /// Samples of blocks that a tombstone covers.
+    pub(super) deleted: u64,
+    /// Counts by a text with the unit and the reason, such as "damaged lines".
+    pub(super) missing: BTreeMap<String, u64>,
+}
+
+impl Tally {
+    pub(super) fn miss(&mut self, count: u64, reason: &str) {
+        *self.missing.entry(reason.to_owned()).or_default() += count;
+    }
+
+    /// The lines at the end of an import.
+    pub(super) fn text(&self, verb: &str) -> String {
+        let [samples, lines, spans] = self.facts;
+        let mut text =
+            format!("{verb} {samples} samples, {} exemplars, {lines} lines and {spans} spans\n", self.exemplars);
+        for (count, reason) in [
+            (self.deleted, "samples that Prometheus has deleted"),
+            (self.expired, "samples, lines or spans that reached the end of their retention during the import"),
+        ] {
+            if count > 0 {
+                text.push_str(&format!("left out: {count} {reason}\n"));
+            }
+        }
+        text.extend(self.missing.iter().map(|(reason, count)| format!("missing: {count} {reason}\n")));
+        text
+    }
+
+    /// Fails with `text` if anything is missing.
+    pub(super) fn complete(&self, text: &str) -> Result<(), Error> {
+        if self.missing.is_empty() { Ok(()) } else { Err(Error::Import(text.to_owned())) }
+    }
+}

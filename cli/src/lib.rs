@@ -1,0 +1,42 @@
+//! The commands that are clients of a cluster, or work on files. They start nothing of a cluster in their own process.
+//!
+//! A command is a module with its flags and a function `run`. The crate `node` lists the commands.
+//!
+//! ```text
+//! admin                        `trine admin` and `trine backup`, one file for each topic
+//! query tail targets rules     questions to a cluster; checks and tests of rules
+//! export import transfer       data out and in; the progress and the batches of both
+//! inspect                      contents of a block file
+//! grafana free_replicas        set-up of Grafana; a step of the Helm chart
+//! bench demo peers             measurements; the simulated shop; nodes as child processes
+//! completions man words        shells and manual pages; a shell's quoting
+//! client                       requests to a server, with credentials
+//! moment out stop error        times in flags; standard output; signals; errors that end a command
+//! ```
+pub mod admin;
+pub mod bench;
+mod client;
+pub mod completions;
+pub mod demo;
+mod error;
+pub mod export;
+pub mod free_replicas;
+pub mod grafana;
+pub mod import;
+pub mod inspect;
+pub mod man;
+pub mod moment;
+pub mod out;
+pub mod peers;
+pub mod query;
+pub mod rules;
+mod stop;
+pub mod tail;
+pub mod targets;
+mod transfer;
+mod words;
+
+pub use self::client::sign_in::SignIn;
+pub use self::error::Error;
+pub use self::stop::Stop;
+pub use self::words::Quote;

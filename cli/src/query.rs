@@ -1,0 +1,273 @@
+//! `trine query`: an expression, asked of a node over HTTP, in a terminal.
+mod answer;
+pub(crate) mod lines;
+mod logs;
+mod nothing;
+mod plot;
+mod table;
+mod traces;
+mod waterfall;
+
+use std::io::{IsTerminal, Write, stderr, stdout};
+
+use clap::{Args, Subcommand, ValueEnum};
+use serde_json::Value as Json;
+
+use self::answer::Answer;
+use self::logs::LogqlFlags;
+use self::plot::{Canvas, plot};
+use self::traces::TraceqlFlags;
+use super::out;
+use crate::client::sign_in::SignIn;
+use crate::client::url::server_url;
+use crate::error::{Error, chain, io};
+use crate::moment::{Moment, now_ms, seconds};
+
+/// Steps of a range whose step is not given.
+const STEPS: f64 = 120.0;
+
+#[derive(Debug, Args)]
+pub struct QueryFlags {
+    #[command(subcommand)]
+    pub(crate) language: QueryLanguage,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum QueryLanguage {
+    /// Evaluate a PromQL expression, at one time or over a range.
+    Promql(PromqlFlags),
+    /// Show log lines, or evaluate a metric query over logs.
+    Logql(LogqlFlags),
+    /// List the traces that a search finds, or draw one as a waterfall.
+    Traceql(TraceqlFlags),
+}
+
+const PROMQL_EXAMPLES: &str = "Examples:
+  trine query promql 'sum by (job) (rate(http_requests_total[5m]))'
+  trine query promql up --time 2026-11-21T10:00:00Z --format json
+  trine query promql 'rate(http_requests_total[5m])' --start -1h            plot the last hour
+  trine query promql node_load1 --start -2d --end -1d --step 5m --format csv > load.csv
+
+A time is `now`, an age such as `-90m`, an RFC 3339 time, a date, or Unix time in seconds. Warnings go to standard error.
+Exit status: 0 if the query was answered, 1 if it failed, 2 if the command line is wrong.";
+
+#[derive(Debug, Args)]
+#[command(after_help = PROMQL_EXAMPLES)]
+pub(crate) struct PromqlFlags {
+    /// PromQL expression.
+    #[arg(allow_hyphen_values = true)]
+    pub(crate) expression: String,
+    /// Base URL of any node.
+    #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090")]
+    pub(crate) url: String,
+    #[command(flatten)]
+    pub(crate) sign_in: SignIn,
+    /// Tenant to read from [default: the tenant of requests that name none].
+    #[arg(long)]
+    pub(crate) tenant: Option<String>,
+    /// Evaluation time [default: now].
+    #[arg(long, allow_hyphen_values = true, conflicts_with_all = ["start", "end", "step"])]
+    pub(crate) time: Option<Moment>,
+    /// Start of a range query.
+    #[arg(long, allow_hyphen_values = true)]
+    pub(crate) start: Option<Moment>,
+    /// End of a range query [default: now].
+    #[arg(long, allow_hyphen_values = true, requires = "start")]
+    pub(crate) end: Option<Moment>,
+    /// Step of a range query, in seconds or as 1m30s [default: 1/120 of the range, but at least 1s].
+    #[arg(long, requires = "start", value_parser = seconds)]
+    pub(crate) step: Option<f64>,
+    /// Output format [default: a plot for a range query at a terminal, otherwise a table].
+    #[arg(long, value_enum)]
+    pub(crate) format: Option<QueryFormat>,
+    /// Fail unless every shard answers.
+    #[arg(long)]
+    pub(crate) strict: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum QueryFormat {
+    Table,
+    Plot,
+    Json,
+    Csv,
+}
+
+/// The node and tenant to read from.
+#[derive(Debug, Args)]
+pub(crate) struct LogsNode {
+    /// Base URL of any node.
+    #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090")]
+    pub(crate) url: String,
+    #[command(flatten)]
+    pub(crate) sign_in: SignIn,
+    /// Tenant to read from [default: the tenant of requests that name none].
+    #[arg(long)]
+    pub(crate) tenant: Option<String>,
+}
+
+pub fn run(flags: &QueryFlags) -> Result<(), Error> {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
+    match &flags.language {
+        QueryLanguage::Promql(flags) => runtime.block_on(promql(flags)),
+        QueryLanguage::Logql(flags) => runtime.block_on(logs::run(flags)),
+        QueryLanguage::Traceql(flags) => runtime.block_on(traces::run(flags)),
+    }
+}
+
+async fn promql(flags: &PromqlFlags) -> Result<(), Error> {
+    let (path, form) = form(flags, now_ms())?;
+    let asker =
+        Asker { url: &flags.url, sign_in: &flags.sign_in, tenant: flags.tenant.as_deref(), strict: flags.strict };
+    let reply = asker.ask(path, &form).await?;
+    reply.tell()?;
+    if reply.is_empty() {
+        out::note(nothing::reason(flags).await)?;
+    }
+    show(&reply, flags.format, flags.start.is_some())
+}
+
+/// Prints the series of a reply.
+fn show(reply: &Reply, format: Option<QueryFormat>, is_range: bool) -> Result<(), Error> {
+    let format =
+        format.unwrap_or(if is_range && stdout().is_terminal() { QueryFormat::Plot } else { QueryFormat::Table });
+    match format {
+        QueryFormat::Json => out::line(format_args!("{:#}", reply.json)),
+        QueryFormat::Csv => out::print(table::csv(&reply.answer()?)),
+        // A table of no rows looks like a fault.
+        QueryFormat::Table | QueryFormat::Plot if reply.is_empty() => Ok(()),
+        QueryFormat::Table => out::print(table::table(&reply.answer()?)),
+        QueryFormat::Plot => out::print(plot(&reply.answer()?, &Canvas::of_terminal())),
+    }
+}
+
+/// A successful reply.
+struct Reply {
+    json: Json,
+    /// Shards that answered of all, as the node says it, unless all did.
+    partial: Option<String>,
+}
+
+impl Reply {
+    fn is_empty(&self) -> bool {
+        self.json["data"]["result"].as_array().is_some_and(Vec::is_empty)
+    }
+
+    fn answer(&self) -> Result<Answer, Error> {
+        Answer::of(&self.json["data"]).ok_or_else(|| Error::Query("the answer has an unknown form".into()))
+    }
+
+    /// Says what the node has to say about the answer.
+    fn tell(&self) -> Result<(), Error> {
+        let mut lines = String::new();
+        if let Some(partial) = &self.partial {
+            lines.push_str(&format!("warning: only {partial} shards answered, so the result is incomplete\n"));
+        }
+        for (word, key) in [("warning", "warnings"), ("info", "infos")] {
+            for text in self.json[key].as_array().into_iter().flatten().filter_map(Json::as_str) {
+                lines.push_str(&format!("{word}: {text}\n"));
+            }
+        }
+        stderr().write_all(lines.as_bytes()).map_err(io("write to standard error"))
+    }
+}
+
+/// The node to ask, and for whom.
+struct Asker<'a> {
+    url: &'a str,
+    sign_in: &'a SignIn,
+    tenant: Option<&'a str>,
+    strict: bool,
+}
+
+impl Asker<'_> {
+    async fn ask(&self, path: &str, form: &[(&str, String)]) -> Result<Reply, Error> {
+        let url = server_url(self.url).map_err(Error::Query)?.as_str().trim_end_matches('/').to_owned();
+        let client = self.sign_in.client(reqwest::Client::builder().no_proxy()).map_err(Error::Query)?;
+        let mut request =
+            client.post(format!("{url}{path}")).form(form).header(lines::CATEGORIZE.0, lines::CATEGORIZE.1);
+        if let Some(tenant) = self.tenant {
+            request = request.header("x-scope-orgid", tenant);
+        }
+        if self.strict {
+            request = request.header("x-trine-strict", "true");
+        }
+        let unreachable = |e: reqwest::Error| {
+            Error::Query(format!("no answer from {url}: {}; use --url to give a node's address", chain(&e)))
+        };
+        let reply = request.send().await.map_err(unreachable)?;
+        let status = reply.status();
+        let completeness = reply.headers().get("x-trine-completeness").and_then(|v| v.to_str().ok()).map(str::to_owned);
+        let body = reply.text().await.map_err(unreachable)?;
+        let Ok(json) = serde_json::from_str::<Json>(&body) else {
+            return Err(Error::Query(format!("{url} answered {status}: {}", body.trim())));
+        };
+        if !status.is_success() || json["status"] != "success" {
+            let text = json["error"].as_str().unwrap_or(&body);
+            return Err(Error::Query(format!("{}: {text}", json["errorType"].as_str().unwrap_or(status.as_str()))));
+        }
+        let is_partial = |c: &String| c.split_once('/').is_some_and(|(answered, all)| answered != all);
+        Ok(Reply { json, partial: completeness.filter(is_partial) })
+    }
+}
+
+type Form = Vec<(&'static str, String)>;
+
+/// Path and form of the request.
+fn form(flags: &PromqlFlags, now_ms: i64) -> Result<(&'static str, Form), Error> {
+    let text = |ms: i64| format!("{:.3}", ms as f64 / 1000.0);
+    let query = ("query", flags.expression.clone());
+    let Some(start) = flags.start else {
+        let time = flags.time.unwrap_or(Moment::Ago(0)).resolve(now_ms);
+        return Ok(("/api/v1/query", vec![query, ("time", text(time))]));
+    };
+    let (start, end) = (start.resolve(now_ms), flags.end.unwrap_or(Moment::Ago(0)).resolve(now_ms));
+    if end < start {
+        return Err(Error::Query("--end is before --start".into()));
+    }
+    let step = flags.step.unwrap_or_else(|| (end.saturating_sub(start) as f64 / 1000.0 / STEPS).ceil().max(1.0));
+    let form = vec![query, ("start", text(start)), ("end", text(end)), ("step", step.to_string())];
+    Ok(("/api/v1/query_range", form))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, FromArgMatches};
+
+    use super::*;
+
+    fn flags(args: &[&str]) -> Result<PromqlFlags, clap::Error> {
+        let command = PromqlFlags::augment_args(Command::new("promql").no_binary_name(true));
+        PromqlFlags::from_arg_matches(&command.try_get_matches_from(args)?)
+    }
+
+    #[test]
+    fn a_range_has_a_step_that_fits() {
+        let form_of = |args: &[&str]| form(&flags(args).unwrap(), 1_763_719_200_000).unwrap();
+        let (path, asked) = form_of(&["up", "--start", "-1h"]);
+        assert_eq!(path, "/api/v1/query_range");
+        let texts: Vec<String> = asked.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        assert_eq!(texts, ["query=up", "start=1763715600.000", "end=1763719200.000", "step=30"]);
+        assert_eq!(form_of(&["up", "--start", "-5s"]).1[3].1, "1");
+        assert_eq!(form_of(&["up", "--start", "-1h", "--step", "1m30s"]).1[3].1, "90");
+        assert_eq!(form_of(&["up"]).1[1].1, "1763719200.000");
+        let (_, negative) = form_of(&["-up / 0", "--start", "-1h"]);
+        assert_eq!((negative[0].1.as_str(), negative.len()), ("-up / 0", 4));
+        assert!(form(&flags(&["up", "--start", "-1h", "--end", "-2h"]).unwrap(), 0).is_err());
+    }
+
+    #[test]
+    fn flags_that_contradict_are_usage_errors() {
+        for args in [
+            &["up", "--time", "now", "--start", "-1h"][..],
+            &["up", "--end", "now"],
+            &["up", "--step", "15s"],
+            &["up", "--start", "yesterday"],
+            &["up", "--format", "xml"],
+            &[],
+        ] {
+            assert_eq!(flags(args).unwrap_err().exit_code(), 2, "{args:?}");
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! `trine query logql`: log lines, or the series of a metric query.
+use clap::Args;
+use trine_query::logql::ast::Expr;
+use trine_query::{dotted, logql};
+
+use super::lines::{self, Line};
+use super::{Asker, STEPS, nothing, show};
+use crate::error::Error;
+use crate::moment::{Moment, now_ms, seconds};
+use crate::out;
+use crate::query::{LogsNode, QueryFormat};
+
+const LOGQL_EXAMPLES: &str = r#"Examples:
+  trine query logql '{app="shop"} |= "timeout"'                    the newest 100 lines of the last hour
+  trine query logql '{app="shop"}' --start -1d --format plot       their number over time, by level
+  trine query logql 'sum by (pod) (rate({app="shop"}[5m]))'
+
+A time is `now`, an age such as `-90m`, an RFC 3339 time, a date, or Unix time in seconds. Warnings go to standard error."#;
+
+#[derive(Debug, Args)]
+#[command(after_help = LOGQL_EXAMPLES)]
+pub(crate) struct LogqlFlags {
+    /// Log query or metric query.
+    pub(crate) query: String,
+    #[command(flatten)]
+    pub(crate) node: LogsNode,
+    /// Start of the range.
+    #[arg(long, allow_hyphen_values = true, default_value = "-1h")]
+    pub(crate) start: Moment,
+    /// End of the range [default: now].
+    #[arg(long, allow_hyphen_values = true)]
+    pub(crate) end: Option<Moment>,
+    /// Step of a metric query or a plot, in seconds or as 1m30s [default: 1/120 of the range, but at least 1s].
+    #[arg(long, value_parser = seconds)]
+    pub(crate) step: Option<f64>,
+    /// Number of lines to show.
+    #[arg(long, default_value_t = 100)]
+    pub(crate) limit: usize,
+    /// Show the oldest lines of the range instead of the newest.
+    #[arg(long)]
+    pub(crate) oldest: bool,
+    /// Output format [default: a plot for a metric query at a terminal, otherwise a table].
+    #[arg(long, value_enum)]
+    pub(crate) format: Option<QueryFormat>,
+    /// Fail unless every shard answers.
+    #[arg(long)]
+    pub(crate) strict: bool,
+}
+
+pub(super) async fn run(flags: &LogqlFlags) -> Result<(), Error> {
+    let parsed = logql::parse(&flags.query).map_err(|error| dotted::of_query(error, &flags.query));
+    let is_log = matches!(parsed.map_err(|error| Error::Query(error.to_string()))?, Expr::Log(_));
+    let now_ms = now_ms();
+    // The end is not a part of the range, and `now` must include this millisecond.
+    let (start_ms, end_ms) = (flags.start.resolve(now_ms), flags.end.map_or(now_ms + 1, |end| end.resolve(now_ms)));
+    if end_ms < start_ms {
+        return Err(Error::Query("--end is before --start".into()));
+    }
+    let step_s =
+        flags.step.unwrap_or_else(|| (end_ms.saturating_sub(start_ms) as f64 / 1000.0 / STEPS).ceil().max(1.0));
+    let is_volume = is_log && flags.format == Some(QueryFormat::Plot);
+    let query = match is_volume {
+        true => format!("sum by (detected_level) (count_over_time({}\n[{}ms]))", flags.query, (step_s * 1000.0).ceil()),
+        false => flags.query.clone(),
+    };
+    let form = [
+        ("query", query),
+        ("start", format!("{start_ms}000000")),
+        ("end", format!("{end_ms}000000")),
+        ("step", step_s.to_string()),
+        ("limit", flags.limit.to_string()),
+        ("direction", if flags.oldest { "forward" } else { "backward" }.to_owned()),
+    ];
+    let node = &flags.node;
+    let asker = Asker { url: &node.url, sign_in: &node.sign_in, tenant: node.tenant.as_deref(), strict: flags.strict };
+    let reply = asker.ask("/loki/api/v1/query_range", &form).await?;
+    reply.tell()?;
+    if reply.is_empty() {
+        out::note(nothing::in_range(node, "lines", |tenant| tenant.lines).await)?;
+    }
+    match flags.format {
+        Some(QueryFormat::Csv) if is_log => Err(Error::Query("--format csv is for metric queries; use json".into())),
+        None | Some(QueryFormat::Table) if is_log => {
+            let mut found = Line::all_of(&reply.json["data"]["result"]);
+            found.sort_by_key(|line| line.time_ns);
+            out::print(lines::table(&found))?;
+            if found.len() == flags.limit {
+                out::note(format_args!("there may be more than these {} lines; raise --limit", flags.limit))?;
+            }
+            Ok(())
+        }
+        format => show(&reply, format, true),
+    }
+}

@@ -1,0 +1,78 @@
+//! Parts that `trine export` and `trine import` share: the progress bar, the saved position, and remote write 2.0.
+pub(crate) mod bar;
+pub(crate) mod checkpoint;
+pub(crate) mod remote_write;
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde::{Deserialize, Serialize};
+
+use crate::moment::utc;
+
+/// Flags for work that continues after an interruption.
+#[derive(Debug, Args)]
+pub(crate) struct Resume {
+    /// Start from the beginning, even if the same command was interrupted before.
+    #[arg(long)]
+    pub(crate) restart: bool,
+    /// File that keeps the position of unfinished work [default: beside the output, or else in ~/.local/state/trine].
+    #[arg(long, value_name = "FILE")]
+    pub(crate) progress_file: Option<PathBuf>,
+}
+
+/// First and last time, both included, in Unix ms.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Range {
+    pub(crate) start_ms: i64,
+    pub(crate) end_ms: i64,
+}
+
+/// Length below which a range is not split.
+const WINDOW_MS_MIN: i64 = 60_000;
+
+impl Range {
+    /// Its two halves, unless it is short.
+    pub(crate) fn halves(self) -> Option<[Self; 2]> {
+        let span = self.end_ms.saturating_sub(self.start_ms);
+        let middle = self.start_ms.saturating_add(span / 2);
+        (span >= 2 * WINDOW_MS_MIN)
+            .then_some([Self { end_ms: middle, ..self }, Self { start_ms: middle.saturating_add(1), ..self }])
+    }
+
+    /// The times that both ranges have.
+    pub(crate) fn overlap(self, other: Self) -> Option<Self> {
+        let (start_ms, end_ms) = (self.start_ms.max(other.start_ms), self.end_ms.min(other.end_ms));
+        (start_ms <= end_ms).then_some(Self { start_ms, end_ms })
+    }
+
+    /// Share of the range that lies before a time, from 0 to 1.
+    pub(crate) fn share_before(self, time_ms: i64) -> f64 {
+        ((time_ms as f64 - self.start_ms as f64) / (self.end_ms as f64 - self.start_ms as f64 + 1.0)).clamp(0.0, 1.0)
+    }
+}
+
+/// A time as messages show it.
+pub(crate) fn time_text(time_ms: i64) -> String {
+    utc(time_ms, "%Y-%m-%dT%H:%M:%SZ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn windows_split_without_a_gap() {
+        let range = Range { start_ms: 0, end_ms: 600_000 };
+        let [a, b] = range.halves().unwrap();
+        assert_eq!((a.start_ms, a.end_ms + 1, b.end_ms), (0, b.start_ms, 600_000));
+        assert_eq!(Range { start_ms: 5, end_ms: 60_000 }.halves(), None);
+        assert!(Range { start_ms: i64::MIN, end_ms: i64::MAX }.halves().is_some());
+    }
+
+    #[test]
+    fn shares_stay_between_nothing_and_all() {
+        let range = Range { start_ms: 100, end_ms: 199 };
+        assert_eq!([0, 100, 125, 200, i64::MAX].map(|time_ms| range.share_before(time_ms)), [0.0, 0.0, 0.25, 1.0, 1.0]);
+    }
+}
