@@ -7,6 +7,7 @@ mod check;
 mod directory;
 pub mod discovery;
 mod environment;
+mod faulty;
 mod files;
 mod foreign;
 mod global;

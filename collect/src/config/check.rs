@@ -20,12 +20,14 @@ const TIMEOUT: Duration = Duration(10_000);
 pub(super) struct Checker<'f> {
     /// Lines of fields that could not be read. Sections with such a line are not checked: they are not what the user wrote.
     unread: &'f [u64],
+    /// Whether an error in a source of Docker or Consul is one of the file, and not only of its job.
+    is_strict: bool,
     errors: Vec<yaml::Error>,
 }
 
 impl<'f> Checker<'f> {
     pub(super) fn new(unread: &'f [u64]) -> Self {
-        Self { unread, errors: Vec::new() }
+        Self { unread, is_strict: false, errors: Vec::new() }
     }
 
     pub(super) fn into_errors(self) -> Vec<yaml::Error> {
@@ -127,7 +129,7 @@ impl<'f> Checker<'f> {
     }
 
     fn discovery(&mut self, sources: &mut Discovery, has_rules: bool, names: NameScheme) {
-        let sources = &mut sources.supported;
+        let Discovery { supported: sources, fault, .. } = sources;
         for group in &sources.static_configs {
             self.note(group.place, discovery::check_static(group, has_rules, names));
         }
@@ -143,18 +145,23 @@ impl<'f> Checker<'f> {
         for source in &mut sources.kubernetes_sd_configs {
             self.note(source.place, discovery::settle_kubernetes(source));
         }
-        for source in &mut sources.docker_sd_configs {
-            self.note(source.place, discovery::settle_docker(source));
-        }
-        for source in &mut sources.consul_sd_configs {
-            self.note(source.place, discovery::settle_consul(source));
+        let docker =
+            sources.docker_sd_configs.iter_mut().map(|one| ("docker", one.place, discovery::settle_docker(one)));
+        let consul =
+            sources.consul_sd_configs.iter_mut().map(|one| ("consul", one.place, discovery::settle_consul(one)));
+        for (kind, place, result) in docker.chain(consul) {
+            if self.is_strict {
+                self.note(place, result);
+            } else if let Err(why) = result {
+                fault.get_or_insert_with(|| format!("error in {kind}_sd_configs: {why}"));
+            }
         }
     }
 }
 
 /// Checks the sources and rules of a job that reads logs, and gives their settings their values.
 pub fn settle_log_job(sources: &mut Discovery, rules: &mut [Rule]) -> Vec<yaml::Error> {
-    let mut checker = Checker::new(&[]);
+    let mut checker = Checker { is_strict: true, ..Checker::new(&[]) };
     // The address of such a target is never called, so it may be any text.
     checker.discovery(sources, true, NameScheme::Utf8);
     checker.rules(rules, NameScheme::Utf8);

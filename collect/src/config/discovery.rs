@@ -11,6 +11,9 @@ pub use self::api::{ApiAddress, ConsulSdConfig, DockerFilter, DockerSdConfig};
 use super::{Duration, HttpClientConfig, Place};
 use crate::section::{Field, Section, empty};
 
+/// Start of the name that the loader gives a field with an error. With eight digits it is as long as the field's own.
+pub(super) const SKIPPED_PREFIX: &str = "(skipped)";
+
 /// Kinds of discovery that Prometheus has and Trine does not.
 const UNSUPPORTED: [&str; 30] = [
     "aws_sd_configs",
@@ -74,6 +77,9 @@ pub struct Discovery {
     /// Kinds of the other sources, such as `ec2`. Their settings are not kept.
     #[serde(skip)]
     pub unsupported: Vec<String>,
+    /// Error in a source of Docker or Consul. It stops only this job, and not the file.
+    #[serde(skip)]
+    pub fault: Option<String>,
 }
 
 impl Discovery {
@@ -83,6 +89,7 @@ impl Discovery {
         let known = "static, file, http, dns, kubernetes, docker and consul";
         (!kinds.is_empty())
             .then(|| format!("service discovery of kind {kinds} is not supported, only {known}"))
+            .or_else(|| self.fault.clone())
             .or_else(|| self.docker_sd_configs.iter().find_map(DockerSdConfig::reason))
             .or_else(|| self.consul_sd_configs.iter().find_map(ConsulSdConfig::reason))
     }
@@ -114,11 +121,14 @@ impl Section for Discovery {
     }
 
     fn read_field<'de, A: MapAccess<'de>>(&mut self, name: &str, map: &mut A) -> Result<bool, A::Error> {
-        if !UNSUPPORTED.contains(&name) {
+        if name.starts_with(SKIPPED_PREFIX) {
+            self.fault = Some(name.to_owned());
+        } else if UNSUPPORTED.contains(&name) {
+            self.unsupported.push(name.trim_end_matches("_sd_configs").to_owned());
+        } else {
             return self.supported.read_field(name, map);
         }
         map.next_value::<IgnoredAny>()?;
-        self.unsupported.push(name.trim_end_matches("_sd_configs").to_owned());
         Ok(true)
     }
 

@@ -11,6 +11,7 @@ use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
 use trine_store::model::signal::key_hash;
 
 use super::check::Checker;
+use super::faulty::{self, Sources};
 use super::foreign::misplaced_file;
 use super::{PrometheusConfig, ScrapeFile, environment, foreign_file};
 
@@ -133,7 +134,10 @@ struct Loader {
 impl Loader {
     fn config(&mut self, path: &Path) -> PrometheusConfig {
         let directory = path.parent().unwrap_or(Path::new(""));
-        let (mut config, unread) = self.document::<PrometheusConfig>(path);
+        let (mut config, unread) = self.document::<PrometheusConfig>(path, |config| {
+            let alertmanagers = config.alerting.alertmanagers.iter_mut().map(|section| &mut section.discovery);
+            config.scrape_configs.iter_mut().map(|job| &mut job.discovery).chain(alertmanagers).collect()
+        });
         let mut jobs = BTreeMap::new();
         self.note(path, settle(&mut config, &unread, &path.display().to_string(), &mut jobs));
         self.expand_labels(&mut config);
@@ -143,7 +147,9 @@ impl Loader {
         }
         self.notices.extend(config.ignored_sections());
         for path in self.matches(&config.scrape_config_files) {
-            let (mut file, unread) = self.document::<ScrapeFile>(&path);
+            let (mut file, unread) = self.document::<ScrapeFile>(&path, |file| {
+                file.scrape_configs.iter_mut().map(|job| &mut job.discovery).collect()
+            });
             let mut checker = Checker::new(&unread);
             let name = path.display().to_string();
             checker.settle_jobs(&mut file.scrape_configs, &config.global, &name, &mut jobs);
@@ -168,9 +174,12 @@ impl Loader {
     }
 
     /// Reads a document, and gives the lines of the fields that it could not read.
-    fn document<T: DeserializeOwned + Default>(&mut self, path: &Path) -> (T, Vec<u64>) {
+    fn document<T: DeserializeOwned + Default>(&mut self, path: &Path, sources: Sources<T>) -> (T, Vec<u64>) {
         let Some(text) = self.text(path) else { return (T::default(), vec![0]) };
         let (document, errors) = yaml::read_all::<T>(&text);
+        if let Some(document) = errors.first().and_then(|_| faulty::read_around(&text, sources)) {
+            return (document, Vec::new());
+        }
         let lines = lines(&errors);
         let foreign = errors.first().and_then(|_| foreign_file(&text).or_else(|| misplaced_file(&text)));
         self.note(path, foreign.map_or(errors, |error| vec![error]));

@@ -134,14 +134,16 @@ fn sources_of_docker_and_consul_are_checked_for_jobs_and_alertmanagers() {
         ]
     };
     for (sources, words) in [
-        ("docker_sd_configs: [{port: 1}]", "host missing"),
+        ("docker_sd_configs: [{port: 1}]", "error in docker_sd_configs: host missing"),
+        ("docker_sd_configs: [{hots: h}]", "did you mean \"host\""),
+        ("'consul_sd_configs': {server: h}", "expected a list"),
         ("consul_sd_configs: [{server: ' '}]", "requires a server address"),
         ("consul_sd_configs: [{server: h, username: a, basic_auth: {username: b}}]", "password and basic auth"),
         ("consul_sd_configs: [{server: h, token: a, authorization: {credentials: b}}]", "token, authorization, or"),
     ] {
         for text in files(sources) {
-            let error = loaded(&text).map(drop).unwrap_err().to_string();
-            assert!(error.contains(words), "{text}: {error}");
+            let (_, reason) = loaded(&text).unwrap().unsupported.remove(0);
+            assert!(reason.contains(words), "{text}: {reason}");
         }
     }
     // Prometheus loads this file, so only the one job must not run.
@@ -152,6 +154,26 @@ fn sources_of_docker_and_consul_are_checked_for_jobs_and_alertmanagers() {
         let shown = config(&text).to_yaml().unwrap();
         assert!(shown.contains("basic_auth") && !shown.contains("sesame"), "{shown}");
     }
+}
+
+#[test]
+fn an_error_in_a_source_of_docker_or_consul_stops_only_its_job() {
+    let text = "scrape_configs:
+- job_name: a
+  consul_sd_configs: &consul_sd_configs
+  - server: &server h
+    # docker_sd_configs:
+    refresh_interval: soon
+- job_name: 'docker_sd_configs: b'
+  consul_sd_configs: [{server: *server, datacenter: 1.10}]
+- {job_name: c, consul_sd_configs: *consul_sd_configs}
+";
+    let Loaded { config, unsupported, .. } = loaded(text).unwrap();
+    assert_eq!(unsupported.iter().map(|(job, _)| job).collect::<Vec<_>>(), ["a", "c"]);
+    assert!(unsupported[0].1.starts_with("error in consul_sd_configs: line 6"), "{unsupported:?}");
+    let good = &config.scrape_configs[1];
+    assert_eq!([&good.job_name, &good.discovery.consul_sd_configs[0].datacenter], ["docker_sd_configs: b", "1.10"]);
+    assert!(loaded(&format!("{text}globe: 1")).is_err());
 }
 
 #[test]
