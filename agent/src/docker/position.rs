@@ -10,11 +10,16 @@
 //!   5  ..  protobuf message `Position`
 //! ```
 use prost::Message;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::decoder::Line;
 
 const HEADER: &[u8; 5] = b"TRAD\x01";
 const SECOND_NS: i64 = 1_000_000_000;
+/// Lines with one time whose texts are compared. Further ones are only counted.
+const HASHES_MAX: usize = 1024;
+/// Hash of a line whose pieces have several times, because an answer may begin within such a line.
+const ANY_TEXT: u32 = 0;
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Position {
@@ -40,7 +45,7 @@ pub(super) struct Position {
 }
 
 /// The last line of a stream.
-#[derive(Clone, Copy, PartialEq, Message)]
+#[derive(Clone, PartialEq, Message)]
 struct Mark {
     #[prost(sfixed64, tag = "1")]
     time_ns: i64,
@@ -50,22 +55,54 @@ struct Mark {
     /// The latest time of all lines. It is later than `time_ns` after the clock was set back.
     #[prost(sfixed64, tag = "3")]
     latest_ns: i64,
+    /// Hashes of the first of the `count` lines.
+    #[prost(fixed32, repeated, tag = "4")]
+    hashes: Vec<u32>,
+}
+
+impl Mark {
+    fn add(&mut self, time_ns: i64, hash: u32) {
+        let before = if self.time_ns == time_ns { self.count } else { 0 };
+        self.hashes.truncate(before as usize);
+        if self.hashes.len() as u64 == before && self.hashes.len() < HASHES_MAX {
+            self.hashes.push(hash);
+        }
+        self.count = before.saturating_add(1);
+        self.time_ns = time_ns;
+        self.latest_ns = self.latest_ns.max(time_ns);
+    }
+}
+
+fn hash(line: &Line<'_>) -> u32 {
+    if line.time_ns == line.end_ns { (xxh3_64(line.text) as u32).max(1) } else { ANY_TEXT }
 }
 
 /// Progress of one answer through the lines that are known.
 #[derive(Debug)]
 pub(super) struct Replay {
-    /// The marks at the start. Their counts fall to 0.
-    marks: [Mark; 2],
-    /// Set for a stream whose known lines may still come.
-    is_behind: [bool; 2],
+    streams: [Awaited; 2],
     /// Set while the answer has had no line, although the log once had some.
     awaits_known: bool,
+}
+
+/// The known lines of one stream in an answer.
+#[derive(Debug)]
+struct Awaited {
+    /// Lines with the time of the mark that have come.
+    seen: u64,
+    /// Such lines that are still to come.
+    missing: u64,
+    /// Set while known lines may still come.
+    is_behind: bool,
+    /// Whether the answer begins early enough for all lines with the time of the mark.
+    can_compare: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Known,
+    /// The line equals several known ones, and a rotation has removed some of them. New lines may pass for the others.
+    Unsure,
     New,
     /// The line is new, and Docker no longer has the known ones before it.
     AfterGap,
@@ -75,8 +112,8 @@ impl Position {
     /// The position before the first line of a Unix second, as Promtail keeps it.
     pub(super) fn before_second(second: u64) -> Self {
         let since_ns = i64::try_from(second).unwrap_or(0).saturating_mul(SECOND_NS);
-        let mark = Mark { time_ns: 0, count: 0, latest_ns: (since_ns - 1).max(0) };
-        Self { since_ns, stdout: mark, stderr: mark, ..Self::default() }
+        let mark = Mark { latest_ns: (since_ns - 1).max(0), ..Mark::default() };
+        Self { since_ns, stdout: mark.clone(), stderr: mark, ..Self::default() }
     }
 
     /// The parameter `since`. It is a second early, because Docker may store the lines of two streams out of order.
@@ -86,35 +123,55 @@ impl Position {
 
     /// Time of the newest line that is read.
     pub(super) fn time_ns(&self) -> Option<i64> {
-        [self.stdout, self.stderr].iter().filter(|mark| mark.count > 0).map(|mark| mark.time_ns).max()
+        [&self.stdout, &self.stderr].iter().filter(|mark| mark.count > 0).map(|mark| mark.time_ns).max()
     }
 
     /// Begins an answer from [`Self::since_seconds`] on.
     pub(super) fn replay(&self) -> Replay {
-        let marks = [self.stdout, self.stderr];
-        Replay { marks, is_behind: marks.map(|mark| mark.latest_ns > 0), awaits_known: self.time_ns().is_some() }
+        let streams = [&self.stdout, &self.stderr].map(|mark| Awaited {
+            seen: 0,
+            missing: mark.count,
+            is_behind: mark.latest_ns > 0,
+            can_compare: mark.time_ns / SECOND_NS >= self.since_seconds(),
+        });
+        Replay { streams, awaits_known: self.time_ns().is_some() }
     }
 
     /// Judges the next line of an answer, and moves behind it if it is new.
     pub(super) fn advance(&mut self, replay: &mut Replay, line: &Line<'_>) -> Verdict {
         let is_first = std::mem::take(&mut replay.awaits_known);
-        let known = &mut replay.marks[line.stream];
-        if known.count > 0 && line.end_ns == known.time_ns {
-            known.count -= 1;
-            replay.is_behind[line.stream] &= known.count > 0;
+        let mark = if line.stream == 0 { &mut self.stdout } else { &mut self.stderr };
+        let Awaited { seen, missing, is_behind, can_compare } = &mut replay.streams[line.stream];
+        let hash = hash(line);
+        if *missing > 0 && line.end_ns == mark.time_ns {
+            let fits = |known: &u32| !*can_compare || *known == ANY_TEXT || *known == hash;
+            // A rotation may have removed the first lines with this time.
+            let removed = match mark.hashes.get(*seen as usize) {
+                Some(next) if !fits(next) => mark.hashes.iter().position(fits).filter(|_| *seen == 0),
+                _ => Some(0),
+            };
+            if let Some(removed) = removed {
+                let is_unsure = removed > 0 && mark.hashes[removed + 1..].iter().any(fits);
+                mark.hashes.drain(..removed);
+                mark.count = mark.count.saturating_sub(removed as u64);
+                *seen += 1;
+                *missing = mark.count.saturating_sub(*seen);
+                *is_behind &= *missing > 0;
+                return if is_unsure { Verdict::Unsure } else { Verdict::Known };
+            }
+        } else if *is_behind && line.end_ns <= mark.latest_ns {
             return Verdict::Known;
         }
-        if replay.is_behind[line.stream] && line.end_ns <= known.latest_ns {
-            return Verdict::Known;
+        // A known line without a line feed may still be open. It then holds `since_ns` back.
+        let mut has_gap = is_first && line.since_ns > self.since_ns;
+        if std::mem::take(missing) > 0 && *can_compare {
+            // Docker no longer has the other known lines, so those that were left out may have been new.
+            has_gap |= *seen > 0 || is_first && line.end_ns == mark.time_ns;
+            mark.count = *seen;
         }
         // Docker keeps the order of its log, so the other stream has passed its known lines, too.
-        replay.is_behind = [false; 2];
-        let mark = if line.stream == 0 { &mut self.stdout } else { &mut self.stderr };
-        mark.count = if mark.time_ns == line.end_ns { mark.count.saturating_add(1) } else { 1 };
-        mark.time_ns = line.end_ns;
-        mark.latest_ns = mark.latest_ns.max(line.end_ns);
-        // A known line without a line feed may still be open. It then holds `since_ns` back.
-        let has_gap = is_first && line.since_ns > self.since_ns;
+        replay.streams.iter_mut().for_each(|stream| stream.is_behind = false);
+        mark.add(line.end_ns, hash);
         self.since_ns = line.since_ns;
         self.is_whole = false;
         if has_gap { Verdict::AfterGap } else { Verdict::New }
@@ -150,6 +207,7 @@ mod tests {
         for (kind, second, text) in log.iter().skip_while(|logged| logged.1 < since) {
             let mut take = |line: Line<'_>| match position.advance(&mut replay, &line) {
                 Verdict::Known => {}
+                Verdict::Unsure => lines.push("unsure".to_owned()),
                 Verdict::New => lines.push(String::from_utf8_lossy(line.text).into_owned()),
                 Verdict::AfterGap => lines.push("gap".to_owned()),
             };
@@ -183,18 +241,42 @@ mod tests {
     }
 
     #[test]
+    fn a_rotation_among_lines_of_one_time_skips_none_without_a_loss() {
+        let log = |texts: &str| texts.chars().map(|text| (1, 5, format!("{text}\n"))).collect::<Vec<Logged>>();
+        // The word `gap` stands for the first new line.
+        for (known, rotated, expected) in [
+            ("abc", "abcd", "d"),
+            ("aaa", "aaaa", "a"),
+            ("abc", "bcde", "d e"),
+            ("abc", "cab", "a b"),
+            ("abc", "ef", "gap f"),
+            ("aaa", "aabc", "gap c"),
+            ("abb", "bbc", "unsure c"),
+        ] {
+            let mut position = Position::default();
+            read(&mut position, &log(known));
+            assert_eq!(read(&mut position, &log(rotated)).join(" "), expected, "{known} {rotated}");
+            assert_eq!(read(&mut position, &log(&format!("{rotated}z"))), ["z"], "{known} {rotated}");
+        }
+        let many: Vec<Logged> = (0..=2 * HASHES_MAX).map(|number| (1, 5, format!("{number}\n"))).collect();
+        let mut position = Position::default();
+        read(&mut position, &many[..2 * HASHES_MAX]);
+        assert_eq!(read(&mut position, &many[100..]), [(2 * HASHES_MAX).to_string()]);
+    }
+
+    #[test]
     fn a_checkpoint_of_version_1_keeps_its_bytes() {
         let position = Position {
             since_ns: 1,
-            stdout: Mark { time_ns: 2, count: 3, latest_ns: 4 },
+            stdout: Mark { time_ns: 2, count: 3, latest_ns: 4, hashes: vec![6] },
             stderr: Mark::default(),
             finished_ns: Some(5),
             is_whole: true,
             name: "web".to_owned(),
             stages: b"held".to_vec(),
         };
-        let bytes = b"TRAD\x01\x09\x01\0\0\0\0\0\0\0\x12\x14\x09\x02\0\0\0\0\0\0\0\x10\x03\x19\x04\0\0\0\0\0\0\0\x1a\0\
-                      \x21\x05\0\0\0\0\0\0\0\x28\x01\x32\x03web\x3a\x04held";
+        let bytes = b"TRAD\x01\x09\x01\0\0\0\0\0\0\0\x12\x1a\x09\x02\0\0\0\0\0\0\0\x10\x03\x19\x04\0\0\0\0\0\0\0\
+                      \x22\x04\x06\0\0\0\x1a\0\x21\x05\0\0\0\0\0\0\0\x28\x01\x32\x03web\x3a\x04held";
         assert_eq!(position.to_bytes(), bytes);
         assert_eq!(Position::from_bytes(bytes), Some(position));
         assert_eq!(Position::from_bytes(b"TRAD\x02"), None);

@@ -216,6 +216,11 @@ impl Reader {
         let before = self.position.time_ns();
         match self.position.advance(replay, &line) {
             Verdict::Known => return,
+            Verdict::Unsure => {
+                let cause = "Docker has rotated its log among equal lines with one time";
+                self.lane.lose(&mut self.batch, &self.container.name, before, cause);
+                return self.touch();
+            }
             Verdict::New => {}
             Verdict::AfterGap => {
                 let cause = "Docker has rotated its log beyond the position";
