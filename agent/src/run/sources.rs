@@ -71,8 +71,7 @@ impl Sources {
         for outbox in outboxes {
             let pipelines = first.take().map_or_else(|| pipelines(plan, &Registry::silent()), Ok)?;
             self.read_files(plan, &pipelines, outbox, board)?;
-            self.read_journals(plan, &pipelines, outbox, board)?;
-            self.read_containers(plan, &pipelines, outbox, board)?;
+            self.read_journals_and_containers(plan, &pipelines, outbox, board)?;
         }
         Ok(())
     }
@@ -165,7 +164,7 @@ impl Sources {
         Ok(())
     }
 
-    fn read_journals(
+    fn read_journals_and_containers(
         &mut self,
         plan: &Plan,
         pipelines: &[Pipeline],
@@ -182,16 +181,6 @@ impl Sources {
                 JournalJob { name: job.name.clone(), config, relabel: job.relabel.clone(), pipeline: pipeline.clone() };
             self.journals.push(Journal::start(own, &settings, outbox.clone(), board).map_err(failed(job))?);
         }
-        Ok(())
-    }
-
-    fn read_containers(
-        &mut self,
-        plan: &Plan,
-        pipelines: &[Pipeline],
-        outbox: &Outbox,
-        board: &StatusBoard,
-    ) -> Result<(), Error> {
         for (job, pipeline) in plan.jobs.iter().zip(pipelines).filter(|(job, _)| !job.docker.is_empty()) {
             let Job { name, docker, relabel, .. } = job.clone();
             let own = DockerJob { name, sources: docker, relabel, pipeline: pipeline.clone() };

@@ -12,6 +12,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic_prost::ProstCodec;
 
 use crate::client::{Client, enc, now_ns};
+use crate::stream::messages::{SearchRequest, SearchResponse};
 
 const MS: i64 = 1_000_000;
 const S: i64 = 1000 * MS;
@@ -109,50 +110,6 @@ fn json_of(attributes: &[KeyValue]) -> Vec<Value> {
         other => panic!("{}: {other:?}", pair.key),
     };
     attributes.iter().map(|pair| json!({"key": pair.key, "value": value(pair)})).collect()
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct SearchRequest {
-    #[prost(uint32, tag = "4")]
-    limit: u32,
-    #[prost(uint32, tag = "5")]
-    start: u32,
-    #[prost(uint32, tag = "6")]
-    end: u32,
-    #[prost(string, tag = "8")]
-    query: String,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct SearchResponse {
-    #[prost(message, repeated, tag = "1")]
-    traces: Vec<Trace>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct Trace {
-    #[prost(string, tag = "3")]
-    root_name: String,
-    #[prost(uint64, tag = "4")]
-    start_ns: u64,
-    #[prost(message, repeated, tag = "7")]
-    sets: Vec<SpanSet>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct SpanSet {
-    #[prost(message, repeated, tag = "1")]
-    spans: Vec<Span>,
-    #[prost(message, repeated, tag = "3")]
-    attributes: Vec<KeyValue>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct Span {
-    #[prost(string, tag = "2")]
-    name: String,
-    #[prost(message, repeated, tag = "5")]
-    attributes: Vec<KeyValue>,
 }
 
 /// Searches the last hour over HTTP, and checks that a streamed search ends with the same answer.

@@ -1,4 +1,6 @@
 //! Tempo's streaming service over a socket, spoken with a client of its own.
+pub(crate) mod messages;
+
 use prost::Message;
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -9,47 +11,12 @@ use tonic_prost::ProstCodec;
 use trine_api::credentials::AccessMode;
 use trine_api::server;
 
+use self::messages::{Metrics, SearchRequest, SearchResponse};
 use crate::access::table;
 use crate::client::{Client, now_ns};
 use crate::tempo::SPAN;
 
 const JSON: (&str, &str) = ("content-type", "application/json");
-
-/// tempopb.SearchRequest, as far as Grafana's health check fills it.
-#[derive(Clone, PartialEq, Message)]
-struct SearchRequest {
-    #[prost(uint32, tag = "4")]
-    limit: u32,
-    #[prost(uint32, tag = "5")]
-    start: u32,
-    #[prost(uint32, tag = "6")]
-    end: u32,
-    #[prost(string, tag = "8")]
-    query: String,
-}
-
-/// tempopb.SearchResponse with the parts that are looked at.
-#[derive(Clone, PartialEq, Message)]
-struct SearchResponse {
-    #[prost(message, repeated, tag = "1")]
-    traces: Vec<Trace>,
-    #[prost(message, optional, tag = "2")]
-    metrics: Option<Metrics>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct Trace {
-    #[prost(string, tag = "1")]
-    trace_id: String,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct Metrics {
-    #[prost(uint32, tag = "4")]
-    completed_jobs: u32,
-    #[prost(uint32, tag = "5")]
-    total_jobs: u32,
-}
 
 /// The fields that tempopb.QueryInstantRequest and QueryRangeRequest share.
 #[derive(Clone, PartialEq, Message)]
