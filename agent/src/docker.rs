@@ -7,6 +7,7 @@
 //! overseer     starts a reader for each container that may have new lines       listing: the daemon's containers
 //! reader       one container: requests, stages, batches                         lane: status, losses, checkpoints
 //! decoder      frames and pieces into lines                                     position: the lines that are new
+//! room         the memory of all readers
 //! ```
 mod decoder;
 mod lane;
@@ -14,6 +15,7 @@ mod listing;
 mod overseer;
 mod position;
 mod reader;
+mod room;
 #[cfg(test)]
 mod tests;
 
@@ -27,6 +29,7 @@ use self::decoder::Decoder;
 use self::lane::Lane;
 use self::listing::Daemon;
 use self::position::Position;
+use self::room::Room;
 use crate::files::promtail_positions::PromtailPositions;
 use crate::intake::running::Running;
 use crate::outbox::Outbox;
@@ -52,6 +55,7 @@ impl Containers {
     /// A container without a checkpoint goes on at its position in `former_positions`, the files of Promtail or Alloy.
     pub fn start(
         job: DockerJob,
+        memory_bytes: usize,
         former_positions: &[PathBuf],
         outbox: Outbox,
         board: &StatusBoard,
@@ -61,7 +65,7 @@ impl Containers {
         let daemons = sources.into_iter().map(daemon).collect::<Result<_, _>>()?;
         let lane = Lane::new(name, pipeline, PromtailPositions::load(former_positions), outbox, board);
         let (mut running, stop) = Running::new();
-        running.spawn(overseer::run(daemons, lane, stop));
+        running.spawn(overseer::run(daemons, lane, Room::new(memory_bytes), stop));
         Ok(Self(running))
     }
 

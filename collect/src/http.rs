@@ -102,6 +102,11 @@ impl HttpClient {
         })
     }
 
+    /// Limits the read buffer of each answer, for a caller with many open ones. `bytes` is 8 KiB or more.
+    pub(crate) fn limit_read_ahead(&mut self, bytes: u32) {
+        self.transport.read_ahead_bytes = Some(bytes);
+    }
+
     /// Sends a request and reads the whole answer, whatever its status.
     ///
     /// Redirects are followed, unless they would turn a request with a body into one without. The answer to such a

@@ -43,7 +43,7 @@ impl Budget {
         self.sixteenths(2, lanes)
     }
 
-    /// Memory of each of `listeners` for syslog, pushes and OTLP.
+    /// Memory of each of `listeners` for syslog, pushes, OTLP and Docker's API.
     pub fn listener_bytes(self, listeners: usize) -> usize {
         self.sixteenths(3, listeners)
     }

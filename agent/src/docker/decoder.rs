@@ -24,6 +24,8 @@ const STAMP_BYTES: usize = 31;
 const STAMP_BYTES_MAX: usize = 36;
 /// The clock of a daemon on another host may be this far ahead.
 const CLOCK_LEAD_NS_MAX: i64 = 5_000_000_000;
+/// Buffer that a stream keeps between two lines.
+const SPARE_BYTES: usize = 2 << 10;
 const HEADER_BYTES: usize = 8;
 /// Bytes of the daemon's error that are shown.
 const ERROR_BYTES_MAX: usize = 512;
@@ -127,6 +129,11 @@ impl Decoder {
     /// Whether a line has begun and not ended.
     pub(super) fn has_open_line(&self) -> bool {
         self.streams.iter().any(|joiner| joiner.open_ns.is_some())
+    }
+
+    /// Memory of the buffers for unfinished lines.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.streams.iter().map(|joiner| joiner.line.capacity()).sum()
     }
 
     /// Releases the lines without an end. Call it once the container has stopped.
@@ -246,7 +253,7 @@ impl Joiner {
         while !self.line.is_empty() {
             self.release_part(take);
         }
-        self.line.shrink_to(PIECE_BYTES);
+        self.line.shrink_to(SPARE_BYTES);
         self.open_ns = None;
         self.is_in_message = false;
     }

@@ -9,16 +9,16 @@ use tracing::error;
 use super::lane::Lane;
 use super::listing::{Daemon, Listed, Listing};
 use super::reader::{End, Reader};
+use super::room::Room;
 use crate::intake::running::Stop;
 use crate::line::Labels;
 
-/// Max containers that are read at once. Each one takes a connection.
-const READERS_MAX: usize = 1024;
 /// Max readers of stopped containers. A host may have thousands, and each gets a look at the start.
 const STOPPED_READERS_MAX: usize = 8;
 
 struct Overseer {
     lane: Arc<Lane>,
+    room: Arc<Room>,
     stop: Stop,
     /// The last answer of each daemon.
     listings: Vec<Option<Listing>>,
@@ -38,9 +38,10 @@ struct Container {
     end: Option<End>,
 }
 
-pub(super) async fn run(daemons: Vec<Arc<Daemon>>, lane: Arc<Lane>, stop: Stop) {
+pub(super) async fn run(daemons: Vec<Arc<Daemon>>, lane: Arc<Lane>, room: Arc<Room>, stop: Stop) {
     let mut overseer = Overseer {
         lane,
+        room,
         stop: stop.clone(),
         listings: daemons.iter().map(|_| None).collect(),
         containers: BTreeMap::new(),
@@ -88,21 +89,22 @@ impl Overseer {
 
     fn start_readers(&mut self) {
         let mut stopped = self.reading.values().filter(|(_, is_running)| !is_running).count();
-        let mut waiting = 0;
+        let (max, mut waiting) = (self.room.readers_max, 0);
         for (id, container) in self.containers.iter_mut().filter(|(_, one)| one.is_due && !one.has_reader) {
             let is_running = container.listed.is_running;
-            if self.readers.len() >= READERS_MAX || (!is_running && stopped >= STOPPED_READERS_MAX) {
+            if self.readers.len() >= max || (!is_running && stopped >= STOPPED_READERS_MAX) {
                 waiting += usize::from(is_running);
                 continue;
             }
             stopped += usize::from(!is_running);
             container.is_due = false;
             container.has_reader = true;
-            let reader = Reader::new(self.lane.clone(), container.listed.clone());
+            let reader = Reader::new(self.lane.clone(), container.listed.clone(), self.room.charge());
             let task = self.readers.spawn(reader.run(self.stop.clone()));
             self.reading.insert(task.id(), (id.clone(), is_running));
         }
-        let problem = || format!("a job reads at most {READERS_MAX} containers, and {waiting} more wait; set filters");
+        let problem =
+            || format!("it reads at most {max} containers, and {waiting} more wait; set filters, or raise --memory");
         self.lane.set_problem((waiting > 0).then(problem));
     }
 

@@ -14,6 +14,7 @@ use super::decoder::{Decoder, Line, StreamError};
 use super::lane::{Lane, shown_time};
 use super::listing::Listed;
 use super::position::{Position, Replay, Verdict};
+use super::room::Charge;
 use crate::intake::running::Stop;
 use crate::intake::time_until;
 use crate::line::{Labels, now_ns};
@@ -44,6 +45,8 @@ enum ReadError {
     Stream(#[from] StreamError),
     #[error("Docker cannot read the logging driver {0:?}; use `local`, or turn its option `cache-disabled` off")]
     Driver(String),
+    #[error("a long line waits in Docker, because other containers use the memory for such lines; raise --memory")]
+    Memory,
 }
 
 /// The way in which a reader has ended.
@@ -63,6 +66,7 @@ pub(super) struct Reader {
     position: Position,
     session: Session,
     batch: Batch,
+    charge: Charge,
     /// Time of the first change after the last checkpoint.
     moved: Option<Instant>,
     /// An answer that has ended while its container ran. It may hold the last line of a container that is then removed.
@@ -76,12 +80,12 @@ struct Answer {
 }
 
 impl Reader {
-    pub(super) fn new(lane: Arc<Lane>, container: Listed) -> Self {
+    pub(super) fn new(lane: Arc<Lane>, container: Listed, charge: Charge) -> Self {
         let mut position = lane.saved(&container.id).unwrap_or_else(|| lane.first_position(&container.id));
         position.name.clone_from(&container.name);
         position.finished_ns.take_if(|_| container.is_running);
-        let session = lane.pipeline.resume(&Labels::new(), &position.stages);
-        Self { batch: lane.outbox.batch(), lane, container, position, session, moved: None, ended: None }
+        let session = lane.pipeline.resume(&Labels::new(), &std::mem::take(&mut position.stages));
+        Self { batch: lane.outbox.batch(), lane, container, position, session, charge, moved: None, ended: None }
     }
 
     pub(super) async fn run(mut self, stop: Stop) -> End {
@@ -107,6 +111,7 @@ impl Reader {
             let before = self.position.time_ns();
             let outcome = self.read_once().await;
             self.save().await;
+            self.fits(self.ended.as_ref().map_or(0, |answer| answer.decoder.held_bytes()));
             match outcome {
                 Ok(true) => {}
                 Ok(false) => {
@@ -118,6 +123,7 @@ impl Reader {
                     self.lane.show(id, name, |source| source.last_error = Some(error_chain(&error)));
                     match error {
                         ReadError::Driver(_) => return End::Unreadable,
+                        ReadError::Memory => {}
                         ReadError::Broken(_) | ReadError::Stream(_) if self.position.finished_ns.is_none() => {}
                         _ => return End::Failed,
                     }
@@ -178,6 +184,7 @@ impl Reader {
     async fn follow(&mut self, mut body: Incoming, answer: &mut Answer) -> Result<bool, ReadError> {
         let mut heard = Instant::now();
         loop {
+            self.make_room(answer.decoder.held_bytes()).await?;
             let linger = if self.batch.is_empty() { IDLE_CHECKPOINT } else { LINGER };
             let save_in = self.moved.map_or(Duration::MAX, |moved| linger.saturating_sub(moved.elapsed()));
             if save_in.is_zero() || self.batch.bytes() >= BATCH_BYTES {
@@ -210,6 +217,27 @@ impl Reader {
                 Err(_) => {}
             }
         }
+    }
+
+    /// Charges the lines in memory. A batch grows by doubling, and a checkpoint copies the blocks of the stages.
+    fn fits(&mut self, decoder_bytes: usize) -> bool {
+        self.charge.set(decoder_bytes + 2 * (self.batch.bytes() + self.session.held_bytes()))
+    }
+
+    /// Gives up lines until the rest fits: first the batch, then the blocks of the stages, and last the answer.
+    ///
+    /// A reader never waits for memory while it has some, because all readers could then wait for each other.
+    async fn make_room(&mut self, decoder_bytes: usize) -> Result<(), ReadError> {
+        if self.fits(decoder_bytes) {
+            return Ok(());
+        }
+        self.save().await;
+        if !self.fits(decoder_bytes) && self.session.held_bytes() > decoder_bytes {
+            self.session.finish(&mut self.lane.writing(&mut self.batch));
+            self.touch();
+            self.save().await;
+        }
+        if self.fits(decoder_bytes) { Ok(()) } else { Err(ReadError::Memory) }
     }
 
     fn take(&mut self, line: Line<'_>, replay: &mut Replay, now_ns: i64) {
@@ -270,9 +298,9 @@ impl Reader {
     }
 
     fn mark(&mut self) {
-        self.position.stages.clear();
         self.session.save(&mut self.position.stages);
         self.batch.mark(&self.lane.key(&self.container.id), &self.position.to_bytes());
+        self.position.stages = Vec::new();
     }
 
     /// Appends the batch with its checkpoint, and waits for room. Further lines wait in Docker meanwhile.

@@ -295,20 +295,51 @@ async fn equal_lines_of_several_containers_in_one_stream_stay_apart_across_a_res
     assert_eq!(moves, [0, 1, 2, 3]);
 }
 
+fn plain_job(docker: &DockerMock) -> DockerJob {
+    DockerJob {
+        name: "docker".to_owned(),
+        sources: vec![
+            trine_query::go::yaml::read(&json!({"host": docker.host, "refresh_interval": "1s"}).to_string()).unwrap(),
+        ],
+        relabel: rules("[{target_label: job, replacement: docker}]"),
+        pipeline: pipeline("[]"),
+    }
+}
+
+#[test]
+fn containers_and_long_lines_beyond_the_memory_wait_and_come_once() {
+    let (docker, lane) = (DockerMock::start(), Lane::new());
+    let names = ["a", "b", "c"];
+    let lines = names.map(|name| name.repeat(128 << 10));
+    for (name, line) in names.into_iter().zip(&lines) {
+        docker.run(name, json!({}));
+        docker.write(name, OUT, TIME_NS, line);
+    }
+    lane.mock.runtime().block_on(async {
+        let containers =
+            Containers::start(plain_job(&docker), 192 << 10, &[], lane.outbox.clone(), &lane.board).unwrap();
+        let status = || lane.board.status();
+        eventually("the limit", || status().problems.into_iter().find(|text| text.contains("at most 2 containers")))
+            .await;
+        eventually("the wait", || status().sources.into_iter().find(|source| has_error(source, "a long line"))).await;
+        names.into_iter().for_each(|name| docker.stop(name));
+        lane.mock.until_lines(3).await;
+        containers.stop().await;
+    });
+    lane.settle();
+    let mut texts = lane.mock.texts();
+    texts.sort();
+    assert!(texts == lines);
+}
+
 #[test]
 fn lines_wait_in_docker_while_the_outbox_is_full() {
     let (docker, lane) = (DockerMock::start(), Lane::full());
     docker.run("a", json!({}));
     let lines: Vec<String> = (0..3000).map(|number| format!("{number:0100}")).collect();
     docker.write("a", OUT, TIME_NS, &format!("{}\n", lines.join("\n")));
-    let job = DockerJob {
-        name: "docker".to_owned(),
-        sources: vec![trine_query::go::yaml::read(&json!({"host": docker.host}).to_string()).unwrap()],
-        relabel: rules("[{target_label: job, replacement: docker}]"),
-        pipeline: pipeline("[]"),
-    };
     lane.mock.runtime().block_on(async {
-        let start = || Containers::start(job.clone(), &[], lane.outbox.clone(), &lane.board).unwrap();
+        let start = || Containers::start(plain_job(&docker), 1 << 20, &[], lane.outbox.clone(), &lane.board).unwrap();
         let containers = start();
         eventually("the reader", || lane.board.status().sources.into_iter().find(|source| source.name == "a")).await;
         containers.stop().await;

@@ -107,9 +107,7 @@ impl Sources {
         board: &StatusBoard,
     ) -> Result<(), Error> {
         let otlp = OtlpConfig { grpc: plan.options.otlp_grpc, http: plan.options.otlp_http };
-        let has_otlp = otlp != OtlpConfig::default();
-        let listeners = plan.jobs.iter().flat_map(|job| [job.syslog.is_some(), job.push.is_some()]).chain([has_otlp]);
-        let bytes = plan.budget.listener_bytes(listeners.filter(|is_there| *is_there).count());
+        let bytes = listener_bytes(plan);
         for (job, pipeline) in plan.jobs.iter().zip(pipelines) {
             let Job { name, relabel, .. } = job;
             if let Some(config) = job.syslog.clone() {
@@ -122,7 +120,7 @@ impl Sources {
                 self.pushes.push(PushApi::start(own, bytes, outboxes.to_vec(), board).await.map_err(failed(job))?);
             }
         }
-        if has_otlp {
+        if otlp != OtlpConfig::default() {
             let started = Otlp::start(otlp, pods.clone(), bytes, outboxes.to_vec(), board).await;
             self.otlp = Some(started.map_err(Error::part("the listeners of OTLP"))?);
         }
@@ -184,11 +182,21 @@ impl Sources {
         for (job, pipeline) in plan.jobs.iter().zip(pipelines).filter(|(job, _)| !job.docker.is_empty()) {
             let Job { name, docker, relabel, .. } = job.clone();
             let own = DockerJob { name, sources: docker, relabel, pipeline: pipeline.clone() };
-            let started = Containers::start(own, &plan.former_positions, outbox.clone(), board);
+            let jobs = plan.jobs.iter().filter(|job| !job.docker.is_empty()).count();
+            let bytes = listener_bytes(plan) / jobs / plan.clients.len().max(1);
+            let started = Containers::start(own, bytes, &plan.former_positions, outbox.clone(), board);
             self.containers.push(started.map_err(failed(job))?);
         }
         Ok(())
     }
+}
+
+/// Memory of each listener. All jobs that read Docker's API count as one.
+fn listener_bytes(plan: &Plan) -> usize {
+    let has_otlp = plan.options.otlp_grpc.or(plan.options.otlp_http).is_some();
+    let has_docker = plan.jobs.iter().any(|job| !job.docker.is_empty());
+    let listeners = plan.jobs.iter().flat_map(|job| [job.syslog.is_some(), job.push.is_some()]);
+    plan.budget.listener_bytes(listeners.chain([has_otlp, has_docker]).filter(|is_there| *is_there).count())
 }
 
 fn pipelines(plan: &Plan, registry: &Registry) -> Result<Vec<Pipeline>, Error> {

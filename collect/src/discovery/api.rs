@@ -23,8 +23,8 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 /// Memory for one decoded answer, and for the targets of one source.
 pub(super) const MEMORY_BYTES_MAX: usize = 128 << 20;
 const ANSWER_BYTES_MAX: usize = 32 << 20;
-/// Read buffer of a connection to a socket. The agent has one connection for each container.
-const BUFFER_BYTES: usize = 64 << 10;
+/// Read buffer of a connection to a socket or to Docker. The agent has one connection for each container.
+const BUFFER_BYTES: u32 = 8 << 10;
 /// Characters of a server's error that are shown.
 const MESSAGE_CHARS_MAX: usize = 300;
 
@@ -77,6 +77,12 @@ impl Api {
     pub(super) fn new(address: Option<ApiAddress>, http: &HttpClientConfig) -> Result<Self, ApiError> {
         let address = address.ok_or(ApiError::Address)?;
         Ok(Self { address, client: HttpClient::new(http)?, headers: HeaderMap::new() })
+    }
+
+    /// Gives connections over TCP the small buffer of those to a socket.
+    pub(super) fn with_small_buffers(mut self) -> Self {
+        self.client.limit_read_ahead(BUFFER_BYTES);
+        self
     }
 
     pub(super) fn address(&self) -> &ApiAddress {
@@ -140,7 +146,7 @@ async fn within<T>(timeout: Duration, work: impl Future<Output = Result<T, ApiEr
 async fn over_socket(path: &Path, mut request: Request<Bytes>) -> Result<Response<Incoming>, ApiError> {
     let stream = UnixStream::connect(path).await.map_err(|source| ApiError::Socket { path: path.into(), source })?;
     let (mut sender, connection) =
-        http1::Builder::new().max_buf_size(BUFFER_BYTES).handshake(TokioIo::new(stream)).await?;
+        http1::Builder::new().max_buf_size(BUFFER_BYTES as usize).handshake(TokioIo::new(stream)).await?;
     tokio::spawn(async move {
         if let Err(error) = connection.await {
             debug!(%error, "a connection to a Unix socket broke");

@@ -95,7 +95,7 @@ impl Details {
 impl Docker {
     /// Checks the settings, but opens no connection.
     pub fn new(config: &DockerSdConfig) -> Result<Self, ApiError> {
-        Ok(Self { api: Api::new(config.address(), &config.http)?, version: Mutex::default() })
+        Ok(Self { api: Api::new(config.address(), &config.http)?.with_small_buffers(), version: Mutex::default() })
     }
 
     /// Lists the containers that pass the filters, with their networks. `all` includes those that do not run.

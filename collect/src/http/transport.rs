@@ -46,6 +46,8 @@ type Connections =
 pub(super) struct Transport {
     tls: Arc<TlsConfig>,
     offers_http2: bool,
+    /// Bytes of an answer that are received ahead of its reader, if they are fewer than usual.
+    pub(super) read_ahead_bytes: Option<u32>,
     proxies: Arc<Proxies>,
     resolver: Resolver,
     lanes: Lanes,
@@ -60,6 +62,7 @@ impl Transport {
         Ok(Self {
             tls: Arc::new(tls),
             offers_http2,
+            read_ahead_bytes: None,
             proxies: Arc::new(Proxies::new(proxy)?),
             resolver: Resolver::new(),
             lanes: Lanes::default(),
@@ -141,7 +144,11 @@ impl Transport {
             let connected = io.connected();
             TokioIo::new(Lenient::new(TokioIo::new(io), connected))
         };
-        Ok(builder().build(MapResponse::new(connector, lenient)))
+        let mut builder = builder();
+        if let Some(bytes) = self.read_ahead_bytes {
+            builder.http1_max_buf_size(bytes as usize).http2_initial_stream_window_size(2 * bytes);
+        }
+        Ok(builder.build(MapResponse::new(connector, lenient)))
     }
 }
 
