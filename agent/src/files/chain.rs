@@ -59,6 +59,8 @@ pub(super) enum Gap {
     /// The agent did not run. A file that was quiet long before that has most likely been cleaned up.
     Stopped {
         was_quiet: bool,
+        /// The agent has run at least until this time.
+        ran_ns: i64,
     },
 }
 

@@ -84,6 +84,7 @@ impl Chain {
         self.refresh(context.now).map_err(failed(&self.real))?;
         let mut places = self.search(&candidates, context)?;
         self.search_strays(&mut places, live, context)?;
+        self.search_once_empty(&mut places, context)?;
         let unseen_strays = self.unseen_strays(&places, context)?;
         // A live file counts as new until it is read, because it may have been copied and truncated without a trace.
         let is_traceless = self.live().is_some_and(Generation::is_untouched)
@@ -182,7 +183,7 @@ impl Chain {
                         Gap::None => false,
                         // A truncation is reported as a write, too.
                         Gap::Written => !is_truncated,
-                        Gap::Stopped { was_quiet } => live.is_some() || !was_quiet,
+                        Gap::Stopped { was_quiet, .. } => live.is_some() || !was_quiet,
                     };
                     lose(&generation, reason, was_live && (has_unseen || may_have_grown), context);
                     continue;
@@ -239,6 +240,8 @@ fn settle_at(generation: &mut Generation, place: Place, context: &mut Context<'_
     let Place { file, opened, fit, .. } = place;
     if fit == Fit::ShorterCopy {
         lose(generation, Reason::Truncated, false, context);
+    } else if fit == Fit::SameOrLater {
+        context.findings.losses.push(Lost { reason: Reason::Vanished, bytes: 0, is_exact: false });
     }
     if opened.is_some() && generation.deleted.is_none() {
         generation.close();
@@ -248,7 +251,7 @@ fn settle_at(generation: &mut Generation, place: Place, context: &mut Context<'_
     record.is_released &= !generation.is_live;
     let Some((handle, stat)) = opened else { return };
     let result = match fit {
-        Fit::Same | Fit::Taken => Ok(()),
+        Fit::Same | Fit::SameOrLater | Fit::Taken => Ok(()),
         Fit::Earlier => {
             record.size = record.offset;
             Ok(())

@@ -23,6 +23,8 @@ pub(super) struct Place {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fit {
     Same,
+    /// A file of a log that was empty. An older file is left unread, and may be the known one.
+    SameOrLater,
     /// A copy of a file whose inode has the same bytes again, so that the known size may be that of the new content.
     Earlier,
     /// A copy that ends before the offset, because the agent read on between the copy and the truncation.

@@ -1,8 +1,11 @@
 //! Finds the files of a chain under names that are no rotated forms of its own. It changes nothing.
 //!
 //! Log4j writes `app-2026-01-02-1.log.gz`, and logrotate's `olddir` moves a file to `archive/app.log.1`. Such a name may
-//! as well belong to another log, so only the inode or the content of a known file proves that it is this log's.
+//! as well belong to another log, so only the inode or the content of a known file proves that it is this log's. A file
+//! that was empty has neither once it is compressed, so its name and its times must leave no doubt.
+use std::ffi::OsStr;
 use std::io;
+use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
 use super::candidates::{Candidate, Stop, failed};
@@ -47,6 +50,55 @@ impl Chain {
             };
         }
         Ok(())
+    }
+
+    /// Adds the place of a live file that was empty, and was written and compressed while the agent did not run.
+    pub(super) fn search_once_empty(&self, places: &mut [Option<Place>], context: &Context<'_>) -> Result<(), Stop> {
+        let (Gap::Stopped { ran_ns, .. }, Some(live), [older @ .., last]) = (self.gap, self.live(), &*places) else {
+            return Ok(());
+        };
+        let record = &live.record;
+        let may_be_truncated =
+            |place: &Place| place.file.path == self.real && place.file.stat.modified_ns > record.modified_ns;
+        // An older file that is not found could pass for the empty one.
+        if record.size > 0
+            || !live.is_untouched()
+            || !last.as_ref().is_none_or(may_be_truncated)
+            || older.iter().any(Option::is_none)
+        {
+            return Ok(());
+        }
+        let made_ns = |file: &Candidate| file.stat.modified_ns.min(file.stat.identity.born_ns);
+        // The file before the empty one may have been read, and compressed just after the empty one was made.
+        let slack_ns = if record.modified_ns < context.start.since_ns { 0 } else { SLACK_NS };
+        let sure_ns = ran_ns.max(record.modified_ns.saturating_add(slack_ns));
+        let listings = std::iter::once(&*context.listing).chain(context.listing.below());
+        let (sure, doubtful): (Vec<_>, Vec<_>) = listings
+            .flat_map(|listing| self.namesakes(listing, record, places))
+            .filter(|file| file.packing.is_some() && made_ns(file) >= record.modified_ns)
+            .filter(|file| self.owns_name(file) && !has_reader(file, context))
+            .partition(|file| made_ns(file) > sure_ns);
+        let series =
+            |file: &Candidate| (names::folder_of(&file.path).to_owned(), names::shape(names::name_of(&file.path)));
+        if let Some(file) = sure.iter().min_by_key(|&file| (file.stat.modified_ns, rank(file)))
+            && sure.iter().all(|other| series(other) == series(file))
+            && let Some(opened) = open(file, context)?
+            && let Some(last) = places.last_mut()
+        {
+            let fit = if doubtful.is_empty() { Fit::Same } else { Fit::SameOrLater };
+            *last = Some(Place { index: None, file: file.clone(), opened: Some(opened), fit });
+        }
+        Ok(())
+    }
+
+    /// Whether a name is the log's own with a number behind it or a date in it, and fits no other file that exists.
+    fn owns_name(&self, file: &Candidate) -> bool {
+        let base = names::name_of(&self.real);
+        let name = OsStr::from_bytes(names::unpacked(names::name_of(&file.path)).1);
+        let logs: Vec<_> = names::originals(name).chain(names::bases(name).map(|log| (log.to_owned(), true))).collect();
+        let mut paths = logs.iter().flat_map(|(log, _)| [&file.path, &self.real].map(|path| path.with_file_name(log)));
+        logs.iter().any(|(log, is_sure)| log == base && *is_sure)
+            && paths.all(|path| path == self.real || !path.exists())
     }
 
     /// Opens the files that were rotated after the live one while the agent did not run, and got names like its new one.

@@ -203,7 +203,8 @@ impl<O: Output> Reader<O> {
         let mut chain = Chain::restore(name.real.clone(), place.records, place.settled, place.floor_ns, time.steady);
         if let (Some(job), Some(live)) = (job.filter(|_| is_after_stop && !place.is_dormant), chain.live()) {
             let ran_ns = self.ran_ns.max(self.jobs[job].start.since_ns);
-            chain.gap = Gap::Stopped { was_quiet: ran_ns.saturating_sub(live.record.modified_ns) > QUIET_NS };
+            let was_quiet = ran_ns.saturating_sub(live.record.modified_ns) > QUIET_NS;
+            chain.gap = Gap::Stopped { was_quiet, ran_ns };
         }
         // No target will match a file whose link leads elsewhere now.
         let has_turned = name.path != name.real && !names::resolve(&name.path).is_ok_and(|real| real == name.real);

@@ -92,6 +92,52 @@ fn a_file_that_is_not_found_after_a_stop_is_a_loss_of_unknown_size() {
 }
 
 #[test]
+fn an_empty_file_that_was_written_and_compressed_during_a_stop_is_read_if_its_name_is_sure() {
+    for (names, is_truncated, is_sure) in [
+        (["app.log.2.gz", "app.log.1.gz"], false, true),
+        (["app-2026-12-27-1.log.gz", "app-2026-12-27-2.log.gz"], false, true),
+        (["archive/app.log.2.gz", "archive/app.log.1.gz"], false, true),
+        (["archive/app.log.2.gz", "archive/app.log.1.gz"], true, true),
+        (["app-1.log.gz", "app-error-2026-12-27.log.gz"], false, false),
+        (["app-7-2026-12-27.log.gz", "app-7-2026-12-28.log.gz"], false, false),
+    ] {
+        let mut rig = Rig::new("app.log");
+        rig.write_old("app.log", "");
+        rig.write("app-7.log", "");
+        rig.start();
+        rig.kill();
+        rig.write(names[0], gzip(b"1\n"));
+        rig.write(names[1], gzip(b"2\n"));
+        rig.set_modified(names[1], crate::line::now_ns() + 1_000_000_000);
+        if is_truncated {
+            rig.write("app.log", "3\n");
+        } else {
+            rig.write("new", "3\n");
+            rig.rename("new", "app.log");
+        }
+        finish(&mut rig);
+        let expected = if is_sure { ("1 2 3", vec![]) } else { ("3", unknown("vanished_unread")) };
+        assert_eq!((rig.take().as_str(), rig.losses()), expected, "{names:?} {is_truncated}");
+    }
+}
+
+#[test]
+fn a_file_that_was_compressed_when_the_empty_one_was_made_is_not_read() {
+    let made_ns = crate::line::now_ns() - 60_000_000_000;
+    let mut rig = Rig::new("app.log");
+    rig.write("app.log", "");
+    rig.set_modified("app.log", made_ns);
+    rig.write("app-2026-12-26.log.gz", gzip(b"known\n"));
+    rig.set_modified("app-2026-12-26.log.gz", made_ns + 1_000_000_000);
+    rig.start();
+    rig.kill();
+    rig.write("app-2026-12-27.log.gz", gzip(b"1\n"));
+    rig.remove("app.log");
+    finish(&mut rig);
+    assert_eq!((rig.take().as_str(), rig.losses()), ("1", unknown("vanished_unread")));
+}
+
+#[test]
 fn an_old_file_that_is_cleaned_up_or_a_binary_one_is_no_loss() {
     let mut rig = Rig::new("*.log");
     rig.write_old("old.log", "1\n");
