@@ -76,14 +76,51 @@ fn values(series: Vec<(Value, f64)>) -> Vec<(Value, f64)> {
 
 #[tokio::test]
 async fn a_number_that_json_lacks_is_a_text() {
-    let client = Client::new();
-    let of_number = |(trace, number): (u16, &str)| {
-        with(span(trace, (1, 0), "work", 100 * S), "attributes", pairs(&[("x", json!({"doubleValue": number}))]))
-    };
-    push(&client, "a", &(1..).zip(["NaN", "NaN", "-Infinity"]).map(of_number).collect::<Vec<_>>()).await;
+    let client = client_with(&["NaN", "NaN", "-Infinity"].map(|x| json!({"doubleValue": x}))).await;
     let mut found = values(series(&client, "a", "{} | count_over_time() by (span.x)").await);
     found.sort_by(|one, other| one.1.total_cmp(&other.1));
     assert_eq!(found, [(text("-Inf"), 1.0), (text("NaN"), 2.0)]);
+}
+
+/// A node with one span for each value of `x`.
+async fn client_with(all: &[Value]) -> Client {
+    let client = Client::new();
+    let one = |(trace, x): (u16, &Value)| {
+        with(span(trace, (1, 0), "work", 100 * S), "attributes", pairs(&[("x", x.clone())]))
+    };
+    push(&client, "a", &(1..).zip(all).map(one).collect::<Vec<_>>()).await;
+    client
+}
+
+#[tokio::test]
+async fn values_with_one_name_in_grafana_are_one_series() {
+    let client =
+        client_with(&[int(500), text("500"), json!({"doubleValue": 500.0}), int(200), text("nil"), json!({})]).await;
+    let all = "{} | count_over_time() by (span.x)";
+    assert_eq!(values(series(&client, "a", all).await), [(text("500"), 3.0), (text("nil"), 2.0), (int(200), 1.0)]);
+    let share = series(&client, "a", &format!("({{ span.x = 500 }} | count_over_time() by (span.x)) / ({all})")).await;
+    assert!(values(share).contains(&(text("500"), 2.0 / 3.0)));
+    let quoted = values(series(&client, "a", "{} | count_over_time() by (name, span.x)").await);
+    assert!(quoted.len() == 5 && quoted.contains(&(text("500"), 1.0)), "{quoted:?}");
+}
+
+#[tokio::test]
+async fn a_map_and_bytes_are_texts() {
+    let map = |a| json!({"kvlistValue": {"values": pairs(&[("a", int(a))])}});
+    let client = client_with(&[map(1), map(1), map(2), json!({"bytesValue": "AQI="})]).await;
+    for filter in ["{}", "{} | count() > 0"] {
+        let found = values(series(&client, "a", &format!("{filter} | count_over_time() by (span.x)")).await);
+        assert_eq!(found, [(text("AQI="), 1.0), (text(r#"{"a":1}"#), 2.0), (text(r#"{"a":2}"#), 1.0)], "{filter}");
+    }
+}
+
+/// Grafana reads samples with Go's `jsonpb`, which takes only this spelling. Its frames have a form for infinities.
+#[tokio::test]
+async fn an_infinite_sample_has_the_spelling_of_protobuf() {
+    let client = client_with(&["Infinity", "-Infinity"].map(|x| json!({"doubleValue": x}))).await;
+    for (query, expected) in [("{} | max_over_time(span.x)", "Infinity"), ("{} | min_over_time(span.x)", "-Infinity")] {
+        assert_eq!(ask(&client, "a", ("/api/metrics/query?q", query), HOUR).await["series"][0]["value"], expected);
+    }
 }
 
 #[tokio::test]

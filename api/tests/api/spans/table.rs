@@ -74,7 +74,7 @@ async fn nested_values_are_texts_or_absent() {
         ("{ span.raw != nil }", "raw", &[text("AQI=")]),
         ("{ name = `server` } | select(span.nothing)", "nothing", &[Value::Null]),
         ("{ name = `server` } | by(span.sizes)", "by(span.sizes)", &[text("[1,5]")]),
-        ("{ name = `server` } | by(span.map)", "by(span.map)", &[Value::Null]),
+        ("{ name = `server` } | by(span.map)", "by(span.map)", &[text(r#"{"a":1}"#)]),
     ])
     .await;
 }

@@ -174,8 +174,7 @@ pub(crate) fn attribute(value: Option<ValueRef<'_>>) -> Result<Val<'_>> {
         Some(ValueRef::Bool(b)) => Val::Bool(b),
         Some(ValueRef::Int(int)) => Val::Int(int),
         Some(ValueRef::Double(double)) => Val::Float(double),
-        Some(ValueRef::Bytes(_)) => Val::Other,
-        Some(nested @ ValueRef::Nested(..)) => Val::from_value(&nested.to_value()?).into_owned(),
+        Some(other @ (ValueRef::Bytes(_) | ValueRef::Nested(..))) => Val::from_owned(other.to_value()?),
     })
 }
 

@@ -1,6 +1,7 @@
 //! Metrics queries: shards count, and this node merges, ranks, filters and calculates.
 mod combine;
 mod finish;
+mod namesakes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -203,7 +204,8 @@ impl<'a> Run<'a> {
         let bytes = each.map(|(counted, all)| series_bytes(counted.function, all, grid)).fold(0, u64::saturating_add);
         let held = self.ctx.memory.charge(bytes)?;
         let expr = Arc::clone(&self.expr);
-        let mut series = off_thread(move || evaluate(&expr, grid, &mut partials.into_iter())).await?;
+        let mut series =
+            off_thread(move || evaluate(&expr, grid, &mut namesakes::unite(&expr, partials)?.into_iter())).await?;
         series.sort_by(combine::by_labels);
         let truncated = self.request.series_max > 0 && series.len() > self.request.series_max;
         if truncated {
@@ -266,9 +268,7 @@ fn merge(partials: &mut Partials, sum: Sum, first: u32, message: SeriesMessage) 
     let cells_before = cells.len();
     for (at, (bucket, count)) in buckets.into_iter().zip(counts).enumerate() {
         let value = values.get(at).copied().unwrap_or(0.0);
-        let cell = cells.entry(first.saturating_add(bucket));
-        cell.and_modify(|(before, total)| (*before, *total) = (*before + count, sum.add(*total, value)))
-            .or_insert((count, value));
+        add_cell(cells, sum, first.saturating_add(bucket), (count, value));
     }
     let added = (cells.len() - cells_before + exemplars.len()) as u64;
     partial.exemplars.extend(exemplars.into_iter().filter_map(|exemplar| {
@@ -276,6 +276,11 @@ fn merge(partials: &mut Partials, sum: Sum, first: u32, message: SeriesMessage) 
         Some(Exemplar { trace_id, time_ms: exemplar.time_ns / 1_000_000, value: exemplar.value })
     }));
     added * BUCKET_BYTES + if cells_before == 0 { own_bytes } else { 0 }
+}
+
+fn add_cell(cells: &mut BTreeMap<u32, (f64, f64)>, sum: Sum, bucket: u32, (count, value): (f64, f64)) {
+    let add = |cell: &mut (f64, f64)| *cell = (cell.0 + count, sum.add(cell.1, value));
+    cells.entry(bucket).and_modify(add).or_insert((count, value));
 }
 
 /// Series of an expression. Takes the partial counts of its first-stage functions from left to right.

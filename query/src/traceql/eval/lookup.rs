@@ -103,7 +103,7 @@ impl<'a> At<'a> {
             return self.raw(*scope, name).cloned();
         }
         match self.field(field) {
-            Val::Nil | Val::Nowhere | Val::Other => None,
+            Val::Nil | Val::Nowhere | Val::Other(_) => None,
             // The last event or link speaks for all.
             Val::List(items) => items.last().map(Val::to_value),
             value => Some(value.to_value()),

@@ -7,6 +7,7 @@ use trine_store::model::Value;
 use crate::error::{Error, Result};
 use crate::traceql::ast::{BinaryOp, Kind, Static, Status};
 use crate::traceql::duration::format_go;
+use crate::traceql::scalar;
 
 /// A value of a span's field or of an expression.
 #[derive(Clone, Debug, PartialEq)]
@@ -26,7 +27,7 @@ pub(crate) enum Val<'a> {
     /// Elements of an array, or one value an event or link.
     List(Vec<Val<'a>>),
     /// There, but of a type that nothing compares with: bytes, maps.
-    Other,
+    Other(Box<Value>),
 }
 
 impl<'a> Val<'a> {
@@ -55,7 +56,7 @@ impl<'a> Val<'a> {
                 [only @ (Value::Str(_) | Value::Bool(_) | Value::Int(_) | Value::Double(_))] => Self::from_value(only),
                 _ => Self::List(items.iter().map(Self::from_value).collect()),
             },
-            Value::Bytes(_) | Value::Map(_) => Self::Other,
+            Value::Bytes(_) | Value::Map(_) => Self::Other(Box::new(value.clone())),
             Value::Empty => Self::Nil,
         }
     }
@@ -64,6 +65,7 @@ impl<'a> Val<'a> {
     pub(crate) fn from_owned(value: Value) -> Self {
         match value {
             Value::Str(s) => Self::Str(Cow::Owned(s)),
+            Value::Bytes(_) | Value::Map(_) => Self::Other(Box::new(value)),
             other => Val::from_value(&other).into_owned(),
         }
     }
@@ -80,7 +82,7 @@ impl<'a> Val<'a> {
             Self::Status(s) => Value::Str(s.as_str().to_owned()),
             Self::Kind(k) => Value::Str(k.as_str().to_owned()),
             Self::List(items) => Value::Array(items.iter().map(Self::to_value).collect()),
-            Self::Other => Value::Empty,
+            Self::Other(value) => (**value).clone(),
         }
     }
 
@@ -97,7 +99,7 @@ impl<'a> Val<'a> {
             Self::Duration(ns) => Val::Duration(ns),
             Self::Status(status) => Val::Status(status),
             Self::Kind(kind) => Val::Kind(kind),
-            Self::Other => Val::Other,
+            Self::Other(value) => Val::Other(value),
         }
     }
 
@@ -134,7 +136,7 @@ impl<'a> Val<'a> {
                 text(key, 8, &(items.len() as u32).to_le_bytes());
                 items.iter().for_each(|item| item.push_key(key));
             }
-            Self::Other => key.push(9),
+            Self::Other(value) => text(key, 9, scalar::text(value).as_bytes()),
         }
     }
 

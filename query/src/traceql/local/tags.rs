@@ -269,7 +269,7 @@ fn each_value(value: &Val<'_>, each: &mut dyn FnMut(TagValue)) {
         Val::Status(s) => (TagType::Keyword, s.as_str().to_owned()),
         Val::Kind(k) => (TagType::Keyword, k.as_str().to_owned()),
         Val::List(items) => return items.iter().for_each(|item| each_value(item, each)),
-        Val::Nil | Val::Nowhere | Val::Other => return,
+        Val::Nil | Val::Nowhere | Val::Other(_) => return,
     };
     each(TagValue { tag_type, value });
 }

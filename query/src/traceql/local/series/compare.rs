@@ -171,7 +171,7 @@ fn count_attrs(attrs: &[Attr], spans: Alike<'_>, counts: &mut Counts) -> Result<
 /// Counts spans with one value of an attribute, whose name is given as scope and key.
 fn count(name: [&str; 2], value: &Val<'_>, alike: Alike<'_>, counts: &mut Counts) -> Result<()> {
     match value {
-        Val::Nil | Val::Nowhere | Val::Other => return Ok(()),
+        Val::Nil | Val::Nowhere | Val::Other(_) => return Ok(()),
         Val::List(_) => {
             let shown = scalar(value.to_value()).map_or(Val::Nil, Val::from_owned);
             return count(name, &shown, alike, counts);
@@ -192,7 +192,7 @@ fn count(name: [&str; 2], value: &Val<'_>, alike: Alike<'_>, counts: &mut Counts
         *values += 1;
         if *values > VALUES_MAX {
             counts.key.truncate(name_len);
-            Val::Other.push_key(&mut counts.key);
+            Val::Nil.push_key(&mut counts.key);
             let labels = || vec![label(META, kind), label("__meta_error", "__too_many_values__"), without_value()];
             return counts.add(spans, labels, alike.trace_id);
         }

@@ -176,8 +176,7 @@ impl Measure {
 
     /// Labels of the groups that a span has.
     fn labels(&self, values: &[Val<'_>]) -> Labels {
-        let present =
-            self.by.iter().zip(values).filter(|(_, value)| !matches!(value, Val::Nil | Val::Nowhere | Val::Other));
+        let present = self.by.iter().zip(values).filter(|(_, value)| !matches!(value, Val::Nil | Val::Nowhere));
         present.map(|(field, value)| (field.to_string(), value.to_value())).collect()
     }
 }
