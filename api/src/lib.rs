@@ -11,6 +11,9 @@ pub mod config;
 pub mod credentials;
 pub mod decode;
 pub mod error;
+#[cfg(debug_assertions)]
+#[doc(hidden)]
+pub mod fake;
 #[doc(hidden)]
 pub mod fuzz;
 mod ingest;

@@ -7,17 +7,10 @@ use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt;
 use tokio::task::JoinSet;
 use tower::ServiceExt;
+use trine_api::fake::Cluster;
+pub(crate) use trine_api::fake::{NOW_S, now_ns};
 use trine_api::{Api, ApiConfig, Backend, server};
 use trine_query::memory::QueryMemory;
-
-use crate::cluster::Cluster;
-
-/// The clock of all tests: 2026-11-21T21:46:40Z.
-pub(crate) const NOW_S: i64 = 1_795_297_600;
-
-pub(crate) fn now_ns() -> i64 {
-    NOW_S * 1_000_000_000
-}
 
 pub(crate) struct Client {
     pub(crate) cluster: Arc<Cluster>,

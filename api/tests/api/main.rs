@@ -1,4 +1,5 @@
 //! The surfaces over the real engines: requests go in through the routers, answers are compared with the contracts.
+#![cfg(debug_assertions)]
 #![allow(clippy::unwrap_used, reason = "tests")]
 mod access;
 mod admin;
@@ -6,7 +7,6 @@ mod advice;
 mod clean_path;
 mod client;
 mod cloud_prefix;
-mod cluster;
 mod completeness;
 mod delete;
 mod demotion;

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use trine_api::backend::WriteError;
+use trine_api::fake::SHARDS;
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, Spread, Spreads};
 
 use crate::client::{Client, NOW_S, enc, now_ns};
-use crate::cluster::SHARDS;
 
 const JSON: [(&str, &str); 1] = [("content-type", "application/json")];
 /// Lines are a quarter of a second apart, two at a time.

@@ -5,27 +5,27 @@ use std::sync::Mutex;
 use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use trine_api::backend::{BacktestEvent, NotStored, Rules};
 use trine_query::rules::group::{Group, Language};
 use trine_query::rules::past::report::{GroupReport, Report};
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 
 use super::Cluster;
+use crate::backend::{BacktestEvent, NotStored, Rules};
 
 type Namespaces = BTreeMap<String, Vec<Group>>;
 
 #[derive(Default)]
-pub(crate) struct StoredRules {
+pub struct StoredRules {
     /// By tenant and language.
-    pub(crate) stored: Mutex<BTreeMap<(String, Language), Namespaces>>,
-    pub(crate) states: Mutex<RuleStates>,
-    pub(crate) alertmanagers: Mutex<Alertmanagers>,
+    pub stored: Mutex<BTreeMap<(String, Language), Namespaces>>,
+    pub states: Mutex<RuleStates>,
+    pub alertmanagers: Mutex<Alertmanagers>,
     /// Answer to everything that changes groups.
-    pub(crate) refuse: Mutex<Option<NotStored>>,
-    pub(crate) configuration: Mutex<String>,
+    pub refuse: Mutex<Option<NotStored>>,
+    pub configuration: Mutex<String>,
     /// Reason for which reloads fail.
-    pub(crate) broken: Mutex<Option<String>>,
-    pub(crate) reloads: Mutex<u32>,
+    pub broken: Mutex<Option<String>>,
+    pub reloads: Mutex<u32>,
 }
 
 impl StoredRules {

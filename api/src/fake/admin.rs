@@ -2,9 +2,6 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use trine_api::backend::{
-    Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, WriteError,
-};
 use trine_protocol::admin::{
     AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminHealing, AdminLedger,
     AdminLedgerRow, AdminLimits, AdminLostShard, AdminNode, AdminOperation, AdminOperationState, AdminOperations,
@@ -17,7 +14,10 @@ use trine_store::model::signal::key_hash;
 use trine_store::model::{Demotion, LabelOfMetric, Labels, Spread, Spreads};
 
 use super::{Cluster, Deletion, SHARDS};
-use crate::client::NOW_S;
+use crate::backend::{
+    Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, WriteError,
+};
+use crate::fake::NOW_S;
 
 #[async_trait]
 impl Admin for Cluster {

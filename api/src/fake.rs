@@ -1,6 +1,7 @@
 //! A cluster of two shards in memory, without logs or disks: parts are applied to real heads at once.
+#![allow(clippy::unwrap_used, reason = "only tests run this")]
 mod admin;
-pub(crate) mod rules;
+pub mod rules;
 
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
@@ -9,9 +10,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use trine_api::backend::{
-    Election, Health, Ingest, LogPolicy, OverRate, Read, ReplicaClaim, ShardPart, TenantLimits, Troubles, WriteError,
-};
 use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_query::memory::QueryMemory;
 use trine_query::run_fragment;
@@ -24,8 +22,17 @@ use trine_store::shard::{PartOutcome, ShardView};
 use trine_store::tsdb::{self, MetricsHead, MetricsView};
 
 use self::rules::StoredRules;
+use crate::backend::{
+    Election, Health, Ingest, LogPolicy, OverRate, Read, ReplicaClaim, ShardPart, TenantLimits, Troubles, WriteError,
+};
 
-pub(crate) const SHARDS: u32 = 2;
+pub const SHARDS: u32 = 2;
+/// The clock of all tests: 2026-11-21T21:46:40Z.
+pub const NOW_S: i64 = 1_795_297_600;
+
+pub fn now_ns() -> i64 {
+    NOW_S * 1_000_000_000
+}
 
 struct Shard {
     shard: u32,
@@ -84,53 +91,53 @@ impl Shard {
 
 /// Samples that were deleted. Times are in ms.
 #[derive(Clone, Debug)]
-pub(crate) struct Deletion {
-    pub(crate) tenant: String,
-    pub(crate) matchers: Vec<Matcher>,
-    pub(crate) range_ms: (i64, i64),
+pub struct Deletion {
+    pub tenant: String,
+    pub matchers: Vec<Matcher>,
+    pub range_ms: (i64, i64),
 }
 
 /// The double. `missing` is a shard that does not answer queries; `refuse` is what writes fail with.
-pub(crate) struct Cluster {
+pub struct Cluster {
     shards: Mutex<Vec<Shard>>,
-    pub(crate) ready: Mutex<Result<(), String>>,
-    pub(crate) missing: Mutex<Option<u32>>,
-    pub(crate) refuse: Mutex<Option<WriteError>>,
+    pub ready: Mutex<Result<(), String>>,
+    pub missing: Mutex<Option<u32>>,
+    pub refuse: Mutex<Option<WriteError>>,
     /// Queries hold a clone, and are never answered.
-    pub(crate) stalled: Mutex<Option<Arc<()>>>,
+    pub stalled: Mutex<Option<Arc<()>>>,
     /// Outcomes of all writes so far.
-    pub(crate) outcomes: Mutex<Vec<PartOutcome>>,
+    pub outcomes: Mutex<Vec<PartOutcome>>,
     /// What the surfaces refused: tenant, signal, reason, facts.
-    pub(crate) rejected: Mutex<Vec<(String, Signal, &'static str, u64)>>,
+    pub rejected: Mutex<Vec<(String, Signal, &'static str, u64)>>,
     /// Where log entries go, and the times that were asked to be settled.
-    pub(crate) spreads: Mutex<Spreads>,
-    pub(crate) settled: Mutex<Vec<i64>>,
+    pub spreads: Mutex<Spreads>,
+    pub settled: Mutex<Vec<i64>>,
     /// Shards of all parts so far.
-    pub(crate) written: Mutex<Vec<u32>>,
+    pub written: Mutex<Vec<u32>>,
     /// What queries may hold.
-    pub(crate) queries: QueryMemory,
+    pub queries: QueryMemory,
     /// What every claim of a replica is told.
-    pub(crate) election: Mutex<Election>,
+    pub election: Mutex<Election>,
     /// Labels that samples lose.
-    pub(crate) demotions: Mutex<Vec<Demotion>>,
-    pub(crate) troubles: Mutex<Troubles>,
+    pub demotions: Mutex<Vec<Demotion>>,
+    pub troubles: Mutex<Troubles>,
     /// Deletions so far.
-    pub(crate) deleted: Mutex<Vec<Deletion>>,
-    pub(crate) rules: StoredRules,
+    pub deleted: Mutex<Vec<Deletion>>,
+    pub rules: StoredRules,
     /// Amount that tenants may still send; a request passes while it is not negative. `None`: no limit.
-    pub(crate) allowance: Mutex<Option<i64>>,
+    pub allowance: Mutex<Option<i64>>,
     /// Limits of all tenants.
-    pub(crate) limits: Mutex<TenantLimits>,
+    pub limits: Mutex<TenantLimits>,
     /// Policies for logs, by tenant.
-    pub(crate) policies: Mutex<std::collections::BTreeMap<String, LogPolicy>>,
+    pub policies: Mutex<std::collections::BTreeMap<String, LogPolicy>>,
 }
 
 impl Cluster {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self::with_queries(QueryMemory::unbounded())
     }
 
-    pub(crate) fn with_queries(queries: QueryMemory) -> Self {
+    pub fn with_queries(queries: QueryMemory) -> Self {
         Self {
             shards: Mutex::new((0..SHARDS).map(Shard::new).collect()),
             ready: Mutex::new(Ok(())),
@@ -173,7 +180,7 @@ impl Scatter for Views {
             })
             .boxed();
         }
-        let limits = FragmentLimits::new(64 << 20, ctx.deadline, ctx.memory.clone()).at(crate::client::now_ns());
+        let limits = FragmentLimits::new(64 << 20, ctx.deadline, ctx.memory.clone()).at(now_ns());
         if let Some(shard) = self.missing.filter(|_| ctx.strict) {
             let (node, error) = ("n1".to_owned(), Some("down".to_owned()));
             let down = ShardAnswer { shard, node, error, ..ShardAnswer::default() };
