@@ -1,4 +1,4 @@
-//! A cluster of two shards in memory, without logs or disks: parts are applied to real heads at once.
+//! A cluster in memory, without logs or disks, for the tests of this crate and for the fuzz targets. A release lacks it.
 #![allow(clippy::unwrap_used, reason = "only tests run this")]
 mod admin;
 pub mod rules;
@@ -14,6 +14,7 @@ use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_query::memory::QueryMemory;
 use trine_query::run_fragment;
 use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
+use trine_store::codec;
 use trine_store::index::Matcher;
 use trine_store::model::{Demotion, Demotions, SLOTS, Signal, Slot, Spreads, TenantDemotions};
 use trine_store::part::PartRef;
@@ -26,15 +27,21 @@ use crate::backend::{
     Election, Health, Ingest, LogPolicy, OverRate, Read, ReplicaClaim, ShardPart, TenantLimits, Troubles, WriteError,
 };
 
+/// Number of the shards of [`heads`].
 pub const SHARDS: u32 = 2;
-/// The clock of all tests: 2026-11-21T21:46:40Z.
-pub const NOW_S: i64 = 1_795_297_600;
 
-pub fn now_ns() -> i64 {
-    NOW_S * 1_000_000_000
+/// Takes the writes of one shard, and shows them to queries.
+pub trait Shard: Send {
+    fn apply(&mut self, part: &[u8]) -> Result<PartOutcome, codec::Error>;
+    fn view(&mut self) -> Arc<ShardView>;
 }
 
-struct Shard {
+/// Returns empty shards that apply parts to real heads at once.
+pub fn heads() -> Vec<Box<dyn Shard>> {
+    (0..SHARDS).map(|shard| Box::new(Heads::new(shard)) as Box<dyn Shard>).collect()
+}
+
+struct Heads {
     shard: u32,
     position: u64,
     metrics: MetricsHead,
@@ -44,7 +51,7 @@ struct Shard {
     digests: HashSet<u128>,
 }
 
-impl Shard {
+impl Heads {
     fn new(shard: u32) -> Self {
         Self {
             shard,
@@ -56,8 +63,11 @@ impl Shard {
             digests: HashSet::new(),
         }
     }
+}
 
-    fn apply(&mut self, part: &PartRef<'_>) -> Result<PartOutcome, trine_store::codec::Error> {
+impl Shard for Heads {
+    fn apply(&mut self, part: &[u8]) -> Result<PartOutcome, codec::Error> {
+        let part = PartRef::decode(part)?;
         if !self.digests.insert(part.digest) {
             return Ok(PartOutcome { repeated: part.facts_count, ..PartOutcome::default() });
         }
@@ -99,7 +109,9 @@ pub struct Deletion {
 
 /// The double. `missing` is a shard that does not answer queries; `refuse` is what writes fail with.
 pub struct Cluster {
-    shards: Mutex<Vec<Shard>>,
+    shards: Mutex<Vec<Box<dyn Shard>>>,
+    /// The clock, which stands, in Unix seconds.
+    now_s: i64,
     pub ready: Mutex<Result<(), String>>,
     pub missing: Mutex<Option<u32>>,
     pub refuse: Mutex<Option<WriteError>>,
@@ -133,13 +145,10 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub fn new() -> Self {
-        Self::with_queries(QueryMemory::unbounded())
-    }
-
-    pub fn with_queries(queries: QueryMemory) -> Self {
+    pub fn new(shards: Vec<Box<dyn Shard>>, queries: QueryMemory, now_s: i64) -> Self {
         Self {
-            shards: Mutex::new((0..SHARDS).map(Shard::new).collect()),
+            shards: Mutex::new(shards),
+            now_s,
             ready: Mutex::new(Ok(())),
             missing: Mutex::new(None),
             refuse: Mutex::new(None),
@@ -160,10 +169,23 @@ impl Cluster {
             policies: Mutex::default(),
         }
     }
+
+    /// Forgets all that requests have left outside of the shards.
+    pub fn forget(&self) {
+        self.outcomes.lock().unwrap().clear();
+        self.rejected.lock().unwrap().clear();
+        self.settled.lock().unwrap().clear();
+        self.written.lock().unwrap().clear();
+        self.demotions.lock().unwrap().clear();
+        self.deleted.lock().unwrap().clear();
+        self.rules.stored.lock().unwrap().clear();
+        *self.spreads.lock().unwrap() = Spreads::none();
+    }
 }
 
 /// What queries see; taken when the query starts.
 struct Views {
+    now_s: i64,
     views: Vec<Arc<ShardView>>,
     missing: Option<u32>,
     stalled: Option<Arc<()>>,
@@ -180,7 +202,7 @@ impl Scatter for Views {
             })
             .boxed();
         }
-        let limits = FragmentLimits::new(64 << 20, ctx.deadline, ctx.memory.clone()).at(now_ns());
+        let limits = FragmentLimits::new(64 << 20, ctx.deadline, ctx.memory.clone()).at(self.now_s * 1_000_000_000);
         if let Some(shard) = self.missing.filter(|_| ctx.strict) {
             let (node, error) = ("n1".to_owned(), Some("down".to_owned()));
             let down = ShardAnswer { shard, node, error, ..ShardAnswer::default() };
@@ -211,7 +233,7 @@ impl Scatter for Views {
 #[async_trait]
 impl Ingest for Cluster {
     fn shard_of(&self, slot: Slot) -> u32 {
-        u32::from(slot.0) * SHARDS / u32::from(SLOTS)
+        u32::from(slot.0) * self.shards.lock().unwrap().len() as u32 / u32::from(SLOTS)
     }
 
     fn spreads(&self) -> Spreads {
@@ -273,14 +295,8 @@ impl Ingest for Cluster {
         }
         self.written.lock().unwrap().extend(parts.iter().map(|p| p.shard));
         let mut shards = self.shards.lock().unwrap();
-        let outcomes: Result<Vec<_>, _> = parts
-            .iter()
-            .map(|p| {
-                let part = PartRef::decode(&p.part).map_err(|e| WriteError::Invalid(e.to_string()))?;
-                shards[p.shard as usize].apply(&part).map_err(|e| WriteError::Invalid(e.to_string()))
-            })
-            .collect();
-        let outcomes = outcomes?;
+        let outcomes: Result<Vec<_>, _> = parts.iter().map(|p| shards[p.shard as usize].apply(&p.part)).collect();
+        let outcomes = outcomes.map_err(|e| WriteError::Invalid(e.to_string()))?;
         self.outcomes.lock().unwrap().extend(outcomes.clone());
         Ok(outcomes)
     }
@@ -298,9 +314,9 @@ impl Ingest for Cluster {
 
 impl Read for Cluster {
     fn scatter(&self) -> Arc<dyn Scatter> {
-        let views = self.shards.lock().unwrap().iter_mut().map(Shard::view).collect();
+        let views = self.shards.lock().unwrap().iter_mut().map(|shard| shard.view()).collect();
         let (missing, stalled) = (*self.missing.lock().unwrap(), self.stalled.lock().unwrap().clone());
-        Arc::new(Views { views, missing, stalled })
+        Arc::new(Views { now_s: self.now_s, views, missing, stalled })
     }
 
     fn query_memory(&self) -> &QueryMemory {

@@ -17,7 +17,6 @@ use super::{Cluster, Deletion, SHARDS};
 use crate::backend::{
     Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, WriteError,
 };
-use crate::fake::NOW_S;
 
 #[async_trait]
 impl Admin for Cluster {
@@ -109,7 +108,7 @@ impl Admin for Cluster {
     }
 
     async fn demote(&self, what: &LabelOfMetric) -> Result<i64, NotChanged> {
-        let from_ms = NOW_S * 1000 + 15_000;
+        let from_ms = self.now_s * 1000 + 15_000;
         self.demotions.lock().unwrap().push(Demotion { of: what.clone(), from_ms, until_ms: i64::MAX });
         Ok(from_ms)
     }
@@ -118,7 +117,7 @@ impl Admin for Cluster {
         let mut rows = self.demotions.lock().unwrap();
         let row =
             rows.iter_mut().find(|row| row.of == *what).ok_or(NotChanged::Invalid("it is not demoted".to_owned()))?;
-        row.until_ms = NOW_S * 1000 + 30_000;
+        row.until_ms = self.now_s * 1000 + 30_000;
         Ok(row.until_ms)
     }
 
@@ -264,6 +263,6 @@ impl Admin for Cluster {
     }
 
     async fn export_metadata(&self) -> Result<Vec<u8>, String> {
-        Err("a cluster in memory has no metadata".to_owned())
+        Ok(Vec::new())
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use trine_query::rules::group::{Group, Language};
+use trine_query::rules::group::{Group, Language, read_group};
 use trine_query::rules::past::report::{GroupReport, Report};
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 
@@ -57,6 +57,8 @@ impl Rules for Cluster {
     }
 
     async fn store(&self, tenant: &str, language: Language, namespace: &str, group: Group) -> Result<(), NotStored> {
+        let text = group.to_yaml().expect("a group can be written");
+        read_group(&text, language).expect("a group that was written can be read");
         self.rules.change(tenant, language, |namespaces| {
             let groups = namespaces.entry(namespace.to_owned()).or_default();
             groups.retain(|other| other.name != group.name);

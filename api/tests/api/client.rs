@@ -7,10 +7,16 @@ use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt;
 use tokio::task::JoinSet;
 use tower::ServiceExt;
-use trine_api::fake::Cluster;
-pub(crate) use trine_api::fake::{NOW_S, now_ns};
+use trine_api::fake::{self, Cluster};
 use trine_api::{Api, ApiConfig, Backend, server};
 use trine_query::memory::QueryMemory;
+
+/// The clock of all tests: 2026-11-21T21:46:40Z.
+pub(crate) const NOW_S: i64 = 1_795_297_600;
+
+pub(crate) fn now_ns() -> i64 {
+    NOW_S * 1_000_000_000
+}
 
 pub(crate) struct Client {
     pub(crate) cluster: Arc<Cluster>,
@@ -45,16 +51,16 @@ impl Client {
     }
 
     pub(crate) fn with(config: ApiConfig) -> Self {
-        Self::over(Cluster::new(), config)
+        Self::over(QueryMemory::unbounded(), config)
     }
 
     /// With bounds of what queries may hold.
     pub(crate) fn with_queries(queries: QueryMemory) -> Self {
-        Self::over(Cluster::with_queries(queries), ApiConfig::default())
+        Self::over(queries, ApiConfig::default())
     }
 
-    fn over(cluster: Cluster, config: ApiConfig) -> Self {
-        let cluster = Arc::new(cluster);
+    fn over(queries: QueryMemory, config: ApiConfig) -> Self {
+        let cluster = Arc::new(Cluster::new(fake::heads(), queries, NOW_S));
         let api = Api::with_clock(Backend::new(cluster.clone()), config, Vec::new(), now_ns);
         Self { cluster, router: server::main_router(&api), api }
     }

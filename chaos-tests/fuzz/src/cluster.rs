@@ -1,18 +1,13 @@
 //! One shard in memory behind the surfaces and engines: what is written is applied and forgotten, what is read is fixed.
-mod admin;
-mod rules;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use std::sync::{Arc, Mutex, PoisonError};
-
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use trine_api::backend::{Election, Health, Ingest, Read, ReplicaClaim, ShardPart, Troubles, WriteError};
+use trine_api::fake::Shard;
 use trine_query::fragment::{Fragment, FragmentLimits};
-use trine_query::memory::QueryMemory;
 use trine_query::run_fragment;
 use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
-use trine_store::model::{Signal, Slot, Spreads, TenantDemotions};
+use trine_store::codec::Error;
 use trine_store::shard::{PartOutcome, ShardView};
 
 use crate::apply::Log;
@@ -55,93 +50,33 @@ fn done(position: u64) -> ShardAnswer {
     ShardAnswer { node: "n1".to_owned(), replica: 1, position, ..ShardAnswer::default() }
 }
 
-/// The cluster of one shard.
-#[derive(Debug)]
-pub(crate) struct Cluster {
-    /// What queries see.
-    view: Arc<ShardView>,
-    /// What was written, where it is kept: to make the sample.
-    kept: Option<Mutex<Log>>,
-    memory: QueryMemory,
-}
-
-impl Cluster {
-    /// Reads see `view`; each write goes to a shard of its own.
-    pub(crate) fn reading(view: Arc<ShardView>) -> Self {
-        Self { view, kept: None, memory: QueryMemory::new(QUERY_BYTES_MAX, QUERY_BYTES_MAX) }
+/// Applies each part to an empty shard of its own.
+impl Shard for Here {
+    fn apply(&mut self, part: &[u8]) -> Result<PartOutcome, Error> {
+        Ok(Log::default().write(part).expect("parts that a surface made are applied"))
     }
 
-    /// Writes are kept.
-    pub(crate) fn writing() -> Self {
-        Self { kept: Some(Mutex::default()), ..Self::reading(Arc::default()) }
-    }
-
-    /// Does something with what was kept; none where nothing is.
-    pub(crate) fn with_log<T>(&self, run: impl FnOnce(&mut Log) -> T) -> Option<T> {
-        self.kept.as_ref().map(|log| run(&mut log.lock().unwrap_or_else(PoisonError::into_inner)))
+    fn view(&mut self) -> Arc<ShardView> {
+        self.0.clone()
     }
 }
 
-#[async_trait]
-impl Ingest for Cluster {
-    fn shard_of(&self, _: Slot) -> u32 {
-        0
-    }
+/// A shard that keeps its writes, to make the sample.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Kept(Arc<Mutex<Log>>);
 
-    fn spreads(&self) -> Spreads {
-        Spreads::none()
-    }
-
-    fn demotions(&self, _: &str) -> Option<TenantDemotions> {
-        None
-    }
-
-    fn retention_ms(&self, _tenant: &str, _signal: Signal) -> Option<i64> {
-        None
-    }
-
-    fn room_from_ms(&self, _: Signal) -> i64 {
-        i64::MIN
-    }
-
-    async fn settle(&self, _: i64) -> Result<(), WriteError> {
-        Ok(())
-    }
-
-    async fn write(&self, parts: Vec<ShardPart>) -> Result<Vec<PartOutcome>, WriteError> {
-        let write = |log: &mut Log| {
-            parts.iter().map(|p| log.write(&p.part).expect("parts that a surface made are applied")).collect()
-        };
-        Ok(self.with_log(write).unwrap_or_else(|| write(&mut Log::default())))
-    }
-
-    async fn elect(&self, _: &ReplicaClaim) -> Result<Election, WriteError> {
-        Ok(Election::Elected)
-    }
-
-    fn reject(&self, _: &str, _: Signal, _: &'static str, _: u64) {}
-}
-
-impl Read for Cluster {
-    fn scatter(&self) -> Arc<dyn Scatter> {
-        Arc::new(Here(self.view.clone()))
-    }
-
-    fn query_memory(&self) -> &QueryMemory {
-        &self.memory
+impl Kept {
+    pub(crate) fn log(&self) -> MutexGuard<'_, Log> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Health for Cluster {
-    fn ready(&self) -> Result<(), String> {
-        Ok(())
+impl Shard for Kept {
+    fn apply(&mut self, part: &[u8]) -> Result<PartOutcome, Error> {
+        Ok(self.log().write(part).expect("parts of the sample are applied"))
     }
 
-    fn serving(&self) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn troubles(&self) -> Troubles {
-        Troubles::default()
+    fn view(&mut self) -> Arc<ShardView> {
+        Arc::new(self.log().view())
     }
 }

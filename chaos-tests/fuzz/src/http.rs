@@ -6,16 +6,18 @@ use futures::future::BoxFuture;
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use tower::ServiceExt;
+use trine_api::fake::{Cluster, Shard};
 use trine_api::{Api, ApiConfig, Backend, server};
+use trine_query::memory::QueryMemory;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Here, QUERY_BYTES_MAX};
 use crate::sample::{self, NOW_S};
 
 pub(crate) const TARGETS: [crate::Decoder; 1] = [("http_request", request)];
 
 /// `METHOD path?query`, a line each header, an empty line, the body.
 fn request(bytes: &[u8]) {
-    static SURFACES: LazyLock<Surfaces> = LazyLock::new(|| Surfaces::over(Arc::new(Cluster::reading(sample::view()))));
+    static SURFACES: LazyLock<Surfaces> = LazyLock::new(|| Surfaces::over(Here(sample::view())));
     let Some(request) = parse(bytes) else { return };
     if let Some((status, body)) = SURFACES.send(request) {
         assert_ne!(status, StatusCode::INTERNAL_SERVER_ERROR, "{}", String::from_utf8_lossy(&body));
@@ -29,12 +31,16 @@ type Answer = Option<(StatusCode, Bytes)>;
 pub(crate) struct Surfaces(Box<dyn Fn(Request<Full<Bytes>>) -> BoxFuture<'static, Answer> + Send + Sync>);
 
 impl Surfaces {
-    /// Over a cluster, with a clock that stands.
-    pub(crate) fn over(cluster: Arc<Cluster>) -> Self {
+    /// Over one shard, with a clock that stands.
+    pub(crate) fn over(shard: impl Shard + 'static) -> Self {
+        let queries = QueryMemory::new(QUERY_BYTES_MAX, QUERY_BYTES_MAX);
+        let cluster = Arc::new(Cluster::new(vec![Box::new(shard)], queries, NOW_S));
         let config = ApiConfig { inflight_bytes_max: 64 << 20, ..ApiConfig::default() };
-        let api = Api::with_clock(Backend::new(cluster), config, Vec::new(), || NOW_S * 1_000_000_000);
+        let api = Api::with_clock(Backend::new(cluster.clone()), config, Vec::new(), || NOW_S * 1_000_000_000);
         let router = server::main_router(&api);
         Self(Box::new(move |request| {
+            // A finding must follow from its input alone.
+            cluster.forget();
             let router = router.clone();
             Box::pin(async move {
                 let response = router.oneshot(request).await.unwrap_or_else(|never| match never {});

@@ -12,7 +12,7 @@ use trine_store::part::RowsPartBuilder;
 use trine_store::shard::ShardView;
 
 use crate::apply::Log;
-use crate::cluster::Cluster;
+use crate::cluster::Kept;
 use crate::http::Surfaces;
 
 /// The tenant of a request that names none.
@@ -40,8 +40,8 @@ pub(crate) fn with_line(line: &str) -> Arc<ShardView> {
 }
 
 fn make() -> ShardView {
-    let cluster = Arc::new(Cluster::writing());
-    let surfaces = Surfaces::over(cluster.clone());
+    let shard = Kept::default();
+    let surfaces = Surfaces::over(shard.clone());
     for half in 0..2 {
         for (path, media, body) in writes(half) {
             let mut request = Request::post(path).header("content-type", media);
@@ -53,10 +53,10 @@ fn make() -> ShardView {
             assert!(status.is_success() || status == StatusCode::NO_CONTENT, "{path}: {status} {text:?}");
         }
         if half == 0 {
-            cluster.with_log(Log::seal);
+            shard.log().seal();
         }
     }
-    cluster.with_log(Log::view).expect("writes are kept")
+    shard.log().view()
 }
 
 const PROTOBUF: &str = "application/x-protobuf";
