@@ -1,22 +1,80 @@
 //! Trine's own admin REST and the operational endpoints every protocol shares.
-mod access;
-mod backups;
+//!
+//! A topic has one file: the trait that it needs of the cluster, its routes, and their part of the OpenAPI document. Its
+//! documents in `protocol` and its logic in `node` are in files of the same name.
+pub mod access;
+pub mod backups;
 mod blocks;
 mod cardinality;
-mod cluster;
-mod demotion;
+pub mod cluster;
+pub mod demotion;
+mod handler;
+pub mod healing;
 mod health;
-mod known;
 mod ledger;
-mod node_state;
+pub mod node_state;
 mod openapi;
-mod operations;
-mod recovery;
+pub mod operations;
+pub mod recovery;
 mod rules;
-mod scrub;
-mod settings;
-mod spread;
-mod upgrade;
+pub mod scrub;
+pub mod settings;
+pub mod spread;
+pub mod upgrade;
 
-pub(crate) use cluster::routes;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::routing::get;
+
 pub(crate) use health::routes as health_routes;
+
+use self::handler::{Node, Routes};
+use crate::state::Api;
+
+/// Shows and changes the cluster. An `Err` with a text says why nothing was done.
+pub trait Admin:
+    access::AccessAdmin
+    + backups::BackupsAdmin
+    + cluster::ClusterAdmin
+    + demotion::DemotionAdmin
+    + healing::HealingAdmin
+    + node_state::NodeStateAdmin
+    + operations::OperationsAdmin
+    + recovery::RecoveryAdmin
+    + scrub::ScrubAdmin
+    + settings::SettingsAdmin
+    + spread::SpreadAdmin
+    + upgrade::UpgradeAdmin
+    + Send
+    + Sync
+{
+}
+
+/// Returns the routes of each topic, with their tag in the OpenAPI document.
+fn topics() -> Vec<(&'static str, Routes)> {
+    vec![
+        ("access", access::routes()),
+        ("backups", backups::routes()),
+        ("blocks", blocks::routes()),
+        ("cardinality", cardinality::routes()),
+        ("cluster", cluster::routes()),
+        ("demotion", demotion::routes()),
+        ("cluster", healing::routes()),
+        ("ledger", ledger::routes()),
+        ("node_state", node_state::routes()),
+        ("operations", operations::routes()),
+        ("recovery", recovery::routes()),
+        ("rules", rules::routes()),
+        ("scrub", scrub::routes()),
+        ("settings", settings::routes()),
+        ("spread", spread::routes()),
+        ("upgrade", upgrade::routes()),
+    ]
+}
+
+pub(crate) fn routes(api: &Api, admin: Arc<dyn Admin>) -> Router<Api> {
+    let document = Router::new().route("/admin/v1/openapi.json", get(openapi::document));
+    let all = topics().into_iter().fold(document, |all, (_, routes)| all.merge(routes));
+    all.with_state(Node { api: api.clone(), admin })
+}

@@ -1,8 +1,10 @@
-//! The cluster as the surfaces need it: five traits, one for each task. `node` implements them over `actors`, tests over
-//! engines in memory.
-mod admin;
+//! The cluster as the surfaces need it: one trait for each task. `node` implements them over `actors`, tests over
+//! engines in memory. Traits that only the admin API needs are beside their routes, in `admin`.
+mod blocks;
+mod deletions;
 mod health;
 mod ingest;
+mod ledger;
 mod limits;
 mod log_policy;
 mod read;
@@ -10,11 +12,11 @@ mod rules;
 
 use std::sync::Arc;
 
-pub use admin::{
-    Admin, DeleteProgress, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange,
-};
+pub use blocks::Blocks;
+pub use deletions::{DeleteProgress, DeleteRequest, Deletions};
 pub use health::{Health, Troubles};
 pub use ingest::{Election, Ingest, ReplicaClaim, ShardPart, WriteError};
+pub use ledger::Accounts;
 pub use limits::{OverRate, TenantLimits};
 pub use log_policy::{AttributeRule, BlockedQuery, LogPolicy, OtlpRules, Place};
 pub use read::Read;
@@ -26,19 +28,36 @@ pub struct Backend {
     pub ingest: Arc<dyn Ingest>,
     pub read: Arc<dyn Read>,
     pub health: Arc<dyn Health>,
-    pub admin: Arc<dyn Admin>,
+    pub accounts: Arc<dyn Accounts>,
+    pub blocks: Arc<dyn Blocks>,
+    pub deletions: Arc<dyn Deletions>,
     pub rules: Arc<dyn Rules>,
 }
 
 impl Backend {
-    /// Takes all five handles from one value.
-    pub fn new<T: Ingest + Read + Health + Admin + Rules>(cluster: Arc<T>) -> Self {
+    /// Takes all handles from one value.
+    pub fn new<T: Ingest + Read + Health + Accounts + Blocks + Deletions + Rules>(cluster: Arc<T>) -> Self {
         Self {
             ingest: cluster.clone(),
             read: cluster.clone(),
             health: cluster.clone(),
-            admin: cluster.clone(),
+            accounts: cluster.clone(),
+            blocks: cluster.clone(),
+            deletions: cluster.clone(),
             rules: cluster,
         }
     }
+}
+
+/// Reason for not showing or changing something in the cluster. Each text says what to do next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NotChanged {
+    /// The request itself is wrong.
+    Invalid(String),
+    /// The request names something that does not exist.
+    Unknown(String),
+    /// The state of the cluster does not allow it.
+    Conflict(String),
+    /// The same request may work later.
+    Unavailable(String),
 }

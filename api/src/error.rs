@@ -10,7 +10,7 @@ use http::{HeaderValue, StatusCode};
 use prost::Message;
 use trine_query::memory::Exceeded;
 
-use crate::backend::{NotStored, WriteError};
+use crate::backend::{NotChanged, NotStored, WriteError};
 use crate::text::json::push_json_str;
 
 /// Seconds after which a refused client may come back, where the cause does not say.
@@ -114,6 +114,17 @@ impl From<WriteError> for ApiError {
             WriteError::TooLarge => Self::TooLarge(error.to_string()),
             WriteError::Invalid(reason) => Self::BadRequest(reason),
             WriteError::Internal(reason) => Self::Internal(reason),
+        }
+    }
+}
+
+impl From<NotChanged> for ApiError {
+    fn from(error: NotChanged) -> Self {
+        match error {
+            NotChanged::Invalid(reason) => Self::BadRequest(reason),
+            NotChanged::Unknown(reason) => Self::NotFound(reason),
+            NotChanged::Conflict(reason) => Self::Conflict(reason),
+            NotChanged::Unavailable(reason) => Self::Unavailable { reason, retry_after_s: 1 },
         }
     }
 }

@@ -5,7 +5,7 @@
 //! HTTP, JSON and OTLP, and only [`error`] maps an error to a status. The folders of the protocols never use each other:
 //! what two of them need lies beside them.
 pub mod access;
-mod admin;
+pub mod admin;
 pub mod backend;
 pub mod config;
 pub mod credentials;

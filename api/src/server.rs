@@ -9,6 +9,8 @@ mod listen;
 mod not_found;
 mod tls;
 
+use std::sync::Arc;
+
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::handler::Handler;
@@ -24,23 +26,24 @@ pub use connections::Connections;
 pub use listen::{serve, serve_with};
 pub use tls::Tls;
 
+use crate::admin::{self, Admin};
 use crate::receivers::with_tenant;
 use crate::request::prefixes::is_remote_write;
 use crate::request::reply;
 use crate::ruler::shown_rules;
 use crate::state::Api;
 use crate::ui::{self, home, links};
-use crate::{access, admin, loki, otlp, prom, receivers, tempo};
+use crate::{access, loki, otlp, prom, receivers, tempo};
 
 /// Every API path of every protocol: the main port, and again where Loki, Tempo and Mimir clients expect it.
-pub fn main_router(api: &Api) -> Router {
+pub fn main_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
     let rest = Router::new()
         .merge(prom::routes())
         .merge(loki::routes())
         .route("/api/prom/push", shared_push())
         .merge(tempo::routes())
         .merge(otlp::routes())
-        .merge(admin::routes())
+        .merge(admin::routes(api, admin))
         .merge(admin::health_routes())
         .merge(home::routes())
         .merge(ui::routes())
@@ -60,17 +63,17 @@ fn shared_push() -> MethodRouter<Api> {
 }
 
 /// [`main_router`] for Loki's port, which shows no rules but those of logs.
-pub fn loki_router(api: &Api) -> Router {
-    with_rules(api, Language::LogQl)
+pub fn loki_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
+    with_rules(api, admin, Language::LogQl)
 }
 
 /// [`main_router`] for Mimir's port, which shows no rules but those of metrics.
-pub fn mimir_router(api: &Api) -> Router {
-    with_rules(api, Language::PromQl)
+pub fn mimir_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
+    with_rules(api, admin, Language::PromQl)
 }
 
-fn with_rules(api: &Api, language: Language) -> Router {
-    main_router(api).layer(map_request(move |mut request: Request| async move {
+fn with_rules(api: &Api, admin: Arc<dyn Admin>, language: Language) -> Router {
+    main_router(api, admin).layer(map_request(move |mut request: Request| async move {
         shown_rules::choose(request.headers_mut(), language);
         request
     }))

@@ -24,7 +24,7 @@ use self::latest::Latest;
 use self::notifications::Notifications;
 use self::tails::Places;
 use self::tenant_config::LimitedConfigs;
-use crate::backend::{Admin, Backend, Health, Ingest, Read, Rules, ShardPart};
+use crate::backend::{Accounts, Backend, Blocks, Deletions, Health, Ingest, Read, Rules, ShardPart};
 use crate::config::ApiConfig;
 use crate::credentials::{AccessMode, AccessTable, Audit, AuditRecord, READING_TOKENS, RefusedRequests};
 use crate::decode::budget::Budget;
@@ -117,8 +117,16 @@ impl Api {
         &*self.0.backend.health
     }
 
-    pub(crate) fn admin(&self) -> &dyn Admin {
-        &*self.0.backend.admin
+    pub(crate) fn accounts(&self) -> &dyn Accounts {
+        &*self.0.backend.accounts
+    }
+
+    pub(crate) fn blocks(&self) -> &dyn Blocks {
+        &*self.0.backend.blocks
+    }
+
+    pub(crate) fn deletions(&self) -> &dyn Deletions {
+        &*self.0.backend.deletions
     }
 
     pub(crate) fn rules(&self) -> &dyn Rules {
@@ -209,8 +217,8 @@ impl Api {
 
     /// Sums of the ledger by tenant and signal. They are some seconds old while a node is slow to answer.
     pub(crate) async fn ledger_rows(&self) -> Arc<Vec<AdminLedgerRow>> {
-        let admin = Arc::clone(&self.0.backend.admin);
-        self.0.ledger_rows.get(async move { admin.ledger().await.facts }).await.unwrap_or_default()
+        let accounts = Arc::clone(&self.0.backend.accounts);
+        self.0.ledger_rows.get(async move { accounts.ledger().await.facts }).await.unwrap_or_default()
     }
 
     pub(crate) fn last_refusals(&self) -> &LastRefusals {

@@ -64,7 +64,8 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     let mut hangups = signal(SignalKind::hangup()).map_err(io("wait for SIGHUP"))?;
     let cluster = Cluster::start(config.cluster_config()?).await?;
     let external_labels = config.metrics.external_labels.clone();
-    let backend = Backend::new(Arc::new(ClusterBackend::new(cluster.clone(), external_labels, expiry.clone())));
+    let admin = Arc::new(ClusterBackend::new(cluster.clone(), external_labels, expiry.clone()));
+    let backend = Backend::new(admin.clone());
     let metrics = Arc::new(telemetry::metrics::NodeMetrics::new(cluster.clone(), expiry.clone()));
     let api = Api::new(backend.clone(), config.api_config(), vec![metrics.clone()]);
     // Before any listener serves: nobody is let in by accident.
@@ -88,12 +89,12 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
         let router = match key {
             "listen.otlp_grpc" => server::otlp_grpc_router(&api),
             "listen.otlp_http" => server::otlp_http_router(&api),
-            "listen.loki" => server::loki_router(&api),
-            "listen.mimir" => server::mimir_router(&api),
+            "listen.loki" => server::loki_router(&api, admin.clone()),
+            "listen.mimir" => server::mimir_router(&api, admin.clone()),
             "listen.jaeger_grpc" => server::jaeger_grpc_router(&api, &config.receiver_tenants.jaeger_grpc),
             "listen.jaeger_http" => server::jaeger_http_router(&api, &config.receiver_tenants.jaeger_http),
             "listen.zipkin" => server::zipkin_router(&api, &config.receiver_tenants.zipkin),
-            _ => server::main_router(&api),
+            _ => server::main_router(&api, admin.clone()),
         };
         if let Ok(at) = listener.local_addr() {
             info!(%at, key, "listening");
@@ -123,8 +124,10 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
         };
         receiving.spawn(receive(api.clone(), socket, packets, tenant.clone()));
     }
-    let ingest =
-        config.telemetry.ingest_own.then(|| tokio::spawn(telemetry::ingest(backend, api.clone(), config.clone(), own)));
+    let ingest = config
+        .telemetry
+        .ingest_own
+        .then(|| tokio::spawn(telemetry::ingest(backend, admin, api.clone(), config.clone(), own)));
     let failed = tokio::select! {
         () = stop.asked() => None,
         error = cluster.failed() => Some(error),

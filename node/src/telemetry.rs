@@ -8,6 +8,7 @@ pub(crate) mod metrics;
 mod samples;
 mod traces;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use capture::LogLine;
@@ -15,6 +16,7 @@ use tokio::sync::mpsc;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
+use trine_api::admin::Admin;
 use trine_api::{Api, Backend, Ingest, ShardPart};
 use trine_cli::moment::now_ns;
 
@@ -52,7 +54,7 @@ pub(crate) fn init(config: &TelemetryConfig) -> Result<Captured, Error> {
 }
 
 /// Ingests this node's own telemetry until it is aborted.
-pub(crate) async fn ingest(backend: Backend, api: Api, config: Config, mut own: Captured) {
+pub(crate) async fn ingest(backend: Backend, admin: Arc<dyn Admin>, api: Api, config: Config, mut own: Captured) {
     let node = config.node.name.clone();
     let interval = Duration::from_secs(config.telemetry.interval_s);
     let mut metric_ticks = tokio::time::interval(interval);
@@ -74,7 +76,7 @@ pub(crate) async fn ingest(backend: Backend, api: Api, config: Config, mut own: 
                 let check = traces::SelfCheck::begin(&node);
                 let families = check.step("collect metrics", || api.families());
                 let metrics = samples::parts(&*backend.ingest, &node, now_ns() / 1_000_000, &families);
-                let spans = check.finish(&backend).await;
+                let spans = check.finish(&backend, &*admin).await;
                 write(&*backend.ingest, metrics).await;
                 write(&*backend.ingest, spans).await;
             }

@@ -1,44 +1,51 @@
 //! `/admin/v1/tokens` and `/admin/v1/access`: who may send requests.
+use async_trait::async_trait;
 use axum::extract::Path;
-use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, post};
-use axum::{Extension, Json, Router};
+use axum::{Extension, Json};
 use bytes::Bytes;
 use trine_protocol::admin::{AdminAccess, AdminToken, RotateRequest, TokenRequest, TokenSecret};
+use utoipa_axum::routes;
 
-use super::known::Known;
+use super::handler::{Answer, Known, Refused, Routes, parse_like};
 use crate::backend::NotChanged;
 use crate::credentials::Changed;
-use crate::error::{ApiError, Family};
-use crate::state::Api;
-use crate::text::json_body;
+use crate::error::ApiError;
 
-pub(super) fn routes() -> Router<Api> {
-    Router::new()
-        .route("/admin/v1/tokens", get(tokens).post(create))
-        .route("/admin/v1/tokens/{name}", delete(revoke))
-        .route("/admin/v1/tokens/{name}/rotate", post(rotate))
-        .route("/admin/v1/access", get(access))
+/// Manages tokens.
+#[async_trait]
+pub trait AccessAdmin {
+    /// Returns all tokens with the latest use of their values.
+    async fn tokens(&self) -> Vec<AdminToken>;
+
+    /// Makes a token, and returns its value, which is not kept.
+    async fn create_token(&self, request: TokenRequest) -> Result<TokenSecret, NotChanged>;
+
+    /// Gives a token a new value.
+    async fn rotate_token(&self, name: &str, request: RotateRequest) -> Result<TokenSecret, NotChanged>;
+
+    async fn revoke_token(&self, name: &str) -> Result<(), NotChanged>;
+
+    /// Returns the requests that were refused for their credentials, or would be.
+    async fn access(&self) -> AdminAccess;
 }
 
-fn respond<T: serde::Serialize>(result: Result<T, NotChanged>) -> Response {
-    match result {
-        Ok(document) => Json(document).into_response(),
-        Err(refused) => ApiError::from(refused).respond(Family::Admin),
-    }
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .routes(routes!(tokens, create))
+        .routes(routes!(rotate))
+        .routes(routes!(revoke))
+        .routes(routes!(access))
 }
 
 /// Reads a document. An empty body is an empty document.
-fn read<T: serde::de::DeserializeOwned>(body: &Bytes, example: &str) -> Result<T, NotChanged> {
-    let body = if body.is_empty() { b"{}" } else { &**body };
-    let wrong = |error| NotChanged::Invalid(format!("not a token: {error}. Send a document like {example}"));
-    json_body::parse_object(body).map_err(wrong)
+fn read<T: serde::de::DeserializeOwned>(body: &[u8], example: &str) -> Result<T, ApiError> {
+    parse_like(if body.is_empty() { b"{}" } else { body }, "a token", example)
 }
 
 /// Lists all tokens with the latest use of their values.
 #[utoipa::path(get, path = "/admin/v1/tokens", responses((status = 200, body = Vec<AdminToken>)))]
-pub(super) async fn tokens(Known(api): Known) -> Json<Vec<AdminToken>> {
-    Json(api.admin().tokens().await)
+async fn tokens(Known(node): Known) -> Json<Vec<AdminToken>> {
+    Json(node.admin.tokens().await)
 }
 
 /// Makes a token and shows its value, this once.
@@ -53,15 +60,12 @@ pub(super) async fn tokens(Known(api): Known) -> Json<Vec<AdminToken>> {
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-pub(super) async fn create(Known(api): Known, body: Bytes) -> Response {
+async fn create(Known(node): Known, body: Bytes) -> Result<(Extension<Changed>, Answer<TokenSecret>), Refused> {
     let example = "{\"name\": \"agents\", \"scopes\": [\"write\"], \"tenants\": [\"team-a\"]}";
-    let request = match read::<TokenRequest>(&body, example) {
-        Ok(request) => request,
-        Err(refused) => return respond::<()>(Err(refused)),
-    };
+    let request: TokenRequest = read(&body, example)?;
     let TokenRequest { name, scopes, tenants, .. } = &request;
     let text = [&[name.clone()][..], scopes, tenants].concat().join(" ");
-    (Extension(Changed(text)), respond(api.admin().create_token(request).await)).into_response()
+    Ok((Extension(Changed(text)), node.admin.create_token(request).await.map(Json).map_err(Refused::from)))
 }
 
 /// Gives a token a new value and shows it, this once. The old value still counts for some time.
@@ -76,11 +80,9 @@ pub(super) async fn create(Known(api): Known, body: Bytes) -> Response {
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-pub(super) async fn rotate(Known(api): Known, Path(name): Path<String>, body: Bytes) -> Response {
-    respond(match read::<RotateRequest>(&body, "{\"overlap_s\": 86400}") {
-        Ok(request) => api.admin().rotate_token(&name, request).await,
-        Err(refused) => Err(refused),
-    })
+async fn rotate(Known(node): Known, Path(name): Path<String>, body: Bytes) -> Answer<TokenSecret> {
+    let request = read(&body, "{\"overlap_s\": 86400}")?;
+    Ok(Json(node.admin.rotate_token(&name, request).await?))
 }
 
 /// Revokes a token with all of its values.
@@ -94,12 +96,13 @@ pub(super) async fn rotate(Known(api): Known, Path(name): Path<String>, body: By
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-pub(super) async fn revoke(Known(api): Known, Path(name): Path<String>) -> Response {
-    respond(api.admin().revoke_token(&name).await.map(|()| serde_json::json!({})))
+async fn revoke(Known(node): Known, Path(name): Path<String>) -> Answer<serde_json::Value> {
+    node.admin.revoke_token(&name).await?;
+    Ok(Json(serde_json::json!({})))
 }
 
 /// Shows the treatment of requests without credentials, and lists those that were refused or would be.
 #[utoipa::path(get, path = "/admin/v1/access", responses((status = 200, body = AdminAccess)))]
-pub(super) async fn access(Known(api): Known) -> Json<AdminAccess> {
-    Json(api.admin().access().await)
+async fn access(Known(node): Known) -> Json<AdminAccess> {
+    Json(node.admin.access().await)
 }

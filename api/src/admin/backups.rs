@@ -1,29 +1,40 @@
 //! `/admin/v1/backups` and `/admin/v1/restore`. Backups, verifications and restores themselves are operations.
+use async_trait::async_trait;
+use axum::Json;
 use axum::extract::Query;
 use axum::extract::rejection::QueryRejection;
-use axum::response::Response;
-use axum::routing::{delete, get, post};
-use axum::{Json, Router};
 use trine_protocol::admin::{AdminBackupSchedule, AdminBackups, AdminRestore};
+use utoipa_axum::routes;
 
-use super::known::Known;
-use super::settings::respond;
+use super::handler::{Answer, Known, Routes};
+use crate::backend::NotChanged;
 use crate::error::ApiError;
-use crate::state::Api;
 
-pub(super) fn routes() -> Router<Api> {
-    Router::new()
-        .route("/admin/v1/backups", get(backups))
-        .route("/admin/v1/backups/schedule", delete(stop))
-        .route("/admin/v1/restore", get(restore))
-        .route("/admin/v1/restore/confirm", post(confirm))
+/// Shows backups, and confirms a restore.
+#[async_trait]
+pub trait BackupsAdmin {
+    /// Returns the catalogue of a backup directory, or of the one that has got the cluster's last backup.
+    async fn backups(&self, from: Option<&str>) -> Result<AdminBackups, NotChanged>;
+
+    /// Ends the schedule of backups and the archive of logs. Returns the schedule, if there was one.
+    async fn stop_backups(&self) -> Result<Option<AdminBackupSchedule>, NotChanged>;
+
+    /// Returns whether the cluster was restored, and whether an operator has confirmed that.
+    fn restored(&self) -> AdminRestore;
+
+    /// Lets a restored cluster send alerts and accept the restored tokens.
+    async fn confirm_restore(&self) -> Result<AdminRestore, NotChanged>;
+}
+
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(backups)).routes(routes!(stop)).routes(routes!(restore)).routes(routes!(confirm))
 }
 
 /// Place of a catalogue.
 #[derive(Debug, Default, serde::Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub(super) struct BackupsParams {
+struct BackupsParams {
     /// Backup directory on the nodes [default: the directory of the cluster's last backup].
     from: Option<String>,
 }
@@ -39,11 +50,9 @@ pub(super) struct BackupsParams {
         (status = 409, description = "the directory cannot be read, or is of a newer feature level")
     )
 )]
-pub(super) async fn backups(Known(api): Known, params: Result<Query<BackupsParams>, QueryRejection>) -> Response {
-    respond(match params {
-        Ok(Query(params)) => api.admin().backups(params.from.as_deref()).await.map_err(ApiError::from),
-        Err(rejection) => Err(ApiError::BadRequest(rejection.body_text())),
-    })
+async fn backups(Known(node): Known, params: Result<Query<BackupsParams>, QueryRejection>) -> Answer<AdminBackups> {
+    let Query(params) = params.map_err(|rejection| ApiError::BadRequest(rejection.body_text()))?;
+    Ok(Json(node.admin.backups(params.from.as_deref()).await?))
 }
 
 /// Ends the schedule of backups and the archive of logs. The backups stay. Answers with the schedule that has ended, or null.
@@ -56,14 +65,14 @@ pub(super) async fn backups(Known(api): Known, params: Result<Query<BackupsParam
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-pub(super) async fn stop(Known(api): Known) -> Response {
-    respond(api.admin().stop_backups().await.map_err(ApiError::from))
+async fn stop(Known(node): Known) -> Answer<Option<AdminBackupSchedule>> {
+    Ok(Json(node.admin.stop_backups().await?))
 }
 
 /// Shows whether the cluster was restored from a backup, and whether an operator has confirmed that.
 #[utoipa::path(get, path = "/admin/v1/restore", responses((status = 200, body = AdminRestore)))]
-pub(super) async fn restore(Known(api): Known) -> Json<AdminRestore> {
-    Json(api.admin().restored())
+async fn restore(Known(node): Known) -> Json<AdminRestore> {
+    Json(node.admin.restored())
 }
 
 /// Confirms a restore. From then on the cluster sends alerts and accepts the restored tokens.
@@ -76,6 +85,6 @@ pub(super) async fn restore(Known(api): Known) -> Json<AdminRestore> {
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-pub(super) async fn confirm(Known(api): Known) -> Response {
-    respond(api.admin().confirm_restore().await.map_err(ApiError::from))
+async fn confirm(Known(node): Known) -> Answer<AdminRestore> {
+    Ok(Json(node.admin.confirm_restore().await?))
 }

@@ -2,19 +2,18 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
+use axum::Json;
 use axum::extract::Query;
-use axum::response::{IntoResponse, Response};
-use axum::routing::get;
-use axum::{Json, Router};
 use trine_protocol::admin::{
     AdminCardinality, AdminLabelCardinality, AdminMetricCardinality, AdminOffender, AdminPairCardinality,
     AdminTenantCardinality,
 };
 use trine_query::promql::{self, TenantCensus};
 use trine_store::index::Matcher;
+use utoipa_axum::routes;
 
-use super::known::Known;
-use crate::error::{ApiError, Family};
+use super::handler::{Answer, Known, Routes};
+use crate::error::ApiError;
 use crate::ingest::limits::largest_label;
 use crate::request::tenant::check_name;
 use crate::state::Api;
@@ -27,14 +26,14 @@ const LIMIT_MAX: usize = 50;
 /// Tenants that are looked at in one request when none is named.
 const TENANTS_MAX: usize = 20;
 
-pub(super) fn routes() -> Router<Api> {
-    Router::new().route("/admin/v1/cardinality", get(cardinality))
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(cardinality))
 }
 
 /// Tenant and length of the tables.
 #[derive(Debug, Default, serde::Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct CardinalityParams {
+struct CardinalityParams {
     /// Tenant to show; if absent, the twenty tenants with the most samples.
     tenant: Option<String>,
     /// Rows of each table, from 1 to 50; 10 if absent.
@@ -48,36 +47,29 @@ pub(super) struct CardinalityParams {
     params(CardinalityParams),
     responses((status = 200, body = AdminCardinality), (status = 400, description = "a parameter is not valid"))
 )]
-pub(super) async fn cardinality(Known(api): Known, Query(params): Query<CardinalityParams>) -> Response {
-    match count(&api, &params).await {
-        Ok(document) => Json(document).into_response(),
-        Err(error) => error.respond(Family::Admin),
-    }
-}
-
-async fn count(api: &Api, params: &CardinalityParams) -> Result<AdminCardinality, ApiError> {
+async fn cardinality(Known(node): Known, Query(params): Query<CardinalityParams>) -> Answer<AdminCardinality> {
     let limit = params.limit.unwrap_or(LIMIT_DEFAULT);
     if !(1..=LIMIT_MAX).contains(&limit) {
-        return Err(ApiError::BadRequest(format!("limit must be between 1 and {LIMIT_MAX}, got {limit}")));
+        return Err(ApiError::BadRequest(format!("limit must be between 1 and {LIMIT_MAX}, got {limit}")).into());
     }
     let (names, left_out) = match &params.tenant {
         Some(tenant) => {
             check_name(tenant)?;
             (vec![tenant.clone()], 0)
         }
-        None => tenants(api).await,
+        None => tenants(&node.api).await,
     };
     let mut tenants = Vec::with_capacity(names.len());
     for name in names {
-        tenants.push(tenant(api, name.into(), limit).await?);
+        tenants.push(tenant(&node.api, name.into(), limit).await?);
     }
     tenants.sort_by(|a, b| b.series.cmp(&a.series).then_with(|| a.tenant.cmp(&b.tenant)));
-    Ok(AdminCardinality { tenants, tenants_left_out: left_out })
+    Ok(Json(AdminCardinality { tenants, tenants_left_out: left_out }))
 }
 
 /// Returns the tenants with the most samples, largest first, and the number of those left out.
 async fn tenants(api: &Api) -> (Vec<String>, u64) {
-    let ledger = api.admin().ledger().await;
+    let ledger = api.accounts().ledger().await;
     let metrics = ledger.facts.into_iter().filter(|row| row.signal == "metrics" && !row.tenant.is_empty());
     let mut rows: Vec<(u64, String)> = metrics.map(|row| (row.applied.max(row.received), row.tenant)).collect();
     rows.sort_by_key(|(samples, name)| (Reverse(*samples), name.clone()));

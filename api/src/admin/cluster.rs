@@ -1,88 +1,73 @@
-//! `/admin/v1/*`: state of the cluster, flushes, repairs, removal of nodes, export of the metadata.
+//! `/admin/v1/*`: state of the cluster, flushes, removal of nodes, export of the metadata.
+use async_trait::async_trait;
+use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
-use axum::{Json, Router};
-use trine_protocol::admin::{AdminCluster, AdminHealing, AdminNode, AdminShard, FlushReport, RemovedNode};
+use trine_protocol::admin::{AdminCluster, AdminNode, AdminShard, FlushReport, RemovedNode};
+use utoipa_axum::routes;
 
-use super::known::Known;
-use super::{
-    access, backups, blocks, cardinality, demotion, ledger, node_state, openapi, operations, recovery, rules, scrub,
-    settings, spread, upgrade,
-};
-use crate::backend::NotRemoved;
-use crate::error::{ApiError, Family};
-use crate::state::Api;
+use super::handler::{Answer, Known, Node, Refused, Routes};
+use crate::backend::NotChanged;
+use crate::error::ApiError;
 
-pub(crate) fn routes() -> Router<Api> {
-    Router::new()
-        .route("/admin/v1/cluster", get(cluster))
-        .route("/admin/v1/nodes", get(nodes))
-        .route("/admin/v1/shards", get(shards))
-        .route("/admin/v1/flush", post(flush))
-        .route("/admin/v1/healing", get(healing))
-        .route("/admin/v1/nodes/{name}/remove", post(remove_node))
-        .route("/admin/v1/metadata/export", get(export_metadata))
-        .route("/admin/v1/openapi.json", get(openapi::document))
-        .merge(access::routes())
-        .merge(scrub::routes())
-        .merge(blocks::routes())
-        .merge(cardinality::routes())
-        .merge(demotion::routes())
-        .merge(ledger::routes())
-        .merge(settings::routes())
-        .merge(spread::routes())
-        .merge(upgrade::routes())
-        .merge(node_state::routes())
-        .merge(operations::routes())
-        .merge(backups::routes())
-        .merge(recovery::routes())
-        .merge(rules::routes())
+/// Shows and changes the cluster as a whole.
+#[async_trait]
+pub trait ClusterAdmin {
+    async fn cluster(&self) -> AdminCluster;
+
+    async fn nodes(&self) -> Vec<AdminNode>;
+
+    async fn shards(&self) -> Vec<AdminShard>;
+
+    /// Seals every shard's head. Returns once the blocks are durable.
+    async fn flush(&self) -> Result<FlushReport, String>;
+
+    /// Moves a node's replicas to other nodes, then forgets the node. Removes a living node only with `drain`.
+    async fn remove_node(&self, name: &str, drain: bool) -> Result<RemovedNode, NotChanged>;
+
+    /// Returns the metadata as a checksummed file, which `trine admin recover-metadata` reads.
+    async fn export_metadata(&self) -> Result<Vec<u8>, String>;
+}
+
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .routes(routes!(cluster))
+        .routes(routes!(nodes))
+        .routes(routes!(shards))
+        .routes(routes!(flush))
+        .routes(routes!(remove_node))
+        .routes(routes!(export_metadata))
 }
 
 /// Shows the cluster as this node sees it.
 #[utoipa::path(get, path = "/admin/v1/cluster", responses((status = 200, body = AdminCluster)))]
-pub(super) async fn cluster(State(api): State<Api>) -> Json<AdminCluster> {
-    Json(api.admin().cluster().await)
+async fn cluster(State(node): State<Node>) -> Json<AdminCluster> {
+    Json(node.admin.cluster().await)
 }
 
 /// Lists all nodes.
 #[utoipa::path(get, path = "/admin/v1/nodes", responses((status = 200, body = Vec<AdminNode>)))]
-pub(super) async fn nodes(Known(api): Known) -> Json<Vec<AdminNode>> {
-    Json(api.admin().nodes().await)
+async fn nodes(Known(node): Known) -> Json<Vec<AdminNode>> {
+    Json(node.admin.nodes().await)
 }
 
 /// Lists all shards with their replicas.
 #[utoipa::path(get, path = "/admin/v1/shards", responses((status = 200, body = Vec<AdminShard>)))]
-pub(super) async fn shards(Known(api): Known) -> Json<Vec<AdminShard>> {
-    Json(api.admin().shards().await)
+async fn shards(Known(node): Known) -> Json<Vec<AdminShard>> {
+    Json(node.admin.shards().await)
 }
 
 /// Writes all data in memory to blocks. Answers once the blocks are durable.
 #[utoipa::path(post, path = "/admin/v1/flush", responses((status = 200, body = FlushReport), (status = 500, description = "the flush failed")))]
-pub(super) async fn flush(Known(api): Known) -> Response {
-    match api.admin().flush().await {
-        Ok(report) => Json(report).into_response(),
-        Err(reason) => ApiError::Internal(reason).respond(Family::Admin),
-    }
-}
-
-/// Lists damage that nodes found, and the progress of its repair.
-#[utoipa::path(get, path = "/admin/v1/healing", responses((status = 200, body = AdminHealing)))]
-pub(super) async fn healing(State(api): State<Api>) -> Response {
-    let healing = api.admin().healing().await;
-    // A node without a cluster shows its own damage, which may be the reason. An empty list would hide that of the others.
-    match api.check_ready() {
-        Err(error) if healing.records.is_empty() => error.respond(Family::Admin),
-        _ => Json(healing).into_response(),
-    }
+async fn flush(Known(node): Known) -> Answer<FlushReport> {
+    Ok(Json(node.admin.flush().await.map_err(ApiError::Internal)?))
 }
 
 /// Options for removing a node.
 #[derive(Debug, Default, serde::Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct RemoveParams {
+struct RemoveParams {
     /// Allow removing a live node, after moving its replicas to other nodes. Without it, only dead nodes can be removed.
     #[serde(default)]
     drain: bool,
@@ -101,20 +86,12 @@ pub(super) struct RemoveParams {
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-pub(super) async fn remove_node(
-    Known(api): Known,
+async fn remove_node(
+    Known(node): Known,
     Path(name): Path<String>,
     Query(params): Query<RemoveParams>,
-) -> Response {
-    match api.admin().remove_node(&name, params.drain).await {
-        Ok(removed) => Json(removed).into_response(),
-        Err(NotRemoved::Unknown(reason)) => ApiError::NotFound(reason).respond(Family::Admin),
-        Err(NotRemoved::Needed(reason)) => ApiError::Conflict(reason).respond(Family::Admin),
-        Err(NotRemoved::Refused(reason)) => ApiError::BadRequest(reason).respond(Family::Admin),
-        Err(NotRemoved::Unavailable(reason)) => {
-            ApiError::Unavailable { reason, retry_after_s: 1 }.respond(Family::Admin)
-        }
-    }
+) -> Answer<RemovedNode> {
+    Ok(Json(node.admin.remove_node(&name, params.drain).await?))
 }
 
 /// Exports the metadata as a file with a checksum. Keep a recent copy: `trine admin recover-metadata` restores from it.
@@ -123,9 +100,7 @@ pub(super) async fn remove_node(
     path = "/admin/v1/metadata/export",
     responses((status = 200, body = Vec<u8>, content_type = "application/octet-stream"), (status = 500, description = "the export failed"))
 )]
-pub(super) async fn export_metadata(Known(api): Known) -> Response {
-    match api.admin().export_metadata().await {
-        Ok(bytes) => ([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response(),
-        Err(reason) => ApiError::Internal(reason).respond(Family::Admin),
-    }
+async fn export_metadata(Known(node): Known) -> Result<Response, Refused> {
+    let bytes = node.admin.export_metadata().await.map_err(ApiError::Internal)?;
+    Ok(([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response())
 }

@@ -1,29 +1,41 @@
 //! `/admin/v1/demotions`: labels that Trine removes from the series of a metric when it receives them.
-use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
-use axum::{Json, Router};
+use async_trait::async_trait;
+use axum::Json;
 use trine_protocol::admin::{AdminDemotion, AdminDemotions, DemotionOutcome, DemotionRequest, RestoreRequest};
 use trine_query::promql::{self, InstantQuery, Value};
 use trine_store::model::{Demotion, LabelOfMetric};
+use utoipa_axum::routes;
 
-use super::known::Known;
-use crate::error::{ApiError, Family};
+use super::handler::{Answer, Known, Routes};
+use crate::backend::NotChanged;
+use crate::error::ApiError;
 use crate::request::tenant::{TENANT_DEFAULT, check_name};
 use crate::state::Api;
 use crate::text::json::push_json_str;
 use crate::text::json_body;
 
-pub(super) fn routes() -> Router<Api> {
-    Router::new()
-        .route("/admin/v1/demotions", get(demotions).post(demote))
-        .route("/admin/v1/demotions/restore", post(restore))
+/// Keeps the table of demoted labels.
+#[async_trait]
+pub trait DemotionAdmin {
+    /// Returns the table of demoted labels, in the order in which they were demoted.
+    fn demoted_labels(&self) -> Vec<Demotion>;
+
+    /// Lets samples of a metric lose a label. Returns the sample time from which they do, in ms.
+    async fn demote(&self, what: &LabelOfMetric) -> Result<i64, NotChanged>;
+
+    /// Lets samples of a metric keep a demoted label again. Returns the sample time from which they do, in ms.
+    async fn restore(&self, what: &LabelOfMetric) -> Result<i64, NotChanged>;
+}
+
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(demotions, demote)).routes(routes!(restore))
 }
 
 /// Lists the demoted labels.
 #[utoipa::path(get, path = "/admin/v1/demotions", responses((status = 200, body = AdminDemotions)))]
-pub(super) async fn demotions(Known(api): Known) -> Json<AdminDemotions> {
-    let rows = api.admin().demoted_labels().into_iter();
-    Json(AdminDemotions { demotions: rows.map(|row| document(row, api.now_ms())).collect() })
+async fn demotions(Known(node): Known) -> Json<AdminDemotions> {
+    let rows = node.admin.demoted_labels().into_iter();
+    Json(AdminDemotions { demotions: rows.map(|row| document(row, node.api.now_ms())).collect() })
 }
 
 /// Demotes a label: samples of the metric lose it, starting some seconds from now. Without `force`, the request is refused if
@@ -34,11 +46,21 @@ pub(super) async fn demotions(Known(api): Known) -> Json<AdminDemotions> {
     request_body = DemotionRequest,
     responses((status = 200, body = DemotionOutcome), (status = 400, description = "the request is refused"))
 )]
-pub(super) async fn demote(Known(api): Known, body: axum::body::Bytes) -> Response {
-    match demoted(&api, &body).await {
-        Ok(outcome) => Json(outcome).into_response(),
-        Err(error) => error.respond(Family::Admin),
+async fn demote(Known(node): Known, body: axum::body::Bytes) -> Answer<DemotionOutcome> {
+    let request: DemotionRequest =
+        json_body::parse_object(&body).map_err(|e| ApiError::BadRequest(format!("not a demotion request: {e}")))?;
+    let what = named(request.tenant, request.metric, request.label)?;
+    let mut outcome = preview(&node.api, &what).await?;
+    outcome.objection = objection(&what, &outcome);
+    if request.dry_run {
+        return Ok(Json(outcome));
     }
+    if let (Some(reason), false) = (&outcome.objection, request.force) {
+        return Err(ApiError::BadRequest(format!("{reason}. Add force (--force) to demote the label anyway")).into());
+    }
+    let from_ms = node.admin.demote(&what).await?;
+    outcome.demotion = Some(document(Demotion { of: what, from_ms, until_ms: i64::MAX }, node.api.now_ms()));
+    Ok(Json(outcome))
 }
 
 /// Ends a demotion: samples keep the label again, starting some seconds from now.
@@ -48,40 +70,16 @@ pub(super) async fn demote(Known(api): Known, body: axum::body::Bytes) -> Respon
     request_body = RestoreRequest,
     responses((status = 200, body = AdminDemotion), (status = 400, description = "the request is refused"))
 )]
-pub(super) async fn restore(Known(api): Known, body: axum::body::Bytes) -> Response {
-    match restored(&api, &body).await {
-        Ok(row) => Json(row).into_response(),
-        Err(error) => error.respond(Family::Admin),
-    }
-}
-
-async fn demoted(api: &Api, body: &[u8]) -> Result<DemotionOutcome, ApiError> {
-    let request: DemotionRequest =
-        json_body::parse_object(body).map_err(|e| ApiError::BadRequest(format!("not a demotion request: {e}")))?;
-    let what = named(request.tenant, request.metric, request.label)?;
-    let mut outcome = preview(api, &what).await?;
-    outcome.objection = objection(&what, &outcome);
-    if request.dry_run {
-        return Ok(outcome);
-    }
-    if let (Some(reason), false) = (&outcome.objection, request.force) {
-        return Err(ApiError::BadRequest(format!("{reason}. Add force (--force) to demote the label anyway")));
-    }
-    let from_ms = api.admin().demote(&what).await?;
-    outcome.demotion = Some(document(Demotion { of: what, from_ms, until_ms: i64::MAX }, api.now_ms()));
-    Ok(outcome)
-}
-
-async fn restored(api: &Api, body: &[u8]) -> Result<AdminDemotion, ApiError> {
+async fn restore(Known(node): Known, body: axum::body::Bytes) -> Answer<AdminDemotion> {
     let request: RestoreRequest =
-        json_body::parse_object(body).map_err(|e| ApiError::BadRequest(format!("not a restore request: {e}")))?;
+        json_body::parse_object(&body).map_err(|e| ApiError::BadRequest(format!("not a restore request: {e}")))?;
     let what = named(request.tenant, request.metric, request.label)?;
     // The newest: an end that was asked for before is answered again.
-    let row = api.admin().demoted_labels().into_iter().rev().find(|row| row.of == what);
-    let until_ms = api.admin().restore(&what).await?;
+    let row = node.admin.demoted_labels().into_iter().rev().find(|row| row.of == what);
+    let until_ms = node.admin.restore(&what).await?;
     // A node that lags may not have the row yet.
     let from_ms = row.map_or(until_ms, |row| row.from_ms);
-    Ok(document(Demotion { of: what, from_ms, until_ms }, api.now_ms()))
+    Ok(Json(document(Demotion { of: what, from_ms, until_ms }, node.api.now_ms())))
 }
 
 fn named(tenant: Option<String>, metric: String, label: String) -> Result<LabelOfMetric, ApiError> {

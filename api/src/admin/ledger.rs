@@ -1,30 +1,27 @@
 //! `/admin/v1/ledger`: the account of every fact, and recounts that check it.
+use axum::Json;
 use axum::extract::Query;
-use axum::routing::get;
-use axum::{Json, Router};
 use trine_protocol::admin::{AdminLedger, AdminVerification};
+use utoipa_axum::routes;
 
-use super::known::Known;
-use crate::state::Api;
+use super::handler::{Known, Routes};
 
-pub(super) fn routes() -> Router<Api> {
-    Router::new()
-        .route("/admin/v1/ledger", get(ledger))
-        .route("/admin/v1/ledger/verify", get(verification).post(verify))
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(ledger)).routes(routes!(verification, verify))
 }
 
 /// Filter for accounts.
 #[derive(Debug, Default, serde::Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct LedgerParams {
+struct LedgerParams {
     /// Show only rows of this tenant.
     tenant: Option<String>,
 }
 
 /// Shows how many facts of each tenant and signal were received, stored, refused or deleted.
 #[utoipa::path(get, path = "/admin/v1/ledger", params(LedgerParams), responses((status = 200, body = AdminLedger)))]
-pub(super) async fn ledger(Known(api): Known, Query(params): Query<LedgerParams>) -> Json<AdminLedger> {
-    let mut ledger = api.admin().ledger().await;
+async fn ledger(Known(node): Known, Query(params): Query<LedgerParams>) -> Json<AdminLedger> {
+    let mut ledger = node.api.accounts().ledger().await;
     if let Some(tenant) = params.tenant {
         ledger.retain(&tenant);
     }
@@ -33,8 +30,8 @@ pub(super) async fn ledger(Known(api): Known, Query(params): Query<LedgerParams>
 
 /// Shows the progress of each node's recount, or the result of the last one.
 #[utoipa::path(get, path = "/admin/v1/ledger/verify", params(LedgerParams), responses((status = 200, body = AdminVerification)))]
-pub(super) async fn verification(Known(api): Known, Query(params): Query<LedgerParams>) -> Json<AdminVerification> {
-    let mut verification = api.admin().verify_ledger(false).await;
+async fn verification(Known(node): Known, Query(params): Query<LedgerParams>) -> Json<AdminVerification> {
+    let mut verification = node.api.accounts().verify_ledger(false).await;
     if let Some(tenant) = params.tenant {
         verification.retain(&tenant);
     }
@@ -43,6 +40,6 @@ pub(super) async fn verification(Known(api): Known, Query(params): Query<LedgerP
 
 /// Starts a recount of all facts on every node where none is running. Answers at once with the progress.
 #[utoipa::path(post, path = "/admin/v1/ledger/verify", responses((status = 200, body = AdminVerification)))]
-pub(super) async fn verify(Known(api): Known) -> Json<AdminVerification> {
-    Json(api.admin().verify_ledger(true).await)
+async fn verify(Known(node): Known) -> Json<AdminVerification> {
+    Json(node.api.accounts().verify_ledger(true).await)
 }

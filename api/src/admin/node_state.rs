@@ -1,16 +1,15 @@
 //! `/admin/v1/nodes/{name}`, with `may-stop` and `stop-permit` below it: maintenance and stops of a node.
+use async_trait::async_trait;
+use axum::Json;
 use axum::extract::Path;
-use axum::response::{IntoResponse, Response};
-use axum::routing::{get, patch, put};
-use axum::{Json, Router};
 use http::header::RETRY_AFTER;
 use http::{HeaderValue, StatusCode};
 use trine_protocol::admin::{MayStop, NodeMaintenance, NodeRequest, NodeState, StopRequest};
+use utoipa_axum::routes;
 
-use super::known::Known;
-use crate::backend::NotAllowed;
+use super::handler::{Answer, Known, Refused, Routes};
+use crate::backend::NotChanged;
 use crate::error::{ApiError, Family};
-use crate::state::Api;
 use crate::text::json_body;
 
 /// Longest maintenance: a week. A node that is away for longer is better removed.
@@ -20,11 +19,35 @@ const PERMIT_S_MAX: u64 = 24 * 3600;
 const WEIGHT_MAX: u32 = 1000;
 const ZONE_BYTES_MAX: usize = 256;
 
-pub(super) fn routes() -> Router<Api> {
-    Router::new()
-        .route("/admin/v1/nodes/{name}", patch(change))
-        .route("/admin/v1/nodes/{name}/may-stop", get(may_stop))
-        .route("/admin/v1/nodes/{name}/stop-permit", put(reserve_stop).delete(release_stop))
+/// Changes the options of a node, and lets it go for a while.
+#[async_trait]
+pub trait NodeStateAdmin {
+    /// Lets a node lead nothing and gives it no new replicas for some seconds; 0 ends that. Returns the end in Unix ms.
+    async fn maintain_node(&self, name: &str, for_s: u64) -> Result<u64, NotAllowed>;
+
+    /// Changes those of a node's zone and weight that are given.
+    async fn configure_node(&self, name: &str, zone: Option<String>, weight: Option<u32>) -> Result<(), NotChanged>;
+
+    /// Says whether a node can stop without costing a shard its majority.
+    async fn may_stop(&self, name: &str) -> Result<(), NotAllowed>;
+
+    /// Gives a node that may stop the permit for that, for so many seconds. 0 takes the permit back.
+    async fn reserve_stop(&self, name: &str, for_s: u64) -> Result<(), NotAllowed>;
+}
+
+/// Reason for not letting a node go for a while.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NotAllowed {
+    /// The cluster has no node of that name. The text names the existing ones.
+    Unknown(String),
+    /// The state of the cluster does not allow it. `is_passing`: waiting helps.
+    Conflict { reason: String, is_passing: bool },
+    /// The same request may work later.
+    Unavailable(String),
+}
+
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(change)).routes(routes!(may_stop)).routes(routes!(reserve_stop, release_stop))
 }
 
 /// Changes the zone or the weight of a node, and begins or ends its maintenance. A node in maintenance leads nothing and gets no new
@@ -42,26 +65,16 @@ pub(super) fn routes() -> Router<Api> {
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-pub(super) async fn change(Known(api): Known, Path(name): Path<String>, body: axum::body::Bytes) -> Response {
-    let change = match NodeChange::parse(&body) {
-        Ok(change) => change,
-        Err(reason) => return ApiError::BadRequest(reason).respond(Family::Admin),
-    };
-    let NodeChange { for_s, zone, weight } = change;
-    if (zone.is_some() || weight.is_some())
-        && let Err(refused) = api.admin().configure_node(&name, zone, weight).await
-    {
-        return ApiError::from(refused).respond(Family::Admin);
+async fn change(Known(node): Known, Path(name): Path<String>, body: axum::body::Bytes) -> Answer<NodeMaintenance> {
+    let NodeChange { for_s, zone, weight } = NodeChange::parse(&body).map_err(ApiError::BadRequest)?;
+    if zone.is_some() || weight.is_some() {
+        node.admin.configure_node(&name, zone, weight).await?;
     }
-    let Some(for_s) = for_s else {
-        return Json(NodeMaintenance { name, maintenance_until_unix_ms: None }).into_response();
+    let until = match for_s {
+        Some(for_s) => node.admin.maintain_node(&name, for_s).await?,
+        None => 0,
     };
-    match api.admin().maintain_node(&name, for_s).await {
-        Ok(until) => {
-            Json(NodeMaintenance { name, maintenance_until_unix_ms: (until > 0).then_some(until) }).into_response()
-        }
-        Err(refused) => respond(refused),
-    }
+    Ok(Json(NodeMaintenance { name, maintenance_until_unix_ms: (until > 0).then_some(until) }))
 }
 
 /// Change of a node that can be made.
@@ -113,11 +126,9 @@ impl NodeChange {
         (status = 409, description = "a shard would lose its majority")
     )
 )]
-pub(super) async fn may_stop(Known(api): Known, Path(name): Path<String>) -> Response {
-    match api.admin().may_stop(&name).await {
-        Ok(()) => Json(MayStop { may_stop: true }).into_response(),
-        Err(refused) => respond(refused),
-    }
+async fn may_stop(Known(node): Known, Path(name): Path<String>) -> Answer<MayStop> {
+    node.admin.may_stop(&name).await?;
+    Ok(Json(MayStop { may_stop: true }))
 }
 
 /// Reserves the stop of a node. Nodes that a majority then needs may not stop until it has restarted or the permit expires.
@@ -135,13 +146,10 @@ pub(super) async fn may_stop(Known(api): Known, Path(name): Path<String>) -> Res
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-pub(super) async fn reserve_stop(Known(api): Known, Path(name): Path<String>, body: axum::body::Bytes) -> Response {
-    let for_s = match parse_reservation(&body) {
-        Ok(for_s) => for_s,
-        Err(reason) => return ApiError::BadRequest(reason).respond(Family::Admin),
-    };
-    let reserved = api.admin().reserve_stop(&name, for_s).await;
-    reserved.map_or_else(respond, |()| Json(MayStop { may_stop: true }).into_response())
+async fn reserve_stop(Known(node): Known, Path(name): Path<String>, body: axum::body::Bytes) -> Answer<MayStop> {
+    let for_s = parse_reservation(&body).map_err(ApiError::BadRequest)?;
+    node.admin.reserve_stop(&name, for_s).await?;
+    Ok(Json(MayStop { may_stop: true }))
 }
 
 fn parse_reservation(body: &[u8]) -> Result<u64, String> {
@@ -165,21 +173,24 @@ fn parse_reservation(body: &[u8]) -> Result<u64, String> {
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-pub(super) async fn release_stop(Known(api): Known, Path(name): Path<String>) -> Response {
-    api.admin().reserve_stop(&name, 0).await.map_or_else(respond, |()| StatusCode::NO_CONTENT.into_response())
+async fn release_stop(Known(node): Known, Path(name): Path<String>) -> Result<StatusCode, Refused> {
+    node.admin.reserve_stop(&name, 0).await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
-fn respond(refused: NotAllowed) -> Response {
-    let (error, is_passing) = match refused {
-        NotAllowed::Unknown(reason) => (ApiError::NotFound(reason), false),
-        NotAllowed::Conflict { reason, is_passing } => (ApiError::Conflict(reason), is_passing),
-        NotAllowed::Unavailable(reason) => (ApiError::Unavailable { reason, retry_after_s: 1 }, false),
-    };
-    let mut response = error.respond(Family::Admin);
-    if is_passing {
-        response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
+impl From<NotAllowed> for Refused {
+    fn from(refused: NotAllowed) -> Self {
+        let (error, is_passing) = match refused {
+            NotAllowed::Unknown(reason) => (ApiError::NotFound(reason), false),
+            NotAllowed::Conflict { reason, is_passing } => (ApiError::Conflict(reason), is_passing),
+            NotAllowed::Unavailable(reason) => (ApiError::Unavailable { reason, retry_after_s: 1 }, false),
+        };
+        let mut response = error.respond(Family::Admin);
+        if is_passing {
+            response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        Self(Box::new(response))
     }
-    response
 }
 
 #[cfg(test)]

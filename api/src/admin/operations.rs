@@ -1,36 +1,48 @@
 //! `/admin/v1/operations`: long-running work, with a dry run, its progress and its history.
+use async_trait::async_trait;
+use axum::Json;
 use axum::extract::Path;
-use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
-use axum::{Json, Router};
 use trine_protocol::admin::{AdminOperation, AdminOperations, OperationRequest};
+use utoipa_axum::routes;
 
-use super::known::Known;
-use crate::backend::{NotChanged, OperationChange};
-use crate::error::{ApiError, Family};
-use crate::state::Api;
-use crate::text::json_body;
+use super::handler::{Answer, Known, Routes, parse_like};
+use crate::backend::NotChanged;
 
-pub(super) fn routes() -> Router<Api> {
-    Router::new()
-        .route("/admin/v1/operations", get(operations).post(start))
-        .route("/admin/v1/operations/{id}", get(operation))
-        .route("/admin/v1/operations/{id}/pause", post(pause))
-        .route("/admin/v1/operations/{id}/resume", post(resume))
-        .route("/admin/v1/operations/{id}/cancel", post(cancel))
+/// Runs operations.
+#[async_trait]
+pub trait OperationsAdmin {
+    /// Returns the open operations and the latest ones that have ended.
+    async fn operations(&self) -> AdminOperations;
+
+    async fn operation(&self, id: &str) -> Result<AdminOperation, NotChanged>;
+
+    /// Starts an operation, or only plans it.
+    async fn start_operation(&self, request: OperationRequest) -> Result<AdminOperation, NotChanged>;
+
+    async fn change_operation(&self, id: &str, change: OperationChange) -> Result<AdminOperation, NotChanged>;
 }
 
-fn respond(result: Result<AdminOperation, NotChanged>) -> Response {
-    match result {
-        Ok(operation) => Json(operation).into_response(),
-        Err(refused) => ApiError::from(refused).respond(Family::Admin),
-    }
+/// Change of an open operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OperationChange {
+    Pause,
+    Resume,
+    Cancel,
+}
+
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .routes(routes!(operations, start))
+        .routes(routes!(operation))
+        .routes(routes!(pause))
+        .routes(routes!(resume))
+        .routes(routes!(cancel))
 }
 
 /// Lists the open operations and the latest ones that have ended.
 #[utoipa::path(get, path = "/admin/v1/operations", responses((status = 200, body = AdminOperations)))]
-pub(super) async fn operations(Known(api): Known) -> Json<AdminOperations> {
-    Json(api.admin().operations().await)
+async fn operations(Known(node): Known) -> Json<AdminOperations> {
+    Json(node.admin.operations().await)
 }
 
 /// Shows an operation with its moves and its progress.
@@ -40,8 +52,8 @@ pub(super) async fn operations(Known(api): Known) -> Json<AdminOperations> {
     params(("id" = String, Path, description = "id of the operation")),
     responses((status = 200, body = AdminOperation), (status = 404, description = "no operation has this id"))
 )]
-pub(super) async fn operation(Known(api): Known, Path(id): Path<String>) -> Response {
-    respond(api.admin().operation(&id).await)
+async fn operation(Known(node): Known, Path(id): Path<String>) -> Answer<AdminOperation> {
+    Ok(Json(node.admin.operation(&id).await?))
 }
 
 /// Starts an operation, or only plans it with `dry_run`.
@@ -57,16 +69,9 @@ pub(super) async fn operation(Known(api): Known, Path(id): Path<String>) -> Resp
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-pub(super) async fn start(Known(api): Known, body: axum::body::Bytes) -> Response {
-    let request: OperationRequest = match json_body::parse_object(&body) {
-        Ok(request) => request,
-        Err(e) => {
-            let example = "{\"kind\": \"drain\", \"nodes\": [\"n4\"], \"dry_run\": true}";
-            let reason = format!("not an operation: {e}. Send a document like {example}");
-            return ApiError::BadRequest(reason).respond(Family::Admin);
-        }
-    };
-    respond(api.admin().start_operation(request).await)
+async fn start(Known(node): Known, body: axum::body::Bytes) -> Answer<AdminOperation> {
+    let example = "{\"kind\": \"drain\", \"nodes\": [\"n4\"], \"dry_run\": true}";
+    Ok(Json(node.admin.start_operation(parse_like(&body, "an operation", example)?).await?))
 }
 
 /// Lets no new copy of an operation begin. Copies that have begun go on.
@@ -80,8 +85,8 @@ pub(super) async fn start(Known(api): Known, body: axum::body::Bytes) -> Respons
         (status = 409, description = "the operation has ended")
     )
 )]
-pub(super) async fn pause(Known(api): Known, Path(id): Path<String>) -> Response {
-    respond(api.admin().change_operation(&id, OperationChange::Pause).await)
+async fn pause(Known(node): Known, Path(id): Path<String>) -> Answer<AdminOperation> {
+    Ok(Json(node.admin.change_operation(&id, OperationChange::Pause).await?))
 }
 
 /// Continues a paused operation.
@@ -95,8 +100,8 @@ pub(super) async fn pause(Known(api): Known, Path(id): Path<String>) -> Response
         (status = 409, description = "the operation has ended")
     )
 )]
-pub(super) async fn resume(Known(api): Known, Path(id): Path<String>) -> Response {
-    respond(api.admin().change_operation(&id, OperationChange::Resume).await)
+async fn resume(Known(node): Known, Path(id): Path<String>) -> Answer<AdminOperation> {
+    Ok(Json(node.admin.change_operation(&id, OperationChange::Resume).await?))
 }
 
 /// Cancels an operation. Replicas that have not moved yet stay where they are, and every shard keeps all of its replicas.
@@ -110,6 +115,6 @@ pub(super) async fn resume(Known(api): Known, Path(id): Path<String>) -> Respons
         (status = 409, description = "the operation has ended")
     )
 )]
-pub(super) async fn cancel(Known(api): Known, Path(id): Path<String>) -> Response {
-    respond(api.admin().change_operation(&id, OperationChange::Cancel).await)
+async fn cancel(Known(node): Known, Path(id): Path<String>) -> Answer<AdminOperation> {
+    Ok(Json(node.admin.change_operation(&id, OperationChange::Cancel).await?))
 }

@@ -1,26 +1,34 @@
 //! `/admin/v1/recovery`: shards that have lost the majority of their replicas.
-use axum::Router;
+use async_trait::async_trait;
+use axum::Json;
 use axum::extract::Query;
 use axum::extract::rejection::QueryRejection;
-use axum::response::Response;
-use axum::routing::get;
 use trine_protocol::admin::{AdminRecovery, RecoveryRequest};
+use utoipa_axum::routes;
 
-use super::known::Known;
-use super::settings::respond;
+use super::handler::{Answer, Known, Routes, parse_like};
+use crate::backend::NotChanged;
 use crate::error::ApiError;
-use crate::state::Api;
-use crate::text::json_body;
 
-pub(super) fn routes() -> Router<Api> {
-    Router::new().route("/admin/v1/recovery", get(plan).post(recover))
+/// Recovers shards without a majority.
+#[async_trait]
+pub trait RecoveryAdmin {
+    /// Returns the survivors of one shard that has no majority, or of all such shards.
+    async fn plan_recovery(&self, shard: Option<u32>) -> Result<AdminRecovery, NotChanged>;
+
+    /// Lets shards continue from their best survivors. Returns the plan once they have leaders.
+    async fn recover_shards(&self, request: RecoveryRequest) -> Result<AdminRecovery, NotChanged>;
+}
+
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(plan, recover))
 }
 
 /// Filter for a plan.
 #[derive(Debug, Default, serde::Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub(super) struct PlanParams {
+struct PlanParams {
     /// Number of a shard [default: all shards without a majority].
     shard: Option<u32>,
 }
@@ -37,11 +45,9 @@ pub(super) struct PlanParams {
         (status = 409, description = "the shard has its majority, or an upgrade must be finalised first")
     )
 )]
-pub(super) async fn plan(Known(api): Known, params: Result<Query<PlanParams>, QueryRejection>) -> Response {
-    respond(match params {
-        Ok(Query(params)) => api.admin().plan_recovery(params.shard).await.map_err(ApiError::from),
-        Err(rejection) => Err(ApiError::BadRequest(rejection.body_text())),
-    })
+async fn plan(Known(node): Known, params: Result<Query<PlanParams>, QueryRejection>) -> Answer<AdminRecovery> {
+    let Query(params) = params.map_err(|rejection| ApiError::BadRequest(rejection.body_text()))?;
+    Ok(Json(node.admin.plan_recovery(params.shard).await?))
 }
 
 /// Lets shards without a majority continue from their best survivors. Answers once these shards have a leader.
@@ -57,12 +63,7 @@ pub(super) async fn plan(Known(api): Known, params: Result<Query<PlanParams>, Qu
         (status = 503, description = "the metadata group has no leader, or a recovered shard has none after a minute")
     )
 )]
-pub(super) async fn recover(Known(api): Known, body: axum::body::Bytes) -> Response {
-    respond(match json_body::parse_object::<RecoveryRequest>(&body) {
-        Ok(request) => api.admin().recover_shards(request).await.map_err(ApiError::from),
-        Err(error) => {
-            let example = "{\"shards\": [7], \"confirm_cluster\": \"ID\"}";
-            Err(ApiError::BadRequest(format!("not a recovery: {error}. Send a document like {example}")))
-        }
-    })
+async fn recover(Known(node): Known, body: axum::body::Bytes) -> Answer<AdminRecovery> {
+    let example = "{\"shards\": [7], \"confirm_cluster\": \"ID\"}";
+    Ok(Json(node.admin.recover_shards(parse_like(&body, "a recovery", example)?).await?))
 }

@@ -1,18 +1,18 @@
 //! `/admin/v1/rules/backtest`: rules over a past time.
 use std::time::Duration;
 
+use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::extract::Query;
 use axum::response::Response;
-use axum::routing::post;
-use axum::{Extension, Router};
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use http::StatusCode;
 use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
+use utoipa_axum::routes;
 
-use super::known::Known;
+use super::handler::{Known, Routes};
 use crate::backend::BacktestEvent;
 use crate::credentials::Holder;
 use crate::error::{ApiError, Family};
@@ -20,14 +20,14 @@ use crate::request::reply;
 use crate::request::tenant::{TENANT_DEFAULT, check_name};
 use crate::state::Api;
 
-pub(super) fn routes() -> Router<Api> {
-    Router::new().route("/admin/v1/rules/backtest", post(backtest))
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(backtest))
 }
 
 /// Language of the expressions in a rule file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum RulesLanguage {
+enum RulesLanguage {
     #[default]
     Promql,
     Logql,
@@ -36,7 +36,7 @@ pub(super) enum RulesLanguage {
 /// Tenant, language and time of a backtest.
 #[derive(Debug, serde::Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct BacktestParams {
+struct BacktestParams {
     /// Tenant whose data the rules read; the one of requests without a tenant if absent.
     tenant: Option<String>,
     /// Language of the expressions; `promql` if absent.
@@ -61,13 +61,13 @@ pub(super) struct BacktestParams {
         (status = 503, description = "the node evaluates enough backtests already")
     )
 )]
-pub(super) async fn backtest(
-    Known(api): Known,
+async fn backtest(
+    Known(node): Known,
     Query(params): Query<BacktestParams>,
     holder: Option<Extension<Holder>>,
     body: Bytes,
 ) -> Response {
-    begin(&api, holder.as_deref(), params, &body).unwrap_or_else(|error| error.respond(Family::Admin))
+    begin(&node.api, holder.as_deref(), params, &body).unwrap_or_else(|error| error.respond(Family::Admin))
 }
 
 fn begin(api: &Api, holder: Option<&Holder>, params: BacktestParams, body: &[u8]) -> Result<Response, ApiError> {

@@ -1,23 +1,30 @@
 //! `/admin/v1/scrub`: checks of every block against its checksum and the other replicas.
-use axum::routing::get;
-use axum::{Json, Router};
+use async_trait::async_trait;
+use axum::Json;
 use trine_protocol::admin::AdminScrub;
+use utoipa_axum::routes;
 
-use super::known::Known;
-use crate::state::Api;
+use super::handler::{Known, Routes};
 
-pub(super) fn routes() -> Router<Api> {
-    Router::new().route("/admin/v1/scrub", get(progress).post(start))
+/// Runs scrubs.
+#[async_trait]
+pub trait ScrubAdmin {
+    /// Returns the progress of every node's scrub. With `start`, first starts one on each node where none runs.
+    async fn scrub(&self, start: bool) -> AdminScrub;
+}
+
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(progress, start))
 }
 
 /// Shows the progress of each node's scrub, or the result of the last one.
 #[utoipa::path(get, path = "/admin/v1/scrub", responses((status = 200, body = AdminScrub)))]
-pub(super) async fn progress(Known(api): Known) -> Json<AdminScrub> {
-    Json(api.admin().scrub(false).await)
+async fn progress(Known(node): Known) -> Json<AdminScrub> {
+    Json(node.admin.scrub(false).await)
 }
 
 /// Starts a scrub on every node where none is running. Answers at once with the progress.
 #[utoipa::path(post, path = "/admin/v1/scrub", responses((status = 200, body = AdminScrub)))]
-pub(super) async fn start(Known(api): Known) -> Json<AdminScrub> {
-    Json(api.admin().scrub(true).await)
+async fn start(Known(node): Known) -> Json<AdminScrub> {
+    Json(node.admin.scrub(true).await)
 }

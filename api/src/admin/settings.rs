@@ -1,42 +1,35 @@
 //! `/admin/v1/settings`: settings of the cluster and its tenants, which change while the nodes run.
+use async_trait::async_trait;
 use axum::extract::{Path, Query};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
-use axum::{Extension, Json, Router};
+use axum::{Extension, Json};
 use trine_protocol::admin::{AdminLimits, AdminSettings, AdminSettingsChange, SettingsRequest};
+use utoipa_axum::routes;
 
-use super::known::Known;
+use super::handler::{Answer, Known, Node, Refused, Routes, parse_like};
 use crate::backend::NotChanged;
 use crate::credentials::Changed;
-use crate::error::{ApiError, Family};
+use crate::error::ApiError;
 use crate::request::tenant::check_name;
-use crate::state::Api;
-use crate::text::json_body;
 
-pub(super) fn routes() -> Router<Api> {
-    Router::new()
-        .route("/admin/v1/settings", get(settings).patch(change))
-        .route("/admin/v1/settings/changes/{id}/undo", post(undo))
-        .route("/admin/v1/limits", get(limits))
+/// Shows and changes settings.
+#[async_trait]
+pub trait SettingsAdmin {
+    /// Returns the settings of the cluster and its tenants.
+    async fn settings(&self) -> Result<AdminSettings, NotChanged>;
+
+    /// Returns the limits of a tenant with their use, or those of all tenants.
+    async fn limits(&self, tenant: Option<&str>) -> Result<AdminLimits, NotChanged>;
+
+    /// Changes settings. A change that deletes data waits, and can be undone until it is in force.
+    async fn change_settings(&self, request: SettingsRequest) -> Result<AdminSettingsChange, NotChanged>;
+
+    /// Takes a waiting change of the settings back.
+    async fn undo_settings(&self, id: u64) -> Result<AdminSettingsChange, NotChanged>;
 }
 
-impl From<NotChanged> for ApiError {
-    fn from(error: NotChanged) -> Self {
-        match error {
-            NotChanged::Invalid(reason) => Self::BadRequest(reason),
-            NotChanged::Unknown(reason) => Self::NotFound(reason),
-            NotChanged::Conflict(reason) => Self::Conflict(reason),
-            NotChanged::Unavailable(reason) => Self::Unavailable { reason, retry_after_s: 1 },
-        }
-    }
-}
-
-/// Answers with a document, or with the error in the words of the admin API.
-pub(super) fn respond<T: serde::Serialize>(result: Result<T, ApiError>) -> Response {
-    match result {
-        Ok(document) => Json(document).into_response(),
-        Err(error) => error.respond(Family::Admin),
-    }
+pub(super) fn routes() -> Routes {
+    Routes::default().routes(routes!(settings, change)).routes(routes!(limits)).routes(routes!(undo))
 }
 
 /// Shows the settings of the cluster and its tenants, with their latest changes.
@@ -45,14 +38,14 @@ pub(super) fn respond<T: serde::Serialize>(result: Result<T, ApiError>) -> Respo
     path = "/admin/v1/settings",
     responses((status = 200, body = AdminSettings), (status = 409, description = "an upgrade must be finalised first"))
 )]
-pub(super) async fn settings(Known(api): Known) -> Response {
-    respond(api.admin().settings().await.map_err(ApiError::from))
+async fn settings(Known(node): Known) -> Answer<AdminSettings> {
+    Ok(Json(node.admin.settings().await?))
 }
 
 /// Tenant whose limits are shown.
 #[derive(Debug, Default, serde::Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct LimitsParams {
+struct LimitsParams {
     /// Tenant whose limits and their use are shown; if absent, the limits of all tenants.
     tenant: Option<String>,
 }
@@ -64,12 +57,9 @@ pub(super) struct LimitsParams {
     params(LimitsParams),
     responses((status = 200, body = AdminLimits), (status = 409, description = "an upgrade must be finalised first"))
 )]
-pub(super) async fn limits(Known(api): Known, Query(params): Query<LimitsParams>) -> Response {
-    let checked = params.tenant.as_deref().map_or(Ok(()), check_name);
-    respond(match checked {
-        Ok(()) => api.admin().limits(params.tenant.as_deref()).await.map_err(ApiError::from),
-        Err(error) => Err(error),
-    })
+async fn limits(Known(node): Known, Query(params): Query<LimitsParams>) -> Answer<AdminLimits> {
+    params.tenant.as_deref().map_or(Ok(()), check_name)?;
+    Ok(Json(node.admin.limits(params.tenant.as_deref()).await?))
 }
 
 /// Changes settings on all nodes. A change that deletes data waits, and can be undone until it is in force.
@@ -84,10 +74,10 @@ pub(super) async fn limits(Known(api): Known, Query(params): Query<LimitsParams>
         (status = 503, description = "the metadata group has no leader")
     )
 )]
-pub(super) async fn change(Known(api): Known, body: axum::body::Bytes) -> Response {
-    let changed = changed(&api, &body).await;
+async fn change(Known(node): Known, body: axum::body::Bytes) -> Response {
+    let changed = changed(&node, &body).await;
     let text = changed.as_ref().map(described).unwrap_or_default();
-    (Extension(Changed(text)), respond(changed)).into_response()
+    (Extension(Changed(text)), changed.map(Json).map_err(Refused::from)).into_response()
 }
 
 /// New values for the audit trail, such as `retention.logs=14d of team-a`.
@@ -101,13 +91,11 @@ fn described(change: &AdminSettingsChange) -> String {
     texts.collect::<Vec<_>>().join(", ")
 }
 
-async fn changed(api: &Api, body: &[u8]) -> Result<AdminSettingsChange, ApiError> {
-    let request: SettingsRequest = json_body::parse_object(body).map_err(|e| {
-        let example = "{\"tenant\": \"team-a\", \"settings\": {\"retention.logs\": \"14d\"}}";
-        ApiError::BadRequest(format!("not a change of settings: {e}. Send a document like {example}"))
-    })?;
+async fn changed(node: &Node, body: &[u8]) -> Result<AdminSettingsChange, ApiError> {
+    let example = "{\"tenant\": \"team-a\", \"settings\": {\"retention.logs\": \"14d\"}}";
+    let request: SettingsRequest = parse_like(body, "a change of settings", example)?;
     request.tenant.iter().chain(request.tenants.keys()).try_for_each(|tenant| check_name(tenant))?;
-    Ok(api.admin().change_settings(request).await?)
+    Ok(node.admin.change_settings(request).await?)
 }
 
 /// Takes back a change that is not in force yet.
@@ -121,10 +109,7 @@ async fn changed(api: &Api, body: &[u8]) -> Result<AdminSettingsChange, ApiError
         (status = 409, description = "the change is in force already")
     )
 )]
-pub(super) async fn undo(Known(api): Known, Path(id): Path<String>) -> Response {
-    let id = id.parse().map_err(|_| ApiError::NotFound(format!("{id:?} is not the id of a change, such as 31")));
-    respond(match id {
-        Ok(id) => api.admin().undo_settings(id).await.map_err(ApiError::from),
-        Err(error) => Err(error),
-    })
+async fn undo(Known(node): Known, Path(id): Path<String>) -> Answer<AdminSettingsChange> {
+    let id = id.parse().map_err(|_| ApiError::NotFound(format!("{id:?} is not the id of a change, such as 31")))?;
+    Ok(Json(node.admin.undo_settings(id).await?))
 }

@@ -14,12 +14,80 @@ use trine_store::model::signal::key_hash;
 use trine_store::model::{Demotion, LabelOfMetric, Labels, Spread, Spreads};
 
 use super::{Cluster, Deletion, SHARDS};
-use crate::backend::{
-    Admin, DeleteRequest, NotAllowed, NotChanged, NotFinalized, NotRemoved, OperationChange, WriteError,
-};
+use crate::admin::Admin;
+use crate::admin::access::AccessAdmin;
+use crate::admin::backups::BackupsAdmin;
+use crate::admin::cluster::ClusterAdmin;
+use crate::admin::demotion::DemotionAdmin;
+use crate::admin::healing::HealingAdmin;
+use crate::admin::node_state::{NodeStateAdmin, NotAllowed};
+use crate::admin::operations::{OperationChange, OperationsAdmin};
+use crate::admin::recovery::RecoveryAdmin;
+use crate::admin::scrub::ScrubAdmin;
+use crate::admin::settings::SettingsAdmin;
+use crate::admin::spread::SpreadAdmin;
+use crate::admin::upgrade::UpgradeAdmin;
+use crate::backend::{Accounts, Blocks, DeleteRequest, Deletions, NotChanged, WriteError};
+
+impl Admin for Cluster {}
 
 #[async_trait]
-impl Admin for Cluster {
+impl AccessAdmin for Cluster {
+    async fn tokens(&self) -> Vec<AdminToken> {
+        Vec::new()
+    }
+
+    async fn create_token(&self, request: TokenRequest) -> Result<TokenSecret, NotChanged> {
+        Ok(TokenSecret { name: request.name, token: "value".to_owned() })
+    }
+
+    async fn rotate_token(&self, name: &str, _: RotateRequest) -> Result<TokenSecret, NotChanged> {
+        Err(NotChanged::Unknown(format!("there is no token {name:?}")))
+    }
+
+    async fn revoke_token(&self, _: &str) -> Result<(), NotChanged> {
+        Ok(())
+    }
+
+    async fn access(&self) -> AdminAccess {
+        AdminAccess::default()
+    }
+}
+
+#[async_trait]
+impl BackupsAdmin for Cluster {
+    async fn backups(&self, from: Option<&str>) -> Result<AdminBackups, NotChanged> {
+        let directory = from.ok_or_else(|| NotChanged::Invalid("name a directory".to_owned()))?.to_owned();
+        Ok(AdminBackups { directory, ..AdminBackups::default() })
+    }
+
+    async fn stop_backups(&self) -> Result<Option<AdminBackupSchedule>, NotChanged> {
+        Ok(Some(AdminBackupSchedule { every_ms: 900_000, ..AdminBackupSchedule::default() }))
+    }
+
+    fn restored(&self) -> AdminRestore {
+        AdminRestore::default()
+    }
+
+    async fn confirm_restore(&self) -> Result<AdminRestore, NotChanged> {
+        Err(NotChanged::Conflict("the cluster was not restored".to_owned()))
+    }
+}
+
+#[async_trait]
+impl Blocks for Cluster {
+    async fn blocks(&self, _tenant: Option<&str>) -> AdminBlocks {
+        // Nothing is ever sealed.
+        AdminBlocks::default()
+    }
+
+    async fn snapshot(&self, time: &str, skip_heads: bool) -> Result<String, String> {
+        Ok(format!("{time}-{}", if skip_heads { "blocks" } else { "all" }))
+    }
+}
+
+#[async_trait]
+impl ClusterAdmin for Cluster {
     async fn cluster(&self) -> AdminCluster {
         AdminCluster { id: "c".to_owned(), nodes_count: 1, shards_count: SHARDS, ..AdminCluster::default() }
     }
@@ -32,32 +100,25 @@ impl Admin for Cluster {
         (0..SHARDS).map(|shard| AdminShard { shard, ..AdminShard::default() }).collect()
     }
 
-    async fn blocks(&self, _tenant: Option<&str>) -> AdminBlocks {
-        // Nothing is ever sealed.
-        AdminBlocks::default()
-    }
-
-    async fn healing(&self) -> AdminHealing {
-        AdminHealing::default()
-    }
-
-    async fn scrub(&self, start: bool) -> AdminScrub {
-        AdminScrub { nodes: vec![AdminScrubNode { node: "one".into(), running: start, ..AdminScrubNode::default() }] }
-    }
-
-    async fn ledger(&self) -> AdminLedger {
-        let row = |tenant: &str| AdminLedgerRow { tenant: tenant.to_owned(), received: 7, ..AdminLedgerRow::default() };
-        AdminLedger { facts: vec![row("a"), row("b")], ..AdminLedger::default() }
-    }
-
-    async fn verify_ledger(&self, start: bool) -> AdminVerification {
-        AdminVerification { balanced: (!start).then_some(true), ..AdminVerification::default() }
-    }
-
     async fn flush(&self) -> Result<FlushReport, String> {
         Ok(FlushReport { shards: vec![0, 1], ..FlushReport::default() })
     }
 
+    async fn remove_node(&self, name: &str, _drain: bool) -> Result<RemovedNode, NotChanged> {
+        Err(if name == "n1" {
+            NotChanged::Invalid("it is the only node".to_owned())
+        } else {
+            NotChanged::Unknown(format!("the cluster has no node named {name:?}; it has n1"))
+        })
+    }
+
+    async fn export_metadata(&self) -> Result<Vec<u8>, String> {
+        Ok(Vec::new())
+    }
+}
+
+#[async_trait]
+impl Deletions for Cluster {
     async fn delete_series(
         &self,
         tenant: &str,
@@ -85,24 +146,10 @@ impl Admin for Cluster {
             || WriteError::Unavailable { reason: "1 block is left".to_owned(), retry_after: Duration::from_secs(10) };
         if self.deleted.lock().unwrap().is_empty() { Ok(()) } else { Err(pause()) }
     }
+}
 
-    async fn snapshot(&self, time: &str, skip_heads: bool) -> Result<String, String> {
-        Ok(format!("{time}-{}", if skip_heads { "blocks" } else { "all" }))
-    }
-
-    async fn spread_streams(&self) -> AdminSpreads {
-        AdminSpreads { spreads: vec![AdminSpread::default()], ..AdminSpreads::default() }
-    }
-
-    async fn spread_stream(&self, tenant: &str, stream: &Labels, slots: u16, from_ns: i64) -> Result<i64, NotChanged> {
-        let spread = Spread { hash: key_hash(tenant, stream.as_bytes()), from_ns: from_ns.max(1), slots };
-        if slots == 0 {
-            return Err(NotChanged::Invalid("0 slots".to_owned()));
-        }
-        *self.spreads.lock().unwrap() = Spreads::new(vec![spread], i64::MAX);
-        Ok(spread.from_ns)
-    }
-
+#[async_trait]
+impl DemotionAdmin for Cluster {
     fn demoted_labels(&self) -> Vec<Demotion> {
         self.demotions.lock().unwrap().clone()
     }
@@ -120,15 +167,29 @@ impl Admin for Cluster {
         row.until_ms = self.now_s * 1000 + 30_000;
         Ok(row.until_ms)
     }
+}
 
-    async fn remove_node(&self, name: &str, _drain: bool) -> Result<RemovedNode, NotRemoved> {
-        Err(if name == "n1" {
-            NotRemoved::Refused("it is the only node".to_owned())
-        } else {
-            NotRemoved::Unknown(format!("the cluster has no node named {name:?}; it has n1"))
-        })
+#[async_trait]
+impl HealingAdmin for Cluster {
+    async fn healing(&self) -> AdminHealing {
+        AdminHealing::default()
+    }
+}
+
+#[async_trait]
+impl Accounts for Cluster {
+    async fn ledger(&self) -> AdminLedger {
+        let row = |tenant: &str| AdminLedgerRow { tenant: tenant.to_owned(), received: 7, ..AdminLedgerRow::default() };
+        AdminLedger { facts: vec![row("a"), row("b")], ..AdminLedger::default() }
     }
 
+    async fn verify_ledger(&self, start: bool) -> AdminVerification {
+        AdminVerification { balanced: (!start).then_some(true), ..AdminVerification::default() }
+    }
+}
+
+#[async_trait]
+impl NodeStateAdmin for Cluster {
     async fn maintain_node(&self, name: &str, for_s: u64) -> Result<u64, NotAllowed> {
         self.may_stop(name).await.map(|()| for_s * 1000)
     }
@@ -140,6 +201,21 @@ impl Admin for Cluster {
         }
     }
 
+    async fn may_stop(&self, name: &str) -> Result<(), NotAllowed> {
+        match name {
+            "n1" => Ok(()),
+            "n2" => Err(NotAllowed::Conflict { reason: "n3 is catching up".to_owned(), is_passing: true }),
+            other => Err(NotAllowed::Unknown(format!("no node {other}; the cluster has n1, n2"))),
+        }
+    }
+
+    async fn reserve_stop(&self, name: &str, _: u64) -> Result<(), NotAllowed> {
+        self.may_stop(name).await
+    }
+}
+
+#[async_trait]
+impl OperationsAdmin for Cluster {
     async fn operations(&self) -> AdminOperations {
         AdminOperations { balancing_paused: Some("balance.mode is off".to_owned()), operations: Vec::new() }
     }
@@ -167,24 +243,10 @@ impl Admin for Cluster {
         };
         Ok(AdminOperation { state, ..self.operation(id).await? })
     }
+}
 
-    async fn backups(&self, from: Option<&str>) -> Result<AdminBackups, NotChanged> {
-        let directory = from.ok_or_else(|| NotChanged::Invalid("name a directory".to_owned()))?.to_owned();
-        Ok(AdminBackups { directory, ..AdminBackups::default() })
-    }
-
-    async fn stop_backups(&self) -> Result<Option<AdminBackupSchedule>, NotChanged> {
-        Ok(Some(AdminBackupSchedule { every_ms: 900_000, ..AdminBackupSchedule::default() }))
-    }
-
-    fn restored(&self) -> AdminRestore {
-        AdminRestore::default()
-    }
-
-    async fn confirm_restore(&self) -> Result<AdminRestore, NotChanged> {
-        Err(NotChanged::Conflict("the cluster was not restored".to_owned()))
-    }
-
+#[async_trait]
+impl RecoveryAdmin for Cluster {
     async fn plan_recovery(&self, shard: Option<u32>) -> Result<AdminRecovery, NotChanged> {
         let shards = shard.map(|shard| AdminLostShard { shard, ..AdminLostShard::default() }).into_iter().collect();
         Ok(AdminRecovery { shards, ..AdminRecovery::default() })
@@ -193,31 +255,17 @@ impl Admin for Cluster {
     async fn recover_shards(&self, request: RecoveryRequest) -> Result<AdminRecovery, NotChanged> {
         self.plan_recovery(request.shards.first().copied()).await
     }
+}
 
-    async fn reserve_stop(&self, name: &str, _: u64) -> Result<(), NotAllowed> {
-        self.may_stop(name).await
+#[async_trait]
+impl ScrubAdmin for Cluster {
+    async fn scrub(&self, start: bool) -> AdminScrub {
+        AdminScrub { nodes: vec![AdminScrubNode { node: "one".into(), running: start, ..AdminScrubNode::default() }] }
     }
+}
 
-    async fn may_stop(&self, name: &str) -> Result<(), NotAllowed> {
-        match name {
-            "n1" => Ok(()),
-            "n2" => Err(NotAllowed::Conflict { reason: "n3 is catching up".to_owned(), is_passing: true }),
-            other => Err(NotAllowed::Unknown(format!("no node {other}; the cluster has n1, n2"))),
-        }
-    }
-
-    async fn upgrade(&self) -> AdminUpgrade {
-        AdminUpgrade { level: 1, newest_level: 2, held: true, ..AdminUpgrade::default() }
-    }
-
-    async fn finalize_upgrade(&self, _lost: &[String]) -> Result<(), NotFinalized> {
-        Err(NotFinalized::Blocked("finish the upgrade first: n2 runs 0.1.0".to_owned()))
-    }
-
-    async fn hold_upgrade(&self) -> Result<(), String> {
-        Ok(())
-    }
-
+#[async_trait]
+impl SettingsAdmin for Cluster {
     async fn settings(&self) -> Result<AdminSettings, NotChanged> {
         Err(NotChanged::Conflict("finish the upgrade first: n2 runs 0.1.0".to_owned()))
     }
@@ -241,28 +289,35 @@ impl Admin for Cluster {
             _ => Err(NotChanged::Unknown(format!("there is no change {id}"))),
         }
     }
+}
 
-    async fn tokens(&self) -> Vec<AdminToken> {
-        Vec::new()
+#[async_trait]
+impl SpreadAdmin for Cluster {
+    async fn spread_streams(&self) -> AdminSpreads {
+        AdminSpreads { spreads: vec![AdminSpread::default()], ..AdminSpreads::default() }
     }
 
-    async fn create_token(&self, request: TokenRequest) -> Result<TokenSecret, NotChanged> {
-        Ok(TokenSecret { name: request.name, token: "value".to_owned() })
+    async fn spread_stream(&self, tenant: &str, stream: &Labels, slots: u16, from_ns: i64) -> Result<i64, NotChanged> {
+        let spread = Spread { hash: key_hash(tenant, stream.as_bytes()), from_ns: from_ns.max(1), slots };
+        if slots == 0 {
+            return Err(NotChanged::Invalid("0 slots".to_owned()));
+        }
+        *self.spreads.lock().unwrap() = Spreads::new(vec![spread], i64::MAX);
+        Ok(spread.from_ns)
+    }
+}
+
+#[async_trait]
+impl UpgradeAdmin for Cluster {
+    async fn upgrade(&self) -> AdminUpgrade {
+        AdminUpgrade { level: 1, newest_level: 2, held: true, ..AdminUpgrade::default() }
     }
 
-    async fn rotate_token(&self, name: &str, _: RotateRequest) -> Result<TokenSecret, NotChanged> {
-        Err(NotChanged::Unknown(format!("there is no token {name:?}")))
+    async fn finalize_upgrade(&self, _lost: &[String]) -> Result<(), NotChanged> {
+        Err(NotChanged::Conflict("finish the upgrade first: n2 runs 0.1.0".to_owned()))
     }
 
-    async fn revoke_token(&self, _: &str) -> Result<(), NotChanged> {
+    async fn hold_upgrade(&self) -> Result<(), String> {
         Ok(())
-    }
-
-    async fn access(&self) -> AdminAccess {
-        AdminAccess::default()
-    }
-
-    async fn export_metadata(&self) -> Result<Vec<u8>, String> {
-        Ok(Vec::new())
     }
 }

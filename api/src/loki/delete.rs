@@ -48,7 +48,7 @@ pub(super) async fn request(call: Call) -> Outcome {
         return Err(bad("invalid max_interval: valid time units are 's', 'm', 'h'"));
     }
     let query = if *call.tenant == *TENANT_OWN { without_audit_trail(query)? } else { query.to_owned() };
-    let id = call.api.admin().delete_lines(&call.tenant, &query, (start_ns, end_ns)).await?;
+    let id = call.api.deletions().delete_lines(&call.tenant, &query, (start_ns, end_ns)).await?;
     let mut response = reply::empty(StatusCode::NO_CONTENT);
     // The record leaves out the query, because it may contain the very text that must go.
     response.extensions_mut().insert(Changed(format!("request {}", id_text(id))));
@@ -77,7 +77,7 @@ pub(super) async fn list(call: Call) -> Outcome {
     let range = time_ns(&call, "start")?.zip(time_ns(&call, "end")?);
     let overlaps =
         |r: &&DeleteRequest| range.is_none_or(|(start_ns, end_ns)| r.start_ns <= end_ns && r.end_ns >= start_ns);
-    let requests = call.api.admin().line_deletes(&call.tenant).await;
+    let requests = call.api.deletions().line_deletes(&call.tenant).await;
     Ok(reply::json(requests.iter().filter(overlaps).map(row).collect::<Value>().to_string()))
 }
 
@@ -86,7 +86,7 @@ pub(super) async fn cancel(call: Call) -> Outcome {
     let text = call.params.get("request_id").unwrap_or_default();
     let id = u64::from_str_radix(text, 16).ok().filter(|id| id_text(*id) == text);
     let id = id.ok_or_else(|| ApiError::NotFound("could not find delete request with given id".to_owned()))?;
-    call.api.admin().cancel_line_delete(&call.tenant, id, call.params.get("force") == Some("true")).await?;
+    call.api.deletions().cancel_line_delete(&call.tenant, id, call.params.get("force") == Some("true")).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 

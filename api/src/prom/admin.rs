@@ -24,7 +24,7 @@ pub(super) async fn delete_series(call: Call) -> Outcome {
         return Err(DISABLED);
     }
     for matchers in sets {
-        call.api.admin().delete_series(&call.tenant, matchers, (start_ms, end_ms)).await?;
+        call.api.deletions().delete_series(&call.tenant, matchers, (start_ms, end_ms)).await?;
     }
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
@@ -34,7 +34,7 @@ pub(super) async fn clean_tombstones(call: Call) -> Outcome {
     if !call.api.config().admin_api {
         return Err(DISABLED);
     }
-    call.api.admin().clean_tombstones().await?;
+    call.api.deletions().clean_tombstones().await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
@@ -52,7 +52,7 @@ pub(super) async fn snapshot(call: Call) -> Outcome {
     let now =
         jiff::Timestamp::from_nanosecond(call.api.now_ns().into()).map_err(|e| ApiError::Internal(e.to_string()))?;
     let time = now.strftime("%Y%m%dT%H%M%SZ").to_string();
-    let name = call.api.admin().snapshot(&time, skip_heads).await.map_err(ApiError::Internal)?;
+    let name = call.api.blocks().snapshot(&time, skip_heads).await.map_err(ApiError::Internal)?;
     // The name has neither quotes nor backslashes.
     let body = format!("{{\"status\":\"success\",\"data\":{{\"name\":\"{name}\"}}}}");
     Ok(reply::json(body))

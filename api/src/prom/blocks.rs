@@ -13,7 +13,7 @@ const META_VERSION: u32 = 1;
 
 /// `/api/v1/status/tsdb/blocks`.
 pub(super) async fn blocks(call: Call) -> Outcome {
-    let document = call.api.admin().blocks(Some(&call.tenant)).await;
+    let document = call.api.blocks().blocks(Some(&call.tenant)).await;
     Ok(reply::json(render(&document)))
 }
 

@@ -29,7 +29,7 @@ fn sources(dir: &Path, texts: &mut Vec<String>) {
 pub(crate) fn paths() -> BTreeSet<String> {
     let mut texts = Vec::new();
     sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut texts);
-    let declared = Regex::new(r#"(?:\.route|ruler::routes)\(\s*"(/[^"]*)""#).unwrap();
+    let declared = Regex::new(r#"(?:\.route\(|ruler::routes\(|utoipa::path\(\s*\w+,\s*path =)\s*"(/[^"]*)""#).unwrap();
     let parameter = Regex::new(r"\{[^}]*\}").unwrap();
     let of = |text: &str| -> Vec<String> {
         let text = text.split("#[cfg(test)]").next().unwrap();
@@ -86,8 +86,18 @@ async fn each_route_asks_for_the_right_that_it_declares() {
     client.api.set_access(table(AccessMode::Required));
     let paths = paths();
     assert!(paths.len() > 100, "{paths:?}");
-    let routers =
-        [server::main_router(&client.api), server::loki_router(&client.api), server::mimir_router(&client.api)];
+    let document = Client::new().get("/admin/v1/openapi.json").await.json();
+    for path in document["paths"].as_object().unwrap().keys() {
+        assert!(
+            paths.contains(&path.replace("{id}", "x").replace("{name}", "x")),
+            "{path} was not found in the sources"
+        );
+    }
+    let routers = [
+        client.router.clone(),
+        server::loki_router(&client.api, client.cluster.clone()),
+        server::mimir_router(&client.api, client.cluster.clone()),
+    ];
     for path in &paths {
         let has_row = RULES.iter().any(|(known, ..)| match known.strip_suffix('*') {
             Some(start) => path.starts_with(start),
@@ -133,7 +143,7 @@ async fn each_route_asks_for_the_right_that_it_declares() {
 async fn a_backtest_needs_the_right_to_read_its_tenant() {
     let client = Client::new();
     client.api.set_access(table(AccessMode::Required));
-    let router = server::main_router(&client.api);
+    let router = client.router.clone();
     // The start is wrong, so a token with both rights gets 400.
     let path = "/admin/v1/rules/backtest?tenant=a&start_unix_ms=-1";
     for (token, status) in [("admin", 403), ("reader", 403), ("proxy", 400)] {
@@ -146,7 +156,7 @@ async fn the_audit_trail_names_the_token_that_lacked_a_right() {
     let client = Client::new();
     client.api.set_access(table(AccessMode::Required));
     let mut records = client.api.audit().unwrap();
-    let router = server::main_router(&client.api);
+    let router = client.router.clone();
     for (token, status, user) in [("reader", 403, "reader"), ("unknown", 401, "")] {
         assert_eq!(asked(&router, &Method::GET, "/admin/v1/tokens", Some(token)).await, status);
         let record = records.try_recv().unwrap();
@@ -222,7 +232,7 @@ async fn a_node_that_starts_closed_answers_only_its_own_tokens() {
     let client = Client::new();
     client.api.set_access(AccessTable { starts_closed: true, ..table(AccessMode::Unknown) });
     *client.cluster.ready.lock().unwrap() = Err("joining".to_owned());
-    let router = server::main_router(&client.api);
+    let router = client.router.clone();
     for path in paths() {
         for method in [Method::GET, Method::POST].iter().filter(|method| rule_of(&path, method) != Rule::Open) {
             assert_eq!(asked(&router, method, &path, None).await, 503, "{method} {path}");
@@ -235,7 +245,7 @@ async fn a_node_that_starts_closed_answers_only_its_own_tokens() {
 async fn a_record_names_its_token_in_every_mode_even_if_the_client_hangs_up() {
     let client = Client::new();
     let mut records = client.api.audit().unwrap();
-    let router = server::main_router(&client.api);
+    let router = client.router.clone();
     for mode in [AccessMode::Off, AccessMode::Observe, AccessMode::Required, AccessMode::Unknown] {
         client.api.set_access(table(mode));
         asked(&router, &Method::POST, "/admin/v1/tokens", Some("admin")).await;

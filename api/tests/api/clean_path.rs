@@ -17,7 +17,7 @@ async fn ask(router: &Router, request: http::request::Builder) -> (u16, String) 
 #[tokio::test]
 async fn every_http_listener_redirects_to_the_clean_path() {
     let client = Client::new();
-    for router in [server::main_router(&client.api), server::otlp_http_router(&client.api)] {
+    for router in [client.router.clone(), server::otlp_http_router(&client.api)] {
         for (method, path, expected) in [
             ("GET", "//loki/api/v1/labels?since=1h", (301, "/loki/api/v1/labels?since=1h")),
             ("HEAD", "//ready", (301, "/ready")),

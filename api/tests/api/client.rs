@@ -62,7 +62,7 @@ impl Client {
     fn over(queries: QueryMemory, config: ApiConfig) -> Self {
         let cluster = Arc::new(Cluster::new(fake::heads(), queries, NOW_S));
         let api = Api::with_clock(Backend::new(cluster.clone()), config, Vec::new(), now_ns);
-        Self { cluster, router: server::main_router(&api), api }
+        Self { router: server::main_router(&api, cluster.clone()), cluster, api }
     }
 
     pub(crate) async fn send(&self, request: Request<Body>) -> Answer {

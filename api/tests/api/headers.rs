@@ -22,7 +22,7 @@ async fn equal_headers_are_one_for_each_protocol() {
         let json = twice(&[("content-type", "application/json, application/json")]);
         client.router = server::otlp_http_router(&client.api);
         assert_eq!(client.post("/v1/traces", &json, SPAN).await.status, 200);
-        client.router = server::main_router(&client.api);
+        client.router = server::main_router(&client.api, client.cluster.clone());
         let samples = write_request(&[(&[("__name__", "up")], &[(NOW_S * 1000, 1.0)])]);
         assert_eq!(client.post("/api/v1/write", &twice(&HEADERS), samples).await.status, 204);
         let lines = format!(r#"{{"streams": [{{"stream": {{"app": "x"}}, "values": [["{NOW_S}000000000", "a"]]}}]}}"#);

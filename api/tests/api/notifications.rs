@@ -109,7 +109,7 @@ async fn a_client_that_closes_its_connection_gives_its_seat_back() {
     let address = listener.local_addr().unwrap();
     let serving = tokio::spawn(server::serve(
         listener,
-        server::main_router(&client.api),
+        client.router.clone(),
         server::Connections::default(),
         std::future::pending(),
     ));
@@ -135,12 +135,8 @@ async fn a_stop_is_told_and_not_held_up() {
     let shutdown = async {
         stopped.await.unwrap();
     };
-    let serving = tokio::spawn(server::serve(
-        listener,
-        server::main_router(&client.api),
-        server::Connections::default(),
-        shutdown,
-    ));
+    let serving =
+        tokio::spawn(server::serve(listener, client.router.clone(), server::Connections::default(), shutdown));
     let (mut socket, _head) = ask(address).await;
     *client.cluster.troubles.lock().unwrap() = Troubles { is_stopping: true, ..Troubles::default() };
     stop.send(()).unwrap();

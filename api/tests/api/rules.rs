@@ -119,7 +119,10 @@ async fn rules_are_filtered_in_both_spellings() {
 async fn the_port_or_a_header_chooses_the_language() {
     let main = client();
     let on = |router| Client { router, api: main.api.clone(), cluster: main.cluster.clone() };
-    let (loki, mimir) = (on(server::loki_router(&main.api)), on(server::mimir_router(&main.api)));
+    let (loki, mimir) = (
+        on(server::loki_router(&main.api, main.cluster.clone())),
+        on(server::mimir_router(&main.api, main.cluster.clone())),
+    );
     let (logs, metrics) = ([("x-trine-rules", "logs")], [("x-trine-rules", "metrics")]);
     for (client, headers, expected) in [
         (&main, &[][..], &[UP, ERRORS, DOWN, PANICS][..]),

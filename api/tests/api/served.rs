@@ -36,12 +36,8 @@ async fn rest_and_grpc_share_a_port() {
     let shutdown = async {
         stopped.await.unwrap();
     };
-    let serving = tokio::spawn(server::serve(
-        listener,
-        server::main_router(&client.api),
-        server::Connections::default(),
-        shutdown,
-    ));
+    let serving =
+        tokio::spawn(server::serve(listener, client.router.clone(), server::Connections::default(), shutdown));
     assert!(http_get(address, "/api/echo").await.ends_with("echo"));
     let mut grpc = TraceServiceClient::connect(format!("http://{address}")).await.unwrap();
     let reply = grpc.export(request(vec![7; 16])).await.unwrap().into_inner();
@@ -84,7 +80,7 @@ async fn a_client_that_closes_its_half_gets_its_answer() {
     let address = listener.local_addr().unwrap();
     let serving = tokio::spawn(server::serve(
         listener,
-        server::main_router(&client.api),
+        client.router.clone(),
         server::Connections::default(),
         std::future::pending(),
     ));
@@ -110,7 +106,7 @@ async fn a_query_ends_with_its_clients_connection() {
     let address = listener.local_addr().unwrap();
     let serving = tokio::spawn(server::serve(
         listener,
-        server::main_router(&client.api),
+        client.router.clone(),
         server::Connections::default(),
         std::future::pending(),
     ));

@@ -37,7 +37,7 @@ impl Surfaces {
         let cluster = Arc::new(Cluster::new(vec![Box::new(shard)], queries, NOW_S));
         let config = ApiConfig { inflight_bytes_max: 64 << 20, ..ApiConfig::default() };
         let api = Api::with_clock(Backend::new(cluster.clone()), config, Vec::new(), || NOW_S * 1_000_000_000);
-        let router = server::main_router(&api);
+        let router = server::main_router(&api, cluster.clone());
         Self(Box::new(move |request| {
             // A finding must follow from its input alone.
             cluster.forget();

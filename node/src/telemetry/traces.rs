@@ -2,6 +2,7 @@
 use std::cell::RefCell;
 use std::time::Instant;
 
+use trine_api::admin::Admin;
 use trine_api::{Backend, Ingest, ShardPart};
 use trine_cli::moment::now_ns;
 use trine_store::model::signal::key_hash;
@@ -49,9 +50,9 @@ impl SelfCheck {
     }
 
     /// Asks the other nodes, closes the trace, and returns its spans as a part.
-    pub(super) async fn finish(self, backend: &Backend) -> Vec<ShardPart> {
+    pub(super) async fn finish(self, backend: &Backend, admin: &dyn Admin) -> Vec<ShardPart> {
         let start_ns = self.now_ns();
-        let nodes = backend.admin.nodes().await;
+        let nodes = admin.nodes().await;
         let duration_ns = self.now_ns() - start_ns;
         let alive = nodes.iter().filter(|n| n.alive).count();
         let attrs =

@@ -1,46 +1,52 @@
 //! The catalogue of backups, their schedule and the state of a restore, in the words of the admin API.
+use async_trait::async_trait;
 use trine_actors::Cluster;
 use trine_actors::backup::{BackupError, BackupSummary, LaterDeletion, Overview};
 use trine_actors::meta::BackupPlan;
+use trine_api::admin::backups::BackupsAdmin;
 use trine_api::backend::NotChanged;
 use trine_protocol::admin::{AdminBackup, AdminBackupSchedule, AdminBackups, AdminLaterDeletion, AdminRestore};
 
 use super::operations;
+use crate::backend::ClusterBackend;
 use crate::error::chain;
 
-pub(super) async fn list(cluster: &Cluster, from: Option<&str>) -> Result<AdminBackups, NotChanged> {
-    let Overview { listing, backups, archived_until_ms, damaged_files } =
-        cluster.backups(from).await.map_err(operations::refused)?;
-    Ok(AdminBackups {
-        schedule: schedule(cluster),
-        backups: backups.into_iter().map(document).collect(),
-        problems: listing.unreadable.iter().map(|(_, error)| chain(error)).collect(),
-        directory: listing.directory,
-        cluster: listing.cluster,
-        archived_until_ms,
-        damaged_files,
-    })
-}
+#[async_trait]
+impl BackupsAdmin for ClusterBackend {
+    async fn backups(&self, from: Option<&str>) -> Result<AdminBackups, NotChanged> {
+        let Overview { listing, backups, archived_until_ms, damaged_files } =
+            self.cluster.backups(from).await.map_err(operations::refused)?;
+        Ok(AdminBackups {
+            schedule: schedule(&self.cluster),
+            backups: backups.into_iter().map(document).collect(),
+            problems: listing.unreadable.iter().map(|(_, error)| chain(error)).collect(),
+            directory: listing.directory,
+            cluster: listing.cluster,
+            archived_until_ms,
+            damaged_files,
+        })
+    }
 
-pub(super) async fn stop(cluster: &Cluster) -> Result<Option<AdminBackupSchedule>, NotChanged> {
-    let ended = schedule(cluster);
-    cluster.stop_backups().await.map_err(operations::refused)?;
-    Ok(ended)
-}
+    async fn stop_backups(&self) -> Result<Option<AdminBackupSchedule>, NotChanged> {
+        let ended = schedule(&self.cluster);
+        self.cluster.stop_backups().await.map_err(operations::refused)?;
+        Ok(ended)
+    }
 
-pub(super) fn restored(cluster: &Cluster) -> AdminRestore {
-    cluster.meta().restored.as_ref().map_or_else(AdminRestore::default, |restored| AdminRestore {
-        restored: true,
-        confirmed: restored.is_confirmed,
-        from: Some(restored.from.clone()),
-        at_ms: Some(restored.at_ms),
-        held_tokens: restored.held_tokens.iter().count() as u64,
-    })
-}
+    fn restored(&self) -> AdminRestore {
+        self.cluster.meta().restored.as_ref().map_or_else(AdminRestore::default, |restored| AdminRestore {
+            restored: true,
+            confirmed: restored.is_confirmed,
+            from: Some(restored.from.clone()),
+            at_ms: Some(restored.at_ms),
+            held_tokens: restored.held_tokens.iter().count() as u64,
+        })
+    }
 
-pub(super) async fn confirm(cluster: &Cluster) -> Result<AdminRestore, NotChanged> {
-    cluster.confirm_restore().await.map_err(operations::refused)?;
-    Ok(restored(cluster))
+    async fn confirm_restore(&self) -> Result<AdminRestore, NotChanged> {
+        self.cluster.confirm_restore().await.map_err(operations::refused)?;
+        Ok(self.restored())
+    }
 }
 
 pub(super) fn refused(error: &BackupError) -> NotChanged {

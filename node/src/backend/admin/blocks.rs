@@ -1,17 +1,28 @@
 //! `/admin/v1/blocks`: the blocks of all shards in the words of the admin API.
-use trine_actors::Cluster;
+use async_trait::async_trait;
 use trine_actors::blocks::{BlockTable, BlockWindow, ShardBlocks, signal_of};
 use trine_actors::rpc::proto::{BlockRecord, NotedCompaction};
+use trine_api::backend::Blocks;
 use trine_protocol::admin::{AdminBlock, AdminBlockWindow, AdminBlocks, AdminCompaction, AdminRoom, AdminShardBlocks};
 use trine_store::model::Signal;
 
-pub(super) async fn blocks(cluster: &Cluster, tenant: Option<&str>) -> AdminBlocks {
-    let table = BlockTable::new(cluster.blocks(tenant).await, &cluster.config().compaction.windows_ms);
-    let room = Signal::ALL.into_iter().map(|s| (s, cluster.room_from_ms(s))).filter(|(_, ms)| *ms > i64::MIN);
-    AdminBlocks {
-        shards: table.shards.into_iter().map(shard).collect(),
-        silent_shards: table.silent_shards,
-        room: room.map(|(s, from_unix_ms)| AdminRoom { signal: s.as_str().to_owned(), from_unix_ms }).collect(),
+use crate::backend::ClusterBackend;
+use crate::error::chain;
+
+#[async_trait]
+impl Blocks for ClusterBackend {
+    async fn blocks(&self, tenant: Option<&str>) -> AdminBlocks {
+        let table = BlockTable::new(self.cluster.blocks(tenant).await, &self.cluster.config().compaction.windows_ms);
+        let room = Signal::ALL.into_iter().map(|s| (s, self.cluster.room_from_ms(s))).filter(|(_, ms)| *ms > i64::MIN);
+        AdminBlocks {
+            shards: table.shards.into_iter().map(shard).collect(),
+            silent_shards: table.silent_shards,
+            room: room.map(|(s, from_unix_ms)| AdminRoom { signal: s.as_str().to_owned(), from_unix_ms }).collect(),
+        }
+    }
+
+    async fn snapshot(&self, time: &str, skip_heads: bool) -> Result<String, String> {
+        self.cluster.snapshot_blocks(time, skip_heads).await.map_err(|e| chain(&e))
     }
 }
 

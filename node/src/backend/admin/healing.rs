@@ -1,31 +1,36 @@
 //! `GET /admin/v1/healing`: what all nodes found damaged, and what the metadata says is being replaced.
-use trine_actors::Cluster;
+use async_trait::async_trait;
 use trine_actors::cluster::NodeView;
 use trine_actors::meta::{LeavingReplica, META_SHARD, MetaState};
 use trine_actors::rpc::proto::HealingRecord;
+use trine_api::admin::healing::HealingAdmin;
 use trine_protocol::admin::{AdminHealing, AdminHealingRecord, AdminReplacement};
 
 use super::replicas_of;
+use crate::backend::ClusterBackend;
 
-/// The whole view, asked of every node.
-pub(super) async fn view(cluster: &Cluster) -> AdminHealing {
-    let (meta, nodes, answers) = (cluster.meta(), cluster.nodes().await, cluster.healing_of_all().await);
-    let mut view = AdminHealing {
-        drained: meta.retiring.iter().filter(|id| !meta.holds_data(**id)).map(|id| name_of(&meta, *id)).collect(),
-        retiring: meta.retiring.iter().map(|id| name_of(&meta, *id)).collect(),
-        ..AdminHealing::default()
-    };
-    for (shard, record) in meta.records() {
-        view.replacing.extend(record.leaving.iter().map(|l| replacement(&meta, &nodes, shard, l)));
-    }
-    for (node, answer) in answers {
-        match answer {
-            Ok(records) => view.records.extend(records.into_iter().map(|r| record(&node, r))),
-            Err(_) => view.silent.push(node),
+#[async_trait]
+impl HealingAdmin for ClusterBackend {
+    async fn healing(&self) -> AdminHealing {
+        let (meta, nodes, answers) =
+            (self.cluster.meta(), self.cluster.nodes().await, self.cluster.healing_of_all().await);
+        let mut view = AdminHealing {
+            drained: meta.retiring.iter().filter(|id| !meta.holds_data(**id)).map(|id| name_of(&meta, *id)).collect(),
+            retiring: meta.retiring.iter().map(|id| name_of(&meta, *id)).collect(),
+            ..AdminHealing::default()
+        };
+        for (shard, record) in meta.records() {
+            view.replacing.extend(record.leaving.iter().map(|l| replacement(&meta, &nodes, shard, l)));
         }
+        for (node, answer) in answers {
+            match answer {
+                Ok(records) => view.records.extend(records.into_iter().map(|r| record(&node, r))),
+                Err(_) => view.silent.push(node),
+            }
+        }
+        view.records.sort_by(|a, b| (b.found_ms, &b.node, b.id).cmp(&(a.found_ms, &a.node, a.id)));
+        view
     }
-    view.records.sort_by(|a, b| (b.found_ms, &b.node, b.id).cmp(&(a.found_ms, &a.node, a.id)));
-    view
 }
 
 fn name_of(meta: &MetaState, node: u64) -> String {

@@ -1,7 +1,9 @@
 //! `/admin/v1/ledger`: the accounts of all nodes in the words of the admin API.
+use async_trait::async_trait;
 use trine_actors::PeerError;
 use trine_actors::integrity::ledger::{FactSums, Imbalance, Recounted, Summary, Verdict};
 use trine_actors::rpc::proto::{BooksRow, IntakeRow, LedgerReply, Rejected, ReplicaBooks};
+use trine_api::backend::Accounts;
 use trine_protocol::admin::{
     AdminBooks, AdminBooksRow, AdminImbalance, AdminIntake, AdminIntakeRow, AdminLedger, AdminLedgerRow, AdminRejected,
     AdminVerification, AdminVerificationNode, AdminVerifiedRow,
@@ -9,7 +11,24 @@ use trine_protocol::admin::{
 use trine_store::model::Signal;
 use trine_store::shard::Books;
 
-pub(super) fn ledger(summary: Summary) -> AdminLedger {
+use super::replicas_of;
+use crate::backend::ClusterBackend;
+
+#[async_trait]
+impl Accounts for ClusterBackend {
+    async fn ledger(&self) -> AdminLedger {
+        ledger(Summary::new(self.cluster.ledger(false, true).await))
+    }
+
+    async fn verify_ledger(&self, start: bool) -> AdminVerification {
+        let verdict = Verdict::new(self.cluster.ledger(start, false).await);
+        let (meta, nodes) = (self.cluster.meta(), self.cluster.nodes().await);
+        let leads = |shard: &u32| replicas_of(&nodes, *shard).iter().any(|(_, replica)| replica.leads);
+        verification(verdict, meta.shards.keys().copied().filter(|shard| !leads(shard)).collect())
+    }
+}
+
+fn ledger(summary: Summary) -> AdminLedger {
     AdminLedger {
         facts: summary.facts.into_iter().map(|((tenant, signal), sums)| facts(tenant, signal, sums)).collect(),
         counted_unix_ms: summary.counted_unix_ms,
@@ -18,7 +37,7 @@ pub(super) fn ledger(summary: Summary) -> AdminLedger {
     }
 }
 
-pub(super) fn verification(verdict: Verdict, shards_without_leader: Vec<u32>) -> AdminVerification {
+fn verification(verdict: Verdict, shards_without_leader: Vec<u32>) -> AdminVerification {
     AdminVerification {
         balanced: verdict.balanced,
         nodes: verdict.nodes.into_iter().map(|(node, answer)| progress(node, answer)).collect(),

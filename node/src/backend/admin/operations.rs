@@ -1,9 +1,13 @@
 //! `/admin/v1/operations`: operations in the words of the admin API.
+mod tasks;
+
+use async_trait::async_trait;
+use trine_actors::Refusal;
 use trine_actors::cluster::{OperationError, OperationView, Share, Wish, WishOptions, reason};
 use trine_actors::meta::{self, MetaState, MoveState, OperationState, Steering, Why, Work};
 use trine_actors::ruler::{BackfillError, BackfillWish, PastRules};
-use trine_actors::{Cluster, Refusal};
-use trine_api::backend::{NotChanged, OperationChange};
+use trine_api::admin::operations::{OperationChange, OperationsAdmin};
+use trine_api::backend::NotChanged;
 use trine_api::request::tenant::{TENANT_DEFAULT, check_name};
 use trine_protocol::admin::{
     AdminBackfill, AdminMove, AdminMoveState, AdminOperation, AdminOperationState, AdminOperations, AdminShare,
@@ -11,54 +15,60 @@ use trine_protocol::admin::{
 };
 use trine_query::rules::group::{Language, ReadOptions, read_file};
 
-use super::{backups, recovery, tasks};
+use super::{backups, recovery};
+use crate::backend::ClusterBackend;
 use crate::error::chain;
 use crate::moment::now_ms;
 
-pub(super) async fn operations(cluster: &Cluster) -> AdminOperations {
-    let meta = cluster.meta();
-    let views = cluster.operations().await;
-    AdminOperations {
-        balancing_paused: cluster.balancing_pause(),
-        operations: views.into_iter().map(|view| document(&meta, view)).collect(),
+#[async_trait]
+impl OperationsAdmin for ClusterBackend {
+    async fn operations(&self) -> AdminOperations {
+        let meta = self.cluster.meta();
+        let views = self.cluster.operations().await;
+        AdminOperations {
+            balancing_paused: self.cluster.balancing_pause(),
+            operations: views.into_iter().map(|view| document(&meta, view)).collect(),
+        }
     }
-}
 
-pub(super) async fn operation(cluster: &Cluster, id: &str) -> Result<AdminOperation, NotChanged> {
-    let view = cluster.operation(id).await.map_err(refused)?;
-    Ok(document(&cluster.meta(), view))
-}
-
-pub(super) async fn start(cluster: &Cluster, request: OperationRequest) -> Result<AdminOperation, NotChanged> {
-    let is_dry_run = request.dry_run;
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    if let Some(id) = request.id.as_ref().filter(|id| id.starts_with('.') || !id.chars().all(is_plain)) {
-        return Err(NotChanged::Invalid(format!("{id:?} is not an id: use letters, digits, `-`, `_` and inner dots")));
+    async fn operation(&self, id: &str) -> Result<AdminOperation, NotChanged> {
+        let view = self.cluster.operation(id).await.map_err(refused)?;
+        Ok(document(&self.cluster.meta(), view))
     }
-    let options = WishOptions {
-        id: request.id.clone(),
-        bytes_per_s: request.bytes_per_s.unwrap_or(0),
-        generation: request.generation,
-        may_crowd_zone: request.force,
-    };
-    let wish = wish(request).map_err(NotChanged::Invalid)?;
-    if is_dry_run {
-        let planned = cluster.plan_operation(&wish, &options).await.map_err(refused)?;
-        let state = AdminOperationState::Planned;
-        return Ok(AdminOperation { id: None, state, began_unix_ms: 0, ..document(&cluster.meta(), planned) });
-    }
-    let started = cluster.start_operation(&wish, &options).await.map_err(refused)?;
-    Ok(document(&cluster.meta(), started))
-}
 
-pub(super) async fn change(cluster: &Cluster, id: &str, change: OperationChange) -> Result<AdminOperation, NotChanged> {
-    let steering = match change {
-        OperationChange::Pause => Steering::Pause,
-        OperationChange::Resume => Steering::Resume,
-        OperationChange::Cancel => Steering::Cancel,
-    };
-    let view = cluster.steer_operation(id, steering).await.map_err(refused)?;
-    Ok(document(&cluster.meta(), view))
+    async fn start_operation(&self, request: OperationRequest) -> Result<AdminOperation, NotChanged> {
+        let is_dry_run = request.dry_run;
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        if let Some(id) = request.id.as_ref().filter(|id| id.starts_with('.') || !id.chars().all(is_plain)) {
+            return Err(NotChanged::Invalid(format!(
+                "{id:?} is not an id: use letters, digits, `-`, `_` and inner dots"
+            )));
+        }
+        let options = WishOptions {
+            id: request.id.clone(),
+            bytes_per_s: request.bytes_per_s.unwrap_or(0),
+            generation: request.generation,
+            may_crowd_zone: request.force,
+        };
+        let wish = wish(request).map_err(NotChanged::Invalid)?;
+        if is_dry_run {
+            let planned = self.cluster.plan_operation(&wish, &options).await.map_err(refused)?;
+            let state = AdminOperationState::Planned;
+            return Ok(AdminOperation { id: None, state, began_unix_ms: 0, ..document(&self.cluster.meta(), planned) });
+        }
+        let started = self.cluster.start_operation(&wish, &options).await.map_err(refused)?;
+        Ok(document(&self.cluster.meta(), started))
+    }
+
+    async fn change_operation(&self, id: &str, change: OperationChange) -> Result<AdminOperation, NotChanged> {
+        let steering = match change {
+            OperationChange::Pause => Steering::Pause,
+            OperationChange::Resume => Steering::Resume,
+            OperationChange::Cancel => Steering::Cancel,
+        };
+        let view = self.cluster.steer_operation(id, steering).await.map_err(refused)?;
+        Ok(document(&self.cluster.meta(), view))
+    }
 }
 
 fn wish(request: OperationRequest) -> Result<Wish, String> {

@@ -1,19 +1,25 @@
 //! Shards without a majority, in the words of the admin API.
+use async_trait::async_trait;
 use trine_actors::Cluster;
 use trine_actors::cluster::{RecoveryError, RecoveryPlan, Survivor};
+use trine_api::admin::recovery::RecoveryAdmin;
 use trine_api::backend::NotChanged;
 use trine_protocol::admin::{AdminKeptReplica, AdminLostShard, AdminRecovery, AdminSurvivor, RecoveryRequest};
 
 use super::operations;
+use crate::backend::ClusterBackend;
 
-pub(super) async fn plan(cluster: &Cluster, shard: Option<u32>) -> Result<AdminRecovery, NotChanged> {
-    let plans = cluster.plan_recovery(shard.as_slice()).await.map_err(operations::refused)?;
-    Ok(document(cluster, plans))
-}
+#[async_trait]
+impl RecoveryAdmin for ClusterBackend {
+    async fn plan_recovery(&self, shard: Option<u32>) -> Result<AdminRecovery, NotChanged> {
+        let plans = self.cluster.plan_recovery(shard.as_slice()).await.map_err(operations::refused)?;
+        Ok(document(&self.cluster, plans))
+    }
 
-pub(super) async fn recover(cluster: &Cluster, request: RecoveryRequest) -> Result<AdminRecovery, NotChanged> {
-    let plans = cluster.recover_shards(&request.shards, &request.confirm_cluster).await;
-    Ok(document(cluster, plans.map_err(operations::refused)?))
+    async fn recover_shards(&self, request: RecoveryRequest) -> Result<AdminRecovery, NotChanged> {
+        let plans = self.cluster.recover_shards(&request.shards, &request.confirm_cluster).await;
+        Ok(document(&self.cluster, plans.map_err(operations::refused)?))
+    }
 }
 
 pub(super) fn refused(error: &RecoveryError) -> NotChanged {

@@ -62,7 +62,8 @@ pub(super) fn all() -> Vec<Route> {
     let found = |pattern: &str| -> Vec<String> {
         Regex::new(pattern).unwrap().captures_iter(&text).map(|found| found[1].to_owned()).collect()
     };
-    let mut paths = BTreeSet::from_iter(found(r#"(?:\.route\(|ZIPKIN_PATH: &str =)\s*"(/[^"]*)""#));
+    let mut paths =
+        BTreeSet::from_iter(found(r#"(?:\.route\(|utoipa::path\(\s*\w+,\s*path =|ZIPKIN_PATH: &str =)\s*"(/[^"]*)""#));
     paths.extend(found(r"\n  rpc (\w+)\(").iter().map(|name| format!("/tempopb.StreamingQuerier/{name}")));
     for base in found(r#"ruler::routes\(\s*"(/[^"]*)""#) {
         paths.extend(["", "/x", "/x/x"].map(|rest| format!("{base}{rest}")));

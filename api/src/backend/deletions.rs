@@ -1,0 +1,50 @@
+//! Deletions, for the APIs of Prometheus and Loki.
+use async_trait::async_trait;
+use trine_store::index::Matcher;
+
+use super::{NotChanged, WriteError};
+
+/// Deletes samples and log lines.
+#[async_trait]
+pub trait Deletions: Send + Sync + 'static {
+    /// Deletes the tenant's samples within a time range (ms, inclusive) from all series that satisfy all matchers. Returns once
+    /// no query sees them any more.
+    async fn delete_series(&self, tenant: &str, matchers: Vec<Matcher>, range_ms: (i64, i64))
+    -> Result<(), WriteError>;
+
+    /// Deletes the tenant's log lines that a checked query finds within a time range (ns, inclusive). Returns the id of the
+    /// request once no query sees them any more.
+    async fn delete_lines(&self, tenant: &str, query: &str, range_ns: (i64, i64)) -> Result<u64, NotChanged>;
+
+    /// Returns the tenant's requests to delete log lines, oldest first.
+    async fn line_deletes(&self, tenant: &str) -> Vec<DeleteRequest>;
+
+    /// Takes such a request back. Only `is_forced` does that behind the cancel window.
+    async fn cancel_line_delete(&self, tenant: &str, id: u64, is_forced: bool) -> Result<(), NotChanged>;
+
+    /// Returns once no block has deleted samples any more.
+    async fn clean_tombstones(&self) -> Result<(), WriteError>;
+}
+
+/// A request to delete log lines. Times are Unix times.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeleteRequest {
+    pub id: u64,
+    pub query: String,
+    pub start_ns: i64,
+    pub end_ns: i64,
+    pub made_ms: i64,
+    pub progress: DeleteProgress,
+}
+
+/// Progress of a [`DeleteRequest`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeleteProgress {
+    /// The lines are hidden, and all of them are still stored.
+    Received,
+    /// This share of the shards has removed them from its blocks.
+    Removing {
+        percent: usize,
+    },
+    Processed,
+}
