@@ -12,30 +12,23 @@ use trine_api::credentials::{AccessMode, AccessTable, Holder, hash_of};
 use trine_api::{ApiConfig, server};
 
 use crate::client::{Client, now_ns};
+use crate::prom_corpus::files;
 
 /// Names in the paths of routes, and the service that is not declared by a path.
 const SERVICES: [&str; 1] = ["/tempopb.StreamingQuerier/Search"];
 
-fn sources(dir: &Path, texts: &mut Vec<String>) {
-    for entry in std::fs::read_dir(dir).unwrap().map(Result::unwrap) {
-        match entry.file_type().unwrap().is_dir() {
-            true => sources(&entry.path(), texts),
-            false => texts.push(std::fs::read_to_string(entry.path()).unwrap()),
-        }
-    }
-}
-
 /// Paths of all routes, as the code declares them. New ones take part by themselves.
 pub(crate) fn paths() -> BTreeSet<String> {
-    let mut texts = Vec::new();
-    sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut texts);
+    let mut sources = Vec::new();
+    files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), ".rs", &mut sources);
     let declared = Regex::new(r#"(?:\.route\(|ruler::routes\(|utoipa::path\(\s*\w+,\s*path =)\s*"(/[^"]*)""#).unwrap();
     let parameter = Regex::new(r"\{[^}]*\}").unwrap();
     let of = |text: &str| -> Vec<String> {
         let text = text.split("#[cfg(test)]").next().unwrap();
         declared.captures_iter(text).map(|found| parameter.replace_all(&found[1], "x").into_owned()).collect()
     };
-    let mut paths: BTreeSet<String> = texts.iter().flat_map(|text| of(text)).collect();
+    let mut paths: BTreeSet<String> =
+        sources.iter().flat_map(|file| of(&std::fs::read_to_string(file).unwrap())).collect();
     paths.extend(SERVICES.map(str::to_owned));
     let deeper: Vec<String> =
         paths.iter().filter(|path| path.ends_with("/rules")).map(|p| format!("{p}/x/y")).collect();
@@ -93,11 +86,7 @@ async fn each_route_asks_for_the_right_that_it_declares() {
             "{path} was not found in the sources"
         );
     }
-    let routers = [
-        client.router.clone(),
-        server::loki_router(&client.api, client.cluster.clone()),
-        server::mimir_router(&client.api, client.cluster.clone()),
-    ];
+    let routers = [server::main_router, server::loki_router, server::mimir_router].map(|port| client.on(port).router);
     for path in &paths {
         let has_row = RULES.iter().any(|(known, ..)| match known.strip_suffix('*') {
             Some(start) => path.starts_with(start),

@@ -55,8 +55,7 @@ async fn settings_are_changed_and_refusals_say_what_to_do() {
         (r#"{"tenant":"a/b","settings":{"retention.logs":"14d"}}"#, 400, "a/b"),
         (r#"{"retention.logs":"14d"}"#, 400, "unknown field `retention.logs`, expected one of `tenant`, `settings`"),
     ] {
-        let request = http::Request::patch("/admin/v1/settings").body(body.into()).unwrap();
-        let answer = client.send(request).await;
+        let answer = client.ask("PATCH", "/admin/v1/settings", &[], body).await;
         assert_eq!(answer.status, status, "{body}");
         assert!(answer.text().contains(part), "{}", answer.text());
     }
@@ -107,8 +106,7 @@ async fn requests_for_backups_and_recoveries_are_read_strictly() {
         ("POST", "recovery", r#"{"shard":7,"confirm_cluster":"c"}"#, 400, "unknown field `shard`"),
         ("POST", "recovery", r#"{"shards":[7]}"#, 400, "missing field `confirm_cluster`"),
     ] {
-        let request = http::Request::builder().method(method).uri(format!("/admin/v1/{path}"));
-        let answer = client.send(request.body(body.into()).unwrap()).await;
+        let answer = client.ask(method, &format!("/admin/v1/{path}"), &[], body).await;
         assert_eq!(answer.status, status, "{method} {path} {body}");
         assert!(answer.text().contains(part), "{}", answer.text());
     }

@@ -1,16 +1,20 @@
-//! Requests into a router and their answers, without a socket.
+//! Requests into a router and their answers, and a router on a socket.
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt;
-use tokio::task::JoinSet;
+use tokio::net::TcpListener;
+use tokio::task::{JoinHandle, JoinSet};
 use tower::ServiceExt;
+use trine_api::admin::Admin;
 use trine_api::fake::{self, Cluster};
 use trine_api::{Api, ApiConfig, Backend, server};
 use trine_query::memory::QueryMemory;
 
+pub(crate) const JSON: [(&str, &str); 1] = [("content-type", "application/json")];
 /// The clock of all tests: 2026-11-21T21:46:40Z.
 pub(crate) const NOW_S: i64 = 1_795_297_600;
 
@@ -65,6 +69,11 @@ impl Client {
         Self { router: server::main_router(&api, cluster.clone()), cluster, api }
     }
 
+    /// The same cluster through the router of another port.
+    pub(crate) fn on(&self, router: fn(&Api, Arc<dyn Admin>) -> Router) -> Self {
+        Self { router: router(&self.api, self.cluster.clone()), cluster: self.cluster.clone(), api: self.api.clone() }
+    }
+
     pub(crate) async fn send(&self, request: Request<Body>) -> Answer {
         let response = self.router.clone().oneshot(request).await.unwrap();
         let (parts, body) = response.into_parts();
@@ -77,15 +86,21 @@ impl Client {
     }
 
     pub(crate) async fn get_with(&self, path: &str, headers: &[(&str, &str)]) -> Answer {
-        let mut request = Request::get(path);
-        for (name, value) in headers {
-            request = request.header(*name, *value);
-        }
-        self.send(request.body(Body::empty()).unwrap()).await
+        self.ask("GET", path, headers, Body::empty()).await
     }
 
     pub(crate) async fn post(&self, path: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Answer {
-        let mut request = Request::post(path);
+        self.ask("POST", path, headers, body).await
+    }
+
+    pub(crate) async fn ask(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: impl Into<Body>,
+    ) -> Answer {
+        let mut request = Request::builder().method(method).uri(path);
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
@@ -114,6 +129,16 @@ impl Client {
     pub(crate) async fn form(&self, path: &str, form: &str) -> Answer {
         self.post(path, &[("content-type", "application/x-www-form-urlencoded")], form.to_owned()).await
     }
+}
+
+/// Serves a router on a free port, until `stop` or the end of the test.
+pub(crate) async fn serve(
+    router: &Router,
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> (SocketAddr, JoinHandle<std::io::Result<()>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    (address, tokio::spawn(server::serve(listener, router.clone(), server::Connections::default(), stop)))
 }
 
 /// Percent-encodes a parameter.

@@ -1,7 +1,4 @@
 //! Refusals of Loki's delete API. Tests with real nodes cover the deletion itself.
-use axum::body::Body;
-use http::Request;
-
 use crate::client::Client;
 
 #[tokio::test]
@@ -21,7 +18,7 @@ async fn a_wrong_request_is_refused_with_its_reason() {
         let answer = client.post(&format!("/loki/api/v1/delete?{parameters}"), &[], "").await;
         assert!(answer.status == 400 && answer.text().starts_with(reason), "{parameters}: {}", answer.text());
     }
-    let answer = client.send(Request::delete("/loki/api/v1/delete?request_id=x").body(Body::empty()).unwrap()).await;
+    let answer = client.ask("DELETE", "/loki/api/v1/delete?request_id=x", &[], "").await;
     assert_eq!((answer.status.as_u16(), answer.text().trim()), (404, "could not find delete request with given id"));
     assert_eq!(client.get("/loki/api/v1/delete").await.text(), "[]");
 }

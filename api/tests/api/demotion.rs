@@ -1,7 +1,7 @@
 //! Labels that are taken off where they come in: what would be left, what is stored, what is said.
 use serde_json::{Value, json};
 
-use crate::client::{Client, NOW_S, enc};
+use crate::client::{Client, JSON, NOW_S, enc};
 use crate::prom::HEADERS;
 use crate::prom_read::series;
 use crate::prom_write::{V2, counts, v2};
@@ -10,7 +10,6 @@ use crate::wire::{exemplar, message, sample, snappy};
 const T: i64 = NOW_S * 1000;
 /// Samples from here on lose the label.
 const FROM: i64 = T + 15_000;
-const JSON: [(&str, &str); 1] = [("content-type", "application/json")];
 
 /// Logins of these users at some times, each with its user's number as value.
 async fn logins(client: &Client, users: std::ops::Range<i64>, times_ms: &[i64]) -> (u16, String) {

@@ -8,9 +8,8 @@ use prost::Message;
 use serde_json::{Value, json};
 use trine_store::model::Signal;
 
-use crate::client::{Answer, Client, NOW_S, enc, now_ns};
+use crate::client::{Answer, Client, JSON, NOW_S, enc, now_ns};
 
-const JSON: [(&str, &str); 1] = [("content-type", "application/json")];
 const PROTOBUF: [(&str, &str); 1] = [("content-type", "application/x-protobuf")];
 
 /// Reasons and facts that the ledger was told of.

@@ -1,7 +1,5 @@
 //! JSON as PowerShell and Windows editors write it, on every path that reads it.
-use crate::client::{Client, NOW_S, enc};
-
-const JSON: [(&str, &str); 1] = [("content-type", "application/json")];
+use crate::client::{Client, JSON, NOW_S, enc};
 
 /// Each path with a good body and its status.
 fn bodies() -> Vec<(&'static str, String, u16)> {

@@ -3,9 +3,8 @@ use serde_json::{Value, json};
 use trine_api::backend::{AttributeRule, BlockedQuery, LogPolicy, OtlpRules, Place, TenantLimits};
 use trine_store::index::{MatchOp, Matcher};
 
-use crate::client::{Answer, Client, enc, now_ns};
+use crate::client::{Answer, Client, JSON, enc, now_ns};
 
-const JSON: [(&str, &str); 1] = [("content-type", "application/json")];
 const MINUTE_NS: i64 = 60_000_000_000;
 const HOUR_MS: u64 = 3_600_000;
 

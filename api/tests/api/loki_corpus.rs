@@ -7,25 +7,10 @@ use trine_query::logql::parse_selector;
 use trine_store::index::MatchOp;
 
 use crate::client::{Client, NOW_S, enc};
-use crate::prom_corpus::files;
+use crate::prom_corpus::dashboards;
 
 /// A line with the fields that the dashboards read.
 const LINE: &str = "level=error caller=metrics.go msg=x duration=12s total_bytes=5MB throughput=2MB status=200 query=q";
-
-/// Every `expr` of a dashboard that is for a Loki data source.
-fn expressions(value: &Value, source: &str, out: &mut BTreeSet<String>) {
-    match value {
-        Value::Object(fields) => {
-            let own = fields.get("datasource").map(Value::to_string);
-            let source = own.as_deref().unwrap_or(source);
-            let text = fields.get("expr").and_then(Value::as_str).filter(|_| source.to_lowercase().contains("loki"));
-            out.extend(text.map(with_values));
-            fields.values().for_each(|v| expressions(v, source, out));
-        }
-        Value::Array(items) => items.iter().for_each(|v| expressions(v, source, out)),
-        _ => {}
-    }
-}
 
 /// Fills in Grafana's variables.
 fn with_values(text: &str) -> String {
@@ -46,11 +31,8 @@ fn fitting_stream(query: &str) -> Value {
 #[tokio::test]
 async fn dashboards_that_people_use_are_answered() {
     let Some(data) = trine_samples::outside("data", "left out the queries of public dashboards") else { return };
-    let (client, mut paths, mut queries) = (Client::new(), Vec::new(), BTreeSet::new());
-    files(&data.join("dashboards"), ".json", &mut paths);
-    for path in &paths {
-        expressions(&serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap(), "", &mut queries);
-    }
+    let client = Client::new();
+    let queries: BTreeSet<String> = dashboards(&data, true).iter().map(|text| with_values(text)).collect();
     let mut filled = 0;
     for query in &queries {
         let values = json!([[format!("{}000000000", NOW_S - 30), LINE]]);

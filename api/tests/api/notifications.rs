@@ -6,13 +6,12 @@ use axum::body::Body;
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tower::ServiceExt;
 use trine_api::backend::Troubles;
-use trine_api::server;
 
-use crate::client::Client;
+use crate::client::{Client, serve};
 
 const LIVE: &str = "/api/v1/notifications/live";
 /// Nothing here takes so long.
@@ -105,14 +104,7 @@ async fn ask(address: SocketAddr) -> (TcpStream, String) {
 #[tokio::test]
 async fn a_client_that_closes_its_connection_gives_its_seat_back() {
     let client = Client::new();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    let serving = tokio::spawn(server::serve(
-        listener,
-        client.router.clone(),
-        server::Connections::default(),
-        std::future::pending(),
-    ));
+    let (address, _) = serve(&client.router, std::future::pending()).await;
     let mut sockets = Vec::new();
     for _ in 0..16 {
         let (socket, head) = ask(address).await;
@@ -123,20 +115,13 @@ async fn a_client_that_closes_its_connection_gives_its_seat_back() {
     sockets.pop();
     let again = async { while ask(address).await.1.starts_with("HTTP/1.1 204 ") {} };
     tokio::time::timeout(PATIENCE, again).await.expect("the seat is free once the server sees that its client left");
-    serving.abort();
 }
 
 #[tokio::test]
 async fn a_stop_is_told_and_not_held_up() {
     let client = Client::new();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
     let (stop, stopped) = oneshot::channel::<()>();
-    let shutdown = async {
-        stopped.await.unwrap();
-    };
-    let serving =
-        tokio::spawn(server::serve(listener, client.router.clone(), server::Connections::default(), shutdown));
+    let (address, serving) = serve(&client.router, async { stopped.await.unwrap() }).await;
     let (mut socket, _head) = ask(address).await;
     *client.cluster.troubles.lock().unwrap() = Troubles { is_stopping: true, ..Troubles::default() };
     stop.send(()).unwrap();

@@ -5,9 +5,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prost::Message;
 
-use crate::client::{Client, NOW_S, enc};
-
-const JSON: [(&str, &str); 1] = [("content-type", "application/json")];
+use crate::client::{Client, JSON, NOW_S, enc};
 
 #[tokio::test]
 async fn traces_answer_byte_for_byte() {

@@ -1,14 +1,6 @@
 //! Prometheus: remote write and the query API.
 use crate::client::{Answer, Client, NOW_S, enc};
-
-fn varint(out: &mut Vec<u8>, v: u64) {
-    trine_store::codec::put_uvarint(out, v);
-}
-
-fn message(out: &mut Vec<u8>, number: u32, body: &[u8]) {
-    varint(out, u64::from(number << 3 | 2));
-    trine_store::codec::put_bytes(out, body);
-}
+use crate::wire::{label, message, sample, snappy};
 
 /// One series of a WriteRequest: labels and (ms, value).
 pub(crate) type Series<'a> = (&'a [(&'a str, &'a str)], &'a [(i64, f64)]);
@@ -18,22 +10,11 @@ pub(crate) fn write_request(series: &[Series<'_>]) -> Vec<u8> {
     let mut request = Vec::new();
     for (labels, samples) in series {
         let mut one = Vec::new();
-        for (name, value) in *labels {
-            let mut label = Vec::new();
-            message(&mut label, 1, name.as_bytes());
-            message(&mut label, 2, value.as_bytes());
-            message(&mut one, 1, &label);
-        }
-        for (t, v) in *samples {
-            let mut sample = vec![9];
-            sample.extend_from_slice(&v.to_bits().to_le_bytes());
-            sample.push(16);
-            varint(&mut sample, *t as u64);
-            message(&mut one, 2, &sample);
-        }
+        labels.iter().for_each(|(name, value)| message(&mut one, 1, &label(name, value)));
+        samples.iter().for_each(|(ms, value)| message(&mut one, 2, &sample(*ms, *value)));
         message(&mut request, 1, &one);
     }
-    snap::raw::Encoder::new().compress_vec(&request).unwrap()
+    snappy(&request)
 }
 
 pub(crate) const HEADERS: [(&str, &str); 3] = [
@@ -222,8 +203,7 @@ async fn errors_are_envelopes() {
 #[tokio::test]
 async fn cors_and_compression() {
     let client = Client::new();
-    let request = http::Request::options("/api/v1/query").header("origin", "http://x").body(axum::body::Body::empty());
-    let a = client.send(request.unwrap()).await;
+    let a = client.ask("OPTIONS", "/api/v1/query", &[("origin", "http://x")], "").await;
     assert_eq!((a.status.as_u16(), a.header("access-control-allow-origin")), (204, "*"));
     let t = NOW_S * 1000;
     let many: Vec<String> = (0..50).map(|i| format!("metric_number_{i}")).collect();

@@ -56,17 +56,23 @@ pub(crate) fn files(dir: &Path, ending: &str, out: &mut Vec<PathBuf>) {
     }
 }
 
-/// Every `expr` of a dashboard that is not for a Loki data source.
-fn expressions(value: &Value, source: &str, out: &mut BTreeSet<String>) {
+/// Every `expr` of the dashboards that is for a Loki data source, or every other one.
+pub(crate) fn dashboards(data: &Path, for_loki: bool) -> Vec<String> {
+    let (mut paths, mut all) = (Vec::new(), Vec::new());
+    files(&data.join("dashboards"), ".json", &mut paths);
+    for path in paths {
+        expressions(&serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap(), "", &mut all);
+    }
+    all.into_iter().filter(|(is_loki, _)| *is_loki == for_loki).map(|(_, text)| text).collect()
+}
+
+fn expressions(value: &Value, source: &str, out: &mut Vec<(bool, String)>) {
     match value {
         Value::Object(fields) => {
             let own = fields.get("datasource").map(Value::to_string);
             let source = own.as_deref().unwrap_or(source);
-            if let Some(Value::String(text)) = fields.get("expr")
-                && !source.to_lowercase().contains("loki")
-            {
-                out.insert(with_values(text));
-            }
+            let is_loki = source.to_lowercase().contains("loki");
+            out.extend(fields.get("expr").and_then(Value::as_str).map(|text| (is_loki, text.to_owned())));
             fields.values().for_each(|v| expressions(v, source, out));
         }
         Value::Array(items) => items.iter().for_each(|v| expressions(v, source, out)),
@@ -105,13 +111,8 @@ async fn dashboards_and_rules_that_people_use_are_answered() {
     let client = Client::new();
     write_scrapes(&client, &data.join("node_exporter.prom"), "node").await;
     write_scrapes(&client, &data.join("prometheus.prom"), "prometheus").await;
-    let (mut paths, mut queries) = (Vec::new(), BTreeSet::new());
-    files(&data.join("dashboards"), ".json", &mut paths);
-    for path in &paths {
-        let dashboard: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
-        expressions(&dashboard, "", &mut queries);
-    }
-    assert!(queries.len() > 500, "only {} expressions in {} dashboards", queries.len(), paths.len());
+    let mut queries: BTreeSet<String> = dashboards(&data, false).iter().map(|text| with_values(text)).collect();
+    assert!(queries.len() > 500, "only {} expressions in the dashboards", queries.len());
     let mut rules = Vec::new();
     files(&data.join("rules"), ".yaml", &mut rules);
     for path in rules {

@@ -152,14 +152,12 @@ async fn pages_and_their_parameters() {
     let a = client.post("/-/quit", &[], "").await;
     assert_eq!((a.status.as_u16(), a.text().as_str()), (403, "Lifecycle API is not enabled."));
     assert_eq!(client.get("/-/quit").await.status, 405);
-    let request = http::Request::delete("/api/v1/query").body(axum::body::Body::empty()).unwrap();
-    let a = client.send(request).await;
+    let a = client.ask("DELETE", "/api/v1/query", &[], "").await;
     assert_eq!((a.status.as_u16(), a.text().as_str()), (405, "Method Not Allowed\n"));
     let a = client.get("/alertmanager/api/v1/status/buildinfo").await;
     assert!(a.json()["data"]["application"].is_null());
     for path in ["/-/healthy", "/-/ready", "/ready"] {
-        let request = http::Request::head(path).body(axum::body::Body::empty()).unwrap();
-        assert_eq!(client.send(request).await.status, 200, "HEAD {path}");
+        assert_eq!(client.ask("HEAD", path, &[], "").await.status, 200, "HEAD {path}");
     }
 }
 
@@ -187,8 +185,7 @@ async fn admin_pages_are_turned_off() {
     ] {
         let path = format!("/api/v1/admin/tsdb/{path}");
         for method in ["POST", "PUT"] {
-            let request = http::Request::builder().method(method).uri(&path).body(axum::body::Body::empty());
-            let a = client.send(request.unwrap()).await;
+            let a = client.ask(method, &path, &[], "").await;
             assert_eq!((a.status.as_u16(), a.text()), (status, expected.clone()), "{method} {path}");
         }
         assert_eq!(client.get(&path).await.status, 405, "{path}");

@@ -232,11 +232,7 @@ async fn groups_of_files_are_shown_to_grafana_and_protected() {
 #[tokio::test]
 async fn grafana_learns_that_rules_can_be_edited() {
     let client = Client::new();
-    let mimir = Client {
-        router: server::mimir_router(&client.api, client.cluster.clone()),
-        api: client.api.clone(),
-        cluster: client.cluster,
-    };
+    let mimir = client.on(server::mimir_router);
     for path in ["/api/v1/status/buildinfo", "/prometheus/api/v1/status/buildinfo"] {
         let info = mimir.get(path).await.json();
         let features = info["data"]["features"].as_object().unwrap();

@@ -118,11 +118,7 @@ async fn rules_are_filtered_in_both_spellings() {
 #[tokio::test]
 async fn the_port_or_a_header_chooses_the_language() {
     let main = client();
-    let on = |router| Client { router, api: main.api.clone(), cluster: main.cluster.clone() };
-    let (loki, mimir) = (
-        on(server::loki_router(&main.api, main.cluster.clone())),
-        on(server::mimir_router(&main.api, main.cluster.clone())),
-    );
+    let (loki, mimir) = (main.on(server::loki_router), main.on(server::mimir_router));
     let (logs, metrics) = ([("x-trine-rules", "logs")], [("x-trine-rules", "metrics")]);
     for (client, headers, expected) in [
         (&main, &[][..], &[UP, ERRORS, DOWN, PANICS][..]),
@@ -220,8 +216,7 @@ async fn alertmanagers_and_configuration_are_those_in_force() {
 async fn a_reload_says_why_it_failed() {
     let client = Client::new();
     let send = async |method: &str| {
-        let request = http::Request::builder().method(method).uri("/-/reload").body(axum::body::Body::empty());
-        let answer = client.send(request.unwrap()).await;
+        let answer = client.ask(method, "/-/reload", &[], "").await;
         (answer.status.as_u16(), answer.text())
     };
     assert_eq!(send("POST").await, (200, String::new()));

@@ -6,11 +6,11 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use trine_api::server;
 
-use crate::client::Client;
+use crate::client::{Client, serve};
 
 async fn http_get(address: SocketAddr, path: &str) -> String {
     let mut stream = TcpStream::connect(address).await.unwrap();
@@ -30,14 +30,8 @@ fn request(trace_id: Vec<u8>) -> ExportTraceServiceRequest {
 #[tokio::test]
 async fn rest_and_grpc_share_a_port() {
     let client = Client::new();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
     let (stop, stopped) = oneshot::channel::<()>();
-    let shutdown = async {
-        stopped.await.unwrap();
-    };
-    let serving =
-        tokio::spawn(server::serve(listener, client.router.clone(), server::Connections::default(), shutdown));
+    let (address, serving) = serve(&client.router, async { stopped.await.unwrap() }).await;
     assert!(http_get(address, "/api/echo").await.ends_with("echo"));
     let mut grpc = TraceServiceClient::connect(format!("http://{address}")).await.unwrap();
     let reply = grpc.export(request(vec![7; 16])).await.unwrap().into_inner();
@@ -58,32 +52,17 @@ async fn rest_and_grpc_share_a_port() {
 async fn a_busy_node_tells_grpc_clients_when_to_retry() {
     let client = Client::with(trine_api::ApiConfig { inflight_bytes_max: 2 << 20, ..trine_api::ApiConfig::default() });
     let _held = client.hold(2 << 20).await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    let serving = tokio::spawn(server::serve(
-        listener,
-        server::otlp_grpc_router(&client.api),
-        server::Connections::default(),
-        std::future::pending(),
-    ));
+    let (address, _) = serve(&server::otlp_grpc_router(&client.api), std::future::pending()).await;
     let mut grpc = TraceServiceClient::connect(format!("http://{address}")).await.unwrap();
     let error = grpc.export(request(vec![7; 16])).await.unwrap_err();
     assert_eq!(error.code(), tonic::Code::ResourceExhausted);
     assert!(!error.details().is_empty());
-    serving.abort();
 }
 
 #[tokio::test]
 async fn a_client_that_closes_its_half_gets_its_answer() {
     let client = Client::new();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    let serving = tokio::spawn(server::serve(
-        listener,
-        client.router.clone(),
-        server::Connections::default(),
-        std::future::pending(),
-    ));
+    let (address, _) = serve(&client.router, std::future::pending()).await;
     for _ in 0..50 {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(b"GET /api/echo HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
@@ -92,7 +71,6 @@ async fn a_client_that_closes_its_half_gets_its_answer() {
         stream.read_to_string(&mut text).await.unwrap();
         assert!(text.ends_with("echo"), "{text:?}");
     }
-    serving.abort();
 }
 
 /// As Prometheus does, whose server takes either for a client that left; a write goes on to its answer.
@@ -102,14 +80,7 @@ async fn a_query_ends_with_its_clients_connection() {
     let stalled = Arc::new(());
     *client.cluster.stalled.lock().unwrap() = Some(stalled.clone());
     let at_rest = Arc::strong_count(&stalled);
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    let serving = tokio::spawn(server::serve(
-        listener,
-        client.router.clone(),
-        server::Connections::default(),
-        std::future::pending(),
-    ));
+    let (address, _) = serve(&client.router, std::future::pending()).await;
     let queries = [
         "GET /api/v1/query?query=up HTTP/1.1\r\nhost: x\r\n\r\n",
         "POST /api/v1/query HTTP/1.1\r\nhost: x\r\ncontent-type: application/x-www-form-urlencoded\r\n\
@@ -134,5 +105,4 @@ async fn a_query_ends_with_its_clients_connection() {
             tokio::task::yield_now().await;
         }
     }
-    serving.abort();
 }

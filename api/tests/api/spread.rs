@@ -8,9 +8,8 @@ use trine_api::fake::SHARDS;
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, Spread, Spreads};
 
-use crate::client::{Client, NOW_S, enc, now_ns};
+use crate::client::{Client, JSON, NOW_S, enc, now_ns};
 
-const JSON: [(&str, &str); 1] = [("content-type", "application/json")];
 /// Lines are a quarter of a second apart, two at a time.
 const STEP_NS: i64 = 250_000_000;
 const LINES: i64 = 120;

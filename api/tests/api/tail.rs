@@ -4,16 +4,14 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use serde_json::{Value, json};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
+use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async};
 use trine_api::credentials::{AccessMode, AccessTable};
-use trine_api::server;
 
 use crate::access::table;
-use crate::client::{Client, enc, now_ns};
+use crate::client::{Client, enc, now_ns, serve};
 
 type Socket = WebSocketStream<TcpStream>;
 type Headers<'a> = &'a [(&'static str, &'a str)];
@@ -24,17 +22,13 @@ const TAIL: &str = "/loki/api/v1/tail";
 struct Served {
     client: Client,
     address: SocketAddr,
-    _server: JoinSet<std::io::Result<()>>,
 }
 
 impl Served {
     async fn new() -> Self {
-        let (client, mut server) = (Client::new(), JoinSet::new());
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let connections = server::Connections::default();
-        server.spawn(server::serve(listener, client.router.clone(), connections, std::future::pending()));
-        Self { client, address, _server: server }
+        let client = Client::new();
+        let (address, _) = serve(&client.router, std::future::pending()).await;
+        Self { client, address }
     }
 
     /// The socket, or status and text of the refusal.
