@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Parser, Subcommand};
 use trine_cli::admin::AdminFlags;
-use trine_cli::admin::backup::BackupFlags;
+use trine_cli::admin::backups::BackupFlags;
 use trine_cli::bench::BenchCommand;
 use trine_cli::completions::{CandidatesFlags, CompletionsFlags};
 use trine_cli::demo::DemoFlags;

@@ -75,7 +75,7 @@ fn run_command(command: Command) -> Result<(), Error> {
         Command::Dev(flags) => command::dev::run(flags)?,
         Command::Demo(flags) => trine_cli::demo::run(&flags)?,
         Command::Admin(flags) => trine_cli::admin::run(flags, &command::admin::Files)?,
-        Command::Backup(flags) => trine_cli::admin::backup::run(flags)?,
+        Command::Backup(flags) => trine_cli::admin::backups::run(flags)?,
         Command::Query(flags) => trine_cli::query::run(&flags)?,
         Command::Tail(flags) => trine_cli::tail::run(&flags)?,
         Command::Targets(flags) => trine_cli::targets::run(&flags)?,

@@ -1,4 +1,5 @@
 //! `trine admin audit`.
+use clap::Args;
 use serde_json::Value;
 use trine_protocol::audit::{AUDIT_SOURCE, AuditRecord};
 use trine_protocol::tenant::{TENANT_HEADER, TENANT_OWN};
@@ -9,7 +10,20 @@ use super::Client;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms};
 
-pub(super) async fn run(client: &Client, start: Moment, limit: usize, json: bool) -> Result<(), Error> {
+#[derive(Debug, Args)]
+pub(super) struct AuditFlags {
+    /// Time of the first record.
+    #[arg(long, default_value = "-1d", allow_hyphen_values = true)]
+    start: Moment,
+    /// Number of records: the latest ones.
+    #[arg(long, default_value_t = 100)]
+    limit: usize,
+    /// Print the records as JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn run(client: &Client, AuditFlags { start, limit, json }: AuditFlags) -> Result<(), Error> {
     let query = format!("{{source={AUDIT_SOURCE:?}}}");
     let start = format!("{}000000", start.resolve(now_ms()));
     let form = [("query", query), ("start", start), ("limit", limit.to_string())];

@@ -1,14 +1,25 @@
 //! `trine admin blocks`.
 use std::fmt::Write;
 
+use clap::Args;
 use trine_protocol::admin::{AdminBlockWindow, AdminBlocks};
 
 use super::super::out;
 use super::{Client, bytes};
 use crate::error::Error;
 
-pub(super) async fn run(client: &Client, tenant: Option<&str>, json: bool) -> Result<(), Error> {
-    let params = tenant.map(|t| ("tenant", t));
+#[derive(Debug, Args)]
+pub(super) struct BlocksFlags {
+    /// Show only blocks with data of this tenant. Rows and times are then those of the tenant.
+    #[arg(long)]
+    tenant: Option<String>,
+    /// Print the JSON document of the admin API, which also lists each block.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn run(client: &Client, BlocksFlags { tenant, json }: BlocksFlags) -> Result<(), Error> {
+    let params = tenant.as_deref().map(|t| ("tenant", t));
     let blocks: AdminBlocks = client.get_with("/admin/v1/blocks", params).await?;
     match json {
         true => out::line(format_args!("{:#}", serde_json::json!(blocks))),

@@ -1,15 +1,30 @@
 //! `trine admin cardinality`.
 use std::fmt::Write;
 
+use clap::Args;
 use trine_protocol::admin::{AdminCardinality, AdminTenantCardinality};
 
 use super::super::out;
 use super::Client;
 use crate::error::Error;
 
-pub(super) async fn run(client: &Client, tenant: Option<&str>, limit: usize, json: bool) -> Result<(), Error> {
+#[derive(Debug, Args)]
+pub(super) struct CardinalityFlags {
+    /// Show only this tenant [default: the 20 tenants with the most samples].
+    #[arg(long)]
+    tenant: Option<String>,
+    /// Number of rows in each table, from 1 to 50.
+    #[arg(long, default_value_t = 10)]
+    limit: usize,
+    /// Print the JSON document of the admin API.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn run(client: &Client, flags: CardinalityFlags) -> Result<(), Error> {
+    let CardinalityFlags { tenant, limit, json } = flags;
     let limit = limit.to_string();
-    let params = tenant.map(|t| ("tenant", t)).into_iter().chain([("limit", limit.as_str())]);
+    let params = tenant.as_deref().map(|t| ("tenant", t)).into_iter().chain([("limit", limit.as_str())]);
     let document: AdminCardinality = client.get_with("/admin/v1/cardinality", params).await?;
     match json {
         true => out::line(format_args!("{:#}", serde_json::json!(document))),

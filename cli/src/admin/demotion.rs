@@ -2,7 +2,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use trine_protocol::admin::{AdminDemotion, AdminDemotions, DemotionOutcome, DemotionRequest, RestoreRequest};
 
 use super::super::out;
@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Characters of a name that are shown.
 const NAME_CHARS_MAX: usize = 80;
 
-pub(super) const DEMOTION_EXAMPLES: &str = "Examples:
+const DEMOTION_EXAMPLES: &str = "Examples:
   trine admin cardinality --tenant team-a                       find the label with too many values
   trine admin demotions add logins_total user_id --dry-run      show the number of series that would remain
   trine admin demotions add logins_total user_id --tenant team-a
@@ -23,7 +23,7 @@ pub(super) const DEMOTION_EXAMPLES: &str = "Examples:
   trine admin demotions end logins_total user_id --tenant team-a";
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum DemotionCommand {
+enum DemotionCommand {
     /// List the demoted labels. This is the default.
     List,
     /// Remove a label from the incoming samples of a metric. Takes effect after a few seconds. See docs/operations/storage.md.
@@ -56,7 +56,17 @@ pub(crate) enum DemotionCommand {
     },
 }
 
-pub(super) async fn run(client: &Client, command: Option<DemotionCommand>, json: bool) -> Result<(), Error> {
+#[derive(Debug, Args)]
+#[command(after_help = DEMOTION_EXAMPLES)]
+pub(super) struct DemotionsFlags {
+    #[command(subcommand)]
+    command: Option<DemotionCommand>,
+    /// Print the JSON document of the admin API.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn run(client: &Client, DemotionsFlags { command, json }: DemotionsFlags) -> Result<(), Error> {
     let now_ms = now_ms();
     let post = |path: &str| client.http.post(format!("{}{path}", client.url)).timeout(PATIENCE);
     match command {

@@ -1,29 +1,27 @@
-//! `trine admin healing` and `remove-node`.
+//! `trine admin healing`.
 use std::fmt::Write;
-use std::time::Duration;
 
-use trine_protocol::admin::{AdminHealing, RemovedNode};
+use clap::Args;
+use trine_protocol::admin::AdminHealing;
 
 use super::super::out;
 use super::Client;
 use crate::error::Error;
 use crate::moment::now_ms;
 
-pub(super) async fn show(client: &Client, json: bool) -> Result<(), Error> {
+#[derive(Debug, Args)]
+pub(super) struct HealingFlags {
+    /// Print the JSON document of the admin API.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn show(client: &Client, HealingFlags { json }: HealingFlags) -> Result<(), Error> {
     let view: AdminHealing = client.get("/admin/v1/healing").await?;
     if json {
         return out::line(format_args!("{:#}", serde_json::json!(view)));
     }
     out::print(table(&view, now_ms().unsigned_abs()))
-}
-
-pub(super) async fn remove_node(client: &Client, name: &str, drain: bool) -> Result<(), Error> {
-    let url = format!("{}/admin/v1/nodes/{name}/remove?drain={drain}", client.url);
-    let removed: RemovedNode = client.call(client.http.post(url).timeout(Duration::from_secs(15))).await?;
-    out::line(format_args!(
-        "removing node {} (id {}) after its {} replicas have moved to other nodes; `trine admin healing` shows the progress",
-        removed.name, removed.id, removed.replicas_count
-    ))
 }
 
 /// The view as a person reads it.

@@ -1,6 +1,7 @@
 //! `trine admin ledger`: counts of all data at each step. With `--verify`, the nodes count all stored data again first.
 use std::fmt::Write;
 
+use clap::Args;
 use trine_protocol::admin::{AdminImbalance, AdminLedger, AdminVerification};
 
 use super::super::out;
@@ -13,12 +14,25 @@ const LINES_MAX: usize = 40;
 /// Name of the row for all tenants that have none of their own.
 const OTHERS: &str = "(others)";
 
+#[derive(Debug, Args)]
+pub(super) struct LedgerFlags {
+    /// First count all stored data again, on every replica. Fails if a count differs from the ledger.
+    #[arg(long)]
+    verify: bool,
+    /// Show only the rows of this tenant.
+    #[arg(long)]
+    tenant: Option<String>,
+    /// Print the JSON documents of the admin API.
+    #[arg(long)]
+    json: bool,
+}
+
 /// Prints the books, of one tenant if named. `Err` when they were verified and do not balance, or could not be.
-pub(super) async fn run(client: &Client, verify: bool, tenant: Option<&str>, json: bool) -> Result<(), Error> {
+pub(super) async fn run(client: &Client, LedgerFlags { verify, tenant, json }: LedgerFlags) -> Result<(), Error> {
     let then = "GET /admin/v1/ledger/verify shows their progress and results";
     let verification = if verify { Some(super::unless_interrupted(verified(client, json), then).await?) } else { None };
     let mut ledger: AdminLedger = client.get("/admin/v1/ledger").await?;
-    if let Some(tenant) = tenant {
+    if let Some(tenant) = &tenant {
         ledger.retain(tenant);
     }
     if json {

@@ -2,27 +2,26 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use clap::{Subcommand, ValueEnum};
+use clap::{Args, Subcommand, ValueEnum};
 use trine_protocol::admin::{AdminLimit, AdminLimits, SettingsRequest};
 use trine_protocol::text::columns::aligned;
 
 use super::super::out;
 use super::{Client, Offline, settings};
-use crate::admin::settings::SettingsCommand;
 use crate::error::Error;
 
 /// Most characters of a value in a table. Lists and rules may be much longer.
 const VALUE_CHARS_MAX: usize = 40;
 const OFF_NOTE: &str = "Labels, lines and queries have the node's own bounds while their limits are off.";
 
-pub(super) const LIMITS_EXAMPLES: &str = "Examples:
+const LIMITS_EXAMPLES: &str = "Examples:
   trine admin limits show --tenant team-a                        limits in force and their use
   trine admin limits set metrics.ingestion_rate=50000 --tenant team-a
   trine admin limits set logs.max_global_streams_per_user=off    for all tenants without a value of their own
   trine admin limits import overrides.yaml --dry-run             overrides of Mimir, Loki or Tempo";
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum LimitsCommand {
+enum LimitsCommand {
     /// Show the limits of a tenant with their use, or those of all tenants.
     Show {
         /// Tenant to show [default: all].
@@ -63,7 +62,15 @@ pub enum LimitsSystem {
     Tempo,
 }
 
-pub(super) async fn run(client: &Client, command: LimitsCommand, offline: &impl Offline) -> Result<(), Error> {
+#[derive(Debug, Args)]
+#[command(after_help = LIMITS_EXAMPLES)]
+pub(super) struct LimitsFlags {
+    #[command(subcommand)]
+    command: LimitsCommand,
+}
+
+pub(super) async fn run(client: &Client, flags: LimitsFlags, offline: &impl Offline) -> Result<(), Error> {
+    let LimitsFlags { command } = flags;
     match command {
         LimitsCommand::Show { tenant, json } => {
             let params = tenant.as_deref().map(|tenant| ("tenant", tenant));
@@ -77,7 +84,8 @@ pub(super) async fn run(client: &Client, command: LimitsCommand, offline: &impl 
             if let Some(name) = tenant.as_ref().filter(|name| name.contains('*')) {
                 out::line(format_args!("{name} is the name of one tenant here, because limits know no patterns"))?;
             }
-            settings::run(client, Some(SettingsCommand::Set { values, tenant }), false).await
+            let request = SettingsRequest { tenant, settings: settings::pairs(&values)?, ..SettingsRequest::default() };
+            settings::change(client, &request).await
         }
         LimitsCommand::Import { file, from, dry_run } => {
             let found = offline.read_limits(&file, from)?;

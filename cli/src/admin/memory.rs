@@ -1,4 +1,5 @@
 //! `trine admin memory`: the shares of each node's memory budget, beside its resident size.
+use clap::Args;
 use trine_protocol::admin::{AdminMemoryShare, AdminNode};
 use trine_protocol::text::columns::{aligned, printable};
 
@@ -9,7 +10,14 @@ use crate::error::Error;
 /// Characters of a full bar.
 const BAR_WIDTH: u64 = 20;
 
-pub(super) async fn run(client: &Client, json: bool) -> Result<(), Error> {
+#[derive(Debug, Args)]
+pub(super) struct MemoryFlags {
+    /// Print a JSON document.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn run(client: &Client, MemoryFlags { json }: MemoryFlags) -> Result<(), Error> {
     let nodes: Vec<AdminNode> = client.get("/admin/v1/nodes").await?;
     if !json {
         return out::print(nodes.iter().map(table).collect::<Vec<_>>().join("\n"));

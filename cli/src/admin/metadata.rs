@@ -28,7 +28,15 @@ pub struct RecoverMetadataFlags {
     pub take_older: bool,
 }
 
-pub(super) async fn export(client: &Client, to: &Path, offline: &impl Offline) -> Result<(), Error> {
+#[derive(Debug, Args)]
+pub(super) struct ExportMetadataFlags {
+    /// File to write. An existing file is replaced.
+    #[arg(long)]
+    out: PathBuf,
+}
+
+pub(super) async fn export(client: &Client, flags: ExportMetadataFlags, offline: &impl Offline) -> Result<(), Error> {
+    let ExportMetadataFlags { out: to } = flags;
     let url = format!("{}/admin/v1/metadata/export", client.url);
     let bytes = client.send(client.http.get(url).timeout(Duration::from_secs(30))).await?;
     // What does not decode must not replace a backup that does.
@@ -40,6 +48,6 @@ pub(super) async fn export(client: &Client, to: &Path, offline: &impl Offline) -
     let temporary = Path::new(&temporary);
     std::fs::write(temporary, &bytes).map_err(io(format!("write {}", temporary.display())))?;
     std::fs::File::open(temporary).and_then(|f| f.sync_all()).map_err(io(format!("sync {}", temporary.display())))?;
-    std::fs::rename(temporary, to).map_err(io(format!("replace {}", to.display())))?;
+    std::fs::rename(temporary, &to).map_err(io(format!("replace {}", to.display())))?;
     out::line(format_args!("{}: {} bytes; {plan}", to.display(), bytes.len()))
 }

@@ -1,6 +1,7 @@
-//! `trine admin maintenance`, `activate` and `may-stop`.
+//! `trine admin maintenance`, `activate`, `configure-node` and `may-stop`.
 use std::time::{Duration, Instant};
 
+use clap::{ArgGroup, Args};
 use reqwest::StatusCode;
 use reqwest::header::RETRY_AFTER;
 use trine_protocol::admin::{NodeMaintenance, NodeRequest, NodeState, StopRequest};
@@ -8,15 +9,41 @@ use trine_protocol::admin::{NodeMaintenance, NodeRequest, NodeState, StopRequest
 use super::super::out;
 use super::Client;
 use crate::error::{Error, chain};
-use crate::moment::utc;
+use crate::moment::{seconds, utc};
 
 /// Longest wait for an answer, for which all nodes are asked.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Interval at which a node that may not stop yet is asked about again.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
+#[derive(Debug, Args)]
+pub(super) struct MaintenanceFlags {
+    /// Name of the node.
+    #[arg(value_name = "NODE")]
+    name: String,
+    /// Length of the maintenance, such as 90s, 30m or 2h: at most a week.
+    #[arg(long = "for", value_name = "TIME", default_value = "30m", value_parser = seconds)]
+    for_s: f64,
+}
+
+pub(super) async fn maintenance(client: &Client, flags: MaintenanceFlags) -> Result<(), Error> {
+    let MaintenanceFlags { name, for_s } = flags;
+    change(client, &name, NodeState::Maintenance, Some(for_s.ceil() as u64)).await
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ActivateFlags {
+    /// Name of the node.
+    #[arg(value_name = "NODE")]
+    name: String,
+}
+
+pub(super) async fn activate(client: &Client, ActivateFlags { name }: ActivateFlags) -> Result<(), Error> {
+    change(client, &name, NodeState::Active, None).await
+}
+
 /// Changes the state of a node.
-pub(super) async fn change(client: &Client, name: &str, state: NodeState, for_s: Option<u64>) -> Result<(), Error> {
+async fn change(client: &Client, name: &str, state: NodeState, for_s: Option<u64>) -> Result<(), Error> {
     let request = client.http.patch(format!("{}/admin/v1/nodes/{name}", client.url)).timeout(PATIENCE);
     let node: NodeMaintenance =
         client.call(request.json(&NodeRequest { state: Some(state), for_s, ..NodeRequest::default() })).await?;
@@ -31,13 +58,23 @@ pub(super) async fn change(client: &Client, name: &str, state: NodeState, for_s:
     }
 }
 
-/// Changes the zone or the weight of a node.
-pub(super) async fn configure(
-    client: &Client,
-    name: &str,
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("change").args(["zone", "weight"]).required(true).multiple(true))]
+pub(super) struct ConfigureNodeFlags {
+    /// Name of the node.
+    #[arg(value_name = "NODE")]
+    name: String,
+    /// Zone. It counts instead of the one in the node's file.
+    #[arg(long)]
     zone: Option<String>,
+    /// Share of data, as a percentage of that of other nodes.
+    #[arg(long, value_name = "PERCENT", value_parser = percent)]
     weight: Option<u32>,
-) -> Result<(), Error> {
+}
+
+/// Changes the zone or the weight of a node.
+pub(super) async fn configure(client: &Client, flags: ConfigureNodeFlags) -> Result<(), Error> {
+    let ConfigureNodeFlags { name, zone, weight } = flags;
     let request = client.http.patch(format!("{}/admin/v1/nodes/{name}", client.url)).timeout(PATIENCE);
     let change = NodeRequest { zone, weight, ..NodeRequest::default() };
     let _node: NodeMaintenance = client.call(request.json(&change)).await?;
@@ -53,7 +90,7 @@ fn no_answer(client: &Client, error: &reqwest::Error) -> Error {
 }
 
 /// Ends the reservation of a stop.
-pub(super) async fn release_stop(client: &Client, name: &str) -> Result<(), Error> {
+async fn release_stop(client: &Client, name: &str) -> Result<(), Error> {
     let failed = |error| no_answer(client, &error);
     let reply = client.http.delete(permit_url(client, name)).timeout(PATIENCE).send().await.map_err(failed)?;
     match reply.status() {
@@ -62,12 +99,34 @@ pub(super) async fn release_stop(client: &Client, name: &str) -> Result<(), Erro
     }
 }
 
+#[derive(Debug, Args)]
+pub(super) struct MayStopFlags {
+    /// Name of the node.
+    #[arg(value_name = "NODE", env = "TRINE__NODE__NAME")]
+    name: String,
+    /// Time to wait while another node restarts or catches up, such as 90s or 5m.
+    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    wait: Option<f64>,
+    /// Reserve the stop, so that other nodes wait until this one has restarted or this time is over, such as 10m.
+    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    reserve: Option<f64>,
+    /// End the reservation.
+    #[arg(long, conflicts_with_all = ["wait", "reserve"])]
+    release: bool,
+}
+
 /// Succeeds if a node can stop, and waits for that as long as waiting helps. With `reserve_s`, it also reserves the stop.
-pub(super) async fn may_stop(client: &Client, name: &str, wait: Duration, reserve_s: Option<u64>) -> Result<(), Error> {
+pub(super) async fn may_stop(client: &Client, flags: MayStopFlags) -> Result<(), Error> {
+    let MayStopFlags { name, wait, reserve, release } = flags;
+    if release {
+        return release_stop(client, &name).await;
+    }
+    let wait = Duration::try_from_secs_f64(wait.unwrap_or(0.0)).unwrap_or(Duration::MAX);
+    let reserve_s = reserve.map(|for_s| for_s.ceil() as u64);
     let began = Instant::now();
     loop {
         let request = match reserve_s {
-            Some(for_s) => client.http.put(permit_url(client, name)).json(&StopRequest { for_s }),
+            Some(for_s) => client.http.put(permit_url(client, &name)).json(&StopRequest { for_s }),
             None => client.http.get(format!("{}/admin/v1/nodes/{name}/may-stop", client.url)),
         };
         let failed = |error| no_answer(client, &error);
@@ -87,6 +146,6 @@ pub(super) async fn may_stop(client: &Client, name: &str, wait: Duration, reserv
 }
 
 /// Reads `200` or `200%`.
-pub(super) fn percent(text: &str) -> Result<u32, String> {
+fn percent(text: &str) -> Result<u32, String> {
     text.trim_end_matches('%').parse().map_err(|_| "expected a percentage, such as 200".to_owned())
 }

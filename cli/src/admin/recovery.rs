@@ -14,7 +14,7 @@ use crate::error::Error;
 /// Longest wait for the recovered shards to have leaders.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-pub(super) const RECOVER_EXAMPLES: &str = "Examples:
+const RECOVER_EXAMPLES: &str = "Examples:
   trine admin recover-shard 7                          the survivors, and the writes that may be missing
   trine admin recover-shard all                        the same for every shard without a majority
   trine admin recover-shard 7 --confirm-cluster ID     continue from the best survivor
@@ -23,21 +23,22 @@ The metadata group must have a leader. See docs/operations/recovery.md.";
 
 /// Flags of `trine admin recover-shard`.
 #[derive(Debug, Args)]
-pub(crate) struct RecoverShardFlags {
+#[command(after_help = RECOVER_EXAMPLES)]
+pub(super) struct RecoverShardFlags {
     /// Number of the shard, or `all` for every shard without a majority.
     #[arg(value_name = "SHARD")]
-    pub(crate) shards: Shards,
+    shards: Shards,
     /// Id of the cluster. Without it, the command changes nothing and shows what it would do.
     #[arg(long, value_name = "CLUSTER_ID")]
-    pub(crate) confirm_cluster: Option<String>,
+    confirm_cluster: Option<String>,
     /// Print the JSON document of the admin API.
     #[arg(long)]
-    pub(crate) json: bool,
+    json: bool,
 }
 
 /// One shard, or all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shards {
+enum Shards {
     One(u32),
     All,
 }

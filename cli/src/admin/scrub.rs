@@ -1,6 +1,7 @@
 //! `trine admin scrub`: one progress bar per node while blocks are read, then the result.
 use std::fmt::Write;
 
+use clap::Args;
 use trine_protocol::admin::AdminScrub;
 
 use super::super::out;
@@ -11,9 +12,16 @@ use crate::error::Error;
 /// Lines about one node's blocks that could not be checked.
 const LINES_MAX: usize = 10;
 
-/// Starts a scrub and follows it to its end. With `watch_only` it follows a scrub that is already running.
-pub(super) async fn run(client: &Client, watch_only: bool) -> Result<(), Error> {
-    let scrubbed = follow(client, "/admin/v1/scrub", !watch_only, false, progress);
+#[derive(Debug, Args)]
+pub(super) struct ScrubFlags {
+    /// Start no new scrub. Follow the running ones, or show the result of the last ones.
+    #[arg(long)]
+    watch: bool,
+}
+
+/// Starts a scrub and follows it to its end. With `watch` it follows a scrub that is already running.
+pub(super) async fn run(client: &Client, ScrubFlags { watch }: ScrubFlags) -> Result<(), Error> {
+    let scrubbed = follow(client, "/admin/v1/scrub", !watch, false, progress);
     let ended = super::unless_interrupted(scrubbed, "Use `trine admin scrub --watch` to follow them again").await?;
     out::print(table(&ended))?;
     verdict(&ended)

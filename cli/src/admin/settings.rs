@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use trine_protocol::admin::{AdminChangeState, AdminSettings, AdminSettingsChange, SettingsRequest};
 use trine_protocol::text::columns::aligned;
 
@@ -14,7 +14,7 @@ use crate::moment::now_ms;
 /// Longest wait for an answer, for which all nodes are asked.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-pub(super) const SETTINGS_EXAMPLES: &str = "Examples:
+const SETTINGS_EXAMPLES: &str = "Examples:
   trine admin settings                                           show all settings and the changes that wait
   trine admin settings set retention.logs=14d --tenant team-a    keep the logs of a tenant for 14 days
   trine admin settings set retention.logs=default --tenant team-a
@@ -22,7 +22,7 @@ pub(super) const SETTINGS_EXAMPLES: &str = "Examples:
   trine admin settings undo 31                                   take a change back before it deletes data";
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum SettingsCommand {
+enum SettingsCommand {
     /// Change settings on all nodes. A change that deletes data waits for `retention.delay`, one hour by default.
     #[command(after_help = SETTINGS_EXAMPLES)]
     Set {
@@ -40,7 +40,17 @@ pub(crate) enum SettingsCommand {
     },
 }
 
-pub(super) async fn run(client: &Client, command: Option<SettingsCommand>, json: bool) -> Result<(), Error> {
+#[derive(Debug, Args)]
+#[command(after_help = SETTINGS_EXAMPLES)]
+pub(super) struct SettingsFlags {
+    #[command(subcommand)]
+    command: Option<SettingsCommand>,
+    /// Print the JSON document of the admin API.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn run(client: &Client, SettingsFlags { command, json }: SettingsFlags) -> Result<(), Error> {
     let changed: AdminSettingsChange = match command {
         None => {
             let settings: AdminSettings = client.get("/admin/v1/settings").await?;
@@ -75,7 +85,7 @@ async fn patched(client: &Client, request: &SettingsRequest) -> Result<AdminSett
     client.call(patch.json(request)).await
 }
 
-fn pairs(values: &[String]) -> Result<BTreeMap<String, String>, Error> {
+pub(super) fn pairs(values: &[String]) -> Result<BTreeMap<String, String>, Error> {
     let pair = |text: &String| {
         let (name, value) = text.split_once('=')?;
         Some((name.to_owned(), value.to_owned()))

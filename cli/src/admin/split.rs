@@ -8,20 +8,21 @@ use crate::admin::operations::FollowFlags;
 use crate::error::Error;
 use crate::moment::now_ms;
 
-pub(super) const SPLIT_EXAMPLES: &str = "Examples:
+const SPLIT_EXAMPLES: &str = "Examples:
   trine admin split 3 --into 4 --dry-run
   trine admin split 3 --into 4             shard 3 keeps a quarter of its slots, and three new shards get the rest";
 
 /// Flags of `trine admin split`.
 #[derive(Debug, Args)]
-pub(crate) struct SplitFlags {
+#[command(after_help = SPLIT_EXAMPLES)]
+pub(super) struct SplitFlags {
     /// Number of the shard.
-    pub(crate) shard: u32,
+    shard: u32,
     /// Number of shards that it becomes.
     #[arg(long, value_name = "COUNT", default_value_t = 2, value_parser = clap::value_parser!(u32).range(2..))]
-    pub(crate) into: u32,
+    into: u32,
     #[command(flatten)]
-    pub(crate) follow: FollowFlags,
+    follow: FollowFlags,
 }
 
 pub(super) async fn run(client: &Client, flags: &SplitFlags) -> Result<(), Error> {

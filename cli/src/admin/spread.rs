@@ -2,7 +2,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use trine_protocol::admin::{AdminSpread, AdminSpreads, SpreadRequest};
 
 use super::super::out;
@@ -10,14 +10,14 @@ use super::{Client, bytes};
 use crate::error::Error;
 use crate::moment::now_ms;
 
-pub(super) const SPREAD_EXAMPLES: &str = "Examples:
+const SPREAD_EXAMPLES: &str = "Examples:
   trine admin spread                                    list the spread streams with their start times
   trine admin spread set '{app=\"shop\"}' --slots 8       spread a stream as early as possible
   trine admin spread set '{app=\"shop\"}' --slots 1       end the spread
   trine admin spread set '{app=\"shop\"}' --slots 8 --tenant team-a --from-ms 1767225600000";
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum SpreadCommand {
+enum SpreadCommand {
     /// Spread a log stream over several slots, from a given entry time on. See docs/operations/spread.md.
     #[command(after_help = SPREAD_EXAMPLES)]
     Set {
@@ -35,7 +35,17 @@ pub(crate) enum SpreadCommand {
     },
 }
 
-pub(super) async fn run(client: &Client, command: Option<SpreadCommand>, json: bool) -> Result<(), Error> {
+#[derive(Debug, Args)]
+#[command(after_help = SPREAD_EXAMPLES)]
+pub(super) struct SpreadFlags {
+    #[command(subcommand)]
+    command: Option<SpreadCommand>,
+    /// Print the JSON document of the admin API.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn run(client: &Client, SpreadFlags { command, json }: SpreadFlags) -> Result<(), Error> {
     let now_ms = now_ms();
     let Some(SpreadCommand::Set { stream, slots, tenant, from_ms }) = command else {
         let spreads: AdminSpreads = client.get("/admin/v1/spread").await?;

@@ -1,6 +1,7 @@
 //! `trine admin tenants`: tenants with data, from the ledger.
 use std::collections::BTreeMap;
 
+use clap::Args;
 use serde::Serialize;
 use trine_protocol::admin::AdminLedger;
 use trine_protocol::text::columns::aligned;
@@ -18,7 +19,14 @@ struct Tenant {
     spans: u64,
 }
 
-pub(super) async fn run(client: &Client, json: bool) -> Result<(), Error> {
+#[derive(Debug, Args)]
+pub(super) struct TenantsFlags {
+    /// Print a JSON document.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn run(client: &Client, TenantsFlags { json }: TenantsFlags) -> Result<(), Error> {
     let tenants = of(&client.get("/admin/v1/ledger").await?);
     match json {
         true => out::line(format_args!("{:#}", serde_json::json!(tenants))),

@@ -1,7 +1,7 @@
 //! `trine admin upgrade`.
 use std::time::Duration;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use trine_protocol::admin::{AdminUpgrade, FinalizeRequest};
 use trine_protocol::text::columns::aligned;
 
@@ -13,13 +13,13 @@ use crate::moment::now_ms;
 /// Longest wait for an answer, for which all nodes are asked.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-pub(super) const UPGRADE_EXAMPLES: &str = "Examples:
+const UPGRADE_EXAMPLES: &str = "Examples:
   trine admin upgrade            which nodes still run the old release
   trine admin upgrade finalize   rise to the new level; no node can return to the old release
   trine admin upgrade hold       stay at the old level until you finalise the upgrade";
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum UpgradeCommand {
+enum UpgradeCommand {
     /// Raise the cluster to the newest feature level. No node can return to the release before.
     Finalize {
         /// Lost nodes, with commas between them. They need not answer, and can only return with the new release.
@@ -30,7 +30,17 @@ pub(crate) enum UpgradeCommand {
     Hold,
 }
 
-pub(super) async fn run(client: &Client, command: Option<UpgradeCommand>, json: bool) -> Result<(), Error> {
+#[derive(Debug, Args)]
+#[command(after_help = UPGRADE_EXAMPLES)]
+pub(super) struct UpgradeFlags {
+    #[command(subcommand)]
+    command: Option<UpgradeCommand>,
+    /// Print the JSON document of the admin API.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn run(client: &Client, UpgradeFlags { command, json }: UpgradeFlags) -> Result<(), Error> {
     let post = |action: &str| client.http.post(format!("{}/admin/v1/upgrade/{action}", client.url)).timeout(PATIENCE);
     let upgrade: AdminUpgrade = match command {
         None => client.get("/admin/v1/upgrade").await?,

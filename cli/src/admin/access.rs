@@ -1,7 +1,7 @@
 //! `trine admin token` and `trine admin access`.
 use std::time::Duration;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use reqwest::RequestBuilder;
 use trine_protocol::admin::{AdminAccess, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret};
 use trine_protocol::text::columns::listed;
@@ -14,7 +14,7 @@ use crate::moment::{now_ms, seconds, seconds_or_none};
 /// Longest wait for an answer, for which all nodes are asked.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-pub(super) const TOKEN_EXAMPLES: &str = "Examples:
+const TOKEN_EXAMPLES: &str = "Examples:
   trine admin token create agents --scope ingest --tenant team-a       for Prometheus and other agents of a team
   trine admin token create grafana --scope read --tenant '*'
   trine admin token create ops --scope admin --expires 90d
@@ -22,7 +22,7 @@ pub(super) const TOKEN_EXAMPLES: &str = "Examples:
   trine admin token revoke agents";
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum TokenCommand {
+enum TokenCommand {
     /// Make a token and print its value, this once.
     #[command(after_help = TOKEN_EXAMPLES)]
     Create {
@@ -66,7 +66,14 @@ fn whole_seconds(seconds: f64) -> u64 {
     seconds.ceil() as u64
 }
 
-pub(super) async fn run(client: &Client, command: TokenCommand) -> Result<(), Error> {
+#[derive(Debug, Args)]
+#[command(after_help = TOKEN_EXAMPLES)]
+pub(super) struct TokenFlags {
+    #[command(subcommand)]
+    command: TokenCommand,
+}
+
+pub(super) async fn run(client: &Client, TokenFlags { command }: TokenFlags) -> Result<(), Error> {
     let url = format!("{}/admin/v1/tokens", client.url);
     let secret = async |request: RequestBuilder| -> Result<(), Error> {
         let TokenSecret { name, token } = client.call(request.timeout(PATIENCE)).await?;
@@ -147,7 +154,14 @@ fn table(tokens: &[AdminToken], now_ms: i64) -> String {
     listed(&std::iter::once(head).chain(rows).collect::<Vec<_>>())
 }
 
-pub(super) async fn access(client: &Client, json: bool) -> Result<(), Error> {
+#[derive(Debug, Args)]
+pub(super) struct AccessFlags {
+    /// Print the JSON document of the admin API.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn access(client: &Client, AccessFlags { json }: AccessFlags) -> Result<(), Error> {
     let access: AdminAccess = client.get("/admin/v1/access").await?;
     if json {
         return out::line(format_args!("{:#}", serde_json::json!(access)));

@@ -38,15 +38,15 @@ A directory is an absolute path on the nodes, and all nodes must share it. See d
 pub struct BackupFlags {
     /// Base URL of any node.
     #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090", global = true)]
-    pub(crate) url: String,
+    url: String,
     #[command(flatten)]
-    pub(crate) sign_in: SignIn,
+    sign_in: SignIn,
     #[command(subcommand)]
-    pub(crate) command: BackupCommand,
+    command: BackupCommand,
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum BackupCommand {
+enum BackupCommand {
     /// Back up all shards while the cluster runs. Copies only the blocks that the directory lacks.
     #[command(after_help = EXAMPLES)]
     Create {

@@ -1,0 +1,127 @@
+//! Requests to the admin REST API, with failures in the node's words.
+use std::io::Write as _;
+use std::time::{Duration, Instant};
+
+use reqwest::StatusCode;
+use reqwest::header::RETRY_AFTER;
+use trine_protocol::admin::AdminCluster;
+use trine_protocol::text::columns::printable;
+use trine_store::level::{Level, number_of, release_of};
+
+use crate::client::sign_in::SignIn;
+use crate::client::url::server_url;
+use crate::error::{Error, chain};
+
+/// How the admin API words a failure.
+#[derive(serde::Deserialize)]
+struct AdminRefusal {
+    error: String,
+}
+
+pub(super) struct Client {
+    pub(super) http: reqwest::Client,
+    pub(super) url: String,
+    /// Longest wait for a node that asks to repeat the request later.
+    patience: Duration,
+}
+
+/// Longest wait for a node that starts.
+pub(super) const READY_PATIENCE: Duration = Duration::from_secs(30);
+
+/// Interval between two requests to a node that starts.
+const READY_POLL: Duration = Duration::from_millis(500);
+
+impl Client {
+    pub(super) fn new(url: &str, sign_in: &SignIn, patience: Duration) -> Result<Self, Error> {
+        let url = server_url(url).map_err(Error::Admin)?.as_str().trim_end_matches('/').to_owned();
+        let http = sign_in.client(reqwest::Client::builder()).map_err(Error::Admin)?;
+        Ok(Self { http, url, patience })
+    }
+
+    pub(super) async fn call<T: serde::de::DeserializeOwned>(
+        &self,
+        request: reqwest::RequestBuilder,
+    ) -> Result<T, Error> {
+        let body = self.send(request).await?;
+        serde_json::from_slice(&body).map_err(|e| Error::Admin(format!("{} gave an unexpected answer: {e}", self.url)))
+    }
+
+    /// Sends a request and returns the body of the answer. Waits for a node that is not ready, and says so once.
+    pub(super) async fn send(&self, request: reqwest::RequestBuilder) -> Result<Vec<u8>, Error> {
+        let unreachable = |e: reqwest::Error| {
+            Error::Admin(format!("no answer from {}: {}; use --url to give a node's address", self.url, chain(&e)))
+        };
+        let began = Instant::now();
+        let mut is_told = false;
+        loop {
+            let again = request.try_clone().ok_or_else(|| Error::Admin("the request cannot be repeated".into()))?;
+            let reply = again.send().await.map_err(unreachable)?;
+            let (status, is_temporary) = (reply.status(), reply.headers().contains_key(RETRY_AFTER));
+            let body = reply.bytes().await.map_err(unreachable)?;
+            if status.is_success() {
+                return Ok(body.into());
+            }
+            let refusal = self.refused(status, &body).await;
+            if !is_temporary || status != StatusCode::SERVICE_UNAVAILABLE || began.elapsed() >= self.patience {
+                return Err(refusal);
+            }
+            if !std::mem::replace(&mut is_told, true) {
+                drop(writeln!(std::io::stderr(), "waiting up to {} s: {refusal}", self.patience.as_secs()));
+            }
+            tokio::time::sleep(READY_POLL).await;
+        }
+    }
+
+    /// Failure of a request, in the node's words. Names the release of a node that lacks the route.
+    pub(super) async fn refused(&self, status: StatusCode, body: &[u8]) -> Error {
+        if let Ok(AdminRefusal { error }) = serde_json::from_slice(body) {
+            // The text may quote a path or a name. Its own line breaks stay.
+            let lines: Vec<String> = error.lines().map(printable).collect();
+            return Error::Admin(format!("{}: {}", self.url, lines.join("\n")));
+        }
+        if matches!(status, StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED)
+            && let Some(release) = self.older_release().await
+        {
+            return Error::Admin(format!(
+                "{} runs {release}, which does not have this command. `trine admin status` works with every release, and \
+                 docs/operations/upgrades.md has the steps of an upgrade from {release}",
+                self.url
+            ));
+        }
+        Error::Admin(format!("{} answered {status}: {}", self.url, String::from_utf8_lossy(body)))
+    }
+
+    /// The node's release, if it is older than this program.
+    async fn older_release(&self) -> Option<String> {
+        let request = self.http.get(format!("{}/admin/v1/cluster", self.url)).timeout(Duration::from_secs(10));
+        let AdminCluster { version, .. } = request.send().await.ok()?.json().await.ok()?;
+        (number_of(&version) < Level::NEWEST.number()).then(|| printable(release_of(&version)))
+    }
+
+    /// What the node says of its readiness.
+    pub(super) async fn readiness(&self) -> Result<String, Error> {
+        let unreachable = |e: reqwest::Error| Error::Admin(format!("no answer from {}: {}", self.url, chain(&e)));
+        let request = self.http.get(format!("{}/ready", self.url)).timeout(Duration::from_secs(10));
+        let reply = request.send().await.map_err(unreachable)?;
+        Ok(reply.text().await.map_err(unreachable)?.trim_end().to_owned())
+    }
+
+    /// As [`Self::get`] with a query of these names and values, which may be any text.
+    pub(super) async fn get_with<T: serde::de::DeserializeOwned>(
+        &self,
+        path: &str,
+        params: impl IntoIterator<Item = (&'static str, &str)>,
+    ) -> Result<T, Error> {
+        let mut params = params.into_iter().peekable();
+        if params.peek().is_none() {
+            return self.get(path).await;
+        }
+        let url = reqwest::Url::parse_with_params(&format!("{}{path}", self.url), params);
+        let url = url.map_err(|e| Error::Admin(format!("{}{path} is not a valid URL: {e}", self.url)))?;
+        self.call(self.http.get(url).timeout(Duration::from_secs(60))).await
+    }
+
+    pub(super) async fn get<T: serde::de::DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
+        self.call(self.http.get(format!("{}{path}", self.url)).timeout(Duration::from_secs(10))).await
+    }
+}
