@@ -29,7 +29,6 @@ use std::time::Duration;
 use indicatif::ProgressBar;
 use serde_json::json;
 
-pub use self::flags::BenchCommand;
 use self::flags::{BenchFlags, BenchKind, BenchSignal, BenchTarget, BenchTraces, Switch};
 use self::history::{History, search_recent};
 use self::load::{Load, Signal};
@@ -39,9 +38,12 @@ use self::queries::Asked;
 use self::report::{LoadSize, Machine, Report};
 use self::target::{Target, endpoint, recognise};
 use super::out;
+use crate::client::Http;
 use crate::error::{Error, io};
 use crate::moment::now_ns;
 use crate::stop::Stop;
+
+pub use self::flags::BenchCommand;
 
 pub fn run(command: BenchCommand) -> Result<(), Error> {
     match command.kind {
@@ -267,7 +269,7 @@ impl Bench<'_> {
 
 async fn bench(flags: &BenchFlags, load: &Load, recent: Option<&Load>, dir: &Path) -> Result<Report, Error> {
     let t = flags.target();
-    let client = t.sign_in.client(reqwest::Client::builder().no_proxy()).map_err(Error::Bench)?;
+    let client = Http::signed_in(&t.sign_in).build()?;
     let asked = asked(flags, load);
     let bench = Bench { flags, client, load, recent, asked, dir };
     let mut runs = Vec::new();

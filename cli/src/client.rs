@@ -7,10 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
+use trine_protocol::tenant::TENANT_HEADER;
 use trine_protocol::text::columns::printable;
 
 use self::sign_in::SignIn;
-use self::url::url_in;
+use self::url::{server_url, url_in};
 use crate::error::{Error, chain, io};
 
 /// Characters of a server's error text that a message quotes.
@@ -76,6 +77,42 @@ impl Answer {
     }
 }
 
+/// Settings of an HTTP client. Every client of a command is built here.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Http<'a> {
+    /// `None` sends no token, not even that of the environment.
+    pub(crate) sign_in: Option<&'a SignIn>,
+    pub(crate) timeout: Option<Duration>,
+    /// Whether `HTTP_PROXY` and `HTTPS_PROXY` count.
+    pub(crate) follows_proxy: bool,
+    pub(crate) keeps_one_connection: bool,
+}
+
+impl<'a> Http<'a> {
+    pub(crate) fn signed_in(sign_in: &'a SignIn) -> Self {
+        Self { sign_in: Some(sign_in), ..Self::default() }
+    }
+
+    pub(crate) fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..self }
+    }
+
+    pub(crate) fn build(self) -> Result<reqwest::Client, Error> {
+        let headers = self.sign_in.map(SignIn::headers).transpose().map_err(Error::Query)?;
+        let mut builder = reqwest::Client::builder()
+            .default_headers(headers.unwrap_or_default())
+            .user_agent(concat!("trine/", env!("CARGO_PKG_VERSION")))
+            .tls_backend_preconfigured(self.sign_in.unwrap_or(&SignIn::default()).tls().map_err(Error::Query)?)
+            .pool_max_idle_per_host(if self.keeps_one_connection { 1 } else { usize::MAX })
+            .http1_only();
+        if let Some(timeout) = self.timeout {
+            builder = builder.timeout(timeout);
+        }
+        let builder = if self.follows_proxy { builder } else { builder.no_proxy() };
+        builder.build().map_err(|error| Error::Query(format!("make a client: {error}")))
+    }
+}
+
 /// A client of one server. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
@@ -91,25 +128,30 @@ pub(crate) struct Client {
 impl Client {
     /// A client of the node that `--url` names.
     pub(crate) fn new(url: &str, sign_in: &SignIn, timeout: Duration) -> Result<Self, Error> {
-        Self::with("--url", url, sign_in.client(reqwest::Client::builder().no_proxy().timeout(timeout)))
+        Self::without_password("--url", url, Http::signed_in(sign_in).timeout(timeout))
     }
 
     /// A client of another server, which gets none of the credentials for the cluster.
     pub(crate) fn of_other_server(flag: &'static str, url: &str, timeout: Duration) -> Result<Self, Error> {
-        Self::with(
-            flag,
-            url,
-            SignIn::default().client_without_token(reqwest::Client::builder().no_proxy().timeout(timeout)),
-        )
+        Self::without_password(flag, url, Http::default().timeout(timeout))
     }
 
-    fn with(flag: &'static str, url: &str, http: Result<reqwest::Client, String>) -> Result<Self, Error> {
-        let url = url_in(flag, url).map_err(Error::Query)?;
-        if url.password().is_some() {
+    fn without_password(flag: &'static str, url: &str, http: Http<'_>) -> Result<Self, Error> {
+        if url_in(flag, url).map_err(Error::Query)?.password().is_some() {
             return Err(Error::Query(format!("{flag} has a password, which messages would show; use a token instead")));
         }
-        let url = url.as_str().trim_end_matches('/').to_owned();
-        Ok(Self { url, http: http.map_err(Error::Query)?, flag, tenant: None, is_strict: false })
+        Ok(Self { flag, ..Self::with(url, http)? })
+    }
+
+    /// A client of the node that `--url` names. The URL may have a password.
+    pub(crate) fn with(url: &str, http: Http<'_>) -> Result<Self, Error> {
+        let url = server_url(url).map_err(Error::Query)?.as_str().trim_end_matches('/').to_owned();
+        Ok(Self { url, http: http.build()?, flag: "--url", tenant: None, is_strict: false })
+    }
+
+    /// Text for a request that the node did not answer.
+    pub(crate) fn unreachable(&self, error: &reqwest::Error) -> String {
+        format!("no answer from {}: {}; use --url to give a node's address", self.url, chain(error))
     }
 
     /// The same client, whose queries fail unless every shard answers if `is_strict`.
@@ -126,7 +168,7 @@ impl Client {
         let request = self.http.request(method, format!("{}{path}", self.url));
         let request = if self.is_strict { request.header("x-trine-strict", "true") } else { request };
         match &self.tenant {
-            Some(tenant) => request.header("x-scope-orgid", tenant),
+            Some(tenant) => request.header(TENANT_HEADER, tenant),
             None => request,
         }
     }
@@ -140,9 +182,7 @@ impl Client {
         };
         let reply = request.send().await.map_err(silent)?;
         let status = reply.status();
-        let completeness = reply.headers().get("x-trine-completeness").and_then(|value| value.to_str().ok());
-        let is_partial = |text: &&str| text.split_once('/').is_some_and(|(answered, all)| answered != all);
-        let partial = completeness.filter(is_partial).map(str::to_owned);
+        let partial = partial(&reply);
         let body = reply.bytes().await.map_err(silent)?;
         if !status.is_success() {
             return Err(Failure::Refused { url, status, text: quoted(&body) });
@@ -154,6 +194,12 @@ impl Client {
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<T, Failure> {
         self.send(self.request(Method::GET, path).query(query)).await?.json()
     }
+}
+
+/// Shards that answered, such as `14/16`, unless all did.
+pub(crate) fn partial(reply: &reqwest::Response) -> Option<String> {
+    let text = reply.headers().get("x-trine-completeness")?.to_str().ok()?;
+    text.split_once('/').is_some_and(|(answered, all)| answered != all).then(|| text.to_owned())
 }
 
 /// The start of a server's text, safe for a terminal.

@@ -113,7 +113,7 @@ pub fn run(flags: &ExportFlags) -> Result<(), Error> {
     if range.end_ms < range.start_ms {
         return Err(Error::Export("--end is before --start".into()));
     }
-    let source = Source::new(&flags.url, flags.tenant.clone(), &flags.sign_in)?;
+    let source = Source::new(&flags.url, flags.tenant.as_deref(), &flags.sign_in)?;
     let signals = signals(flags)?;
     let mut job = Job::open(flags, range)?;
     block_on(async {

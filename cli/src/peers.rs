@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::process::{Child, ChildStdin, Command};
 
+use crate::client::Http;
 use crate::error::{Error, chain, io};
 
 /// What one peer is started with.
@@ -128,8 +129,7 @@ impl Peers {
 
     /// Waits until each is ready; says every ten seconds what it waits for.
     pub async fn wait_ready(&mut self) -> Result<(), Error> {
-        let client = reqwest::Client::builder().no_proxy().build();
-        let client = client.map_err(|e| Error::Peer(format!("make a client: {}", chain(&e))))?;
+        let client = Http::default().build()?;
         let (deadline, mut news) = (Instant::now() + START_PATIENCE, Instant::now() + NEWS_INTERVAL);
         for at in 0..self.peers.len() {
             let url = format!("{}/ready", self.peers[at].url());

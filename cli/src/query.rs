@@ -11,6 +11,7 @@ mod waterfall;
 use std::io::{IsTerminal, Write, stderr, stdout};
 
 use clap::{Args, Subcommand, ValueEnum};
+use reqwest::Method;
 use serde_json::Value as Json;
 
 use self::answer::Answer;
@@ -19,8 +20,8 @@ use self::plot::{Canvas, plot};
 use self::traces::TraceqlFlags;
 use super::out;
 use crate::client::sign_in::SignIn;
-use crate::client::url::server_url;
-use crate::error::{Error, chain, io};
+use crate::client::{Client, Http, partial};
+use crate::error::{Error, io};
 use crate::moment::{Moment, now_ms, seconds};
 
 /// Steps of a range whose step is not given.
@@ -57,14 +58,8 @@ pub(crate) struct PromqlFlags {
     /// PromQL expression.
     #[arg(allow_hyphen_values = true)]
     pub(crate) expression: String,
-    /// Base URL of any node.
-    #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090")]
-    pub(crate) url: String,
     #[command(flatten)]
-    pub(crate) sign_in: SignIn,
-    /// Tenant to read from [default: the tenant of requests that name none].
-    #[arg(long)]
-    pub(crate) tenant: Option<String>,
+    pub(crate) node: QueryNode,
     /// Evaluation time [default: now].
     #[arg(long, allow_hyphen_values = true, conflicts_with_all = ["start", "end", "step"])]
     pub(crate) time: Option<Moment>,
@@ -95,7 +90,7 @@ pub(crate) enum QueryFormat {
 
 /// The node and tenant to read from.
 #[derive(Debug, Args)]
-pub(crate) struct LogsNode {
+pub(crate) struct QueryNode {
     /// Base URL of any node.
     #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090")]
     pub(crate) url: String,
@@ -118,9 +113,7 @@ pub fn run(flags: &QueryFlags) -> Result<(), Error> {
 
 async fn promql(flags: &PromqlFlags) -> Result<(), Error> {
     let (path, form) = form(flags, now_ms())?;
-    let asker =
-        Asker { url: &flags.url, sign_in: &flags.sign_in, tenant: flags.tenant.as_deref(), strict: flags.strict };
-    let reply = asker.ask(path, &form).await?;
+    let reply = flags.node.ask(path, &form, flags.strict).await?;
     reply.tell()?;
     if reply.is_empty() {
         out::note(nothing::reason(flags).await)?;
@@ -173,42 +166,27 @@ impl Reply {
     }
 }
 
-/// The node to ask, and for whom.
-struct Asker<'a> {
-    url: &'a str,
-    sign_in: &'a SignIn,
-    tenant: Option<&'a str>,
-    strict: bool,
-}
+impl QueryNode {
+    pub(crate) fn client(&self) -> Result<Client, Error> {
+        Ok(Client::with(&self.url, Http::signed_in(&self.sign_in))?.for_tenant(self.tenant.as_deref()))
+    }
 
-impl Asker<'_> {
-    async fn ask(&self, path: &str, form: &[(&str, String)]) -> Result<Reply, Error> {
-        let url = server_url(self.url).map_err(Error::Query)?.as_str().trim_end_matches('/').to_owned();
-        let client = self.sign_in.client(reqwest::Client::builder().no_proxy()).map_err(Error::Query)?;
-        let mut request =
-            client.post(format!("{url}{path}")).form(form).header(lines::CATEGORIZE.0, lines::CATEGORIZE.1);
-        if let Some(tenant) = self.tenant {
-            request = request.header("x-scope-orgid", tenant);
-        }
-        if self.strict {
-            request = request.header("x-trine-strict", "true");
-        }
-        let unreachable = |e: reqwest::Error| {
-            Error::Query(format!("no answer from {url}: {}; use --url to give a node's address", chain(&e)))
-        };
+    async fn ask(&self, path: &str, form: &[(&str, String)], is_strict: bool) -> Result<Reply, Error> {
+        let client = self.client()?.strict(is_strict);
+        let request = client.request(Method::POST, path).form(form).header(lines::CATEGORIZE.0, lines::CATEGORIZE.1);
+        let unreachable = |error| Error::Query(client.unreachable(&error));
         let reply = request.send().await.map_err(unreachable)?;
         let status = reply.status();
-        let completeness = reply.headers().get("x-trine-completeness").and_then(|v| v.to_str().ok()).map(str::to_owned);
+        let partial = partial(&reply);
         let body = reply.text().await.map_err(unreachable)?;
         let Ok(json) = serde_json::from_str::<Json>(&body) else {
-            return Err(Error::Query(format!("{url} answered {status}: {}", body.trim())));
+            return Err(Error::Query(format!("{} answered {status}: {}", client.url, body.trim())));
         };
         if !status.is_success() || json["status"] != "success" {
             let text = json["error"].as_str().unwrap_or(&body);
             return Err(Error::Query(format!("{}: {text}", json["errorType"].as_str().unwrap_or(status.as_str()))));
         }
-        let is_partial = |c: &String| c.split_once('/').is_some_and(|(answered, all)| answered != all);
-        Ok(Reply { json, partial: completeness.filter(is_partial) })
+        Ok(Reply { json, partial })
     }
 }
 

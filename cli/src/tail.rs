@@ -1,7 +1,7 @@
 //! `trine tail`: the lines of a log query as they arrive.
 use clap::Args;
 use futures::StreamExt;
-use reqwest::{RequestBuilder, StatusCode};
+use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::Value as Json;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -14,10 +14,9 @@ use trine_store::index::MatchOp;
 
 use super::out;
 use super::query::lines::{CATEGORIZE, Line};
-use crate::client::url::server_url;
-use crate::error::{Error, chain, io};
+use crate::error::{Error, io};
 use crate::moment::{Moment, now_ms};
-use crate::query::LogsNode;
+use crate::query::QueryNode;
 
 const TAIL_EXAMPLES: &str = r#"Examples:
   trine tail '{app="shop"}'
@@ -32,7 +31,7 @@ pub struct TailFlags {
     /// Log query.
     pub(crate) query: String,
     #[command(flatten)]
-    pub(crate) node: LogsNode,
+    pub(crate) node: QueryNode,
     /// Time of the oldest line to show.
     #[arg(long, allow_hyphen_values = true, default_value = "-1h")]
     pub(crate) start: Moment,
@@ -91,29 +90,22 @@ pub(crate) fn with_upgrade(request: RequestBuilder) -> RequestBuilder {
 }
 
 async fn connect(flags: &TailFlags) -> Result<reqwest::Upgraded, Error> {
-    let base = server_url(&flags.node.url).map_err(Error::Query)?.as_str().trim_end_matches('/').to_owned();
+    let client = flags.node.client()?;
     let parameters = [
         ("query", flags.query.clone()),
         ("start", format!("{}000000", flags.start.resolve(now_ms()))),
         ("limit", flags.limit.to_string()),
         ("delay_for", flags.delay_s.to_string()),
     ];
-    let url = reqwest::Url::parse_with_params(&format!("{base}/loki/api/v1/tail"), parameters);
-    let client = flags.node.sign_in.client(reqwest::Client::builder().no_proxy().http1_only()).map_err(Error::Query)?;
-    let mut request = client.get(url.map_err(|error| Error::Query(format!("{base}: {error}")))?);
-    let tenant = flags.node.tenant.as_deref().map(|tenant| ("x-scope-orgid", tenant));
-    for (name, value) in std::iter::once(CATEGORIZE).chain(tenant) {
-        request = request.header(name, value);
-    }
-    let unreachable = |e: reqwest::Error| {
-        Error::Query(format!("no answer from {base}: {}; use --url to give a node's address", chain(&e)))
-    };
+    let request =
+        client.request(Method::GET, "/loki/api/v1/tail").query(&parameters).header(CATEGORIZE.0, CATEGORIZE.1);
+    let unreachable = |error| Error::Query(client.unreachable(&error));
     let reply = with_upgrade(request).send().await.map_err(unreachable)?;
     match reply.status() {
         StatusCode::SWITCHING_PROTOCOLS => reply.upgrade().await.map_err(unreachable),
         status => {
             let text = reply.text().await.map_err(unreachable)?;
-            Err(Error::Query(format!("{base} answered {status}: {}", printable(text.trim()))))
+            Err(Error::Query(format!("{} answered {status}: {}", client.url, printable(text.trim()))))
         }
     }
 }

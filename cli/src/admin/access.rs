@@ -1,8 +1,6 @@
 //! `trine admin token` and `trine admin access`.
-use std::time::Duration;
-
 use clap::{Args, Subcommand};
-use reqwest::RequestBuilder;
+use reqwest::{Method, RequestBuilder};
 use trine_protocol::admin::{AdminAccess, AdminToken, AdminTokenValue, RotateRequest, TokenRequest, TokenSecret};
 use trine_protocol::text::columns::listed;
 
@@ -10,9 +8,6 @@ use super::super::out;
 use super::Client;
 use crate::error::Error;
 use crate::moment::{now_ms, seconds, seconds_or_none};
-
-/// Longest wait for an answer, for which all nodes are asked.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 const TOKEN_EXAMPLES: &str = "Examples:
   trine admin token create agents --scope ingest --tenant team-a       for Prometheus and other agents of a team
@@ -74,9 +69,9 @@ pub(super) struct TokenFlags {
 }
 
 pub(super) async fn run(client: &Client, TokenFlags { command }: TokenFlags) -> Result<(), Error> {
-    let url = format!("{}/admin/v1/tokens", client.url);
+    let path = "/admin/v1/tokens";
     let secret = async |request: RequestBuilder| -> Result<(), Error> {
-        let TokenSecret { name, token } = client.call(request.timeout(PATIENCE)).await?;
+        let TokenSecret { name, token } = client.call(request).await?;
         drop(std::io::Write::write_all(
             &mut std::io::stderr(),
             format!("token {name}; keep its value now, no node can show it again:\n").as_bytes(),
@@ -86,15 +81,15 @@ pub(super) async fn run(client: &Client, TokenFlags { command }: TokenFlags) -> 
     match command {
         TokenCommand::Create { name, scopes, tenants, expires } => {
             let expires_s = expires.map(whole_seconds);
-            secret(client.http.post(url).json(&TokenRequest { name, scopes, tenants, expires_s })).await
+            secret(client.post(path).json(&TokenRequest { name, scopes, tenants, expires_s })).await
         }
         TokenCommand::Rotate { name, overlap, expires } => {
             let request =
                 RotateRequest { overlap_s: overlap.map(whole_seconds), expires_s: expires.map(whole_seconds) };
-            secret(client.http.post(format!("{url}/{}/rotate", encoded(&name))).json(&request)).await
+            secret(client.post(&format!("{path}/{}/rotate", encoded(&name))).json(&request)).await
         }
         TokenCommand::Revoke { name } => {
-            let request = client.http.delete(format!("{url}/{}", encoded(&name))).timeout(PATIENCE);
+            let request = client.request(Method::DELETE, &format!("{path}/{}", encoded(&name)));
             client.send(request).await?;
             out::line(format_args!("revoked {name}; every node refuses it within 5 s"))
         }

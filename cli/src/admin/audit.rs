@@ -1,5 +1,6 @@
 //! `trine admin audit`.
 use clap::Args;
+use reqwest::Method;
 use serde_json::Value;
 use trine_protocol::audit::{AUDIT_SOURCE, AuditRecord};
 use trine_protocol::tenant::{TENANT_HEADER, TENANT_OWN};
@@ -27,7 +28,7 @@ pub(super) async fn run(client: &Client, AuditFlags { start, limit, json }: Audi
     let query = format!("{{source={AUDIT_SOURCE:?}}}");
     let start = format!("{}000000", start.resolve(now_ms()));
     let form = [("query", query), ("start", start), ("limit", limit.to_string())];
-    let request = client.http.post(format!("{}/loki/api/v1/query_range", client.url)).form(&form);
+    let request = client.node.request(Method::POST, "/loki/api/v1/query_range").form(&form);
     let answer: Value = client.call(request.header(TENANT_HEADER, TENANT_OWN)).await?;
     let streams = answer["data"]["result"].as_array().into_iter().flatten();
     let lines = streams.flat_map(|stream| stream["values"].as_array().into_iter().flatten());

@@ -1,9 +1,8 @@
 //! `trine backup`.
 mod list;
 
-use std::time::Duration;
-
 use clap::{Args, Subcommand};
+use reqwest::Method;
 use serde::Serialize;
 use trine_protocol::admin::{
     AdminBackupSchedule, AdminBackups, AdminLaterDeletion, AdminRestore, OperationKind, OperationRequest,
@@ -19,9 +18,6 @@ use crate::admin::operations::FollowFlags;
 use crate::client::sign_in::SignIn;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms, seconds, utc};
-
-/// Longest wait for a change of the metadata.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 const EXAMPLES: &str = "Examples:
   trine backup create --to /mnt/backup --every 15m --keep 7d    back up now, and then every 15 minutes
@@ -215,7 +211,7 @@ fn deletions(deletions: &[AdminLaterDeletion]) -> String {
 }
 
 async fn confirm(client: &Client, json: bool) -> Result<(), Error> {
-    let request = client.http.post(format!("{}/admin/v1/restore/confirm", client.url)).timeout(PATIENCE);
+    let request = client.post("/admin/v1/restore/confirm");
     let restore: AdminRestore = client.call(request).await?;
     let text = "confirmed: the cluster sends alerts and accepts the restored tokens. Check `trine admin token list` for \
                 tokens that were revoked after the backup";
@@ -223,7 +219,7 @@ async fn confirm(client: &Client, json: bool) -> Result<(), Error> {
 }
 
 async fn stop(client: &Client, json: bool) -> Result<(), Error> {
-    let request = client.http.delete(format!("{}/admin/v1/backups/schedule", client.url)).timeout(PATIENCE);
+    let request = client.request(Method::DELETE, "/admin/v1/backups/schedule");
     let ended: Option<AdminBackupSchedule> = client.call(request).await?;
     let text = match &ended {
         Some(schedule) => format!("ended the schedule and the archive of logs; the backups stay in {}", schedule.to),

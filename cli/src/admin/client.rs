@@ -2,14 +2,14 @@
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
-use reqwest::StatusCode;
 use reqwest::header::RETRY_AFTER;
+use reqwest::{Method, StatusCode};
 use trine_protocol::admin::AdminCluster;
 use trine_protocol::text::columns::printable;
 use trine_store::level::{Level, number_of, release_of};
 
 use crate::client::sign_in::SignIn;
-use crate::client::url::server_url;
+use crate::client::{self, Http};
 use crate::error::{Error, chain};
 
 /// How the admin API words a failure.
@@ -19,12 +19,12 @@ struct AdminRefusal {
 }
 
 pub(super) struct Client {
-    pub(super) http: reqwest::Client,
-    pub(super) url: String,
+    pub(super) node: client::Client,
     /// Longest wait for a node that asks to repeat the request later.
     patience: Duration,
 }
 
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest wait for a node that starts.
 pub(super) const READY_PATIENCE: Duration = Duration::from_secs(30);
 
@@ -33,9 +33,17 @@ const READY_POLL: Duration = Duration::from_millis(500);
 
 impl Client {
     pub(super) fn new(url: &str, sign_in: &SignIn, patience: Duration) -> Result<Self, Error> {
-        let url = server_url(url).map_err(Error::Admin)?.as_str().trim_end_matches('/').to_owned();
-        let http = sign_in.client(reqwest::Client::builder()).map_err(Error::Admin)?;
-        Ok(Self { http, url, patience })
+        let http = Http { follows_proxy: true, ..Http::signed_in(sign_in) };
+        Ok(Self { node: client::Client::with(url, http)?, patience })
+    }
+
+    /// A request with the usual time limit.
+    pub(super) fn request(&self, method: Method, path: &str) -> reqwest::RequestBuilder {
+        self.node.request(method, path).timeout(TIMEOUT)
+    }
+
+    pub(super) fn post(&self, path: &str) -> reqwest::RequestBuilder {
+        self.request(Method::POST, path)
     }
 
     pub(super) async fn call<T: serde::de::DeserializeOwned>(
@@ -43,14 +51,13 @@ impl Client {
         request: reqwest::RequestBuilder,
     ) -> Result<T, Error> {
         let body = self.send(request).await?;
-        serde_json::from_slice(&body).map_err(|e| Error::Admin(format!("{} gave an unexpected answer: {e}", self.url)))
+        serde_json::from_slice(&body)
+            .map_err(|e| Error::Admin(format!("{} gave an unexpected answer: {e}", self.node.url)))
     }
 
     /// Sends a request and returns the body of the answer. Waits for a node that is not ready, and says so once.
     pub(super) async fn send(&self, request: reqwest::RequestBuilder) -> Result<Vec<u8>, Error> {
-        let unreachable = |e: reqwest::Error| {
-            Error::Admin(format!("no answer from {}: {}; use --url to give a node's address", self.url, chain(&e)))
-        };
+        let unreachable = |error| Error::Admin(self.node.unreachable(&error));
         let began = Instant::now();
         let mut is_told = false;
         loop {
@@ -77,7 +84,7 @@ impl Client {
         if let Ok(AdminRefusal { error }) = serde_json::from_slice(body) {
             // The text may quote a path or a name. Its own line breaks stay.
             let lines: Vec<String> = error.lines().map(printable).collect();
-            return Error::Admin(format!("{}: {}", self.url, lines.join("\n")));
+            return Error::Admin(format!("{}: {}", self.node.url, lines.join("\n")));
         }
         if matches!(status, StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED)
             && let Some(release) = self.older_release().await
@@ -85,23 +92,27 @@ impl Client {
             return Error::Admin(format!(
                 "{} runs {release}, which does not have this command. `trine admin status` works with every release, and \
                  docs/operations/upgrades.md has the steps of an upgrade from {release}",
-                self.url
+                self.node.url
             ));
         }
-        Error::Admin(format!("{} answered {status}: {}", self.url, String::from_utf8_lossy(body)))
+        Error::Admin(format!("{} answered {status}: {}", self.node.url, String::from_utf8_lossy(body)))
     }
 
     /// The node's release, if it is older than this program.
     async fn older_release(&self) -> Option<String> {
-        let request = self.http.get(format!("{}/admin/v1/cluster", self.url)).timeout(Duration::from_secs(10));
+        let request = self.request(Method::GET, "/admin/v1/cluster").timeout(Duration::from_secs(10));
         let AdminCluster { version, .. } = request.send().await.ok()?.json().await.ok()?;
         (number_of(&version) < Level::NEWEST.number()).then(|| printable(release_of(&version)))
     }
 
+    pub(super) fn no_answer(&self, error: &reqwest::Error) -> Error {
+        Error::Admin(format!("no answer from {}: {}", self.node.url, chain(error)))
+    }
+
     /// What the node says of its readiness.
     pub(super) async fn readiness(&self) -> Result<String, Error> {
-        let unreachable = |e: reqwest::Error| Error::Admin(format!("no answer from {}: {}", self.url, chain(&e)));
-        let request = self.http.get(format!("{}/ready", self.url)).timeout(Duration::from_secs(10));
+        let unreachable = |error| self.no_answer(&error);
+        let request = self.request(Method::GET, "/ready").timeout(Duration::from_secs(10));
         let reply = request.send().await.map_err(unreachable)?;
         Ok(reply.text().await.map_err(unreachable)?.trim_end().to_owned())
     }
@@ -112,16 +123,14 @@ impl Client {
         path: &str,
         params: impl IntoIterator<Item = (&'static str, &str)>,
     ) -> Result<T, Error> {
-        let mut params = params.into_iter().peekable();
-        if params.peek().is_none() {
+        let params = Vec::from_iter(params);
+        if params.is_empty() {
             return self.get(path).await;
         }
-        let url = reqwest::Url::parse_with_params(&format!("{}{path}", self.url), params);
-        let url = url.map_err(|e| Error::Admin(format!("{}{path} is not a valid URL: {e}", self.url)))?;
-        self.call(self.http.get(url).timeout(Duration::from_secs(60))).await
+        self.call(self.request(Method::GET, path).query(&params).timeout(Duration::from_secs(60))).await
     }
 
     pub(super) async fn get<T: serde::de::DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
-        self.call(self.http.get(format!("{}{path}", self.url)).timeout(Duration::from_secs(10))).await
+        self.call(self.request(Method::GET, path).timeout(Duration::from_secs(10))).await
     }
 }

@@ -32,7 +32,7 @@ pub(super) async fn status(client: &Client, StatusFlags { watch, json }: StatusF
             let document = serde_json::json!({ "cluster": cluster, "nodes": nodes, "shards": shards });
             format!("{document:#}\n")
         } else if shards.is_empty() {
-            let text = without_cluster(&client.url, &cluster, &client.readiness().await?);
+            let text = without_cluster(&client.node.url, &cluster, &client.readiness().await?);
             if !watch {
                 return Err(Error::Admin(text));
             }
@@ -138,7 +138,7 @@ pub(super) async fn flush(client: &Client) -> Result<(), Error> {
         spinner.set_style(style);
     }
     spinner.enable_steady_tick(Duration::from_millis(100));
-    let request = client.http.post(format!("{}/admin/v1/flush", client.url)).timeout(Duration::from_secs(120));
+    let request = client.post("/admin/v1/flush").timeout(Duration::from_secs(120));
     let report: Result<FlushReport, Error> = client.call(request).await;
     spinner.finish_and_clear();
     let report = report?;
@@ -163,8 +163,9 @@ pub(super) struct RemoveNodeFlags {
 
 pub(super) async fn remove_node(client: &Client, flags: RemoveNodeFlags) -> Result<(), Error> {
     let RemoveNodeFlags { name, drain } = flags;
-    let url = format!("{}/admin/v1/nodes/{name}/remove?drain={drain}", client.url);
-    let removed: RemovedNode = client.call(client.http.post(url).timeout(Duration::from_secs(15))).await?;
+    let removed: RemovedNode = client
+        .call(client.post(&format!("/admin/v1/nodes/{name}/remove?drain={drain}")).timeout(Duration::from_secs(15)))
+        .await?;
     out::line(format_args!(
         "removing node {} (id {}) after its {} replicas have moved to other nodes; `trine admin healing` shows the progress",
         removed.name, removed.id, removed.replicas_count

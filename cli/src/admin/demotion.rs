@@ -68,7 +68,7 @@ pub(super) struct DemotionsFlags {
 
 pub(super) async fn run(client: &Client, DemotionsFlags { command, json }: DemotionsFlags) -> Result<(), Error> {
     let now_ms = now_ms();
-    let post = |path: &str| client.http.post(format!("{}{path}", client.url)).timeout(PATIENCE);
+    let post = |path: &str| client.post(path).timeout(PATIENCE);
     match command {
         None | Some(DemotionCommand::List) => {
             let rows: AdminDemotions = client.get("/admin/v1/demotions").await?;

@@ -39,7 +39,7 @@ pub(super) async fn follow<T: DeserializeOwned>(
     let before: T = client.get(path).await?;
     let runs: BTreeMap<String, u64> = progress(&before).iter().map(|n| (n.node.to_owned(), n.runs)).collect();
     if start {
-        let request = client.http.post(format!("{}{path}", client.url)).timeout(Duration::from_secs(10));
+        let request = client.post(path).timeout(Duration::from_secs(10));
         let _started: T = client.call(request).await?;
     }
     let mut bars = Bars::new();

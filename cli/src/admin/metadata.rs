@@ -1,8 +1,8 @@
 //! `trine admin export-metadata` and `recover-metadata`.
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::Args;
+use reqwest::Method;
 
 use super::super::out;
 use super::{Client, Offline};
@@ -37,12 +37,11 @@ pub(super) struct ExportMetadataFlags {
 
 pub(super) async fn export(client: &Client, flags: ExportMetadataFlags, offline: &impl Offline) -> Result<(), Error> {
     let ExportMetadataFlags { out: to } = flags;
-    let url = format!("{}/admin/v1/metadata/export", client.url);
-    let bytes = client.send(client.http.get(url).timeout(Duration::from_secs(30))).await?;
+    let bytes = client.send(client.request(Method::GET, "/admin/v1/metadata/export")).await?;
     // What does not decode must not replace a backup that does.
     let plan = offline
         .describe_export(&bytes)
-        .map_err(|e| Error::Admin(format!("{} did not return a valid export: {e}", client.url)))?;
+        .map_err(|e| Error::Admin(format!("{} did not return a valid export: {e}", client.node.url)))?;
     let mut temporary = to.as_os_str().to_owned();
     temporary.push(".new");
     let temporary = Path::new(&temporary);

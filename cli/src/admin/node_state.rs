@@ -2,17 +2,15 @@
 use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args};
-use reqwest::StatusCode;
 use reqwest::header::RETRY_AFTER;
+use reqwest::{Method, StatusCode};
 use trine_protocol::admin::{NodeMaintenance, NodeRequest, NodeState, StopRequest};
 
 use super::super::out;
 use super::Client;
-use crate::error::{Error, chain};
+use crate::error::Error;
 use crate::moment::{seconds, utc};
 
-/// Longest wait for an answer, for which all nodes are asked.
-const PATIENCE: Duration = Duration::from_secs(30);
 /// Interval at which a node that may not stop yet is asked about again.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
@@ -44,7 +42,7 @@ pub(super) async fn activate(client: &Client, ActivateFlags { name }: ActivateFl
 
 /// Changes the state of a node.
 async fn change(client: &Client, name: &str, state: NodeState, for_s: Option<u64>) -> Result<(), Error> {
-    let request = client.http.patch(format!("{}/admin/v1/nodes/{name}", client.url)).timeout(PATIENCE);
+    let request = client.request(Method::PATCH, &format!("/admin/v1/nodes/{name}"));
     let node: NodeMaintenance =
         client.call(request.json(&NodeRequest { state: Some(state), for_s, ..NodeRequest::default() })).await?;
     match node.maintenance_until_unix_ms {
@@ -75,24 +73,20 @@ pub(super) struct ConfigureNodeFlags {
 /// Changes the zone or the weight of a node.
 pub(super) async fn configure(client: &Client, flags: ConfigureNodeFlags) -> Result<(), Error> {
     let ConfigureNodeFlags { name, zone, weight } = flags;
-    let request = client.http.patch(format!("{}/admin/v1/nodes/{name}", client.url)).timeout(PATIENCE);
+    let request = client.request(Method::PATCH, &format!("/admin/v1/nodes/{name}"));
     let change = NodeRequest { zone, weight, ..NodeRequest::default() };
     let _node: NodeMaintenance = client.call(request.json(&change)).await?;
     out::line(format_args!("{name} is changed; `trine admin rebalance --dry-run` shows what that moves"))
 }
 
-fn permit_url(client: &Client, name: &str) -> String {
-    format!("{}/admin/v1/nodes/{name}/stop-permit", client.url)
-}
-
-fn no_answer(client: &Client, error: &reqwest::Error) -> Error {
-    Error::Admin(format!("no answer from {}: {}", client.url, chain(error)))
+fn permit_path(name: &str) -> String {
+    format!("/admin/v1/nodes/{name}/stop-permit")
 }
 
 /// Ends the reservation of a stop.
 async fn release_stop(client: &Client, name: &str) -> Result<(), Error> {
-    let failed = |error| no_answer(client, &error);
-    let reply = client.http.delete(permit_url(client, name)).timeout(PATIENCE).send().await.map_err(failed)?;
+    let failed = |error| client.no_answer(&error);
+    let reply = client.request(Method::DELETE, &permit_path(name)).send().await.map_err(failed)?;
     match reply.status() {
         StatusCode::NO_CONTENT => out::line(format_args!("{name} has no permit to stop")),
         status => Err(client.refused(status, &reply.bytes().await.map_err(failed)?).await),
@@ -126,11 +120,11 @@ pub(super) async fn may_stop(client: &Client, flags: MayStopFlags) -> Result<(),
     let began = Instant::now();
     loop {
         let request = match reserve_s {
-            Some(for_s) => client.http.put(permit_url(client, &name)).json(&StopRequest { for_s }),
-            None => client.http.get(format!("{}/admin/v1/nodes/{name}/may-stop", client.url)),
+            Some(for_s) => client.request(Method::PUT, &permit_path(&name)).json(&StopRequest { for_s }),
+            None => client.request(Method::GET, &format!("/admin/v1/nodes/{name}/may-stop")),
         };
-        let failed = |error| no_answer(client, &error);
-        let reply = request.timeout(PATIENCE).send().await.map_err(failed)?;
+        let failed = |error| client.no_answer(&error);
+        let reply = request.send().await.map_err(failed)?;
         let status = reply.status();
         // Another status says that the node serves nobody, so its end costs nothing.
         let is_passing = status == StatusCode::CONFLICT && reply.headers().contains_key(RETRY_AFTER);

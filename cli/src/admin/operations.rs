@@ -16,8 +16,6 @@ use super::bars::Bars;
 use super::{Client, bytes, outcome, unless_interrupted};
 use crate::error::Error;
 
-/// Longest wait for an answer, for which all nodes are asked.
-const PATIENCE: Duration = Duration::from_secs(30);
 /// Longest wait for an answer, for which nodes read a backup directory.
 const CHECKS_PATIENCE: Duration = Duration::from_secs(120);
 /// Interval between two looks at an operation.
@@ -121,8 +119,7 @@ pub(super) async fn list(client: &Client, OperationsFlags { id, json }: Operatio
 pub(super) async fn rebalance(client: &Client, flags: RebalanceFlags) -> Result<(), Error> {
     let changes = [(&flags.cancel, "cancel"), (&flags.pause, "pause"), (&flags.resume, "resume")];
     if let Some((id, change)) = changes.into_iter().find_map(|(id, change)| Some((id.as_ref()?, change))) {
-        let url = format!("{}/admin/v1/operations/{id}/{change}", client.url);
-        let operation = client.call(client.http.post(url).timeout(PATIENCE)).await?;
+        let operation = client.call(client.post(&format!("/admin/v1/operations/{id}/{change}"))).await?;
         return tell(&operation, flags.new.json);
     }
     let request = OperationRequest { kind: OperationKind::Rebalance, ..OperationRequest::default() };
@@ -138,7 +135,7 @@ pub(super) async fn drain(client: &Client, flags: DrainFlags) -> Result<(), Erro
 async fn start(client: &Client, request: OperationRequest, flags: &NewOperationFlags) -> Result<(), Error> {
     let NewOperationFlags { dry_run, bytes_per_s, watch, json } = *flags;
     let request = OperationRequest { dry_run, bytes_per_s, ..request };
-    let post = client.http.post(format!("{}/admin/v1/operations", client.url)).timeout(PATIENCE);
+    let post = client.post("/admin/v1/operations");
     let mut operation: AdminOperation = client.call(post.json(&request)).await?;
     if watch && let Some(id) = operation.id.clone() {
         let then = format!("Use `trine admin operations {id}` to look again, or `trine admin rebalance --cancel {id}`");
@@ -160,7 +157,7 @@ pub(super) async fn carry_out(
 
 /// The first half of [`carry_out`]. A command prints its notes between both, so that the result comes last.
 pub(super) async fn begin(client: &Client, request: &OperationRequest) -> Result<AdminOperation, Error> {
-    let post = client.http.post(format!("{}/admin/v1/operations", client.url)).timeout(CHECKS_PATIENCE);
+    let post = client.post("/admin/v1/operations").timeout(CHECKS_PATIENCE);
     client.call(post.json(request)).await
 }
 

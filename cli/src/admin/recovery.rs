@@ -78,7 +78,7 @@ pub(super) async fn run(client: &Client, flags: RecoverShardFlags) -> Result<(),
 async fn recover(client: &Client, request: &RecoveryRequest) -> Result<AdminRecovery, Error> {
     let spinner = ProgressBar::new_spinner().with_message("waiting for the shards to have leaders");
     spinner.enable_steady_tick(Duration::from_millis(100));
-    let post = client.http.post(format!("{}/admin/v1/recovery", client.url)).timeout(PATIENCE);
+    let post = client.post("/admin/v1/recovery").timeout(PATIENCE);
     let recovery = client.call(post.json(request)).await;
     spinner.finish_and_clear();
     recovery

@@ -1,8 +1,8 @@
 //! `trine admin settings`.
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use reqwest::Method;
 use trine_protocol::admin::{AdminChangeState, AdminSettings, AdminSettingsChange, SettingsRequest};
 use trine_protocol::text::columns::aligned;
 
@@ -10,9 +10,6 @@ use super::super::out;
 use super::{Client, bytes};
 use crate::error::Error;
 use crate::moment::now_ms;
-
-/// Longest wait for an answer, for which all nodes are asked.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 const SETTINGS_EXAMPLES: &str = "Examples:
   trine admin settings                                           show all settings and the changes that wait
@@ -64,8 +61,7 @@ pub(super) async fn run(client: &Client, SettingsFlags { command, json }: Settin
             patched(client, &request).await?
         }
         Some(SettingsCommand::Undo { id }) => {
-            let url = format!("{}/admin/v1/settings/changes/{id}/undo", client.url);
-            client.call(client.http.post(url).timeout(PATIENCE)).await?
+            client.call(client.post(&format!("/admin/v1/settings/changes/{id}/undo"))).await?
         }
     };
     match json {
@@ -81,7 +77,7 @@ pub(super) async fn change(client: &Client, request: &SettingsRequest) -> Result
 }
 
 async fn patched(client: &Client, request: &SettingsRequest) -> Result<AdminSettingsChange, Error> {
-    let patch = client.http.patch(format!("{}/admin/v1/settings", client.url)).timeout(PATIENCE);
+    let patch = client.request(Method::PATCH, "/admin/v1/settings");
     client.call(patch.json(request)).await
 }
 

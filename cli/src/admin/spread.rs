@@ -55,7 +55,7 @@ pub(super) async fn run(client: &Client, SpreadFlags { command, json }: SpreadFl
         };
     };
     let request = SpreadRequest { tenant: Some(tenant), stream, slots, from_unix_ms: from_ms };
-    let post = client.http.post(format!("{}/admin/v1/spread", client.url)).timeout(Duration::from_secs(15));
+    let post = client.post("/admin/v1/spread").timeout(Duration::from_secs(15));
     let spread: AdminSpread = client.call(post.json(&request)).await?;
     match json {
         true => out::line(format_args!("{:#}", serde_json::json!(spread))),

@@ -1,6 +1,4 @@
 //! `trine admin upgrade`.
-use std::time::Duration;
-
 use clap::{Args, Subcommand};
 use trine_protocol::admin::{AdminUpgrade, FinalizeRequest};
 use trine_protocol::text::columns::aligned;
@@ -9,9 +7,6 @@ use super::super::out;
 use super::Client;
 use crate::error::Error;
 use crate::moment::now_ms;
-
-/// Longest wait for an answer, for which all nodes are asked.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 const UPGRADE_EXAMPLES: &str = "Examples:
   trine admin upgrade            which nodes still run the old release
@@ -41,7 +36,7 @@ pub(super) struct UpgradeFlags {
 }
 
 pub(super) async fn run(client: &Client, UpgradeFlags { command, json }: UpgradeFlags) -> Result<(), Error> {
-    let post = |action: &str| client.http.post(format!("{}/admin/v1/upgrade/{action}", client.url)).timeout(PATIENCE);
+    let post = |action: &str| client.post(&format!("/admin/v1/upgrade/{action}"));
     let upgrade: AdminUpgrade = match command {
         None => client.get("/admin/v1/upgrade").await?,
         Some(UpgradeCommand::Finalize { lost }) => {

@@ -9,6 +9,7 @@ use tokio::process::{Child, Command};
 use super::super::peers::{Peer, Peers, await_end, log_end, log_file, terminate};
 use super::load::Signal;
 use super::target::{Kind, Target};
+use crate::client::Http;
 use crate::client::sign_in::SignIn;
 use crate::error::{Error, io};
 
@@ -206,7 +207,7 @@ fn free_port(held: &mut Vec<TcpListener>) -> Result<u16, Error> {
 }
 
 async fn wait_ready(base: &str, path: &str, log: &Path) -> Result<(), Error> {
-    let client = SignIn::default().client_without_token(reqwest::Client::builder().no_proxy()).map_err(Error::Bench)?;
+    let client = Http::default().build()?;
     let deadline = Instant::now() + START_PATIENCE;
     loop {
         let reply = client.get(format!("{base}{path}")).timeout(Duration::from_secs(1)).send().await;

@@ -20,7 +20,7 @@ use super::load::Signal;
 use super::local::Local;
 use super::report::Machine;
 use super::target::Target;
-use crate::client::sign_in::SignIn;
+use crate::client::Http;
 use crate::error::{Error, io};
 use crate::moment::seconds;
 use crate::out;
@@ -136,7 +136,7 @@ fn shape(flags: &BenchScraping) -> Result<(Shape, u32), Error> {
 
 /// Measures one server after the other, so that each has the machine for itself.
 async fn measure_all(flags: &BenchScraping, shape: Shape, fewer: u32, dir: &Path) -> Result<Vec<Measured>, Error> {
-    let client = SignIn::default().client_without_token(reqwest::Client::builder().no_proxy()).map_err(Error::Bench)?;
+    let client = Http::default().build()?;
     let clusters = flags.local.iter().map(|&nodes| Server::Trine { nodes });
     let mut all = Vec::new();
     for (n, server) in clusters.chain(flags.prometheus.as_deref().map(Server::Prometheus)).enumerate() {

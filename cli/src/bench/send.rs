@@ -6,6 +6,7 @@ use reqwest::{Response, StatusCode};
 use serde::Serialize;
 
 use super::load::{Load, Request};
+use crate::client::Http;
 use crate::client::sign_in::SignIn;
 use crate::error::Error;
 
@@ -51,9 +52,7 @@ pub(super) async fn send(load: &Load, (urls, sign_in): (&[String], &SignIn), bar
     let pace = Pace::new(load.lanes.len());
     let mut clients = Vec::new();
     for (at, lane) in load.lanes.iter().enumerate() {
-        // Never through a proxy, and a pool of one: a lane is one connection.
-        let client = reqwest::Client::builder().no_proxy().http1_only().pool_max_idle_per_host(1).tcp_nodelay(true);
-        let client = sign_in.client(client).map_err(Error::Bench)?;
+        let client = Http { keeps_one_connection: true, ..Http::signed_in(sign_in) }.build()?;
         let url = urls.get(at % urls.len().max(1)).ok_or_else(|| Error::Bench("no URL is given".into()))?;
         clients.push(Lane { client, url, at, requests: lane, pace: &pace, headers: load.headers, bar });
     }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use clap::Args;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
-use reqwest::{Client, ClientBuilder};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::{self, PemObject};
@@ -143,26 +142,15 @@ impl SignIn {
         }
     }
 
-    /// A client that sends these credentials. The errors are for people.
-    pub(crate) fn client(&self, builder: ClientBuilder) -> Result<Client, String> {
-        let mut headers = HeaderMap::new();
-        if let Some(token) = self.token()? {
-            let value = HeaderValue::try_from(format!("Bearer {token}"));
-            let mut value = value.map_err(|_| "the token has characters that no token has".to_owned())?;
-            value.set_sensitive(true);
-            headers.insert(AUTHORIZATION, value);
-        }
-        self.client_without_token(builder.default_headers(headers))
+    pub(super) fn headers(&self) -> Result<HeaderMap, String> {
+        let Some(token) = self.token()? else { return Ok(HeaderMap::new()) };
+        let value = HeaderValue::try_from(format!("Bearer {token}"));
+        let mut value = value.map_err(|_| "the token has characters that no token has".to_owned())?;
+        value.set_sensitive(true);
+        Ok(HeaderMap::from_iter([(AUTHORIZATION, value)]))
     }
 
-    /// A client that sends no token, not even that of the environment.
-    pub(crate) fn client_without_token(&self, builder: ClientBuilder) -> Result<Client, String> {
-        let builder = builder.user_agent(concat!("trine/", env!("CARGO_PKG_VERSION")));
-        let builder = builder.tls_backend_preconfigured(self.tls()?);
-        builder.build().map_err(|error| format!("make a client: {error}"))
-    }
-
-    fn tls(&self) -> Result<ClientConfig, String> {
+    pub(super) fn tls(&self) -> Result<ClientConfig, String> {
         let (mut roots, mut known) = (RootCertStore::empty(), Vec::new());
         match &self.ca_file {
             // Those that cannot be read are left out, as in browsers.

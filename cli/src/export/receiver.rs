@@ -5,7 +5,7 @@ use bytes::Bytes;
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
-use crate::client::sign_in::SignIn;
+use crate::client::Http;
 use crate::error::{Error, chain};
 
 /// Statuses after which OTLP allows another try. Loki's agents try again after them, too.
@@ -36,8 +36,7 @@ impl Receiver {
         let headers = headers.iter().map(header).collect::<Option<_>>();
         let headers = headers.ok_or_else(|| Error::Export("--to-header must have the form `Name: value`".into()))?;
         // The receiver must not see the credentials for the cluster.
-        let http = SignIn::default().client_without_token(reqwest::Client::builder().no_proxy().timeout(TIMEOUT));
-        Ok(Self { http: http.map_err(Error::Export)?, url, headers })
+        Ok(Self { http: Http::default().timeout(TIMEOUT).build()?, url, headers })
     }
 
     /// Sends a body until the receiver takes it, and returns the answer.

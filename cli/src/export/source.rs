@@ -2,6 +2,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
+use reqwest::Method;
 use serde_json::Value as Json;
 use trine_query::promql::chunk::{Split, split};
 use trine_store::index::{MatchOp, Matcher};
@@ -12,7 +13,7 @@ use super::family::{escaped, is_spelled};
 use super::series::Labels;
 use super::wire::{ChunkedReadResponse, LabelMatcher, Query, ReadRequest, ReadResponse};
 use crate::client::sign_in::SignIn;
-use crate::client::url::server_url;
+use crate::client::{Client, Http};
 use crate::error::{Error, chain};
 use crate::transfer::remote_write::Metadata;
 
@@ -23,16 +24,13 @@ const STREAMED_CHUNKS: i32 = 1;
 /// A node, over HTTP.
 #[derive(Debug)]
 pub(super) struct Source {
-    url: String,
-    tenant: Option<String>,
-    http: reqwest::Client,
+    node: Client,
 }
 
 impl Source {
-    pub(super) fn new(url: &str, tenant: Option<String>, sign_in: &SignIn) -> Result<Self, Error> {
-        let url = server_url(url).map_err(Error::Export)?.as_str().trim_end_matches('/').to_owned();
-        let http = sign_in.client(reqwest::Client::builder().no_proxy()).map_err(Error::Export)?;
-        Ok(Self { url, tenant, http })
+    pub(super) fn new(url: &str, tenant: Option<&str>, sign_in: &SignIn) -> Result<Self, Error> {
+        // An export with holes looks like one without.
+        Ok(Self { node: Client::with(url, Http::signed_in(sign_in))?.strict(true).for_tenant(tenant) })
     }
 
     /// Names of metrics with samples in the range, in order.
@@ -80,8 +78,9 @@ impl Source {
             Some((of.series_labels, Pending::new(all?)))
         };
         let all: Option<BTreeMap<Labels, Pending>> = found.into_iter().map(one).collect();
-        let all =
-            all.ok_or_else(|| Error::Export(format!("{} returned an exemplar whose value is not a number", self.url)))?;
+        let all = all.ok_or_else(|| {
+            Error::Export(format!("{} returned an exemplar whose value is not a number", self.node.url))
+        })?;
         Ok(Ok(all))
     }
 
@@ -95,7 +94,7 @@ impl Source {
     /// The samples that match. The inner error is the node's refusal.
     pub(super) async fn read(&self, matchers: &[Matcher], range: Range) -> Result<Result<Stream, String>, Error> {
         let reply = self.remote_read(&[matchers.to_vec()], range, STREAMED_CHUNKS).await?;
-        Ok(reply.map(|reply| Stream { reply, url: self.url.clone(), buffer: Vec::new() }))
+        Ok(reply.map(|reply| Stream { reply, url: self.node.url.clone(), buffer: Vec::new() }))
     }
 
     /// The samples of each set of matchers as they are stored, and their size. The inner error is the node's refusal, or says that
@@ -111,13 +110,13 @@ impl Source {
             Err(refusal) => return Ok(Err(refusal)),
         };
         let damaged =
-            |error: &dyn std::error::Error| Error::Export(format!("{} sent damaged samples: {error}", self.url));
+            |error: &dyn std::error::Error| Error::Export(format!("{} sent damaged samples: {error}", self.node.url));
         let mut body = Vec::new();
         while let Some(chunk) = reply.chunk().await.map_err(|e| self.lost(&e))? {
             body.extend_from_slice(&chunk);
             // The first bytes announce the whole size.
             if body.len().max(snap::raw::decompress_len(&body).unwrap_or(0)) > bytes_max {
-                return Ok(Err(format!("an answer of {} has more than {bytes_max} bytes", self.url)));
+                return Ok(Err(format!("an answer of {} has more than {bytes_max} bytes", self.node.url)));
             }
         }
         let message = snap::raw::Decoder::new().decompress_vec(&body).map_err(|e| damaged(&e))?;
@@ -141,12 +140,12 @@ impl Source {
             .encode_to_vec();
         let body = snap::raw::Encoder::new().compress_vec(&body);
         let body = body.map_err(|e| Error::Export(format!("compress a request: {e}")))?;
-        let request = self.http.post(format!("{}/api/v1/read", self.url)).body(body);
+        let request = self.node.request(Method::POST, "/api/v1/read").body(body);
         let request = request.header("content-type", "application/x-protobuf").header("content-encoding", "snappy");
         let reply = self.send(request).await?;
         if !reply.status().is_success() {
             let (status, text) = (reply.status(), reply.text().await.map_err(|e| self.lost(&e))?);
-            return Ok(Err(format!("{} answered {status}: {}", self.url, text.trim())));
+            return Ok(Err(format!("{} answered {status}: {}", self.node.url, text.trim())));
         }
         Ok(Ok(reply))
     }
@@ -157,8 +156,10 @@ impl Source {
         path: &str,
         query: &[(&'static str, String)],
     ) -> Result<Result<M, String>, Error> {
-        let url = format!("{}{path}", self.url);
-        let reply = self.send(self.http.get(&url).query(query).header("accept", "application/protobuf")).await?;
+        let url = format!("{}{path}", self.node.url);
+        let reply = self
+            .send(self.node.request(Method::GET, path).query(query).header("accept", "application/protobuf"))
+            .await?;
         let status = reply.status();
         let body = reply.bytes().await.map_err(|e| self.lost(&e))?;
         if status.is_success() {
@@ -170,25 +171,21 @@ impl Source {
 
     /// An answer in JSON without an envelope.
     pub(super) async fn json(&self, path: &str) -> Result<Json, Error> {
-        let reply = self.send(self.http.get(format!("{}{path}", self.url))).await?;
+        let reply = self.send(self.node.request(Method::GET, path)).await?;
         let (status, text) = (reply.status(), reply.text().await.map_err(|e| self.lost(&e))?);
         if !status.is_success() {
-            return Err(Error::Export(format!("{}{path} answered {status}: {}", self.url, text.trim())));
+            return Err(Error::Export(format!("{}{path} answered {status}: {}", self.node.url, text.trim())));
         }
         serde_json::from_str(&text).map_err(|e| self.unexpected(path, &e))
     }
 
     /// A request for [`Self::send`].
     pub(super) fn post(&self, path: &str) -> reqwest::RequestBuilder {
-        self.http.post(format!("{}{path}", self.url))
+        self.node.request(Method::POST, path)
     }
 
-    pub(super) async fn send(&self, mut request: reqwest::RequestBuilder) -> Result<reqwest::Response, Error> {
-        if let Some(tenant) = &self.tenant {
-            request = request.header("x-scope-orgid", tenant);
-        }
-        // An export with holes looks like one without.
-        request.header("x-trine-strict", "true").send().await.map_err(|e| self.lost(&e))
+    pub(super) async fn send(&self, request: reqwest::RequestBuilder) -> Result<reqwest::Response, Error> {
+        request.send().await.map_err(|e| self.lost(&e))
     }
 
     pub(super) async fn data(&self, path: &str, query: &[(&'static str, String)]) -> Result<Json, Error> {
@@ -197,23 +194,22 @@ impl Source {
 
     /// The inner error is the node's refusal.
     async fn ask(&self, path: &str, query: &[(&'static str, String)]) -> Result<Result<Json, String>, Error> {
-        let reply = self.send(self.http.get(format!("{}{path}", self.url)).query(query)).await?;
+        let reply = self.send(self.node.request(Method::GET, path).query(query)).await?;
         let (status, text) = (reply.status(), reply.text().await.map_err(|e| self.lost(&e))?);
         let mut json: Json = serde_json::from_str(&text).unwrap_or(Json::Null);
         if status.is_success() && json["status"] == "success" {
             return Ok(Ok(json["data"].take()));
         }
         let said = json["error"].as_str().unwrap_or(text.trim());
-        Ok(Err(format!("{}{path} answered {status}: {said}", self.url)))
+        Ok(Err(format!("{}{path} answered {status}: {said}", self.node.url)))
     }
 
     pub(super) fn lost(&self, error: &reqwest::Error) -> Error {
-        let url = &self.url;
-        Error::Export(format!("no answer from {url}: {}; use --url to give a node's address", chain(error)))
+        Error::Export(self.node.unreachable(error))
     }
 
     pub(super) fn unexpected(&self, what: &str, error: &serde_json::Error) -> Error {
-        Error::Export(format!("{} returned {what} in an unexpected form: {error}", self.url))
+        Error::Export(format!("{} returned {what} in an unexpected form: {error}", self.node.url))
     }
 }
 

@@ -4,11 +4,11 @@ use trine_query::logql::ast::Expr;
 use trine_query::{dotted, logql};
 
 use super::lines::{self, Line};
-use super::{Asker, STEPS, nothing, show};
+use super::{STEPS, nothing, show};
 use crate::error::Error;
 use crate::moment::{Moment, now_ms, seconds};
 use crate::out;
-use crate::query::{LogsNode, QueryFormat};
+use crate::query::{QueryFormat, QueryNode};
 
 const LOGQL_EXAMPLES: &str = r#"Examples:
   trine query logql '{app="shop"} |= "timeout"'                    the newest 100 lines of the last hour
@@ -23,7 +23,7 @@ pub(crate) struct LogqlFlags {
     /// Log query or metric query.
     pub(crate) query: String,
     #[command(flatten)]
-    pub(crate) node: LogsNode,
+    pub(crate) node: QueryNode,
     /// Start of the range.
     #[arg(long, allow_hyphen_values = true, default_value = "-1h")]
     pub(crate) start: Moment,
@@ -71,12 +71,10 @@ pub(super) async fn run(flags: &LogqlFlags) -> Result<(), Error> {
         ("limit", flags.limit.to_string()),
         ("direction", if flags.oldest { "forward" } else { "backward" }.to_owned()),
     ];
-    let node = &flags.node;
-    let asker = Asker { url: &node.url, sign_in: &node.sign_in, tenant: node.tenant.as_deref(), strict: flags.strict };
-    let reply = asker.ask("/loki/api/v1/query_range", &form).await?;
+    let reply = flags.node.ask("/loki/api/v1/query_range", &form, flags.strict).await?;
     reply.tell()?;
     if reply.is_empty() {
-        out::note(nothing::in_range(node, "lines", |tenant| tenant.lines).await)?;
+        out::note(nothing::in_range(&flags.node, "lines", |tenant| tenant.lines).await)?;
     }
     match flags.format {
         Some(QueryFormat::Csv) if is_log => Err(Error::Query("--format csv is for metric queries; use json".into())),

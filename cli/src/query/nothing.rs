@@ -2,42 +2,46 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use reqwest::Method;
 use serde_json::Value as Json;
 use trine_protocol::overview::{Overview, Tenant};
+use trine_protocol::tenant::TENANT_DEFAULT;
 
 use crate::client::Client;
-use crate::query::{LogsNode, PromqlFlags};
+use crate::query::{PromqlFlags, QueryNode};
 
 /// Longest wait for an answer. The reason is a help, and the query itself is done.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Tenants that are named.
 const TENANTS_MAX: usize = 10;
-/// Tenant of requests that name none.
-const TENANT_DEFAULT: &str = "default";
 
 /// Says what is known about a query without a result.
 pub(super) async fn reason(flags: &PromqlFlags) -> String {
-    let server = Server::new(flags);
-    let tenant = flags.tenant.as_deref().unwrap_or(TENANT_DEFAULT);
-    let tree = server.get("/api/v1/parse_query", &[("query", &flags.expression)]).await.unwrap_or_default();
+    let client = flags.node.client().ok();
+    let get = async |path: &str, query: &[(&str, &str)]| -> Option<Json> {
+        let request = client.as_ref()?.request(Method::GET, path).query(query).timeout(PATIENCE);
+        request.send().await.ok()?.json().await.ok()
+    };
+    let tenant = flags.node.tenant.as_deref().unwrap_or(TENANT_DEFAULT);
+    let tree = get("/api/v1/parse_query", &[("query", &flags.expression)]).await.unwrap_or_default();
     let mut metrics = BTreeSet::new();
     metrics_of(&tree["data"], &mut metrics);
     let (mut there, mut missing) = (Vec::new(), Vec::new());
     for metric in metrics {
         let selector = format!("{{__name__={metric:?}}}");
-        let found = server.get("/api/v1/series", &[("match[]", &selector), ("limit", "1")]).await;
+        let found = get("/api/v1/series", &[("match[]", &selector), ("limit", "1")]).await;
         match found.as_ref().and_then(|found| found["data"].as_array()) {
             Some(series) if series.is_empty() => missing.push(metric),
             Some(_) => there.push(metric),
             None => {}
         }
     }
-    let ledger = server.get("/admin/v1/ledger", &[]).await.unwrap_or_default();
+    let ledger = get("/admin/v1/ledger", &[]).await.unwrap_or_default();
     text(tenant, &there, &missing, &tenants_with_metrics(&ledger))
 }
 
 /// Says where to look if a search finds no `facts`, such as "lines". `count` gives a tenant's number of them.
-pub(super) async fn in_range(node: &LogsNode, facts: &str, count: fn(&Tenant) -> u64) -> String {
+pub(super) async fn in_range(node: &QueryNode, facts: &str, count: fn(&Tenant) -> u64) -> String {
     let overview: Overview = match Client::new(&node.url, &node.sign_in, PATIENCE) {
         Ok(client) => client.get("/trine/v1/overview", &[]).await.unwrap_or_default(),
         Err(_) => Overview::default(),
@@ -86,31 +90,6 @@ fn tenants_with_metrics(ledger: &Json) -> Vec<String> {
         row["signal"] == "metrics" && stored > 0
     };
     rows.filter(has_samples).filter_map(|row| row["tenant"].as_str()).map(str::to_owned).collect()
-}
-
-struct Server<'a> {
-    client: reqwest::Client,
-    url: &'a str,
-    tenant: Option<&'a str>,
-}
-
-impl<'a> Server<'a> {
-    fn new(flags: &'a PromqlFlags) -> Self {
-        let builder = reqwest::Client::builder().no_proxy().timeout(PATIENCE);
-        let client = flags.sign_in.client(builder).unwrap_or_default();
-        Self { client, url: flags.url.trim_end_matches('/'), tenant: flags.tenant.as_deref() }
-    }
-
-    /// `None` if there is no answer, or none in JSON.
-    async fn get(&self, path: &str, params: &[(&str, &str)]) -> Option<Json> {
-        let url = reqwest::Url::parse_with_params(&format!("{}{path}", self.url), params).ok()?;
-        let request = self.client.get(url);
-        let request = match self.tenant {
-            Some(tenant) => request.header("x-scope-orgid", tenant),
-            None => request,
-        };
-        serde_json::from_slice(&request.send().await.ok()?.bytes().await.ok()?).ok()
-    }
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::error::Error;
 use crate::inspect::InspectFormat;
 use crate::moment::{Moment, now_ms, utc};
 use crate::out;
-use crate::query::LogsNode;
+use crate::query::QueryNode;
 
 /// Longer than a node's own time limit for a query, so that the node's reason is shown.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -34,7 +34,7 @@ pub(crate) struct TraceqlFlags {
     /// TraceQL search, or the id of a trace.
     pub(crate) query: String,
     #[command(flatten)]
-    pub(crate) node: LogsNode,
+    pub(crate) node: QueryNode,
     /// Start of the search.
     #[arg(long, allow_hyphen_values = true, default_value = "-1h")]
     pub(crate) start: Moment,

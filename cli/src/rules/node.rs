@@ -1,10 +1,10 @@
 //! Requests about rules and targets to a node.
 use clap::Args;
-use reqwest::{RequestBuilder, Response};
+use reqwest::{Method, RequestBuilder, Response};
 
 use crate::client::sign_in::SignIn;
-use crate::client::url::server_url;
-use crate::error::{Error, chain};
+use crate::client::{Client, Http};
+use crate::error::Error;
 
 /// Node that is asked, and the tenant of the rules.
 #[derive(Debug, Args)]
@@ -21,29 +21,22 @@ pub(crate) struct RulesNode {
 
 /// A node that is asked for a tenant.
 pub(crate) struct Node {
-    http: reqwest::Client,
-    url: String,
+    client: Client,
     tenant: Option<String>,
 }
 
 impl Node {
     pub(crate) fn new(flags: &RulesNode) -> Result<Self, Error> {
-        let url = server_url(&flags.url).map_err(Error::Rules)?.as_str().trim_end_matches('/').to_owned();
-        let http = flags.sign_in.client(reqwest::Client::builder().no_proxy()).map_err(Error::Rules)?;
-        Ok(Self { http, url, tenant: flags.tenant.clone() })
+        Ok(Self { client: Client::with(&flags.url, Http::signed_in(&flags.sign_in))?, tenant: flags.tenant.clone() })
     }
 
     pub(crate) fn get(&self, path: &str) -> RequestBuilder {
-        let request = self.http.get(format!("{}{path}", self.url));
-        match &self.tenant {
-            Some(tenant) => request.header("x-scope-orgid", tenant),
-            None => request,
-        }
+        self.client.for_tenant(self.tenant.as_deref()).request(Method::GET, path)
     }
 
     /// A request of the admin API, which has the tenant as a parameter.
     pub(super) fn post(&self, path: &str) -> RequestBuilder {
-        let request = self.http.post(format!("{}{path}", self.url));
+        let request = self.client.request(Method::POST, path);
         request.query(&self.tenant.iter().map(|tenant| ("tenant", tenant)).collect::<Vec<_>>())
     }
 
@@ -57,16 +50,19 @@ impl Node {
         let body = reply.text().await.map_err(|error| self.unreachable(&error))?;
         let json: serde_json::Value = serde_json::from_str(&body).unwrap_or_default();
         let text = json["error"].as_str().unwrap_or(body.trim());
-        Err(Error::Rules(format!("{} answered {status}: {text}", self.url)))
+        Err(Error::Rules(format!("{} answered {status}: {text}", self.client.url)))
     }
 
     /// Sends a request and reads the answer.
     pub(crate) async fn ask<T: serde::de::DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, Error> {
         let reply = self.send(request).await?;
-        reply.json().await.map_err(|error| Error::Rules(format!("{} gave an unexpected answer: {error}", self.url)))
+        reply
+            .json()
+            .await
+            .map_err(|error| Error::Rules(format!("{} gave an unexpected answer: {error}", self.client.url)))
     }
 
     pub(super) fn unreachable(&self, error: &reqwest::Error) -> Error {
-        Error::Rules(format!("no answer from {}: {}; use --url to give a node's address", self.url, chain(error)))
+        Error::Rules(self.client.unreachable(error))
     }
 }

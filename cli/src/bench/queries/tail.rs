@@ -11,6 +11,7 @@ use super::super::load::Signal;
 use super::super::logs::one_line;
 use super::super::target::{Kind, Target};
 use super::{QUERY_TIMEOUT, QueryTime, VISIBLE_PATIENCE, write};
+use crate::client::Http;
 use crate::error::{Error, chain};
 use crate::moment::now_ns;
 
@@ -63,7 +64,7 @@ impl Tail {
     /// Follows the stream whose label `probe` has this value, through the first node.
     async fn open(target: &Target, probe: &str) -> Result<Self, Error> {
         let base = target.bases.first().ok_or_else(|| Error::Bench("no URL is given".into()))?;
-        let client = target.sign_in.client(reqwest::Client::builder().no_proxy().http1_only()).map_err(Error::Bench)?;
+        let client = Http::signed_in(&target.sign_in).build()?;
         let get = |path: &str, query: String| {
             let url = reqwest::Url::parse_with_params(&format!("{base}{path}"), [("query", query)]);
             url.map(|url| client.get(url)).map_err(|e| Error::Bench(format!("tail {base}: {e}")))

@@ -7,6 +7,7 @@ use reqwest::{RequestBuilder, StatusCode};
 
 use super::super::load::Signal;
 use super::super::target::{Kind, Target};
+use crate::client::Http;
 use crate::error::{Error, chain};
 
 /// A server that is overloaded for longer ends the run.
@@ -25,7 +26,7 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) fn new(target: &Target) -> Result<Self, Error> {
-        let http = target.sign_in.client_without_token(reqwest::Client::builder().no_proxy()).map_err(Error::Bench)?;
+        let http = Http::default().build()?;
         let (writes, repeats, refusals) = Default::default();
         Ok(Self { http, bases: target.bases.clone(), is_trine: target.kind == Kind::Trine, writes, repeats, refusals })
     }
