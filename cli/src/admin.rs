@@ -34,8 +34,9 @@ use clap::{Args, Subcommand};
 use trine_protocol::admin::SettingsRequest;
 
 use self::client::{Client, READY_PATIENCE};
+use crate::client::runtime;
 use crate::client::sign_in::SignIn;
-use crate::error::{Error, io};
+use crate::error::Error;
 use crate::stop::Stop;
 
 pub use limits::LimitsSystem;
@@ -130,8 +131,7 @@ pub trait Offline {
 }
 
 pub fn run(flags: AdminFlags, offline: &impl Offline) -> Result<(), Error> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
+    let runtime = runtime()?;
     // The status of a node that is not ready is an answer, too.
     let patience = if matches!(flags.command, AdminCommand::Status(_)) { Duration::ZERO } else { READY_PATIENCE };
     let client = Client::new(&flags.url, &flags.sign_in, patience)?;

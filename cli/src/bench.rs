@@ -38,7 +38,7 @@ use self::queries::Asked;
 use self::report::{LoadSize, Machine, Report};
 use self::target::{Target, endpoint, recognise};
 use super::out;
-use crate::client::Http;
+use crate::client::{Http, runtime};
 use crate::error::{Error, io};
 use crate::moment::now_ns;
 use crate::stop::Stop;
@@ -53,23 +53,25 @@ pub fn run(command: BenchCommand) -> Result<(), Error> {
     }
 }
 
+/// Runs a measurement until it ends or is interrupted. Its directory is removed after everything that it has started.
+fn with_scratch<T>(parent: Option<PathBuf>, work: impl AsyncFnOnce(&Path) -> Result<T, Error>) -> Result<T, Error> {
+    let scratch = Scratch::new(parent)?;
+    // One thread, because the servers need the other cores of this machine.
+    let runtime = runtime()?;
+    runtime.block_on(async {
+        let mut stop = Stop::by_signals()?;
+        tokio::select! {
+            done = work(&scratch.path) => done,
+            () = stop.asked() => Err(Error::Bench("interrupted".into())),
+        }
+    })
+}
+
 fn run_writes(flags: &BenchFlags) -> Result<(), Error> {
     check(flags)?;
     let (load, recent) = generate(flags)?;
-    // One thread: what the generator takes is what the servers on this machine cannot have.
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
-    // Outlives everything that is started: removed when the run is over, however it ends.
-    let scratch = Scratch::new(flags.target().data_dir.clone())?;
-    let report = runtime.block_on(async {
-        let mut stop = Stop::by_signals()?;
-        tokio::select! {
-            report = bench(flags, &load, recent.as_ref(), &scratch.path) => report,
-            () = stop.asked() => Err(Error::Bench("interrupted".into())),
-        }
-    });
-    drop((runtime, scratch));
-    let report = report?;
+    let report =
+        with_scratch(flags.target().data_dir.clone(), async |dir| bench(flags, &load, recent.as_ref(), dir).await)?;
     if flags.target().json {
         out::line(serde_json::to_string_pretty(&report).map_err(|e| Error::Bench(e.to_string()))?)?;
     } else {

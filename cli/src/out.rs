@@ -2,6 +2,8 @@
 use std::fmt::Display;
 use std::io::{ErrorKind, Write, stderr, stdout};
 
+use serde::Serialize;
+
 use crate::error::{Error, io};
 
 /// Prints `text` as it is. [`Error::ReaderGone`] when nobody reads any more: nothing is left to say then.
@@ -12,6 +14,16 @@ pub fn print(text: impl Display) -> Result<(), Error> {
 /// Prints `text` and ends the line.
 pub fn line(text: impl Display) -> Result<(), Error> {
     print(format_args!("{text}\n"))
+}
+
+/// Prints a document as indented JSON.
+pub(crate) fn json(document: &impl Serialize) -> Result<(), Error> {
+    line(format_args!("{:#}", serde_json::json!(document)))
+}
+
+/// Prints a document as JSON, or its text for people.
+pub(crate) fn document(is_json: bool, document: &impl Serialize, text: impl FnOnce() -> String) -> Result<(), Error> {
+    if is_json { json(document) } else { print(text()) }
 }
 
 /// Prints a line for people to standard error. The command goes on if nobody reads it any more.

@@ -20,7 +20,7 @@ use self::plot::{Canvas, plot};
 use self::traces::TraceqlFlags;
 use super::out;
 use crate::client::sign_in::SignIn;
-use crate::client::{Client, Http, partial};
+use crate::client::{Client, Http, partial, runtime};
 use crate::error::{Error, io};
 use crate::moment::{Moment, now_ms, seconds};
 
@@ -102,8 +102,7 @@ pub(crate) struct QueryNode {
 }
 
 pub fn run(flags: &QueryFlags) -> Result<(), Error> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
+    let runtime = runtime()?;
     match &flags.language {
         QueryLanguage::Promql(flags) => runtime.block_on(promql(flags)),
         QueryLanguage::Logql(flags) => runtime.block_on(logs::run(flags)),

@@ -14,7 +14,8 @@ use trine_store::index::MatchOp;
 
 use super::out;
 use super::query::lines::{CATEGORIZE, Line};
-use crate::error::{Error, io};
+use crate::client::runtime;
+use crate::error::Error;
 use crate::moment::{Moment, now_ms};
 use crate::query::QueryNode;
 
@@ -47,8 +48,7 @@ pub struct TailFlags {
 }
 
 pub fn run(flags: &TailFlags) -> Result<(), Error> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
+    let runtime = runtime()?;
     runtime.block_on(follow(flags))
 }
 

@@ -7,7 +7,8 @@ use trine_protocol::text::columns::{listed, printable};
 
 use super::out;
 use super::rules::node::Node;
-use crate::error::{Error, io};
+use crate::client::runtime;
+use crate::error::Error;
 use crate::rules::node::RulesNode;
 
 /// Labels of Kubernetes discovery that tell people more about a dropped target than its address.
@@ -64,8 +65,7 @@ impl TargetHealth {
 }
 
 pub fn run(flags: &TargetsFlags) -> Result<(), Error> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
+    let runtime = runtime()?;
     let node = Node::new(&flags.node)?;
     let state = if flags.health.is_some() { "active" } else { "any" };
     let query = [("state", state), ("scrapePool", flags.job.as_deref().unwrap_or_default())];

@@ -96,7 +96,7 @@ pub(super) async fn run(client: &Client, TokenFlags { command }: TokenFlags) -> 
         TokenCommand::List { json } => {
             let tokens: Vec<AdminToken> = client.get("/admin/v1/tokens").await?;
             match json {
-                true => out::line(format_args!("{:#}", serde_json::json!(tokens))),
+                true => out::json(&tokens),
                 false if tokens.is_empty() => {
                     out::line(format_args!("no tokens; `trine admin token create` makes one"))
                 }
@@ -158,10 +158,7 @@ pub(super) struct AccessFlags {
 
 pub(super) async fn access(client: &Client, AccessFlags { json }: AccessFlags) -> Result<(), Error> {
     let access: AdminAccess = client.get("/admin/v1/access").await?;
-    if json {
-        return out::line(format_args!("{:#}", serde_json::json!(access)));
-    }
-    out::print(described(&access, now_ms()))
+    out::document(json, &access, || described(&access, now_ms()))
 }
 
 fn described(access: &AdminAccess, now_ms: i64) -> String {

@@ -165,7 +165,7 @@ fn request(kind: OperationKind, follow: FollowFlags) -> OperationRequest {
 
 fn tell(document: &impl Serialize, json: bool, text: &str) -> Result<(), Error> {
     match json {
-        true => out::line(format_args!("{:#}", serde_json::json!(document))),
+        true => out::json(document),
         false => out::line(text.trim_end()),
     }
 }

@@ -21,10 +21,7 @@ pub(super) struct BlocksFlags {
 pub(super) async fn run(client: &Client, BlocksFlags { tenant, json }: BlocksFlags) -> Result<(), Error> {
     let params = tenant.as_deref().map(|t| ("tenant", t));
     let blocks: AdminBlocks = client.get_with("/admin/v1/blocks", params).await?;
-    match json {
-        true => out::line(format_args!("{:#}", serde_json::json!(blocks))),
-        false => out::print(table(&blocks)),
-    }
+    out::document(json, &blocks, || table(&blocks))
 }
 
 /// A time to the minute, in UTC. Blocks without rows have none.

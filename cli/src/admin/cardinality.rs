@@ -26,10 +26,7 @@ pub(super) async fn run(client: &Client, flags: CardinalityFlags) -> Result<(), 
     let limit = limit.to_string();
     let params = tenant.as_deref().map(|t| ("tenant", t)).into_iter().chain([("limit", limit.as_str())]);
     let document: AdminCardinality = client.get_with("/admin/v1/cardinality", params).await?;
-    match json {
-        true => out::line(format_args!("{:#}", serde_json::json!(document))),
-        false => out::print(text(&document)),
-    }
+    out::document(json, &document, || text(&document))
 }
 
 /// The document as a person reads it.

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use trine_protocol::admin::{AdminDemotion, AdminDemotions, DemotionOutcome, DemotionRequest, RestoreRequest};
 
 use super::super::out;
-use super::Client;
+use super::{Client, spread};
 use crate::error::Error;
 use crate::moment::now_ms;
 
@@ -72,25 +72,18 @@ pub(super) async fn run(client: &Client, DemotionsFlags { command, json }: Demot
     match command {
         None | Some(DemotionCommand::List) => {
             let rows: AdminDemotions = client.get("/admin/v1/demotions").await?;
-            print(json, &rows, || table(&rows, now_ms))
+            out::document(json, &rows, || table(&rows, now_ms))
         }
         Some(DemotionCommand::Add { metric, label, tenant, dry_run, force }) => {
             let request = DemotionRequest { tenant: Some(tenant), metric, label, dry_run, force };
             let outcome: DemotionOutcome = client.call(post("/admin/v1/demotions").json(&request)).await?;
-            print(json, &outcome, || outcome_text(&outcome, now_ms))
+            out::document(json, &outcome, || outcome_text(&outcome, now_ms))
         }
         Some(DemotionCommand::End { metric, label, tenant }) => {
             let request = RestoreRequest { tenant: Some(tenant), metric, label };
             let row: AdminDemotion = client.call(post("/admin/v1/demotions/restore").json(&request)).await?;
-            print(json, &row, || format!("{}\n", sentence(&row, now_ms)))
+            out::document(json, &row, || format!("{}\n", sentence(&row, now_ms)))
         }
-    }
-}
-
-fn print<T: serde::Serialize>(json: bool, document: &T, text: impl FnOnce() -> String) -> Result<(), Error> {
-    match json {
-        true => out::line(format_args!("{:#}", serde_json::json!(document))),
-        false => out::print(text()),
     }
 }
 
@@ -141,10 +134,7 @@ fn shown(name: &str) -> String {
 
 /// A sample time as a person reads it.
 fn when(ms: i64, now_ms: i64) -> String {
-    match ms.saturating_sub(now_ms) {
-        left if left > 0 => format!("from {ms} ms, in {} s", (left + 999) / 1000),
-        past => format!("from {ms} ms, {} s ago", past.unsigned_abs() / 1000),
-    }
+    format!("from {ms} ms, {}", spread::when(ms, now_ms))
 }
 
 /// The table as a person reads it.

@@ -18,10 +18,7 @@ pub(super) struct HealingFlags {
 
 pub(super) async fn show(client: &Client, HealingFlags { json }: HealingFlags) -> Result<(), Error> {
     let view: AdminHealing = client.get("/admin/v1/healing").await?;
-    if json {
-        return out::line(format_args!("{:#}", serde_json::json!(view)));
-    }
-    out::print(table(&view, now_ms().unsigned_abs()))
+    out::document(json, &view, || table(&view, now_ms().unsigned_abs()))
 }
 
 /// The view as a person reads it.

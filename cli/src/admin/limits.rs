@@ -75,10 +75,7 @@ pub(super) async fn run(client: &Client, flags: LimitsFlags, offline: &impl Offl
         LimitsCommand::Show { tenant, json } => {
             let params = tenant.as_deref().map(|tenant| ("tenant", tenant));
             let limits: AdminLimits = client.get_with("/admin/v1/limits", params).await?;
-            match json {
-                true => out::line(format_args!("{:#}", serde_json::json!(limits))),
-                false => out::print(table(&limits, tenant.as_deref())),
-            }
+            out::document(json, &limits, || table(&limits, tenant.as_deref()))
         }
         LimitsCommand::Set { values, tenant } => {
             if let Some(name) = tenant.as_ref().filter(|name| name.contains('*')) {

@@ -110,10 +110,7 @@ pub(super) async fn list(client: &Client, OperationsFlags { id, json }: Operatio
         return tell(&operation, json);
     }
     let all: AdminOperations = client.get("/admin/v1/operations").await?;
-    match json {
-        true => out::line(format_args!("{:#}", serde_json::json!(all))),
-        false => out::print(table(&all)),
-    }
+    out::document(json, &all, || table(&all))
 }
 
 pub(super) async fn rebalance(client: &Client, flags: RebalanceFlags) -> Result<(), Error> {
@@ -215,10 +212,7 @@ async fn follow(client: &Client, id: &str) -> Result<AdminOperation, Error> {
 }
 
 fn tell(operation: &AdminOperation, json: bool) -> Result<(), Error> {
-    match json {
-        true => out::line(format_args!("{:#}", serde_json::json!(operation))),
-        false => out::print(details(operation)),
-    }
+    out::document(json, operation, || details(operation))
 }
 
 pub(super) fn state(state: AdminOperationState) -> &'static str {

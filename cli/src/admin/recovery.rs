@@ -69,10 +69,7 @@ pub(super) async fn run(client: &Client, flags: RecoverShardFlags) -> Result<(),
             client.get_with("/admin/v1/recovery", shard.as_deref().map(|shard| ("shard", shard))).await?
         }
     };
-    match flags.json {
-        true => out::line(format_args!("{:#}", serde_json::json!(recovery))),
-        false => out::print(text(&recovery, is_confirmed)),
-    }
+    out::document(flags.json, &recovery, || text(&recovery, is_confirmed))
 }
 
 async fn recover(client: &Client, request: &RecoveryRequest) -> Result<AdminRecovery, Error> {

@@ -51,10 +51,7 @@ pub(super) async fn run(client: &Client, SettingsFlags { command, json }: Settin
     let changed: AdminSettingsChange = match command {
         None => {
             let settings: AdminSettings = client.get("/admin/v1/settings").await?;
-            return match json {
-                true => out::line(format_args!("{:#}", serde_json::json!(settings))),
-                false => out::print(table(&settings, now_ms())),
-            };
+            return out::document(json, &settings, || table(&settings, now_ms()));
         }
         Some(SettingsCommand::Set { values, tenant }) => {
             let request = SettingsRequest { tenant, settings: pairs(&values)?, ..SettingsRequest::default() };
@@ -65,7 +62,7 @@ pub(super) async fn run(client: &Client, SettingsFlags { command, json }: Settin
         }
     };
     match json {
-        true => out::line(format_args!("{:#}", serde_json::json!(changed))),
+        true => out::json(&changed),
         false => out::line(format_args!("{}", outcome(&changed, now_ms()))),
     }
 }

@@ -49,16 +49,13 @@ pub(super) async fn run(client: &Client, SpreadFlags { command, json }: SpreadFl
     let now_ms = now_ms();
     let Some(SpreadCommand::Set { stream, slots, tenant, from_ms }) = command else {
         let spreads: AdminSpreads = client.get("/admin/v1/spread").await?;
-        return match json {
-            true => out::line(format_args!("{:#}", serde_json::json!(spreads))),
-            false => out::print(table(&spreads, now_ms)),
-        };
+        return out::document(json, &spreads, || table(&spreads, now_ms));
     };
     let request = SpreadRequest { tenant: Some(tenant), stream, slots, from_unix_ms: from_ms };
     let post = client.post("/admin/v1/spread").timeout(Duration::from_secs(15));
     let spread: AdminSpread = client.call(post.json(&request)).await?;
     match json {
-        true => out::line(format_args!("{:#}", serde_json::json!(spread))),
+        true => out::json(&spread),
         false => {
             let outcome = outcome(&spread, now_ms);
             out::line(format_args!("{} of tenant {} {outcome}", spread.stream, spread.tenant))
@@ -75,7 +72,7 @@ fn outcome(spread: &AdminSpread, now_ms: i64) -> String {
 }
 
 /// How far a time is from now, in seconds.
-fn when(ms: i64, now_ms: i64) -> String {
+pub(super) fn when(ms: i64, now_ms: i64) -> String {
     match ms.saturating_sub(now_ms) {
         left if left > 0 => format!("in {} s", (left + 999) / 1000),
         past => format!("{} s ago", past.unsigned_abs() / 1000),

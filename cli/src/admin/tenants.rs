@@ -29,7 +29,7 @@ pub(super) struct TenantsFlags {
 pub(super) async fn run(client: &Client, TenantsFlags { json }: TenantsFlags) -> Result<(), Error> {
     let tenants = of(&client.get("/admin/v1/ledger").await?);
     match json {
-        true => out::line(format_args!("{:#}", serde_json::json!(tenants))),
+        true => out::json(&tenants),
         false if tenants.is_empty() => out::line("no tenant has data"),
         false => out::print(table(&tenants)),
     }

@@ -44,10 +44,7 @@ pub(super) async fn run(client: &Client, UpgradeFlags { command, json }: Upgrade
         }
         Some(UpgradeCommand::Hold) => client.call(post("hold")).await?,
     };
-    match json {
-        true => out::line(format_args!("{:#}", serde_json::json!(upgrade))),
-        false => out::print(text(&upgrade, now_ms())),
-    }
+    out::document(json, &upgrade, || text(&upgrade, now_ms()))
 }
 
 fn text(upgrade: &AdminUpgrade, now_ms: i64) -> String {

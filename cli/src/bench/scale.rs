@@ -16,16 +16,15 @@ use indicatif::{ProgressBar, ProgressStyle};
 use self::client::Client;
 use self::pods::{DAY_S, Fleet, SCRAPE_MS, SERIES_PER_POD};
 use self::report::{Days, Report, Restart, Scrapes};
-use super::Scratch;
 use super::load::Signal;
 use super::local::Local;
 use super::process::{cpu_seconds, peak_memory_bytes, resident_bytes, wait_idle};
 use super::report::Machine;
 use super::target::Target;
-use crate::error::{Error, io};
+use super::with_scratch;
+use crate::error::Error;
 use crate::moment::{now_ms, seconds};
 use crate::out;
-use crate::stop::Stop;
 
 /// Requests on their way at a time.
 const REQUESTS_AT_ONCE: usize = 4;
@@ -98,22 +97,8 @@ pub(super) fn run(flags: &BenchScale) -> Result<(), Error> {
             "there is nothing to send; give --days, or --series of {SERIES_PER_POD} or more"
         )));
     }
-    // One thread, because the servers need the other cores of this machine.
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
-    let scratch = Scratch::new(flags.data_dir.clone())?;
-    let report = runtime.block_on(async {
-        let mut stop = Stop::by_signals()?;
-        tokio::select! {
-            report = start_and_measure(flags, &scratch.path) => report,
-            () = stop.asked() => Err(Error::Bench("interrupted".into())),
-        }
-    })?;
-    drop((runtime, scratch));
-    match flags.json {
-        true => out::line(format_args!("{:#}", serde_json::json!(report)))?,
-        false => out::print(report.table())?,
-    }
+    let report = with_scratch(flags.data_dir.clone(), async |dir| start_and_measure(flags, dir).await)?;
+    out::document(flags.json, &report, || report.table())?;
     match report.queries.iter().find(|query| query.problem.is_some()) {
         Some(query) => Err(Error::Bench(format!("the query for {} has no right answer", query.name))),
         None => Ok(()),

@@ -15,16 +15,15 @@ use rustix::process::{Pid, Signal as UnixSignal, kill_process};
 
 use self::report::{Measured, Report};
 use self::run::Run;
-use super::Scratch;
 use super::load::Signal;
 use super::local::Local;
 use super::report::Machine;
 use super::target::Target;
+use super::with_scratch;
 use crate::client::Http;
 use crate::error::{Error, io};
 use crate::moment::seconds;
 use crate::out;
-use crate::stop::Stop;
 
 /// Shortest interval. The targets share one thread.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -82,18 +81,8 @@ struct Shape {
 
 pub(super) fn run(flags: &BenchScraping) -> Result<(), Error> {
     let (shape, fewer_targets) = shape(flags)?;
-    // One thread, because the servers need the other cores of this machine.
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
-    let scratch = Scratch::new(flags.data_dir.clone())?;
-    let servers = runtime.block_on(async {
-        let mut stop = Stop::by_signals()?;
-        tokio::select! {
-            servers = measure_all(flags, shape, fewer_targets, &scratch.path) => servers,
-            () = stop.asked() => Err(Error::Bench("interrupted".into())),
-        }
-    });
-    drop((runtime, scratch));
+    let servers =
+        with_scratch(flags.data_dir.clone(), async |dir| measure_all(flags, shape, fewer_targets, dir).await)?;
     let report = Report {
         command: std::env::args().skip(1).fold("trine".to_owned(), |all, arg| format!("{all} {arg}")),
         version: env!("CARGO_PKG_VERSION"),
@@ -103,7 +92,7 @@ pub(super) fn run(flags: &BenchScraping) -> Result<(), Error> {
         samples_per_page: page::SAMPLES,
         interval_s: shape.interval.as_secs_f64(),
         duration_s: shape.duration.as_secs_f64(),
-        servers: servers?,
+        servers,
     };
     if flags.json {
         out::line(serde_json::to_string_pretty(&report).map_err(|error| Error::Bench(error.to_string()))?)?;

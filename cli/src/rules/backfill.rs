@@ -9,7 +9,8 @@ use trine_protocol::admin::{AdminOperation, AdminOperationState, OperationKind, 
 use super::node::Node;
 use super::{check_times, read_for_node};
 use crate::admin::{backfill_details, unless_interrupted};
-use crate::error::{Error, io};
+use crate::client::runtime;
+use crate::error::Error;
 use crate::moment::{Moment, now_ms};
 use crate::out;
 use crate::rules::RulesLanguage;
@@ -53,8 +54,7 @@ pub(crate) struct BackfillFlags {
 }
 
 pub(super) fn run(flags: &BackfillFlags) -> Result<(), Error> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
+    let runtime = runtime()?;
     let node = Node::new(&flags.node)?;
     let file = read_for_node(&flags.file, flags.language)?;
     let now_ms = now_ms();

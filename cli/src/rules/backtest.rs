@@ -11,7 +11,8 @@ use trine_query::rules::past::report::Report;
 
 use super::node::Node;
 use super::{File, check_times, read_for_node};
-use crate::error::{Error, io};
+use crate::client::runtime;
+use crate::error::Error;
 use crate::moment::{Moment, now_ms};
 use crate::out;
 use crate::rules::RulesLanguage;
@@ -70,8 +71,7 @@ struct Document<'a> {
 }
 
 pub(super) fn run(flags: &BacktestFlags) -> Result<(), Error> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
+    let runtime = runtime()?;
     let node = Node::new(&flags.node)?;
     let now_ms = now_ms();
     let times = (flags.start.resolve(now_ms), flags.end.unwrap_or(Moment::Ago(0)).resolve(now_ms));
@@ -86,7 +86,7 @@ pub(super) fn run(flags: &BacktestFlags) -> Result<(), Error> {
     match flags.format {
         BacktestFormat::Json => {
             let document = Document { report: &new, against: old.as_ref() };
-            out::line(format_args!("{:#}", serde_json::json!(document)))
+            out::json(&document)
         }
         BacktestFormat::Table => out::print(table::table(&new, old.as_ref())),
         BacktestFormat::List => out::print(table::list(&new, old.as_ref())),

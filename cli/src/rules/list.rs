@@ -5,13 +5,13 @@ use serde_json::Value;
 use trine_protocol::text::columns::{listed, printable};
 
 use super::node::Node;
-use crate::error::{Error, io};
+use crate::client::runtime;
+use crate::error::Error;
 use crate::out;
 use crate::rules::node::RulesNode;
 
 pub(super) fn run(flags: &RulesNode, is_json: bool) -> Result<(), Error> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
+    let runtime = runtime()?;
     let node = Node::new(flags)?;
     let answer: Value = runtime.block_on(node.ask(node.get("/api/v1/rules")))?;
     if is_json {
