@@ -131,11 +131,10 @@ pub trait Offline {
 }
 
 pub fn run(flags: AdminFlags, offline: &impl Offline) -> Result<(), Error> {
-    let runtime = runtime()?;
     // The status of a node that is not ready is an answer, too.
     let patience = if matches!(flags.command, AdminCommand::Status(_)) { Duration::ZERO } else { READY_PATIENCE };
     let client = Client::new(&flags.url, &flags.sign_in, patience)?;
-    runtime.block_on(async {
+    runtime()?.block_on(async {
         match flags.command {
             AdminCommand::Status(flags) => cluster::status(&client, flags).await,
             AdminCommand::Flush => cluster::flush(&client).await,

@@ -2,6 +2,7 @@
 use std::fmt::Display;
 use std::io::{ErrorKind, Write, stderr, stdout};
 
+use indicatif::ProgressStyle;
 use serde::Serialize;
 
 use crate::error::{Error, io};
@@ -32,6 +33,11 @@ pub fn note(text: impl Display) -> Result<(), Error> {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
         written => written.map_err(io("write to standard error")),
     }
+}
+
+/// The look of a progress bar, from a template of `indicatif`.
+pub(crate) fn bar_style(template: &str) -> ProgressStyle {
+    ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar())
 }
 
 fn put(out: &mut impl Write, text: impl Display) -> Result<(), Error> {

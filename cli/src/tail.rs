@@ -48,8 +48,7 @@ pub struct TailFlags {
 }
 
 pub fn run(flags: &TailFlags) -> Result<(), Error> {
-    let runtime = runtime()?;
-    runtime.block_on(follow(flags))
+    runtime()?.block_on(follow(flags))
 }
 
 async fn follow(flags: &TailFlags) -> Result<(), Error> {

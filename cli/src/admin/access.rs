@@ -72,10 +72,7 @@ pub(super) async fn run(client: &Client, TokenFlags { command }: TokenFlags) -> 
     let path = "/admin/v1/tokens";
     let secret = async |request: RequestBuilder| -> Result<(), Error> {
         let TokenSecret { name, token } = client.call(request).await?;
-        drop(std::io::Write::write_all(
-            &mut std::io::stderr(),
-            format!("token {name}; keep its value now, no node can show it again:\n").as_bytes(),
-        ));
+        drop(out::note(format_args!("token {name}; keep its value now, no node can show it again:")));
         out::line(format_args!("{token}"))
     };
     match command {

@@ -3,9 +3,10 @@ use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write, stderr};
 use std::time::{Duration, Instant};
 
-use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+use indicatif::{MultiProgress, ProgressBar};
 
 use super::bytes;
+use crate::out;
 
 const BAR: &str = "{prefix:<16} [{bar:32}] {bytes:>10} of {total_bytes:>10}  {msg}";
 /// Before the first line, and between two lines about a node where there is no terminal.
@@ -36,10 +37,7 @@ impl Bars {
             return;
         }
         let bar = self.by_node.entry(node.to_owned()).or_insert_with(|| {
-            let bar = self.all.add(ProgressBar::new(bytes_total));
-            if let Ok(style) = ProgressStyle::with_template(BAR) {
-                bar.set_style(style);
-            }
+            let bar = self.all.add(ProgressBar::new(bytes_total)).with_style(out::bar_style(BAR));
             bar.set_prefix(node.to_owned());
             bar
         });

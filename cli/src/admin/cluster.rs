@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use trine_protocol::admin::{AdminCluster, AdminNode, AdminOperations, AdminShard, FlushReport, RemovedNode};
 use trine_protocol::text::columns::{listed, printable};
 use trine_store::level::is_first_release;
@@ -133,10 +133,8 @@ fn state_of(node: &AdminNode) -> &'static str {
 }
 
 pub(super) async fn flush(client: &Client) -> Result<(), Error> {
-    let spinner = ProgressBar::new_spinner();
-    if let Ok(style) = ProgressStyle::with_template("{spinner} writing data in memory to blocks {elapsed}") {
-        spinner.set_style(style);
-    }
+    let spinner =
+        ProgressBar::new_spinner().with_style(out::bar_style("{spinner} writing data in memory to blocks {elapsed}"));
     spinner.enable_steady_tick(Duration::from_millis(100));
     let request = client.post("/admin/v1/flush").timeout(Duration::from_secs(120));
     let report: Result<FlushReport, Error> = client.call(request).await;

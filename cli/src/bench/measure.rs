@@ -1,5 +1,5 @@
 //! One measurement: a load, sent to one target at rest, until it is at rest again with everything sealed.
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use serde::Serialize;
 
 use super::fresh::Fresh;
@@ -9,6 +9,7 @@ use super::queries::{Asked, QueryTime, ask};
 use super::send::{Sent, send};
 use super::target::{Kind, Target};
 use crate::error::Error;
+use crate::out;
 
 /// What was measured at one target.
 #[derive(Clone, Debug, Serialize)]
@@ -157,10 +158,8 @@ pub(super) async fn measure(
 }
 
 pub(super) fn progress(load: &Load, name: &str) -> ProgressBar {
-    let bar = ProgressBar::new(load.facts()).with_message(format!("{} to {name}", load.signal.facts()));
     let template = "{msg} {wide_bar} {human_pos} of {human_len}  {per_sec}  {eta}";
-    if let Ok(style) = ProgressStyle::with_template(template) {
-        bar.set_style(style);
-    }
-    bar
+    ProgressBar::new(load.facts())
+        .with_message(format!("{} to {name}", load.signal.facts()))
+        .with_style(out::bar_style(template))
 }

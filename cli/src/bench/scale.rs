@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use futures::{StreamExt, TryStreamExt};
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 
 use self::client::Client;
 use self::pods::{DAY_S, Fleet, SCRAPE_MS, SERIES_PER_POD};
@@ -287,9 +287,5 @@ async fn wait_for_compactions(client: &Client) -> Result<(), Error> {
 }
 
 fn bar(len: u32, what: &'static str) -> ProgressBar {
-    let bar = ProgressBar::new(len.into()).with_message(what);
-    if let Ok(style) = ProgressStyle::with_template("{msg} {wide_bar} {pos} of {len}  {eta}") {
-        bar.set_style(style);
-    }
-    bar
+    ProgressBar::new(len.into()).with_message(what).with_style(out::bar_style("{msg} {wide_bar} {pos} of {len}  {eta}"))
 }

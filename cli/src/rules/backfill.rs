@@ -3,7 +3,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use trine_protocol::admin::{AdminOperation, AdminOperationState, OperationKind, OperationRequest};
 
 use super::node::Node;
@@ -90,10 +90,7 @@ pub(super) fn run(flags: &BackfillFlags) -> Result<(), Error> {
 /// Shows the progress until the operation has ended.
 async fn follow(node: &Node, started: AdminOperation) -> Result<AdminOperation, Error> {
     let Some(id) = started.id.clone() else { return Ok(started) };
-    let bar = ProgressBar::new(100);
-    if let Ok(style) = ProgressStyle::with_template("{prefix} [{bar:40}] {percent} %, {msg}") {
-        bar.set_style(style);
-    }
+    let bar = ProgressBar::new(100).with_style(out::bar_style("{prefix} [{bar:40}] {percent} %, {msg}"));
     bar.set_prefix(id.clone());
     let then = format!("Use `trine admin operations {id}` to look again, or `trine admin rebalance --cancel {id}`");
     let looking = async {

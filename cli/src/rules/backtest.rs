@@ -4,7 +4,7 @@ mod table;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use serde::Serialize;
 use trine_protocol::backtest::BacktestEvent;
 use trine_query::rules::past::report::Report;
@@ -95,10 +95,7 @@ pub(super) fn run(flags: &BacktestFlags) -> Result<(), Error> {
 
 /// Has the node evaluate a file, and shows its progress.
 async fn evaluate(node: &Node, file: File, (start_ms, end_ms): (i64, i64)) -> Result<Report, Error> {
-    let bar = ProgressBar::new(STEPS);
-    if let Ok(style) = ProgressStyle::with_template("{prefix} [{bar:40}] {percent} %, {eta} left") {
-        bar.set_style(style);
-    }
+    let bar = ProgressBar::new(STEPS).with_style(out::bar_style("{prefix} [{bar:40}] {percent} %, {eta} left"));
     bar.set_prefix(file.name);
     let request = node.post("/admin/v1/rules/backtest").query(&[("language", file.language)]);
     let request = request.query(&[("start_unix_ms", start_ms), ("end_unix_ms", end_ms)]).body(file.text);

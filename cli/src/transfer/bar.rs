@@ -2,7 +2,7 @@
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-use indicatif::{HumanCount, HumanDuration, ProgressBar, ProgressFinish, ProgressStyle};
+use indicatif::{HumanCount, HumanDuration, ProgressBar, ProgressFinish};
 
 use crate::error::Error;
 use crate::out;
@@ -34,7 +34,7 @@ pub(crate) struct Done {
 
 impl Bar {
     pub(crate) fn new(title: &'static str, before: Done) -> Self {
-        let style = ProgressStyle::with_template(TEMPLATE).unwrap_or_else(|_| ProgressStyle::default_bar());
+        let style = out::bar_style(TEMPLATE);
         let bar = ProgressBar::new(STEPS).with_style(style).with_prefix(title).with_finish(ProgressFinish::AndClear);
         if !bar.is_hidden() {
             bar.set_position((before.share * STEPS as f64) as u64);

@@ -2,7 +2,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use serde_json::{Value, json};
 
 use super::super::process::{cpu_seconds, peak_memory_bytes, rest_shares, wait_idle};
@@ -11,6 +11,7 @@ use super::exporters::Exporters;
 use super::report::Measured;
 use super::{Shape, delay, page};
 use crate::error::{Error, chain, io};
+use crate::out;
 
 /// File of the job's `file_sd_configs`, beside the configuration.
 pub(super) const TARGETS_FILE: &str = "targets.json";
@@ -127,10 +128,9 @@ impl<'a> Run<'a> {
     /// Lets a phase of that length pass, with a progress bar.
     pub(super) async fn pass(&self, phase: &str, length: Duration) {
         let message = format!("{}, {} targets, {phase}", self.server.name, self.shape.targets);
-        let bar = ProgressBar::new(length.as_secs()).with_message(message);
-        if let Ok(style) = ProgressStyle::with_template("{msg} {wide_bar} {pos} of {len} s") {
-            bar.set_style(style);
-        }
+        let bar = ProgressBar::new(length.as_secs())
+            .with_message(message)
+            .with_style(out::bar_style("{msg} {wide_bar} {pos} of {len} s"));
         let began = Instant::now();
         while let Some(left) = length.checked_sub(began.elapsed()) {
             tokio::time::sleep(left.min(Duration::from_secs(1))).await;
