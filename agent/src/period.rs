@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, de};
-use trine_query::logql::parse_duration_ns;
+use trine_query::go::duration;
 
 /// Reads a duration such as `1.5h`, `30m1h` or `2d`. A bare number counts nanoseconds. An empty value is `None`.
 pub(crate) fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
@@ -25,7 +25,7 @@ fn read_with<'de, D: Deserializer<'de>>(from: D, parse: fn(&str) -> Option<i64>)
 /// Go's durations end at 292 years. A longer one would overflow the monotonic clock.
 fn with_unit(text: &str) -> Option<i64> {
     // Earlier releases also took `1 hour` and `PT1H`.
-    parse_duration_ns(text).or_else(|| i64::try_from(text.parse::<jiff::SignedDuration>().ok()?.as_nanos()).ok())
+    duration::logql_ns(text).or_else(|| i64::try_from(text.parse::<jiff::SignedDuration>().ok()?.as_nanos()).ok())
 }
 
 /// Helm writes large numbers such as `1e+09`.

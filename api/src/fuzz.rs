@@ -308,7 +308,7 @@ fn times(bytes: &[u8]) {
     }
     crate::decode::time::rfc3339_time_ns(text);
     crate::decode::time::seconds_or_duration_ms(text);
-    crate::decode::time::go_duration_ns(text);
+    trine_query::go::duration::parameter_ns(text);
 }
 
 fn tempo_params(bytes: &[u8]) {

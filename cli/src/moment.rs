@@ -4,6 +4,7 @@ use std::str::FromStr;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
+use trine_query::go::duration::{Units, terms};
 
 /// A time as given; those that are relative are so to one `now` for all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,24 +83,11 @@ pub fn seconds(text: &str) -> Result<f64, String> {
     if let Ok(number) = text.parse::<f64>() {
         return if number.is_finite() && number > 0.0 { Ok(number) } else { Err(wrong()) };
     }
-    let (mut rest, mut total) = (text, 0.0);
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
-        let (number, after) = rest.split_at(digits);
-        let unit_len = after.find(|c: char| c.is_ascii_digit()).unwrap_or(after.len());
-        let (unit, after) = after.split_at(unit_len);
-        let unit_s = match unit {
-            "ms" => 0.001,
-            "s" => 1.0,
-            "m" => 60.0,
-            "h" => 3600.0,
-            "d" => 86_400.0,
-            "w" => 7.0 * 86_400.0,
-            "y" => 365.0 * 86_400.0,
-            _ => return Err(wrong()),
-        };
-        total += number.parse::<f64>().map_err(|_| wrong())? * unit_s;
-        rest = after;
+    let mut total = 0.0;
+    for term in terms(text, Units::WithDays) {
+        let whole = term.ok().filter(|(number, unit_ns)| !number.contains('.') && *unit_ns >= 1_000_000);
+        let (number, unit_ns) = whole.ok_or_else(wrong)?;
+        total += number.parse::<f64>().map_err(|_| wrong())? * (unit_ns as f64 / 1e9);
     }
     if total > 0.0 && total < 1e10 { Ok(total) } else { Err(wrong()) }
 }

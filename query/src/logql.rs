@@ -30,7 +30,7 @@ pub use metadata_name::metadata_name;
 pub use parser::{check_storable, parse, parse_selector};
 pub use pipeline::{ANSI, Digest, Host, LineSelector, StageScope, StageTemplate, TemplateError, logfmt_pairs};
 pub use series_labels::SeriesLabels;
-pub use units::{parse_bytes, parse_duration_ns};
+pub use units::parse_bytes;
 
 use crate::error::Result;
 

@@ -37,6 +37,7 @@ pub use census::{LabelCensus, TenantCensus, census};
 pub use counts::StepCounts;
 pub use engine::{InstantQuery, RangeQuery, instant, instant_within, range, range_within};
 pub use metadata::{FamilyMetadata, Metadata, label_names, label_values, metric_metadata, series};
+pub(crate) use numbers::logql_range_ns;
 pub use numbers::{format_duration_ms, parse_duration_ms};
 pub use parser::parse_selector;
 pub use plan::reach_ms;

@@ -6,7 +6,6 @@ pub mod ast;
 mod columns;
 mod conditions;
 mod counting;
-pub mod duration;
 pub mod engine;
 mod eval;
 pub mod filter;

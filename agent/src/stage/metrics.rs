@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::Deserialize;
-use trine_query::logql::parse_duration_ns;
+use trine_query::go::duration;
 
 use self::family::{Change, Family};
 use super::entry::Entry;
@@ -185,6 +185,6 @@ fn number(text: &str) -> Option<f64> {
     match text {
         "true" => Some(1.0),
         "false" => Some(0.0),
-        _ => text.parse().ok().or_else(|| parse_duration_ns(text).map(|ns| ns as f64 / 1e9)),
+        _ => text.parse().ok().or_else(|| duration::logql_ns(text).map(|ns| ns as f64 / 1e9)),
     }
 }

@@ -5,8 +5,8 @@ use std::marker::PhantomData;
 
 use serde::Deserialize;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, IntoDeserializer, MapAccess, Visitor};
+use trine_query::go::duration;
 use trine_query::go::regex::GoRegex;
-use trine_query::logql::parse_duration_ns;
 
 use super::error::Reason;
 
@@ -34,7 +34,7 @@ pub(super) fn regex(key: &'static str, value: &Option<String>) -> Result<GoRegex
 
 pub(super) fn duration_ns(key: &'static str, value: &Option<String>) -> Result<Option<i64>, Reason> {
     let Some(text) = present(value) else { return Ok(None) };
-    let read = parse_duration_ns(&text).filter(|ns| *ns >= 0);
+    let read = duration::logql_ns(&text).filter(|ns| *ns >= 0);
     read.map(Some).ok_or_else(|| Reason::invalid(key, text, "a duration such as 3s or 24h"))
 }
 

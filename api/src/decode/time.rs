@@ -1,6 +1,8 @@
 //! Times and durations as the protocols write them.
 use std::ops::Range;
 
+use trine_query::promql::parse_duration_ms;
+
 use crate::error::ApiError;
 
 /// Earliest time that Prometheus clients send as a sentinel, in its own range.
@@ -97,32 +99,7 @@ pub(crate) fn rfc3339_time_ns(text: &str) -> Option<i64> {
 
 /// `1h30m`, `5m`, `100ms`, `1d`: descending units, each at most once; in milliseconds. `None` on overflow too.
 pub(crate) fn prom_duration_ms(text: &str) -> Option<i64> {
-    const UNITS: [(&str, i64); 7] = [
-        ("ms", 1),
-        ("y", 365 * 86_400_000),
-        ("w", 7 * 86_400_000),
-        ("d", 86_400_000),
-        ("h", 3_600_000),
-        ("m", 60_000),
-        ("s", 1000),
-    ];
-    if text == "0" {
-        return Some(0);
-    }
-    let (mut rest, mut total, mut last) = (text, 0i64, i64::MAX);
-    while !rest.is_empty() {
-        let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-        let n: i64 = rest[..digits].parse().ok()?;
-        let after = &rest[digits..];
-        let (unit, ms) = UNITS.into_iter().find(|(unit, _)| after.starts_with(unit))?;
-        if ms >= last {
-            return None;
-        }
-        last = ms;
-        total = total.checked_add(n.checked_mul(ms)?)?;
-        rest = &after[unit.len()..];
-    }
-    (!text.is_empty() && total <= i64::MAX / 1_000_000).then_some(total)
+    if text == "0" { Some(0) } else { parse_duration_ms(text).ok().map(|ms| ms as i64) }
 }
 
 /// Float seconds or a Prometheus duration, in whole milliseconds of the nanoseconds that Go takes.
@@ -135,34 +112,6 @@ pub(crate) fn seconds_or_duration_ms(text: &str) -> Option<i64> {
         Some(positive) => prom_duration_ms(positive).map(|ms| -ms),
         None => prom_duration_ms(text),
     }
-}
-
-/// A Go duration (`1h30m`, `1.5s`, `100ms`, `2us`), in nanoseconds.
-pub(crate) fn go_duration_ns(text: &str) -> Option<i64> {
-    const UNITS: [(&str, f64); 8] =
-        [("ns", 1.0), ("us", 1e3), ("µs", 1e3), ("μs", 1e3), ("ms", 1e6), ("s", 1e9), ("m", 6e10), ("h", 3.6e12)];
-    let (sign, mut rest) = match text.strip_prefix('-') {
-        Some(rest) => (-1.0, rest),
-        None => (1.0, text.strip_prefix('+').unwrap_or(text)),
-    };
-    if rest == "0" {
-        return Some(0);
-    }
-    if rest.is_empty() {
-        return None;
-    }
-    let mut total = 0.0;
-    while !rest.is_empty() {
-        let digits = rest.bytes().take_while(|b| b.is_ascii_digit() || *b == b'.').count();
-        let n: f64 = rest[..digits].parse().ok()?;
-        let after = &rest[digits..];
-        let (unit, ns) = UNITS
-            .into_iter()
-            .find(|(unit, _)| after.starts_with(unit) && (*unit != "m" || !after.starts_with("ms")))?;
-        total += n * ns;
-        rest = &after[unit.len()..];
-    }
-    (total < i64::MAX as f64).then_some((sign * total) as i64)
 }
 
 /// Nanoseconds as RFC 3339 with as many digits as needed.
@@ -251,15 +200,12 @@ mod tests {
         ] {
             assert_eq!(seconds_or_duration_ms(text), ms, "{text}");
         }
-        for (text, ns) in [("1.5s", Some(1_500_000_000)), ("1m2ms", Some(60_002_000_000)), ("1d", None), ("", None)] {
-            assert_eq!(go_duration_ns(text), ns, "{text}");
-        }
     }
 
     proptest! {
         #[test]
         fn garbage_never_panics(text: String) {
-            let _unchecked = (prom_time_ms(&text), loki_time_ns(&text), seconds_or_duration_ms(&text), go_duration_ns(&text));
+            let _unchecked = (prom_time_ms(&text), loki_time_ns(&text), seconds_or_duration_ms(&text));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! `/loki/api/v1/delete`: requests to delete log lines, their list, and their cancellation.
 use http::{HeaderValue, StatusCode};
 use serde_json::{Value, json};
+use trine_query::go::duration;
 use trine_query::logql::ast::Expr;
 use trine_query::logql::local::check_deletion;
 use trine_query::logql::parse;
@@ -8,7 +9,7 @@ use trine_store::index::{MatchOp, Matcher};
 
 use crate::backend::{DeleteProgress, DeleteRequest};
 use crate::credentials::{AUDIT_SOURCE, Changed};
-use crate::decode::time::{go_duration_ns, rfc3339_time_ns};
+use crate::decode::time::rfc3339_time_ns;
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
 use crate::request::reply;
@@ -44,7 +45,7 @@ pub(super) async fn request(call: Call) -> Outcome {
     }
     // Loki cuts its work by this interval. Trine works block by block, and only checks the value.
     let interval = call.params.get("max_interval").filter(|text| has_filter && !text.is_empty());
-    if interval.is_some_and(|text| go_duration_ns(text).is_none_or(|ns| ns < 1_000_000_000)) {
+    if interval.is_some_and(|text| duration::parameter_ns(text).is_none_or(|ns| ns < 1_000_000_000)) {
         return Err(bad("invalid max_interval: valid time units are 's', 'm', 'h'"));
     }
     let query = if *call.tenant == *TENANT_OWN { without_audit_trail(query)? } else { query.to_owned() };

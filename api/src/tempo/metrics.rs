@@ -1,5 +1,6 @@
 //! `/api/metrics/query_range` and `/api/metrics/query`, and their gRPC messages.
 use opentelemetry_proto::tonic::common::v1::KeyValue;
+use trine_query::go::duration;
 use trine_query::promql::format_duration_ms;
 use trine_query::traceql::{self, Exemplar, MetricsAnswer, MetricsRequest, MetricsSeries};
 use trine_store::model::Value;
@@ -8,7 +9,7 @@ use super::json::{Message, push_double, push_pair};
 use super::otlp::pair_of;
 use super::search::jobs_of;
 use super::{params, pb, search};
-use crate::decode::time::{go_duration_ns, prom_duration_ms, rfc3339_time_ns};
+use crate::decode::time::{prom_duration_ms, rfc3339_time_ns};
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
 use crate::request::params::Params;
@@ -125,7 +126,7 @@ fn time_ns(name: &str, text: &str) -> Result<i64, ApiError> {
 
 fn step_ns(text: &str) -> Result<i64, ApiError> {
     let seconds = text.parse::<f64>().ok().filter(|seconds| seconds.abs() < 9e9);
-    let found = seconds.map(|seconds| (seconds * NS as f64) as i64).or_else(|| go_duration_ns(text));
+    let found = seconds.map(|seconds| (seconds * NS as f64) as i64).or_else(|| duration::parameter_ns(text));
     match found {
         None => Err(bad(format!("invalid step: cannot parse {text:?} to a valid duration"))),
         Some(ns) if ns <= 0 => {

@@ -1,8 +1,9 @@
 //! Parameters of Tempo's endpoints, from the URL or from a streaming request.
+use trine_query::go::duration;
 use trine_query::traceql::{Around, SearchQuery, SearchRequest, TraceFilter};
 
 use crate::config::ApiConfig;
-use crate::decode::time::{go_duration_ns, prom_duration_ms};
+use crate::decode::time::prom_duration_ms;
 use crate::error::ApiError;
 use crate::request::params::Params;
 use crate::text::units::{self, Unit};
@@ -104,7 +105,7 @@ fn duration(params: &Params, name: &str) -> Result<Option<i64>, ApiError> {
         .map(|text| {
             let is_number = text.parse::<f64>().is_ok();
             let what = if is_number { "missing unit in duration" } else { "invalid duration" };
-            go_duration_ns(text).ok_or_else(|| bad(format!("invalid {name}: time: {what} {text:?}")))
+            duration::parameter_ns(text).ok_or_else(|| bad(format!("invalid {name}: time: {what} {text:?}")))
         })
         .transpose()
 }

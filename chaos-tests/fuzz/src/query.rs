@@ -75,7 +75,7 @@ fn traceql_text(text: &str) {
 
 fn traceql_field(text: &str) {
     drop(traceql::parser::parse_field(text));
-    traceql::duration::parse_go(text);
+    trine_query::go::duration::traceql_ns(text);
 }
 
 /// A frame of the stream that an export reads, or by the first byte one kind of the chunks in it.

@@ -1,4 +1,4 @@
-//! Numbers, durations and sizes in the text of lines, as Go and Loki read them. Literals of LogQL are in its `units`.
+//! Numbers and sizes in the text of lines, as Go and Loki read them. Literals of LogQL are in its `units`.
 use std::borrow::Cow;
 
 use trine_store::go_string::quote;
@@ -88,48 +88,6 @@ fn hex_float(text: &str) -> Option<f64> {
     Some(value * 2f64.powi(exponent.saturating_sub(4 * fraction.len() as i32)))
 }
 
-/// A duration in ns as Go's `time.ParseDuration` reads it: `1h5m`, `-1.5s`, `250ms`. There are no days.
-pub(crate) fn duration_ns(text: &str) -> Read<i64> {
-    let invalid = || Unreadable::Duration { text: text.to_owned() };
-    let mut rest = text.strip_prefix(['+', '-']).unwrap_or(text);
-    if rest == "0" {
-        return Ok(0);
-    }
-    if rest.is_empty() {
-        return Err(invalid());
-    }
-    let mut total = 0i64;
-    while !rest.is_empty() {
-        let is_number = |c: char| c.is_ascii_digit() || c == '.';
-        let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
-        let whole = &rest[..digits(rest)];
-        rest = &rest[whole.len()..];
-        let fraction = rest.strip_prefix('.').map_or("", |after| &after[..digits(after)]);
-        if whole.is_empty() && fraction.is_empty() {
-            return Err(invalid());
-        }
-        rest = rest.strip_prefix('.').map_or(rest, |after| &after[fraction.len()..]);
-        let (unit, after) = rest.split_at(rest.find(is_number).unwrap_or(rest.len()));
-        let unit_ns = match unit {
-            "" => return Err(Unreadable::DurationWithoutUnit { text: text.to_owned() }),
-            "ns" => 1,
-            "us" | "µs" | "μs" => 1_000,
-            "ms" => 1_000_000,
-            "s" => 1_000_000_000,
-            "m" => 60_000_000_000,
-            "h" => 3_600_000_000_000i64,
-            _ => return Err(Unreadable::DurationUnit { unit: unit.to_owned(), text: text.to_owned() }),
-        };
-        let whole_ns = if whole.is_empty() { Some(0) } else { whole.parse::<i64>().ok() };
-        let part = if fraction.is_empty() { 0.0 } else { format!("0.{fraction}").parse::<f64>().unwrap_or(0.0) };
-        let part_ns = (part * unit_ns as f64) as i64;
-        let ns = whole_ns.and_then(|n| n.checked_mul(unit_ns)?.checked_add(part_ns)?.checked_add(total));
-        total = ns.ok_or_else(invalid)?;
-        rest = after;
-    }
-    Ok(if text.starts_with('-') { -total } else { total })
-}
-
 /// A size in bytes: `5KB`, `2.5KiB`, `2,048`. Decimal units are powers of 1000, binary ones of 1024, in any case.
 pub(crate) fn size_bytes(text: &str) -> Read<u64> {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.' && c != ',').unwrap_or(text.len());
@@ -193,24 +151,6 @@ mod tests {
         for text in ["", "-", "08", "0x", "0x+1", "+-1", "1e3", "_1", "1__0", "1_", " 1", "0é", "9223372036854775808"]
         {
             assert_eq!(integer(text), None, "{text}");
-        }
-    }
-
-    #[test]
-    fn durations() {
-        for (text, expected) in [
-            ("1h15m30.5s", "4530500000000"),
-            ("-5s", "-5000000000"),
-            ("+.5ms", "500000"),
-            ("1.µs", "1000"),
-            ("0", "0"),
-            ("", "time: invalid duration \"\""),
-            ("oops", "time: invalid duration \"oops\""),
-            ("90", "time: missing unit in duration \"90\""),
-            ("1d", "time: unknown unit \"d\" in duration \"1d\""),
-            ("99999999999h", "time: invalid duration \"99999999999h\""),
-        ] {
-            assert_eq!(show(duration_ns(text)), expected, "{text}");
         }
     }
 

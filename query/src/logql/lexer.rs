@@ -2,6 +2,8 @@
 use super::ast::{AggregateOp, RangeOp};
 use super::units;
 use crate::error::Error;
+use crate::go::duration;
+use crate::promql::logql_range_ns;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Token {
@@ -215,10 +217,10 @@ impl<'a> Lexer<'a> {
         };
         self.at += end + 1;
         let inner = &rest[1..end];
-        let internal_ns = if self.between_nodes { units::parse_duration_ns(inner) } else { None };
-        match internal_ns.map_or_else(|| units::range_ns(inner), Ok) {
+        let internal_ns = if self.between_nodes { duration::logql_ns(inner) } else { None };
+        match internal_ns.map_or_else(|| logql_range_ns(inner), Ok) {
             Ok(ns) => Token::RangeNs(ns),
-            Err(reason) => Token::BrokenRange(reason.to_string()),
+            Err(reason) => Token::BrokenRange(reason),
         }
     }
 
@@ -237,7 +239,7 @@ impl<'a> Lexer<'a> {
         let rest = self.rest();
         let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '.' && c != 'µ').unwrap_or(rest.len());
         let run = &rest[..end];
-        if let Some(ns) = units::parse_duration_ns(run).filter(|_| !run.bytes().all(|b| b.is_ascii_digit())) {
+        if let Some(ns) = duration::logql_ns(run).filter(|_| !run.bytes().all(|b| b.is_ascii_digit())) {
             self.at += end;
             return Token::DurationNs(ns);
         }

@@ -1,8 +1,8 @@
 //! Text to tokens, with Tempo's words for what goes wrong.
 use trine_store::go_string::read_escape;
 
+use crate::go::duration;
 use crate::traceql::ast::{AttributeScope, Field, Intrinsic, Kind, Static, Status};
-use crate::traceql::duration::parse_go;
 
 /// A token and the byte offset at which it starts.
 #[derive(Clone, Debug, PartialEq)]
@@ -379,7 +379,7 @@ impl<'a> Lexer<'a> {
         if rest[len..].starts_with(is_unit) {
             let more = rest[len..].find(|c: char| !(is_unit(c) || c.is_ascii_digit() || c == '.'));
             let end = more.map_or(rest.len(), |more| len + more);
-            if let Some(ns) = parse_go(&rest[..end]) {
+            if let Some(ns) = duration::traceql_ns(&rest[..end]) {
                 self.at += end;
                 return Ok(TokenKind::Static(Static::Duration(ns)));
             }

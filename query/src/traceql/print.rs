@@ -3,11 +3,11 @@ use std::fmt::{self, Display, Formatter, Write};
 
 use trine_store::go_string::quote;
 
+use crate::go::template::Duration;
 use crate::traceql::ast::{
     Aggregate, AggregateOp, AttributeScope, BinaryOp, Body, Field, FieldExpr, MetricsExpr, MetricsFunction, Pipeline,
     Query, ScalarExpr, ScalarPipeline, SpansetExpr, SpansetOp, Stage, Static, UnaryOp,
 };
-use crate::traceql::duration::format_go;
 use crate::traceql::lexer::ends_name;
 
 /// `items` separated by `, `.
@@ -228,7 +228,7 @@ impl Display for Static {
             Self::Float(v) => write_float(f, *v),
             Self::Str(s) if s.contains('`') => f.write_str(&quote(s)),
             Self::Str(s) => write!(f, "`{s}`"),
-            Self::Duration(ns) => f.write_str(&format_go(*ns)),
+            Self::Duration(ns) => write!(f, "{}", Duration(*ns)),
             Self::Status(s) => f.write_str(s.as_str()),
             Self::Kind(k) => f.write_str(k.as_str()),
         }

@@ -1,5 +1,5 @@
 //! The type that a text looks like, in Loki's words.
-use crate::decode::time::go_duration_ns;
+use trine_query::go::duration;
 
 /// Type of a field's value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl ValueType {
 /// Whether a text is a duration. Days and weeks count where nothing follows them.
 fn is_duration(value: &str) -> bool {
     let whole = value.strip_suffix(['d', 'w']).is_some_and(|n| !n.is_empty() && n.bytes().all(|b| b.is_ascii_digit()));
-    whole || go_duration_ns(value).is_some()
+    whole || duration::parameter_ns(value).is_some()
 }
 
 /// Bytes of a size with a unit, such as `1.5KiB`.

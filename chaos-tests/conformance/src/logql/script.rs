@@ -139,22 +139,7 @@ fn pairs(text: &str) -> Pairs {
 
 /// `1m30s`, `300ms`, `0` in ms.
 fn duration_ms(text: &str) -> i64 {
-    let mut total = 0;
-    let mut rest = text.trim();
-    while !rest.is_empty() && rest != "0" {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).unwrap();
-        let unit = rest[digits..].find(|c: char| c.is_ascii_digit()).map_or(rest.len(), |end| digits + end);
-        let unit_ms = match &rest[digits..unit] {
-            "ms" => 1,
-            "s" => 1_000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            other => panic!("unit {other} in {text}"),
-        };
-        total += rest[..digits].parse::<i64>().unwrap() * unit_ms;
-        rest = &rest[unit..];
-    }
-    total
+    crate::promql::script::duration_ms(text.trim())
 }
 
 fn eval(line: usize, text: &str, body: &[&str]) -> Eval {

@@ -248,26 +248,5 @@ pub fn duration_ms(text: &str) -> i64 {
     if let Ok(seconds) = text.parse::<f64>() {
         return (seconds * 1000.0).round() as i64;
     }
-    let (sign, mut rest) = match text.strip_prefix('-') {
-        Some(rest) => (-1, rest),
-        None => (1, text),
-    };
-    let mut total = 0;
-    while !rest.is_empty() {
-        let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-        let letters = rest[digits..].bytes().take_while(u8::is_ascii_alphabetic).count();
-        let unit_ms = match &rest[digits..digits + letters] {
-            "ms" => 1,
-            "s" => 1000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            "d" => 86_400_000,
-            "w" => 604_800_000,
-            "y" => 31_536_000_000,
-            other => panic!("unit {other:?} in {text}"),
-        };
-        total += rest[..digits].parse::<i64>().unwrap() * unit_ms;
-        rest = &rest[digits + letters..];
-    }
-    sign * total
+    trine_query::go::duration::logql_ns(text).unwrap_or_else(|| panic!("{text:?} is no duration")) / 1_000_000
 }

@@ -83,7 +83,7 @@ impl Filter {
             }
             Self::Always(keeps) => *keeps,
             Self::Number { label, op, value } => typed(labels, label, go::values::number, |v| op.holds(&v, value)),
-            Self::Duration { label, op, ns } => typed(labels, label, go::values::duration_ns, |v| op.holds(&v, ns)),
+            Self::Duration { label, op, ns } => typed(labels, label, go::duration::value_ns, |v| op.holds(&v, ns)),
             Self::Bytes { label, op, bytes } => typed(labels, label, go::values::size_bytes, |v| op.holds(&v, bytes)),
             Self::Ip { label, negated, set } => match typed_value(labels, label) {
                 Some(value) => set.occurs_in(value) != *negated,

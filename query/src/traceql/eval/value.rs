@@ -5,8 +5,8 @@ use std::cmp::Ordering;
 use trine_store::model::Value;
 
 use crate::error::{Error, Result};
+use crate::go::template::Duration;
 use crate::traceql::ast::{BinaryOp, Kind, Static, Status};
-use crate::traceql::duration::format_go;
 use crate::traceql::scalar;
 
 /// A value of a span's field or of an expression.
@@ -78,7 +78,7 @@ impl<'a> Val<'a> {
             Self::Int(i) => Value::Int(*i),
             Self::Float(f) => Value::Double(*f),
             Self::Str(s) => Value::Str(s.to_string()),
-            Self::Duration(ns) => Value::Str(format_go(*ns)),
+            Self::Duration(ns) => Value::Str(Duration(*ns).to_string()),
             Self::Status(s) => Value::Str(s.as_str().to_owned()),
             Self::Kind(k) => Value::Str(k.as_str().to_owned()),
             Self::List(items) => Value::Array(items.iter().map(Self::to_value).collect()),

@@ -265,7 +265,7 @@ fn each_value(value: &Val<'_>, each: &mut dyn FnMut(TagValue)) {
         Val::Int(i) => (TagType::Int, i.to_string()),
         Val::Float(f) => (TagType::Float, f.to_string()),
         Val::Bool(b) => (TagType::Bool, b.to_string()),
-        Val::Duration(ns) => (TagType::Duration, crate::traceql::duration::format_go(*ns)),
+        Val::Duration(ns) => (TagType::Duration, crate::go::template::Duration(*ns).to_string()),
         Val::Status(s) => (TagType::Keyword, s.as_str().to_owned()),
         Val::Kind(k) => (TagType::Keyword, k.as_str().to_owned()),
         Val::List(items) => return items.iter().for_each(|item| each_value(item, each)),

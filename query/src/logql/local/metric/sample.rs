@@ -159,7 +159,7 @@ pub(super) fn convert(text: &str, conversion: Option<Conversion>) -> std::result
         None => go::values::number(text),
         Some(Conversion::Bytes) => go::values::size_bytes(text).map(|bytes| bytes as f64),
         Some(Conversion::Duration | Conversion::DurationSeconds) => {
-            go::values::duration_ns(text).map(|ns| (ns / NS) as f64 + (ns % NS) as f64 / 1e9)
+            go::duration::value_ns(text).map(|ns| (ns / NS) as f64 + (ns % NS) as f64 / 1e9)
         }
     }
 }

@@ -161,7 +161,7 @@ impl LineFunction {
             Self::Default => arguments.get(1).filter(|given| given.is_true()).unwrap_or(&arguments[0]).clone(),
             Self::Bytes => Value::Float(go::values::size_bytes(text(0)?).map_err(|error| error.to_string())? as f64),
             Self::Duration => {
-                let ns = go::values::duration_ns(text(0)?).map_err(|error| error.to_string())?;
+                let ns = go::duration::value_ns(text(0)?).map_err(|error| error.to_string())?;
                 Value::Float(Duration(ns).seconds())
             }
             Self::UnixEpoch => epoch(1_000_000_000)?,

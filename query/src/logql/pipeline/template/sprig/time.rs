@@ -36,7 +36,7 @@ impl TimeFunction {
                 return time.map(Value::Time).ok_or_else(|| format!("parsing time {text:?} as {layout:?}"));
             }
             Self::Modify | Self::MustModify => {
-                return match go::values::duration_ns(text(0)?) {
+                return match go::duration::value_ns(text(0)?) {
                     Err(error) if self == Self::MustModify => Err(error.to_string()),
                     ns => Ok(Value::Time(time(1).plus(Duration(ns.unwrap_or(0))))),
                 };
@@ -47,7 +47,7 @@ impl TimeFunction {
                 Duration(seconds.wrapping_mul(SECOND_NS)).to_string()
             }
             Self::RoundDuration => in_largest_unit(match &arguments[0] {
-                Value::Text(text) => go::values::duration_ns(text).unwrap_or(0),
+                Value::Text(text) => go::duration::value_ns(text).unwrap_or(0),
                 Value::Time(time) => clock.now().minus(time).0,
                 Value::Int(ns) => *ns,
                 _ => 0,
