@@ -27,7 +27,6 @@ pub mod scenario;
 pub mod settings;
 pub mod sim;
 pub mod wait;
-pub mod wire;
 pub mod writers;
 
 pub use error::{Error, Result};

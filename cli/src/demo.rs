@@ -6,7 +6,6 @@ mod incident;
 mod map;
 mod meter;
 mod otlp;
-mod remote_write;
 mod sender;
 mod shop;
 mod span_metrics;

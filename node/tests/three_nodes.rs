@@ -1,9 +1,9 @@
 //! Three real nodes: samples, log lines and spans that one node has acknowledged survive its death.
 use std::time::Duration;
 
-use prost::Message;
 use serde_json::{Value, json};
-use trine_test_kit::remote::{Label, Sample, TimeSeries, WriteRequest};
+use trine_protocol::remote_write::{TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 use trine_test_kit::{Cluster, Http, now_ms, until};
 
 /// Number of series, of streams and of traces. They reach every shard.
@@ -44,14 +44,8 @@ async fn all_three_signals_are_read_from_another_node_after_a_kill() {
 }
 
 async fn write(node: &Http, time_s: i64) {
-    let label = |name: &str, value: String| Label { name: name.into(), value };
-    let series = |n: i64| TimeSeries {
-        labels: vec![label("__name__", "height".into()), label("n", format!("{n:02}"))],
-        samples: vec![Sample { value: n as f64, timestamp: time_s * 1000 }],
-        histograms: Vec::new(),
-    };
-    let samples = WriteRequest { timeseries: (0..COUNT).map(series).collect() }.encode_to_vec();
-    let samples = snap::raw::Encoder::new().compress_vec(&samples).expect("the request is small");
+    let series = |n| TimeSeries::of(&[("__name__", "height"), ("n", &format!("{n:02}"))], n as f64, time_s * 1000);
+    let samples = snappy::body(&WriteRequest::of((0..COUNT).map(series).collect()));
 
     let stream = |n| json!({"stream": {"n": format!("{n:02}")}, "values": entries(n, time_s)});
     let lines = json!({"streams": (0..COUNT).map(stream).collect::<Value>()});

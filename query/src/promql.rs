@@ -14,6 +14,7 @@ mod columns;
 mod counts;
 mod engine;
 mod eval;
+pub mod exemplar;
 mod fetch;
 pub mod fragment;
 pub mod functions;

@@ -1,4 +1,5 @@
 //! An outbox on the board: its state, its losses and its metrics.
+
 use super::protocol::Protocol;
 use super::shared::{Shared, State};
 use super::writer::now_s;

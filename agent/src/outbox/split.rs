@@ -1,4 +1,5 @@
 //! Divides the message of a request that is too large, or that holds an unknown bad line.
+
 use trine_api::decode::wire::{Field, fields};
 
 use super::protocol::Protocol;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use trine_collect::scrape::ScrapeEnv;
+use trine_protocol::remote_write::TimeSeries;
 use trine_store::error_chain;
 use trine_store::model::STALE_NAN_BITS;
 
@@ -80,7 +81,7 @@ scrape_configs:
     let wait = receiver.first("the histogram", |series| !series.histograms.is_empty()).await;
     let histogram = &wait.histograms[0];
     assert_eq!((histogram.count_int, histogram.sum, &*histogram.custom_values), (Some(3), 4.5, &[1.0][..]));
-    assert!(wait.has("zone", "external") && histogram.timestamp == counter.samples[0].time_ms);
+    assert!(wait.has("zone", "external") && histogram.timestamp == counter.samples[0].timestamp);
     let family = || receiver.received.lock().unwrap().metadata.iter().find(|family| family.kind == 1).cloned();
     let family = eventually("the metadata", family).await;
     assert_eq!([family.name, family.help, family.unit], ["sent_bytes", "Bytes that were sent.", "bytes"]);
@@ -124,7 +125,7 @@ async fn series_and_targets_that_end_get_stale_markers_unless_another_target_goe
     let target = trine_store::model::Labels::from_pairs([("instance", "moves"), ("job", "j")]).unwrap();
     let (env, tenant) = (scrapes.report.scraper.env(), Arc::from(""));
     let newer = |from_ms| env.series(&tenant, &target, (from_ms, i64::MAX));
-    assert_eq!(newer(moved.samples[0].time_ms - 1).await, None, "the scraper marks nothing without an answer");
+    assert_eq!(newer(moved.samples[0].timestamp - 1).await, None, "the scraper marks nothing without an answer");
     assert_eq!(newer(i64::MAX).await, Some(Vec::new()));
 }
 
@@ -140,7 +141,7 @@ async fn an_outage_of_the_receiver_leaves_no_gap() {
     let back_ms = now_ns() / 1_000_000;
     assert!(receiver.all(|_| true).is_empty());
     receiver.is_away.store(false, Ordering::Relaxed);
-    let early = || receiver.all(|series| series.samples.iter().any(|sample| sample.time_ms <= back_ms)).len();
+    let early = || receiver.all(|series| series.samples.iter().any(|sample| sample.timestamp <= back_ms)).len();
     eventually("the samples of the outage", || (early() >= count).then_some(())).await;
     assert_eq!(board.status().losses, []);
 }
@@ -166,7 +167,7 @@ async fn a_full_outbox_counts_its_loss_and_holds_up_neither_another_client_nor_t
     assert_eq!(loss.reason, "outbox_full");
     assert!(loss.lines > Some(0) && measured(&board.status(), "trine_agent_scrape_lost_samples_total") > 0.0);
     let lost_ms = now_ns() / 1_000_000;
-    let is_later = |series: &Series| series.is("a", 1.0) && series.samples[0].time_ms > lost_ms - 1000;
+    let is_later = |series: &TimeSeries| series.is("a", 1.0) && series.samples[0].timestamp > lost_ms - 1000;
     present.first("the end of a page", |series| is_later(series) && series.has("number", "3999")).await;
     let numbers = || present.all(is_later).iter().map(Series::labels).collect::<BTreeSet<_>>().len();
     eventually("all series", || (numbers() == SERIES).then_some(())).await;

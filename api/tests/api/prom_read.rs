@@ -1,6 +1,6 @@
 //! What is read as it is stored: exemplars, remote read, federation, statistics of the TSDB.
 use prost::Message;
-use trine_test_kit::remote::ReadResponse;
+use trine_protocol::remote_read::ReadResponse;
 
 use crate::client::{Client, NOW_S, enc};
 use crate::prom::HEADERS;

@@ -1,6 +1,7 @@
 //! Bodies of remote write, byte by byte, and answers of remote read.
 use prost::Message;
-use trine_test_kit::remote::{ChunkedReadResponse, Label};
+use trine_protocol::remote_read::ChunkedReadResponse;
+use trine_protocol::remote_write::Label;
 
 pub(crate) fn uvarint(out: &mut Vec<u8>, v: u64) {
     trine_store::codec::put_uvarint(out, v);

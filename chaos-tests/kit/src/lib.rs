@@ -31,7 +31,6 @@ mod kubernetes;
 pub mod mock;
 mod node;
 mod process;
-pub mod remote;
 mod turn;
 mod until;
 

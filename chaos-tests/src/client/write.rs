@@ -2,10 +2,11 @@
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
+use trine_protocol::remote_write::{TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 
 use super::{Client, TIMEOUT, chain};
 use crate::fact::{Batch, Run, Signal};
-use crate::wire::{TimeSeries, WriteRequest};
 
 /// What a client knows of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,7 +60,7 @@ fn remote_write(run: &Run, batch: Batch) -> Vec<u8> {
         let labels = [("__name__", "chaos_fact"), ("run", run.name.as_str()), ("spread", spread.as_str())];
         TimeSeries::of(&labels, number as f64, run.time_ms(number))
     };
-    WriteRequest { timeseries: batch.numbers().map(series).collect() }.to_body()
+    snappy::body(&WriteRequest::of(batch.numbers().map(series).collect()))
 }
 
 fn loki_push(run: &Run, batch: Batch) -> Value {

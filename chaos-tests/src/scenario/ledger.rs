@@ -5,6 +5,8 @@ use std::process::Command;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use trine_protocol::remote_write::{TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 use trine_store::shard::{read_manifest, write_manifest};
 
 use super::check::check_everything;
@@ -16,7 +18,6 @@ use crate::error::{Error, Result, io};
 use crate::fact::{Batch, Run, Signal};
 use crate::report::Report;
 use crate::settings::Settings;
-use crate::wire::{TimeSeries, WriteRequest};
 use crate::writers::Ledger;
 
 const ALL: [usize; 3] = [0, 1, 2];
@@ -132,7 +133,7 @@ async fn refused(cluster: &Cluster, client: &Client, ledger: &Arc<Ledger>) -> Re
     let span = json!({"traceId": "0102030405060708090a0b0c0d0e0f10", "spanId": "", "name": "x"});
     let spans = json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
     let requests = [
-        ("/api/v1/write", "application/x-protobuf", WriteRequest { timeseries: vec![sample] }.to_body()),
+        ("/api/v1/write", "application/x-protobuf", snappy::body(&WriteRequest::of(vec![sample]))),
         ("/loki/api/v1/push", "application/json", line.to_string().into_bytes()),
         ("/v1/traces", "application/json", spans.to_string().into_bytes()),
     ];

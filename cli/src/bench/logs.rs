@@ -134,37 +134,9 @@ fn request(
 
 #[cfg(test)]
 mod tests {
+    use trine_protocol::loki_push::PushRequest;
+
     use super::*;
-
-    #[derive(Clone, PartialEq, prost::Message)]
-    struct PushRequest {
-        #[prost(message, repeated, tag = "1")]
-        streams: Vec<StreamAdapter>,
-    }
-
-    #[derive(Clone, PartialEq, prost::Message)]
-    struct StreamAdapter {
-        #[prost(string, tag = "1")]
-        labels: String,
-        #[prost(message, repeated, tag = "2")]
-        entries: Vec<EntryAdapter>,
-    }
-
-    #[derive(Clone, PartialEq, prost::Message)]
-    struct EntryAdapter {
-        #[prost(message, optional, tag = "1")]
-        timestamp: Option<Timestamp>,
-        #[prost(string, tag = "2")]
-        line: String,
-    }
-
-    #[derive(Clone, PartialEq, prost::Message)]
-    struct Timestamp {
-        #[prost(int64, tag = "1")]
-        seconds: i64,
-        #[prost(int32, tag = "2")]
-        nanos: i32,
-    }
 
     #[test]
     fn lines_are_counted_and_in_order() {

@@ -1,7 +1,8 @@
 //! Counters, gauges and classic histograms, as a client library keeps them between scrapes.
 use std::collections::BTreeMap;
 
-use super::remote_write::{Exemplar, Label, Sample, TimeSeries};
+use trine_protocol::remote_write::{Exemplar, Label, Sample, TimeSeries};
+
 use super::visit::Span;
 
 /// Name and labels of a metric.
@@ -118,7 +119,8 @@ impl Meter {
                 let samples =
                     scrapes.iter().map(|(time_ms, values)| Sample { value: values[index], timestamp: *time_ms });
                 let exemplars = exemplars.iter().filter(|exemplar| instrument.bucket_of(exemplar.value) == index);
-                all.push(TimeSeries { labels, samples: samples.collect(), exemplars: exemplars.cloned().collect() });
+                let (samples, exemplars) = (samples.collect(), exemplars.cloned().collect());
+                all.push(TimeSeries { labels, samples, exemplars, histograms: Vec::new() });
             }
         }
         all

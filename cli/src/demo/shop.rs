@@ -1,11 +1,11 @@
 //! The simulation of the shop, second by second. The same seed and times give the same data.
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use trine_protocol::remote_write::TimeSeries;
 
 use super::incident::Incidents;
 use super::map::{NAMESPACE, PODS, Pod};
 use super::meter::Meter;
-use super::remote_write::TimeSeries;
 use super::span_metrics;
 use super::visit::{Kind, Level, Line, Span, visit};
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message;
 use reqwest::Method;
 use serde_json::Value as Json;
+use trine_protocol::remote_read::{ChunkedReadResponse, LabelMatcher, Query, ReadRequest};
 use trine_query::promql::chunk::{Split, split};
 use trine_store::index::{MatchOp, Matcher};
 
@@ -11,7 +12,7 @@ use super::Range;
 use super::exemplar::{Exemplar, Pending};
 use super::family::{escaped, is_spelled};
 use super::series::Labels;
-use super::wire::{ChunkedReadResponse, LabelMatcher, Query, ReadRequest, ReadResponse};
+use super::wire::ReadResponse;
 use crate::client::sign_in::SignIn;
 use crate::client::{Client, Http};
 use crate::error::{Error, chain};

@@ -2,6 +2,7 @@
 use std::fmt::Write as _;
 use std::io::{self, ErrorKind, Write};
 
+use trine_protocol::remote_read::Chunk;
 use trine_query::promql::chunk::{self, histogram};
 
 use super::classic;
@@ -9,7 +10,6 @@ use super::exemplar::{Exemplar, Pending};
 use super::family::{Form, Head};
 use super::series::{Labels, Spelled, number, seconds};
 use super::skipped::Skipped;
-use super::wire::Chunk;
 use crate::error::{Error, io as io_error};
 
 /// What ends a series.
@@ -256,13 +256,13 @@ mod tests {
         let bits = format!("000{}{}00{}", "1110", "000010000", "0".repeat(64));
         let bits = format!("{bits:0<88}");
         let tail = bits.as_bytes().chunks(8).map(|b| u8::from_str_radix(str::from_utf8(b).unwrap(), 2).unwrap());
-        Chunk { encoding: 2, data: [0, 1, flags, 0].into_iter().chain(tail).collect() }
+        Chunk { encoding: 2, data: [0, 1, flags, 0].into_iter().chain(tail).collect(), ..Chunk::default() }
     }
 
     /// A chunk of one float, 1, at the time 16 ms.
     fn float_chunk() -> Chunk {
         let value = 1f64.to_bits().to_be_bytes();
-        Chunk { encoding: XOR, data: [0, 1, 32].into_iter().chain(value).collect() }
+        Chunk { encoding: XOR, data: [0, 1, 32].into_iter().chain(value).collect(), ..Chunk::default() }
     }
 
     fn series<'a>(head: &'a Head, labels: &'a Labels, exemplars: Option<&'a mut Pending>) -> Series<'a> {
@@ -380,7 +380,7 @@ mod tests {
         let of_dots = labels(&[("__name__", "h"), ("a.b", "x")]);
         text.chunk(&mut series(&head, &of_dots, None), &float_chunk()).unwrap();
         for encoding in [XOR, 2, FLOAT_HISTOGRAM] {
-            let damaged = Chunk { encoding, data: vec![0, 7, 1] };
+            let damaged = Chunk { encoding, data: vec![0, 7, 1], ..Chunk::default() };
             assert!(text.chunk(&mut series(&head, &of, None), &damaged).is_err());
         }
         text.skipped.names.push("a.b".to_owned());

@@ -256,25 +256,9 @@ impl Symbols {
 
 #[cfg(test)]
 mod tests {
+    use trine_protocol::remote_write::v2::Request;
+
     use super::*;
-
-    #[derive(PartialEq, Message)]
-    struct Request {
-        #[prost(string, repeated, tag = "4")]
-        symbols: Vec<String>,
-        #[prost(message, repeated, tag = "5")]
-        series: Vec<Series>,
-    }
-
-    #[derive(PartialEq, Message)]
-    struct Series {
-        #[prost(uint32, repeated, tag = "1")]
-        refs: Vec<u32>,
-        #[prost(bytes = "vec", repeated, tag = "2")]
-        samples: Vec<Vec<u8>>,
-        #[prost(message, repeated, tag = "3")]
-        histograms: Vec<HistogramMessage>,
-    }
 
     #[test]
     fn a_series_continues_in_the_next_request_and_has_one_kind_of_samples() {
@@ -287,9 +271,9 @@ mod tests {
             let request = Request::decode(&*snap::raw::Decoder::new().decompress_vec(&body).unwrap()).unwrap();
             assert_eq!((request.symbols, counts.samples), (["", "__name__", "up"].map(String::from).to_vec(), 2));
             let shapes: Vec<_> =
-                request.series.iter().map(|s| (&s.refs[..], s.samples.len(), s.histograms.len())).collect();
+                request.timeseries.iter().map(|s| (&s.labels_refs[..], s.samples.len(), s.histograms.len())).collect();
             assert_eq!(shapes, [(&[1, 2][..], 1, 0), (&[1, 2], 0, 1)]);
-            assert_eq!(request.series[0].samples[0], [9, 0, 0, 0, 0, 0, 0, 0, 0x80, 0x10, 1]);
+            assert_eq!(request.timeseries[0].samples[0].encode_to_vec(), [9, 0, 0, 0, 0, 0, 0, 0, 0x80, 0x10, 1]);
         }
         assert_eq!(batch.bytes(), 0);
     }

@@ -3,6 +3,7 @@ use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
 use prost::Message;
+use trine_query::promql::exemplar::{ExemplarMessage, LabelMessage};
 use trine_query::promql::histogram::wire::HistogramMessage;
 use trine_query::targets::MetricFamily;
 use trine_store::codec::put_ivarint;
@@ -267,23 +268,4 @@ impl Sink for FamilyList {
     fn sample(&mut self, _: &Series<'_>, _: Sample<'_>) -> Result<(), ParseError> {
         Ok(())
     }
-}
-
-/// Remote write's `Exemplar`, in which the store keeps exemplars.
-#[derive(Clone, PartialEq, Message)]
-struct ExemplarMessage {
-    #[prost(message, repeated, tag = "1")]
-    labels: Vec<LabelMessage>,
-    #[prost(double, tag = "2")]
-    value: f64,
-    #[prost(int64, tag = "3")]
-    timestamp: i64,
-}
-
-#[derive(Clone, PartialEq, Eq, Message)]
-struct LabelMessage {
-    #[prost(string, tag = "1")]
-    name: String,
-    #[prost(string, tag = "2")]
-    value: String,
 }

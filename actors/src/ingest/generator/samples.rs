@@ -3,6 +3,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message;
+use trine_query::promql::exemplar::{ExemplarMessage, LabelMessage};
 use trine_query::promql::histogram::wire::{HistogramMessage, SpanMessage};
 use trine_store::generator::{Collection, Native, Overflow, Point};
 use trine_store::model::Slot;
@@ -12,24 +13,6 @@ use crate::ingest::sample_parts::Parts;
 
 /// Bytes at which a batch is closed.
 const BATCH_BYTES: usize = 512 << 10;
-
-#[derive(Message)]
-struct ExemplarMessage {
-    #[prost(message, required, tag = "1")]
-    label: LabelMessage,
-    #[prost(double, tag = "2")]
-    value: f64,
-    #[prost(int64, tag = "3")]
-    timestamp: i64,
-}
-
-#[derive(Message)]
-struct LabelMessage {
-    #[prost(string, tag = "1")]
-    name: String,
-    #[prost(string, tag = "2")]
-    value: String,
-}
 
 /// Samples for one write.
 #[derive(Debug, Default)]
@@ -65,7 +48,7 @@ fn add(parts: &mut Parts<'_, impl Fn(Slot) -> u32>, key: &[u8], timestamp: i64, 
         }
         Point::Exemplar { label, trace_id, seconds } => {
             let label = LabelMessage { name: label.to_owned(), value: format!("{:x}", u128::from_be_bytes(trace_id)) };
-            let message = ExemplarMessage { label, value: seconds, timestamp }.encode_to_vec();
+            let message = ExemplarMessage { labels: vec![label], value: seconds, timestamp }.encode_to_vec();
             parts.write(key, |part, series| part.blob(series, SampleKind::Exemplar, timestamp, &message));
         }
     }

@@ -1,4 +1,5 @@
 //! Order, fairness and pauses of the sender, with the time as an argument.
+
 use super::*;
 use crate::outbox::Protocol;
 use crate::outbox::record::{ALL_STREAMS, Head, Payload};

@@ -1,4 +1,5 @@
 //! Answers that object to the content or the size of a request.
+
 use serde_json::Value;
 
 use super::*;

@@ -6,7 +6,7 @@ use prost::Message;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
-use trine_query::promql::histogram::wire::HistogramMessage;
+use trine_protocol::remote_write::{Metadata, TimeSeries, WriteRequest};
 
 use crate::line::Labels;
 use crate::targets::tests::eventually;
@@ -76,72 +76,23 @@ async fn serve(
     }
 }
 
-#[derive(Clone, PartialEq, Message)]
-struct WriteRequest {
-    #[prost(message, repeated, tag = "1")]
-    series: Vec<Series>,
-    #[prost(message, repeated, tag = "3")]
-    metadata: Vec<Metadata>,
+/// Questions about a received series.
+pub(super) trait Series {
+    fn labels(&self) -> Labels;
+    fn has(&self, name: &str, value: &str) -> bool;
+    fn is(&self, name: &str, value: f64) -> bool;
 }
 
-#[derive(Clone, PartialEq, Message)]
-pub(super) struct Series {
-    #[prost(message, repeated, tag = "1")]
-    pairs: Vec<Label>,
-    #[prost(message, repeated, tag = "2")]
-    pub(super) samples: Vec<Sample>,
-    #[prost(message, repeated, tag = "3")]
-    pub(super) exemplars: Vec<Exemplar>,
-    #[prost(message, repeated, tag = "4")]
-    pub(super) histograms: Vec<HistogramMessage>,
-}
-
-#[derive(Clone, PartialEq, Eq, Message)]
-pub(super) struct Label {
-    #[prost(string, tag = "1")]
-    name: String,
-    #[prost(string, tag = "2")]
-    pub(super) value: String,
-}
-
-#[derive(Clone, Copy, PartialEq, Message)]
-pub(super) struct Sample {
-    #[prost(double, tag = "1")]
-    pub(super) value: f64,
-    #[prost(int64, tag = "2")]
-    pub(super) time_ms: i64,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(super) struct Exemplar {
-    #[prost(message, repeated, tag = "1")]
-    pub(super) labels: Vec<Label>,
-    #[prost(double, tag = "2")]
-    pub(super) value: f64,
-}
-
-#[derive(Clone, PartialEq, Eq, Message)]
-pub(super) struct Metadata {
-    #[prost(int32, tag = "1")]
-    pub(super) kind: i32,
-    #[prost(string, tag = "2")]
-    pub(super) name: String,
-    #[prost(string, tag = "4")]
-    pub(super) help: String,
-    #[prost(string, tag = "5")]
-    pub(super) unit: String,
-}
-
-impl Series {
-    pub(super) fn labels(&self) -> Labels {
-        self.pairs.iter().map(|label| (label.name.clone(), label.value.clone())).collect()
+impl Series for TimeSeries {
+    fn labels(&self) -> Labels {
+        self.labels.iter().map(|label| (label.name.clone(), label.value.clone())).collect()
     }
 
-    pub(super) fn has(&self, name: &str, value: &str) -> bool {
-        self.pairs.iter().any(|label| label.name == name && label.value == value)
+    fn has(&self, name: &str, value: &str) -> bool {
+        self.labels.iter().any(|label| label.name == name && label.value == value)
     }
 
-    pub(super) fn is(&self, name: &str, value: f64) -> bool {
+    fn is(&self, name: &str, value: f64) -> bool {
         self.has("__name__", name) && self.samples.iter().any(|sample| sample.value.to_bits() == value.to_bits())
     }
 }
@@ -150,7 +101,7 @@ impl Series {
 #[derive(Default)]
 pub(super) struct Received {
     /// Each with the tenant of its request.
-    pub(super) series: Vec<(Option<String>, Series)>,
+    pub(super) series: Vec<(Option<String>, TimeSeries)>,
     pub(super) metadata: Vec<Metadata>,
     pub(super) request_bytes_max: usize,
 }
@@ -171,8 +122,8 @@ impl Receiver {
             }
             assert_eq!(request.path(), "/api/v1/write");
             let body = snap::raw::Decoder::new().decompress_vec(&request.body).unwrap();
-            let WriteRequest { series, metadata } = WriteRequest::decode(&*body).unwrap();
-            assert!(series.iter().all(|series| series.pairs.is_sorted_by(|a, b| a.name < b.name)));
+            let WriteRequest { timeseries: series, metadata } = WriteRequest::decode(&*body).unwrap();
+            assert!(series.iter().all(|series| series.labels.is_sorted_by(|a, b| a.name < b.name)));
             let (mut all, tenant) = (all.lock().unwrap(), request.header("x-scope-orgid").map(str::to_owned));
             all.series.extend(series.into_iter().map(|series| (tenant.clone(), series)));
             all.metadata.extend(metadata);
@@ -182,13 +133,13 @@ impl Receiver {
         Self { site: site.await, received, is_away }
     }
 
-    pub(super) fn all(&self, matches: impl Fn(&Series) -> bool) -> Vec<Series> {
+    pub(super) fn all(&self, matches: impl Fn(&TimeSeries) -> bool) -> Vec<TimeSeries> {
         let received = self.received.lock().unwrap();
         received.series.iter().map(|(_, series)| series).filter(|series| matches(series)).cloned().collect()
     }
 
     /// Waits for a series that matches.
-    pub(super) async fn first(&self, what: &str, matches: impl Fn(&Series) -> bool) -> Series {
+    pub(super) async fn first(&self, what: &str, matches: impl Fn(&TimeSeries) -> bool) -> TimeSeries {
         eventually(what, || self.all(&matches).into_iter().next()).await
     }
 }

@@ -5,9 +5,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
+use trine_protocol::remote_write::{TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 
 use crate::fact::now_ms;
-use crate::wire::{TimeSeries, WriteRequest};
 
 /// Interval between two reports.
 const REPORT_EVERY: Duration = Duration::from_millis(500);
@@ -53,7 +54,7 @@ async fn report(nodes: Vec<SocketAddr>, levels: Levels) {
         let series = |(queue, level): (&String, &f64)| {
             TimeSeries::of(&[("__name__", "queue_fill_ratio"), ("queue", queue)], *level, time_ms)
         };
-        let body = WriteRequest { timeseries: levels.iter().map(series).collect() }.to_body();
+        let body = snappy::body(&WriteRequest::of(levels.iter().map(series).collect()));
         let mut troubles = Vec::new();
         for node in &nodes {
             let request = http.post(format!("http://{node}/api/v1/write")).timeout(PATIENCE).body(body.clone());

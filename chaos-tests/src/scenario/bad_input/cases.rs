@@ -4,10 +4,11 @@ use std::net::SocketAddr;
 use prost::Message;
 use reqwest::Method;
 use serde_json::{Value, json};
+use trine_protocol::remote_write::{Label, TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 
 use crate::client::{Client, TIMEOUT, chain};
 use crate::fact::Run;
-use crate::wire::{Label, TimeSeries, WriteRequest, snappy};
 
 /// One request.
 pub(super) struct Case {
@@ -78,9 +79,9 @@ fn get(name: &'static str, path: impl Into<String>, expected: &'static [u16]) ->
 fn remote_write(run: &Run) -> Vec<Case> {
     const PATH: &str = "/api/v1/write";
     let time = run.time_ms(0);
-    let one = |labels: &[(&str, &str)]| WriteRequest { timeseries: vec![TimeSeries::of(labels, 1.0, time)] };
+    let one = |labels: &[(&str, &str)]| WriteRequest::of(vec![TimeSeries::of(labels, 1.0, time)]);
     let sound = one(&[("__name__", "chaos_bad"), ("a", "b")]);
-    let body = sound.to_body();
+    let body = snappy::body(&sound);
     let cut = body[..body.len() / 2].to_vec();
     // Field 100 of wire type 2 and field 7 of type 0: from a later version of the protocol.
     let mut unknown = sound.encode_to_vec();
@@ -100,16 +101,16 @@ fn remote_write(run: &Run) -> Vec<Case> {
         write("remote write: not snappy", b"not snappy at all".to_vec(), BAD),
         write("remote write: empty body", Vec::new(), BAD),
         write("remote write: snappy that claims 4 GiB", claims, BAD),
-        write("remote write: 33 MiB of zeros in snappy", snappy(&vec![0; 33 * MIB]), BAD),
+        write("remote write: 33 MiB of zeros in snappy", snappy::block(&vec![0; 33 * MIB]), BAD),
         write("remote write: 100 MiB", vec![0x55; 100 * MIB], &[413]),
-        write("remote write: snappy of garbage", snappy(&[0xff; 1000]), BAD),
-        write("remote write: truncated protobuf", snappy(&sound.encode_to_vec()[..20]), BAD),
-        write("remote write: unknown fields", snappy(&unknown), OK),
-        write("remote write: invalid UTF-8", snappy(&not_text), SKIPPED_OR_BAD),
-        write("remote write: 20,000 labels", bomb.to_body(), SKIPPED_OR_BAD),
-        write("remote write: a label of 1 MiB", long.to_body(), SKIPPED_OR_BAD),
-        write("remote write: a label twice", twice.to_body(), SKIPPED_OR_BAD),
-        write("remote write: no name", one(&[("a", "b")]).to_body(), SKIPPED_OR_BAD),
+        write("remote write: snappy of garbage", snappy::block(&[0xff; 1000]), BAD),
+        write("remote write: truncated protobuf", snappy::block(&sound.encode_to_vec()[..20]), BAD),
+        write("remote write: unknown fields", snappy::block(&unknown), OK),
+        write("remote write: invalid UTF-8", snappy::block(&not_text), SKIPPED_OR_BAD),
+        write("remote write: 20,000 labels", snappy::body(&bomb), SKIPPED_OR_BAD),
+        write("remote write: a label of 1 MiB", snappy::body(&long), SKIPPED_OR_BAD),
+        write("remote write: a label twice", snappy::body(&twice), SKIPPED_OR_BAD),
+        write("remote write: no name", snappy::body(&one(&[("a", "b")])), SKIPPED_OR_BAD),
         post("remote write: text", PATH, &[("content-type", "text/plain"), SNAPPY], body.clone(), &[415]),
         post("remote write: zstd", PATH, &[PROTOBUF, ("content-encoding", "zstd")], body, &[415]),
         get("remote write: GET", PATH, &[405]),

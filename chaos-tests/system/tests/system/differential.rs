@@ -15,10 +15,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use prost::Message;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use trine_test_kit::remote::WriteRequest;
+use trine_protocol::remote_write::WriteRequest;
+use trine_protocol::snappy;
 use trine_test_kit::{Cluster, Http, Program, binary, installed, now_ms, output_of, own_address, seed, until};
 
 use self::answer::Answer;
@@ -62,8 +62,7 @@ impl Servers {
         let all = data::generate(start_ms, &mut StdRng::seed_from_u64(seed));
         let headers = [("Content-Type", "application/x-protobuf"), ("Content-Encoding", "snappy")];
         for timeseries in data::slices(&all, start_ms, REQUESTS) {
-            let body = WriteRequest { timeseries }.encode_to_vec();
-            let body = snap::raw::Encoder::new().compress_vec(&body).unwrap();
+            let body = snappy::body(&WriteRequest::of(timeseries));
             let to = [Some(&theirs), (way == Way::RemoteWrite).then_some(&cluster.http)];
             let to = to.into_iter().flatten().map(|http| http.post("/api/v1/write", &headers, body.clone()));
             for reply in futures::future::join_all(to).await {

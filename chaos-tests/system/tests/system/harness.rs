@@ -1,9 +1,8 @@
-//! Helpers that the topics share and that the test kit lacks: the agent, Python, messages of OTLP and Loki, comparisons.
+//! Helpers that the topics share and that the test kit lacks: the agent, Python, messages of OTLP, comparisons.
 mod agent;
 mod compare;
 mod otlp;
 mod otlp_json;
-mod protobuf;
 mod python;
 mod variables;
 
@@ -11,6 +10,5 @@ pub(crate) use agent::Agent;
 pub(crate) use compare::assert_vectors_agree;
 pub(crate) use otlp::{Ids, Spans, spans_of};
 pub(crate) use otlp_json::json_of;
-pub(crate) use protobuf::{LokiEntry, LokiLabel, LokiPush, LokiStream, LokiTime};
 pub(crate) use python::{grafana_modules, mcp_grafana, node_modules, old_python, sdk_python};
 pub(crate) use variables::{optional_program, setting};

@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use prost::Message;
 use serde_json::Value as Json;
-use trine_test_kit::remote::{Count, Histogram, Label, Sample, Span, TimeSeries, WriteRequest, ZeroCount};
+use trine_protocol::remote_write::{Exemplar, Histogram, Label, Sample, Span, TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 use trine_test_kit::{Cluster, binary, installed, now_ms, output_of, own_address};
 
 const STEP_MS: i64 = 15_000;
@@ -26,14 +26,14 @@ fn series(name: &str, instance: &str, start_ms: i64, value: impl Fn(i64) -> f64)
     let label = |(name, value): (&str, &str)| Label { name: name.to_owned(), value: value.to_owned() };
     let labels = [("__name__", name), ("instance", instance), ("path", "C:\\x \"y\"\n")].map(label).to_vec();
     let sample = |i| Sample { value: value(i), timestamp: start_ms + STEP_MS * i };
-    TimeSeries { labels, samples: (0..SAMPLES).map(sample).collect(), histograms: Vec::new() }
+    TimeSeries { labels, samples: (0..SAMPLES).map(sample).collect(), ..TimeSeries::default() }
 }
 
 fn native(start_ms: i64) -> TimeSeries {
     let histogram = Histogram {
-        count: Some(Count::Int(3)),
+        count_int: Some(3),
         sum: 1.5,
-        zero_count: Some(ZeroCount::Int(0)),
+        zero_count_int: Some(0),
         positive_spans: vec![Span { offset: 0, length: 1 }],
         positive_deltas: vec![3],
         timestamp: start_ms,
@@ -45,10 +45,10 @@ fn native(start_ms: i64) -> TimeSeries {
 /// With bounds of its own.
 fn custom(start_ms: i64) -> TimeSeries {
     let histogram = Histogram {
-        count: Some(Count::Int(4)),
+        count_int: Some(4),
         sum: 3.5,
         schema: -53,
-        zero_count: Some(ZeroCount::Int(0)),
+        zero_count_int: Some(0),
         positive_spans: vec![Span { offset: 0, length: 3 }],
         positive_deltas: vec![1, 1, -1],
         custom_values: vec![0.25, 5.0],
@@ -74,11 +74,11 @@ fn written(start_ms: i64) -> WriteRequest {
     timeseries.push(series("tool_odd", "a", start_ms, |i| odd[i as usize % odd.len()]));
     timeseries.push(series("tool_ended", "a", start_ms, |i| if i == SAMPLES - 1 { STALE } else { 1.0 }));
     timeseries.extend([native(start_ms), custom(start_ms)]);
-    WriteRequest { timeseries }
+    WriteRequest::of(timeseries)
 }
 
 async fn write(cluster: &Cluster, request: &WriteRequest) {
-    let body = snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).unwrap();
+    let body = snappy::body(request);
     let headers =
         [("Content-Type", "application/x-protobuf"), ("Content-Encoding", "snappy"), ("X-Scope-OrgID", "ops")];
     let reply = cluster.http.post("/api/v1/write", &headers, body).await;
@@ -311,35 +311,6 @@ fn blocks(cluster: &Cluster, request: &WriteRequest) {
     assert!(text(&done.stderr).contains("is damaged at byte 8 ("), "{}", text(&done.stderr));
 }
 
-/// `prometheus.WriteRequest` with exemplars.
-#[derive(Clone, PartialEq, prost::Message)]
-struct TracedRequest {
-    #[prost(message, repeated, tag = "1")]
-    timeseries: Vec<TracedSeries>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct TracedSeries {
-    #[prost(message, repeated, tag = "1")]
-    labels: Vec<Label>,
-    #[prost(message, repeated, tag = "2")]
-    samples: Vec<Sample>,
-    #[prost(message, repeated, tag = "3")]
-    exemplars: Vec<Exemplar>,
-    #[prost(message, repeated, tag = "4")]
-    histograms: Vec<Histogram>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct Exemplar {
-    #[prost(message, repeated, tag = "1")]
-    labels: Vec<Label>,
-    #[prost(double, tag = "2")]
-    value: f64,
-    #[prost(int64, tag = "3")]
-    timestamp: i64,
-}
-
 /// Exemplars stand behind the samples that they came with, where OpenMetrics allows them. Of a tenant of its own.
 async fn exemplars(cluster: &Cluster, start_ms: i64) {
     let of = |name: &str| vec![Label { name: "__name__".to_owned(), value: name.to_owned() }];
@@ -349,20 +320,20 @@ async fn exemplars(cluster: &Cluster, start_ms: i64) {
     };
     let sample = |n: i64| Sample { value: n as f64, timestamp: start_ms + STEP_MS * n };
     let exemplars = vec![exemplar("a", 0.5, start_ms + 1), exemplar("b", 0.75, start_ms + STEP_MS)];
-    let of_samples = |name| TracedSeries {
+    let of_samples = |name| TimeSeries {
         labels: of(name),
         samples: vec![sample(0), sample(1)],
         exemplars: exemplars.clone(),
-        histograms: Vec::new(),
+        ..TimeSeries::default()
     };
-    let native = TracedSeries {
+    let native = TimeSeries {
         labels: of("traced_seconds"),
         exemplars: vec![exemplar("c", 0.75, start_ms)],
         histograms: native(start_ms).histograms,
-        ..TracedSeries::default()
+        ..TimeSeries::default()
     };
-    let request = TracedRequest { timeseries: vec![of_samples("traced_total"), of_samples("traced_bucket"), native] };
-    let body = snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).unwrap();
+    let request = WriteRequest::of(vec![of_samples("traced_total"), of_samples("traced_bucket"), native]);
+    let body = snappy::body(&request);
     let headers =
         [("Content-Type", "application/x-protobuf"), ("Content-Encoding", "snappy"), ("X-Scope-OrgID", "traced")];
     let reply = cluster.http.post("/api/v1/write", &headers, body).await;

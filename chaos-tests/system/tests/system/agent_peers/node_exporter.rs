@@ -10,8 +10,8 @@ use trine_agent::line::Labels;
 use trine_agent::scrape::Scrapes;
 use trine_agent::status::StatusBoard;
 use trine_agent::targets::Host;
+use trine_protocol::remote_write::WriteRequest;
 use trine_test_kit::mock::reply;
-use trine_test_kit::remote::WriteRequest;
 use trine_test_kit::{Http, Mock, Program, installed, own_address, until};
 
 use super::lane::{BOUNDS, TIMEOUT, outbox};

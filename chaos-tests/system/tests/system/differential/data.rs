@@ -4,7 +4,7 @@
 //! the servers rightly differ there, is in [`super::rules`].
 use rand::Rng;
 use rand::rngs::StdRng;
-use trine_test_kit::remote::{Label, Sample, TimeSeries};
+use trine_protocol::remote_write::{Label, Sample, TimeSeries};
 
 /// How long the data is, ms.
 pub(crate) const SPAN_MS: i64 = 90 * 60_000;
@@ -110,7 +110,7 @@ fn series(name: &str, pairs: &[(&str, &str)], samples: Vec<Sample>) -> TimeSerie
     let mut labels: Vec<(&str, &str)> = [&[("__name__", name)], pairs].concat();
     labels.sort_unstable();
     let label = |(name, value): (&str, &str)| Label { name: name.to_owned(), value: value.to_owned() };
-    TimeSeries { labels: labels.into_iter().map(label).collect(), samples, histograms: Vec::new() }
+    TimeSeries { labels: labels.into_iter().map(label).collect(), samples, ..TimeSeries::default() }
 }
 
 /// When a series is there, as parts of the span; it may end with a stale marker.
@@ -263,7 +263,7 @@ pub(crate) fn slices(all: &[TimeSeries], start_ms: i64, count: i64) -> Vec<Vec<T
         let range = start_ms + n * width..start_ms + (n + 1) * width;
         let cut = |s: &TimeSeries| {
             let samples: Vec<Sample> = s.samples.iter().filter(|x| range.contains(&x.timestamp)).cloned().collect();
-            TimeSeries { labels: s.labels.clone(), samples, histograms: Vec::new() }
+            TimeSeries { labels: s.labels.clone(), samples, ..TimeSeries::default() }
         };
         all.iter().map(cut).filter(|s| !s.samples.is_empty()).collect()
     };

@@ -1,10 +1,11 @@
 //! Pushes in both of Loki's encodings.
-use prost::Message;
 use serde_json::{Value, json};
+use trine_protocol::loki_push::{EntryAdapter, PushRequest, StreamAdapter, Timestamp};
+use trine_protocol::remote_write::Label;
+use trine_protocol::snappy;
 use trine_test_kit::Http;
 
 use super::data::{Batch, Entry, Form, Pairs, Stream};
-use crate::harness::{LokiEntry, LokiLabel, LokiPush, LokiStream, LokiTime};
 
 /// Sends a batch, which must be accepted.
 pub(crate) async fn push(server: &Http, batch: &Batch) {
@@ -29,19 +30,19 @@ fn json_body(batch: &Batch) -> Vec<u8> {
 }
 
 fn protobuf_body(batch: &Batch) -> Vec<u8> {
-    let metadata = |pairs: &Pairs| pairs.iter().map(|(n, v)| LokiLabel { name: n.clone(), value: v.clone() }).collect();
-    let entry = |entry: &Entry| LokiEntry {
-        timestamp: Some(LokiTime {
-            seconds: entry.time_ns.div_euclid(1_000_000_000),
-            nanos: entry.time_ns.rem_euclid(1_000_000_000) as i32,
-        }),
+    let metadata = |pairs: &Pairs| pairs.iter().map(|(n, v)| Label { name: n.clone(), value: v.clone() }).collect();
+    let entry = |entry: &Entry| EntryAdapter {
+        timestamp: Some(Timestamp::of_ns(entry.time_ns)),
         line: entry.line.clone().into_bytes(),
         structured_metadata: metadata(&entry.metadata),
     };
     let stream = |stream: &Stream| {
         let pairs: Vec<String> = stream.labels.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
-        LokiStream { labels: format!("{{{}}}", pairs.join(", ")), entries: stream.entries.iter().map(entry).collect() }
+        StreamAdapter {
+            labels: format!("{{{}}}", pairs.join(", ")),
+            entries: stream.entries.iter().map(entry).collect(),
+        }
     };
-    let push = LokiPush { streams: batch.streams.iter().map(stream).collect() };
-    snap::raw::Encoder::new().compress_vec(&push.encode_to_vec()).expect("a small body can be compressed")
+    let push = PushRequest { streams: batch.streams.iter().map(stream).collect() };
+    snappy::body(&push)
 }

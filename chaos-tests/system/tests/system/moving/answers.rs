@@ -1,10 +1,10 @@
 //! A fixed set of queries, and digests of their answers.
 use std::collections::BTreeMap;
 
-use prost::Message;
 use serde_json::Value;
+use trine_protocol::remote_read::{LabelMatcher, Query, ReadRequest};
+use trine_protocol::snappy;
 use trine_test_kit::Http;
-use trine_test_kit::remote::{LabelMatcher, Query, ReadRequest};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::data::{HOUR_MS, HOURS, TRACES};
@@ -46,7 +46,7 @@ impl Asked<'_> {
         let query =
             Query { start_timestamp_ms: self.start_ms, end_timestamp_ms: self.start_ms + HOURS * HOUR_MS, matchers };
         let request = ReadRequest { queries: vec![query], accepted_response_types: vec![0] };
-        let body = snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).unwrap();
+        let body = snappy::body(&request);
         let reply = self.http.post("/api/v1/read", &[("x-scope-orgid", self.tenant)], body).await.success().unwrap();
         let message = snap::raw::Decoder::new().decompress_vec(&reply.body).unwrap();
         assert!(message.len() > 20, "{names} has no samples");

@@ -3,9 +3,9 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use prost::Message;
 use serde_json::Value;
-use trine_test_kit::remote::{Histogram, Label, Sample, Span, TimeSeries, WriteRequest};
+use trine_protocol::remote_write::{Histogram, Label, Sample, Span, TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 use trine_test_kit::{Cluster, Http, Program, binary, installed, now_ms, output_of, own_address, until};
 
 use super::data::{self, HOUR_MS, STALE};
@@ -49,7 +49,9 @@ fn newest(start_ms: i64) -> WriteRequest {
     let labels = |name: &str| vec![Label { name: "__name__".into(), value: name.into() }];
     let times = || (0..150).map(|n| (n, start_ms + n * 10_000 + n % 7));
     let histogram = |n: i64, time_ms, is_float: bool| match data::histogram(n % 100, time_ms, is_float) {
-        h if n == 149 => Histogram { sum: STALE, count: h.count, timestamp: time_ms, ..Histogram::default() },
+        Histogram { count_int, count_float, .. } if n == 149 => {
+            Histogram { sum: STALE, count_int, count_float, timestamp: time_ms, ..Histogram::default() }
+        }
         h if n > 120 && !is_float => {
             Histogram { negative_spans: vec![Span { offset: 1, length: 1 }], negative_deltas: vec![0], ..h }
         }
@@ -57,12 +59,12 @@ fn newest(start_ms: i64) -> WriteRequest {
     };
     let native = |name, is_float| {
         let histograms = times().map(|(n, time_ms)| histogram(n, time_ms, is_float)).collect();
-        TimeSeries { labels: labels(name), samples: Vec::new(), histograms }
+        TimeSeries { labels: labels(name), histograms, ..TimeSeries::default() }
     };
     let samples =
         times().map(|(n, timestamp)| Sample { value: if n == 149 { STALE } else { n as f64 }, timestamp }).collect();
-    let floats = TimeSeries { labels: labels("new"), samples, histograms: Vec::new() };
-    WriteRequest { timeseries: vec![floats, native("new_native", false), native("new_native_float", true)] }
+    let floats = TimeSeries { labels: labels("new"), samples, ..TimeSeries::default() };
+    WriteRequest::of(vec![floats, native("new_native", false), native("new_native_float", true)])
 }
 
 /// An answer with its numbers as floats, because the last digit of a bucket's bound is a matter of rounding.
@@ -91,7 +93,7 @@ async fn a_snapshot_gives_the_samples_of_its_prometheus() {
     let (old_ms, new_ms) = ((now_ms / HOUR_MS - 30) * HOUR_MS, now_ms - HOUR_MS);
     old_blocks(dir, old_ms);
     let (theirs, _prometheus) = start_prometheus(dir).await;
-    let body = snap::raw::Encoder::new().compress_vec(&newest(new_ms).encode_to_vec()).unwrap();
+    let body = snappy::body(&newest(new_ms));
     data::post(&theirs, "", "/api/v1/write", "application/x-protobuf", body).await;
     // Few enough that Prometheus does not rewrite the blocks: one hour of one series, which is 120 samples.
     let (from, to) = ((old_ms + HOUR_MS + HOUR_MS / 2) / 1000, (old_ms + 2 * HOUR_MS + HOUR_MS / 2) / 1000);

@@ -4,8 +4,10 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span as TraceSpan, TracesData, span};
 use prost::Message;
 use serde_json::{Value, json};
+use trine_protocol::remote_write::v2::{Exemplar, Metadata, Request, Sample, TimeSeries};
+use trine_protocol::remote_write::{Histogram, Span};
+use trine_protocol::snappy;
 use trine_test_kit::Http;
-use trine_test_kit::remote::{Count, Histogram, Span, ZeroCount};
 
 use super::scale;
 
@@ -15,69 +17,6 @@ pub(crate) const HOURS: i64 = 3;
 pub(crate) const STALE: f64 = f64::from_bits(0x7ff0_0000_0000_0002);
 pub(crate) const TRACES: u8 = 12;
 const STEP_MS: i64 = 30_000;
-
-/// `io.prometheus.write.v2.Request`.
-#[derive(Message)]
-struct Request {
-    #[prost(string, repeated, tag = "4")]
-    symbols: Vec<String>,
-    #[prost(message, repeated, tag = "5")]
-    series: Vec<Series>,
-}
-
-#[derive(Message)]
-struct Series {
-    #[prost(uint32, repeated, tag = "1")]
-    labels: Vec<u32>,
-    #[prost(message, repeated, tag = "2")]
-    samples: Vec<Sample>,
-    #[prost(message, repeated, tag = "3")]
-    histograms: Vec<Histogram>,
-    #[prost(message, repeated, tag = "4")]
-    exemplars: Vec<Exemplar>,
-    #[prost(message, optional, tag = "5")]
-    metadata: Option<Metadata>,
-}
-
-#[derive(Message)]
-struct Sample {
-    #[prost(double, optional, tag = "1")]
-    value: Option<f64>,
-    #[prost(int64, tag = "2")]
-    time_ms: i64,
-    #[prost(int64, tag = "3")]
-    start_ms: i64,
-}
-
-#[derive(Message)]
-struct Exemplar {
-    #[prost(uint32, repeated, tag = "1")]
-    labels: Vec<u32>,
-    #[prost(double, tag = "2")]
-    value: f64,
-    #[prost(int64, tag = "3")]
-    time_ms: i64,
-}
-
-#[derive(Message)]
-struct Metadata {
-    #[prost(int32, tag = "1")]
-    kind: i32,
-    #[prost(uint32, tag = "3")]
-    help: u32,
-}
-
-impl Request {
-    fn refs(&mut self, texts: &[&str]) -> Vec<u32> {
-        self.symbols.extend(texts.iter().map(|text| (*text).to_owned()));
-        (self.symbols.len() - texts.len()..self.symbols.len()).map(|number| number as u32).collect()
-    }
-
-    fn add(&mut self, labels: &[&str], series: Series) {
-        let labels = self.refs(labels);
-        self.series.push(Series { labels, ..series });
-    }
-}
 
 /// A histogram that grows with `n`. Its buckets have a gap.
 pub(crate) fn histogram(n: i64, timestamp: i64, is_float: bool) -> Histogram {
@@ -94,23 +33,25 @@ pub(crate) fn histogram(n: i64, timestamp: i64, is_float: bool) -> Histogram {
     if is_float {
         let positive_counts = counts.map(|count| count as f64 / 2.0).to_vec();
         return Histogram {
-            count: Some(Count::Float(all as f64 / 2.0)),
-            zero_count: Some(ZeroCount::Float(1.0)),
+            count_float: Some(all as f64 / 2.0),
+            zero_count_float: Some(1.0),
             positive_counts,
             ..shape
         };
     }
     let positive_deltas = vec![counts[0], counts[1] - counts[0], counts[2] - counts[1]];
-    Histogram { count: Some(Count::Int(all as u64)), zero_count: Some(ZeroCount::Int(2)), positive_deltas, ..shape }
+    Histogram { count_int: Some(all as u64), zero_count_int: Some(2), positive_deltas, ..shape }
 }
 
 /// Metrics that begin with `kept_` lose nothing in OpenMetrics.
 fn metrics(start_ms: i64) -> Request {
-    let mut request = Request { symbols: vec![String::new()], series: Vec::new() };
+    let mut request = Request::default();
     let times = || (0..HOURS * HOUR_MS / STEP_MS).map(|n| (n, start_ms + n * STEP_MS + n % 1000));
-    let floats = |value: &dyn Fn(i64) -> f64| Series {
-        samples: times().map(|(n, time_ms)| Sample { value: Some(value(n)), time_ms, start_ms: 0 }).collect(),
-        ..Series::default()
+    let floats = |value: &dyn Fn(i64) -> f64| TimeSeries {
+        samples: times()
+            .map(|(n, timestamp)| Sample { value: Some(value(n)), timestamp, start_timestamp: 0 })
+            .collect(),
+        ..TimeSeries::default()
     };
     for number in 0..40 * scale() {
         let (name, pod) = (format!("kept_load_{}", number % 8), format!("pöd \"{number}\"\\\n"));
@@ -118,20 +59,21 @@ fn metrics(start_ms: i64) -> Request {
     }
     let odd = [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -0.0, 1e-300, 1.7e308];
     request.add(&["__name__", "kept_odd", "le", "1"], floats(&|n| odd[n as usize % odd.len()]));
-    let exemplar = Exemplar { labels: request.refs(&["trace_id", "ab"]), value: 0.5, time_ms: start_ms + 7 };
-    let metadata = Some(Metadata { kind: 1, help: request.refs(&["Orders \"so far\""])[0] });
+    let exemplar = Exemplar { labels_refs: request.refs(&["trace_id", "ab"]), value: 0.5, timestamp: start_ms + 7 };
+    let metadata = Some(Metadata { kind: 1, help_ref: request.refs(&["Orders \"so far\""])[0], unit_ref: 0 });
     request.add(
         &["__name__", "kept_orders_total"],
-        Series { exemplars: vec![exemplar], metadata, ..floats(&|n| n as f64) },
+        TimeSeries { exemplars: vec![exemplar], metadata, ..floats(&|n| n as f64) },
     );
     request.add(&["__name__", "other.ended", "k8s.pod", "a"], floats(&|n| if n % 50 == 49 { STALE } else { 1.0 }));
     // Its exemplar lies in another hour than its only sample.
-    let exemplars = vec![Exemplar { labels: request.refs(&["trace_id", "cd"]), value: 2.0, time_ms: start_ms + 1 }];
-    let samples = vec![Sample { value: Some(1.0), time_ms: start_ms + HOUR_MS + 5, start_ms }];
-    request.add(&["__name__", "other_rare"], Series { samples, exemplars, ..Series::default() });
+    let exemplars =
+        vec![Exemplar { labels_refs: request.refs(&["trace_id", "cd"]), value: 2.0, timestamp: start_ms + 1 }];
+    let samples = vec![Sample { value: Some(1.0), timestamp: start_ms + HOUR_MS + 5, start_timestamp: start_ms }];
+    request.add(&["__name__", "other_rare"], TimeSeries { samples, exemplars, ..TimeSeries::default() });
     for (name, is_float) in [("other_native", false), ("other_native_float", true)] {
         let histograms = times().map(|(n, time_ms)| histogram(n, time_ms, is_float)).collect();
-        request.add(&["__name__", name], Series { histograms, ..Series::default() });
+        request.add(&["__name__", name], TimeSeries { histograms, ..TimeSeries::default() });
     }
     request
 }
@@ -189,7 +131,7 @@ pub(crate) async fn post(http: &Http, tenant: &str, path: &str, content_type: &s
 
 /// Writes the data of the [`HOURS`] from `start_ms` on.
 pub(crate) async fn write(http: &Http, tenant: &str, start_ms: i64) {
-    let body = snap::raw::Encoder::new().compress_vec(&metrics(start_ms).encode_to_vec()).unwrap();
+    let body = snappy::body(&metrics(start_ms));
     post(http, tenant, "/api/v1/write", "application/x-protobuf;proto=io.prometheus.write.v2.Request", body).await;
     post(http, tenant, "/loki/api/v1/push", "application/json", logs(start_ms).to_string().into()).await;
     for number in 1..=TRACES {

@@ -1,10 +1,10 @@
 //! Lines, spans and samples of one hour, as clients send them: in order, late, repeated, and with many at one time.
-use prost::Message;
 use rand::Rng;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
+use trine_protocol::remote_write::{Label, Sample, TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 use trine_test_kit::Http;
-use trine_test_kit::remote::{Label, Sample, TimeSeries, WriteRequest};
 
 /// Rounds that a tenant writes, with a flush behind each.
 const ROUNDS: usize = 3;
@@ -143,7 +143,7 @@ fn samples(start_ms: i64, from: i64, rng: &mut StdRng) -> Request {
         }
     }
     timeseries.retain(|series| !series.samples.is_empty());
-    let body = snap::raw::Encoder::new().compress_vec(&WriteRequest { timeseries }.encode_to_vec()).unwrap();
+    let body = snappy::body(&WriteRequest::of(timeseries));
     let headers = &[("content-type", "application/x-protobuf"), ("content-encoding", "snappy")];
     Request { path: "/api/v1/write", headers, body }
 }

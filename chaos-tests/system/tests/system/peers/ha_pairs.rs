@@ -1,18 +1,15 @@
 //! Two replicas of an agent send the same to different nodes: one is stored, and the other once it has been silent.
 
-use prost::Message;
-use trine_test_kit::remote::{Label, Sample, TimeSeries, WriteRequest};
+use trine_protocol::remote_write::{TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 use trine_test_kit::{Http, now_ms, until};
 
 use super::{TIMEOUT, settled_cluster};
 
 /// One sample of a replica; the answer's status.
 async fn send(to: &Http, replica: &str, time_ms: i64, value: f64) -> u16 {
-    let label = |name: &str, value: &str| Label { name: name.to_owned(), value: value.to_owned() };
-    let labels = vec![label("__name__", "paired"), label("__replica__", replica), label("cluster", "east")];
-    let samples = vec![Sample { value, timestamp: time_ms }];
-    let request = WriteRequest { timeseries: vec![TimeSeries { labels, samples, histograms: Vec::new() }] };
-    let body = snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).expect("a small message");
+    let labels = [("__name__", "paired"), ("__replica__", replica), ("cluster", "east")];
+    let body = snappy::body(&WriteRequest::of(vec![TimeSeries::of(&labels, value, time_ms)]));
     let headers = [("Content-Type", "application/x-protobuf"), ("Content-Encoding", "snappy")];
     to.post("/api/v1/push", &headers, body).await.status
 }

@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use prost::Message;
 use serde_json::{Value, json};
-use trine_test_kit::remote::{Label, Sample, TimeSeries, WriteRequest};
+use trine_protocol::remote_write::{TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 use trine_test_kit::{now_ms, now_ns, output_of, until};
 
 use super::{TIMEOUT, last, set, settled_cluster, spread_timeout, trine};
@@ -89,14 +89,8 @@ async fn a_rate_holds_over_all_nodes_and_no_line_is_lost() {
 
 /// One sample of each series `up{n="…"}`.
 fn samples(series: impl Iterator<Item = usize>) -> Vec<u8> {
-    let label = |name: &str, value: String| Label { name: name.to_owned(), value };
-    let one = |n: usize| TimeSeries {
-        labels: vec![label("__name__", "up".to_owned()), label("n", n.to_string())],
-        samples: vec![Sample { value: 1.0, timestamp: now_ms() }],
-        ..TimeSeries::default()
-    };
-    let request = WriteRequest { timeseries: series.map(one).collect() };
-    snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).expect("a small message")
+    let one = |n: usize| TimeSeries::of(&[("__name__", "up"), ("n", &n.to_string())], 1.0, now_ms());
+    snappy::body(&WriteRequest::of(series.map(one).collect()))
 }
 
 #[tokio::test]

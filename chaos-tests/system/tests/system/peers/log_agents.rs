@@ -2,11 +2,11 @@
 //! and habits. Every line must come back once, with its time, its labels and its metadata.
 use std::io::Write;
 
-use prost::Message;
 use serde_json::{Value, json};
+use trine_protocol::loki_push::{EntryAdapter, PushRequest, StreamAdapter, Timestamp};
+use trine_protocol::remote_write::Label;
+use trine_protocol::snappy;
 use trine_test_kit::{Cluster, Http, now_ns};
-
-use crate::harness::{LokiEntry, LokiLabel, LokiPush, LokiStream, LokiTime};
 
 const PUSH: &str = "/loki/api/v1/push";
 const PROTOBUF: Header = ("Content-Type", "application/x-protobuf");
@@ -54,18 +54,19 @@ fn stored(time_ns: i64, line: &str, labels: &Value, level: &str, mut metadata: V
     json!([time_ns.to_string(), line, labels, metadata])
 }
 
-fn entry(time_ns: i64, line: &str, metadata: &[(&str, &str)]) -> LokiEntry {
-    let pair = |(name, value): &(&str, &str)| LokiLabel { name: (*name).into(), value: (*value).into() };
-    LokiEntry {
-        timestamp: Some(LokiTime { seconds: time_ns / SECOND_NS, nanos: (time_ns % SECOND_NS) as i32 }),
+fn entry(time_ns: i64, line: &str, metadata: &[(&str, &str)]) -> EntryAdapter {
+    let pair = |(name, value): &(&str, &str)| Label { name: (*name).into(), value: (*value).into() };
+    EntryAdapter {
+        timestamp: Some(Timestamp::of_ns(time_ns)),
         line: line.into(),
         structured_metadata: metadata.iter().map(pair).collect(),
     }
 }
 
-fn protobuf(streams: Vec<(&str, Vec<LokiEntry>)>) -> Vec<u8> {
-    let streams = streams.into_iter().map(|(labels, entries)| LokiStream { labels: labels.into(), entries }).collect();
-    snap::raw::Encoder::new().compress_vec(&LokiPush { streams }.encode_to_vec()).unwrap()
+fn protobuf(streams: Vec<(&str, Vec<EntryAdapter>)>) -> Vec<u8> {
+    let streams =
+        streams.into_iter().map(|(labels, entries)| StreamAdapter { labels: labels.into(), entries }).collect();
+    snappy::body(&PushRequest { streams })
 }
 
 fn gzip(body: &str) -> Vec<u8> {

@@ -2,12 +2,12 @@
 //! head and again from blocks; and LogQL over them counts what a plain loop over the files counts.
 use std::collections::BTreeMap;
 
-use prost::Message;
 use serde_json::{Value, json};
+use trine_protocol::loki_push::{EntryAdapter, PushRequest, StreamAdapter, Timestamp};
+use trine_protocol::snappy;
 use trine_test_kit::{Http, now_ns};
 
 use super::protocol_cluster;
-use crate::harness::{LokiEntry, LokiLabel, LokiPush, LokiStream, LokiTime};
 
 /// Lines in one answer; the contract's largest.
 const PAGE: usize = 5000;
@@ -79,17 +79,13 @@ async fn push(node: &Http, labels: &BTreeMap<&str, &str>, entries: &[(i64, &str)
 
 fn protobuf<'a>(labels: &BTreeMap<&str, &str>, entries: impl Iterator<Item = (i64, &'a [u8])>) -> Vec<u8> {
     let pairs: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
-    let entry = |(time, line): (i64, &[u8])| {
-        let (seconds, nanos) = (time.div_euclid(1_000_000_000), time.rem_euclid(1_000_000_000) as i32);
-        LokiEntry {
-            timestamp: Some(LokiTime { seconds, nanos }),
-            line: line.to_vec(),
-            structured_metadata: Vec::<LokiLabel>::new(),
-        }
+    let entry = |(time, line): (i64, &[u8])| EntryAdapter {
+        timestamp: Some(Timestamp::of_ns(time)),
+        line: line.to_vec(),
+        structured_metadata: Vec::new(),
     };
-    let stream = LokiStream { labels: format!("{{{}}}", pairs.join(", ")), entries: entries.map(entry).collect() };
-    let message = LokiPush { streams: vec![stream] }.encode_to_vec();
-    snap::raw::Encoder::new().compress_vec(&message).expect("a short message can be compressed")
+    let stream = StreamAdapter { labels: format!("{{{}}}", pairs.join(", ")), entries: entries.map(entry).collect() };
+    snappy::body(&PushRequest { streams: vec![stream] })
 }
 
 #[tokio::test]

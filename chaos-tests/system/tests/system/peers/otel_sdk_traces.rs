@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use opentelemetry_proto::tonic::trace::v1::TracesData;
 use prost::Message;
 use serde_json::{Value, json};
-use trine_test_kit::remote::{Count, LabelMatcher, Query, ReadRequest, ReadResponse};
+use trine_protocol::remote_read::{LabelMatcher, Query, ReadRequest, ReadResponse};
+use trine_protocol::snappy;
 use trine_test_kit::{Cluster, Http, now_ms, now_ns, output_of, own_address};
 
 use super::{SCRIPTS, client, protocol_cluster};
@@ -193,12 +194,12 @@ async fn exponential_histogram_comes_back(node: &Http, protocol: &str) {
         vec![matcher("__name__", "sdk_sizes_bytes".to_owned()), matcher("job", format!("tests/sdk-{protocol}"))];
     let query = Query { start_timestamp_ms: now_ms() - 600_000, end_timestamp_ms: now_ms(), matchers };
     let request = ReadRequest { queries: vec![query], accepted_response_types: Vec::new() };
-    let body = snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).expect("a small message");
+    let body = snappy::body(&request);
     let reply = node.post("/api/v1/read", &[("Content-Encoding", "snappy")], body).await;
     let message = snap::raw::Decoder::new().decompress_vec(&reply.body).expect("a snappy block");
     let found = ReadResponse::decode(&message[..]).expect("a message").results.remove(0).timeseries;
     let histogram = &found[0].histograms[0];
-    assert_eq!((found.len(), histogram.count, histogram.sum), (1, Some(Count::Int(4)), 1006.0));
+    assert_eq!((found.len(), histogram.count_int, histogram.sum), (1, Some(4), 1006.0));
     let counts = histogram.positive_deltas.iter().scan(0, |count, delta| {
         *count += delta;
         Some(*count)

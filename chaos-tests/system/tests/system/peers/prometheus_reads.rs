@@ -5,10 +5,9 @@ use std::path::Path;
 
 use prost::Message;
 use serde_json::Value;
-use trine_test_kit::remote::{
-    Chunk, ChunkedReadResponse, Count, Histogram, Label, LabelMatcher, Query, ReadRequest, ReadResponse, Sample, Span,
-    TimeSeries, WriteRequest, ZeroCount,
-};
+use trine_protocol::remote_read::{Chunk, ChunkedReadResponse, LabelMatcher, Query, ReadRequest, ReadResponse};
+use trine_protocol::remote_write::{Histogram, Label, Sample, Span, TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 use trine_test_kit::{Http, Program, now_ms, own_address, until};
 
 use super::{TIMEOUT, last, prometheus, protocol_cluster};
@@ -26,36 +25,35 @@ fn labels(pairs: &[(&str, &str)]) -> Vec<Label> {
 fn floats(name: &str, kind: &str, start_ms: i64, value: impl Fn(i64) -> f64) -> TimeSeries {
     let sample = |i| Sample { value: value(i), timestamp: start_ms + STEP_MS * i };
     let labels = labels(&[("__name__", name), ("job", "probe"), ("kind", kind)]);
-    TimeSeries { labels, samples: (0..SAMPLES).map(sample).collect(), histograms: Vec::new() }
+    TimeSeries { labels, samples: (0..SAMPLES).map(sample).collect(), ..TimeSeries::default() }
 }
 
 /// A counter of integers whose buckets all grow.
 fn int_histogram(i: i64, timestamp: i64) -> Histogram {
     let (a, b, c) = (3 * i + 1, 5 * i * i + 2, 7);
     Histogram {
-        count: Some(Count::Int((a + b + c + i + 2 * i) as u64)),
+        count_int: Some((a + b + c + i + 2 * i) as u64),
         sum: 0.25 * i as f64,
         schema: 3,
         zero_threshold: 2f64.powi(-128),
-        zero_count: Some(ZeroCount::Int(i as u64)),
+        zero_count_int: Some(i as u64),
         negative_spans: vec![Span { offset: -4, length: 1 }],
         negative_deltas: vec![2 * i],
         positive_spans: vec![Span { offset: -2, length: 2 }, Span { offset: 3, length: 1 }],
         positive_deltas: vec![a, b - a, c - b],
-        positive_counts: Vec::new(),
         timestamp,
-        custom_values: Vec::new(),
+        ..Histogram::default()
     }
 }
 
 fn float_histogram(i: i64, timestamp: i64) -> Histogram {
     let counts = vec![0.5 * i as f64, 1.0 + i as f64];
     Histogram {
-        count: Some(Count::Float(counts.iter().sum::<f64>() + 0.1)),
+        count_float: Some(counts.iter().sum::<f64>() + 0.1),
         sum: 1e9 / (1.0 + i as f64),
         schema: -1,
         zero_threshold: 0.001,
-        zero_count: Some(ZeroCount::Float(0.1)),
+        zero_count_float: Some(0.1),
         positive_spans: vec![Span { offset: 0, length: 2 }],
         positive_counts: counts,
         timestamp,
@@ -67,24 +65,22 @@ fn histograms(name: &str, start_ms: i64, of: fn(i64, i64) -> Histogram) -> TimeS
     let labels = labels(&[("__name__", name), ("job", "probe")]);
     TimeSeries {
         labels,
-        samples: Vec::new(),
         histograms: (0..SAMPLES).map(|i| of(i, start_ms + STEP_MS * i)).collect(),
+        ..TimeSeries::default()
     }
 }
 
 fn written(start_ms: i64) -> WriteRequest {
     let random = |i: i64| ((i * 7919 + 13) % 1000) as f64 / 7.0;
     let odd = [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -0.0, 1e-300];
-    WriteRequest {
-        timeseries: vec![
-            floats("probe", "counter", start_ms, |i| (i * i) as f64),
-            floats("probe", "constant", start_ms, |_| 42.0),
-            floats("probe", "random", start_ms, random),
-            floats("probe", "odd", start_ms + 7, |i| odd[i as usize % odd.len()]),
-            histograms("probe_hist", start_ms, int_histogram),
-            histograms("probe_hist_float", start_ms, float_histogram),
-        ],
-    }
+    WriteRequest::of(vec![
+        floats("probe", "counter", start_ms, |i| (i * i) as f64),
+        floats("probe", "constant", start_ms, |_| 42.0),
+        floats("probe", "random", start_ms, random),
+        floats("probe", "odd", start_ms + 7, |i| odd[i as usize % odd.len()]),
+        histograms("probe_hist", start_ms, int_histogram),
+        histograms("probe_hist_float", start_ms, float_histogram),
+    ])
 }
 
 /// When samples of the last minutes begin, so that no even hour lies between them: there Prometheus begins new chunks.
@@ -104,16 +100,12 @@ fn start_prometheus(dir: &Path, config: &str) -> (Http, Program) {
 
 const PROTOBUF: [(&str, &str); 2] = [("Content-Type", "application/x-protobuf"), ("Content-Encoding", "snappy")];
 
-fn block(message: &impl Message) -> Vec<u8> {
-    snap::raw::Encoder::new().compress_vec(&message.encode_to_vec()).expect("a small message can be compressed")
-}
-
 async fn read(of: &Http, start_ms: i64, accepted: &[i32]) -> Vec<u8> {
     let matcher = LabelMatcher { kind: 2, name: "__name__".to_owned(), value: "probe.*".to_owned() };
     let (end, matchers) = (start_ms + STEP_MS * (SAMPLES + 1), vec![matcher]);
     let query = Query { start_timestamp_ms: start_ms, end_timestamp_ms: end, matchers };
     let request = ReadRequest { queries: vec![query], accepted_response_types: accepted.to_vec() };
-    let reply = of.post("/api/v1/read", &PROTOBUF, block(&request)).await;
+    let reply = of.post("/api/v1/read", &PROTOBUF, snappy::body(&request)).await;
     assert_eq!(reply.status, 200, "{}", reply.text());
     reply.body
 }
@@ -146,7 +138,7 @@ async fn reads_are_answered_as_prometheus_answers_them() {
     let (theirs, _prometheus) = start_prometheus(cluster.dir(), "global: {}\n");
     until("Prometheus", TIMEOUT, || async { theirs.try_get("/-/ready", &[]).await?.success().map(drop) }).await;
     let start_ms = between_even_hours_ms();
-    let request = block(&written(start_ms));
+    let request = snappy::body(&written(start_ms));
     for of in [&cluster.http, &theirs] {
         let reply = of.post("/api/v1/write", &PROTOBUF, request.clone()).await;
         assert_eq!(reply.status, 204, "{}", reply.text());
@@ -214,7 +206,7 @@ async fn statistics_agree(ours: &Http, theirs: &Http) {
 async fn prometheus_reads_and_federates_a_node() {
     let cluster = protocol_cluster(&[]).await;
     let start_ms = now_ms() / 1000 * 1000 - STEP_MS * SAMPLES;
-    let reply = cluster.http.post("/api/v1/write", &PROTOBUF, block(&written(start_ms))).await;
+    let reply = cluster.http.post("/api/v1/write", &PROTOBUF, snappy::body(&written(start_ms))).await;
     assert_eq!(reply.status, 204, "{}", reply.text());
     let from = last(&cluster);
     let target = from.address;

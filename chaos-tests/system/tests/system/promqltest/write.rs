@@ -1,98 +1,24 @@
-//! Remote write 2.0, written down here on its own so that a mistake in ours is not repeated by its test.
-use prost::Message;
+//! The series of a script as a request of remote write 2.0.
 use trine_conformance::promql::load::Series;
+use trine_protocol::remote_write::v2::{Request, Sample, TimeSeries};
+use trine_protocol::remote_write::{Histogram as WireHistogram, Span};
+use trine_protocol::snappy;
 use trine_query::promql::histogram::{Buckets, Histogram};
-
-/// `io.prometheus.write.v2.Request`.
-#[derive(Clone, PartialEq, Message)]
-struct Request {
-    #[prost(string, repeated, tag = "4")]
-    symbols: Vec<String>,
-    #[prost(message, repeated, tag = "5")]
-    timeseries: Vec<TimeSeries>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct TimeSeries {
-    #[prost(uint32, repeated, tag = "1")]
-    labels_refs: Vec<u32>,
-    #[prost(message, repeated, tag = "2")]
-    samples: Vec<Sample>,
-    #[prost(message, repeated, tag = "3")]
-    histograms: Vec<WireHistogram>,
-}
-
-#[derive(Clone, Copy, PartialEq, Message)]
-struct Sample {
-    #[prost(double, tag = "1")]
-    value: f64,
-    #[prost(int64, tag = "2")]
-    timestamp: i64,
-    #[prost(int64, tag = "3")]
-    start_timestamp: i64,
-}
-
-/// A histogram with float counts.
-#[derive(Clone, PartialEq, Message)]
-struct WireHistogram {
-    #[prost(double, optional, tag = "2")]
-    count_float: Option<f64>,
-    #[prost(double, tag = "3")]
-    sum: f64,
-    #[prost(sint32, tag = "4")]
-    schema: i32,
-    #[prost(double, tag = "5")]
-    zero_threshold: f64,
-    #[prost(double, optional, tag = "7")]
-    zero_count_float: Option<f64>,
-    #[prost(message, repeated, tag = "8")]
-    negative_spans: Vec<Span>,
-    #[prost(double, repeated, tag = "10")]
-    negative_counts: Vec<f64>,
-    #[prost(message, repeated, tag = "11")]
-    positive_spans: Vec<Span>,
-    #[prost(double, repeated, tag = "13")]
-    positive_counts: Vec<f64>,
-    #[prost(int32, tag = "14")]
-    reset_hint: i32,
-    #[prost(int64, tag = "15")]
-    timestamp: i64,
-    #[prost(double, repeated, tag = "16")]
-    custom_values: Vec<f64>,
-    #[prost(int64, tag = "17")]
-    start_timestamp: i64,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
-struct Span {
-    #[prost(sint32, tag = "1")]
-    offset: i32,
-    #[prost(uint32, tag = "2")]
-    length: u32,
-}
 
 /// The body of a request with these series.
 pub(crate) fn encode(all: &[Series]) -> Vec<u8> {
-    let mut request = Request { symbols: vec![String::new()], timeseries: Vec::new() };
+    let mut request = Request::default();
     for s in all {
-        let mut labels_refs = Vec::new();
-        for text in s.labels.iter().flat_map(|(name, value)| [name, value]) {
-            labels_refs.push(request.symbols.len() as u32);
-            request.symbols.push(text.to_owned());
-        }
-        let sample = |(timestamp, value, start_timestamp): &(i64, f64, i64)| Sample {
-            value: *value,
-            timestamp: *timestamp,
-            start_timestamp: *start_timestamp,
-        };
+        let labels: Vec<&str> = s.labels.iter().flat_map(|(name, value)| [name, value]).collect();
+        let sample = |&(timestamp, value, start_timestamp)| Sample { value: Some(value), timestamp, start_timestamp };
         let samples: Vec<Sample> = s.floats.iter().map(sample).collect();
         let histograms: Vec<WireHistogram> =
             s.histograms.iter().map(|(t, h, start)| histogram(h, *t, *start)).collect();
         if !(samples.is_empty() && histograms.is_empty()) {
-            request.timeseries.push(TimeSeries { labels_refs, samples, histograms });
+            request.add(&labels, TimeSeries { samples, histograms, ..TimeSeries::default() });
         }
     }
-    snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).expect("a short message can be compressed")
+    snappy::body(&request)
 }
 
 fn histogram(h: &Histogram, timestamp: i64, start_timestamp: i64) -> WireHistogram {
@@ -110,6 +36,7 @@ fn histogram(h: &Histogram, timestamp: i64, start_timestamp: i64) -> WireHistogr
         timestamp,
         custom_values: h.bounds().to_vec(),
         start_timestamp,
+        ..WireHistogram::default()
     }
 }
 

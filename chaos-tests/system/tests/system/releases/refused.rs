@@ -1,6 +1,6 @@
 //! Requests that the metadata refuses. The reason travels between nodes, which may be of different releases.
-use prost::Message;
-use trine_test_kit::remote::{Label, Sample, TimeSeries, WriteRequest};
+use trine_protocol::remote_write::{TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 use trine_test_kit::{Http, Pairs, now_ms};
 
 use super::kept::Nodes;
@@ -47,10 +47,7 @@ async fn claim(http: &Http, pair: &str, replica: &str) -> u16 {
 
 /// Writes a sample of now by remote write, and returns the status.
 pub(super) async fn write_sample(http: &Http, headers: &Pairs<'_>, labels: &Pairs<'_>) -> u16 {
-    let labels = labels.iter().map(|&(name, value)| Label { name: name.to_owned(), value: value.to_owned() }).collect();
-    let samples = vec![Sample { value: 1.0, timestamp: now_ms() }];
-    let request = WriteRequest { timeseries: vec![TimeSeries { labels, samples, histograms: Vec::new() }] };
-    let body = snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).unwrap();
+    let body = snappy::body(&WriteRequest::of(vec![TimeSeries::of(labels, 1.0, now_ms())]));
     let headers = [&[("Content-Type", "application/x-protobuf"), ("Content-Encoding", "snappy")], headers].concat();
     http.post("/api/v1/push", &headers, body).await.status
 }

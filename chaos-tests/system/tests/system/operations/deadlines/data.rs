@@ -10,17 +10,14 @@ use opentelemetry_proto::tonic::metrics::v1::{
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prost::Message;
 use serde_json::Value;
-use trine_test_kit::remote::{Label, Sample, TimeSeries, WriteRequest};
+use trine_protocol::loki_push::{EntryAdapter, PushRequest, StreamAdapter, Timestamp};
+use trine_protocol::remote_write::{Label, Sample, TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 use trine_test_kit::{Cluster, Http, until};
 
 use super::TIMEOUT;
-use crate::harness::{LokiEntry, LokiPush, LokiStream, LokiTime};
 
 pub(super) const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
-
-pub(super) fn snappy(message: &[u8]) -> Vec<u8> {
-    snap::raw::Encoder::new().compress_vec(message).unwrap()
-}
 
 /// Remote write for the metric `m`, with more labels.
 pub(super) fn samples(count: u8, times_ms: &[i64], more: &[(&str, &str)]) -> Vec<u8> {
@@ -28,21 +25,21 @@ pub(super) fn samples(count: u8, times_ms: &[i64], more: &[(&str, &str)]) -> Vec
     let series = |n: u8| TimeSeries {
         labels: [("__name__", "m")].iter().chain(more).chain(&[("n", &*n.to_string())]).map(label).collect(),
         samples: times_ms.iter().map(|ms| Sample { value: 1.0, timestamp: *ms }).collect(),
-        histograms: Vec::new(),
+        ..TimeSeries::default()
     };
-    snappy(&WriteRequest { timeseries: (0..count).map(series).collect() }.encode_to_vec())
+    snappy::body(&WriteRequest::of((0..count).map(series).collect()))
 }
 
 /// Loki's push for `{app="a"}`, not compressed.
 pub(super) fn lines(count: u8, times_ms: &[i64]) -> Vec<u8> {
-    let entry = |ms: &i64| LokiEntry {
-        timestamp: Some(LokiTime { seconds: ms / 1000, nanos: (ms % 1000) as i32 * 1_000_000 }),
+    let entry = |ms: &i64| EntryAdapter {
+        timestamp: Some(Timestamp::of_ns(ms * 1_000_000)),
         line: b"same".to_vec(),
         structured_metadata: Vec::new(),
     };
     let stream =
-        |n| LokiStream { labels: format!(r#"{{app="a",n="{n}"}}"#), entries: times_ms.iter().map(entry).collect() };
-    LokiPush { streams: (0..count).map(stream).collect() }.encode_to_vec()
+        |n| StreamAdapter { labels: format!(r#"{{app="a",n="{n}"}}"#), entries: times_ms.iter().map(entry).collect() };
+    PushRequest { streams: (0..count).map(stream).collect() }.encode_to_vec()
 }
 
 pub(super) fn spans(count: u8, times_ms: &[i64]) -> Vec<u8> {

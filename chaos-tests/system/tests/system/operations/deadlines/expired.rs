@@ -5,6 +5,7 @@ use std::io::Write;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message;
 use serde_json::json;
+use trine_protocol::snappy;
 use trine_test_kit::{Cluster, Http, Reply, binary, now_ms, until};
 
 use super::TIMEOUT;
@@ -17,7 +18,7 @@ const HOUR_MS: i64 = 3_600_000;
 async fn write(http: &Http, times_ms: &[i64]) -> [Reply; 3] {
     [
         http.post("/api/v1/write", &[PROTOBUF], data::samples(1, times_ms, &[])).await,
-        http.post("/loki/api/v1/push", &[PROTOBUF], data::snappy(&data::lines(1, times_ms))).await,
+        http.post("/loki/api/v1/push", &[PROTOBUF], snappy::block(&data::lines(1, times_ms))).await,
         http.post("/v1/traces", &[PROTOBUF], data::spans(1, times_ms)).await,
     ]
 }
@@ -122,7 +123,7 @@ async fn nodes_of_two_releases_refuse_expired_data_alike() {
     old_data_is_refused(&cluster).await;
     // Both releases recognise the retry of lines without a time.
     for node in &cluster.nodes {
-        let lines = data::snappy(&data::lines(24, &[0]));
+        let lines = snappy::block(&data::lines(24, &[0]));
         node.http.post("/loki/api/v1/push", &[PROTOBUF], lines).await.success().unwrap();
     }
     assert_eq!(data::count_lines(&cluster.http, r#"{app="a"}"#).await, 3 + 24);

@@ -9,7 +9,8 @@ use reqwest::{Client, Method};
 use serde_json::json;
 use tonic::Code;
 use tonic_prost::ProstCodec;
-use trine_test_kit::remote::{LabelMatcher, Query, ReadRequest};
+use trine_protocol::remote_read::{LabelMatcher, Query, ReadRequest};
+use trine_protocol::snappy;
 use trine_test_kit::{Cluster, now_ms, now_ns};
 
 use super::data::{self, PROTOBUF};
@@ -199,7 +200,7 @@ impl Route {
             "/api/v1/write" => data::samples(KEYS, &times, &[]),
             // A new pair of agents needs an election by the metadata.
             "/api/v1/push" => data::samples(KEYS, &times, &[("__replica__", "a"), ("cluster", &times[0].to_string())]),
-            "/loki/api/v1/push" | "/api/prom/push" => data::snappy(&data::lines(KEYS, &times)),
+            "/loki/api/v1/push" | "/api/prom/push" => snappy::block(&data::lines(KEYS, &times)),
             "/logproto.Pusher/Push" => data::lines(KEYS, &times),
             "/api/v2/spans" => {
                 let spans = json!([{"traceId": "00000000000000a1", "id": "00000000000000a1", "name": "work"}]);
@@ -223,7 +224,7 @@ impl Route {
                 let matchers = vec![LabelMatcher { kind: 0, name: "__name__".into(), value: "m".into() }];
                 let queries = vec![Query { start_timestamp_ms: 0, end_timestamp_ms: now_ms(), matchers }];
                 let request = ReadRequest { queries, accepted_response_types: Vec::new() };
-                return Some((PROTOBUF.1, data::snappy(&request.encode_to_vec())));
+                return Some((PROTOBUF.1, snappy::block(&request.encode_to_vec())));
             }
             _ if self.ends(&["/rules/x"]) => return Some(("application/yaml", GROUP.into())),
             "rules/backtest" => json!({"groups": [{"name": "x", "rules": [{"alert": "A", "expr": "m"}]}]}),

@@ -5,8 +5,8 @@ use std::path::Path;
 use prost::Message;
 use serde_json::{Value, json};
 use trine_agent::line::Labels;
+use trine_protocol::remote_write::WriteRequest;
 use trine_test_kit::mock::reply;
-use trine_test_kit::remote::WriteRequest;
 use trine_test_kit::{ApiServer, Mock, Program};
 
 use super::{NODE, NODE_IP, POD_IP, TOKEN_FILE, eventually, labels, pod};

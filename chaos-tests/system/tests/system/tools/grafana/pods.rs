@@ -1,7 +1,7 @@
 //! Links between pod logs with Promtail's labels, scraped metrics, and traces of an SDK.
-use prost::Message;
 use serde_json::{Value as Json, json};
-use trine_test_kit::remote::{Label, Sample, TimeSeries, WriteRequest};
+use trine_protocol::remote_write::{Label, Sample, TimeSeries, WriteRequest};
+use trine_protocol::snappy;
 use trine_test_kit::{Cluster, now_ms};
 
 use super::{FILES, read, source};
@@ -41,10 +41,10 @@ async fn send(node: &Cluster) {
     let series = |name: &str| TimeSeries {
         labels: [("__name__", name), ("job", "shop/cart"), ("pod", POD)].map(label).to_vec(),
         samples: (0..4).map(|n| Sample { value: n as f64, timestamp: time_ms + n * 15_000 }).collect(),
-        histograms: Vec::new(),
+        ..TimeSeries::default()
     };
     let timeseries = vec![series("process_resident_memory_bytes"), series("process_cpu_seconds_total")];
-    let body = snap::raw::Encoder::new().compress_vec(&WriteRequest { timeseries }.encode_to_vec()).unwrap();
+    let body = snappy::body(&WriteRequest::of(timeseries));
     post(node, "/api/v1/write", "application/x-protobuf", body).await;
 
     let exemplar = json!({"timeUnixNano": ns(30), "asDouble": 0.03, "traceId": TRACE, "spanId": &TRACE[..16]});
