@@ -2,6 +2,7 @@
 pub mod admin;
 pub mod audit;
 pub mod backtest;
+pub mod chunk;
 pub mod credentials;
 pub mod headers;
 pub mod links;

@@ -80,7 +80,7 @@ fn traceql_field(text: &str) {
 
 /// A frame of the stream that an export reads, or by the first byte one kind of the chunks in it.
 fn remote_read_chunks(bytes: &[u8]) {
-    use trine_query::promql::chunk::{Split, decode, histogram, split};
+    use trine_protocol::chunk::{Split, decode, histogram, split};
     let Some((kind, bytes)) = bytes.split_first() else { return };
     let mut samples_count = 0usize;
     let ended = match kind % 4 {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message;
 use reqwest::Method;
 use serde_json::Value as Json;
+use trine_protocol::chunk::{Split, split};
 use trine_protocol::remote_read::{ChunkedReadResponse, LabelMatcher, Query, ReadRequest};
-use trine_query::promql::chunk::{Split, split};
 use trine_store::index::{MatchOp, Matcher};
 
 use super::Range;

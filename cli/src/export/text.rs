@@ -2,8 +2,8 @@
 use std::fmt::Write as _;
 use std::io::{self, ErrorKind, Write};
 
+use trine_protocol::chunk::{self, histogram};
 use trine_protocol::remote_read::Chunk;
-use trine_query::promql::chunk::{self, histogram};
 
 use super::classic;
 use super::exemplar::{Exemplar, Pending};

@@ -17,7 +17,7 @@ use std::io::Read;
 use std::path::Path;
 
 use serde::Deserialize;
-use trine_query::promql::chunk;
+use trine_protocol::chunk;
 
 use self::chunks::{Chunks, Encoding};
 use self::fault::Fault;

@@ -1,5 +1,6 @@
 //! A series' records cut into chunks.
-use trine_query::promql::{SeriesRecords, chunk};
+use trine_protocol::chunk;
+use trine_query::promql::SeriesRecords;
 use trine_store::part::SampleKind;
 
 use super::histogram_chunk;

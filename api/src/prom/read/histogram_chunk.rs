@@ -3,7 +3,7 @@
 //!
 //! A chunk has one layout of buckets. A reader takes for granted that no counter was reset within a chunk, so one ends
 //! wherever a count falls.
-use trine_query::promql::chunk::{BitWriter, XorWriter};
+use trine_protocol::chunk::{BitWriter, XorWriter};
 
 use crate::decode::histogram::{Histogram, ResetHint, Side};
 
@@ -176,7 +176,7 @@ fn put_floats(out: &mut BitWriter, histograms: &[Histogram]) {
 
 #[cfg(test)]
 mod tests {
-    use trine_query::promql::chunk::histogram::{self as reader, Native};
+    use trine_protocol::chunk::histogram::{self as reader, Native};
 
     use super::*;
 

@@ -133,7 +133,7 @@ fn buckets_in(spans: &[SpanMessage]) -> Result<usize, Fault> {
 
 #[cfg(test)]
 mod tests {
-    use trine_query::promql::chunk::{BitWriter, XorWriter};
+    use trine_protocol::chunk::{BitWriter, XorWriter};
 
     use super::super::super::mutation::mutations;
     use super::*;

@@ -1,7 +1,7 @@
 //! Blocks that the tests write by themselves, whole and damaged. The tests of the program read those of a real Prometheus.
 use std::path::Path;
 
-use trine_query::promql::chunk;
+use trine_protocol::chunk;
 use trine_store::codec::{put_bytes, put_ivarint, put_uvarint};
 
 use super::super::mutation::{mutations, of_path};

@@ -2,7 +2,7 @@
 //!
 //! A chunk has one layout of buckets; of each sample there are the counts alone.
 use super::bits::{Bits, Damaged, Xor};
-use crate::promql::histogram;
+use trine_query::promql::histogram;
 
 /// Schema of histograms with bounds of their own.
 pub const CUSTOM: i64 = histogram::CUSTOM as i64;
