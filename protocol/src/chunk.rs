@@ -1,35 +1,41 @@
-//! Prometheus' chunks, as a server of remote read streams them, and the frames around them. Here is the XOR chunk, of float
-//! samples; [`histogram`] reads those of native histograms. Layout: `tsdb/docs/format/chunks.md` of Prometheus.
+//! Prometheus' chunks, as its blocks hold them and remote read streams them. Here is the XOR chunk, of float samples;
+//! [`histogram`] has those of native histograms. Layout: `tsdb/docs/format/chunks.md` of Prometheus.
 mod bits;
+mod column;
 mod frame;
 pub mod histogram;
 mod write;
 
 pub use bits::Damaged;
-pub use frame::{Split, split};
-pub use write::{BitWriter, XorWriter};
+pub use frame::{Split, put_frame, split};
 
-use bits::{Bits, Xor};
+use bits::Bits;
+use column::Column;
+use write::BitWriter;
+
+/// The kinds of chunks, with their numbers in blocks and in remote read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Encoding {
+    Xor = 1,
+    Histogram = 2,
+    FloatHistogram = 3,
+}
 
 /// Encodes samples, at least one and at most 65,535, times rising.
 pub fn encode(times_ms: &[i64], values: &[f64]) -> Vec<u8> {
     debug_assert!(!times_ms.is_empty() && times_ms.len() == values.len() && times_ms.len() <= usize::from(u16::MAX));
     let mut out = BitWriter::after((times_ms.len() as u16).to_be_bytes().to_vec());
-    let mut value = XorWriter::new(0.0);
+    let mut value = Column::default();
     let (mut last, mut delta) = (0i64, 0i64);
     for (at, (time_ms, v)) in times_ms.iter().zip(values).enumerate() {
         let next = time_ms.wrapping_sub(last);
         match at {
-            0 => {
-                out.put_varint(*time_ms);
-                out.put_float(*v);
-                value = XorWriter::new(*v);
-            }
+            0 => out.put_varint(*time_ms),
             1 => out.put_uvarint(next as u64),
             _ => out.put_change(next.wrapping_sub(delta)),
         }
+        value.put_float(&mut out, *v);
         if at > 0 {
-            value.put(&mut out, *v);
             delta = next;
         }
         last = *time_ms;
@@ -42,21 +48,15 @@ pub fn decode(bytes: &[u8], mut see: impl FnMut(i64, f64)) -> Result<(), Damaged
     let mut r = Bits::of(bytes);
     let count = r.take(16)?;
     let (mut time_ms, mut delta) = (0i64, 0i64);
-    let mut value = Xor::default();
+    let mut value = Column::default();
     for n in 0..count {
         match n {
-            0 => {
-                time_ms = r.varint_signed()?;
-                value = Xor::first(&mut r)?;
-            }
+            0 => time_ms = r.varint_signed()?,
             1 => delta = r.varint()? as i64,
             _ => delta = delta.wrapping_add(r.change()?),
         }
-        if n > 0 {
-            time_ms = time_ms.wrapping_add(delta);
-            value.next(&mut r)?;
-        }
-        see(time_ms, value.value());
+        time_ms = time_ms.wrapping_add(delta);
+        see(time_ms, value.float(&mut r)?);
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ pub struct PushRequest {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct StreamAdapter {
-    /// As a selector: `{a="b", c="d"}`.
+    /// A selector: `{a="b", c="d"}`.
     #[prost(string, tag = "1")]
     pub labels: String,
     #[prost(message, repeated, tag = "2")]

@@ -1,7 +1,5 @@
 //! Remote read: samples as they are stored, as one message or as a stream of Prometheus' own chunks.
 mod chunks;
-mod crc32c;
-mod histogram_chunk;
 pub(crate) mod request;
 mod samples;
 mod stream;

@@ -14,10 +14,8 @@ use crate::error::{Error, io as io_error};
 
 /// What ends a series.
 const STALE_NAN_BITS: u64 = 0x7ff0_0000_0000_0002;
-/// Chunk of floats.
-const XOR: i32 = 1;
-/// Chunk of native histograms with float counts.
-const FLOAT_HISTOGRAM: i32 = 3;
+const XOR: i32 = chunk::Encoding::Xor as i32;
+const FLOAT_HISTOGRAM: i32 = chunk::Encoding::FloatHistogram as i32;
 
 /// A series on its way.
 #[derive(Debug)]

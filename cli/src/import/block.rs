@@ -2,10 +2,8 @@
 //!
 //! The series are read in the order of the index, one chunk at a time. All files are read by range through caches of a fixed size,
 //! so memory does not grow with the block. Layouts: `tsdb/docs/format` of Prometheus.
-mod bits;
 mod chunks;
 mod fault;
-mod histogram;
 mod index;
 mod paged;
 mod symbols;
@@ -17,11 +15,11 @@ use std::io::Read;
 use std::path::Path;
 
 use serde::Deserialize;
-use trine_protocol::chunk;
+use trine_protocol::chunk::histogram::Histograms;
+use trine_protocol::chunk::{self, Encoding};
 
-use self::chunks::{Chunks, Encoding};
+use self::chunks::Chunks;
 use self::fault::Fault;
-use self::histogram::Histograms;
 use self::index::{Index, Next, Series};
 use self::tombstones::{Stone, Tombstones};
 use super::intake::Intake;
@@ -123,23 +121,23 @@ fn read_chunk(
     intake: &mut Intake,
 ) -> Result<Result<(), Fault>, Error> {
     let is_deleted = |time_ms: i64| stones.iter().any(|stone| stone.covers(time_ms));
-    if encoding == Encoding::Floats {
+    if encoding == Encoding::Xor {
         let decoded = chunk::decode(data, |time_ms, value| match is_deleted(time_ms) {
             true => intake.deleted(),
             false => drop(intake.sample(time_ms, value)),
         });
         return Ok(decoded.map_err(|_| Fault::Invalid("sample")));
     }
-    let mut histograms = match Histograms::new(data, encoding == Encoding::FloatHistograms) {
+    let mut histograms = match Histograms::new(data, encoding == Encoding::FloatHistogram) {
         Ok(histograms) => histograms,
-        Err(fault) => return Ok(Err(fault)),
+        Err(damage) => return Ok(Err(damage.into())),
     };
     loop {
-        match histograms.next() {
+        match histograms.read() {
             Ok(Some(histogram)) if is_deleted(histogram.timestamp) => intake.deleted(),
             Ok(Some(histogram)) => intake.histogram(histogram)?,
             Ok(None) => return Ok(Ok(())),
-            Err(fault) => return Ok(Err(fault)),
+            Err(damage) => return Ok(Err(damage.into())),
         }
     }
 }

@@ -5,82 +5,49 @@
 #[error("a chunk of samples is damaged at bit {at}")]
 pub struct Damaged {
     at: usize,
+    /// The part that is invalid. `None` if the chunk ends early.
+    pub invalid: Option<&'static str>,
 }
 
 /// Widths of `varbit` numbers, by the ones before them.
 pub(super) const WIDTHS: [u32; 9] = [0, 3, 6, 9, 12, 18, 25, 56, 64];
+/// The same for differences of differences of times in an XOR chunk.
+pub(super) const CHANGE_WIDTHS: [u32; 5] = [0, 14, 17, 20, 64];
 
 fn zigzag(coded: u64) -> i64 {
     (coded >> 1) as i64 ^ -((coded & 1) as i64)
 }
 
-/// The value before, and the window of bits that changed.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Xor {
-    bits: u64,
-    leading: u32,
-    width: u32,
-}
-
-impl Xor {
-    /// The value without anything before it.
-    pub(super) fn first(r: &mut Bits<'_>) -> Result<Self, Damaged> {
-        Ok(Self { bits: r.take(64)?, ..Self::default() })
-    }
-
-    pub(super) fn value(self) -> f64 {
-        f64::from_bits(self.bits)
-    }
-
-    pub(super) fn next(&mut self, r: &mut Bits<'_>) -> Result<(), Damaged> {
-        if r.take(1)? == 0 {
-            return Ok(());
-        }
-        if r.take(1)? == 1 {
-            self.leading = r.take(5)? as u32;
-            // Zero stands for 64.
-            self.width = match r.take(6)? as u32 {
-                0 => 64,
-                width => width,
-            };
-        }
-        let trailing = 64u32.checked_sub(self.leading + self.width).ok_or(Damaged { at: r.at })?;
-        let changed = r.take(self.width)?;
-        self.bits ^= changed.checked_shl(trailing).unwrap_or(0);
-        Ok(())
-    }
-}
-
-/// Where a reader is.
+/// A reader of bits.
 #[derive(Debug)]
 pub(super) struct Bits<'a> {
     bytes: &'a [u8],
-    at: usize,
+    /// Bytes that have gone into the buffer.
+    read: usize,
+    /// The lowest `count` bits come next.
+    buffer: u128,
+    count: u32,
 }
 
 impl<'a> Bits<'a> {
     pub(super) fn of(bytes: &'a [u8]) -> Self {
-        Self { bytes, at: 0 }
+        Self { bytes, read: 0, buffer: 0, count: 0 }
     }
 
-    /// What a writer does not say, here.
-    pub(super) fn damaged(&self) -> Damaged {
-        Damaged { at: self.at }
+    pub(super) fn invalid(&self, part: &'static str) -> Damaged {
+        Damaged { at: self.read * 8 - self.count as usize, invalid: Some(part) }
     }
 
-    /// Bits that are left.
-    pub(super) fn left(&self) -> usize {
-        (self.bytes.len() * 8).saturating_sub(self.at)
-    }
-
+    /// The next bits, at most 64.
     pub(super) fn take(&mut self, width: u32) -> Result<u64, Damaged> {
-        let mut out = 0;
-        for _ in 0..width {
-            let byte = self.bytes.get(self.at / 8).ok_or(Damaged { at: self.at })?;
-            out = out << 1 | u64::from(byte >> (7 - self.at % 8) & 1);
-            self.at += 1;
+        while self.count < width {
+            let byte = self.bytes.get(self.read).ok_or(Damaged { at: self.read * 8, invalid: None })?;
+            self.buffer = self.buffer << 8 | u128::from(*byte);
+            self.read += 1;
+            self.count += 8;
         }
-        Ok(out)
+        self.count -= width;
+        Ok((self.buffer >> self.count & ((1 << width) - 1)) as u64)
     }
 
     pub(super) fn float(&mut self) -> Result<f64, Damaged> {
@@ -100,12 +67,12 @@ impl<'a> Bits<'a> {
                 return Ok(out);
             }
         }
-        Err(Damaged { at: self.at })
+        Err(self.invalid("number"))
     }
 
     /// A difference of differences of times.
     pub(super) fn change(&mut self) -> Result<i64, Damaged> {
-        let width = self.width(&[0, 14, 17, 20, 64])?;
+        let width = self.width(&CHANGE_WIDTHS)?;
         self.signed(width)
     }
 
@@ -119,7 +86,7 @@ impl<'a> Bits<'a> {
         self.take(width)
     }
 
-    /// As many ones as widths are passed, then a zero unless none is left.
+    /// Reads a one for each width that is passed, then a zero unless none is left.
     fn width(&mut self, widths: &[u32]) -> Result<u32, Damaged> {
         for width in &widths[..widths.len() - 1] {
             if self.take(1)? == 0 {
@@ -143,30 +110,30 @@ pub(super) mod tests {
 
     /// Numbers written one behind the other.
     #[derive(Debug, Default)]
-    pub(in super::super) struct Written(BitWriter);
+    pub(in crate::chunk) struct Written(BitWriter);
 
     impl Written {
-        pub(in super::super) fn bits(&mut self, value: u64, width: u32) -> &mut Self {
+        pub(in crate::chunk) fn bits(&mut self, value: u64, width: u32) -> &mut Self {
             self.0.put(value, width);
             self
         }
 
-        pub(in super::super) fn float(&mut self, value: f64) -> &mut Self {
+        pub(in crate::chunk) fn float(&mut self, value: f64) -> &mut Self {
             self.0.put_float(value);
             self
         }
 
-        pub(in super::super) fn uint(&mut self, value: u64) -> &mut Self {
+        pub(in crate::chunk) fn uint(&mut self, value: u64) -> &mut Self {
             self.0.put_varbit_uint(value);
             self
         }
 
-        pub(in super::super) fn int(&mut self, value: i64) -> &mut Self {
+        pub(in crate::chunk) fn int(&mut self, value: i64) -> &mut Self {
             self.0.put_varbit_int(value);
             self
         }
 
-        pub(in super::super) fn bytes(&self) -> Vec<u8> {
+        pub(in crate::chunk) fn bytes(&self) -> Vec<u8> {
             self.0.clone().finish()
         }
     }

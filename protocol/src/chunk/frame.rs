@@ -2,15 +2,15 @@
 
 /// A longer frame is no frame.
 const BYTES_MAX: usize = 256 << 20;
-/// Of the checksum before a frame's message.
+/// Size of the checksum before a frame's message.
 const CHECKSUM_BYTES: usize = 4;
-/// Of a frame's length.
+/// Size of a frame's length.
 const VARINT_BYTES_MAX: usize = 10;
 
-/// What the bytes so far are.
+/// The result of a search for a frame.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Split {
-    /// Where the first frame's message is.
+    /// The place of the first frame's message.
     Frame {
         from: usize,
         to: usize,
@@ -18,6 +18,13 @@ pub enum Split {
     /// The begin of a frame.
     More,
     Damaged,
+}
+
+/// Appends a frame with this message.
+pub fn put_frame(out: &mut Vec<u8>, message: &[u8]) {
+    trine_store::codec::put_uvarint(out, message.len() as u64);
+    out.extend_from_slice(&crc32c::crc32c(message).to_be_bytes());
+    out.extend_from_slice(message);
 }
 
 /// Looks for a whole frame. TCP has checked the bytes; the checksum is for readers of files.
@@ -36,6 +43,13 @@ pub fn split(buffer: &[u8]) -> Split {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_frame_has_its_length_and_checksum() {
+        let mut out = Vec::new();
+        put_frame(&mut out, b"123456789");
+        assert_eq!(out, b"\x09\xe3\x06\x92\x83123456789");
+    }
 
     #[test]
     fn frames_are_taken_whole() {

@@ -5,14 +5,14 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures::stream;
 use tokio::sync::SemaphorePermit;
+use trine_protocol::remote_read::Chunk;
 use trine_query::memory::{Account, hold};
 use trine_query::promql::{Found, SeriesRecords};
 use trine_query::scatter::{Completeness, QueryContext};
 use trine_store::codec::{put_bytes, put_uvarint};
 use trine_store::model::Labels;
 
-use super::chunks::{self, Chunk};
-use super::crc32c::crc32c;
+use super::chunks;
 use crate::error::ApiError;
 use crate::request::call::Outcome;
 use crate::request::reply;
@@ -112,14 +112,12 @@ fn put_frame(out: &mut Vec<u8>, series: &[u8], query: u64) {
         message.push(0x10);
         put_uvarint(&mut message, query);
     }
-    put_uvarint(out, message.len() as u64);
-    out.extend_from_slice(&crc32c(&message).to_be_bytes());
-    out.extend_from_slice(&message);
+    trine_protocol::chunk::put_frame(out, &message);
 }
 
 fn encode_chunk(chunk: &Chunk) -> Vec<u8> {
     let mut out = Vec::with_capacity(chunk.data.len() + 32);
-    for (tag, time_ms) in [(0x08, chunk.min_ms), (0x10, chunk.max_ms)] {
+    for (tag, time_ms) in [(0x08, chunk.min_time_ms), (0x10, chunk.max_time_ms)] {
         out.push(tag);
         put_uvarint(&mut out, time_ms as u64);
     }
@@ -160,11 +158,10 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_has_its_length_and_checksum() {
+    fn a_frame_has_its_series_and_query() {
         let mut out = Vec::new();
         put_frame(&mut out, b"abc", 2);
         assert_eq!(out[0], 7);
-        assert_eq!(out[1..5], crc32c(&out[5..]).to_be_bytes());
         assert_eq!(out[5..], [0x0a, 3, b'a', b'b', b'c', 0x10, 2]);
     }
 }

@@ -6,19 +6,14 @@
 //! ```
 use std::path::PathBuf;
 
+use trine_protocol::chunk::Encoding;
+
 use super::fault::Fault;
 use super::paged::{Paged, SEQUENTIAL_BYTES};
 
 pub(super) const FORMAT: (u32, u8) = (0x85bd_40dd, 1);
 /// Longest chunk. Prometheus aims at a kilobyte.
 const CHUNK_BYTES_MAX: u64 = 16 << 20;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Encoding {
-    Floats,
-    Histograms,
-    FloatHistograms,
-}
 
 pub(super) struct Chunks {
     dir: PathBuf,
@@ -50,9 +45,9 @@ impl Chunks {
         file.verify(offset, len + 1)?;
         file.read(offset, len + 1, &mut self.bytes)?;
         let encoding = match self.bytes[0] {
-            1 => Encoding::Floats,
-            2 => Encoding::Histograms,
-            3 => Encoding::FloatHistograms,
+            1 => Encoding::Xor,
+            2 => Encoding::Histogram,
+            3 => Encoding::FloatHistogram,
             other => return Err(Fault::Encoding(other)),
         };
         Ok((encoding, &self.bytes[1..]))

@@ -1,4 +1,5 @@
 //! Reasons why a part of a block cannot be read.
+use trine_protocol::chunk::Damaged;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Fault {
@@ -16,6 +17,12 @@ pub(super) enum Fault {
     Encoding(u8),
     #[error("invalid {0}")]
     Invalid(&'static str),
+}
+
+impl From<Damaged> for Fault {
+    fn from(damage: Damaged) -> Self {
+        damage.invalid.map_or(Self::Short, Self::Invalid)
+    }
 }
 
 impl From<trine_store::codec::Error> for Fault {
