@@ -33,12 +33,11 @@ pub mod source;
 mod tree;
 mod value;
 
+pub use crate::go::prom_duration::{format_duration_ms, parse_duration_ms};
 pub use census::{LabelCensus, TenantCensus, census};
 pub use counts::StepCounts;
 pub use engine::{InstantQuery, RangeQuery, instant, instant_within, range, range_within};
 pub use metadata::{FamilyMetadata, Metadata, label_names, label_values, metric_metadata, series};
-pub(crate) use numbers::logql_range_ns;
-pub use numbers::{format_duration_ms, parse_duration_ms};
 pub use parser::parse_selector;
 pub use plan::reach_ms;
 pub use records::{Found, SeriesRecords, latest, records, selectors};

@@ -1,4 +1,4 @@
-//! Durations in the grammar of Go's `time.ParseDuration`: `1h5m`, `-1.5s`, `250ms`. Prometheus' grammar is in `promql`.
+//! Durations in the grammar of Go's `time.ParseDuration`: `1h5m`, `-1.5s`, `250ms`. Prometheus' grammar is in `prom_duration`.
 //!
 //! [`terms`] is the parser. The other functions add its terms up to nanoseconds. Each rounds fractions in its own way, which
 //! shows in answers.

@@ -3,7 +3,7 @@ use super::ast::{AggregateOp, RangeOp};
 use super::units;
 use crate::error::Error;
 use crate::go::duration;
-use crate::promql::logql_range_ns;
+use crate::go::prom_duration::logql_range_ns;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Token {

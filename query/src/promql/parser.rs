@@ -405,7 +405,7 @@ impl<'a> Parser<'a> {
             }
             Tok::Duration => {
                 self.next()?;
-                match numbers::parse_duration_ms(token.text) {
+                match super::parse_duration_ms(token.text) {
                     Ok(ms) => Ok((ms as f64 / 1000.0, true)),
                     Err(reason) => fail(token.span, reason),
                 }

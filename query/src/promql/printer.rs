@@ -2,7 +2,8 @@
 use trine_store::go_string::quote;
 
 use super::ast::{At, Cardinality, DurationExpr, Expr, Matching, Selector, Shift};
-use super::numbers::{format_duration_ms, format_general, format_number};
+use super::format_duration_ms;
+use super::numbers::{format_general, format_number};
 use super::parser::METRIC_NAME;
 
 /// Longest line in bytes before an expression is split.

@@ -3,6 +3,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::{Evaluation, humanize};
+use crate::go::prom_duration::parse_duration_ms;
 use crate::go::regex::GoRegex;
 use crate::go::template::builtin::Builtin;
 use crate::go::template::duration::{Duration, SECOND_NS};
@@ -11,7 +12,6 @@ use crate::go::template::function::{
     url_encode,
 };
 use crate::go::template::value::{Record, Value};
-use crate::promql::parse_duration_ms;
 
 /// Most queries that one template may ask.
 const QUERIES_MAX: usize = 200;
