@@ -148,6 +148,13 @@ impl<'a> Reader<'a> {
         Err(Error::Invalid { what, at: start })
     }
 
+    /// A varint that fits 32 bits.
+    #[inline]
+    pub fn uvarint_u32(&mut self, what: &'static str) -> Result<u32, Error> {
+        let at = self.position();
+        u32::try_from(self.uvarint(what)?).map_err(|_| Error::Invalid { what, at })
+    }
+
     #[inline]
     pub fn ivarint(&mut self, what: &'static str) -> Result<i64, Error> {
         let v = self.uvarint(what)?;

@@ -197,7 +197,7 @@ impl<'a> Entry<'a> {
 
     fn decode_write(r: &mut Reader<'a>) -> Result<Self, Error> {
         let table = r.u64("table")?;
-        let first_ref = small(r, "first reference")?;
+        let first_ref = r.uvarint_u32("first reference")?;
         let n = r.count(1, "tenants count")?;
         let mut tenants = Vec::with_capacity(n);
         for _ in 0..n {
@@ -240,15 +240,10 @@ fn whole<'a, T>(r: &mut Reader<'a>, decode: impl FnOnce(&mut Reader<'a>) -> Resu
     if r.is_empty() { Ok(decoded) } else { Err(Error::Invalid { what: "bytes after the entry", at: r.position() }) }
 }
 
-fn small(r: &mut Reader<'_>, what: &'static str) -> Result<u32, Error> {
-    let at = r.position();
-    u32::try_from(r.uvarint(what)?).map_err(|_| Error::Invalid { what, at })
-}
-
 fn signal_and_tenant<'a>(r: &mut Reader<'a>, tenants: &[&'a str]) -> Result<(Signal, &'a str), Error> {
     let signal = Signal::decode(r)?;
     let at = r.position();
-    let tenant = small(r, "tenant position")?;
+    let tenant = r.uvarint_u32("tenant position")?;
     let tenant = tenants.get(tenant as usize).ok_or(Error::Invalid { what: "tenant position", at })?;
     Ok((signal, tenant))
 }
@@ -261,7 +256,7 @@ fn decode_part<'a>(r: &mut Reader<'a>, tenants: &[&'a str]) -> Result<EntryPart<
     let n = r.count(1, "references count")?;
     let mut refs = Vec::with_capacity(n);
     for _ in 0..n {
-        refs.push(small(r, "reference")?);
+        refs.push(r.uvarint_u32("reference")?);
     }
     let body = r.bytes("part body")?;
     check_body(signal, body, refs.len())?;

@@ -86,7 +86,7 @@ impl Piece {
     }
 
     pub(super) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
-        let (shard, [shipment, number]) = (shard_of(r)?, numbers(r)?);
+        let (shard, [shipment, number]) = (r.uvarint_u32("shard")?, numbers(r)?);
         Self::new(shard, (shipment, number), Bytes::copy_from_slice(r.bytes("shipped rows")?))
     }
 }
@@ -101,11 +101,6 @@ impl<'a> Counted<'a> {
         let (layout, labels) = (r.u64("layout")?, Labels::decode(r.bytes("series labels")?)?);
         Ok(Self { tenant, family, layout, labels, row: Row::decode(r)? })
     }
-}
-
-fn shard_of(r: &mut Reader<'_>) -> Result<u32, Error> {
-    let at = r.position();
-    u32::try_from(r.uvarint("shard")?).map_err(|_| Error::Invalid { what: "shard", at })
 }
 
 /// A shard's part in adding up: its last shipment, and the sums if it keeps them.
@@ -202,7 +197,7 @@ impl Sums {
         let pieces = (0..r.count(1, "pieces count")?).map(|_| r.bytes("piece").map(Bytes::copy_from_slice));
         sums.shipment = Arc::new(Shipment { id, pieces: pieces.collect::<Result<_, _>>()? });
         for _ in 0..r.count(3, "shards count")? {
-            let (shard, [shipment, number]) = (shard_of(r)?, numbers(r)?);
+            let (shard, [shipment, number]) = (r.uvarint_u32("shard")?, numbers(r)?);
             sums.added.insert(shard, (shipment, number));
         }
         for _ in 0..r.count(5, "tenants count")? {

@@ -31,11 +31,6 @@ fn put_attrs(out: &mut Vec<u8>, attrs: &[Attr]) {
     put_bytes(out, &inner);
 }
 
-fn u32_of(r: &mut Reader<'_>, what: &'static str) -> Result<u32, Error> {
-    let at = r.position();
-    u32::try_from(r.uvarint(what)?).map_err(|_| Error::Invalid { what, at })
-}
-
 /// Repeated `time_ns(zigzag) name dropped(varint) len attrs`.
 pub fn encode_events(events: &[Event]) -> Vec<u8> {
     let mut out = Vec::new();
@@ -55,7 +50,7 @@ pub fn decode_events(bytes: &[u8]) -> Result<Vec<Event>, Error> {
         out.push(Event {
             time_ns: r.ivarint("event time")?,
             name: r.str("event name")?.to_owned(),
-            dropped_attributes_count: u32_of(&mut r, "event dropped count")?,
+            dropped_attributes_count: r.uvarint_u32("event dropped count")?,
             attrs: decode_attrs(r.bytes("event attributes")?)?,
         });
     }
@@ -84,8 +79,8 @@ pub fn decode_links(bytes: &[u8]) -> Result<Vec<Link>, Error> {
             trace_id: r.bytes("link trace id")?.to_vec(),
             span_id: r.bytes("link span id")?.to_vec(),
             trace_state: r.str("link trace state")?.to_owned(),
-            flags: u32_of(&mut r, "link flags")?,
-            dropped_attributes_count: u32_of(&mut r, "link dropped count")?,
+            flags: r.uvarint_u32("link flags")?,
+            dropped_attributes_count: r.uvarint_u32("link dropped count")?,
             attrs: decode_attrs(r.bytes("link attributes")?)?,
         });
     }

@@ -42,7 +42,7 @@ impl Directory {
             for page in 0..r.count(9, "directory pages count")? as u32 {
                 directory.pages.push(Region::decode(&mut r)?);
                 for _ in 0..r.count(7, "granules count")? {
-                    directory.places.push((page, small(&mut r, "offset of an entry")?));
+                    directory.places.push((page, r.uvarint_u32("offset of an entry")?));
                     directory.outlines.push(decode_outline(&mut r)?);
                 }
             }
@@ -83,17 +83,12 @@ pub(super) fn decode_entry(
 }
 
 fn decode_outline(r: &mut Reader<'_>) -> Result<Outline, Error> {
-    let rows = small(r, "granule rows")?;
+    let rows = r.uvarint_u32("granule rows")?;
     let min_ns = r.ivarint("granule min time")?;
     let max_ns = min_ns.wrapping_add(r.ivarint("granule max time")?);
     let end_ns = max_ns.wrapping_add(r.ivarint("granule end time")?);
-    let streams = (small(r, "first stream")?, small(r, "last stream")?);
+    let streams = (r.uvarint_u32("first stream")?, r.uvarint_u32("last stream")?);
     Ok(Outline { rows, min_ns, max_ns, end_ns, streams, ..Outline::default() })
-}
-
-fn small(r: &mut Reader<'_>, what: &'static str) -> Result<u32, Error> {
-    let at = r.position();
-    u32::try_from(r.uvarint(what)?).map_err(|_| Error::Invalid { what, at })
 }
 
 /// `count {key region}`.

@@ -92,7 +92,7 @@ impl LineRegions {
         }
         let fields = (present & 1 != 0).then(|| Region::decode(r)).transpose()?;
         let templates = (present & 2 != 0).then(|| Region::decode(r)).transpose()?;
-        Ok(Self { fields, templates, field_bytes: u32_of(r, "bytes of fields")?, word_slices: Vec::new() })
+        Ok(Self { fields, templates, field_bytes: r.uvarint_u32("bytes of fields")?, word_slices: Vec::new() })
     }
 }
 
@@ -187,7 +187,7 @@ impl GranuleMeta {
     /// `streams_len` bounds the stream references.
     pub(crate) fn decode(r: &mut Reader<'_>, streams_len: u32) -> Result<Self, Error> {
         let start = r.position();
-        let rows = u32_of(r, "granule rows")?;
+        let rows = r.uvarint_u32("granule rows")?;
         let (min_ns, max_ns) = (r.ivarint("granule min time")?, r.ivarint("granule max time")?);
         let (min_id, max_id) = (r.array("granule min id")?, r.array("granule max id")?);
         let spans = decode_spans(r, min_ns, streams_len)?;
@@ -225,11 +225,11 @@ fn decode_spans(r: &mut Reader<'_>, granule_min_ns: i64, streams_len: u32) -> Re
     let mut spans = Vec::with_capacity(n);
     for _ in 0..n {
         let at = r.position();
-        let stream = u32_of(r, "granule stream")?;
+        let stream = r.uvarint_u32("granule stream")?;
         if stream >= streams_len {
             return Err(Error::Invalid { what: "granule stream", at });
         }
-        let rows = u32_of(r, "stream rows")?;
+        let rows = r.uvarint_u32("stream rows")?;
         let min_ns = granule_min_ns.wrapping_add(r.ivarint("stream min time")?);
         let max_ns = min_ns.wrapping_add(r.ivarint("stream max time")?);
         let body_bytes = r.uvarint("stream bytes")?;
@@ -280,7 +280,7 @@ impl ColumnMeta {
     fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
         let (scope, value_type, key) = read_column(r)?;
         let key = key.to_owned();
-        let count = u32_of(r, "column count")?;
+        let count = r.uvarint_u32("column count")?;
         let at = r.position();
         let stats = match r.u8("column statistics")? {
             0 => ColumnStats::None,
@@ -294,11 +294,6 @@ impl ColumnMeta {
         };
         Ok(Self { scope, value_type, key, count, stats, data: Region::decode(r)?, filter: decode_optional(r)? })
     }
-}
-
-fn u32_of(r: &mut Reader<'_>, what: &'static str) -> Result<u32, Error> {
-    let at = r.position();
-    u32::try_from(r.uvarint(what)?).map_err(|_| Error::Invalid { what, at })
 }
 
 pub(crate) fn encode_optional(region: Option<&Region>, out: &mut Vec<u8>) {

@@ -43,7 +43,7 @@ impl Extent {
     }
 
     pub(super) fn read(r: &mut Reader<'_>) -> Result<Self, Error> {
-        Ok(Self { offset: r.uvarint("offset")?, len: read_u32(r, "length")?, crc: r.u32("checksum")? })
+        Ok(Self { offset: r.uvarint("offset")?, len: r.uvarint_u32("length")?, crc: r.u32("checksum")? })
     }
 
     fn put_all(extents: &[Self], out: &mut Vec<u8>) {
@@ -55,12 +55,6 @@ impl Extent {
         let count = r.count(Self::BYTES_MIN, what)?;
         (0..count).map(|_| Self::read(r)).collect()
     }
-}
-
-/// A varint that must fit 32 bits.
-pub(super) fn read_u32(r: &mut Reader<'_>, what: &'static str) -> Result<u32, Error> {
-    let at = r.position();
-    u32::try_from(r.uvarint(what)?).map_err(|_| Error::Invalid { what, at })
 }
 
 /// One tenant in the footer.
@@ -165,8 +159,8 @@ impl Directory {
         let mut directory = Self {
             symbols: Extent::read(&mut r)?,
             metadata: Extent::read(&mut r)?,
-            series_count: read_u32(&mut r, "series count")?,
-            times_count: read_u32(&mut r, "time columns count")?,
+            series_count: r.uvarint_u32("series count")?,
+            times_count: r.uvarint_u32("time columns count")?,
             series: Extent::read_all(&mut r, "series pieces")?,
             times: Extent::read_all(&mut r, "time pieces")?,
             value_pages: Extent::read_all(&mut r, "value pages")?,

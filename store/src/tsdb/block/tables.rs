@@ -23,8 +23,6 @@ use crate::part::SampleKind;
 use crate::tsdb::FamilyMetadata;
 use crate::tsdb::chunk::CHUNK_SAMPLES_LIMIT;
 
-use super::format::read_u32;
-
 const NEXT_PAGE: u8 = 0x80;
 /// How long names and values of a series' labels may be on average to be kept, and what keeping them takes besides.
 pub(super) const PAIR_BYTES: usize = 40;
@@ -208,21 +206,21 @@ impl SeriesPiece {
         let mut piece = Self::default();
         let mut last = Place { page: 0, start: 0, len: 0 };
         if !slots.is_empty() {
-            last.page = read_u32(&mut chunks, "first page")?;
-            last.start = read_u32(&mut chunks, "first offset")?;
+            last.page = chunks.uvarint_u32("first page")?;
+            last.start = chunks.uvarint_u32("first offset")?;
         }
         while !slots.is_empty() {
             piece.slots.push(slots.u16("slot")?);
             for _ in 0..labels.count(2, "labels count")? {
-                piece.pairs.push((read_u32(&mut labels, "name")?, read_u32(&mut labels, "value")?));
+                piece.pairs.push((labels.uvarint_u32("name")?, labels.uvarint_u32("value")?));
             }
             piece.pairs_ends.push(piece.pairs.len() as u32);
             for _ in 0..chunks.count(2, "chunks count")? {
                 let at = chunks.position();
                 let tag = chunks.u8("sample kind")?;
                 let kind = kind_of(tag & !NEXT_PAGE, at)?;
-                let times = read_u32(&mut chunks, "time column")?;
-                last = last.next(tag & NEXT_PAGE != 0, read_u32(&mut lengths, "chunk length")?)?;
+                let times = chunks.uvarint_u32("time column")?;
+                last = last.next(tag & NEXT_PAGE != 0, lengths.uvarint_u32("chunk length")?)?;
                 piece.chunks.push(ChunkRef { kind, times, place: last });
             }
             piece.chunks_ends.push(piece.chunks.len() as u32);
@@ -293,7 +291,7 @@ pub(super) fn decode_times(raw: &[u8]) -> Result<Vec<TimesRef>, Error> {
     if r.is_empty() {
         return Ok(columns);
     }
-    let mut last = Place { page: read_u32(&mut r, "first page")?, start: read_u32(&mut r, "first offset")?, len: 0 };
+    let mut last = Place { page: r.uvarint_u32("first page")?, start: r.uvarint_u32("first offset")?, len: 0 };
     while !r.is_empty() {
         let at = r.position();
         let tag = r.uvarint("samples count")?;
@@ -301,7 +299,7 @@ pub(super) fn decode_times(raw: &[u8]) -> Result<Vec<TimesRef>, Error> {
         let count = count.ok_or(Error::Invalid { what: "samples count", at })?;
         let min_ms = r.ivarint("least time")?;
         let max_ms = min_ms.wrapping_add(r.uvarint("time span")? as i64);
-        last = last.next(tag & 1 == 1, read_u32(&mut r, "column length")?)?;
+        last = last.next(tag & 1 == 1, r.uvarint_u32("column length")?)?;
         columns.push(TimesRef { count, min_ms, max_ms, place: last });
     }
     Ok(columns)
@@ -329,7 +327,7 @@ pub(super) fn decode_postings(raw: &[u8], series_count: u32) -> Result<Vec<(u32,
     for _ in 0..count {
         let at = r.position();
         let invalid = Error::Invalid { what: "postings", at };
-        symbol = symbol.checked_add(read_u32(&mut r, "value symbol")?).ok_or_else(|| invalid.clone())?;
+        symbol = symbol.checked_add(r.uvarint_u32("value symbol")?).ok_or_else(|| invalid.clone())?;
         let series = RoaringBitmap::deserialize_from(r.bytes("postings")?).map_err(|_| invalid.clone())?;
         if series.max().is_some_and(|max| max >= series_count) {
             return Err(invalid);
