@@ -32,6 +32,7 @@ use tokio::task::JoinHandle;
 use tracing::warn;
 use trine_collect::config::Loaded;
 use trine_collect::live::Configuration;
+use trine_query::go::template::url_encode;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup, Surroundings};
 use trine_query::rules::group::{Group, Kind, Language, read_group};
 use trine_query::rules::overlay::Overlay;
@@ -84,19 +85,6 @@ impl Around {
             Language::LogQl => format!("{base}/ui/logs?q={expr}{tenant}"),
         }
     }
-}
-
-/// A text as the value of a parameter.
-fn url_encode(text: &str) -> String {
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => encoded.push(char::from(byte)),
-            b' ' => encoded.push('+'),
-            _ => encoded += &format!("%{byte:02X}"),
-        }
-    }
-    encoded
 }
 
 /// Groups that the cluster has to evaluate.

@@ -1,5 +1,6 @@
 //! Names of metrics and labels: the two schemes that Prometheus knows, and the ways to escape names of the newer one.
 use serde::{Deserialize, Serialize};
+use trine_store::model::labels::is_label_name;
 
 use super::section::Field;
 
@@ -19,13 +20,9 @@ impl NameScheme {
     pub fn is_label(self, name: &str) -> bool {
         match self {
             Self::Utf8 => !name.is_empty(),
-            Self::Legacy => is_legacy(name),
+            Self::Legacy => is_label_name(name),
         }
     }
-}
-
-fn is_legacy(name: &str) -> bool {
-    name.starts_with(|c: char| !c.is_ascii_digit()) && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
 }
 
 /// Form of names that a target is asked for.

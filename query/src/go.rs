@@ -4,5 +4,5 @@ pub mod duration;
 pub(crate) mod prom_duration;
 pub mod regex;
 pub mod template;
-pub(crate) mod values;
+pub mod values;
 pub mod yaml;

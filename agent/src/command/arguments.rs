@@ -1,6 +1,8 @@
 //! Promtail's command line, turned into that of `trine agent`.
 use std::ffi::OsString;
 
+use trine_query::go::values::go_bool;
+
 /// Promtail's flags with a value, and ours.
 const WITH_VALUE: [(&str, &str); 7] = [
     ("config.file", "--config-file"),
@@ -53,10 +55,11 @@ pub fn arguments(line: Vec<OsString>) -> Vec<OsString> {
             out.push(ours.into());
             out.extend(take_value());
         } else if let Some((_, ours)) = SWITCHES.iter().find(|(theirs, _)| *theirs == name) {
-            match value.unwrap_or("true") {
-                "1" | "t" | "T" | "true" | "True" | "TRUE" => out.extend(ours.map(OsString::from)),
-                "0" | "f" | "F" | "false" | "False" | "FALSE" => {}
-                other => out.push(format!("--{name}={other}").into()),
+            let value = value.unwrap_or("true");
+            match go_bool(value) {
+                Some(true) => out.extend(ours.map(OsString::from)),
+                Some(false) => {}
+                None => out.push(format!("--{name}={value}").into()),
             }
         } else if name == HOST {
             host = take_value();

@@ -5,6 +5,8 @@
 //! it to all lines. A wrong guess changes a count, and never what is stored.
 use std::collections::BTreeSet;
 
+use trine_store::model::labels::is_label_name;
+
 use super::push::{Entry, Stream, labels_text};
 
 /// Reason of a refusal whose words this release does not know.
@@ -205,11 +207,6 @@ pub(super) fn named_stream(text: &str, streams: &[Stream<'_>]) -> Option<usize> 
     };
     let candidates = streams.iter().enumerate().filter(|(_, stream)| stream.labels.iter().all(is_named));
     candidates.max_by_key(|(_, stream)| stream.labels.len()).map(|(index, _)| index)
-}
-
-fn is_label_name(name: &str) -> bool {
-    name.starts_with(|first: char| !first.is_ascii_digit())
-        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
 /// The text behind the first `words`, which must stand near the start.

@@ -2,10 +2,11 @@
 use serde::Deserialize;
 use trine_query::go::regex::GoRegex;
 use trine_query::logql::logfmt_pairs;
+use trine_store::model::labels::is_label_name;
 
 use super::entry::Entry;
 use super::error::Reason;
-use super::options::{self, Mapping, check_label_name, is_label_name, present};
+use super::options::{self, Mapping, check_label_name, present};
 use super::step::{Context, Stage, Verdict};
 
 /// Most values that one message of the event log gives, because each costs a search among the others.

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use trine_query::go::duration;
+use trine_store::model::labels::is_label_name;
 
 use self::family::{Change, Family};
 use super::entry::Entry;
 use super::error::Reason;
-use super::options::{self, Lenient, is_label_name, present};
+use super::options::{self, Lenient, present};
 use super::registry::{Registry, Trouble};
 use super::step::{Context, Stage, Verdict};
 use crate::status::Kind;

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, IntoDeserializer, MapAccess, Visitor};
 use trine_query::go::duration;
 use trine_query::go::regex::GoRegex;
+use trine_store::model::labels::is_label_name;
 
 use super::error::Reason;
 
@@ -36,11 +37,6 @@ pub(super) fn duration_ns(key: &'static str, value: &Option<String>) -> Result<O
     let Some(text) = present(value) else { return Ok(None) };
     let read = duration::logql_ns(&text).filter(|ns| *ns >= 0);
     read.map(Some).ok_or_else(|| Reason::invalid(key, text, "a duration such as 3s or 24h"))
-}
-
-pub(super) fn is_label_name(name: &str) -> bool {
-    name.bytes().next().is_some_and(|first| !first.is_ascii_digit())
-        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
 pub(super) fn check_label_name(name: &str) -> Result<(), Reason> {

@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 
 use trine_query::dotted;
 use trine_query::logql::metadata_name;
+use trine_store::model::labels::is_label_name;
 
 use super::collect::Collect;
 use crate::decode::time::rfc3339_time_ns;
 use crate::decode::wire::{Field, WireError, fields};
 use crate::error::ApiError;
-use crate::ingest::log_entries::selector::{is_label_name, parse_labels};
+use crate::ingest::log_entries::selector::parse_labels;
 use crate::ingest::log_entries::{Collector, bytes_of};
 use crate::text::json_body;
 use crate::text::json_body::raw::{Raw, document};

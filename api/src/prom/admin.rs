@@ -1,8 +1,8 @@
 //! `admin/tsdb/*`: deletion of series, snapshots. Turned off unless `metrics.admin_api` says otherwise, as Prometheus' are.
 use http::StatusCode;
+use trine_query::go::values::go_bool;
 
 use super::query::time_param;
-use super::rules::go_bool;
 use crate::decode::time::{TIME_MS_MAX, TIME_MS_MIN, bad_parameter};
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};

@@ -58,12 +58,3 @@ async fn alerts(call: Call) -> Outcome {
     writer.text().push('}');
     end(writer, &states.warnings, &[])
 }
-
-/// Go's booleans.
-pub(super) fn go_bool(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "TRUE" | "true" | "True" => Some(true),
-        "0" | "f" | "F" | "FALSE" | "false" | "False" => Some(false),
-        _ => None,
-    }
-}

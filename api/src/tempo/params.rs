@@ -1,5 +1,6 @@
 //! Parameters of Tempo's endpoints, from the URL or from a streaming request.
 use trine_query::go::duration;
+use trine_query::go::values::go_bool;
 use trine_query::traceql::{Around, SearchQuery, SearchRequest, TraceFilter};
 
 use crate::config::ApiConfig;
@@ -230,15 +231,6 @@ fn depth(params: &Params, name: &str, default: Option<u32>) -> Result<Option<u32
         Ok(-1) => Ok(None),
         Ok(n) => u32::try_from(n).map(Some).map_err(|_| wrong("must be >= -1".to_owned())),
         Err(_) => Err(wrong(format!("strconv.Atoi: parsing {text:?}: invalid syntax"))),
-    }
-}
-
-/// A boolean as Go's `strconv.ParseBool` reads it.
-fn go_bool(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
-        _ => None,
     }
 }
 

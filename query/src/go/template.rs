@@ -19,9 +19,10 @@ mod value;
 
 pub use self::alert::{AlertScope, Queries, QuerySample, alert_functions, check_alert, expand_alert};
 pub(crate) use self::duration::{Duration, SECOND_NS};
+pub use self::function::url_encode;
 pub(crate) use self::function::{
     Called, Compiled, Failed, Function, Functions, Kind, Scope, check_length, functions, lower, lower_letter, regex_of,
-    replace_matches, text_of, title, upper, upper_letter, url_encode,
+    replace_matches, text_of, title, upper, upper_letter,
 };
 pub(crate) use self::printf::quote;
 pub(crate) use self::time::Time;

@@ -42,6 +42,15 @@ pub(crate) fn number(text: &str) -> Read<f64> {
     }
 }
 
+/// Reads a text as `strconv.ParseBool` does.
+pub fn go_bool(text: &str) -> Option<bool> {
+    match text {
+        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
+        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
+        _ => None,
+    }
+}
+
 /// An integer as Go's `strconv.ParseInt` reads it without a base: `-7`, `0x1f`, `0b1`, `0o7`, `07`, `1_000`.
 pub(crate) fn integer(text: &str) -> Option<i64> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);

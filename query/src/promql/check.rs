@@ -16,7 +16,7 @@ pub(super) fn check(query: &str, expr: &Expr) -> Parse<()> {
             match inner.value_type() {
                 ValueType::Vector => Ok(()),
                 other => {
-                    fail(*span, format!("subquery is only allowed on instant vector, got {} instead", short(other)))
+                    fail(*span, format!("subquery is only allowed on instant vector, got {} instead", type_name(other)))
                 }
             }
         }
@@ -49,7 +49,7 @@ pub(super) fn check(query: &str, expr: &Expr) -> Parse<()> {
 }
 
 /// The type's name in Go, which one message uses.
-fn short(value_type: ValueType) -> &'static str {
+pub(super) fn type_name(value_type: ValueType) -> &'static str {
     match value_type {
         ValueType::Scalar => "scalar",
         ValueType::Vector => "vector",

@@ -2,7 +2,8 @@
 use serde_json::{Value, json};
 use trine_store::index::Matcher;
 
-use super::ast::{At, Cardinality, DurationExpr, Expr, Matching, Selector, Shift, ValueType};
+use super::ast::{At, Cardinality, DurationExpr, Expr, Matching, Selector, Shift};
+use super::check::type_name;
 use super::numbers::format_number;
 
 /// The JSON of an expression.
@@ -53,15 +54,6 @@ pub(super) fn json(expr: &Expr) -> Value {
             },
             "args": args.iter().map(json).collect::<Vec<_>>(),
         }),
-    }
-}
-
-fn type_name(value_type: ValueType) -> &'static str {
-    match value_type {
-        ValueType::Scalar => "scalar",
-        ValueType::Vector => "vector",
-        ValueType::Matrix => "matrix",
-        ValueType::String => "string",
     }
 }
 

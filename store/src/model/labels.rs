@@ -238,6 +238,11 @@ impl LabelsBuilder {
     }
 }
 
+/// Whether a name needs no quotes: ASCII letters, digits and underscores, and no digit first.
+pub fn is_label_name(name: &str) -> bool {
+    name.starts_with(|c: char| !c.is_ascii_digit()) && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

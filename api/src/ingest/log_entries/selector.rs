@@ -3,12 +3,6 @@ use trine_store::go_string::{BadEscape, read_escape};
 
 use crate::text::utf8::lossy;
 
-/// Whether a label can be selected by this name.
-pub(crate) fn is_label_name(name: &str) -> bool {
-    let is_name = |b: u8| b.is_ascii_alphanumeric() || b == b'_';
-    name.bytes().all(is_name) && name.bytes().next().is_some_and(|b| !b.is_ascii_digit())
-}
-
 /// Parses into pairs in their order. `Err` says what is wrong and where.
 pub(crate) fn parse_labels(text: &str) -> Result<Vec<(String, String)>, String> {
     let mut c = Cursor { text, at: 0 };

@@ -3,10 +3,10 @@
 //! Grafana sends Prometheus' and Mimir's spellings of the same filters at once.
 use std::collections::{BTreeMap, BTreeSet};
 
+use trine_query::go::values::go_bool;
 use trine_query::rules::status::GroupStatus;
 use trine_store::index::Matcher;
 
-use super::go_bool;
 use crate::decode::time::bad_parameter;
 use crate::error::ApiError;
 use crate::prom::series::match_sets;

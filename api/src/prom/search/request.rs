@@ -1,4 +1,5 @@
 //! The parameters that all searches have.
+use trine_query::go::values::go_bool;
 use trine_store::index::Matcher;
 
 use super::choose::Order;
@@ -6,7 +7,6 @@ use super::terms::{Algorithm, Terms};
 use crate::decode::time::bad_parameter;
 use crate::error::ApiError;
 use crate::prom::query::time_param;
-use crate::prom::rules::go_bool;
 use crate::prom::series::match_sets;
 use crate::request::params::Params;
 

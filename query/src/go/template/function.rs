@@ -261,7 +261,7 @@ pub(crate) fn title(text: &str) -> String {
 }
 
 /// The text as part of a URL's query.
-pub(crate) fn url_encode(text: &str) -> String {
+pub fn url_encode(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for byte in text.bytes() {
         match byte {

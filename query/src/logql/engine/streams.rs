@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use trine_store::index::{MatchOp, Matcher};
 use trine_store::model::Labels;
+use trine_store::model::labels::is_label_name;
 
 use super::ask::{Account, ask};
 use super::metric::{Evaluated, evaluate};
@@ -173,12 +174,6 @@ pub async fn index_volume(
     let truncated = volumes.len() > query.limit;
     volumes.truncate(query.limit);
     Ok(Metadata { value: volumes, truncated, completeness: account.completeness, held: Arc::new(held) })
-}
-
-/// Whether a stream label may have this name.
-fn is_label_name(name: &str) -> bool {
-    let is_word = name.bytes().all(|b| b == b'_' || b.is_ascii_alphanumeric());
-    is_word && name.bytes().next().is_some_and(|b| !b.is_ascii_digit())
 }
 
 fn volume_ask(query: &VolumeQuery, matchers: &[Matcher]) -> VolumeAsk {
