@@ -15,10 +15,10 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use trine_query::Result;
 use trine_query::fragment::{Fragment, FragmentLimits};
+use trine_query::fragment_items;
 use trine_query::helpers::Helpers;
 use trine_query::memory::Account;
 use trine_query::promql::{self, Answer, InstantQuery, RangeQuery, Value};
-use trine_query::run_fragment;
 use trine_query::scatter::{Item, QueryContext, Scatter};
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Labels, Signal};
@@ -44,14 +44,7 @@ struct Node {
 impl Scatter for Node {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         let limits = FragmentLimits::new(u64::MAX, ctx.deadline, ctx.memory.clone()).with_helpers(self.helpers.clone());
-        let mut items = Vec::new();
-        let mut sink = |frame: Bytes| {
-            items.push(Ok(Item::Frame(frame)));
-            Ok(())
-        };
-        let ran = run_fragment(&fragment, TENANT, &self.shards, &limits, &mut sink);
-        items.extend(ran.err().map(Err));
-        stream::iter(items).boxed()
+        stream::iter(fragment_items(&fragment, TENANT, &self.shards, &limits)).boxed()
     }
 }
 
@@ -219,12 +212,8 @@ fn timed<T>(once: impl Fn() -> T, alone: bool) -> Duration {
 /// `step_ms` 0: at the end of the range.
 async fn ask(scatter: &Arc<dyn Scatter>, query: &str, range: (i64, i64), step_ms: i64) -> Result<Answer> {
     let ctx = QueryContext {
-        tenant: Arc::from(TENANT),
-        deadline: Instant::now() + Duration::from_secs(60),
         strict: true,
-        no_cache: false,
-        count_steps: false,
-        memory: Account::unbounded(),
+        ..QueryContext::new(Arc::from(TENANT), Instant::now() + Duration::from_secs(60), Account::unbounded())
     };
     let (query, lookback_ms, limit) = (query.to_owned(), promql::LOOKBACK_MS_DEFAULT, 0);
     if step_ms == 0 {

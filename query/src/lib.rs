@@ -24,4 +24,4 @@ pub mod tenants;
 pub mod traceql;
 
 pub use error::{Error, Result};
-pub use run::run_fragment;
+pub use run::{fragment_items, run_fragment};

@@ -6,6 +6,7 @@ use trine_store::shard::ShardView;
 
 use crate::error::Result;
 use crate::fragment::{Fragment, FragmentLimits, Language, Sink};
+use crate::scatter::{Item, ShardAnswer};
 use crate::{logql, memory, promql, traceql};
 
 /// Runs a fragment over the views of one node's shards. Synchronous: call it on the read pool. Frames are at most about
@@ -25,4 +26,32 @@ pub fn run_fragment(
         Language::LogQl => logql::local::run(&fragment.payload, tenant, shards, limits, &mut held),
         Language::TraceQl => traceql::local::run(fragment, tenant, shards, limits, &mut held),
     }
+}
+
+/// Runs a fragment to its end, and returns the items that a node would send. For tests and benchmarks without a cluster.
+pub fn fragment_items(
+    fragment: &Fragment,
+    tenant: &str,
+    shards: &[Arc<ShardView>],
+    limits: &FragmentLimits,
+) -> Vec<Result<Item>> {
+    let mut items = Vec::new();
+    let ran = run_fragment(fragment, tenant, shards, limits, &mut |frame| {
+        items.push(Ok(Item::Frame(frame)));
+        Ok(())
+    });
+    match ran {
+        Ok(()) => items.extend(shards.iter().map(|view| {
+            let node = "here".to_owned();
+            Ok(Item::ShardDone(ShardAnswer {
+                shard: view.shard,
+                node,
+                replica: 1,
+                position: view.position,
+                error: None,
+            }))
+        })),
+        Err(error) => items.push(Err(error)),
+    }
+    items
 }

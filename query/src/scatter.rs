@@ -26,6 +26,13 @@ pub struct QueryContext {
     pub memory: Account,
 }
 
+impl QueryContext {
+    /// A query that may get a partial answer, uses caches and counts no steps.
+    pub fn new(tenant: Arc<str>, deadline: Instant, memory: Account) -> Self {
+        Self { tenant, deadline, strict: false, no_cache: false, count_steps: false, memory }
+    }
+}
+
 /// What comes back from a scatter.
 #[derive(Clone, Debug)]
 pub enum Item {

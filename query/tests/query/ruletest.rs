@@ -29,12 +29,9 @@ async fn rules_of_the_kubernetes_mixin() {
                 continue;
             }
             let ctx = QueryContext {
-                tenant: Arc::from("test"),
-                deadline: Instant::now() + Duration::from_secs(600),
                 strict: true,
                 no_cache: true,
-                count_steps: false,
-                memory: Account::unbounded(),
+                ..QueryContext::new(Arc::from("test"), Instant::now() + Duration::from_secs(600), Account::unbounded())
             };
             let failures = test.run(&file, &groups, &ctx).await;
             assert!(failures.is_empty(), "{name}, test {position} {:?}:\n{}", test.name, failures.join("\n"));

@@ -8,10 +8,10 @@ use futures::executor::block_on;
 use futures::stream::{self, BoxStream};
 use trine_query::Result;
 use trine_query::fragment::{Fragment, FragmentLimits};
+use trine_query::fragment_items;
 use trine_query::memory::Account;
 use trine_query::promql::{self, Answer, RangeQuery, SegmentCache};
-use trine_query::run_fragment;
-use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
+use trine_query::scatter::{Item, QueryContext, Scatter};
 use trine_store::limits::{DeleteSeries, Limits, Tombstone};
 use trine_store::model::Labels;
 use trine_store::model::signal::key_hash;
@@ -104,14 +104,7 @@ impl Scatter for Node {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         let limits =
             FragmentLimits::new(1 << 30, ctx.deadline, Account::unbounded()).with_segments(self.segments.clone());
-        let mut items: Vec<Result<Item>> = Vec::new();
-        let done = run_fragment(&fragment, TENANT, std::slice::from_ref(&self.shard), &limits, &mut |frame| {
-            items.push(Ok(Item::Frame(frame)));
-            Ok(())
-        });
-        let answer = ShardAnswer { node: "here".to_owned(), ..ShardAnswer::default() };
-        items.push(done.map(|()| Item::ShardDone(answer)));
-        stream::iter(items).boxed()
+        stream::iter(fragment_items(&fragment, TENANT, std::slice::from_ref(&self.shard), &limits)).boxed()
     }
 }
 
@@ -122,14 +115,8 @@ fn node(metrics: MetricsView, segments: &SegmentCache) -> Arc<dyn Scatter> {
 
 fn ask(node: &Arc<dyn Scatter>, query: &str, (start_ms, end_ms, step_ms): (i64, i64, i64), no_cache: bool) -> Answer {
     let deadline = Instant::now() + Duration::from_secs(120);
-    let ctx = QueryContext {
-        tenant: Arc::from(TENANT),
-        deadline,
-        strict: true,
-        no_cache,
-        count_steps: false,
-        memory: Account::unbounded(),
-    };
+    let ctx =
+        QueryContext { strict: true, no_cache, ..QueryContext::new(Arc::from(TENANT), deadline, Account::unbounded()) };
     let lookback_ms = promql::LOOKBACK_MS_DEFAULT;
     let query = RangeQuery { query: query.to_owned(), start_ms, end_ms, step_ms, lookback_ms, limit: 0 };
     block_on(promql::range(node, &ctx, &query)).unwrap()

@@ -18,7 +18,7 @@ use crate::logql::fragment::{Ask, StatsAsk, VolumeAsk, encode_request};
 use crate::logql::{Direction, LogInstant, LogQuery, LogValue, index_stats, instant, label_values, query_range};
 use crate::memory::Account;
 use crate::run_fragment;
-use crate::scatter::{Item, QueryContext, Scatter, ShardAnswer};
+use crate::scatter::{Item, QueryContext, Scatter};
 
 const S: i64 = 1_000_000_000;
 const T0: i64 = 1_700_000_000;
@@ -29,18 +29,7 @@ struct Node(Vec<Arc<ShardView>>);
 impl Scatter for Node {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         let limits = FragmentLimits::new(64 << 20, ctx.deadline, ctx.memory.clone());
-        let mut items = Vec::new();
-        let ran = run_fragment(&fragment, &ctx.tenant, &self.0, &limits, &mut |frame| {
-            items.push(Ok(Item::Frame(frame)));
-            Ok(())
-        });
-        items.extend(ran.err().map(Err));
-        items.extend(self.0.iter().map(|s| {
-            let answer =
-                ShardAnswer { shard: s.shard, node: "n".to_owned(), replica: 1, position: s.position, error: None };
-            Ok(Item::ShardDone(answer))
-        }));
-        futures::stream::iter(items).boxed()
+        futures::stream::iter(crate::fragment_items(&fragment, &ctx.tenant, &self.0, &limits)).boxed()
     }
 }
 
@@ -93,14 +82,7 @@ fn logs() -> RowsView {
 }
 
 fn ctx() -> QueryContext {
-    QueryContext {
-        tenant: Arc::from("t"),
-        deadline: Instant::now() + Duration::from_secs(60),
-        strict: false,
-        no_cache: false,
-        count_steps: false,
-        memory: Account::unbounded(),
-    }
+    QueryContext::new(Arc::from("t"), Instant::now() + Duration::from_secs(60), Account::unbounded())
 }
 
 #[test]

@@ -74,14 +74,7 @@ impl Scatter for Nodes {
 }
 
 fn ctx() -> QueryContext {
-    QueryContext {
-        tenant: Arc::from("t"),
-        deadline: Instant::now() + Duration::from_secs(60),
-        strict: false,
-        no_cache: false,
-        count_steps: false,
-        memory: Account::unbounded(),
-    }
+    QueryContext::new(Arc::from("t"), Instant::now() + Duration::from_secs(60), Account::unbounded())
 }
 
 /// Two nodes, three shards: api and db streams, one entry each ten seconds for two minutes.

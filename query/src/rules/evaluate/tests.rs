@@ -13,12 +13,9 @@ const RULES: &str = "groups:
 fn surroundings(data: &Arc<Overlay>, state_memory: Account) -> Surroundings {
     Surroundings {
         ctx: QueryContext {
-            tenant: Arc::from("t"),
-            deadline: Instant::now(),
             strict: true,
             no_cache: true,
-            count_steps: false,
-            memory: Account::unbounded(),
+            ..QueryContext::new(Arc::from("t"), Instant::now(), Account::unbounded())
         },
         patience: Duration::from_secs(60),
         overlay: Arc::new(Overlay::before(data.clone())),

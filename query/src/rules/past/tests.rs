@@ -86,12 +86,8 @@ fn stored(seed: u64, minutes: i64) -> Arc<dyn Scatter> {
 
 fn around() -> Surroundings {
     let ctx = QueryContext {
-        tenant: "t".into(),
-        deadline: Instant::now() + Duration::from_secs(60),
         strict: true,
-        no_cache: false,
-        count_steps: false,
-        memory: Account::unbounded(),
+        ..QueryContext::new("t".into(), Instant::now() + Duration::from_secs(60), Account::unbounded())
     };
     Surroundings {
         ctx,

@@ -15,9 +15,9 @@ use trine_store::shard::ShardView;
 use super::support::{SpanBuilder, context};
 use crate::error::Result;
 use crate::fragment::{Fragment, FragmentLimits};
+use crate::fragment_items;
 use crate::helpers::Helpers;
-use crate::run_fragment;
-use crate::scatter::{Item, QueryContext, Scatter, ShardAnswer};
+use crate::scatter::{Item, QueryContext, Scatter};
 use crate::traceql::model::{SearchQuery, SearchRequest, SpanRow};
 use crate::traceql::search;
 
@@ -98,23 +98,7 @@ pub(super) fn append(head: &mut RowsHead, position: u64, spans: &[&SpanRow]) {
 impl Scatter for RowsCluster {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         let limits = FragmentLimits::new(u64::MAX, ctx.deadline, ctx.memory.clone()).with_helpers(Helpers::new(1));
-        let mut items = Vec::new();
-        let result = run_fragment(&fragment, &ctx.tenant, &self.shards, &limits, &mut |frame| {
-            items.push(Ok(Item::Frame(frame)));
-            Ok(())
-        });
-        let done = |s: &Arc<ShardView>| ShardAnswer {
-            shard: s.shard,
-            node: "n".to_owned(),
-            replica: 1,
-            position: 0,
-            error: None,
-        };
-        match result {
-            Ok(()) => items.extend(self.shards.iter().map(|s| Ok(Item::ShardDone(done(s))))),
-            Err(error) => items.push(Err(error)),
-        }
-        futures::stream::iter(items).boxed()
+        futures::stream::iter(fragment_items(&fragment, &ctx.tenant, &self.shards, &limits)).boxed()
     }
 }
 

@@ -72,12 +72,8 @@ impl Scatter for MemCluster {
 
 pub(crate) fn context() -> QueryContext {
     QueryContext {
-        tenant: Arc::from("t"),
-        deadline: Instant::now() + Duration::from_secs(60),
         strict: true,
-        no_cache: false,
-        count_steps: false,
-        memory: Account::unbounded(),
+        ..QueryContext::new(Arc::from("t"), Instant::now() + Duration::from_secs(60), Account::unbounded())
     }
 }
 

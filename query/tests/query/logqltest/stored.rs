@@ -11,8 +11,8 @@ use trine_conformance::logql::script::{Entry, When};
 use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_query::logql::{self, Direction, LogInstant, LogQuery, LogValue, SeriesLabels};
 use trine_query::memory::Account;
-use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
-use trine_query::{Error, run_fragment};
+use trine_query::scatter::{Item, QueryContext, Scatter};
+use trine_query::{Error, fragment_items};
 use trine_store::level::Level;
 use trine_store::limits::Cutoffs;
 use trine_store::model::signal::key_hash;
@@ -124,14 +124,7 @@ impl Engine for StoredEngine {
     }
 
     async fn eval(&self, query: &str, when: When) -> Result<Answer, Refusal> {
-        let ctx = QueryContext {
-            tenant: Arc::from(TENANT),
-            deadline: Instant::now() + Duration::from_secs(60),
-            strict: false,
-            no_cache: false,
-            count_steps: false,
-            memory: Account::unbounded(),
-        };
+        let ctx = QueryContext::new(Arc::from(TENANT), Instant::now() + Duration::from_secs(60), Account::unbounded());
         let (query, limit, direction) = (query.to_owned(), 100, Direction::Backward);
         let in_ns = |time_ms: i64| (START_MS + time_ms) * NS_PER_MS;
         let answer = match when {
@@ -173,21 +166,7 @@ struct Shards(Vec<Arc<ShardView>>);
 impl Scatter for Shards {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item, Error>> {
         let limits = FragmentLimits::new(1 << 30, ctx.deadline, ctx.memory.clone());
-        let mut items: Vec<Result<Item, Error>> = Vec::new();
-        for view in &self.0 {
-            let mut frames = Vec::new();
-            let done = run_fragment(&fragment, &ctx.tenant, std::slice::from_ref(view), &limits, &mut |frame| {
-                frames.push(Ok(Item::Frame(frame)));
-                Ok(())
-            });
-            items.extend(frames);
-            let (node, position) = ("here".to_owned(), view.position);
-            items.push(
-                done.map(|()| {
-                    Item::ShardDone(ShardAnswer { shard: view.shard, node, replica: 1, position, error: None })
-                }),
-            );
-        }
-        stream::iter(items).boxed()
+        let nodes = self.0.chunks(1).flat_map(|views| fragment_items(&fragment, &ctx.tenant, views, &limits));
+        stream::iter(nodes.collect::<Vec<_>>()).boxed()
     }
 }

@@ -34,14 +34,7 @@ fn three_series() -> Vec<Series> {
 }
 
 fn ctx() -> QueryContext {
-    QueryContext {
-        tenant: Arc::from(TENANT),
-        deadline: Instant::now() + Duration::from_secs(60),
-        strict: false,
-        no_cache: false,
-        count_steps: false,
-        memory: Account::unbounded(),
-    }
+    QueryContext::new(Arc::from(TENANT), Instant::now() + Duration::from_secs(60), Account::unbounded())
 }
 
 async fn instant(scatter: &Arc<dyn Scatter>, query: &str, time_ms: i64) -> Result<Answer> {

@@ -42,12 +42,8 @@ async fn ask(scatter: &Arc<dyn Scatter>, query: &str) -> Answer {
 
 async fn try_ask(scatter: &Arc<dyn Scatter>, query: &str) -> trine_query::Result<Answer> {
     let ctx = QueryContext {
-        tenant: Arc::from(TENANT),
-        deadline: Instant::now() + Duration::from_secs(60),
-        strict: false,
-        no_cache: false,
         count_steps: true,
-        memory: Account::unbounded(),
+        ..QueryContext::new(Arc::from(TENANT), Instant::now() + Duration::from_secs(60), Account::unbounded())
     };
     let query =
         InstantQuery { query: query.to_owned(), time_ms: 240_000, lookback_ms: promql::LOOKBACK_MS_DEFAULT, limit: 0 };

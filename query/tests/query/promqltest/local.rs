@@ -43,12 +43,12 @@ impl Engine for LocalEngine {
 
     async fn eval(&self, query: &str, when: When) -> Result<Answer, String> {
         let ctx = QueryContext {
-            tenant: Arc::from(stored::TENANT),
-            deadline: Instant::now() + Duration::from_secs(60),
             strict: true,
-            no_cache: false,
-            count_steps: false,
-            memory: Account::unbounded(),
+            ..QueryContext::new(
+                Arc::from(stored::TENANT),
+                Instant::now() + Duration::from_secs(60),
+                Account::unbounded(),
+            )
         };
         let (query, lookback_ms) = (query.to_owned(), promql::LOOKBACK_MS_DEFAULT);
         let answer = match when {

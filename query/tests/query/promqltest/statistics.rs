@@ -89,12 +89,9 @@ const RANGES: &[Range] = &[
 
 async fn counts(scatter: &Arc<dyn Scatter>, query: &str, (start_s, end_s, step_s): (i64, i64, i64)) -> StepCounts {
     let ctx = QueryContext {
-        tenant: Arc::from(TENANT),
-        deadline: Instant::now() + Duration::from_secs(60),
         strict: true,
-        no_cache: false,
         count_steps: true,
-        memory: Account::unbounded(),
+        ..QueryContext::new(Arc::from(TENANT), Instant::now() + Duration::from_secs(60), Account::unbounded())
     };
     let (text, lookback_ms) = (query.to_owned(), promql::LOOKBACK_MS_DEFAULT);
     let answer = if step_s == 0 {

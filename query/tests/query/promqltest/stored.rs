@@ -9,10 +9,10 @@ use prost::Message;
 use trine_conformance::promql::load::Series;
 use trine_query::Result;
 use trine_query::fragment::{Fragment, FragmentLimits};
+use trine_query::fragment_items;
 use trine_query::memory::Account;
 use trine_query::promql::histogram::wire::HistogramMessage;
-use trine_query::run_fragment;
-use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
+use trine_query::scatter::{Item, QueryContext, Scatter};
 use trine_store::codec::put_ivarint;
 use trine_store::model::signal::key_hash;
 use trine_store::part::{MetricsPartBuilder, PartRef, SampleKind};
@@ -91,23 +91,7 @@ fn head(series: &[&Series]) -> MetricsHead {
 impl Scatter for StoreScatter {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         let limits = FragmentLimits::new(1 << 30, Instant::now() + Duration::from_secs(60), Account::unbounded());
-        let mut items: Vec<Result<Item>> = Vec::new();
-        for view in &self.0 {
-            let mut frames = Vec::new();
-            let done = run_fragment(&fragment, &ctx.tenant, std::slice::from_ref(view), &limits, &mut |frame| {
-                frames.push(Ok(Item::Frame(frame)));
-                Ok(())
-            });
-            items.extend(frames);
-            let answer = ShardAnswer {
-                shard: view.shard,
-                node: "here".to_owned(),
-                replica: 1,
-                position: view.position,
-                error: None,
-            };
-            items.push(done.map(|()| Item::ShardDone(answer)));
-        }
-        stream::iter(items).boxed()
+        let nodes = self.0.chunks(1).flat_map(|views| fragment_items(&fragment, &ctx.tenant, views, &limits));
+        stream::iter(nodes.collect::<Vec<_>>()).boxed()
     }
 }

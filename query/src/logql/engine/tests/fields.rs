@@ -182,14 +182,8 @@ pub(super) struct Alone(pub(super) Arc<ShardView>);
 impl Scatter for Alone {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         let limits = FragmentLimits::new(64 << 20, ctx.deadline, ctx.memory.clone());
-        let mut items = Vec::new();
-        let ran = crate::run_fragment(&fragment, &ctx.tenant, std::slice::from_ref(&self.0), &limits, &mut |frame| {
-            items.push(Ok(Item::Frame(frame)));
-            Ok(())
-        });
-        let answer = ShardAnswer { shard: 0, node: "n".to_owned(), replica: 1, position: 0, error: None };
-        items.push(ran.map(|()| Item::ShardDone(answer)));
-        futures::stream::iter(items).boxed()
+        futures::stream::iter(crate::fragment_items(&fragment, &ctx.tenant, std::slice::from_ref(&self.0), &limits))
+            .boxed()
     }
 }
 
