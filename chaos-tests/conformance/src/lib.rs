@@ -6,3 +6,4 @@
 pub mod logql;
 pub mod promql;
 pub mod receiver;
+pub mod tally;

@@ -1,6 +1,7 @@
 //! Runs scripts against any engine.
 use super::compare;
 use super::script::{self, Command, Entry, Pairs, When};
+use crate::tally::{Tally, require_all};
 
 /// An engine under test: something that keeps log entries and answers metric queries.
 #[expect(async_fn_in_trait, reason = "a script runs on one task")]
@@ -35,13 +36,6 @@ pub struct Refusal {
     pub text: String,
 }
 
-/// Results of scripts.
-#[derive(Debug, Default)]
-pub struct Tally {
-    pub passed: usize,
-    pub wrong: Vec<String>,
-}
-
 /// Script of this project, in the format of the outside ones.
 const OWN: &str = include_str!("own.logqltest");
 
@@ -54,19 +48,7 @@ fn scripts() -> Vec<(String, String)> {
 
 /// Runs all scripts. Every eval must pass. `LOGQLTEST` names a script.
 pub async fn run_all(engine: &mut impl Engine) {
-    let only = std::env::var("LOGQLTEST").unwrap_or_default();
-    let (mut passed, mut wrong) = (0, Vec::new());
-    println!("{:<34} {:>6} {:>5}", "script", "passed", "wrong");
-    for (name, text) in scripts().into_iter().filter(|(name, _)| name.contains(&only)) {
-        let tally = run_script(&text, engine).await;
-        println!("{name:<34} {:>6} {:>5}", tally.passed, tally.wrong.len());
-        passed += tally.passed;
-        wrong.extend(tally.wrong.into_iter().map(|w| format!("{name} {w}")));
-    }
-    println!("{:<34} {passed:>6} {:>5}", "all", wrong.len());
-    wrong.iter().for_each(|w| println!("WRONG {w}"));
-    assert!(wrong.is_empty(), "{} wrong results", wrong.len());
-    assert!(passed > 0, "no eval was found");
+    require_all(scripts(), "LOGQLTEST", async |text| run_script(text, engine).await).await;
 }
 
 pub async fn run_script(text: &str, engine: &mut impl Engine) -> Tally {

@@ -8,6 +8,7 @@ use super::compare;
 use super::load::{self, Series};
 use super::pinned;
 use super::script::{self, Command, Eval, When};
+use crate::tally::{Tally, require_all};
 
 /// An engine under test: something that keeps samples and answers queries.
 #[expect(async_fn_in_trait, reason = "a script runs on one task")]
@@ -69,13 +70,6 @@ pub struct Shown {
 /// Which bounds belong to it (0 to 3), lower and upper bound, count.
 pub type ShownBucket = (u64, f64, f64, f64);
 
-/// How a script went.
-#[derive(Debug, Default)]
-pub struct Tally {
-    pub passed: usize,
-    pub wrong: Vec<String>,
-}
-
 /// Script of this project, in the format of the outside ones.
 const OWN: &str = include_str!("own.test");
 
@@ -88,22 +82,7 @@ fn scripts() -> Vec<(String, String)> {
 
 /// Runs all scripts; every eval must pass.
 pub async fn run_all(engine: &mut impl Engine) {
-    let only = std::env::var("PROMQLTEST").unwrap_or_default();
-    let (mut passed, mut wrong) = (0, Vec::new());
-    println!("{:<28} {:>6} {:>5}", "script", "passed", "wrong");
-    for (name, text) in scripts() {
-        if !name.contains(&only) {
-            continue;
-        }
-        let tally = run_script(&text, engine).await;
-        println!("{name:<28} {:>6} {:>5}", tally.passed, tally.wrong.len());
-        passed += tally.passed;
-        wrong.extend(tally.wrong.into_iter().map(|w| format!("{name} {w}")));
-    }
-    println!("{:<28} {passed:>6} {:>5}", "all", wrong.len());
-    wrong.iter().for_each(|w| println!("WRONG {w}"));
-    assert!(wrong.is_empty(), "{} wrong results", wrong.len());
-    assert!(passed > 0, "no eval was found");
+    require_all(scripts(), "PROMQLTEST", async |text| run_script(text, engine).await).await;
 }
 
 pub async fn run_script(text: &str, engine: &mut impl Engine) -> Tally {
