@@ -1,17 +1,13 @@
 //! A receiver on loopback for tests. It runs on a thread of its own, so that blocking and async tests can use it.
 #![allow(dead_code, reason = "each test uses a part of it")]
-use std::convert::Infallible;
 use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::HeaderMap;
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper_util::rt::TokioIo;
 use tokio::runtime::Runtime;
-use trine_test_kit::{until, until_blocking};
+use trine_test_kit::{mock, until, until_blocking};
 
 use super::{BackoffConfig, Bounds, ClientConfig, Outbox, Protocol, push};
 use crate::line::Labels;
@@ -24,7 +20,7 @@ pub(crate) const BOUNDS: Bounds = Bounds { disk_bytes: 64 << 20, memory_bytes: 1
 
 /// The receiver. It answers 204 until it is told otherwise.
 pub(crate) struct Mock {
-    address: std::net::SocketAddr,
+    server: mock::Mock,
     inner: Arc<Inner>,
     runtime: Option<Runtime>,
 }
@@ -79,18 +75,16 @@ impl Reply {
 impl Mock {
     pub(crate) fn start() -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.set_nonblocking(true).unwrap();
-        let address = listener.local_addr().unwrap();
         let answer = Mutex::new(Box::new(|_: &Request| Reply::new(204, "")) as Box<_>);
         let inner = Arc::new(Inner { answer, requests: Mutex::default(), arrived: Condvar::new() });
-        runtime.spawn(serve(listener, inner.clone()));
-        Self { address, inner, runtime: Some(runtime) }
+        let shared = inner.clone();
+        let server = mock::Mock::start_at(([127, 0, 0, 1], 0).into(), move |request| handle(shared.clone(), request));
+        Self { server, inner, runtime: Some(runtime) }
     }
 
     /// `http://127.0.0.1:PORT`, without a path.
     pub(crate) fn url(&self) -> String {
-        format!("http://{}", self.address)
+        self.server.url.clone()
     }
 
     /// A client of this receiver, with short pauses and a timeout that a slow machine keeps.
@@ -225,33 +219,16 @@ fn lines(requests: &[Request]) -> Vec<Received> {
     accepted(requests, Protocol::LokiPush).flat_map(Request::lines).collect()
 }
 
-async fn serve(listener: std::net::TcpListener, inner: Arc<Inner>) {
-    let listener = tokio::net::TcpListener::from_std(listener).unwrap();
-    while let Ok((stream, _)) = listener.accept().await {
-        let inner = inner.clone();
-        let service = hyper::service::service_fn(move |request| handle(inner.clone(), request));
-        tokio::spawn(hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service));
-    }
-}
-
-async fn handle(
-    inner: Arc<Inner>,
-    request: http::Request<Incoming>,
-) -> Result<http::Response<Full<Bytes>>, Infallible> {
-    let (head, body) = request.into_parts();
-    let Ok(body) = body.collect().await.map(http_body_util::Collected::to_bytes) else {
-        return std::future::pending().await;
-    };
-    let header =
-        |name: &str| head.headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
-    let path = head.uri.path().to_owned();
+async fn handle(inner: Arc<Inner>, request: mock::Request) -> mock::Response {
+    let mock::Request { path, headers, body, .. } = request;
+    let header = |name: &str| headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
     let is_it = |protocol: &Protocol| {
         path.ends_with(protocol.path()) && header("content-type").as_deref() == Some(protocol.headers()[0].1)
     };
     let protocol = Protocol::ALL.into_iter().find(is_it).unwrap_or(Protocol::LokiPush);
     let message = protocol.decompress(&body).unwrap();
     let tenant = header("x-scope-orgid");
-    let mut request = Request { path, protocol, tenant, headers: head.headers, body, message, status: 0 };
+    let mut request = Request { path, protocol, tenant, headers, body, message, status: 0 };
     let reply = (inner.answer.lock().unwrap())(&request);
     request.status = reply.status;
     inner.requests.lock().unwrap().push(request);
@@ -261,5 +238,5 @@ async fn handle(
     }
     let response = http::Response::builder().status(reply.status);
     let response = reply.headers.into_iter().fold(response, |response, (name, value)| response.header(name, value));
-    Ok(response.body(reply.body.into()).unwrap())
+    response.body(reply.body.into()).unwrap()
 }
