@@ -17,7 +17,6 @@ mod format;
 mod freeze;
 mod granule;
 mod head;
-mod label_index;
 mod logs;
 mod measure;
 mod merge;

@@ -19,8 +19,8 @@ pub(crate) fn postings_bytes(value: &str, ids: &RoaringBitmap) -> usize {
 /// Postings of label sets, each under an id that its owner chose.
 #[derive(Clone, Debug, Default)]
 pub struct LabelIndex {
-    all: RoaringBitmap,
-    names: BTreeMap<Box<str>, BTreeMap<Box<str>, RoaringBitmap>>,
+    pub(crate) all: RoaringBitmap,
+    pub(crate) names: BTreeMap<Box<str>, BTreeMap<Box<str>, RoaringBitmap>>,
 }
 
 impl LabelIndex {

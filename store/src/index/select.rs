@@ -1,7 +1,7 @@
 //! From matchers to the set of series, over anything that has postings.
 use std::cmp::Ordering;
 
-use roaring::RoaringBitmap;
+use roaring::{MultiOps, RoaringBitmap};
 
 use super::pattern::Pattern;
 use super::{MatchOp, Matcher};
@@ -79,11 +79,7 @@ fn with_pattern<P: Postings + ?Sized>(index: &P, name: &str, pattern: &Pattern) 
     let Some(literals) = pattern.literals() else {
         return index.with_values(name, pattern.prefix(), &mut |value| pattern.is_match(value));
     };
-    let mut ids = RoaringBitmap::new();
-    for value in literals.iter().filter(|v| !v.is_empty()) {
-        ids |= index.with_value(name, value)?;
-    }
-    Ok(ids)
+    literals.iter().filter(|v| !v.is_empty()).map(|value| index.with_value(name, value)).union()
 }
 
 /// Whether a label set in its canonical encoding satisfies all matchers: the scan where there is no index.

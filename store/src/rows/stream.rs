@@ -62,6 +62,11 @@ impl StreamInfo {
         }
     }
 
+    /// The labels in their canonical encoding. A stream of spans has none.
+    pub(crate) fn label_bytes(&self) -> &[u8] {
+        self.labels().map_or(&[], Labels::as_bytes)
+    }
+
     /// Decodes the resource and instrumentation-scope attributes of a span stream, in their order. A log stream has none.
     pub fn attrs(&self) -> Vec<Attr> {
         self.encoded_attrs().map(Attrs::to_vec).unwrap_or_default()

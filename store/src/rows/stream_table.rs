@@ -2,9 +2,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::label_index::{LabelIndex, stream_matches};
 use super::scan::StreamSelector;
 use super::stream::{StreamInfo, StreamRef};
+use crate::index::{LabelIndex, matches_labels, select};
 use crate::memory::Charge;
 
 /// A stream with its tenant.
@@ -36,7 +36,7 @@ impl Segment {
                 index.insert(s.tenant.clone(), LabelIndex::default());
             }
             let of_tenant = index.get_mut(&s.tenant).expect("inserted above");
-            of_tenant.insert(base + i as u32, &s.stream);
+            of_tenant.insert(base + i as u32, s.stream.label_bytes());
         }
         Self { base, streams, index: Some(index) }
     }
@@ -49,11 +49,11 @@ impl Segment {
     fn select(&self, tenant: &str, selector: &StreamSelector, out: &mut Vec<u32>) {
         match (&self.index, selector) {
             (Some(index), StreamSelector::Matching(matchers)) => {
-                out.extend(index.get(tenant).into_iter().flat_map(|i| i.select(matchers)));
+                out.extend(index.get(tenant).into_iter().flat_map(|i| select(i, matchers)).flatten());
             }
             (Some(index), StreamSelector::All) => out.extend(index.get(tenant).into_iter().flat_map(|i| i.all.iter())),
             (_, StreamSelector::Matching(matchers)) => {
-                self.select_where(tenant, &|s| stream_matches(s, matchers), out);
+                self.select_where(tenant, &|s| matches_labels(s.label_bytes(), matchers), out);
             }
             (_, StreamSelector::All) => self.select_where(tenant, &|_| true, out),
         }

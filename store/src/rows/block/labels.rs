@@ -5,8 +5,7 @@ use std::ops::Range;
 use roaring::RoaringBitmap;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
-use crate::index::Matcher;
-use crate::rows::label_index::LabelIndex;
+use crate::index::{LabelIndex, Matcher};
 use crate::rows::region::Region;
 
 /// Bytes of an entry besides its value and its postings, about.

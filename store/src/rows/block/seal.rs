@@ -13,13 +13,13 @@ use super::labels::{LabelPage, cut_labels, encode_labels};
 use super::streams::{StreamPage, encode_streams};
 use super::{Block, BlockSummary};
 use crate::facts::{CompactedFacts, SealedFacts};
+use crate::index::LabelIndex;
 use crate::limits::Cutoffs;
 use crate::model::Signal;
 use crate::rows::config::HeadConfig;
 use crate::rows::error::Error;
 use crate::rows::format::Version;
 use crate::rows::head::HeadView;
-use crate::rows::label_index::LabelIndex;
 use crate::rows::piece::{ClosedPiece, Source};
 use crate::rows::region::{REGION_RAW_BYTES_MAX, Region, RegionWriter};
 use crate::rows::removal::{Judge, Removal};
@@ -239,7 +239,7 @@ impl<'a, W: Write> Sealer<'a, W> {
             return self.region(base, &raw);
         }
         let mut index = LabelIndex::default();
-        streams.iter().zip(0..).for_each(|(stream, number)| index.insert(number, stream));
+        streams.iter().zip(0..).for_each(|(stream, number)| index.insert(number, stream.label_bytes()));
         let mut cut = cut_labels(&index, self.page_bytes);
         if !self.has_pages() {
             return self.region(base, &encode_labels(&cut.next().unwrap_or_default())?);

@@ -8,11 +8,10 @@ use super::decode_tables;
 use super::directory::{Directory, DirectoryWriter};
 use super::labels::{LabelPage, add_exceptions, cut_labels, encode_labels, pages_for};
 use super::streams::{StreamPage, StreamPages, decode_streams, encode_streams};
-use crate::index::{MatchOp, Matcher};
+use crate::index::{LabelIndex, MatchOp, Matcher};
 use crate::model::{Labels, Scope, Signal};
 use crate::rows::format::Version;
 use crate::rows::granule::GranuleBuilder;
-use crate::rows::label_index::LabelIndex;
 use crate::rows::region::{Region, RegionWriter};
 use crate::rows::row::{AttrRef, ValueRef};
 use crate::rows::stream::StreamInfo;
@@ -29,7 +28,7 @@ fn streams(apps: &[&str]) -> Vec<Arc<StreamInfo>> {
 
 fn index_of(streams: &[Arc<StreamInfo>]) -> LabelIndex {
     let mut index = LabelIndex::default();
-    streams.iter().zip(0..).for_each(|(stream, at)| index.insert(at, stream));
+    streams.iter().zip(0..).for_each(|(stream, at)| index.insert(at, stream.label_bytes()));
     index
 }
 
@@ -124,6 +123,6 @@ proptest! {
             add_exceptions(&encode_labels(&cut[number]).unwrap(), &matcher, &mut found).unwrap();
         }
         let selected = if matcher.matches_empty() { &index.all - found } else { found };
-        prop_assert_eq!(selected, index.select(&[matcher]));
+        prop_assert_eq!(selected, crate::index::select(&index, &[matcher]).unwrap());
     }
 }
