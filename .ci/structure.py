@@ -217,7 +217,7 @@ def main() -> int:
             f"structure: {crate:12} lines in circles {share:3.0f} %, doc comments with a riddle {riddle_share:4.1f} %, "
             f"functions with a String error {texts} of {fallible}"
         )
-    for document in [ROOT / "README.md", ROOT / "CHANGELOG.md", *sorted((ROOT / "docs").rglob("*.md"))]:
+    for document in [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]:
         for number, text in openers(document):
             if RIDDLE.match(text.lstrip("*`_ ")):
                 findings.append(f"{document.relative_to(ROOT)}:{number}: opens with a riddle: {text[:60]}")

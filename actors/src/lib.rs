@@ -1,19 +1,18 @@
 //! The cluster that runs the engines: shard actors, router, placement, gossip, and the node-to-node protocol.
 //!
-//! Start at [`Cluster`], which boots one node and is what `node` holds. Each floor uses only the floors below it:
+//! Start at [`Cluster`], which boots one node and is what `node` holds. Nothing here serves clients. No floor uses a
+//! floor above it:
 //!
 //! ```text
-//! cluster                                                boots the node, serves its peers
-//! router scatter spread scrub ledger limits retention settings
-//! registers reconciler balancer generator
-//! tasks split salvage                                    services, each with its own state
-//! context                                                configuration, identity and handles for all services
-//! background                                             long work, one run at a time
-//! rpc                                                    messages between nodes, clients of peers
-//! shard                                                  a shard's replica on this node
-//! placement planner gossip meta healing identity budget
-//! disk backup watchdog                                   decisions and records that need no running shard
-//! config ages error words clock                          settings, retention, failures, exact words, time
+//! cluster                                  boots the node, serves its peers
+//! ruler scraper backup_jobs reconciler     run rules, scrapes and backups; follow the metadata
+//! ingest scatter                           carry writes and queries
+//! balancer retention integrity settings    move replicas; remove and check data; apply live settings
+//! discovery context                        finds peers; handles for all services
+//! rpc                                      messages between nodes, clients of peers
+//! shard                                    a shard's replica on this node
+//! placement gossip backup meta             decisions and records that need no running shard
+//! host config error                        clock, memory, disk and identity; settings; failures
 //! ```
 pub mod backup;
 mod backup_jobs;

@@ -10,7 +10,7 @@
 //! files journal syslog push_api otlp scrape     sources
 //! intake                                        parts that the journal and the listeners share
 //! targets stage outbox                          paths with labels, pipelines, the way to a receiver
-//! line board period                             a finished line; the state of every part; durations in the file
+//! line status period                            a finished line; the state of every part; durations in the file
 //! memory                                        the cgroup's limit, for the node, too
 //! ```
 mod command;

@@ -1,9 +1,18 @@
 //! HTTP and gRPC surfaces: Prometheus, Loki, Tempo, OTLP, and Trine's own admin REST.
 //!
-//! Start at [`server`] for the routers, [`backend`] for what the surfaces need of the cluster, [`call`] for what happens
-//! around every request. One file an operation; decoders are pure functions from bytes to parts. Only this crate knows
-//! HTTP, JSON and OTLP, and only [`error`] maps an error to a status. The folders of the protocols never use each other:
-//! what two of them need lies beside them.
+//! Start at [`server`] for the routers, and at [`backend`] for what they need of the cluster. Decoders are pure
+//! functions from bytes to parts. Only [`error`] maps an error to a status.
+//!
+//! ```text
+//! server access credentials                listeners; the rights of routes; tokens
+//! prom loki tempo otlp receivers syslog    one protocol each
+//! admin ruler ui                           the admin REST; stored rules; the web UI
+//! ingest request                           checks of writes; the steps around every request
+//! state config metrics                     the values that all requests share
+//! decode text                              pieces of decoders and of replies
+//! error backend                            statuses; the traits of a cluster
+//! fake fuzz                                a cluster in memory, and decoders, for tests
+//! ```
 pub mod access;
 pub mod admin;
 pub mod backend;

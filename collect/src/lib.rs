@@ -1,4 +1,14 @@
-//! Collecting metrics as Prometheus does: its configuration, discovery of targets, relabelling and scraping.
+//! Collects metrics as Prometheus does, for a node and for the agent.
+//!
+//! Start at [`scrape`]. Nothing here knows a cluster or stores a sample: the caller implements [`scrape::ScrapeEnv`].
+//!
+//! ```text
+//! scrape exposition              schedule scrapes; parse their pages
+//! live operator manifests        the configuration in force; the operator's objects; Helm values
+//! discovery relabel              find targets; change labels
+//! kubernetes http certificate    clients
+//! config section secret names    prometheus.yml and its values
+//! ```
 #[macro_use]
 pub mod section;
 

@@ -2,7 +2,8 @@
 //!
 //! Start at [`scatter`] for how a query reaches the shards. Each language is a module of the same shape: `ast`, `parser`,
 //! `plan`, `fragment` (its messages), `local` (runs a fragment over [`trine_store::shard::ShardView`]s), `engine` (asks,
-//! merges, evaluates). Nothing here knows HTTP, JSON or OTLP.
+//! merges, evaluates). [`rules`] evaluates rule groups, and [`go`] has the templates and notations of Go. Nothing
+//! here knows HTTP, JSON or OTLP.
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests may read clocks"))]
 pub mod completeness;
 pub mod dotted;
