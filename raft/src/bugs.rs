@@ -1,6 +1,6 @@
-//! Known bugs put back, to test the tests: `TRINE_TEST_BUG` names one. Only debug builds have them.
+//! Known bugs put back, to test the tests. Only debug builds have them.
 use std::collections::BTreeMap;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
@@ -12,30 +12,52 @@ use openraft::{OptionalSend, RaftNetworkV2};
 
 use crate::type_config::{TypeConfig, Vote};
 
-static BUG: OnceLock<Option<String>> = OnceLock::new();
-static VOTES: Mutex<BTreeMap<u64, Vote>> = Mutex::new(BTreeMap::new());
-
-fn has(name: &str) -> bool {
-    BUG.get_or_init(|| std::env::var("TRINE_TEST_BUG").ok()).as_deref() == Some(name)
+/// The known bug that one node has, if any. Clones share their state, which ends with the node.
+#[derive(Clone, Debug, Default)]
+pub struct Bugs {
+    name: Option<Arc<str>>,
+    /// Votes that were never written, by stream.
+    votes: Arc<Mutex<BTreeMap<u64, Vote>>>,
 }
 
-/// A vote is only remembered, never written: `true` if it was taken.
-pub(crate) fn takes_vote(stream: u64, vote: &Vote) -> bool {
-    let takes = has("skip-vote-fsync");
-    if takes {
-        VOTES.lock().unwrap_or_else(PoisonError::into_inner).insert(stream, *vote);
+impl Bugs {
+    /// Puts back the bug of this name. `docs/RELIABILITY.md` lists the names.
+    pub fn named(name: Option<&str>) -> Self {
+        Self { name: name.map(Arc::from), votes: Arc::default() }
     }
-    takes
-}
 
-/// A vote that was only remembered.
-pub(crate) fn remembered_vote(stream: u64) -> Option<Vote> {
-    VOTES.lock().unwrap_or_else(PoisonError::into_inner).get(&stream).copied()
-}
+    /// Puts back the bug that `TRINE_TEST_BUG` names.
+    pub(crate) fn from_environment() -> Self {
+        Self::named(std::env::var("TRINE_TEST_BUG").ok().as_deref())
+    }
 
-/// Whether a leader counts an entry as stored by a follower once it was sent.
-pub(crate) fn counts_what_was_sent() -> bool {
-    has("apply-before-majority")
+    fn has(&self, name: &str) -> bool {
+        self.name.as_deref() == Some(name)
+    }
+
+    /// A vote is only remembered, never written: `true` if it was taken.
+    pub(crate) fn takes_vote(&self, stream: u64, vote: &Vote) -> bool {
+        let takes = self.has("skip-vote-fsync");
+        if takes {
+            self.votes.lock().unwrap_or_else(PoisonError::into_inner).insert(stream, *vote);
+        }
+        takes
+    }
+
+    /// A vote that was only remembered.
+    pub(crate) fn remembered_vote(&self, stream: u64) -> Option<Vote> {
+        self.votes.lock().unwrap_or_else(PoisonError::into_inner).get(&stream).copied()
+    }
+
+    /// Whether a leader counts an entry as stored by a follower once it was sent.
+    pub(crate) fn counts_what_was_sent(&self) -> bool {
+        self.has("apply-before-majority")
+    }
+
+    /// Whether a leader answers queries without asking the other voters whether it still leads.
+    pub(crate) fn reads_unconfirmed(&self) -> bool {
+        self.has("read-without-majority")
+    }
 }
 
 /// How long a follower may take before its silence counts as consent.

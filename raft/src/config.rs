@@ -53,6 +53,9 @@ pub struct MultiConfig {
     pub admit: Admit,
     /// Entries of one append request; [`crate::READ_BYTES_MAX`] bounds its bytes.
     pub append_entries_max: u64,
+    /// The known bug that a test puts back. The default comes from `TRINE_TEST_BUG`.
+    #[cfg(debug_assertions)]
+    pub bugs: crate::bugs::Bugs,
 }
 
 impl MultiConfig {
@@ -69,6 +72,8 @@ impl MultiConfig {
             replay_bytes: 16 << 20,
             admit: Admit::default(),
             append_entries_max: 256,
+            #[cfg(debug_assertions)]
+            bugs: crate::bugs::Bugs::from_environment(),
         }
     }
 

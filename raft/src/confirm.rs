@@ -111,6 +111,10 @@ impl Confirmer {
             if replica == opened.replica {
                 continue;
             }
+            #[cfg(debug_assertions)]
+            if self.config.bugs.reads_unconfirmed() {
+                tally.count(replica, true);
+            }
             let question = Question { group, replica, term: vote.leader_id.term, leader: vote.leader_id.node_id };
             self.ask(node, Ask { question, tally: Arc::clone(&tally) });
         }

@@ -44,6 +44,8 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+#[cfg(debug_assertions)]
+pub use bugs::Bugs;
 pub use config::{Admit, MultiConfig};
 pub use device::{Bounds, Done, LogDevice, Mark};
 pub use error::{Error, NoReadPoint, NotLeader, ProposeError};

@@ -22,6 +22,8 @@ pub(crate) struct DeviceLog {
     device: Arc<dyn LogDevice>,
     stream: u64,
     progress: Arc<Progress>,
+    #[cfg(debug_assertions)]
+    bugs: crate::bugs::Bugs,
 }
 
 impl DeviceLog {
@@ -31,9 +33,20 @@ impl DeviceLog {
         replica: ReplicaId,
         progress: Arc<Progress>,
     ) -> Result<Self, io::Error> {
-        let log = Self { device, stream: replica.0, progress };
+        let log = Self {
+            device,
+            stream: replica.0,
+            progress,
+            #[cfg(debug_assertions)]
+            bugs: Default::default(),
+        };
         log.progress.opened_with(log.saved_vote()?);
         Ok(log)
+    }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn with_bugs(self, bugs: crate::bugs::Bugs) -> Self {
+        Self { bugs, ..self }
     }
 
     fn saved_position(&self, mark: Mark) -> io::Result<Option<LogId>> {
@@ -45,7 +58,7 @@ impl DeviceLog {
 impl StoredEntries for DeviceLog {
     fn saved_vote(&self) -> io::Result<Option<Vote>> {
         #[cfg(debug_assertions)]
-        if let Some(vote) = crate::bugs::remembered_vote(self.stream) {
+        if let Some(vote) = self.bugs.remembered_vote(self.stream) {
             return Ok(Some(vote));
         }
         self.device.mark(self.stream, Mark::Vote).map(decode_vote).transpose().map_err(invalid)
@@ -111,7 +124,7 @@ impl RaftLogStorage<TypeConfig> for DeviceLog {
         // First of all: from here on no read point may count on this replica under an older vote.
         self.progress.set_vote(*vote);
         #[cfg(debug_assertions)]
-        if crate::bugs::takes_vote(self.stream, vote) {
+        if self.bugs.takes_vote(self.stream, vote) {
             return Ok(());
         }
         let (done, wait) = awaited();

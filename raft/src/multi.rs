@@ -157,6 +157,8 @@ impl Multi {
                 Storage::Device(device) => {
                     let log = DeviceLog::open(device, replica, Arc::clone(&starter.progress))
                         .map_err(|source| Error::Recover { group, source })?;
+                    #[cfg(debug_assertions)]
+                    let log = log.with_bugs(starter.config.bugs.clone());
                     starter.start(log, machine).await
                 }
                 Storage::Sled(dir) => {

@@ -227,7 +227,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             return stream_append_sequential(self, input, option);
         }
         #[cfg(debug_assertions)]
-        if crate::bugs::counts_what_was_sent() {
+        if self.config.bugs.counts_what_was_sent() {
             return Box::pin(async move { Ok(crate::bugs::append_and_believe(self, input, option)) });
         }
         Box::pin(async move {
