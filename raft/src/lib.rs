@@ -37,6 +37,8 @@ mod state_machine;
 mod status;
 mod succession;
 mod type_config;
+#[cfg(debug_assertions)]
+pub mod virtual_time;
 mod wire;
 
 #[cfg(test)]
@@ -51,7 +53,7 @@ pub use device::{Bounds, Done, LogDevice, Mark};
 pub use error::{Error, NoReadPoint, NotLeader, ProposeError};
 pub use group::{Group, LEARNER_BEHIND_MAX, Proposed, UNHEARD_MAX};
 pub use ids::{GroupId, NodeId, Position, ReplicaId};
-pub use link::{Credentials, CredentialsError, Link, OwnCertificate};
+pub use link::{Credentials, CredentialsError, Link, OwnCertificate, Wire};
 pub use log_reader::READ_BYTES_MAX;
 pub use machine::{Committed, Machine, Payload, Recovered, SnapshotManifest};
 pub use multi::{Multi, Storage};

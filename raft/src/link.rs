@@ -40,6 +40,9 @@ pub struct Link {
     credentials: ArcSwapOption<Credentials>,
     /// Other nodes do not know the credentials yet, so this one only accepts them.
     only_accepts: AtomicBool,
+    /// Set once, before the first connection, for a node in virtual time.
+    #[cfg(debug_assertions)]
+    pub pipes: std::sync::OnceLock<Arc<dyn crate::virtual_time::Pipes>>,
 }
 
 impl Link {
@@ -135,6 +138,8 @@ pub enum Wire {
     Plain(TcpStream),
     Client(Box<tokio_rustls::client::TlsStream<TcpStream>>),
     Server(Box<tokio_rustls::server::TlsStream<TcpStream>>),
+    #[cfg(debug_assertions)]
+    Pipe(tokio::io::DuplexStream),
 }
 
 /// The stream of a wire, whatever it is.
@@ -142,6 +147,11 @@ macro_rules! on {
     ($wire:expr, $stream:ident => $call:expr) => {
         match $wire.get_mut() {
             Wire::Plain(stream) => {
+                let $stream = Pin::new(stream);
+                $call
+            }
+            #[cfg(debug_assertions)]
+            Wire::Pipe(stream) => {
                 let $stream = Pin::new(stream);
                 $call
             }

@@ -61,13 +61,8 @@ impl Multi {
     /// Starts the runtime; no group is open yet. `peers` must know every other node sooner or later.
     pub fn start(config: MultiConfig, peers: Arc<PeerBook>) -> Result<Self, Error> {
         let raft_config = config.raft().map_err(|error| Error::Config(error.to_string()))?;
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(config.threads.max(1))
-            .thread_name("trine-raft")
-            .enable_all()
-            .build()
-            .map_err(Error::Runtime)?;
-        let handle = runtime.handle().clone();
+        let runtime = own_runtime(config.threads).map_err(Error::Runtime)?;
+        let handle = runtime.as_ref().map_or_else(Handle::current, |runtime| runtime.handle().clone());
         let registry = Arc::new(Registry::default());
         let config = Arc::new(config);
         handle.spawn(succession::run(Arc::clone(&config), Arc::clone(&registry), Arc::clone(&peers)));
@@ -85,7 +80,7 @@ impl Multi {
             connections,
             registry,
             handle,
-            runtime: Mutex::new(Some(runtime)),
+            runtime: Mutex::new(runtime),
         })
     }
 
@@ -217,6 +212,16 @@ impl std::fmt::Debug for Multi {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Multi").field("node", &self.config.node).finish_non_exhaustive()
     }
+}
+
+/// Starts the runtime of the groups. In virtual time they use the caller's, because it has the clock.
+fn own_runtime(threads: usize) -> io::Result<Option<Runtime>> {
+    #[cfg(debug_assertions)]
+    if crate::virtual_time::is_on() {
+        return Ok(None);
+    }
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(threads.max(1)).thread_name("trine-raft").enable_all().build().map(Some)
 }
 
 /// What it takes to start one group.

@@ -59,6 +59,10 @@ impl fmt::Display for Address {
 }
 
 async fn connect(address: Address, link: Arc<Link>) -> io::Result<TokioIo<Wire>> {
+    #[cfg(debug_assertions)]
+    if let Some(pipes) = link.pipes.get() {
+        return Ok(TokioIo::new(Wire::Pipe(pipes.connect(&address.name).await?)));
+    }
     let stream = reach(&address).await?;
     stream.set_nodelay(true)?;
     Ok(TokioIo::new(if address.speaks_tls { link.connect(stream).await? } else { Wire::Plain(stream) }))
@@ -95,9 +99,13 @@ impl PeerBook {
     pub(crate) async fn refuses(&self, node: NodeId, patience: Duration) -> bool {
         let Some(address) = self.address(node) else { return false };
         let connected = async {
+            #[cfg(debug_assertions)]
+            if let Some(pipes) = self.link.pipes.get() {
+                return pipes.connect(&address.name).await.map(drop);
+            }
             match address.numeric {
-                Some(numeric) => TcpStream::connect(numeric).await,
-                None => TcpStream::connect(&*address.name).await,
+                Some(numeric) => TcpStream::connect(numeric).await.map(drop),
+                None => TcpStream::connect(&*address.name).await.map(drop),
             }
         };
         let outcome = tokio::time::timeout(patience, connected).await;

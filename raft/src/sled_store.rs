@@ -105,6 +105,8 @@ struct Write {
 impl SledLog {
     /// Opens or creates the store in `dir`; tells `progress` the vote found.
     pub(crate) async fn open(dir: PathBuf, identity: Identity, progress: Arc<Progress>) -> Result<Self, Error> {
+        #[cfg(debug_assertions)]
+        let _held = crate::virtual_time::hold();
         let (opened, receiver) = oneshot::channel();
         let (writes, queue) = mpsc::channel();
         let writer = move || match open_database(&dir, &identity) {
@@ -128,6 +130,8 @@ impl SledLog {
 
     /// Queues a batch. Fails if the writer is gone.
     fn queue(&self, write: Write) -> io::Result<()> {
+        #[cfg(debug_assertions)]
+        let write = Write { done: write.done.map(crate::virtual_time::hold_until), ..write };
         self.writes.send(write).map_err(|_| io::Error::other("the metadata store's writer stopped"))
     }
 
@@ -173,6 +177,7 @@ fn mark_key(mark: Mark) -> [u8; 2] {
 }
 
 /// Locks the directory. A store that was just closed may still be held for a moment.
+#[expect(clippy::disallowed_methods, reason = "the writer's thread sleeps by the machine's clock")]
 fn own(dir: &Path) -> Result<File, Error> {
     let broken = |error: io::Error| Error::Broken(format!("{}: {error}", dir.display()));
     fs::create_dir_all(dir).map_err(broken)?;

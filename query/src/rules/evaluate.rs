@@ -79,8 +79,8 @@ pub struct Surroundings {
 impl Surroundings {
     /// The context of a query that begins now.
     pub fn query(&self) -> QueryContext {
-        #[expect(clippy::disallowed_methods, reason = "a query that hangs must not hold up the others of its group")]
-        let deadline = Instant::now() + self.patience;
+        // A query that hangs must not hold up the others of its group.
+        let deadline = tokio::time::Instant::now().into_std() + self.patience;
         QueryContext { deadline, ..self.ctx.clone() }
     }
 }
