@@ -9,8 +9,9 @@ pub(crate) mod status;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use tracing::{info, warn};
 
 pub(crate) use automatic::{Pause, pause_of};

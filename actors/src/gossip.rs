@@ -7,10 +7,11 @@ mod transport;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use chitchat::{ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ProtocolVersion, spawn_chitchat};
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tracing::warn;
 use trine_raft::Address;
 

@@ -13,10 +13,11 @@ pub(crate) mod split;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::Instant;
 use tracing::{debug, error, info};
 use trine_raft::{Group, NodeId, ReplicaId};
 use trine_store::entry::encode_raise;

@@ -24,11 +24,12 @@ mod times;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tracing::warn;
 use trine_collect::config::Loaded;
 use trine_collect::live::Configuration;
@@ -350,7 +351,7 @@ impl Ruler {
         let ctx = QueryContext {
             tenant: tenant.clone(),
             // Each query gets its own.
-            deadline: Instant::now(),
+            deadline: Instant::now().into_std(),
             strict: true,
             no_cache: false,
             count_steps: false,

@@ -8,7 +8,9 @@ mod reply;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use accounts::accounted;
 use bytes::Bytes;
@@ -90,7 +92,7 @@ impl ClusterScatter {
         fragment: Fragment,
     ) -> BoxStream<'static, Result<Item>> {
         let (tx, rx) = mpsc::channel(FRAMES_QUEUED);
-        let (started, give_up) = (Instant::now(), give_up(Instant::now(), ctx.deadline));
+        let (started, give_up) = (Instant::now(), give_up(Instant::now(), ctx.deadline.into()));
         let me = self.context.node_name(self.context.node_id());
         let drive = Drive {
             scatter: self.clone(),
@@ -253,7 +255,7 @@ impl Drive {
         limits: &FragmentLimits,
     ) -> std::result::Result<BoxStream<'static, Result<Reply>>, PeerError> {
         let mut client = self.scatter.context.peers.client(node)?;
-        let patience = self.ctx.deadline.saturating_duration_since(Instant::now());
+        let patience = self.ctx.deadline.saturating_duration_since(Instant::now().into_std());
         let mut request = tonic::Request::new(proto::FragmentRequest {
             to: self.scatter.context.peers.to(node),
             tenant: self.ctx.tenant.to_string(),

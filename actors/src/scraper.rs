@@ -4,8 +4,9 @@ mod store;
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use tracing::debug;
 use trine_query::promql::{self, InstantQuery, Value, VectorSample};
 use trine_query::scatter::{QueryContext, Scatter};
@@ -126,7 +127,7 @@ impl ScrapeEnv for ClusterEnv {
 
 impl ClusterEnv {
     async fn query(&self, tenant: &Arc<str>, query: &InstantQuery, patience: Duration) -> Option<Vec<VectorSample>> {
-        let (deadline, memory) = (Instant::now() + patience, self.context.budget.queries.account());
+        let (deadline, memory) = (Instant::now().into_std() + patience, self.context.budget.queries.account());
         let ctx =
             QueryContext { tenant: tenant.clone(), deadline, strict: true, no_cache: true, count_steps: false, memory };
         let answer = promql::instant(&self.scatter, &ctx, query).await;

@@ -9,9 +9,10 @@ mod trail;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
+use tokio::time::Instant;
 use tracing::{info, warn};
 
 pub(crate) use estimate::frees_bytes;

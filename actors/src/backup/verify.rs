@@ -25,6 +25,7 @@ pub(crate) struct Meter {
 }
 
 impl Meter {
+    #[expect(clippy::disallowed_methods, reason = "a blocking thread sleeps by the machine's clock")]
     pub(crate) fn new(bytes_per_second: u64) -> Self {
         let (bytes, bytes_done) = Default::default();
         Self { bytes, bytes_done, is_cancelled: AtomicBool::new(false), bytes_per_second, began: Instant::now() }

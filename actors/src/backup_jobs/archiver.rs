@@ -12,10 +12,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 use tracing::warn;
 use trine_raft::{Payload, ReplicaId, read_log};
 use trine_store::entry::encode_raise;

@@ -1,8 +1,9 @@
 //! One backup: a verification, the cut, the copies of all leaders, the catalogue, and the expiry of older backups.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::try_join_all;
+use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::blocking;

@@ -1,8 +1,9 @@
 //! Watches a restored cluster fill up. The reconcilers make the replicas, and their healers fetch the blocks.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use tracing::debug;
 
 use super::blocking;

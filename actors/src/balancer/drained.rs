@@ -1,6 +1,8 @@
 //! Drained nodes: they hold no shards and run on without a vote, until they are away for good.
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::meta::{Command, META_SHARD, MetaState};
 

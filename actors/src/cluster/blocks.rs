@@ -4,9 +4,10 @@ mod table;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
+use tokio::time::Instant;
 use trine_store::limits::Tombstone;
 use trine_store::model::Signal;
 use trine_store::shard::{BlockEntry, Compaction, Manifest, ShardView};

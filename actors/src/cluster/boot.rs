@@ -6,10 +6,10 @@ mod running;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError};
-use std::time::Instant;
 
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 use tracing::{error, info, warn};
 use trine_store::wal::{OnFatal, OpenProgress, Wal, WalConfig};
 

@@ -1,8 +1,9 @@
 //! Sealing every shard of the cluster at once.
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
+use tokio::time::Instant;
 
 use super::Cluster;
 use crate::error::{PeerError, chain};

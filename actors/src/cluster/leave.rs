@@ -3,8 +3,9 @@
 //! A node waits for its turn, but never beyond its grace period (ADR 0037).
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::maintenance::Roll;

@@ -1,10 +1,11 @@
 //! Membership of nodes: takes them in, lets them go, and finds out whether this node still belongs to the cluster.
 use std::collections::BTreeSet;
 use std::sync::PoisonError;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 use crate::balancer::{Known, policy_of};

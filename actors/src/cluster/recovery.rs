@@ -1,7 +1,8 @@
 //! Shards that have lost their majority: the data that are left, and the command that opens a shard from them (ADR 0032).
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use tracing::warn;
 
 use super::{Cluster, OperationError};

@@ -1,10 +1,11 @@
 //! The service that answers other nodes.
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::BoxStream;
+use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_raft::ProposeError;
@@ -84,7 +85,7 @@ impl Node for NodeService {
         let language = scatter::language_of(request.language)
             .ok_or_else(|| Status::unimplemented(format!("query language {}", request.language)))?;
         let fragment = Fragment { language, payload: request.payload };
-        let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.min(3_600_000));
+        let deadline = Instant::now().into_std() + Duration::from_millis(request.timeout_ms.min(3_600_000));
         let memory = self.context.budget.queries.account();
         let limits = FragmentLimits::new(request.reply_bytes_max, deadline, memory);
         let tenant: Arc<str> = request.tenant.into();

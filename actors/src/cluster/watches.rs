@@ -1,10 +1,11 @@
 //! Tasks that watch over a running node. Those that wait for other nodes are apart from those that must not.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tracing::{info, warn};
 use trine_raft::Multi;
 use trine_store::wal::WalStats;

@@ -1,6 +1,7 @@
 //! Commands to the metadata group, from any node.
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use trine_raft::ProposeError;
 
 use super::NodeContext;

@@ -1,7 +1,9 @@
 //! Times since which nodes are alive or dead, as this node has seen it.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 #[derive(Debug, Default)]
 pub(crate) struct Presence(Mutex<BTreeMap<u64, (bool, Instant)>>);

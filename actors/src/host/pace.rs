@@ -1,5 +1,7 @@
 //! Reading at a bounded rate in the background: a scrub, a count of everything.
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 /// A whole tenth of a second of the allowed rate may be read at once.
 const BURST: Duration = Duration::from_millis(100);

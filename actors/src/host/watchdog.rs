@@ -114,7 +114,7 @@ impl Worker {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
+    use tokio::time::Instant;
 
     use super::*;
     use crate::shard::Arbiters;

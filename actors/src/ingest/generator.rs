@@ -10,12 +10,13 @@ mod wanted;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use collect::Collector;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use tokio::time::Instant;
 use trine_store::entry::{encode_generator, encode_raise};
 use trine_store::generator::{Clock, Command};
 use trine_store::model::Signal;

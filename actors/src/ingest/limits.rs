@@ -11,9 +11,10 @@ mod series;
 mod table;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use tokio::time::Instant;
 use trine_store::model::Signal;
 use trine_store::model::signal::key_hash;
 

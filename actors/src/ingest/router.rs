@@ -4,13 +4,14 @@ mod pieces;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use pieces::{Numbered, Pieces};
+use tokio::time::Instant;
 use tracing::debug;
 use trine_store::part::{PartRef, PlaceError};
 use trine_store::shard::PartOutcome;
@@ -175,7 +176,7 @@ impl Router {
         }
         if node == self.context.node_id() {
             let submits = parts.iter().map(|(_, shard, part)| self.submit(*shard, part.clone())).collect();
-            let results = while_progressing(submits, (deadline - RETRY_PAUSE).into()).await;
+            let results = while_progressing(submits, deadline - RETRY_PAUSE).await;
             let late = || Err(SubmitError::Unknown { reason: NOT_COMMITTED.to_owned() });
             return parts.into_iter().zip(results).map(|(part, result)| (part, result.unwrap_or_else(late))).collect();
         }
@@ -216,7 +217,7 @@ impl Router {
 
 /// Returns the results in order, with `None` for the late ones. Each result gives the others more time, so a large write
 /// that makes progress may pass the deadline.
-async fn while_progressing<F: Future>(work: Vec<F>, mut deadline: tokio::time::Instant) -> Vec<Option<F::Output>> {
+async fn while_progressing<F: Future>(work: Vec<F>, mut deadline: Instant) -> Vec<Option<F::Output>> {
     let mut results = Vec::new();
     let mut running = FuturesUnordered::new();
     for (index, future) in work.into_iter().enumerate() {
@@ -225,7 +226,7 @@ async fn while_progressing<F: Future>(work: Vec<F>, mut deadline: tokio::time::I
     }
     while let Ok(Some((index, result))) = tokio::time::timeout_at(deadline, running.next()).await {
         results[index] = Some(result);
-        deadline = deadline.max(tokio::time::Instant::now() + ANSWER_PATIENCE);
+        deadline = deadline.max(Instant::now() + ANSWER_PATIENCE);
     }
     results
 }
@@ -237,7 +238,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_write_passes_its_deadline_only_while_parts_are_stored() {
         for (takes_s, stored, ends_s) in [([1, 2, 9, 99], 2, 8), ([7, 10, 13, 16], 4, 16), ([7, 10, 15, 16], 2, 14)] {
-            let started = tokio::time::Instant::now();
+            let started = Instant::now();
             let parts = takes_s.map(|seconds| tokio::time::sleep(Duration::from_secs(seconds)));
             let results = while_progressing(Vec::from(parts), started + WRITE_DEADLINE).await;
             assert_eq!((results.iter().flatten().count(), started.elapsed().as_secs()), (stored, ends_s));

@@ -2,8 +2,9 @@
 //! up.
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use tracing::{debug, info, warn};
 use trine_raft::ReplicaId;
 use trine_store::shard::entry_of;

@@ -1,8 +1,8 @@
 //! Opening replicas: each by itself, and of use to others as soon as it is open, while the rest still replays its log.
 use std::sync::Arc;
-use std::time::Instant;
 
 use tokio::task::{AbortHandle, Id, JoinError};
+use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
 use super::disk::{Condition, Loss};

@@ -1,7 +1,9 @@
 //! What is done about a replica that stopped by itself: it is opened again after a pause that grows, and a program that
 //! panics over it again and again is ended, so that whoever supervises it starts it afresh. Pure: time is an argument.
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::shard::Failure;
 

@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::Instant;
 use tracing::{info, warn};
 use trine_raft::{Group, GroupStatus, NodeId, ReplicaId, first_voters};
 use trine_store::entry::{encode_raise, encode_split};

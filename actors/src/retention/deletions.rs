@@ -2,9 +2,10 @@
 //! should it end before, the metadata's leader brings it to its end.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
+use tokio::time::Instant;
 use tracing::{info, warn};
 use trine_store::codec::{self, Reader};
 use trine_store::entry::{encode_delete, encode_delete_lines};

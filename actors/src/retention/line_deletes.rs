@@ -4,10 +4,11 @@
 //! leader does the others, and those that such a node has left.
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
+use tokio::time::Instant;
 use tracing::{info, warn};
 use trine_store::limits::{DeleteStep, LinesStep};
 

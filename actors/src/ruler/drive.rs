@@ -4,11 +4,12 @@ mod sending;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use sending::{Accepted, RESEND_MS};
+use tokio::time::Instant;
 use tracing::{debug, warn};
 use trine_query::rules::evaluate::{Evaluation, GroupState, PlannedGroup, Surroundings, Which};
 use trine_query::rules::group::Language;

@@ -1,8 +1,9 @@
 //! Rules over past times: a backtest, which stores nothing. [`super::backfill`] stores the results.
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 use trine_query::rules::evaluate::PlannedGroup;
 use trine_query::rules::group::{Group, Kind, Language};
 use trine_query::rules::past::report::Report;

@@ -78,9 +78,10 @@ fn run(
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, Instant};
+    use std::time::Duration;
 
     use prost::Message;
+    use tokio::time::Instant;
     use trine_query::memory::QueryMemory;
     use trine_query::promql::fragment::{Lookup, MatcherMessage, Request, Select, VERSION};
     use trine_store::index::MatchOp;
@@ -129,7 +130,7 @@ mod tests {
         let views = [view(&[5, 900]), view(&[3000])];
         // On a worker of the runtime, as requests are.
         tokio::spawn(async move {
-            let deadline = Instant::now() + Duration::from_secs(60);
+            let deadline = Instant::now().into_std() + Duration::from_secs(60);
             let limits = FragmentLimits::new(u64::MAX, deadline, memory.account());
             let named = ("__name__", MatchOp::Eq, "m");
             for (n, is_few) in [("5", true), ("900", true), ("3000", false), ("none", true)] {

@@ -1,7 +1,8 @@
 //! Accounts of shards that gave no answer, with the node that was asked last and the reason.
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use trine_query::scatter::ShardAnswer;
 
 /// Time that a query waits for a shard without a leader.

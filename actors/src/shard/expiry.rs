@@ -1,9 +1,10 @@
 //! Retention and time by which leaders expire facts. The service `settings` keeps them up to date.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use tokio::time::Instant;
 use tracing::error;
 
 use crate::config::retention_periods::{RetentionPeriods, RulesByTenant};

@@ -2,8 +2,9 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use trine_store::model::Signal;
 use trine_store::part::{PartHead, PartRef, RowsBody};
 

@@ -1,7 +1,9 @@
 //! Bytes a second over the last time: of entries that a replica applies, and of data that a node copies.
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 /// Time over which the load of a shard is an average.
 const WINDOW: Duration = Duration::from_secs(600);

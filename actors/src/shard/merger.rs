@@ -5,9 +5,10 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use actix::{AsyncContext, Context, Handler, Message, WrapFuture};
+use tokio::time::Instant;
 use tracing::{info, warn};
 use trine_store::shard::{BLOCKS_DIR, CompactJob, Compacted, Compaction, FileError, Swapped};
 use trine_store::{rows, tsdb};
@@ -70,17 +71,18 @@ impl Merges {
     }
 
     /// Told of bytes that a merge has read: sleeps as the pace wants it, and fails once `cancelled`.
+    #[expect(clippy::disallowed_methods, reason = "a blocking thread sleeps by the machine's clock")]
     fn pace(&self, cancelled: Arc<AtomicBool>) -> impl FnMut(u64) -> io::Result<()> + Send + 'static {
-        let (bytes_per_second, mut paid_at) = (self.bytes_per_second, Instant::now());
+        let (bytes_per_second, mut paid_at) = (self.bytes_per_second, std::time::Instant::now());
         move |bytes| {
             let nanos = bytes.saturating_mul(1_000_000_000).checked_div(bytes_per_second).unwrap_or(0);
-            paid_at = paid_at.max(Instant::now()) + Duration::from_nanos(nanos);
+            paid_at = paid_at.max(std::time::Instant::now()) + Duration::from_nanos(nanos);
             loop {
                 if cancelled.load(Ordering::Relaxed) {
                     return Err(io::Error::new(io::ErrorKind::Interrupted, "the replica is closed or was replaced"));
                 }
                 // Sleeping for less than a nap would only cost.
-                let left = paid_at.saturating_duration_since(Instant::now());
+                let left = paid_at.saturating_duration_since(std::time::Instant::now());
                 if left < NAP {
                     return Ok(());
                 }

@@ -1,10 +1,11 @@
 //! The task beside a replica that decides when to seal, and tells raft what a durable manifest allows it to forget.
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tracing::{debug, warn};
 use trine_raft::GroupStatus;
 

@@ -1,9 +1,10 @@
 //! Finds the cluster of a starting node: the one that it returns to, one that takes it in, or a new one.
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::net::TcpListener;
+use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 use super::metadata::open_meta;
@@ -53,7 +54,7 @@ async fn refuse_the_past(context: &NodeContext, seeds: &Seeds) -> Result<Standin
     let dir = context.config.data_dir.join("meta");
     let export = crate::meta::read_export(&dir).map_err(io_error("read the metadata in", &dir))?;
     let mut nodes: Vec<NodeRecord> = export.map(|e| e.state.nodes.into_values().collect()).unwrap_or_default();
-    let began = tokio::time::Instant::now();
+    let began = Instant::now();
     let mut standing = context.standing(&nodes).await;
     if standing.is_none() {
         // The export may be older than some members, or missing. Gossip knows them too, a moment later.
@@ -82,7 +83,7 @@ async fn refuse_the_past(context: &NodeContext, seeds: &Seeds) -> Result<Standin
 const GOSSIP_PATIENCE: (Duration, Duration) = (Duration::from_millis(600), Duration::from_secs(2));
 
 /// The nodes that gossip shows once it has found a member of the cluster, or as many nodes as there are seeds.
-async fn first_peers(context: &NodeContext, seeds: &Seeds, began: tokio::time::Instant) -> Vec<NodeRecord> {
+async fn first_peers(context: &NodeContext, seeds: &Seeds, began: Instant) -> Vec<NodeRecord> {
     tokio::time::sleep_until(began + GOSSIP_PATIENCE.0).await;
     if let Some(gossip) = context.gossip.get() {
         let (cluster, me, mut live) = (context.cluster_id(), context.node_id(), gossip.live());

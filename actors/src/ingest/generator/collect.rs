@@ -3,10 +3,11 @@
 //! A failed collection is not repeated, because the next one has all its counts.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 use tracing::{debug, warn};
 use trine_store::entry::encode_generator;
 use trine_store::generator::{Collection, Command, Overflow};

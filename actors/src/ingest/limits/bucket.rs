@@ -1,5 +1,7 @@
 //! A token bucket that may be overdrawn by one request. Pure: the time comes in.
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 /// Time over which use is averaged.
 const USE_SECONDS: f64 = 10.0;

@@ -1,7 +1,8 @@
 //! Counts of the tenants that this node counts for. Pure: limits and time come in.
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use trine_store::model::Signal;
 
 use super::Usage;

@@ -1,9 +1,10 @@
 //! Shares of a rate: requests wait here for the answer of the node that counts, several with one question.
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 use trine_store::model::Signal;
 
 use super::bucket::Rate;

@@ -3,10 +3,11 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{OnceCell, OwnedMutexGuard};
+use tokio::time::Instant;
 use tracing::warn;
 use trine_store::memory::Account;
 use trine_store::model::Signal;

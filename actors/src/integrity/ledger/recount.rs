@@ -166,7 +166,7 @@ async fn count_views(ledger: &NodeLedger, cut: &LedgerCut, books: &Ledger) -> Re
         let total = counts.entry((books.name_of(&tenant).to_owned(), signal)).or_default();
         total.shadowed += dropped(cut, &tenant, signal);
         loop {
-            let began = std::time::Instant::now();
+            let began = tokio::time::Instant::now();
             let stepped = ledger.context.pool.run(move || (count.step(), count)).await;
             let (step, stepped) = stepped.map_err(|e| failed(e.into()))?;
             count = stepped;

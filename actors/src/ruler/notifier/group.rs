@@ -1,11 +1,12 @@
 //! One group of Alertmanagers: a section of the configuration, whose members get the same alerts.
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use http::Uri;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use tracing::warn;
 use trine_collect::config::AlertmanagerConfig;
 use trine_collect::discovery::{ADDRESS, Discoverer, Found, Labels};

@@ -4,7 +4,8 @@
 //! full drops the alerts whose states are the oldest.
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::time::Instant;
+
+use tokio::time::Instant;
 
 use super::delivery::Ticket;
 use super::message::{Key, Message};

@@ -1,13 +1,14 @@
 //! Sender to one Alertmanager, with a queue of its own. A slow or dead Alertmanager therefore delays no other.
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, Request, StatusCode, Uri};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use tracing::warn;
 use trine_collect::http::{HttpClient, HttpError, HttpLimits};
 

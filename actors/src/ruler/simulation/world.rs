@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -10,6 +10,7 @@ use futures::future::{BoxFuture, poll_fn};
 use futures::stream::{self, BoxStream};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use tokio::time::Instant;
 use trine_query::fragment::Fragment;
 use trine_query::memory::Account;
 use trine_query::rules::Sample;
@@ -186,7 +187,7 @@ impl RuleEnv for Node {
     fn surroundings(&self, tenant: &Arc<str>, around: &Around, patience: Duration) -> Surroundings {
         let ctx = QueryContext {
             tenant: tenant.clone(),
-            deadline: Instant::now(),
+            deadline: Instant::now().into_std(),
             strict: self.world().bug != Bug::PartialAnswer,
             no_cache: false,
             count_steps: false,

@@ -93,7 +93,7 @@ fn a_hundred_nodes_share_a_thousand_shards() {
         facts.bytes = GIB * u64::from(1 + shard * shard % 97);
     }
     let settle = |world: &mut World, event: &str| {
-        let started = std::time::Instant::now();
+        let started = tokio::time::Instant::now();
         let count = world.plan().moves.len();
         eprintln!("{event}: {count} moves, planned in {:?}", started.elapsed());
         world.settle();
