@@ -85,8 +85,9 @@ async fn found(
         group.initialize(members).await.map_err(|e| Error::Raft { group: 0, source: Box::new(e) })?;
     }
     let mut created = created.clone();
+    let mut leads = group.watch();
     loop {
-        let status = group.status();
+        let status = leads.borrow_and_update().clone();
         let state = created.borrow_and_update().clone();
         // The first level has no settings, so a crash has interrupted such a founding.
         let is_founded = !state.cluster.is_empty() && (state.settings.is_none() || state.level > Level::FIRST);
@@ -126,7 +127,6 @@ async fn found(
                 warn!(%error, "the cluster could not be created yet, retrying");
             }
         }
-        let mut leads = group.watch();
         tokio::select! {
             _ = created.changed() => {}
             _ = leads.changed() => {}
