@@ -108,7 +108,19 @@ impl Cluster {
     /// Takes the data directory and returns; the log is opened, and a cluster joined or created, in the background.
     /// Call [`Self::ready`] to see how far that is, and [`Self::failed`] to hear that it cannot be done.
     pub async fn start(config: ClusterConfig) -> Result<Self, Error> {
-        boot::start(config).await
+        boot::start(boot::prepare(config)?)
+    }
+
+    /// Works like [`Self::start`] in virtual time. The caller's runtime runs the whole node.
+    #[cfg(debug_assertions)]
+    pub async fn start_on(
+        config: ClusterConfig,
+        host: Arc<dyn crate::host::virtual_host::VirtualHost>,
+    ) -> Result<Self, Error> {
+        let mut context = boot::prepare(config)?;
+        context.book.link().pipes.get_or_init(|| host.clone());
+        context.virtual_host = Some(host);
+        boot::start(context)
     }
 
     /// Returns when the boot has failed, for good: end the process. Else it waits for ever. For one caller.

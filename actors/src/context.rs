@@ -118,6 +118,9 @@ pub(crate) struct NodeContext {
     /// Whether this node has been ready since its start.
     served: AtomicBool,
     empty_meta: Arc<MetaState>,
+    /// Set for a node in virtual time.
+    #[cfg(debug_assertions)]
+    pub(crate) virtual_host: Option<Arc<dyn crate::host::virtual_host::VirtualHost>>,
 }
 
 impl NodeContext {
@@ -157,8 +160,20 @@ impl NodeContext {
             started_unix_ms: unix_ms(),
             served: AtomicBool::new(false),
             empty_meta: Arc::default(),
+            #[cfg(debug_assertions)]
+            virtual_host: None,
             config,
         }
+    }
+
+    /// Ends the process, or only this node in virtual time.
+    #[expect(clippy::disallowed_methods, reason = "the owner of the exit")]
+    pub(crate) fn exit(&self, status: i32) -> ! {
+        #[cfg(debug_assertions)]
+        if let Some(host) = &self.virtual_host {
+            host.exit(status);
+        }
+        std::process::exit(status)
     }
 
     pub(crate) fn node_id(&self) -> u64 {

@@ -71,6 +71,9 @@ pub struct Own {
     pub keys: Vec<String>,
     /// Rises with every start of the node.
     pub generation: u64,
+    /// Carries the datagrams of a node in virtual time.
+    #[cfg(debug_assertions)]
+    pub virtual_host: Option<std::sync::Arc<dyn crate::host::virtual_host::VirtualHost>>,
 }
 
 /// A running gossip member.
@@ -192,6 +195,11 @@ async fn spawn(own: &Own, transport: &KeyedTransport) -> Result<ChitchatHandle, 
         ("cluster", &own.peer.cluster),
     ];
     let values = values.into_iter().map(|(k, v)| (k.to_owned(), v.clone())).collect();
+    #[cfg(debug_assertions)]
+    let transport: &dyn chitchat::transport::Transport = match &own.virtual_host {
+        Some(host) => &**host,
+        None => transport,
+    };
     spawn_chitchat(config, values, transport).await.map_err(|e| Error::Gossip(e.into()))
 }
 

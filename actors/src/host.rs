@@ -9,4 +9,6 @@ pub mod identity;
 pub mod level;
 pub(crate) mod owner;
 pub(crate) mod pace;
+#[cfg(debug_assertions)]
+pub(crate) mod virtual_host;
 pub mod watchdog;

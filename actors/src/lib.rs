@@ -46,4 +46,6 @@ pub use cluster::{Cluster, blocks};
 pub use config::{ClusterConfig, NamedSettings, Retention, RulerClock, RulerConfig};
 pub use error::wire_text::Refusal;
 pub use error::{Error, PeerError, WriteError};
+#[cfg(debug_assertions)]
+pub use host::virtual_host::VirtualHost;
 pub use trine_raft::OwnCertificate;

@@ -339,9 +339,9 @@ const EXIT_DEFECT: i32 = 70;
 
 /// Ends the process: opening it again did not help or cannot be done, and a fresh start may help. Nothing acknowledged
 /// is lost.
-pub(crate) fn end_process(what: &str, reason: &str) -> ! {
+pub(crate) fn end_process(context: &NodeContext, what: &str, reason: &str) -> ! {
     error!(what, reason, "stopped for good, ending the process so that it is restarted");
-    std::process::exit(EXIT_DEFECT);
+    context.exit(EXIT_DEFECT);
 }
 
 fn peer_ready(context: &NodeContext, node: u64) -> bool {

@@ -7,16 +7,15 @@ mod running;
 use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError};
 
-use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
-use trine_store::wal::{OnFatal, OpenProgress, Wal, WalConfig};
+use trine_store::wal::{OnFatal, Wal, WalConfig};
 
 use self::entering::enter_cluster;
 use self::running::run_services;
 use super::services::Services;
-use super::{Cluster, preflight};
+use super::{Cluster, listen, preflight};
 use crate::config::ClusterConfig;
 use crate::context::{NodeContext, NodeLog};
 use crate::discovery::{self, Source};
@@ -29,11 +28,16 @@ use crate::meta::NodeRecord;
 /// Replica id of the founder in the metadata group.
 const FOUNDER_META_REPLICA: u64 = 1;
 
-pub(super) async fn start(config: ClusterConfig) -> Result<Cluster, Error> {
+/// Takes the data directory, and reads the node's identity.
+pub(super) fn prepare(config: ClusterConfig) -> Result<NodeContext, Error> {
     std::fs::create_dir_all(&config.data_dir).map_err(io_error("create directory", &config.data_dir))?;
     let healing = Healing::open(&config.data_dir).map_err(io_error("open the quarantine in", &config.data_dir))?;
     let identity = preflight::identity(&config, &healing)?;
-    let context = Arc::new(NodeContext::new(config, identity, healing));
+    Ok(NodeContext::new(config, identity, healing))
+}
+
+pub(super) fn start(context: NodeContext) -> Result<Cluster, Error> {
+    let context = Arc::new(context);
     context.prove_identity(context.config.node_certificate.as_ref())?;
     if context.is_open() {
         warn!(port = %context.config.rpc_listen, "everybody who reaches the node-to-node port can read and change all data; give all nodes the same cluster.key");
@@ -66,8 +70,8 @@ async fn boot(context: &Arc<NodeContext>, services: &Arc<Services>) -> Result<Bo
     let entering = async {
         let wanted = context.config.rpc_listen;
         let listen_error = |source| Error::Listen { address: wanted.to_string(), source };
-        let listener = TcpListener::bind(wanted).await.map_err(listen_error)?;
-        start_gossip(context, listener.local_addr().map_err(listen_error)?).await?;
+        let (address, listener) = listen::bind(context).await.map_err(listen_error)?;
+        start_gossip(context, address).await?;
         let Some(entered) = context.unless_stopped(enter_cluster(context, services, listener)).await else {
             return Ok(false);
         };
@@ -82,9 +86,8 @@ async fn boot(context: &Arc<NodeContext>, services: &Arc<Services>) -> Result<Bo
 
 /// Opens the log on a thread of its own; `None` when the node is stopped meanwhile.
 async fn open_log(context: &Arc<NodeContext>) -> Result<Option<Arc<NodeLog>>, Error> {
-    let (config, cache_bytes) = (context.config.clone(), context.budget.shares.wal_cache);
-    let progress = context.boot.log.clone();
-    let opening = tokio::task::spawn_blocking(move || open_wal(&config, cache_bytes, progress));
+    let node = context.clone();
+    let opening = tokio::task::spawn_blocking(move || open_wal(&node));
     let mut stopping = context.stopping.subscribe();
     let opened = tokio::select! {
         opened = opening => opened,
@@ -102,23 +105,32 @@ async fn open_log(context: &Arc<NodeContext>) -> Result<Option<Arc<NodeLog>>, Er
 }
 
 /// The log, and the streams that recovery found damaged with what they lost.
-fn open_wal(config: &ClusterConfig, cache_bytes: u64, progress: OpenProgress) -> Result<NodeLog, Error> {
+fn open_wal(context: &NodeContext) -> Result<NodeLog, Error> {
+    let config = &context.config;
     let started = Instant::now();
     let dir = config.data_dir.join("wal");
     std::fs::create_dir_all(&dir).map_err(io_error("create directory", &dir))?;
     let wal_config = WalConfig {
-        cache_bytes: cache_bytes as usize,
-        progress,
+        cache_bytes: context.budget.shares.wal_cache as usize,
+        progress: context.boot.log.clone(),
         retain_bytes_soft: config.wal_bytes_soft,
         on_fatal: OnFatal::new(|error: &std::io::Error| {
             // A failed fsync may have lost what it should have kept: going on could acknowledge what is not on disk.
             error!(%error, "the write-ahead log failed, ending the process");
+            #[expect(clippy::disallowed_methods, reason = "a virtual host replaces this callback")]
             std::process::exit(74);
         }),
         ..WalConfig::default()
     };
     let wal_error = |source| Error::Wal { path: dir.display().to_string(), source };
-    let (wal, report) = Wal::open(&dir, wal_config).map_err(wal_error)?;
+    let open = || {
+        #[cfg(debug_assertions)]
+        if let Some(host) = &context.virtual_host {
+            return host.open_wal(&dir, wal_config);
+        }
+        Wal::open(&dir, wal_config)
+    };
+    let (wal, report) = open().map_err(wal_error)?;
     if report.corrupt.is_empty() {
         info!(took_ms = started.elapsed().as_millis() as u64, ?report, "write-ahead log opened");
     } else {
@@ -166,6 +178,8 @@ async fn start_gossip(context: &Arc<NodeContext>, rpc_listen: SocketAddr) -> Res
             .collect(),
         keys: config.cluster_keys.clone(),
         generation: unix_ms(),
+        #[cfg(debug_assertions)]
+        virtual_host: context.virtual_host.clone(),
     };
     let gossip = Gossip::start(own).await?;
     context.gossip.set(gossip).map_err(|_| Error::StartedTwice { what: "gossip" })

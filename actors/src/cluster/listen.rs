@@ -1,5 +1,7 @@
 //! The listener for the other nodes.
 use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,8 +18,26 @@ use super::service::NodeService;
 use super::services::Services;
 use crate::context::NodeContext;
 
+/// The node-to-node port.
+pub(super) enum Listener {
+    Tcp(TcpListener),
+    #[cfg(debug_assertions)]
+    Pipes(tokio::sync::mpsc::Receiver<io::Result<trine_raft::Wire>>),
+}
+
+/// Takes the port, and returns its address.
+pub(super) async fn bind(context: &NodeContext) -> io::Result<(SocketAddr, Listener)> {
+    let wanted = context.config.rpc_listen;
+    #[cfg(debug_assertions)]
+    if let Some(host) = &context.virtual_host {
+        return Ok((wanted, Listener::Pipes(host.listen(wanted))));
+    }
+    let listener = TcpListener::bind(wanted).await?;
+    Ok((listener.local_addr()?, Listener::Tcp(listener)))
+}
+
 /// Serves the other nodes. Begins only once the node knows its cluster: until then connections wait in the backlog.
-pub(super) fn serve(context: &Arc<NodeContext>, services: &Arc<Services>, multi: &Multi, listener: TcpListener) {
+pub(super) fn serve(context: &Arc<NodeContext>, services: &Arc<Services>, multi: &Multi, listener: Listener) {
     let mut routes = Routes::new(multi.server()).add_service(NodeService::server(context.clone(), services.clone()));
     let apis =
         format!("This port is for other nodes of Trine. The APIs are at http://{}/\n", context.config.http_advertise);
@@ -37,7 +57,11 @@ pub(super) fn serve(context: &Arc<NodeContext>, services: &Arc<Services>, multi:
         .initial_connection_window_size(16 << 20)
         .add_routes(router.into());
     let node = context.clone();
-    let incoming = context.book.link().incoming(listener, move || node.allows_plain());
+    let incoming = match listener {
+        Listener::Tcp(listener) => context.book.link().incoming(listener, move || node.allows_plain()),
+        #[cfg(debug_assertions)]
+        Listener::Pipes(incoming) => incoming.into(),
+    };
     // Ended by the process: raft must go on talking while leaders are handed over at a stop.
     tokio::spawn(async move {
         if let Err(error) = router.serve_with_incoming(incoming).await {

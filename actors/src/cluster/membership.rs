@@ -257,7 +257,7 @@ impl NodeContext {
         } else {
             error!(%reason, "this node no longer belongs to the cluster, ending the process");
         }
-        std::process::exit(super::EXIT_GONE);
+        self.exit(super::EXIT_GONE);
     }
 
     /// Gives up what this node was. Its replicas have been made elsewhere, and the volume of a pod may come back after scaling in

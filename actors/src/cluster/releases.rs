@@ -35,23 +35,23 @@ impl Census {
 }
 
 /// Ends the process, unless there are no such nodes.
-fn end_beside<'a>(of_first_release: impl IntoIterator<Item = &'a NodeRecord>) {
+fn end_beside<'a>(context: &NodeContext, of_first_release: impl IntoIterator<Item = &'a NodeRecord>) {
     let names: Vec<&str> = of_first_release.into_iter().map(|node| node.name.as_str()).collect();
     if !names.is_empty() {
         error!(nodes = names.join(", "), "other nodes run 0.1.0, ending the process: {NEVER_BESIDE}");
-        std::process::exit(EXIT_GONE);
+        context.exit(EXIT_GONE);
     }
 }
 
 /// Ends a new node before it joins `cluster` beside 0.1.0. A node that is about to found one gives an empty text.
 pub(super) fn check_before_joining(context: &NodeContext, cluster: &str) {
-    end_beside(&Census::take(context, cluster).of_first_release);
+    end_beside(context, &Census::take(context, cluster).of_first_release);
 }
 
 /// Ends a member before it opens its replicas beside 0.1.0. It asks the nodes, because their records may be outdated.
 pub(super) async fn check_before_returning(context: &NodeContext, nodes: &[NodeRecord]) {
     let asks = nodes.iter().map(|node| async move { runs_first_release(context, node).await.then_some(node) });
-    end_beside(join_all(asks).await.into_iter().flatten());
+    end_beside(context, join_all(asks).await.into_iter().flatten());
 }
 
 async fn runs_first_release(context: &NodeContext, node: &NodeRecord) -> bool {
@@ -68,7 +68,7 @@ async fn runs_first_release(context: &NodeContext, node: &NodeRecord) -> bool {
 pub(super) fn check_while_running(context: &NodeContext) {
     let members = Census::take(context, &context.cluster_id());
     if context.meta().level == Level::FIRST && !members.is_first_release_outnumbered() {
-        end_beside(&members.of_first_release);
+        end_beside(context, &members.of_first_release);
     }
     for node in members.of_first_release.iter().chain(&Census::take(context, "").of_first_release) {
         warn!(node = node.name, "a node runs 0.1.0 and is refused: {NEVER_BESIDE}");

@@ -57,6 +57,11 @@ pub(super) async fn watch_node(context: Arc<NodeContext>, log: Arc<NodeLog>, log
 
 /// Starts the watchdog for this runtime, that of raft, and those of the shard actors.
 pub(super) async fn watch_runtimes(context: &NodeContext, multi: &Multi, arbiters: &Arbiters) -> Option<Watching> {
+    // Nodes in virtual time take turns, so each one would look blocked.
+    #[cfg(debug_assertions)]
+    if context.virtual_host.is_some() {
+        return None;
+    }
     let mut runtimes = vec![(RuntimeKind::Main, Handle::current()), (RuntimeKind::Raft, multi.runtime().clone())];
     runtimes.extend(arbiters.runtimes().await.into_iter().map(|runtime| (RuntimeKind::Shards, runtime)));
     context.watchdog.clone().watch(&runtimes).inspect_err(|error| warn!(%error, "the watchdog does not start")).ok()
@@ -136,7 +141,7 @@ fn end_if_metadata_stopped(context: &NodeContext) {
     if let Some(reason) = stopped
         && !*context.stopping.borrow()
     {
-        end_process("the metadata group's replica", &reason.to_string());
+        end_process(context, "the metadata group's replica", &reason.to_string());
     }
 }
 

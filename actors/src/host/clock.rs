@@ -3,6 +3,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 #[expect(clippy::disallowed_methods, reason = "the owner of the wall clock")]
 fn since_epoch() -> Duration {
+    #[cfg(debug_assertions)]
+    if trine_raft::virtual_time::is_on() {
+        // Virtual time is counted from one moment, so that all nodes agree on it.
+        static ORIGIN: std::sync::LazyLock<(Duration, std::time::Instant)> =
+            std::sync::LazyLock::new(|| (UNIX_EPOCH.elapsed().unwrap_or_default(), std::time::Instant::now()));
+        let (unix, instant) = *ORIGIN;
+        return unix + (tokio::time::Instant::now().into_std() - instant) - trine_raft::virtual_time::HEAD_START;
+    }
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO)
 }
 

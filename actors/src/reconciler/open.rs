@@ -79,7 +79,7 @@ impl Reconciler {
                 self.close_damaged(shard, replica, Loss { kind: Kind::Replica, reason, detail });
             }
             Ok(Err(error @ Error::LaterRelease { .. })) => {
-                end_process(&format!("the replica of shard {shard}"), &chain(&error));
+                end_process(&self.context, &format!("the replica of shard {shard}"), &chain(&error));
             }
             Ok(Err(error)) => {
                 // Each try reads the log again, and what fails for want of files or room fails again at once.
@@ -145,7 +145,7 @@ impl Reconciler {
                 let pause_ms = pause.as_millis() as u64;
                 error!(shard, reason, pause_ms, "a replica stopped by itself, opening it again after a pause");
             }
-            Verdict::EndProcess => end_process(&format!("the replica of shard {shard}"), reason),
+            Verdict::EndProcess => end_process(&self.context, &format!("the replica of shard {shard}"), reason),
         }
     }
 }

@@ -30,6 +30,12 @@ impl Arbiters {
         started.recv().map_err(|_| std::io::Error::other("the actor system did not start"))
     }
 
+    /// Uses the thread of a system that runs already.
+    #[cfg(debug_assertions)]
+    pub(crate) fn within(system: System) -> Self {
+        Self { handles: Arc::new(vec![system.arbiter().clone()]), system }
+    }
+
     /// The arbiter for a shard.
     pub fn of(&self, shard: u32) -> &ArbiterHandle {
         &self.handles[shard as usize % self.handles.len()]

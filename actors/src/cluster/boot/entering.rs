@@ -3,13 +3,13 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 use super::metadata::open_meta;
 use super::{FOUNDER_META_REPLICA, own_record};
 use crate::cluster::founding::{Move, Sight, next_move};
+use crate::cluster::listen::Listener;
 use crate::cluster::membership::Standing;
 use crate::cluster::releases;
 use crate::cluster::services::Services;
@@ -33,7 +33,7 @@ const SETTLED_AFTER: Duration = Duration::from_secs(3);
 pub(super) async fn enter_cluster(
     context: &Arc<NodeContext>,
     services: &Arc<Services>,
-    listener: TcpListener,
+    listener: Listener,
 ) -> Result<(), Error> {
     let identity = context.identity.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let found = discovery::start(context);
@@ -105,7 +105,7 @@ async fn hand_over_former(context: &NodeContext, mut members: Vec<NodeRecord>) {
     members.extend(context.live().into_values().map(|peer| peer.node));
     if let Err(error) = crate::reconciler::salvage::hand_over(context, &members).await {
         error!(%error, "this node has facts that its former cluster lacks, and could not hand them over; start it again");
-        std::process::exit(1);
+        context.exit(1);
     }
 }
 

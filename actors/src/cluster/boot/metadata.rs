@@ -2,12 +2,12 @@
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tracing::warn;
 use trine_raft::{Admit, GroupId, Multi, MultiConfig, NodeId, ReplicaId, Storage};
 
 use super::{FOUNDER_META_REPLICA, own_record};
+use crate::cluster::listen::Listener;
 use crate::cluster::services::Services;
 use crate::cluster::{first_voters, listen};
 use crate::context::{MetaGroup, NodeContext};
@@ -21,7 +21,7 @@ pub(super) async fn open_meta(
     context: &Arc<NodeContext>,
     services: &Arc<Services>,
     identity: &Identity,
-    listener: TcpListener,
+    listener: Listener,
 ) -> Result<(), Error> {
     let raft_error = |source| Error::Raft { group: 0, source: Box::new(source) };
     let disk = context.disk.clone();
@@ -30,6 +30,11 @@ pub(super) async fn open_meta(
         // The metadata is small, and a full node must learn what becomes of it.
         admit: Admit::new(move |group| group == GroupId(0) || disk.admits_appends()),
         ..MultiConfig::new(identity.cluster.clone(), NodeId(identity.node_id))
+    };
+    #[cfg(debug_assertions)]
+    let multi_config = match &context.virtual_host {
+        Some(host) => MultiConfig { bugs: host.bugs(), ..multi_config },
+        None => multi_config,
     };
     let multi = Multi::start(multi_config, context.book.clone()).map_err(raft_error)?;
     let multi = Arc::new(multi);

@@ -27,6 +27,17 @@ fn neighbours(context: &Arc<NodeContext>) -> Neighbours {
     })
 }
 
+/// Starts one thread a core for the shard actors.
+#[cfg_attr(not(debug_assertions), expect(unused_variables, reason = "only debug builds have virtual time"))]
+fn start_arbiters(context: &NodeContext) -> std::io::Result<Arbiters> {
+    #[cfg(debug_assertions)]
+    if let Some(host) = &context.virtual_host {
+        return Ok(Arbiters::within(host.system()));
+    }
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    Arbiters::start(cores)
+}
+
 /// Interval at which a shard's leader looks for blocks to compact.
 const COMPACTOR_TICK: Duration = Duration::from_secs(5);
 
@@ -34,8 +45,7 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
     let (Some(multi), Some(meta)) = (context.multi.get().cloned(), context.meta.get()) else { return };
     let config = &context.config;
     let (log_pressure, log_pressure_rx) = watch::channel(Vec::new());
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let arbiters = match Arbiters::start(cores) {
+    let arbiters = match start_arbiters(&context) {
         Ok(arbiters) => arbiters,
         Err(error) => return error!(%error, "the shard actors' threads do not start"),
     };

@@ -1,0 +1,28 @@
+//! The surroundings of a node in virtual time (ADR 0040). `chaos-tests` implements them, and only debug builds ask for them.
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+
+use chitchat::transport::Transport;
+use tokio::sync::mpsc;
+use trine_raft::virtual_time::Pipes;
+use trine_raft::{Bugs, Wire};
+use trine_store::wal::{RecoveryReport, Wal, WalConfig};
+
+/// Replaces the sockets, the threads and the process of one node.
+pub trait VirtualHost: Pipes + Transport {
+    /// Returns the connections that other nodes make to `address`.
+    fn listen(&self, address: SocketAddr) -> mpsc::Receiver<io::Result<Wire>>;
+
+    /// Opens a write-ahead log whose writer needs no thread.
+    fn open_wal(&self, dir: &Path, config: WalConfig) -> io::Result<(Wal, RecoveryReport)>;
+
+    /// Returns the actor system on the node's own runtime.
+    fn system(&self) -> actix::System;
+
+    /// Returns the known bug that this node has, if any.
+    fn bugs(&self) -> Bugs;
+
+    /// Ends the node, and unwinds the calling task.
+    fn exit(&self, status: i32) -> !;
+}
