@@ -59,11 +59,34 @@ impl Mock {
         Self::listen(address, None, answer)
     }
 
+    /// Works like [`Self::start`], but serves on the caller's runtime until that ends. A paused clock waits for no other thread.
+    pub fn start_on_runtime(answer: impl Fn(Request) -> Response + Send + Sync + 'static) -> Self {
+        let (mock, listener, router) =
+            Self::bind(crate::own_address(), move |request| std::future::ready(answer(request)));
+        let listener = listener.set_nonblocking(true).and_then(|()| tokio::net::TcpListener::from_std(listener));
+        tokio::spawn(axum::serve(listener.expect("the runtime takes the listener"), router).into_future());
+        mock
+    }
+
     fn listen<F>(
         address: SocketAddr,
         socket: Option<UnixListener>,
         answer: impl Fn(Request) -> F + Send + Sync + 'static,
     ) -> Self
+    where
+        F: Future<Output = Response> + Send + 'static,
+    {
+        let (mut mock, listener, router) = Self::bind(address, answer);
+        let (stop, stopped) = oneshot::channel();
+        let thread = std::thread::spawn(move || serve(listener, socket, router, stopped).expect("the mock serves"));
+        mock.server = Some((stop, thread));
+        mock
+    }
+
+    fn bind<F>(
+        address: SocketAddr,
+        answer: impl Fn(Request) -> F + Send + Sync + 'static,
+    ) -> (Self, TcpListener, axum::Router)
     where
         F: Future<Output = Response> + Send + 'static,
     {
@@ -82,9 +105,7 @@ impl Mock {
                 answer(request).await
             }
         });
-        let (stop, stopped) = oneshot::channel();
-        let thread = std::thread::spawn(move || serve(listener, socket, router, stopped).expect("the mock serves"));
-        Self { address, url: format!("http://{address}"), requests, taken: 0, server: Some((stop, thread)) }
+        (Self { address, url: format!("http://{address}"), requests, taken: 0, server: None }, listener, router)
     }
 
     /// Returns all requests so far, in the order of their arrival. A request is recorded before it is answered.

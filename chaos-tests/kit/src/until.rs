@@ -1,5 +1,7 @@
 //! Waiting for a condition, with a deadline.
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use tokio::time::Instant;
 
 /// Time between two looks at a condition.
 const PAUSE: Duration = Duration::from_millis(25);

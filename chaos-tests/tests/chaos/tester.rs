@@ -29,7 +29,7 @@ fn is_caught(bug: &str, fault: Fault, is_own: fn(&Broken) -> bool) {
 }
 
 /// Whether a complete answer lacks a fact that was acknowledged or read before.
-fn is_loss(broken: &Broken) -> bool {
+pub(crate) fn is_loss(broken: &Broken) -> bool {
     matches!(broken, Broken::Lost { .. } | Broken::Vanished { .. })
 }
 
@@ -39,7 +39,7 @@ fn is_lost_log(broken: &Broken) -> bool {
 }
 
 /// Whether openraft has found a leader whose vote is older than its own log.
-fn is_older_vote(broken: &Broken) -> bool {
+pub(crate) fn is_older_vote(broken: &Broken) -> bool {
     matches!(broken, Broken::Panicked { message } if message.contains("must GE last_leader_log_ids"))
 }
 

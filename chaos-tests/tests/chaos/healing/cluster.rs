@@ -1,51 +1,33 @@
-//! Clusters of nodes in this process, on loopback, with one series that can be written and asked for.
+//! Clusters of nodes in virtual time, with one series that can be written and asked for.
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::FutureExt;
 use tempfile::TempDir;
-use tokio::runtime::Runtime;
 use trine_actors::meta::META_SHARD;
 use trine_actors::rpc::proto::ScrubReply;
-use trine_actors::{Cluster, ClusterConfig, NamedSettings, Retention, RulerConfig, WriteError};
-use trine_query::memory::Account;
+use trine_actors::{Cluster, ClusterConfig, Retention, RulerConfig, WriteError};
 use trine_query::promql::{InstantQuery, LOOKBACK_MS_DEFAULT, Value, instant};
-use trine_query::scatter::QueryContext;
 use trine_store::model::Labels;
 use trine_store::model::signal::{key_hash, slot_of_hash};
 use trine_store::part::MetricsPartBuilder;
 use trine_store::shard::CompactionPolicy;
-use trine_test_kit::{Addresses, Turn};
+use trine_test_kit::{memory_dir, seed};
 
-pub(crate) const TENANT: &str = "default";
+pub(crate) use crate::virtual_time::TENANT;
+use crate::virtual_time::{Network, Process, configs, query_context};
+
 pub(crate) const TIME_MS: i64 = 1_700_000_000_000;
 const SHARDS: u32 = 2;
-/// A debug build on busy cores is slow.
+/// Virtual time in which a condition must come true.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Some nodes and their directory.
 pub(crate) struct Nodes {
-    pub(crate) nodes: Vec<Cluster>,
-    /// One a node, so that all its tasks end with it.
-    runtimes: Vec<Runtime>,
+    pub(crate) nodes: Vec<Process>,
     pub(crate) configs: Vec<ClusterConfig>,
+    network: Network,
     _dir: TempDir,
-    _turn: Turn,
-}
-
-fn runtime() -> Runtime {
-    tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap()
-}
-
-/// Waits until a node is ready, or returns why it could not start.
-async fn became_ready(node: &Cluster) -> Result<(), trine_actors::Error> {
-    let is_ready = || async { node.ready().map_err(|reason| reason.to_string()) };
-    let ready = trine_test_kit::until("the node is ready again", PATIENCE, is_ready);
-    tokio::select! {
-        () = ready => Ok(()),
-        error = node.failed() => Err(error),
-    }
 }
 
 impl Nodes {
@@ -83,59 +65,18 @@ impl Nodes {
         version: &str,
         ruler: RulerConfig,
     ) -> Self {
-        let turn = Turn::take(count).await;
-        let dir = tempfile::tempdir().unwrap();
-        let addresses: Vec<Addresses> = (0..count).map(|_| Addresses::own()).collect();
-        let configs: Vec<ClusterConfig> = (0..count)
-            .map(|n| ClusterConfig {
-                data_dir: dir.path().join(format!("node-{n}")),
-                node_name: format!("node-{n}"),
-                zone: String::new(),
-                rpc_listen: addresses[n].rpc,
-                gossip_listen: addresses[n].gossip,
-                advertise_host: addresses[n].rpc.ip().to_string(),
-                http_advertise: String::new(),
-                join: addresses.iter().map(|at| at.gossip.to_string()).collect(),
-                bootstrap_expect: count,
-                cluster_keys: vec!["a key of tests".to_owned()],
-                node_certificate: None,
-                shards_count: SHARDS,
-                replication_factor: 3,
-                memory_budget_bytes: 512 << 20,
-                head_age_ms_max: 3_600_000,
-                wal_bytes_soft: 1 << 30,
-                disk_reserve_bytes: 1,
-                scrub_interval_ms: 0,
-                scrub_bytes_per_second: 1 << 30,
-                pool_threads: 2,
-                compaction: compaction.clone(),
-                compaction_bytes_per_second: 0,
-                retention: retention.clone(),
-                named: NamedSettings::default(),
-                quarantine_keep_ms: 3_600_000,
-                snapshots_keep_ms: 0,
-                own_tenant: "trine".into(),
-                quarantine_bytes_max: 1 << 30,
-                fetch_bytes_per_second: 0,
-                fetches_max: 2,
-                future_ms_max: 600_000,
-                spread_lead_ms: 60_000,
-                spread_bytes_per_second: 0,
-                spread_after_ms: 60_000,
-                stop_delay_ms: 0,
-                stop_grace_ms: 0,
-                stateful_set: String::new(),
-                ruler: ruler.clone(),
-                version: version.into(),
-            })
-            .collect();
-        let (mut nodes, mut runtimes) = (Vec::new(), Vec::new());
-        for config in &configs {
-            let runtime = runtime();
-            nodes.push(runtime.spawn(Cluster::start(config.clone())).await.unwrap().unwrap());
-            runtimes.push(runtime);
+        let dir = memory_dir();
+        let network = Network::new(seed());
+        let mut configs = configs(dir.path(), count, SHARDS);
+        let mut nodes = Vec::new();
+        for config in &mut configs {
+            config.compaction = compaction.clone();
+            config.retention = retention.clone();
+            config.ruler = ruler.clone();
+            config.version = version.into();
+            nodes.push(Process::start(&network, config, None).await);
         }
-        let nodes = Self { nodes, runtimes, configs, _dir: dir, _turn: turn };
+        let nodes = Self { nodes, configs, network, _dir: dir };
         let is_whole = |node: &Cluster| {
             let whole_count = node.own_status().replicas.iter().filter(|r| r.voters.len() == count).count();
             node.ready().is_ok() && whole_count == SHARDS as usize + 1
@@ -169,47 +110,28 @@ impl Nodes {
 
     /// Stops a node and starts it again on the same directory, after `between`.
     pub(crate) async fn restart(&mut self, node: usize, between: impl FnOnce(&Path)) {
-        let stopped = self.nodes.remove(node);
-        stopped.stop().await;
-        drop(stopped);
-        std::mem::replace(&mut self.runtimes[node], runtime()).shutdown_background();
+        self.nodes.remove(node).stop().await;
         between(&self.configs[node].data_dir);
-        let since = Instant::now();
-        loop {
-            let start = Cluster::start(self.configs[node].clone());
-            let reason = match self.runtimes[node].spawn(start).await.unwrap() {
-                Ok(started) => match became_ready(&started).await {
-                    Ok(()) => return self.nodes.insert(node, started),
-                    Err(failed) => failed,
-                },
-                Err(error) => error,
-            };
-            // The listeners and the lock of the log go with the last task of the stopped node.
-            assert!(since.elapsed() < PATIENCE, "the node does not start again: {reason}");
-            // The tasks of the failed start may hold a port, too.
-            std::mem::replace(&mut self.runtimes[node], runtime()).shutdown_background();
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        self.nodes.insert(node, Process::start(&self.network, &self.configs[node], None).await);
+        let is_ready = || async { self.nodes[node].ready().map_err(|reason| reason.to_string()) };
+        trine_test_kit::until("the node is ready again", PATIENCE, is_ready).await;
     }
 
     /// Stops a node for good; those behind it move up.
     pub(crate) async fn stop_one(&mut self, node: usize) {
         self.configs.remove(node);
         self.nodes.remove(node).stop().await;
-        self.runtimes.remove(node).shutdown_background();
     }
 
     /// Ends a node as a crash does: nothing is handed over, and no other node hears of it. Those behind it move up.
     pub(crate) fn kill_one(&mut self, node: usize) {
         self.configs.remove(node);
-        self.runtimes.remove(node).shutdown_background();
         drop(self.nodes.remove(node));
     }
 
     pub(crate) async fn stop(self) {
-        for (node, runtime) in self.nodes.into_iter().zip(self.runtimes) {
+        for node in self.nodes {
             node.stop().await;
-            runtime.shutdown_background();
         }
     }
 
@@ -255,15 +177,7 @@ impl Nodes {
 
     /// The same at another time.
     pub(crate) async fn ask_at(&self, node: usize, name: &str, time_ms: i64) -> (usize, Vec<String>) {
-        let deadline = Instant::now() + Duration::from_secs(20);
-        let ctx = QueryContext {
-            tenant: Arc::from(TENANT),
-            deadline,
-            strict: false,
-            no_cache: false,
-            count_steps: false,
-            memory: Account::unbounded(),
-        };
+        let ctx = query_context(Duration::from_secs(20));
         let query = InstantQuery { query: name.into(), time_ms, lookback_ms: LOOKBACK_MS_DEFAULT, limit: 0 };
         let answer = instant(&self.nodes[node].scatter(), &ctx, &query).await.unwrap();
         let Value::Vector(samples) = answer.value else { panic!("a selector gives a vector") };

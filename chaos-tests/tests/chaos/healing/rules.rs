@@ -7,13 +7,11 @@ mod renamed;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::watch;
 use trine_actors::ruler::RuledGroup;
 use trine_actors::{RulerClock, RulerConfig};
-use trine_query::memory::Account;
 use trine_query::promql::{InstantQuery, LOOKBACK_MS_DEFAULT, Value, instant};
 use trine_query::scatter::QueryContext;
 use trine_store::model::Labels;
@@ -22,6 +20,7 @@ use trine_store::part::MetricsPartBuilder;
 use trine_store::shard::CompactionPolicy;
 
 use crate::healing::cluster::{Nodes, TENANT, until};
+use crate::virtual_time::{self, query_context};
 use alertmanager::Alertmanager;
 
 /// Begin of all samples.
@@ -85,14 +84,7 @@ impl Ruling {
     }
 
     fn query_context() -> QueryContext {
-        QueryContext {
-            tenant: Arc::from(TENANT),
-            deadline: Instant::now() + Duration::from_secs(20),
-            strict: true,
-            no_cache: true,
-            count_steps: false,
-            memory: Account::unbounded(),
-        }
+        QueryContext { strict: true, no_cache: true, ..query_context(Duration::from_secs(20)) }
     }
 
     /// Points of an expression's only series.
@@ -126,38 +118,43 @@ const FAILOVER: &str = "groups:
   - {alert: Loaded, expr: 'job:load:sum > 10', for: 2m, annotations: {summary: 'load {{ $value }}'}}
 ";
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_group_goes_on_when_its_node_dies() {
-    let mut ruling = Ruling::start(3, FAILOVER).await;
-    let labels = BTreeMap::from([("__name__".to_owned(), "load".to_owned())]);
-    // Above the threshold from the fourth minute on.
-    let values: Vec<f64> = (0..48).map(|n| if n < 16 { 1.0 } else { 11.0 + f64::from(n) }).collect();
-    ruling.write(&labels, &values).await;
-    let minute = 60_000;
-    for step in 1..=20 {
-        ruling.reach(BASE_MS + step * 15_000, 1).await;
-    }
-    // The alert pends since a minute.
-    let owner = ruling.nodes.nodes.iter().position(|node| !node.ruled_groups().is_empty()).unwrap();
-    ruling.nodes.kill_one(owner);
-    let end_ms = BASE_MS + 10 * minute;
-    for step in 21..=40 {
-        ruling.reach(BASE_MS + step * 15_000, 1).await;
-    }
+#[test]
+fn a_group_goes_on_when_its_node_dies() {
+    virtual_time::run(async {
+        let mut ruling = Ruling::start(3, FAILOVER).await;
+        let labels = BTreeMap::from([("__name__".to_owned(), "load".to_owned())]);
+        // Above the threshold from the fourth minute on.
+        let values: Vec<f64> = (0..48).map(|n| if n < 16 { 1.0 } else { 11.0 + f64::from(n) }).collect();
+        ruling.write(&labels, &values).await;
+        let minute = 60_000;
+        for step in 1..=20 {
+            ruling.reach(BASE_MS + step * 15_000, 1).await;
+        }
+        // The alert pends since a minute.
+        let owner = ruling.nodes.nodes.iter().position(|node| !node.ruled_groups().is_empty()).unwrap();
+        ruling.nodes.kill_one(owner);
+        let end_ms = BASE_MS + 10 * minute;
+        for step in 21..=40 {
+            ruling.reach(BASE_MS + step * 15_000, 1).await;
+        }
 
-    let recorded = ruling.points("job:load:sum[10m]", end_ms).await;
-    assert!(recorded.len() >= 39, "{recorded:?}");
-    assert!(recorded.windows(2).all(|pair| pair[1].0 - pair[0].0 == 15_000), "one sample for each time: {recorded:?}");
-    for (time_ms, value) in &recorded {
-        assert_eq!(ruling.points("sum(load)", *time_ms).await, [(*time_ms, *value)]);
-    }
-    let active_ms = recorded.iter().find(|(_, value)| *value > 10.0).unwrap().0;
-    let received = ruling.alertmanager.received();
-    assert!(!received.is_empty(), "no alert has fired");
-    assert!(received.iter().all(|alert| alert.starts_at_ms == active_ms + 2 * minute), "{active_ms} {received:?}");
-    assert!(
-        received.iter().all(|alert| alert.ends_at_ms > alert.starts_at_ms + 3 * minute),
-        "it never ends: {received:?}"
-    );
-    ruling.nodes.stop().await;
+        let recorded = ruling.points("job:load:sum[10m]", end_ms).await;
+        assert!(recorded.len() >= 39, "{recorded:?}");
+        assert!(
+            recorded.windows(2).all(|pair| pair[1].0 - pair[0].0 == 15_000),
+            "one sample for each time: {recorded:?}"
+        );
+        for (time_ms, value) in &recorded {
+            assert_eq!(ruling.points("sum(load)", *time_ms).await, [(*time_ms, *value)]);
+        }
+        let active_ms = recorded.iter().find(|(_, value)| *value > 10.0).unwrap().0;
+        let received = ruling.alertmanager.received();
+        assert!(!received.is_empty(), "no alert has fired");
+        assert!(received.iter().all(|alert| alert.starts_at_ms == active_ms + 2 * minute), "{active_ms} {received:?}");
+        assert!(
+            received.iter().all(|alert| alert.ends_at_ms > alert.starts_at_ms + 3 * minute),
+            "it never ends: {received:?}"
+        );
+        ruling.nodes.stop().await;
+    });
 }

@@ -9,6 +9,7 @@ use trine_store::shard::CompactionPolicy;
 use trine_test_kit::now_ms;
 
 use crate::healing::cluster::{Nodes, PATIENCE, TENANT, until};
+use crate::virtual_time;
 
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
@@ -31,7 +32,7 @@ async fn restart_leader(nodes: &mut Nodes, retention: Retention, replication_fac
     nodes.configs[leader].replication_factor = replication_factor;
     nodes.restart(leader, |_| {}).await;
     // From level 2 on, leaders stay where they are until a node must give one away.
-    let other = format!("node-{}", (leader + 1) % nodes.nodes.len());
+    let other = nodes.configs[(leader + 1) % nodes.nodes.len()].node_name.clone();
     let maintain = async |time| nodes.nodes[leader].maintain(&other, time).await;
     until("another node leads nothing", || async {
         maintain(Duration::from_secs(60)).await.map_or_else(|e| matches!(e, StandDownError::Level(_)), |_| true)
@@ -60,26 +61,28 @@ async fn only_old_series_expire(nodes: &Nodes, (young_ms, old_ms): (i64, i64)) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn one_file_neither_deletes_data_nor_takes_replicas_away() {
-    let mut nodes = Nodes::start_keeping(3, policy(), hour()).await;
-    let short = Retention { signals_ms: [MINUTE_MS as u64; 3], ..Retention::default() };
-    let other = restart_leader(&mut nodes, short, 1).await;
-    let times = write_both(&nodes, 2 * HOUR_MS).await;
-    only_old_series_expire(&nodes, times).await;
-    for status in nodes.nodes.iter().map(|node| node.own_status()) {
-        let voters: Vec<usize> = status.replicas.iter().map(|replica| replica.voters.len()).collect();
-        assert_eq!(voters, [3; 3], "every group has all its voters");
-    }
-    assert!(nodes.led(other) > 0, "it still leads");
-    let change = || SettingsChange::parse(None, [("retention.logs", "1d")]).unwrap();
-    for node in &nodes.nodes {
-        let refused = node.change_settings(change()).await.unwrap_err();
-        assert!(matches!(refused, SettingsError::Unfinished(_)), "{refused}");
-        assert!(refused.to_string().starts_with("finish the upgrade first: "), "{refused}");
-        assert_eq!(node.retention_ms(TENANT, Signal::Logs), None);
-    }
-    nodes.stop().await;
+#[test]
+fn one_file_neither_deletes_data_nor_takes_replicas_away() {
+    virtual_time::run(async {
+        let mut nodes = Nodes::start_keeping(3, policy(), hour()).await;
+        let short = Retention { signals_ms: [MINUTE_MS as u64; 3], ..Retention::default() };
+        let other = restart_leader(&mut nodes, short, 1).await;
+        let times = write_both(&nodes, 2 * HOUR_MS).await;
+        only_old_series_expire(&nodes, times).await;
+        for status in nodes.nodes.iter().map(|node| node.own_status()) {
+            let voters: Vec<usize> = status.replicas.iter().map(|replica| replica.voters.len()).collect();
+            assert_eq!(voters, [3; 3], "every group has all its voters");
+        }
+        assert!(nodes.led(other) > 0, "it still leads");
+        let change = || SettingsChange::parse(None, [("retention.logs", "1d")]).unwrap();
+        for node in &nodes.nodes {
+            let refused = node.change_settings(change()).await.unwrap_err();
+            assert!(matches!(refused, SettingsError::Unfinished(_)), "{refused}");
+            assert!(refused.to_string().starts_with("finish the upgrade first: "), "{refused}");
+            assert_eq!(node.retention_ms(TENANT, Signal::Logs), None);
+        }
+        nodes.stop().await;
+    });
 }
 
 /// Changes a setting through a node, and returns the change once it is known there.
@@ -103,34 +106,36 @@ async fn in_force_everywhere(nodes: &Nodes, kept_ms: i64) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn settings_are_in_force_on_every_node_and_deletions_can_be_undone() {
-    let mut nodes = Nodes::start_release(3, policy(), Retention::default(), "test+level.2").await;
-    until("the cluster has settings", || async { nodes.nodes[2].settings().await.is_ok() }).await;
-    in_force_everywhere(&nodes, 0).await;
-    let times = write_both(&nodes, 2 * HOUR_MS).await;
-    let flushed = nodes.nodes[0].flush().await;
-    assert!(flushed.errors.is_empty(), "{:?}", flushed.errors);
+#[test]
+fn settings_are_in_force_on_every_node_and_deletions_can_be_undone() {
+    virtual_time::run(async {
+        let mut nodes = Nodes::start_release(3, policy(), Retention::default(), "test+level.2").await;
+        until("the cluster has settings", || async { nodes.nodes[2].settings().await.is_ok() }).await;
+        in_force_everywhere(&nodes, 0).await;
+        let times = write_both(&nodes, 2 * HOUR_MS).await;
+        let flushed = nodes.nodes[0].flush().await;
+        assert!(flushed.errors.is_empty(), "{:?}", flushed.errors);
 
-    let change = set(&nodes, 0, "retention.metrics", "1h").await;
-    assert_eq!((change.state, change.due_ms - change.made_ms), (ChangeState::Waiting, HOUR_MS as u64));
-    assert!(change.frees_bytes > 0, "{change:?}");
-    let undone = nodes.nodes[1].undo_settings(change.id).await.unwrap();
-    assert_eq!(undone.state, ChangeState::Undone);
+        let change = set(&nodes, 0, "retention.metrics", "1h").await;
+        assert_eq!((change.state, change.due_ms - change.made_ms), (ChangeState::Waiting, HOUR_MS as u64));
+        assert!(change.frees_bytes > 0, "{change:?}");
+        let undone = nodes.nodes[1].undo_settings(change.id).await.unwrap();
+        assert_eq!(undone.state, ChangeState::Undone);
 
-    assert_eq!(set(&nodes, 1, "retention.delay", "1s").await.state, ChangeState::InForce);
-    assert_eq!(nodes.ask_at(0, "old", times.1).await, (SERIES, Vec::new()), "nothing was deleted yet");
-    let change = set(&nodes, 2, "retention.metrics", "1h").await;
-    assert_eq!((change.state, change.due_ms - change.made_ms), (ChangeState::Waiting, 1000));
-    in_force_everywhere(&nodes, HOUR_MS).await;
-    only_old_series_expire(&nodes, times).await;
+        assert_eq!(set(&nodes, 1, "retention.delay", "1s").await.state, ChangeState::InForce);
+        assert_eq!(nodes.ask_at(0, "old", times.1).await, (SERIES, Vec::new()), "nothing was deleted yet");
+        let change = set(&nodes, 2, "retention.metrics", "1h").await;
+        assert_eq!((change.state, change.due_ms - change.made_ms), (ChangeState::Waiting, 1000));
+        in_force_everywhere(&nodes, HOUR_MS).await;
+        only_old_series_expire(&nodes, times).await;
 
-    let short = Retention { signals_ms: [MINUTE_MS as u64; 3], ..Retention::default() };
-    restart_leader(&mut nodes, short, 1).await;
-    set(&nodes, 0, "retention.metrics", "30m").await;
-    let times = write_both(&nodes, 45 * MINUTE_MS).await;
-    only_old_series_expire(&nodes, times).await;
-    in_force_everywhere(&nodes, HOUR_MS / 2).await;
-    assert!(nodes.nodes.iter().all(|node| node.replication_factor() == 3));
-    nodes.stop().await;
+        let short = Retention { signals_ms: [MINUTE_MS as u64; 3], ..Retention::default() };
+        restart_leader(&mut nodes, short, 1).await;
+        set(&nodes, 0, "retention.metrics", "30m").await;
+        let times = write_both(&nodes, 45 * MINUTE_MS).await;
+        only_old_series_expire(&nodes, times).await;
+        in_force_everywhere(&nodes, HOUR_MS / 2).await;
+        assert!(nodes.nodes.iter().all(|node| node.replication_factor() == 3));
+        nodes.stop().await;
+    });
 }

@@ -16,7 +16,7 @@ pub(super) struct Alertmanager(pub(super) Mock);
 
 impl Alertmanager {
     pub(super) fn start() -> Self {
-        Self(Mock::start(|_| reply(200, &[], "")))
+        Self(Mock::start_on_runtime(|_| reply(200, &[], "")))
     }
 
     pub(super) fn received(&self) -> Vec<Received> {

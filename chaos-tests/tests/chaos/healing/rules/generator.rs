@@ -7,6 +7,7 @@ use trine_query::rules::group::Duration;
 
 use super::alertmanager::Received;
 use super::{BASE_MS, Ruling};
+use crate::virtual_time;
 
 /// A case: series, and the alerts that must reach an Alertmanager.
 #[derive(Deserialize)]
@@ -48,37 +49,40 @@ fn values(text: &str) -> Vec<f64> {
     out
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn alerts_reach_the_alertmanager_when_prometheus_would_send_them() {
-    let Some(dir) = trine_samples::outside("conformance/ruletest/alert_generator", "left out") else { return };
-    let read = |name: &str| std::fs::read_to_string(dir.join(name)).unwrap();
-    let cases: BTreeMap<String, Case> = yaml::read(&read("cases.yaml")).unwrap();
-    let ruling = Ruling::start(1, &read("rules.yaml")).await;
-    let mut last = 0;
-    for (group, case) in &cases {
-        for Series { labels, samples } in &case.series {
-            let mut labels = labels.clone();
-            labels.insert("__name__".to_owned(), "alert_generator_test_suite".to_owned());
-            labels.insert("rulegroup".to_owned(), group.clone());
-            let values = values(samples);
-            last = last.max(values.len() as i64);
-            ruling.write(&labels, &values).await;
+#[test]
+fn alerts_reach_the_alertmanager_when_prometheus_would_send_them() {
+    virtual_time::run(async {
+        let Some(dir) = trine_samples::outside("conformance/ruletest/alert_generator", "left out") else { return };
+        let read = |name: &str| std::fs::read_to_string(dir.join(name)).unwrap();
+        let cases: BTreeMap<String, Case> = yaml::read(&read("cases.yaml")).unwrap();
+        let ruling = Ruling::start(1, &read("rules.yaml")).await;
+        let mut last = 0;
+        for (group, case) in &cases {
+            for Series { labels, samples } in &case.series {
+                let mut labels = labels.clone();
+                labels.insert("__name__".to_owned(), "alert_generator_test_suite".to_owned());
+                labels.insert("rulegroup".to_owned(), group.clone());
+                let values = values(samples);
+                last = last.max(values.len() as i64);
+                ruling.write(&labels, &values).await;
+            }
         }
-    }
-    let mut time_ms = BASE_MS;
-    while time_ms < BASE_MS + last * 15_000 {
-        time_ms += INTERVAL_MS;
-        ruling.reach(time_ms, cases.len()).await;
-    }
-    let received = ruling.alertmanager.received();
-    for (group, case) in &cases {
-        let of_group = received.iter().filter(|alert| alert.labels.get("rulegroup") == Some(group));
-        let mut alerts: BTreeMap<_, Vec<&Received>> = BTreeMap::new();
-        of_group.for_each(|alert| alerts.entry((alert.labels.clone(), alert.starts_at_ms)).or_default().push(alert));
-        assert_eq!(alerts.len(), case.alerts.len(), "{group}: {alerts:?}");
-        case.alerts.iter().for_each(|expected| check(group, expected, &alerts));
-    }
-    ruling.nodes.stop().await;
+        let mut time_ms = BASE_MS;
+        while time_ms < BASE_MS + last * 15_000 {
+            time_ms += INTERVAL_MS;
+            ruling.reach(time_ms, cases.len()).await;
+        }
+        let received = ruling.alertmanager.received();
+        for (group, case) in &cases {
+            let of_group = received.iter().filter(|alert| alert.labels.get("rulegroup") == Some(group));
+            let mut alerts: BTreeMap<_, Vec<&Received>> = BTreeMap::new();
+            of_group
+                .for_each(|alert| alerts.entry((alert.labels.clone(), alert.starts_at_ms)).or_default().push(alert));
+            assert_eq!(alerts.len(), case.alerts.len(), "{group}: {alerts:?}");
+            case.alerts.iter().for_each(|expected| check(group, expected, &alerts));
+        }
+        ruling.nodes.stop().await;
+    });
 }
 
 fn check(group: &str, expected: &Expected, alerts: &BTreeMap<(BTreeMap<String, String>, i64), Vec<&Received>>) {

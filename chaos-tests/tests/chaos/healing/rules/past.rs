@@ -9,6 +9,7 @@ use trine_query::rules::past::report::Report;
 
 use super::{BASE_MS, Ruling};
 use crate::healing::cluster::{TENANT, until};
+use crate::virtual_time;
 
 const MINUTE: i64 = 60_000;
 const HOUR: i64 = 60 * MINUTE;
@@ -61,118 +62,124 @@ fn shown(report: &Report, first_ms: i64, name: &str, is_firing: bool) -> BTreeSe
     times.filter(has).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_backtest_equals_the_stored_alerts() {
-    let ruling = Ruling::start(1, RULES).await;
-    ruling.write_loads(2).await;
-    for minute in 1..=100 {
-        ruling.reach(BASE_MS + minute * MINUTE, 1).await;
-    }
-    let end_ms = BASE_MS + 100 * MINUTE;
-    let start_ms = end_ms - HOUR;
-    let report = ruling.backtest(rules(start_ms, end_ms)).await;
-    let recorded = ruling.points("load:sum{twice=''}[1h]", end_ms).await;
-    assert_eq!(recorded.len(), 60);
-    let mut seen = 0;
-    for (name, state) in [("High", "pending"), ("High", "firing"), ("Low", "firing"), ("Low", "pending")] {
-        let mut stored = BTreeSet::new();
-        for (time_ms, _) in &recorded {
-            let query = format!("count(ALERTS{{alertname='{name}', alertstate='{state}'}})");
-            stored.extend(ruling.points(&query, *time_ms).await.into_iter().map(|(time_ms, _)| time_ms));
+#[test]
+fn a_backtest_equals_the_stored_alerts() {
+    virtual_time::run(async {
+        let ruling = Ruling::start(1, RULES).await;
+        ruling.write_loads(2).await;
+        for minute in 1..=100 {
+            ruling.reach(BASE_MS + minute * MINUTE, 1).await;
         }
-        assert_eq!(shown(&report, recorded[0].0, name, state == "firing"), stored, "{name} {state}");
-        seen += stored.len();
-    }
-    assert!(seen > 30, "{seen}");
-    ruling.nodes.stop().await;
+        let end_ms = BASE_MS + 100 * MINUTE;
+        let start_ms = end_ms - HOUR;
+        let report = ruling.backtest(rules(start_ms, end_ms)).await;
+        let recorded = ruling.points("load:sum{twice=''}[1h]", end_ms).await;
+        assert_eq!(recorded.len(), 60);
+        let mut seen = 0;
+        for (name, state) in [("High", "pending"), ("High", "firing"), ("Low", "firing"), ("Low", "pending")] {
+            let mut stored = BTreeSet::new();
+            for (time_ms, _) in &recorded {
+                let query = format!("count(ALERTS{{alertname='{name}', alertstate='{state}'}})");
+                stored.extend(ruling.points(&query, *time_ms).await.into_iter().map(|(time_ms, _)| time_ms));
+            }
+            assert_eq!(shown(&report, recorded[0].0, name, state == "firing"), stored, "{name} {state}");
+            seen += stored.len();
+        }
+        assert!(seen > 30, "{seen}");
+        ruling.nodes.stop().await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_backfill_fills_gaps_and_changes_nothing_else() {
-    let ruling = Ruling::start(3, RULES).await;
-    ruling.write_loads(5).await;
-    for minute in 1..=20 {
-        ruling.reach(BASE_MS + minute * MINUTE, 1).await;
-    }
-    // Only the last hour is caught up.
-    let end_ms = BASE_MS + 4 * HOUR;
-    ruling.reach(end_ms, 1).await;
-    let query = "load:sum{twice='yes'}[4h]";
-    let before = ruling.points(query, end_ms).await;
-    assert!((75..90).contains(&before.len()), "{}", before.len());
-
-    let wish = |replaces: bool| {
-        let rules = rules(BASE_MS, end_ms);
-        Wish::Backfill(BackfillWish { rules, text: RULES.to_owned(), replaces })
-    };
-    let node = &ruling.nodes.nodes[1];
-    let planned = node.plan_operation(&wish(false), &WishOptions::default()).await.unwrap().operation;
-    let Work::Backfill(backfill) = &planned.work else { panic!("{planned:?}") };
-    assert_eq!(backfill.open.iter().map(Vec::len).collect::<Vec<_>>(), [1, 1], "{:?}", backfill.open);
-
-    let finish = async |replaces: bool| {
-        let started = node.start_operation(&wish(replaces), &WishOptions::default()).await.unwrap();
-        let id = started.operation.id.clone();
-        until("the backfill is done", || async {
-            node.operation(&id).await.unwrap().operation.state == OperationState::Done
-        })
-        .await;
-        match node.operation(&id).await.unwrap().operation.work {
-            Work::Backfill(backfill) => (backfill.samples, backfill.problems),
-            other => panic!("{other:?}"),
+#[test]
+fn a_backfill_fills_gaps_and_changes_nothing_else() {
+    virtual_time::run(async {
+        let ruling = Ruling::start(3, RULES).await;
+        ruling.write_loads(5).await;
+        for minute in 1..=20 {
+            ruling.reach(BASE_MS + minute * MINUTE, 1).await;
         }
-    };
-    let (samples, problems) = finish(false).await;
-    assert_eq!(problems, [""; 0]);
-    let after = ruling.points(query, end_ms).await;
-    assert_eq!(after.len() as u64, before.len() as u64 + samples / 2, "{samples}");
-    assert!(after.windows(2).all(|pair| pair[1].0 - pair[0].0 == MINUTE), "{after:?}");
-    assert!(before.iter().all(|point| after.contains(point)));
-    for (time_ms, value) in after.iter().step_by(7) {
-        assert_eq!(ruling.points("sum(load) * 2", *time_ms).await, [(*time_ms, *value)]);
-    }
-    assert_eq!(finish(false).await, (0, Vec::new()), "nothing is missing any more");
+        // Only the last hour is caught up.
+        let end_ms = BASE_MS + 4 * HOUR;
+        ruling.reach(end_ms, 1).await;
+        let query = "load:sum{twice='yes'}[4h]";
+        let before = ruling.points(query, end_ms).await;
+        assert!((75..90).contains(&before.len()), "{}", before.len());
 
-    // Results that were made from other data.
-    let (samples, problems) = finish(true).await;
-    assert_eq!((samples / 2, problems), (after.len() as u64 - 2, Vec::new()));
-    assert_eq!(ruling.points(query, end_ms).await, after);
-    // The same results a second time are no repeated write.
-    finish(true).await;
-    assert_eq!(ruling.points(query, end_ms).await, after);
-    ruling.nodes.stop().await;
+        let wish = |replaces: bool| {
+            let rules = rules(BASE_MS, end_ms);
+            Wish::Backfill(BackfillWish { rules, text: RULES.to_owned(), replaces })
+        };
+        let node = &ruling.nodes.nodes[1];
+        let planned = node.plan_operation(&wish(false), &WishOptions::default()).await.unwrap().operation;
+        let Work::Backfill(backfill) = &planned.work else { panic!("{planned:?}") };
+        assert_eq!(backfill.open.iter().map(Vec::len).collect::<Vec<_>>(), [1, 1], "{:?}", backfill.open);
+
+        let finish = async |replaces: bool| {
+            let started = node.start_operation(&wish(replaces), &WishOptions::default()).await.unwrap();
+            let id = started.operation.id.clone();
+            until("the backfill is done", || async {
+                node.operation(&id).await.unwrap().operation.state == OperationState::Done
+            })
+            .await;
+            match node.operation(&id).await.unwrap().operation.work {
+                Work::Backfill(backfill) => (backfill.samples, backfill.problems),
+                other => panic!("{other:?}"),
+            }
+        };
+        let (samples, problems) = finish(false).await;
+        assert_eq!(problems, [""; 0]);
+        let after = ruling.points(query, end_ms).await;
+        assert_eq!(after.len() as u64, before.len() as u64 + samples / 2, "{samples}");
+        assert!(after.windows(2).all(|pair| pair[1].0 - pair[0].0 == MINUTE), "{after:?}");
+        assert!(before.iter().all(|point| after.contains(point)));
+        for (time_ms, value) in after.iter().step_by(7) {
+            assert_eq!(ruling.points("sum(load) * 2", *time_ms).await, [(*time_ms, *value)]);
+        }
+        assert_eq!(finish(false).await, (0, Vec::new()), "nothing is missing any more");
+
+        // Results that were made from other data.
+        let (samples, problems) = finish(true).await;
+        assert_eq!((samples / 2, problems), (after.len() as u64 - 2, Vec::new()));
+        assert_eq!(ruling.points(query, end_ms).await, after);
+        // The same results a second time are no repeated write.
+        finish(true).await;
+        assert_eq!(ruling.points(query, end_ms).await, after);
+        ruling.nodes.stop().await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_backfill_that_replaces_goes_on_with_the_next_leader() {
-    let mut ruling = Ruling::start(3, RULES).await;
-    ruling.write_loads(30).await;
-    let end_ms = BASE_MS + 29 * HOUR;
-    ruling.reach(end_ms, 1).await;
-    let wish = |replaces: bool| {
-        let rules = rules(BASE_MS, end_ms);
-        Wish::Backfill(BackfillWish { rules, text: RULES.to_owned(), replaces })
-    };
-    async fn is_done(ruling: &Ruling, id: &str) -> bool {
-        ruling.nodes.nodes[0].operation(id).await.is_ok_and(|found| found.operation.state == OperationState::Done)
-    }
-    let start = async |ruling: &Ruling, replaces: bool| {
-        let started = ruling.nodes.nodes[0].start_operation(&wish(replaces), &WishOptions::default()).await;
-        started.unwrap().operation.id
-    };
-    let id = start(&ruling, false).await;
-    until("the gaps are filled", || is_done(&ruling, &id)).await;
-    let query = "load:sum{twice='yes'}[29h]";
-    let before = ruling.points(query, end_ms).await;
-    assert!(before.len() > 29 * 59, "{}", before.len());
+#[test]
+fn a_backfill_that_replaces_goes_on_with_the_next_leader() {
+    virtual_time::run(async {
+        let mut ruling = Ruling::start(3, RULES).await;
+        ruling.write_loads(30).await;
+        let end_ms = BASE_MS + 29 * HOUR;
+        ruling.reach(end_ms, 1).await;
+        let wish = |replaces: bool| {
+            let rules = rules(BASE_MS, end_ms);
+            Wish::Backfill(BackfillWish { rules, text: RULES.to_owned(), replaces })
+        };
+        async fn is_done(ruling: &Ruling, id: &str) -> bool {
+            ruling.nodes.nodes[0].operation(id).await.is_ok_and(|found| found.operation.state == OperationState::Done)
+        }
+        let start = async |ruling: &Ruling, replaces: bool| {
+            let started = ruling.nodes.nodes[0].start_operation(&wish(replaces), &WishOptions::default()).await;
+            started.unwrap().operation.id
+        };
+        let id = start(&ruling, false).await;
+        until("the gaps are filled", || is_done(&ruling, &id)).await;
+        let query = "load:sum{twice='yes'}[29h]";
+        let before = ruling.points(query, end_ms).await;
+        assert!(before.len() > 29 * 59, "{}", before.len());
 
-    let id = start(&ruling, true).await;
-    until("the old results go", || async { ruling.points(query, end_ms).await.len() < before.len() }).await;
-    let leads = |r: &trine_actors::rpc::proto::ReplicaStatus| r.shard == META_SHARD && r.leads;
-    let leader = ruling.nodes.nodes.iter().position(|node| node.own_status().replicas.iter().any(leads)).unwrap();
-    assert!(!is_done(&ruling, &id).await, "the leader is in the middle of it");
-    ruling.nodes.kill_one(leader);
-    until("the next leader has finished", || is_done(&ruling, &id)).await;
-    assert_eq!(ruling.points(query, end_ms).await, before);
-    ruling.nodes.stop().await;
+        let id = start(&ruling, true).await;
+        until("the old results go", || async { ruling.points(query, end_ms).await.len() < before.len() }).await;
+        let leads = |r: &trine_actors::rpc::proto::ReplicaStatus| r.shard == META_SHARD && r.leads;
+        let leader = ruling.nodes.nodes.iter().position(|node| node.own_status().replicas.iter().any(leads)).unwrap();
+        assert!(!is_done(&ruling, &id).await, "the leader is in the middle of it");
+        ruling.nodes.kill_one(leader);
+        until("the next leader has finished", || is_done(&ruling, &id)).await;
+        assert_eq!(ruling.points(query, end_ms).await, before);
+        ruling.nodes.stop().await;
+    });
 }
