@@ -25,17 +25,17 @@ from collections.abc import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 RIDDLES_MAX = {
-    "store": 9.7,
-    "raft": 13.6,
-    "query": 13.6,
+    "store": 5.2,
+    "raft": 10.4,
+    "query": 7.5,
     "collect": 0,
     "protocol": 0.2,
-    "actors": 4.0,
-    "api": 6.7,
+    "actors": 1.4,
+    "api": 3.9,
     "cli": 4.1,
-    "node": 10.3,
+    "node": 2.3,
     "agent": 0,
-    "chaos-tests": 17.4,
+    "chaos-tests": 9.9,
 }
 UNTYPED_MAX = {"collect": 0, "actors": 0, "agent": 0}
 MODULES_MAX = 25

@@ -1,6 +1,6 @@
 //! The `trine` binary: configuration, boot and stop order, telemetry of itself, command line.
 //!
-//! Start at [`run`] for how a node boots and stops. Only this crate and the agent read files, flags and the
+//! Start at [`run`] for how a node boots and stops. Only this crate, `cli` and the agent read files, flags and the
 //! environment. It composes the settings of the other crates, validates them once, and passes plain values down.
 //!
 //! ```text

@@ -1,4 +1,12 @@
 //! The documents and messages that the server and its clients must agree on. Nothing here opens a socket.
+//!
+//! ```text
+//! admin links overview backtest audit    JSON documents of Trine's own routes
+//! remote_write remote_read loki_push     protobuf messages of Prometheus and Loki
+//! chunk snappy                           Prometheus' chunks; the compression of these messages
+//! tenant headers credentials             names of tenants; equal headers; the admin token
+//! text                                   tables and byte counts, as the agent and the commands print them
+//! ```
 pub mod admin;
 pub mod audit;
 pub mod backtest;
