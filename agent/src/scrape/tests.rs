@@ -11,8 +11,9 @@ use trine_collect::scrape::ScrapeEnv;
 use trine_protocol::remote_write::TimeSeries;
 use trine_store::error_chain;
 use trine_store::model::STALE_NAN_BITS;
+use trine_test_kit::mock::{Mock, reply};
 
-use self::site::{Receiver, Series, Site, TEXT};
+use self::site::{Receiver, Series, text_page};
 use super::{Scrapes, check};
 use crate::line::now_ns;
 use crate::outbox::mock::outbox_dir;
@@ -25,7 +26,7 @@ const STALE: f64 = f64::from_bits(STALE_NAN_BITS);
 const DISK_BYTES: u64 = 64 << 20;
 
 fn outbox(dir: &Path, name: &str, receiver: &Receiver, disk_bytes: u64, board: &StatusBoard) -> Outbox {
-    let url = format!("http://127.0.0.1:{}", receiver.site.port);
+    let url = format!("http://127.0.0.1:{}", receiver.site.address.port());
     let client = format!("{{name: {name}, url: '{url}', backoff_config: {{min_period: 20ms, max_period: 50ms}}}}");
     let bounds = Bounds { disk_bytes, memory_bytes: 8 << 20 };
     Outbox::open(dir.join(name), &trine_query::go::yaml::read(&client).unwrap(), bounds, board).unwrap()
@@ -38,13 +39,13 @@ fn start(dir: &Path, file: &str, host: &Host, outboxes: Vec<Outbox>, board: &Sta
 
 /// Scrapes into one outbox, and returns its receiver.
 async fn start_one(dir: &Path, file: &str, host: &Host, board: &StatusBoard) -> (Scrapes, Receiver) {
-    let receiver = Receiver::start().await;
+    let receiver = Receiver::start();
     (start(dir, file, host, vec![outbox(dir, "one", &receiver, DISK_BYTES, board)], board), receiver)
 }
 
 /// A file with the job `j` for one target.
-fn one_job(site: &Site, interval: &str) -> String {
-    let target = format!("static_configs: [{{targets: ['127.0.0.1:{}']}}]", site.port);
+fn one_job(site: &Mock, interval: &str) -> String {
+    let target = format!("static_configs: [{{targets: ['127.0.0.1:{}']}}]", site.address.port());
     format!("scrape_configs: [{{job_name: j, scrape_interval: {interval}, {target}}}]")
 }
 
@@ -62,14 +63,14 @@ wait_count 3
 # EOF
 "#;
     let (dir, board) = (outbox_dir(), StatusBoard::default());
-    let site = Site::plain(|_| (200, "application/openmetrics-text; version=1.0.0", PAGE.to_owned())).await;
+    let site = Mock::start(|_| reply(200, &[("content-type", "application/openmetrics-text; version=1.0.0")], PAGE));
     let file = format!(
         "global: {{scrape_interval: 1s, external_labels: {{A: first, k: middle, zone: external, zz: last, none: ''}}}}
 scrape_configs:
 - job_name: j
   convert_classic_histograms_to_nhcb: true
   static_configs: [{{targets: ['127.0.0.1:{}'], labels: {{instance: i, __tenant_id__: blue}}}}]",
-        site.port
+        site.address.port()
     );
     let (scrapes, receiver) = start_one(dir.path(), &file, &Host::new(NODE), &board).await;
     let counter = receiver.first("the counter", |series| series.is("sent_bytes_total", 7.0)).await;
@@ -95,13 +96,12 @@ async fn series_and_targets_that_end_get_stale_markers_unless_another_target_goe
     let (dir, board) = (outbox_dir(), StatusBoard::default());
     let has_second = Arc::new(AtomicBool::new(true));
     let shows = has_second.clone();
-    let site = Site::plain(move |request| {
+    let site = Mock::start(move |request| {
         let second = if shows.load(Ordering::Relaxed) { "second 2\n" } else { "" };
-        (200, TEXT, format!("first {}\n{second}", request.path().len()))
-    })
-    .await;
+        text_page(format!("first {}\n{second}", request.path.len()))
+    });
     let list = |targets: &[(&str, &str)]| {
-        let address = format!("127.0.0.1:{}", site.port);
+        let address = format!("127.0.0.1:{}", site.address.port());
         let group = |&(instance, path): &(&str, &str)| {
             let labels = labels(&[("instance", instance), ("__metrics_path__", path)]);
             serde_json::json!({"targets": [address], "labels": labels})
@@ -132,7 +132,7 @@ async fn series_and_targets_that_end_get_stale_markers_unless_another_target_goe
 #[tokio::test]
 async fn an_outage_of_the_receiver_leaves_no_gap() {
     let (dir, board) = (outbox_dir(), StatusBoard::default());
-    let (site, receiver) = (Site::plain(|_| (200, TEXT, "a 1\n".to_owned())).await, Receiver::start().await);
+    let (site, receiver) = (Mock::start(|_| text_page("a 1\n".to_owned())), Receiver::start());
     receiver.is_away.store(true, Ordering::Relaxed);
     let outboxes = vec![outbox(dir.path(), "one", &receiver, DISK_BYTES, &board)];
     let _scrapes = start(dir.path(), &one_job(&site, "100ms"), &Host::new(NODE), outboxes, &board);
@@ -155,8 +155,8 @@ async fn a_full_outbox_counts_its_loss_and_holds_up_neither_another_client_nor_t
         let noise = [0, 1, 2, 3].map(|seed| xxhash_rust::xxh3::xxh3_64_with_seed(&number.to_le_bytes(), seed));
         writeln!(page, "a{{number=\"{number}\",noise=\"{noise:?}\"}} 1").unwrap();
     }
-    let site = Site::plain(move |_| (200, TEXT, page.clone())).await;
-    let (away, present) = (Receiver::start().await, Receiver::start().await);
+    let site = Mock::start(move |_| text_page(page.clone()));
+    let (away, present) = (Receiver::start(), Receiver::start());
     away.is_away.store(true, Ordering::Relaxed);
     let outboxes = vec![
         outbox(dir.path(), "away", &away, 64 << 10, &board),

@@ -3,77 +3,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use prost::Message;
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
-use tokio::net::TcpListener;
-use tokio::task::JoinSet;
 use trine_protocol::remote_write::{Metadata, TimeSeries, WriteRequest};
+use trine_test_kit::mock::{Mock, Response, reply};
 
 use crate::line::Labels;
 use crate::targets::tests::eventually;
 
-pub(super) const TEXT: &str = "text/plain; version=0.0.4";
-
-pub(super) struct Request {
-    head: String,
-    body: Vec<u8>,
-}
-
-/// Status, content type and body.
-type Answer = (u16, &'static str, String);
-
-impl Request {
-    pub(super) fn path(&self) -> &str {
-        self.head.split(' ').nth(1).unwrap()
-    }
-
-    pub(super) fn header(&self, name: &str) -> Option<&str> {
-        let mut headers = self.head.lines().filter_map(|line| line.split_once(": "));
-        headers.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
-    }
-}
-
-/// A server that ends when it is dropped.
-pub(super) struct Site {
-    pub(super) port: u16,
-    _task: JoinSet<()>,
-}
-
-impl Site {
-    pub(super) async fn plain(answer: impl Fn(&Request) -> Answer + Send + Sync + 'static) -> Self {
-        let answer = Arc::new(answer);
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let mut task = JoinSet::new();
-        task.spawn(async move {
-            let mut connections = JoinSet::new();
-            while let Ok((stream, _)) = listener.accept().await {
-                let answer = answer.clone();
-                connections.spawn(async move { serve(stream, &*answer).await });
-            }
-        });
-        Self { port, _task: task }
-    }
-}
-
-async fn serve(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
-    answer: &(dyn Fn(&Request) -> Answer + Send + Sync),
-) -> std::io::Result<()> {
-    let mut stream = BufReader::new(stream);
-    loop {
-        let mut request = Request { head: String::new(), body: Vec::new() };
-        while !request.head.ends_with("\r\n\r\n") {
-            if stream.read_line(&mut request.head).await? == 0 {
-                return Ok(());
-            }
-        }
-        request.body = vec![0; request.header("content-length").map_or(0, |length| length.parse().unwrap())];
-        stream.read_exact(&mut request.body).await?;
-        let (status, kind, body) = answer(&request);
-        let head = format!("HTTP/1.1 {status} \r\ncontent-type: {kind}\r\ncontent-length: {}", body.len());
-        stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await?;
-        stream.flush().await?;
-    }
+/// Answers with a page in Prometheus' text format.
+pub(super) fn text_page(text: String) -> Response {
+    reply(200, &[("content-type", "text/plain; version=0.0.4")], text)
 }
 
 /// Questions about a received series.
@@ -107,30 +45,33 @@ pub(super) struct Received {
 }
 
 pub(super) struct Receiver {
-    pub(super) site: Site,
+    pub(super) site: Mock,
     pub(super) received: Arc<Mutex<Received>>,
     pub(super) is_away: Arc<AtomicBool>,
 }
 
 impl Receiver {
-    pub(super) async fn start() -> Self {
+    pub(super) fn start() -> Self {
         let (received, is_away) = (Arc::<Mutex<Received>>::default(), Arc::<AtomicBool>::default());
         let (all, refuses) = (received.clone(), is_away.clone());
-        let site = Site::plain(move |request| {
+        let site = Mock::start(move |request| {
             if refuses.load(Ordering::Relaxed) {
-                return (503, TEXT, String::new());
+                return reply(503, &[], "");
             }
-            assert_eq!(request.path(), "/api/v1/write");
+            assert_eq!(request.path, "/api/v1/write");
             let body = snap::raw::Decoder::new().decompress_vec(&request.body).unwrap();
             let WriteRequest { timeseries: series, metadata } = WriteRequest::decode(&*body).unwrap();
             assert!(series.iter().all(|series| series.labels.is_sorted_by(|a, b| a.name < b.name)));
-            let (mut all, tenant) = (all.lock().unwrap(), request.header("x-scope-orgid").map(str::to_owned));
+            let (mut all, tenant) = (
+                all.lock().unwrap(),
+                request.headers.get("x-scope-orgid").map(|name| name.to_str().unwrap().to_owned()),
+            );
             all.series.extend(series.into_iter().map(|series| (tenant.clone(), series)));
             all.metadata.extend(metadata);
             all.request_bytes_max = all.request_bytes_max.max(body.len());
-            (200, TEXT, String::new())
+            reply(200, &[], "")
         });
-        Self { site: site.await, received, is_away }
+        Self { site, received, is_away }
     }
 
     pub(super) fn all(&self, matches: impl Fn(&TimeSeries) -> bool) -> Vec<TimeSeries> {
