@@ -1,7 +1,7 @@
 //! HTTP and gRPC surfaces: Prometheus, Loki, Tempo, OTLP, and Trine's own admin REST.
 //!
 //! Start at [`server`] for the routers, and at [`backend`] for what they need of the cluster. Decoders are pure
-//! functions from bytes to parts. Only [`error`] maps an error to a status.
+//! functions from bytes to parts. [`error`] maps errors to statuses.
 //!
 //! ```text
 //! server access credentials                listeners; the rights of routes; tokens

@@ -1,7 +1,7 @@
 //! The `trine` binary: configuration, boot and stop order, telemetry of itself, command line.
 //!
-//! Start at [`run`] for how a node boots and stops. Only this crate, `cli` and the agent read files, flags and the
-//! environment. It composes the settings of the other crates, validates them once, and passes plain values down.
+//! Start at [`run`] for how a node boots and stops. This crate reads a node's file, flags and variables.
+//! It composes the settings of the other crates, validates them once, and passes plain values down.
 //!
 //! ```text
 //! cli command                     the list of all commands; `node`, `dev`, `check`, and the offline parts of `admin`

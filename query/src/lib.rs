@@ -1,9 +1,17 @@
 //! PromQL, LogQL and TraceQL: parse and plan on the node that was asked, run fragments beside the data, merge.
 //!
-//! Start at [`scatter`] for how a query reaches the shards. Each language is a module of the same shape: `ast`, `parser`,
-//! `plan`, `fragment` (its messages), `local` (runs a fragment over [`trine_store::shard::ShardView`]s), `engine` (asks,
-//! merges, evaluates). [`rules`] evaluates rule groups, and [`go`] has the templates and notations of Go. Nothing
-//! here knows HTTP, JSON or OTLP.
+//! Start at [`scatter`] for how a query reaches the shards. Each language has `ast`, `parser`, `fragment` (its messages),
+//! `local` (runs a fragment over [`trine_store::shard::ShardView`]s) and `engine` (asks, merges, evaluates). Nothing
+//! here knows HTTP or OTLP.
+//!
+//! ```text
+//! promql logql traceql             the languages
+//! rules targets                    rule groups and alerts; the states of scrape targets
+//! scatter fragment run tenants     the way to the shards; answers of several tenants
+//! completeness memory stop         missing shards; accounts; early ends
+//! parallel helpers segments        threads of a fragment; cached answers over sealed data
+//! go                               Go's templates, regular expressions, durations and YAML
+//! ```
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests may read clocks"))]
 pub mod completeness;
 pub mod dotted;

@@ -3,6 +3,14 @@
 //! Start at [`Multi`]: all groups of a node, on a runtime of their own. A group replicates a [`Machine`]; its log is on a
 //! [`LogDevice`] or in a sled directory. This crate knows nothing of what is replicated, of files other than sled's, or of
 //! who runs the gRPC server it offers.
+//!
+//! ```text
+//! multi group machine                    all groups of a node; one group; the trait that it replicates
+//! log_store sled_store device replay     logs, and their replay at a start
+//! network server peers link              messages between nodes, and their encryption
+//! confirm hand_over succession           read points; changes of leaders before a stop and after a crash
+//! bugs sim virtual_time fuzz             hooks for tests
+//! ```
 
 #[cfg(debug_assertions)]
 mod bugs;

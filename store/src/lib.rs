@@ -1,8 +1,16 @@
 //! Engines that keep one shard's metrics, logs and traces on disk.
 //!
-//! Start at [`model`] for what is kept and [`part`] for how a write travels. [`tsdb`] is the time-series engine, [`rows`]
-//! the columnar engine that serves log entries and spans, [`wal`] the one write-ahead log of a node. Nothing here awaits,
-//! reads a clock or opens a socket: callers pass `now_ms`.
+//! Start at [`shard`] for the effect of a log entry. Nothing here awaits, opens a socket or reads the wall clock: callers
+//! pass `now_ms`.
+//!
+//! ```text
+//! shard level slots             the replicated state; feature levels; the facts that a shard keeps after a split
+//! tsdb rows index               series; log lines and spans; label matchers
+//! limits generator registers    expired and deleted facts; counts of spans; small replicated values
+//! wal                           the one write-ahead log of a node
+//! model part entry codec        facts, and the forms in which they travel
+//! memory block_cache            accounts of queries; the cache of indexes
+//! ```
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests may read clocks"))]
 mod block_cache;
 pub mod codec;
