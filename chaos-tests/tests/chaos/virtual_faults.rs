@@ -8,6 +8,9 @@ mod stage;
 
 use std::ops::Range;
 
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
 use trine_chaos_tests::nemesis::checker::Broken;
 use trine_test_kit::seed;
 
@@ -22,7 +25,9 @@ fn holds(test: &str, offsets: Range<u64>, faults: &[Fault]) {
         let repeat =
             format!("TRINE_CHAOS_SEED={seed} cargo test -p trine-chaos-tests --test chaos virtual_faults::{test}");
         println!("playing {repeat}");
-        let violations = play(seed, faults, None);
+        let mut faults = faults.to_vec();
+        faults.shuffle(&mut StdRng::seed_from_u64(seed));
+        let violations = play(seed, &faults, None);
         let shown: Vec<String> = violations.iter().take(10).map(ToString::to_string).collect();
         assert!(shown.is_empty(), "{} violations:\n{}\nrepeat with: {repeat}", violations.len(), shown.join("\n"));
     }
@@ -50,27 +55,28 @@ mod bugs {
     /// A seed misses a bug if its fault ends before an election, or hits a node that leads only the metadata.
     const SEEDS_MAX: u64 = 30;
 
-    fn is_caught(bug: &'static str, fault: Fault, is_own: fn(&Broken) -> bool) {
+    fn is_caught(bug: &'static str, faults: &[Fault], is_own: fn(&Broken) -> bool) {
         let first = seed();
         let caught = (0..SEEDS_MAX).map(|offset| first.wrapping_add(offset)).find_map(|seed| {
-            Some((seed, play(seed, &[fault], Some(bug)).into_iter().find(|violation| is_own(&violation.broken))?))
+            Some((seed, play(seed, faults, Some(bug)).into_iter().find(|violation| is_own(&violation.broken))?))
         });
-        let (seed, own) = caught.unwrap_or_else(|| panic!("{bug} under {fault:?} is not caught"));
+        let (seed, own) = caught.unwrap_or_else(|| panic!("{bug} under {faults:?} is not caught"));
         println!("{bug} is caught by seed {seed}: {own}");
     }
 
     #[test]
     fn a_write_without_a_majority_is_caught() {
-        is_caught("apply-before-majority", Fault::IsolateLeader, is_loss);
+        is_caught("apply-before-majority", &[Fault::IsolateLeader], is_loss);
     }
 
     #[test]
     fn a_read_without_a_majority_is_caught() {
-        is_caught("read-without-majority", Fault::IsolateLeader, is_loss);
+        is_caught("read-without-majority", &[Fault::IsolateLeader], is_loss);
     }
 
     #[test]
     fn a_vote_that_a_restart_forgets_is_caught() {
-        is_caught("skip-vote-fsync", Fault::KillAll, is_older_vote);
+        // Elections raise the terms first, so that a forgotten vote is older than the log.
+        is_caught("skip-vote-fsync", &[Fault::PauseLeader, Fault::PauseLeader, Fault::KillAll], is_older_vote);
     }
 }

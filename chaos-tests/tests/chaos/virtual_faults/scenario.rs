@@ -3,7 +3,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
-use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use tokio::time::sleep;
 use trine_actors::Cluster;
@@ -16,11 +15,10 @@ use super::fault::Fault;
 use super::stage::{NODES, Stage};
 use crate::virtual_time;
 
-/// Plays the faults in the order that the seed gives, up to the first round with violations. Returns these.
+/// Plays the faults in their order, up to the first round with violations. Returns these.
 pub(super) fn play(seed: u64, faults: &[Fault], bug: Option<&'static str>) -> Vec<Violation> {
     let mut rng = StdRng::seed_from_u64(seed);
-    let mut faults = faults.to_vec();
-    faults.shuffle(&mut rng);
+    let faults = faults.to_vec();
     virtual_time::run(async move {
         let stage = Rc::new(Stage::new(rng.random(), bug));
         rounds(&stage, &faults, rng).await;
