@@ -71,25 +71,31 @@ async fn leader_of(stage: &Stage, shard: u32) -> Option<usize> {
 
 /// Of four rounds, the second moves a replica and the third splits a shard. Returns the id of the operation, if there is one.
 async fn start_operation(stage: &Stage, round: usize, shard: u32, replica: usize) -> Option<Option<String>> {
-    let wish = match round % 4 {
-        1 => move_of(&stage.node(0).unwrap().meta(), shard, replica),
-        2 => Wish::Split { shard, into: 2 },
+    let is_move = match round % 4 {
+        1 => true,
+        2 => false,
         _ => return Some(None),
     };
-    stage.tell(&format!("{wish:?}"));
-    let start = |node: Cluster| {
-        let wish = wish.clone();
-        let options = WishOptions { id: Some(format!("round-{round}")), ..WishOptions::default() };
-        async move { node.start_operation(&wish, &options).await.map_err(|error| error.to_string()) }
+    let start = |node: Cluster| async move {
+        let id = format!("round-{round}");
+        // An earlier request may have started it without an answer.
+        if node.operation(&id).await.is_ok() {
+            return Ok(id);
+        }
+        // Each request plans anew, because the balancer moves replicas, too.
+        let wish = if is_move { move_of(&node.meta(), shard, replica) } else { Some(Wish::Split { shard, into: 2 }) };
+        let Some(wish) = wish else { return Err(format!("shard {shard} has no replica that can move")) };
+        let options = WishOptions { id: Some(id.clone()), ..WishOptions::default() };
+        node.start_operation(&wish, &options).await.map(|_| id).map_err(|error| error.to_string())
     };
-    let started = stage.until("the operation starts", async || stage.ask(0, start).await).await?;
-    Some(Some(started.operation.id))
+    stage.until("the operation starts", async || stage.ask(0, start).await).await.map(Some)
 }
 
-fn move_of(meta: &MetaState, shard: u32, replica: usize) -> Wish {
+fn move_of(meta: &MetaState, shard: u32, replica: usize) -> Option<Wish> {
     let record = &meta.shards[&shard];
-    let to = meta.nodes.values().find(|node| record.on_node(node.id).is_none()).unwrap();
-    Wish::Move { shard, from: meta.nodes[&record.replicas[replica].node].name.clone(), to: to.name.clone() }
+    let from = &meta.nodes[&record.replicas.get(replica)?.node];
+    let to = meta.nodes.values().find(|node| record.nodes().all(|holder| holder != node.id))?;
+    Some(Wish::Move { shard, from: from.name.clone(), to: to.name.clone() })
 }
 
 async fn is_done(node: Cluster, id: String) -> Result<(), String> {
