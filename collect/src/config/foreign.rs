@@ -18,13 +18,11 @@ pub fn foreign_file(text: &str) -> Option<yaml::Error> {
 /// Returns the error that names the right command for a file of Promtail or of rules in place of one of Prometheus.
 pub(super) fn misplaced_file(text: &str) -> Option<yaml::Error> {
     let has = |names: &[&str]| keys(text).any(|key| names.contains(&key));
-    let is_about_logs =
-        |key: &str| ["pipeline_stages", "journal", "syslog"].contains(&key.trim_start_matches([' ', '-']));
     let message = if has(&["tests"]) {
         "this file has tests of rules. Run them with `trine rules test FILE`"
     } else if has(&["rule_files", "alerting"]) {
         return None;
-    } else if has(&["clients", "client", "positions"]) || keys(text).any(is_about_logs) {
+    } else if has(&["clients", "client", "positions"]) {
         "this is a file of Promtail, which the agent reads. Check it with `trine agent --config-file FILE --check`"
     } else if keys(text).any(|key| key.trim_start() == "groups") && !has(&["global", "scrape_configs"]) {
         "this is a file of rules. Check it with `trine rules check FILE`"
