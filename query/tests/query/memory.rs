@@ -8,14 +8,16 @@ use futures::stream::BoxStream;
 use futures::{SinkExt, StreamExt, channel::mpsc};
 use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_query::logql::{self, Direction, LogInstant, LogQuery};
-use trine_query::memory::{Exceeded, FRAGMENT_BYTES, QueryMemory};
+use trine_query::memory::{Exceeded, QueryMemory};
 use trine_query::promql::{self, InstantQuery, RangeQuery};
 use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
+use trine_query::stop::Stop;
 use trine_query::traceql::{self, SearchQuery, SearchRequest};
 use trine_query::{Error, Result, run_fragment};
 use trine_store::model::signal::key_hash;
 use trine_store::model::{AttrsBuilder, Labels, Scope, Signal, Value, intrinsic};
 use trine_store::part::{MetricsPartBuilder, PartRef, RowsPartBuilder};
+use trine_store::read_at::ReadAt;
 use trine_store::rows::{self, RowsHead, RowsView};
 use trine_store::shard::ShardView;
 use trine_store::tsdb::{self, MetricsHead, MetricsView};
@@ -59,11 +61,32 @@ impl Scatter for Node {
 }
 
 fn node() -> Arc<dyn Scatter> {
-    let view = ShardView { shard: 0, position: 1, metrics: metrics(), logs: logs(), traces: traces() };
-    Arc::new(Node(Arc::new(view)))
+    Arc::new(Node(view(&Victim::default())))
 }
 
-fn metrics() -> MetricsView {
+/// The query that the next read of a block cancels.
+type Victim = Arc<Mutex<Option<Stop>>>;
+
+/// The file of a block.
+#[derive(Debug)]
+struct File(Bytes, Victim);
+
+impl ReadAt for File {
+    fn len(&self) -> u64 {
+        self.0.len() as u64
+    }
+
+    fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> std::io::Result<()> {
+        self.1.lock().unwrap().iter().for_each(Stop::cancel);
+        self.0.read_exact_at(buf, offset)
+    }
+}
+
+fn view(victim: &Victim) -> Arc<ShardView> {
+    Arc::new(ShardView { shard: 0, position: 1, metrics: metrics(victim), logs: logs(victim), traces: traces(victim) })
+}
+
+fn metrics(victim: &Victim) -> MetricsView {
     let mut builder = MetricsPartBuilder::new(TENANT);
     for i in 0..SERIES {
         let i_text = i.to_string();
@@ -84,12 +107,12 @@ fn metrics() -> MetricsView {
     head.append(&tenant, 1, &refs, part.body).unwrap();
     let mut file = Vec::new();
     tsdb::seal(&head.view(), &mut file).unwrap();
-    let block = tsdb::Block::open(Arc::new(Bytes::from(file))).unwrap();
+    let block = tsdb::Block::open(Arc::new(File(file.into(), victim.clone()))).unwrap();
     MetricsView { blocks: vec![Arc::new(block)], ..MetricsView::default() }
 }
 
 /// Rows of parts that `fill` makes, sealed.
-fn sealed(signal: Signal, fill: impl FnOnce(&mut RowsPartBuilder)) -> RowsView {
+fn sealed(signal: Signal, victim: &Victim, fill: impl FnOnce(&mut RowsPartBuilder)) -> RowsView {
     let mut builder = RowsPartBuilder::new(signal, TENANT);
     fill(&mut builder);
     let bytes = builder.finish();
@@ -99,12 +122,12 @@ fn sealed(signal: Signal, fill: impl FnOnce(&mut RowsPartBuilder)) -> RowsView {
     head.append(&tenant, 1, &refs, part.body, part.assigned_ns).unwrap();
     let mut file = Vec::new();
     rows::seal(&head.view(), &mut file).unwrap();
-    let block = rows::Block::open(Arc::new(Bytes::from(file))).unwrap();
+    let block = rows::Block::open(Arc::new(File(file.into(), victim.clone()))).unwrap();
     RowsView { blocks: vec![Arc::new(block)], ..RowsView::new(signal) }
 }
 
-fn logs() -> RowsView {
-    sealed(Signal::Logs, |builder| {
+fn logs(victim: &Victim) -> RowsView {
+    sealed(Signal::Logs, victim, |builder| {
         for app in 0..4 {
             let labels = Labels::from_pairs([("app", app.to_string().as_str())]).unwrap();
             builder.stream(key_hash(TENANT, labels.as_bytes()), labels.as_bytes());
@@ -116,8 +139,8 @@ fn logs() -> RowsView {
     })
 }
 
-fn traces() -> RowsView {
-    sealed(Signal::Traces, |builder| {
+fn traces(victim: &Victim) -> RowsView {
+    sealed(Signal::Traces, victim, |builder| {
         let mut key = AttrsBuilder::default();
         key.push(Scope::Resource, "service.name", &Value::Str("s".into()));
         let key = key.build();
@@ -369,7 +392,8 @@ impl Scatter for Capture {
 
 #[test]
 fn a_fragment_that_sends_nothing_stops_once_it_is_cancelled() {
-    let view = Arc::new(ShardView { metrics: metrics(), logs: logs(), traces: traces(), ..ShardView::default() });
+    let victim = Victim::default();
+    let views = [view(&victim)];
     let queries: [(Run, &str); 3] = [
         (range, "sum by (i) (quantile_over_time(0.9, m[10m]))"),
         (count, r#"sum by (app) (count_over_time({app=~".+"} | json [10m]))"#),
@@ -382,17 +406,9 @@ fn a_fragment_that_sends_nothing_stops_once_it_is_cancelled() {
         let fragment = capture.0.lock().unwrap().take().unwrap();
         let memory = QueryMemory::new(LARGE, LARGE);
         let limits = FragmentLimits::new(u64::MAX, Instant::now() + Duration::from_secs(120), memory.account());
-        let stop = limits.stop.clone();
-        let result = std::thread::scope(|scope| {
-            let view = std::slice::from_ref(&view);
-            let running = scope.spawn(move || run_fragment(&fragment, TENANT, view, &limits, &mut |_| Ok(())));
-            // It has begun to read once it holds more than every fragment does.
-            while memory.held_bytes() <= FRAGMENT_BYTES && !running.is_finished() {
-                std::thread::yield_now();
-            }
-            stop.cancel();
-            running.join().unwrap()
-        });
+        *victim.lock().unwrap() = Some(limits.stop.clone());
+        let result = run_fragment(&fragment, TENANT, &views, &limits, &mut |_| Ok(()));
+        drop(limits);
         assert!(matches!(result, Err(Error::Canceled)), "{query}: {result:?}");
         assert_eq!(memory.held_bytes(), 0, "{query}");
     }
