@@ -146,13 +146,17 @@ impl Position {
         if *missing > 0 && line.end_ns == mark.time_ns {
             let fits = |known: &u32| !*can_compare || *known == ANY_TEXT || *known == hash;
             // A rotation may have removed the first lines with this time.
-            let removed = match mark.hashes.get(*seen as usize) {
-                Some(next) if !fits(next) => mark.hashes.iter().position(fits).filter(|_| *seen == 0),
+            let removed = match mark.hashes.split_at_checked(*seen as usize) {
+                Some((came, [next, ..])) if !fits(next) => {
+                    mark.hashes.windows(came.len() + 1).position(|run| fits(&run[came.len()]) && run.starts_with(came))
+                }
                 _ => Some(0),
             };
             if let Some(removed) = removed {
-                let is_unsure = removed > 0 && mark.hashes[removed + 1..].iter().any(fits);
                 mark.hashes.drain(..removed);
+                // If the rest ends as it begins, the answer may as well begin with that end.
+                let rest = &mark.hashes;
+                let is_unsure = removed > 0 && (1..rest.len()).any(|start| rest.starts_with(&rest[start..]));
                 mark.count = mark.count.saturating_sub(removed as u64);
                 *seen += 1;
                 *missing = mark.count.saturating_sub(*seen);
@@ -252,6 +256,9 @@ mod tests {
             ("abc", "ef", "gap f"),
             ("aaa", "aabc", "gap c"),
             ("abb", "bbc", "unsure c"),
+            ("xaxb", "xbc", "c"),
+            ("xaxbcdef", "xbcdefg", "g"),
+            ("axbxc", "xcd", "d"),
         ] {
             let mut position = Position::default();
             read(&mut position, &log(known));
