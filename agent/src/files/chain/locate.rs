@@ -84,7 +84,7 @@ impl Chain {
         self.refresh(context.now).map_err(failed(&self.real))?;
         let mut places = self.search(&candidates, context)?;
         self.search_strays(&mut places, live, context)?;
-        self.search_once_empty(&mut places, context)?;
+        let may_have_copy = self.search_once_empty(&mut places, context)?;
         let unseen_strays = self.unseen_strays(&places, context)?;
         // A live file counts as new until it is read, because it may have been copied and truncated without a trace.
         let is_traceless = self.live().is_some_and(Generation::is_untouched)
@@ -102,6 +102,9 @@ impl Chain {
 
         self.generations.truncate(self.generations.len() - usize::from(is_traceless));
         let has_unseen = additions.generations.iter().any(|generation| !generation.is_live);
+        if may_have_copy {
+            context.findings.losses.push(Lost { reason: Reason::Truncated, bytes: 0, is_exact: false });
+        }
         self.follow(places, live, has_unseen, context);
         self.take_spares(&candidates, context);
         self.generations.extend(unseen_strays);

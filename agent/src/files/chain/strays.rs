@@ -53,9 +53,11 @@ impl Chain {
     }
 
     /// Adds the place of a live file that was empty, and was written and compressed while the agent did not run.
-    pub(super) fn search_once_empty(&self, places: &mut [Option<Place>], context: &Context<'_>) -> Result<(), Stop> {
+    ///
+    /// Returns `true` if the file was perhaps truncated, and its possible copy is left unread.
+    pub(super) fn search_once_empty(&self, places: &mut [Option<Place>], context: &Context<'_>) -> Result<bool, Stop> {
         let (Gap::Stopped { ran_ns, .. }, Some(live), [older @ .., last]) = (self.gap, self.live(), &*places) else {
-            return Ok(());
+            return Ok(false);
         };
         let record = &live.record;
         let may_be_truncated =
@@ -66,18 +68,21 @@ impl Chain {
             || !last.as_ref().is_none_or(may_be_truncated)
             || older.iter().any(Option::is_none)
         {
-            return Ok(());
+            return Ok(false);
         }
         let made_ns = |file: &Candidate| file.stat.modified_ns.min(file.stat.identity.born_ns);
         // The file before the empty one may have been read, and compressed just after the empty one was made.
         let slack_ns = if record.modified_ns < context.start.since_ns { 0 } else { SLACK_NS };
         let sure_ns = ran_ns.max(record.modified_ns.saturating_add(slack_ns));
         let listings = std::iter::once(&*context.listing).chain(context.listing.below());
-        let (sure, doubtful): (Vec<_>, Vec<_>) = listings
+        let mut files: Vec<_> = listings
             .flat_map(|listing| self.namesakes(listing, record, places))
             .filter(|file| file.packing.is_some() && made_ns(file) >= record.modified_ns)
-            .filter(|file| self.owns_name(file) && !has_reader(file, context))
-            .partition(|file| made_ns(file) > sure_ns);
+            .filter(|file| self.owns_name(file).is_some() && !has_reader(file, context))
+            .collect();
+        let may_have_copy = last.is_some() && files.iter().any(|file| made_ns(file) > sure_ns);
+        files.retain(|file| self.owns_name(file) == Some(true));
+        let (sure, doubtful): (Vec<_>, Vec<_>) = files.into_iter().partition(|file| made_ns(file) > sure_ns);
         let series =
             |file: &Candidate| (names::folder_of(&file.path).to_owned(), names::shape(names::name_of(&file.path)));
         if let Some(file) = sure.iter().min_by_key(|&file| (file.stat.modified_ns, rank(file)))
@@ -87,18 +92,20 @@ impl Chain {
         {
             let fit = if doubtful.is_empty() { Fit::Same } else { Fit::SameOrLater };
             *last = Some(Place { index: None, file: file.clone(), opened: Some(opened), fit });
+            return Ok(false);
         }
-        Ok(())
+        Ok(may_have_copy)
     }
 
-    /// Whether a name is the log's own with a number behind it or a date in it, and fits no other file that exists.
-    fn owns_name(&self, file: &Candidate) -> bool {
+    /// Whether a name is the log's own with a number behind it or a date in it. `Some(false)` if that is possible
+    /// but not sure, and `None` if it is not, or if the name fits another file that exists.
+    fn owns_name(&self, file: &Candidate) -> Option<bool> {
         let base = names::name_of(&self.real);
         let name = OsStr::from_bytes(names::unpacked(names::name_of(&file.path)).1);
         let logs: Vec<_> = names::originals(name).chain(names::bases(name).map(|log| (log.to_owned(), true))).collect();
         let mut paths = logs.iter().flat_map(|(log, _)| [&file.path, &self.real].map(|path| path.with_file_name(log)));
-        logs.iter().any(|(log, is_sure)| log == base && *is_sure)
-            && paths.all(|path| path == self.real || !path.exists())
+        let is_sure = logs.iter().filter(|(log, _)| log == base).map(|(_, is_sure)| *is_sure).max();
+        is_sure.or((name == base).then_some(false)).filter(|_| paths.all(|path| path == self.real || !path.exists()))
     }
 
     /// Opens the files that were rotated after the live one while the agent did not run, and got names like its new one.

@@ -99,6 +99,8 @@ fn an_empty_file_that_was_written_and_compressed_during_a_stop_is_read_if_its_na
         (["archive/app.log.2.gz", "archive/app.log.1.gz"], false, true),
         (["archive/app.log.2.gz", "archive/app.log.1.gz"], true, true),
         (["app-1.log.gz", "app-error-2026-12-27.log.gz"], false, false),
+        (["app-1.log.gz", "app-2.log.gz"], true, false),
+        (["app.log.gz", "other.gz"], true, false),
         (["app-7-2026-12-27.log.gz", "app-7-2026-12-28.log.gz"], false, false),
     ] {
         let mut rig = Rig::new("app.log");
@@ -116,7 +118,8 @@ fn an_empty_file_that_was_written_and_compressed_during_a_stop_is_read_if_its_na
             rig.rename("new", "app.log");
         }
         finish(&mut rig);
-        let expected = if is_sure { ("1 2 3", vec![]) } else { ("3", unknown("vanished_unread")) };
+        let reason = if is_truncated { "truncated_unread" } else { "vanished_unread" };
+        let expected = if is_sure { ("1 2 3", vec![]) } else { ("3", unknown(reason)) };
         assert_eq!((rig.take().as_str(), rig.losses()), expected, "{names:?} {is_truncated}");
     }
 }
