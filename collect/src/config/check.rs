@@ -153,7 +153,7 @@ impl<'f> Checker<'f> {
             if self.is_strict {
                 self.note(place, result);
             } else if let Err(why) = result {
-                fault.get_or_insert_with(|| format!("error in {kind}_sd_configs: {why}"));
+                fault.get_or_insert_with(|| format!("error in {kind}_sd_configs: line {}: {why}", place.line));
             }
         }
     }

@@ -134,7 +134,7 @@ fn sources_of_docker_and_consul_are_checked_for_jobs_and_alertmanagers() {
         ]
     };
     for (sources, words) in [
-        ("docker_sd_configs: [{port: 1}]", "error in docker_sd_configs: host missing"),
+        ("docker_sd_configs: [{port: 1}]", "error in docker_sd_configs: line 1: host missing"),
         ("docker_sd_configs: [{hots: h}]", "did you mean \"host\""),
         ("'consul_sd_configs': {server: h}", "expected a list"),
         ("consul_sd_configs: [{server: ' '}]", "requires a server address"),
@@ -173,7 +173,7 @@ fn an_error_in_a_source_of_docker_or_consul_stops_only_its_job() {
     assert!(unsupported[0].1.starts_with("error in consul_sd_configs: line 6"), "{unsupported:?}");
     let good = &config.scrape_configs[1];
     assert_eq!([&good.job_name, &good.discovery.consul_sd_configs[0].datacenter], ["docker_sd_configs: b", "1.10"]);
-    assert!(loaded(&format!("{text}globe: 1")).is_err());
+    assert!(loaded(format!("{text}globe: 1")).is_err());
 }
 
 #[test]
