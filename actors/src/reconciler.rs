@@ -41,7 +41,7 @@ use open::Opening;
 use relapse::Relapses;
 use seed::Seeding;
 
-/// How often the reconciler looks even when nothing seems to have changed.
+/// Interval between two rounds while nothing changes.
 const TICK: Duration = Duration::from_millis(300);
 /// The same while a shard that is led here moves a replica. Each step of a move waits for a look.
 const MOVING_TICK: Duration = Duration::from_millis(40);
@@ -49,7 +49,7 @@ const MOVING_TICK: Duration = Duration::from_millis(40);
 const SEEDING_TICK: Duration = Duration::from_millis(15);
 /// Membership changes at a time.
 const CHANGES_AT_ONCE: usize = 8;
-/// How long one may take before the reconciler looks at the group anew.
+/// Timeout of a change of membership. The reconciler then checks the group again.
 const CHANGE_PATIENCE: Duration = Duration::from_secs(4);
 /// A leader stays at least this long before it is moved for balance.
 const LEADER_REST: Duration = Duration::from_secs(3);
@@ -370,7 +370,7 @@ enum StepError {
     Meta(#[from] meta::Error),
 }
 
-/// What a group's leader does next.
+/// The next step of a group's leader.
 enum Next {
     Step(MembershipStep),
     /// Tells the metadata that raft is without this leaving replica.

@@ -25,8 +25,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(2);
 const FOLLOW_EVERY: Duration = Duration::from_secs(1);
 /// Between two searches for what can go.
 const CLEAN_EVERY: Duration = Duration::from_secs(10);
-/// How long nothing has been done about a damaged block before it is asked whether anybody still needs it: longer than
-/// until it is tried again.
+/// Idle time of a damaged block before the reconciler checks that it is still needed. It exceeds the retry interval.
 const BLOCK_QUIET_MS: u64 = 10_000;
 
 /// A replica that is not opened.
@@ -37,7 +36,7 @@ pub(super) struct Closed {
     asked: Option<Instant>,
 }
 
-/// When the reconciler last looked.
+/// The times of the reconciler's last checks.
 #[derive(Debug, Default)]
 pub(super) struct Looked {
     followed: Option<Instant>,
@@ -69,7 +68,7 @@ fn block_of(record: &Record) -> Option<(u64, &str)> {
     Some((replica.rsplit_once('-')?.1.parse().ok()?, file))
 }
 
-/// Why a damaged block needs no healing any more, if so. `needs` says of the replica's file whether the replica has it
+/// Gives the reason if a damaged block needs no healing. `needs` says of the replica's file whether the replica has it
 /// on its list of blocks; `None` when it is not open here.
 fn block_settled(
     record: &Record,
@@ -87,7 +86,7 @@ fn block_settled(
     (needs(replica, file) == Some(false)).then_some("a compaction or a snapshot has replaced the block")
 }
 
-/// What was done about a metadata record, once this node is one of the cluster's; `None` where that says nothing of it.
+/// Names the repair of a metadata record after this node has joined. `None` if joining does not repair it.
 fn metadata_healed(reason: &Reason) -> Option<&'static str> {
     if *reason == Reason::RecordLost {
         return None;

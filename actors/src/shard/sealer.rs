@@ -16,9 +16,9 @@ use crate::host::clock::unix_ms;
 use crate::host::level::Level;
 use crate::meta::MetaState;
 
-/// How often the sealer looks at its shard.
+/// Interval between two checks of the shard.
 const TICK: Duration = Duration::from_millis(250);
-/// How long a seal may take before the sealer complains and looks again.
+/// Timeout of a seal. The sealer then logs a warning and checks again.
 const SEAL_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time for which the log of the newest seal stays, so that a slow follower needs no snapshot.
 const FOLLOWERS_PATIENCE: Duration = Duration::from_secs(10);

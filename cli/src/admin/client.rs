@@ -12,7 +12,7 @@ use crate::client::sign_in::SignIn;
 use crate::client::{self, Http};
 use crate::error::{Error, chain};
 
-/// How the admin API words a failure.
+/// The body of an error of the admin API.
 #[derive(serde::Deserialize)]
 struct AdminRefusal {
     error: String,
@@ -109,7 +109,7 @@ impl Client {
         Error::Admin(format!("no answer from {}: {}", self.node.url, chain(error)))
     }
 
-    /// What the node says of its readiness.
+    /// Asks the node for its readiness.
     pub(super) async fn readiness(&self) -> Result<String, Error> {
         let unreachable = |error| self.no_answer(&error);
         let request = self.request(Method::GET, "/ready").timeout(Duration::from_secs(10));

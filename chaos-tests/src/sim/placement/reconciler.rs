@@ -1,4 +1,4 @@
-//! What each node does of its own accord, as `trine_actors::reconciler` does it: open and close replicas, bring memberships
+//! A model of `trine_actors::reconciler`. Its steps on each node: open and close replicas, bring memberships
 //! to what the metadata says, plan, balance leaders, join, and leave when told.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,7 +45,7 @@ impl World {
         self.nodes.entry(id).or_default()
     }
 
-    /// What its own copy of the metadata says, or that of a peer it asks now and then.
+    /// Reads the node's own copy of the metadata, and now and then that of a peer.
     fn is_told_to_leave(&mut self, node: u64, state: &MetaState) -> bool {
         let peers: Vec<u64> = self.members().into_iter().filter(|m| *m != node).collect();
         let told = self.pick(&peers).filter(|p| self.linked(node, *p)).and_then(|p| self.state(p).refusal(node));
