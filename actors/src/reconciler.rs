@@ -167,6 +167,9 @@ impl Reconciler {
         self.has_caught_up |= is_applied && meta.is_some_and(|meta| meta.group.has_caught_up());
         self.metadata_is_current = is_applied || self.has_caught_up;
         let state = self.context.meta();
+        if state.level >= Level::THIRD {
+            self.replica_context.multi.share_messages();
+        }
         self.context.slots.refresh(&state);
         let live = self.context.live();
         for node in state.nodes.values() {

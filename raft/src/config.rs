@@ -36,7 +36,7 @@ pub struct MultiConfig {
     pub cluster: String,
     /// This node.
     pub node: NodeId,
-    /// Worker threads of the runtime the groups run on.
+    /// Worker threads of the runtime the groups run on. The default is a quarter of the cores, and at least two.
     pub threads: usize,
     /// A leader is heard at least so often.
     pub heartbeat: Duration,
@@ -64,7 +64,7 @@ impl MultiConfig {
         Self {
             cluster: cluster.into(),
             node,
-            threads: 2,
+            threads: (std::thread::available_parallelism().map_or(1, usize::from) / 4).max(2),
             heartbeat: Duration::from_millis(150),
             election_min: Duration::from_millis(500),
             election_max: Duration::from_millis(1000),
@@ -84,7 +84,7 @@ impl MultiConfig {
             heartbeat_interval: heartbeat,
             election_timeout_min: election_min,
             // An append that was answered is a heartbeat, if timings leave room for one more interval and a tick.
-            heartbeat_min_interval: (election_min > heartbeat.saturating_mul(3)).then_some(heartbeat),
+            heartbeat_min_interval: (election_min > heartbeat.saturating_mul(3)).then_some(heartbeat / 2),
             election_timeout_max: millis(self.election_max),
             install_snapshot_timeout: millis(self.snapshot_timeout),
             max_payload_entries: self.append_entries_max,

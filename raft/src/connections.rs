@@ -4,10 +4,12 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::ids::{GroupId, NodeId};
 use crate::peers::{Address, PeerBook};
+use crate::trunk::Trunk;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(5);
@@ -21,7 +23,9 @@ const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
 pub(crate) enum Lane {
     /// Votes, heartbeats, read points, leader transfers.
     Control,
-    /// Appends; some groups on each, so that one connection's losses and stream limit don't hold up all.
+    /// Appends of all groups that share their messages.
+    Trunk,
+    /// Other appends; some groups on each, so that one connection's losses and stream limit don't hold up all.
     Bulk(u8),
     /// Snapshot offers.
     Snapshot,
@@ -42,34 +46,62 @@ impl Lane {
 pub(crate) struct Connections {
     book: Arc<PeerBook>,
     open: Mutex<HashMap<(NodeId, Lane), Connection>>,
+    are_shared: watch::Sender<bool>,
 }
 
 #[derive(Debug)]
 struct Connection {
     address: Address,
     channel: Channel,
+    trunk: Option<Trunk>,
 }
 
 impl Connections {
     pub(crate) fn new(book: Arc<PeerBook>) -> Self {
-        Self { book, open: Mutex::default() }
+        Self { book, open: Mutex::default(), are_shared: watch::Sender::new(false) }
+    }
+
+    /// All nodes know trunks and pulses from now on.
+    pub(crate) fn share(&self) {
+        self.are_shared.send_replace(true);
+    }
+
+    pub(crate) fn are_shared(&self) -> bool {
+        *self.are_shared.borrow()
+    }
+
+    /// Resolves after [`Self::share`].
+    pub(crate) fn shared(&self) -> impl Future<Output = ()> + use<> {
+        let mut are_shared = self.are_shared.subscribe();
+        async move { drop(are_shared.wait_for(|are_shared| *are_shared).await) }
+    }
+
+    /// The trunk on a connection. `open` makes the first one, and the next one after a failure.
+    pub(crate) fn trunk(&self, node: NodeId, lane: Lane, open: impl FnOnce(Channel) -> Trunk) -> Option<Trunk> {
+        self.with(node, lane, |Connection { channel, trunk, .. }| {
+            trunk.take_if(|trunk| trunk.has_failed());
+            trunk.get_or_insert_with(|| open(channel.clone())).clone()
+        })
     }
 
     /// A connection to `node`. Reconnects by itself after a loss; a changed address is a new one. Must be called on the
     /// runtime that is to drive it. `None` for an unknown node, or an address that is none.
     pub(crate) fn channel(&self, node: NodeId, lane: Lane) -> Option<Channel> {
+        self.with(node, lane, |connection| connection.channel.clone())
+    }
+
+    fn with<T>(&self, node: NodeId, lane: Lane, work: impl FnOnce(&mut Connection) -> T) -> Option<T> {
         let address = self.book.address(node);
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(address) = address else {
             open.remove(&(node, lane));
             return None;
         };
-        if let Some(connection) = open.get(&(node, lane)).filter(|connection| connection.address == address) {
-            return Some(connection.channel.clone());
+        if let Some(connection) = open.get_mut(&(node, lane)).filter(|connection| connection.address == address) {
+            return Some(work(connection));
         }
         let channel = address.connect_lazy(self.book.link(), configured).ok()?;
-        open.insert((node, lane), Connection { address, channel: channel.clone() });
-        Some(channel)
+        Some(work(open.entry((node, lane)).insert_entry(Connection { address, channel, trunk: None }).into_mut()))
     }
 }
 

@@ -5,7 +5,7 @@ use prost::Message;
 
 use crate::type_config::{Command, Entry, EntryPayload, LeaderId, LogId};
 use crate::wire::{self, proto};
-use crate::{network, record, server};
+use crate::{network, pulse, record, server};
 
 /// Name and function of a decoder.
 pub type Decoder = (&'static str, fn(&[u8]));
@@ -85,6 +85,9 @@ fn messages(bytes: &[u8]) {
     }
     if let Ok(message) = proto::SnapshotRequest::decode(bytes) {
         drop(server::snapshot(message));
+    }
+    if let Ok(message) = proto::PulseRequest::decode(bytes) {
+        drop(pulse::sleepers(&message).map(Iterator::last));
     }
     network::read_replies(bytes);
 }

@@ -5,14 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::FutureExt;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, RaftError};
 use openraft::impls::ProgressResponder;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
 
 use crate::error::{Error, ProposeError};
@@ -20,7 +18,8 @@ use crate::hand_over::hand_over_one;
 use crate::ids::{GroupId, NodeId, Position, ReplicaId};
 use crate::registry::{Opened, Registry};
 use crate::status::GroupStatus;
-use crate::type_config::{Command, Member, TypeConfig, from_log_id};
+use crate::type_config::{Member, Moment, TypeConfig, from_log_id};
+use crate::wake;
 
 /// A learner that is at most so many entries behind may become a voter: it will catch up while the change is made.
 pub const LEARNER_BEHIND_MAX: u64 = 64;
@@ -86,10 +85,7 @@ impl Group {
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<Proposed, ProposeError>> + Send + 'static + use<>, ProposeError> {
         let (responder, reply) = ProgressResponder::complete_only();
-        // One poll queues it, unless the channel is full: `unconstrained`, or a task that used up its budget would see
-        // a full channel where there is none.
-        let queued = unconstrained(self.opened.raft.client_write_ff(Command(payload), Some(responder))).now_or_never();
-        match queued {
+        match wake::propose(&self.opened, &self.handle, payload, responder) {
             Some(Ok(())) => {}
             Some(Err(fatal)) => return Err(fatal_proposal(&fatal)),
             None => return Err(self.stopped().unwrap_or(ProposeError::Busy)),
@@ -113,36 +109,48 @@ impl Group {
         self.opened.status.borrow().clone()
     }
 
+    /// Reads the status without a copy.
+    pub fn with_status<T>(&self, read: impl FnOnce(&GroupStatus) -> T) -> T {
+        read(&self.opened.status.borrow())
+    }
+
+    /// [`GroupStatus::is_leader`] as of now.
+    pub fn is_leader(&self) -> bool {
+        self.with_status(|status| status.is_leader)
+    }
+
     /// Whether this replica leads, as far as a majority has said within the last seconds. [`GroupStatus::is_leader`] stays with a
     /// leader that was cut off until it hears of another one.
     pub fn leads(&self) -> bool {
-        let status = self.opened.status.borrow();
-        let acked = self.opened.raft.metrics().borrow_watched().last_quorum_acked;
-        let is_heard = acked.is_some_and(|at| at.into_inner().elapsed() < UNHEARD_MAX);
-        status.is_leader && (status.voters.len() <= 1 || is_heard)
+        let (is_leader, voters) = self.with_status(|status| (status.is_leader, status.voters.len()));
+        is_leader && (voters <= 1 || self.unanswered_for().is_some_and(|time| time < UNHEARD_MAX))
     }
 
     /// Time for which this replica has heard no leader, or no majority if it leads. Counts from its opening in this process: a
     /// leader that is known from the disk proves nothing.
     pub fn leaderless_for(&self) -> Duration {
-        let status = self.opened.status.borrow();
-        if !status.is_leader {
-            return self.opened.progress.silence();
+        match self.with_status(|status| (status.is_leader, status.voters.len())) {
+            (false, _) => self.opened.progress.silence(),
+            (true, ..=1) => Duration::ZERO,
+            (true, _) => self.unanswered_for().unwrap_or_else(|| self.opened.progress.silence()),
         }
-        if status.voters.len() <= 1 {
-            return Duration::ZERO;
-        }
-        let acked = self.opened.raft.metrics().borrow_watched().last_quorum_acked;
-        acked.map_or_else(|| self.opened.progress.silence(), |at| at.into_inner().elapsed())
     }
 
     /// Other members that have not answered this leader within the last time. Empty where another replica leads.
     pub fn silent(&self, time: Duration) -> BTreeSet<ReplicaId> {
-        let metrics = self.opened.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let answers = metrics.heartbeat.iter().flatten().filter(|(id, _)| **id != metrics.id);
-        let silent = answers.filter(|(_, at)| at.is_none_or(|at| at.into_inner().elapsed() > time));
-        silent.map(|(id, _)| ReplicaId(*id)).collect()
+        self.opened.with_pulses(|metrics, pulses| {
+            let others = metrics.heartbeat.iter().flatten().map(|(id, _)| *id).filter(|id| *id != metrics.id);
+            others
+                .filter(|id| pulses.answered(metrics, *id).is_none_or(|at| at.elapsed() > time))
+                .map(ReplicaId)
+                .collect()
+        })
+    }
+
+    /// Time since a majority has answered this leader.
+    fn unanswered_for(&self) -> Option<Duration> {
+        let now = Moment::now();
+        self.opened.with_pulses(|metrics, pulses| pulses.majority_answered(metrics, now)).map(|at| now - at)
     }
 
     /// Whether this replica has applied everything that was committed when a leader first spoke to this process, or leads by an
@@ -160,6 +168,7 @@ impl Group {
     /// behind: for ever, if it is not reached. Dropping the future ends the wait, not the membership. Leader only.
     pub async fn add_learner(&self, replica: ReplicaId, node: NodeId) -> Result<(), Error> {
         let raft = self.opened.raft.clone();
+        wake::wake(&self.opened).await;
         let added = self.on_runtime(async move { raft.add_learner(replica.0, Member { node: node.0 }, false).await });
         membership_result(added.await?.map(drop))?;
         let mut status = self.opened.status.clone();
@@ -182,6 +191,7 @@ impl Group {
     pub async fn change_voters(&self, voters: BTreeSet<ReplicaId>) -> Result<(), Error> {
         let voters: BTreeSet<u64> = voters.into_iter().map(|replica| replica.0).collect();
         let raft = self.opened.raft.clone();
+        wake::wake(&self.opened).await;
         let changed = self.on_runtime(async move { raft.change_membership(voters, false).await });
         membership_result(changed.await?.map(drop))
     }
@@ -190,6 +200,7 @@ impl Group {
     pub async fn remove_learners(&self, learners: BTreeSet<ReplicaId>) -> Result<(), Error> {
         let learners: BTreeSet<u64> = learners.into_iter().map(|replica| replica.0).collect();
         let raft = self.opened.raft.clone();
+        wake::wake(&self.opened).await;
         let change = openraft::ChangeMembers::RemoveNodes(learners);
         let changed = self.on_runtime(async move { raft.change_membership(change, false).await });
         membership_result(changed.await?.map(drop))

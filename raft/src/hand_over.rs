@@ -39,7 +39,7 @@ pub(crate) async fn hand_over_one(opened: &Opened, first: Option<ReplicaId>, dea
             return true;
         }
         // Who does not lead any more has asked already.
-        if now.is_leader && opened.raft.trigger().transfer_leader(heir.0).await.is_err() {
+        if now.is_leader && !transfer(opened, heir).await {
             return true;
         }
         let ask_again = deadline.min(Instant::now() + HEIR_PATIENCE);
@@ -49,6 +49,17 @@ pub(crate) async fn hand_over_one(opened: &Opened, first: Option<ReplicaId>, dea
             Err(_) => {}
         }
     }
+}
+
+/// Asks `heir` to take over. False if the group has stopped.
+async fn transfer(opened: &Opened, heir: ReplicaId) -> bool {
+    // A leader that hands over sends no heartbeats. Its pulses end, too, or a lost request would leave the group without writes.
+    opened.with_pulses(|metrics, pulses| {
+        if metrics.state.is_leader() {
+            pulses.end(metrics.vote.leader_id);
+        }
+    });
+    opened.raft.trigger().transfer_leader(heir.0).await.is_ok()
 }
 
 fn another_leads(status: &GroupStatus, me: ReplicaId) -> bool {

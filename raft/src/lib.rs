@@ -7,7 +7,8 @@
 //! ```text
 //! multi group machine                    all groups of a node; one group; the trait that it replicates
 //! log_store sled_store device replay     logs, and their replay at a start
-//! network server peers link              messages between nodes, and their encryption
+//! network trunk server peers link        messages between nodes, and their encryption
+//! pulse sleep wake                       one heartbeat for all idle groups; their leases; their first proposal
 //! confirm hand_over succession           read points; changes of leaders before a stop and after a crash
 //! bugs sim virtual_time fuzz             hooks for tests
 //! ```
@@ -34,6 +35,7 @@ mod network;
 mod outside;
 mod peers;
 mod progress;
+mod pulse;
 mod record;
 mod registry;
 mod replay;
@@ -41,12 +43,15 @@ mod server;
 #[doc(hidden)]
 pub mod sim;
 mod sled_store;
+mod sleep;
 mod state_machine;
 mod status;
 mod succession;
+mod trunk;
 mod type_config;
 #[cfg(debug_assertions)]
 pub mod virtual_time;
+mod wake;
 mod wire;
 
 #[cfg(test)]

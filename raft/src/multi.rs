@@ -24,14 +24,14 @@ use crate::machine::Machine;
 use crate::network::Network;
 use crate::peers::PeerBook;
 use crate::progress::Progress;
-use crate::registry::{Opened, Registry};
+use crate::registry::{OpenGroup, Opened, Registry};
 use crate::replay::{REPLAY_BYTES_A_GROUP, replay};
 use crate::server::{self, RaftServer};
 use crate::sled_store::{self, SledLog};
 use crate::state_machine::{Raft, StateMachine};
 use crate::status::GroupStatus;
-use crate::succession;
 use crate::type_config::{LogId, TypeConfig, from_log_id};
+use crate::{pulse, succession};
 
 /// Where a group keeps its log.
 #[derive(Clone, Debug)]
@@ -67,6 +67,7 @@ impl Multi {
         let config = Arc::new(config);
         handle.spawn(succession::run(Arc::clone(&config), Arc::clone(&registry), Arc::clone(&peers)));
         let connections = Arc::new(Connections::new(peers));
+        handle.spawn(pulse::run(Arc::clone(&config), Arc::clone(&registry), Arc::clone(&connections)));
         Ok(Self {
             confirmer: Confirmer::new(
                 Arc::clone(&config),
@@ -89,6 +90,11 @@ impl Multi {
         self.config.node
     }
 
+    /// Lets groups share their messages, and idle ones sleep, from now on. All nodes must know feature level 3.
+    pub fn share_messages(&self) {
+        self.connections.share();
+    }
+
     /// The runtime of all groups.
     pub fn runtime(&self) -> &Handle {
         &self.handle
@@ -98,7 +104,7 @@ impl Multi {
     ///
     /// Accept its connections with `TCP_NODELAY` (tonic's `TcpIncoming::with_nodelay`; a bare listener stream has it
     /// off): without, a small reply waits up to 40 ms for a delayed acknowledgement. Allow a connection as many concurrent
-    /// streams as there are groups: each group led elsewhere keeps one open.
+    /// streams as there are groups: without [`Multi::share_messages`], each group led elsewhere keeps one open.
     pub fn server(&self) -> RaftServer {
         server::service(&self.config, Arc::clone(&self.registry), self.handle.clone())
     }
@@ -146,6 +152,7 @@ impl Multi {
             connections: Arc::clone(&self.connections),
             replays: Arc::clone(&self.replays),
             progress: Arc::new(Progress::default()),
+            shares_device: matches!(storage, Storage::Device(_)),
         };
         async move {
             match storage {
@@ -233,11 +240,12 @@ struct Starter {
     connections: Arc<Connections>,
     replays: Arc<Semaphore>,
     progress: Arc<Progress>,
+    shares_device: bool,
 }
 
 impl Starter {
     async fn start(self, mut log: impl RaftLogStorage<TypeConfig>, machine: Arc<dyn Machine>) -> Result<Opened, Error> {
-        let Self { group, replica, config, raft_config, connections, replays, progress } = self;
+        let Self { group, replica, config, raft_config, connections, replays, progress, shares_device } = self;
         // Never closed, so it always gives.
         let replaying = replays.acquire_owned().await.map_err(|_| Error::Stopped)?;
         let recover = |source| Error::Recover { group, source };
@@ -245,7 +253,7 @@ impl Starter {
             StateMachine::open(Arc::clone(&machine), Arc::clone(&progress), config.node).await.map_err(recover)?;
         check_no_gap(&mut log, &mut state_machine).await.map_err(recover)?;
         replay(&mut log, &mut state_machine).await.map_err(recover)?;
-        let network = Network::new(config, connections, group, replica);
+        let network = Network { config: Arc::clone(&config), connections, group, replica, shares_device };
         let raft = Raft::new(replica.0, raft_config, network, log, state_machine)
             .await
             .map_err(|fatal| fatal_error(&fatal))?;
@@ -256,7 +264,8 @@ impl Starter {
             // Nobody else could win: don't wait for the election timeout.
             raft.trigger().elect(false).await.map_err(|fatal| fatal_error(&fatal))?;
         }
-        Ok(Opened { replica, raft, progress, machine, status })
+        let (metrics, (sleep, held)) = (raft.metrics(), Default::default());
+        Ok(Arc::new(OpenGroup { config, replica, raft, progress, machine, status, metrics, sleep, held }))
     }
 }
 

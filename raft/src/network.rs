@@ -1,7 +1,7 @@
 //! Raft's messages to one other replica, over gRPC.
 //!
-//! Appends go over one bidirectional stream a replica, pipelined; heartbeats, votes and transfers over a connection of
-//! their own, so that they never queue behind data. A peer that cannot be reached is `Unreachable`, which makes openraft
+//! Appends are pipelined, on the [trunk](crate::trunk) to the replica's node or on a stream of its own. Heartbeats, votes
+//! and transfers have another connection, so that they never queue behind data. A peer that cannot be reached is `Unreachable`, which makes openraft
 //! back off; so is one that refuses, since it is not who we look for.
 
 use std::future::Future;
@@ -27,39 +27,33 @@ use crate::ids::{GroupId, NodeId, ReplicaId};
 use crate::kept::{Keeper, kept};
 use crate::record::encode_membership_message;
 use crate::server::MESSAGE_BYTES_MAX;
+use crate::trunk::{Client, STALLED_AFTER, Trunk};
 use crate::type_config::{Member, ShippedSnapshot, Snapshot, TypeConfig, Vote};
 use crate::wire::proto::raft_client::RaftClient;
 use crate::wire::{self, VERSION, missing, proto};
 
-/// A stream on which an append is not answered for this long is given up. Above any sane fsync; a dead connection is
-/// found earlier, by keep-alive.
-const STALLED_AFTER: Duration = Duration::from_secs(3);
+/// Appends of one replica on a trunk that have no reply yet: two entries, and the commit of each.
+const APPENDS_IN_FLIGHT: usize = 4;
 
 /// Pause after a stream did not open. openraft backs off only while its requests are polled, which a refused connection
 /// never does. Without the pause, a leader would spend a whole core on a dead follower.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 
-type Client = RaftClient<tonic::transport::Channel>;
 type Rpc = RPCError<TypeConfig>;
+type Outcome = Result<StreamAppendResult<TypeConfig>, Rpc>;
+type Requests = BoxStream<'static, AppendEntriesRequest<TypeConfig>>;
 
 /// Makes one group's clients.
 pub(crate) struct Network {
-    config: Arc<MultiConfig>,
-    connections: Arc<Connections>,
-    group: GroupId,
-    replica: ReplicaId,
+    pub(crate) config: Arc<MultiConfig>,
+    pub(crate) connections: Arc<Connections>,
+    pub(crate) group: GroupId,
+    pub(crate) replica: ReplicaId,
+    /// Only such groups share a trunk. A device that stands still fills its window, which must not stop the metadata.
+    pub(crate) shares_device: bool,
 }
 
 impl Network {
-    pub(crate) fn new(
-        config: Arc<MultiConfig>,
-        connections: Arc<Connections>,
-        group: GroupId,
-        replica: ReplicaId,
-    ) -> Self {
-        Self { config, connections, group, replica }
-    }
-
     fn peer(&self, target: u64, member: &Member, lane: Lane) -> Peer {
         Peer {
             config: Arc::clone(&self.config),
@@ -69,6 +63,7 @@ impl Network {
             target: ReplicaId(target),
             target_node: NodeId(member.node),
             lane,
+            shares_device: self.shares_device,
         }
     }
 }
@@ -98,13 +93,60 @@ pub(crate) struct Peer {
     target: ReplicaId,
     target_node: NodeId,
     lane: Lane,
+    shares_device: bool,
 }
 
 impl Peer {
     fn client(&self, lane: Lane) -> Result<Client, Rpc> {
-        let channel = self.connections.channel(self.target_node, lane);
-        let channel = channel.ok_or_else(|| unreachable(format!("the address of {} is unknown", self.target_node)))?;
-        Ok(client(channel))
+        self.connections.channel(self.target_node, lane).map(client).ok_or_else(|| self.no_address())
+    }
+
+    fn no_address(&self) -> Rpc {
+        unreachable(format!("the address of {} is unknown", self.target_node))
+    }
+
+    fn uses_trunk(&self) -> bool {
+        self.shares_device && self.connections.are_shared()
+    }
+
+    fn trunk(&self) -> Result<Trunk, Rpc> {
+        let lane = if self.lane == Lane::Control { Lane::Control } else { Lane::Trunk };
+        let open = |channel| {
+            let (cluster, node) = (self.config.cluster.clone(), self.target_node.0);
+            Trunk::open(client(channel), proto::AppendBatch { version: VERSION, cluster, node, appends: Vec::new() })
+        };
+        self.connections.trunk(self.target_node, lane, open).ok_or_else(|| self.no_address())
+    }
+
+    /// Queues a request on the trunk, and returns its future outcome.
+    async fn queue(&self, request: AppendEntriesRequest<TypeConfig>) -> BoxFuture<'static, Outcome> {
+        let request = Some(append_request(&request, None));
+        let append = proto::GroupAppend { id: 0, group: self.group.0, replica: self.target.0, request };
+        let reply = match self.trunk() {
+            Ok(trunk) => Ok(trunk.send(append).await),
+            Err(error) => Err(error),
+        };
+        Box::pin(async move { append_outcome(reply?.await.map_err(|status| refused(&status))?) })
+    }
+
+    /// Sends `input` over the trunk. It is polled only once the trunk is open, so no log is read for a dead node.
+    async fn over_trunk(&self, input: Requests) -> Result<BoxStream<'_, Outcome>, Rpc> {
+        self.trunk()?.opened().await.map_err(|status| refused(&status))?;
+        Ok(Box::pin(input.then(move |request| self.queue(request)).buffered(APPENDS_IN_FLIGHT)))
+    }
+
+    /// Sends `input` over a stream of its own, until the group may use the trunk.
+    async fn over_stream(&self, input: Requests, within: Duration) -> Result<BoxStream<'_, Outcome>, Rpc> {
+        let input: Requests =
+            if self.shares_device { Box::pin(input.take_until(self.connections.shared())) } else { input };
+        let appends = self.open_stream(input, within).await?;
+        Ok(Box::pin(futures::stream::unfold(Some(appends), move |appends| async move {
+            let mut appends = appends?;
+            let outcome = appends.next(self).await?;
+            // Anything but a match ends the stream.
+            let go_on = matches!(outcome, Ok(Ok(_)));
+            Some((outcome, go_on.then_some(appends)))
+        })))
     }
 
     fn address(&self) -> proto::Target {
@@ -146,11 +188,7 @@ impl Peer {
 
     /// Opens the append stream. Its first message says whom it is for. `input` is polled no more once this has failed or what it
     /// returns is dropped.
-    async fn open_stream(
-        &self,
-        input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
-        within: Duration,
-    ) -> Result<Appends, Rpc> {
+    async fn open_stream(&self, input: Requests, within: Duration) -> Result<Appends, Rpc> {
         let (keeper, input) = kept(input);
         let mut client = self.client(Lane::bulk(self.group))?;
         let sent = Arc::new(AtomicU64::new(0));
@@ -223,31 +261,24 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        if self.lane == Lane::Control {
+        if self.lane == Lane::Control && !self.uses_trunk() {
             return stream_append_sequential(self, input, option);
         }
         #[cfg(debug_assertions)]
-        if self.config.bugs.counts_what_was_sent() {
+        if self.lane != Lane::Control && self.config.bugs.counts_what_was_sent() {
             return Box::pin(async move { Ok(crate::bugs::append_and_believe(self, input, option)) });
         }
         Box::pin(async move {
-            let peer: &'s Peer = self;
-            let appends = match peer.open_stream(input, option.soft_ttl()).await {
-                Ok(appends) => appends,
-                Err(error) => {
-                    tokio::time::sleep(REOPEN_PAUSE).await;
-                    return Err(error);
-                }
+            let (peer, input): (&'s Peer, Requests) = (self, Box::pin(input));
+            let outcomes = if peer.uses_trunk() {
+                peer.over_trunk(input).await
+            } else {
+                peer.over_stream(input, option.soft_ttl()).await
             };
-            let outcomes = futures::stream::unfold(Some(appends), move |appends| async move {
-                let mut appends = appends?;
-                let outcome = appends.next(peer).await?;
-                // Anything but a match ends the stream.
-                let go_on = matches!(outcome, Ok(Ok(_)));
-                Some((outcome, go_on.then_some(appends)))
-            });
-            let outcomes: BoxStream<'s, _> = Box::pin(outcomes);
-            Ok(outcomes)
+            if outcomes.is_err() {
+                tokio::time::sleep(REOPEN_PAUSE).await;
+            }
+            outcomes
         })
     }
 

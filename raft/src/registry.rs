@@ -3,22 +3,41 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use openraft::async_runtime::WatchReceiver;
+use openraft::type_config::alias::WatchReceiverOf;
 use tokio::sync::watch;
 
+use crate::config::MultiConfig;
 use crate::ids::{GroupId, ReplicaId};
 use crate::machine::Machine;
 use crate::progress::Progress;
+use crate::sleep::{Pulses, Sleep};
 use crate::state_machine::Raft;
 use crate::status::GroupStatus;
+use crate::type_config::{RaftMetrics, TypeConfig};
+use crate::wake::Held;
 
 /// One open group, as the server and read points reach it.
-#[derive(Clone)]
-pub(crate) struct Opened {
+pub(crate) type Opened = Arc<OpenGroup>;
+
+pub(crate) struct OpenGroup {
+    pub(crate) config: Arc<MultiConfig>,
     pub(crate) replica: ReplicaId,
     pub(crate) raft: Raft,
     pub(crate) progress: Arc<Progress>,
     pub(crate) machine: Arc<dyn Machine>,
     pub(crate) status: watch::Receiver<GroupStatus>,
+    pub(crate) metrics: WatchReceiverOf<TypeConfig, RaftMetrics>,
+    pub(crate) sleep: Sleep,
+    pub(crate) held: Held,
+}
+
+impl OpenGroup {
+    /// Runs `work` on openraft's state and the pulses that belong to it. The group's core may wait meanwhile.
+    pub(crate) fn with_pulses<T>(&self, work: impl FnOnce(&RaftMetrics, &mut Pulses) -> T) -> T {
+        let metrics = self.metrics.borrow_watched();
+        work(&metrics, &mut self.sleep.under(&metrics))
+    }
 }
 
 /// All open groups of a node. A node holds at most one replica of a group.

@@ -3,10 +3,14 @@
 //! Every request names cluster, node, group and replica, and is refused if any is not this one. Work is done on the
 //! groups' runtime, whoever runs the server.
 
+mod trunk;
+
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{
     AppendEntriesRequest, SnapshotResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
     TransferLeaderRequest, VoteRequest, VoteResponse,
@@ -18,10 +22,11 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::config::{Admit, MultiConfig};
 use crate::ids::{GroupId, NodeId};
+use crate::pulse;
 use crate::registry::{Opened, Registry};
-use crate::state_machine::{Raft, manifest_of, unpanicked};
+use crate::state_machine::{manifest_of, unpanicked};
 use crate::type_config::{
-    Entry, LogId, Membership, ShippedSnapshot, Snapshot, SnapshotMeta, StoredMembership, TypeConfig,
+    Entry, LogId, Membership, Moment, ShippedSnapshot, Snapshot, SnapshotMeta, StoredMembership, TypeConfig,
 };
 use crate::wire::proto::raft_server;
 use crate::wire::{self, Malformed, VERSION, missing, proto};
@@ -69,10 +74,12 @@ impl Local {
     fn find(&self, target: Option<&proto::Target>) -> Result<Opened, Status> {
         let target = target.ok_or_else(|| invalid(&missing("target")))?;
         self.check_node(target.version, &target.cluster, target.node)?;
-        let opened = self.registry.get(GroupId(target.group));
-        opened
-            .filter(|opened| opened.replica.0 == target.replica)
-            .ok_or_else(|| Status::not_found(format!("group {} replica {} is not here", target.group, target.replica)))
+        self.replica(target.group, target.replica)
+    }
+
+    fn replica(&self, group: u64, replica: u64) -> Result<Opened, Status> {
+        let opened = self.registry.get(GroupId(group)).filter(|opened| opened.replica.0 == replica);
+        opened.ok_or_else(|| Status::not_found(format!("group {group} replica {replica} is not here")))
     }
 
     fn check_node(&self, version: u32, cluster: &str, node: u64) -> Result<(), Status> {
@@ -118,20 +125,35 @@ impl raft_server::Raft for Service {
         Ok(Response::new(ReceiverStream::new(receiver)))
     }
 
+    type TrunkStream = ReceiverStream<Result<proto::ReplyBatch, Status>>;
+
+    async fn trunk(
+        &self,
+        request: Request<Streaming<proto::AppendBatch>>,
+    ) -> Result<Response<Self::TrunkStream>, Status> {
+        let (replies, receiver) = mpsc::channel(REPLIES_WAITING_MAX);
+        let local = Arc::clone(&self.local);
+        self.handle.spawn(async move {
+            if let Err(status) = trunk::serve(&local, request.into_inner(), &replies).await {
+                drop(replies.send(Err(status)).await);
+            }
+        });
+        Ok(Response::new(ReceiverStream::new(receiver)))
+    }
+
+    async fn pulse(&self, request: Request<proto::PulseRequest>) -> Result<Response<proto::PulseReply>, Status> {
+        let message = request.get_ref();
+        self.local.check_node(message.version, &message.cluster, message.node)?;
+        let accepted = pulse::receive(&self.local.registry, message).map_err(|error| invalid(&error))?;
+        Ok(Response::new(proto::PulseReply { accepted }))
+    }
+
     async fn heartbeat(&self, request: Request<proto::AppendRequest>) -> Result<Response<proto::AppendReply>, Status> {
         let local = Arc::clone(&self.local);
         self.on_runtime(async move {
             let message = request.into_inner();
             let opened = local.find(message.target.as_ref())?;
-            let request = append_request(message).map_err(|error| invalid(&error))?;
-            opened.progress.heard(&request.vote, request.leader_commit);
-            let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-            let previous = request.prev_log_id;
-            let reply = opened.raft.append_entries(request).await.map_err(failed)?;
-            if reply.is_conflict() && previous.is_none() {
-                return Err(Status::internal("conflict at the start of the log"));
-            }
-            Ok(append_reply(&reply.into_stream_result(previous, last)))
+            append(&opened, message).await
         })
         .await
     }
@@ -139,8 +161,11 @@ impl raft_server::Raft for Service {
     async fn vote(&self, request: Request<proto::VoteRequest>) -> Result<Response<proto::VoteReply>, Status> {
         let local = Arc::clone(&self.local);
         self.on_runtime(async move {
-            let (raft, request) = vote_request(&local, request.get_ref())?;
-            Ok(vote_reply(&raft.vote(request).await.map_err(failed)?))
+            let (opened, request) = vote_request(&local, request.get_ref())?;
+            if let Some(refusal) = refusal_in_sleep(&opened).filter(|_| !request.leadership_transfer) {
+                return Ok(refusal);
+            }
+            Ok(vote_reply(&opened.raft.vote(request).await.map_err(failed)?))
         })
         .await
     }
@@ -148,8 +173,11 @@ impl raft_server::Raft for Service {
     async fn pre_vote(&self, request: Request<proto::VoteRequest>) -> Result<Response<proto::VoteReply>, Status> {
         let local = Arc::clone(&self.local);
         self.on_runtime(async move {
-            let (raft, request) = vote_request(&local, request.get_ref())?;
-            Ok(vote_reply(&raft.pre_vote(request).await.map_err(failed)?))
+            let (opened, request) = vote_request(&local, request.get_ref())?;
+            if let Some(refusal) = refusal_in_sleep(&opened) {
+                return Ok(refusal);
+            }
+            Ok(vote_reply(&opened.raft.pre_vote(request).await.map_err(failed)?))
         })
         .await
     }
@@ -165,6 +193,7 @@ impl raft_server::Raft for Service {
             let from = wire::vote(message.from_leader.as_ref()).map_err(|error| invalid(&error))?;
             let last_log = wire::log_id(message.last_log.as_ref());
             let request = TransferLeaderRequest::new(from, message.to_replica, last_log);
+            opened.with_pulses(|_, pulses| pulses.end(from.leader_id));
             let outcome = opened.raft.handle_transfer_leader(request).await.map_err(failed)?;
             Ok(transfer_reply(outcome.err()))
         })
@@ -203,6 +232,19 @@ impl raft_server::Raft for Service {
         let still = message.questions.iter().map(|question| still(question).unwrap_or(false)).collect();
         Ok(Response::new(proto::ConfirmReply { still }))
     }
+}
+
+/// Hands one append or heartbeat to its replica.
+async fn append(opened: &Opened, message: proto::AppendRequest) -> Result<proto::AppendReply, Status> {
+    let request = append_request(message).map_err(|error| invalid(&error))?;
+    opened.progress.heard(&request.vote, request.leader_commit);
+    let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+    let previous = request.prev_log_id;
+    let reply = opened.raft.append_entries(request).await.map_err(failed)?;
+    if reply.is_conflict() && previous.is_none() {
+        return Err(Status::internal("conflict at the start of the log"));
+    }
+    Ok(append_reply(&reply.into_stream_result(previous, last)))
 }
 
 /// Fetches a snapshot's files before openraft gets it: it neither votes nor appends while it installs one.
@@ -308,12 +350,20 @@ fn append_reply(outcome: &StreamAppendResult<TypeConfig>) -> proto::AppendReply 
     proto::AppendReply { outcome: Some(outcome) }
 }
 
-fn vote_request(local: &Local, message: &proto::VoteRequest) -> Result<(Raft, VoteRequest<TypeConfig>), Status> {
+fn vote_request(local: &Local, message: &proto::VoteRequest) -> Result<(Opened, VoteRequest<TypeConfig>), Status> {
     let opened = local.find(message.target.as_ref())?;
     let vote = wire::vote(message.vote.as_ref()).map_err(|error| invalid(&error))?;
     let mut request = VoteRequest::new(vote, wire::log_id(message.last_log.as_ref()));
     request.leadership_transfer = message.leadership_transfer;
-    Ok((opened.raft, request))
+    Ok((opened, request))
+}
+
+/// A sleeping replica refuses its vote while pulses show that the leader lives, as an awake one does after a heartbeat.
+fn refusal_in_sleep(opened: &Opened) -> Option<proto::VoteReply> {
+    let (now, lease) = (Moment::now(), opened.config.election_max);
+    let vote = opened.with_pulses(|metrics, pulses| pulses.has_lease(metrics, now, lease).then_some(metrics.vote))?;
+    let last_log = opened.raft.data_metrics().borrow_watched().last_log;
+    Some(vote_reply(&VoteResponse::new(vote, last_log, false)))
 }
 
 fn vote_reply(reply: &VoteResponse<TypeConfig>) -> proto::VoteReply {

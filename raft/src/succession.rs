@@ -71,6 +71,7 @@ async fn succeed(opened: &Opened, leader: ReplicaId) -> Result<(), Fatal<TypeCon
     if vote.leader_id.node_id != leader.0 {
         return Ok(());
     }
+    opened.with_pulses(|_, pulses| pulses.end(vote.leader_id));
     // A transfer to another replica ends the lease here, and does nothing else. Only an heir can refuse it.
     let _never_refused = opened.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader.0, None)).await?;
     let turns =

@@ -271,6 +271,8 @@ pub(crate) struct TestNode {
     pub(crate) running: Option<Running>,
     /// How long silence of a leader is borne from the next start on; the default without.
     election: Option<Duration>,
+    /// From the next start on.
+    pub(crate) shares_messages: bool,
 }
 
 /// What is gone after a stop.
@@ -307,6 +309,7 @@ impl TestNode {
             peers: Arc::default(),
             running: None,
             election: None,
+            shares_messages: true,
         }
     }
 
@@ -316,6 +319,9 @@ impl TestNode {
             (config.election_min, config.election_max) = (election, election * 2);
         }
         let multi = Multi::start(config, Arc::clone(&self.peers)).unwrap();
+        if self.shares_messages {
+            multi.share_messages();
+        }
         let (address, stop_server) = serve(&multi).await;
         self.running = Some(Running { multi, address, machines: HashMap::new(), stop_server });
         address
