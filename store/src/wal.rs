@@ -25,6 +25,7 @@ mod disk;
 mod format;
 mod index;
 mod memdisk;
+mod pace;
 mod progress;
 mod recover;
 mod replay;

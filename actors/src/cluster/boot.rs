@@ -114,6 +114,8 @@ fn open_wal(context: &NodeContext) -> Result<NodeLog, Error> {
         cache_bytes: context.budget.shares.wal_cache as usize,
         progress: context.boot.log.clone(),
         retain_bytes_soft: config.wal_bytes_soft,
+        // With bursts, this is less than 600 syncs in any second.
+        sync_interval: std::time::Duration::from_micros(1750),
         on_fatal: OnFatal::new(|error: &std::io::Error| {
             // A failed fsync may have lost what it should have kept: going on could acknowledge what is not on disk.
             error!(%error, "the write-ahead log failed, ending the process");

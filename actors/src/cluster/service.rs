@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::join_all;
-use futures::stream::BoxStream;
+use futures::stream::{BoxStream, FuturesUnordered};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 use trine_query::fragment::{Fragment, FragmentLimits};
@@ -26,6 +26,7 @@ use crate::rpc::proto::{
     SettingsRequest, StandingReply, StandingRequest, StatusReply, StatusRequest, StepReply, StepRequest, SubmitReply,
     SubmitRequest, TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
 };
+use crate::rpc::proto::{SubmitManyReply, SubmitManyRequest};
 use crate::scatter::{self, Reply};
 use crate::{meta, scraper};
 
@@ -50,6 +51,12 @@ impl NodeService {
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
+    async fn store(&self, request: SubmitRequest) -> Result<Vec<PartResult>, Status> {
+        self.check(request.to.as_ref())?;
+        let submits = request.parts.into_iter().map(|p| self.services.router.submit(p.shard, p.part));
+        Ok(join_all(submits).await.into_iter().map(to_proto).collect())
+    }
+
     /// Refuses requests for another cluster or node: addresses get reused.
     fn check(&self, to: Option<&Addressed>) -> Result<(), Status> {
         let to = to.ok_or_else(|| Status::invalid_argument("request without an address line"))?;
@@ -67,11 +74,20 @@ impl NodeService {
 #[tonic::async_trait]
 impl Node for NodeService {
     async fn submit(&self, request: Request<SubmitRequest>) -> Result<Response<SubmitReply>, Status> {
-        let request = request.into_inner();
-        self.check(request.to.as_ref())?;
-        let submits = request.parts.into_iter().map(|p| self.services.router.submit(p.shard, p.part));
-        let results = join_all(submits).await.into_iter().map(to_proto).collect();
-        Ok(Response::new(SubmitReply { results }))
+        Ok(Response::new(SubmitReply { results: self.store(request.into_inner()).await? }))
+    }
+
+    type SubmitManyStream = BoxStream<'static, Result<SubmitManyReply, Status>>;
+
+    async fn submit_many(
+        &self,
+        request: Request<SubmitManyRequest>,
+    ) -> Result<Response<Self::SubmitManyStream>, Status> {
+        let replies = request.into_inner().requests.into_iter().zip(0..).map(|(request, index)| {
+            let service = self.clone();
+            async move { Ok(SubmitManyReply { index, results: service.store(request).await? }) }
+        });
+        Ok(Response::new(replies.collect::<FuturesUnordered<_>>().boxed()))
     }
 
     type RunFragmentStream = BoxStream<'static, Result<FragmentReply, Status>>;

@@ -1,6 +1,7 @@
 //! The way of a write: every part to its shard's leader, here or by gRPC, retried through elections.
 
 mod pieces;
+mod tick;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use pieces::{Numbered, Pieces};
+use tick::Tick;
 use tokio::time::Instant;
 use tracing::debug;
 use trine_store::part::{PartRef, PlaceError};
@@ -18,6 +20,7 @@ use trine_store::shard::PartOutcome;
 
 use crate::context::NodeContext;
 use crate::error::{PeerError, WriteError};
+use crate::host::level::Level;
 use crate::ingest::generator::Generators;
 use crate::ingest::limits::Limits;
 use crate::rpc::outcome::from_proto;
@@ -49,6 +52,7 @@ pub(crate) struct Router {
     hot: Arc<HotStreams>,
     limits: Arc<Limits>,
     generators: Arc<Generators>,
+    tick: Arc<Tick>,
 }
 
 impl Router {
@@ -58,7 +62,7 @@ impl Router {
         limits: Arc<Limits>,
         generators: Arc<Generators>,
     ) -> Self {
-        Self { context, hot, limits, generators }
+        Self { context, hot, limits, generators, tick: Arc::default() }
     }
 
     /// Hands a part to a shard's replica on this node.
@@ -96,6 +100,7 @@ impl Router {
     pub(crate) async fn write(&self, parts: Vec<(u32, Bytes)>) -> Result<Vec<PartOutcome>, WriteError> {
         let started = Instant::now();
         let deadline = started + WRITE_DEADLINE;
+        let small = self.tick.enter(parts.iter().map(|(_, part)| part.len()).sum());
         let mut pieces = Pieces::new(parts.len());
         let mut left: Vec<Numbered> =
             parts.into_iter().enumerate().map(|(i, (shard, part))| (i, shard, part)).collect();
@@ -113,13 +118,14 @@ impl Router {
                     left = pieces.follow(left, &meta, &self.context.spreads());
                 }
             }
+            let due = small.as_ref().and_then(|small| small.due).filter(|_| attempt == 0);
             attempt += 1;
             let mut by_node: BTreeMap<u64, Vec<Numbered>> = BTreeMap::new();
             for numbered in left.drain(..) {
                 let node = self.context.leader_of(numbered.1, attempt);
                 by_node.entry(node.unwrap_or(0)).or_default().push(numbered);
             }
-            let sends = by_node.into_iter().map(|(node, parts)| self.send(node, parts, deadline));
+            let sends = by_node.into_iter().map(|(node, parts)| self.send(node, parts, due, deadline));
             for (part, result) in join_all(sends).await.into_iter().flatten() {
                 match result {
                     Ok(outcome) => pieces.note(part.0, outcome),
@@ -165,22 +171,27 @@ impl Router {
         replicas.iter().any(|r| live.get(&r.node).is_some_and(|p| p.ready && !p.disk_full))
     }
 
+    /// Hands parts to their leaders on one node, at the tick `due` or at once.
     async fn send(
         &self,
         node: u64,
         parts: Vec<Numbered>,
+        due: Option<Instant>,
         deadline: Instant,
     ) -> Vec<(Numbered, Result<PartOutcome, SubmitError>)> {
         if node == 0 {
             return parts.into_iter().map(|p| (p, Err(SubmitError::NotLeader { leader_node: None }))).collect();
         }
         if node == self.context.node_id() {
+            if let Some(due) = due {
+                tokio::time::sleep_until(due).await;
+            }
             let submits = parts.iter().map(|(_, shard, part)| self.submit(*shard, part.clone())).collect();
             let results = while_progressing(submits, deadline - RETRY_PAUSE).await;
             let late = || Err(SubmitError::Unknown { reason: NOT_COMMITTED.to_owned() });
             return parts.into_iter().zip(results).map(|(part, result)| (part, result.unwrap_or_else(late))).collect();
         }
-        let results = self.send_remote(node, &parts, deadline).await;
+        let results = self.send_remote(node, &parts, due, deadline).await;
         match results {
             Ok(results) => parts.into_iter().zip(results).collect(),
             Err(error) => {
@@ -195,19 +206,26 @@ impl Router {
         &self,
         node: u64,
         parts: &[Numbered],
+        due: Option<Instant>,
         deadline: Instant,
     ) -> Result<Vec<Result<PartOutcome, SubmitError>>, PeerError> {
         let mut client = self.context.peers.client(node)?;
-        let mut request = tonic::Request::new(proto::SubmitRequest {
+        let request = proto::SubmitRequest {
             to: self.context.peers.to(node),
             parts: parts
                 .iter()
                 .map(|(_, shard, part)| proto::ShardPart { shard: *shard, part: part.clone() })
                 .collect(),
-        });
-        let patience = deadline.saturating_duration_since(Instant::now());
-        request.set_timeout(patience);
-        let reply = answer(patience.min(ANSWER_PATIENCE), client.submit(request)).await?;
+        };
+        let reply = match due.filter(|_| self.context.meta().level >= Level::THIRD) {
+            Some(due) => self.tick.submit((node, client), request, due).await?,
+            None => {
+                let patience = deadline.saturating_duration_since(Instant::now());
+                let mut request = tonic::Request::new(request);
+                request.set_timeout(patience);
+                answer(patience.min(ANSWER_PATIENCE), client.submit(request)).await?
+            }
+        };
         if reply.results.len() != parts.len() {
             return Err(PeerError::PartsMissing { answered: reply.results.len(), asked: parts.len() });
         }

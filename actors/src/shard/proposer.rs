@@ -1,12 +1,14 @@
 //! The one task of a shard that makes log entries: it takes whatever parts wait while earlier entries are in flight.
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
 use trine_raft::{Group, ProposeError, Proposed};
 use trine_store::entry::{ENTRY_BYTES_MAX, Stamp, WriteEntryBuilder, check_body, encode_raise};
@@ -30,6 +32,12 @@ const ENTRIES_IN_FLIGHT: usize = 2;
 const ENTRY_BYTES_TARGET: usize = 64 << 10;
 /// A single part longer than this cannot be kept: the longest log line, its labels and metadata fit.
 const PART_BYTES_MAX: usize = 1 << 20;
+/// Time that a small entry waits for the parts that other nodes send at the same tick (ADR 0041).
+const LINGER: Duration = Duration::from_millis(1);
+/// Entries linger for this time after two parts have met. A lone part does not wait.
+const DENSE_FOR: Duration = Duration::from_millis(20);
+/// Parts of this length together are worth an entry, and do not wait.
+const SMALL_BYTES: usize = 32 << 10;
 
 /// A part on its way.
 struct Pending {
@@ -81,6 +89,10 @@ pub(super) struct Proposer {
     term: u64,
     waiting: VecDeque<Pending>,
     in_flight: FuturesOrdered<InFlight>,
+    /// The last time at which a part came while another one was here.
+    met: Option<Instant>,
+    /// The waiting parts are proposed at this time. Without it, they are proposed at once.
+    due: Option<Instant>,
 }
 
 impl Proposer {
@@ -93,14 +105,14 @@ impl Proposer {
     ) -> Self {
         let table = ProposerTable::new(fresh_table());
         let (waiting, in_flight) = (VecDeque::new(), FuturesOrdered::new());
-        Self { shard, group, work, observed, spreads, meta, table, term: 0, waiting, in_flight }
+        Self { shard, group, work, observed, spreads, meta, table, term: 0, waiting, in_flight, met: None, due: None }
     }
 
     /// Runs until every handle is gone.
     pub(super) async fn run(mut self) {
         loop {
             let room = self.in_flight.len() < ENTRIES_IN_FLIGHT;
-            if room && !self.waiting.is_empty() {
+            if room && !self.waiting.is_empty() && self.due.is_none() {
                 self.propose_waiting();
                 continue;
             }
@@ -109,7 +121,13 @@ impl Proposer {
                 Some((carried, result)) = self.in_flight.next(), if !self.in_flight.is_empty() => {
                     self.settle(carried, result);
                 }
-                work = self.work.recv(), if room => match work {
+                () = sleep_until(self.due.unwrap_or_else(Instant::now)), if self.due.is_some() => {
+                    if let Ok(work) = self.work.try_recv() {
+                        self.take(work);
+                    }
+                    self.due = None;
+                }
+                work = self.work.recv(), if room && self.due.is_none() => match work {
                     Some(work) => self.take(work),
                     None if self.in_flight.is_empty() => return,
                     None => {
@@ -126,16 +144,22 @@ impl Proposer {
 
     /// Takes one piece of work and everything else that waits already.
     fn take(&mut self, first: Work) {
-        let mut next = Some(first);
+        let (mut next, now) = (Some(first), Instant::now());
         while let Some(work) = next {
             match work {
                 Work::Part { part, done, _held } => {
+                    if !self.waiting.is_empty() || !self.in_flight.is_empty() {
+                        self.met = Some(now);
+                    }
                     self.waiting.push_back(Pending { part, done, expired: None, _held })
                 }
                 Work::Entry { payload, ends, done } => return self.propose_entry(payload, ends, done),
             }
             next = if self.waiting.len() < 1024 { self.work.try_recv().ok() } else { None };
         }
+        let is_dense = self.met.is_some_and(|met| now < met + DENSE_FOR);
+        let is_small = || self.waiting.iter().map(|pending| pending.part.len()).sum::<usize>() < SMALL_BYTES;
+        self.due = (is_dense && is_small()).then(|| now + LINGER);
     }
 
     fn new_table(&mut self) {
@@ -143,7 +167,7 @@ impl Proposer {
     }
 
     fn check_term(&mut self) {
-        let term = self.group.status().term;
+        let term = self.group.with_status(|status| status.term);
         if term != self.term {
             self.term = term;
             self.new_table();

@@ -25,6 +25,8 @@ pub struct WalConfig {
     pub retain_bytes_soft: u64,
     /// How long a mark without a callback may wait for a batch to ride with before it is written by itself.
     pub idle_flush: Duration,
+    /// Min mean interval between syncs of small batches. Writes that come meanwhile share the next sync.
+    pub sync_interval: Duration,
     /// Told once when a write or an fsync failed. The log takes nothing more: end the process.
     pub on_fatal: OnFatal,
     /// Says how far the open is.
@@ -42,6 +44,7 @@ impl Default for WalConfig {
             cache_bytes: 32 << 20,
             retain_bytes_soft: 1 << 30,
             idle_flush: Duration::from_secs(1),
+            sync_interval: Duration::ZERO,
             on_fatal: OnFatal::default(),
             progress: OpenProgress::default(),
         }

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::disk::{Disk, DiskFile};
 use super::format::{Kind, RECORD_HEADER_BYTES, RecordHeader, record_bytes};
 use super::index::{Location, Written};
+use super::pace::Pace;
 use super::segment::{self, Segment, Spares};
 use super::{Done, Fatal, Mark, Shared, State, error_like, stats};
 
@@ -68,7 +69,9 @@ pub(super) fn spawn(shared: Arc<Shared>, disk: Arc<dyn Disk>, tail: Tail) -> io:
     std::thread::Builder::new().name("trine-wal".into()).spawn(move || writer.run())
 }
 
-/// How often a full disk is tried again.
+/// A larger batch is worth its sync, and never waits.
+const SMALL_BATCH_BYTES: u64 = 256 << 10;
+/// Interval between two tries on a full disk.
 const FULL_PAUSE: Duration = Duration::from_millis(250);
 
 fn is_full(error: &io::Error) -> bool {
@@ -109,9 +112,9 @@ fn take_when_there_is_room(
 
 #[expect(
     clippy::disallowed_methods,
-    reason = "only the writer's thread deletes spares by it, and no simulation has one"
+    reason = "only the writer's thread paces syncs and deletes spares by it, and no simulation has one"
 )]
-fn now() -> Instant {
+pub(super) fn now() -> Instant {
     Instant::now()
 }
 
@@ -187,9 +190,9 @@ impl Writer {
     }
 
     fn serve(&mut self) -> io::Result<()> {
-        let mut ops = Vec::new();
+        let (mut ops, mut pace) = (Vec::new(), Pace::new(self.shared.config.sync_interval, now()));
         loop {
-            let stopping = self.wait(&mut ops);
+            let stopping = self.wait(&mut ops, &mut pace);
             if ops.is_empty() && stopping {
                 return Ok(());
             }
@@ -221,7 +224,7 @@ impl Writer {
     }
 
     /// Sleeps until something is due and takes the whole queue. Tells whether the log is being closed.
-    fn wait(&self, ops: &mut Vec<Op>) -> bool {
+    fn wait(&self, ops: &mut Vec<Op>, pace: &mut Pace) -> bool {
         let mut state = self.shared.state();
         while !state.urgent && !state.stopping {
             let due = if state.queue.is_empty() { self.until_trim() } else { Some(self.shared.config.idle_flush) };
@@ -235,6 +238,14 @@ impl Writer {
             if timeout.timed_out() {
                 break;
             }
+        }
+        let is_small = self.shared.stats.pending_bytes.load(Relaxed) < SMALL_BATCH_BYTES;
+        let pause = if is_small { pace.pause(now()) } else { Duration::ZERO };
+        if !pause.is_zero() {
+            drop(state);
+            #[expect(clippy::disallowed_methods, reason = "the pause lets further writes join this sync")]
+            std::thread::sleep(pause);
+            state = self.shared.state();
         }
         self.take_queue(&mut state, ops);
         state.stopping
