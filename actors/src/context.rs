@@ -237,7 +237,7 @@ impl NodeContext {
     /// The node to try for a shard: what raft says here, what another node has said, or any replica in turn.
     pub(crate) fn leader_of(&self, shard: u32, attempt: u32) -> Option<u64> {
         if let Some(handle) = self.handles.load().get(&shard)
-            && let Some((_, node)) = handle.group.status().leader
+            && let Some(node) = handle.group.leader_node()
         {
             return Some(node.0);
         }

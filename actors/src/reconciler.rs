@@ -155,7 +155,7 @@ impl Reconciler {
     fn leads_a_move(&self) -> bool {
         let state = self.context.meta();
         let moves = |shard: &u32| state.shards.get(shard).is_some_and(|record| !record.leaving.is_empty());
-        self.replicas.iter().any(|(shard, replica)| moves(shard) && replica.handle.group.status().is_leader)
+        self.replicas.iter().any(|(shard, replica)| moves(shard) && replica.handle.group.is_leader())
     }
 
     async fn round(&mut self) {
@@ -193,7 +193,7 @@ impl Reconciler {
         for (shard, replica) in &self.replicas {
             let handle = &replica.handle;
             let is_behind = handle.observed().level() < state.level;
-            if !is_behind || !handle.group.status().is_leader || self.raising.contains_key(shard) {
+            if !is_behind || !handle.group.is_leader() || self.raising.contains_key(shard) {
                 continue;
             }
             let (handle, level, shard) = (handle.clone(), state.level, *shard);
@@ -223,12 +223,14 @@ impl Reconciler {
         self.open_missing(state, wanted).await;
     }
 
+    /// `wanted` is in the order of the shards.
     async fn close_unwanted(&mut self, wanted: &[Wanted]) {
         let gone: Vec<u32> = self
             .replicas
             .iter()
             .filter(|(shard, r)| {
-                let still = wanted.iter().any(|w| w.shard == **shard && w.replica == r.handle.replica);
+                let found = wanted.binary_search_by_key(*shard, |wanted| wanted.shard);
+                let still = found.is_ok_and(|at| wanted[at].replica == r.handle.replica);
                 !still || r.failure().is_some()
             })
             .map(|(shard, _)| *shard)
@@ -262,8 +264,7 @@ impl Reconciler {
         let meta = self.context.meta.get().map(|m| (META_SHARD, m.group.clone(), &votes, voters_max));
         // The metadata group first: a node opens its shards' replicas only once it has the metadata.
         for (shard, group, record, voters_max) in meta.into_iter().chain(shards) {
-            let status = group.status();
-            if !status.is_leader || self.changing.contains_key(&shard) || self.changing.len() >= CHANGES_AT_ONCE {
+            if !group.is_leader() || self.changing.contains_key(&shard) || self.changing.len() >= CHANGES_AT_ONCE {
                 continue;
             }
             if self.context.yields_leaders() && heir(&self.context, shard, &group).is_some() {
@@ -293,11 +294,8 @@ impl Reconciler {
         }
     }
 
-    /// Moves leaders of shards that another node should lead, a few a round.
-    async fn balance_leaders(&mut self, state: &MetaState, live: &BTreeSet<u64>) {
-        if self.context.yields_leaders() {
-            return;
-        }
+    /// The metadata of level 1 names no leaders, so each node works them out.
+    fn leaders_at_level_1(&self, state: &MetaState, live: &BTreeSet<u64>) -> BTreeMap<u32, u64> {
         let mut voters = BTreeMap::new();
         for (shard, record) in &state.shards {
             let status = self.replicas.get(shard).map(|r| r.handle.group.status());
@@ -307,15 +305,22 @@ impl Reconciler {
         }
         let with_room = self.context.with_room(&self.context.live());
         let live: BTreeSet<u64> = live.intersection(&with_room).copied().collect();
+        preferred_leaders(&voters, &live)
+    }
+
+    /// Moves leaders of shards that another node should lead, a few a round.
+    async fn balance_leaders(&mut self, state: &MetaState, live: &BTreeSet<u64>) {
+        if self.context.yields_leaders() {
+            return;
+        }
         let preferred = match state.level {
-            Level::FIRST => preferred_leaders(&voters, &live),
-            _ => state.balance.leaders.clone(),
+            Level::FIRST => &self.leaders_at_level_1(state, live),
+            _ => &state.balance.leaders,
         };
         let me = self.context.node_id();
         let mut moved = 0;
         for (shard, replica) in &self.replicas {
-            let status = replica.handle.group.status();
-            if !status.is_leader {
+            if !replica.handle.group.is_leader() {
                 self.led_since.remove(shard);
                 continue;
             }

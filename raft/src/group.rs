@@ -114,6 +114,16 @@ impl Group {
         read(&self.opened.status.borrow())
     }
 
+    /// [`GroupStatus::term`] as of now.
+    pub fn term(&self) -> u64 {
+        self.with_status(|status| status.term)
+    }
+
+    /// The node of [`GroupStatus::leader`] as of now.
+    pub fn leader_node(&self) -> Option<NodeId> {
+        self.with_status(|status| status.leader).map(|(_, node)| node)
+    }
+
     /// [`GroupStatus::is_leader`] as of now.
     pub fn is_leader(&self) -> bool {
         self.with_status(|status| status.is_leader)
@@ -240,6 +250,16 @@ impl Group {
         if !matches!(stopped, Ok(Ok(()))) {
             tracing::warn!(group = %self.id, "the group had failed before it was stopped");
         }
+    }
+
+    /// Whether this replica leads by pulses alone: openraft's own lease has run out.
+    #[cfg(test)]
+    pub(crate) fn is_fast_asleep(&self) -> bool {
+        let lease = self.opened.config.election_max;
+        self.opened.with_pulses(|metrics, pulses| {
+            let has_run_out = metrics.last_quorum_acked.is_some_and(|at| at.into_inner().elapsed() > lease * 3 / 2);
+            has_run_out && pulses.has_lease(metrics, Moment::now(), lease)
+        })
     }
 
     /// Makes the group's core panic.

@@ -293,15 +293,11 @@ fn is_alone(status: &GroupStatus, replica: ReplicaId) -> bool {
 /// Keeps a [`GroupStatus`] up to date with openraft's metrics until the group is gone, and then says that it is.
 fn follow_status(raft: &Raft) -> watch::Receiver<GroupStatus> {
     let mut metrics = raft.metrics();
-    let (sender, receiver) = watch::channel(GroupStatus::from_metrics(&metrics.borrow_and_update()));
+    let (sender, receiver) = watch::channel(GroupStatus::default());
+    sender.send_if_modified(|status| status.update(&metrics.borrow_and_update()));
     tokio::spawn(async move {
         while metrics.changed().await.is_ok() {
-            let status = GroupStatus::from_metrics(&metrics.borrow_and_update());
-            sender.send_if_modified(|old| {
-                let modified = *old != status;
-                *old = status;
-                modified
-            });
+            sender.send_if_modified(|status| status.update(&metrics.borrow_and_update()));
         }
         sender.send_modify(GroupStatus::silenced);
     });

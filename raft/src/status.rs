@@ -6,7 +6,7 @@ use openraft::ServerState;
 use openraft::errors::Fatal;
 
 use crate::ids::{NodeId, Position, ReplicaId};
-use crate::type_config::{RaftMetrics, TypeConfig, from_log_id};
+use crate::type_config::{LogId, RaftMetrics, TypeConfig, from_log_id};
 
 /// A group as this replica sees it. Followed with [`crate::Group::watch`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -66,42 +66,39 @@ impl Stopped {
 }
 
 impl GroupStatus {
-    pub(crate) fn from_metrics(metrics: &RaftMetrics) -> Self {
+    /// Takes over openraft's state, and returns whether that changed anything. Allocates only if the members change.
+    pub(crate) fn update(&mut self, metrics: &RaftMetrics) -> bool {
+        let position = |log_id: &Option<LogId>| log_id.as_ref().map(from_log_id);
         let membership = metrics.membership_config.membership();
-        let voter_sets: Vec<BTreeSet<ReplicaId>> =
-            membership.get_joint_config().iter().map(|set| set.iter().map(|id| ReplicaId(*id)).collect()).collect();
-        let is_voter = |id: &ReplicaId| voter_sets.iter().any(|set| set.contains(id));
-        let (voters, learners) = membership
-            .nodes()
-            .map(|(id, member)| (ReplicaId(*id), NodeId(member.node)))
-            .partition(|(id, _)| is_voter(id));
-        let leader = metrics.current_leader.and_then(|id| {
-            let member = membership.get_node(&id)?;
-            Some((ReplicaId(id), NodeId(member.node)))
-        });
-        let matched = metrics
-            .replication
-            .iter()
-            .flatten()
-            .filter(|(id, _)| **id != metrics.id)
-            .map(|(id, position)| (ReplicaId(*id), position.as_ref().map(from_log_id)))
-            .collect();
-        Self {
-            leader,
-            is_leader: metrics.state == ServerState::Leader,
-            term: metrics.current_term,
-            last_log: metrics.last_log_index,
-            committed: metrics.local_committed.as_ref().map(from_log_id),
-            applied: metrics.last_applied.as_ref().map(from_log_id),
-            snapshot: metrics.snapshot.as_ref().map(from_log_id),
-            purged: metrics.purged.as_ref().map(from_log_id),
-            voters,
-            voter_sets,
-            learners,
-            membership: metrics.membership_config.log_id().as_ref().map(from_log_id),
-            matched,
-            stopped: metrics.running_state.as_ref().err().map(Stopped::from_fatal),
+        let mut changed = false;
+        if set(&mut self.membership, position(metrics.membership_config.log_id())) || self.membership.is_none() {
+            let sets = membership.get_joint_config().iter().map(|set| set.iter().copied().map(ReplicaId).collect());
+            self.voter_sets = sets.collect();
+            let is_voter = |id: &ReplicaId| self.voter_sets.iter().any(|set| set.contains(id));
+            let members = membership.nodes().map(|(id, member)| (ReplicaId(*id), NodeId(member.node)));
+            (self.voters, self.learners) = members.partition(|(id, _)| is_voter(id));
+            changed = true;
         }
+        let others = metrics.replication.iter().flatten().filter(|(id, _)| **id != metrics.id);
+        if !self.matched.keys().map(|id| id.0).eq(others.clone().map(|(id, _)| *id)) {
+            self.matched = others.clone().map(|(id, _)| (ReplicaId(*id), None)).collect();
+            changed = true;
+        }
+        for (known, (_, matched)) in self.matched.values_mut().zip(others) {
+            changed |= set(known, position(matched));
+        }
+        let leader =
+            metrics.current_leader.and_then(|id| Some((ReplicaId(id), NodeId(membership.get_node(&id)?.node))));
+        changed
+            | set(&mut self.leader, leader)
+            | set(&mut self.is_leader, metrics.state == ServerState::Leader)
+            | set(&mut self.term, metrics.current_term)
+            | set(&mut self.last_log, metrics.last_log_index)
+            | set(&mut self.committed, position(&metrics.local_committed))
+            | set(&mut self.applied, position(&metrics.last_applied))
+            | set(&mut self.snapshot, position(&metrics.snapshot))
+            | set(&mut self.purged, position(&metrics.purged))
+            | set(&mut self.stopped, metrics.running_state.as_ref().err().map(Stopped::from_fatal))
     }
 
     /// openraft says no more: a core that ends in order says why first, so one that said nothing has panicked.
@@ -113,4 +110,9 @@ impl GroupStatus {
         self.is_leader = false;
         self.leader = None;
     }
+}
+
+/// Returns whether the value is new.
+fn set<T: PartialEq>(field: &mut T, value: T) -> bool {
+    std::mem::replace(field, value) != *field
 }

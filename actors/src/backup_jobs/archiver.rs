@@ -137,13 +137,13 @@ impl Archiver {
     async fn round(&self, directory: &Directory, tables: &mut Option<Arc<MetaState>>) -> Result<(), BackupError> {
         for handle in self.context.handles().values() {
             let sealed = handle.observed().manifest.load().position.index;
-            match handle.group.status().is_leader {
+            match handle.group.is_leader() {
                 true => self.archive(handle, directory, sealed).await?,
                 false => self.follow(handle, directory, sealed).await?,
             }
         }
         let meta = self.context.meta();
-        if !self.context.meta.get().is_some_and(|meta| meta.group.status().is_leader) {
+        if !self.context.meta.get().is_some_and(|meta| meta.group.is_leader()) {
             *tables = None;
         } else if tables.as_ref().is_none_or(|before| have_changed(before, &meta)) {
             let (directory, state) = (directory.clone(), MetaState::clone(&meta));
@@ -202,7 +202,7 @@ impl Archiver {
         let level = self.context.meta().level.max(handle.observed().level());
         let Some(wal) = self.context.wal() else { return Ok(()) };
         let (shard, replica, device) = (handle.shard, handle.replica, WalDevice(wal.clone()));
-        let of = (directory.clone(), replica, Some(handle.group.status().term));
+        let of = (directory.clone(), replica, Some(handle.group.term()));
         let mut places = self.places.lock().await;
         let known = places.get(&shard).filter(|place| place.of == of).map(|place| place.next);
         let next = match known {

@@ -141,7 +141,7 @@ async fn release(context: &NodeContext, hold: u64, shards: &[u32]) -> Result<Don
     // Another leader would have acknowledged writes meanwhile. None has led if this one still does, in the same term.
     let (_, not_led) = context.confirmed_views(shards).await;
     for (shard, term) in shards.iter().zip(terms) {
-        let has_led = term.is_some() && term == handles.get(shard).map(|handle| handle.group.status().term);
+        let has_led = term.is_some() && term == handles.get(shard).map(|handle| handle.group.term());
         if !has_led || not_led.iter().any(|(other, _)| other == shard) {
             return Err(BackupError::interrupted(format!("shard {shard} could not wait for the marks of the others")));
         }

@@ -89,9 +89,7 @@ impl Spreader {
     }
 
     async fn keep_horizon(&self) {
-        if !self.context.meta.get().is_some_and(|m| m.group.status().is_leader)
-            || self.context.meta().cluster.is_empty()
-        {
+        if !self.context.meta.get().is_some_and(|m| m.group.is_leader()) || self.context.meta().cluster.is_empty() {
             return;
         }
         let horizon_ns = self.context.meta().places.horizon_ns;

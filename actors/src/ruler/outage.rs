@@ -72,7 +72,7 @@ impl Ruler {
             let end_ms = self.clock().now_ms();
             // A node that leads nothing now may have been the only one that was away, as in a rolling restart. If the others
             // were away too, the leaders among them note the hole in the state of their groups.
-            let leads = self.context.handles().values().any(|handle| handle.group.status().is_leader);
+            let leads = self.context.handles().values().any(|handle| handle.group.is_leader());
             if leads && (open.is_start || end_ms - open.noticed_ms > self.hole_ms()) {
                 last = Some(Arc::new(Outage { end_ms: Some(end_ms), ..open }));
             }

@@ -100,9 +100,8 @@ pub struct ShardHandle {
 impl ShardHandle {
     /// Proposes a part; returns once it is committed and visible. Refuses instead of queueing without bound.
     pub async fn submit(&self, part: Bytes) -> Result<PartOutcome, SubmitError> {
-        let status = self.group.status();
-        if !status.is_leader {
-            return Err(SubmitError::NotLeader { leader_node: status.leader.map(|(_, node)| node.0) });
+        if !self.group.is_leader() {
+            return Err(SubmitError::NotLeader { leader_node: self.group.leader_node().map(|node| node.0) });
         }
         if self.disk.is_full() {
             return Err(SubmitError::DiskFull { reason: self.disk.refuse() });

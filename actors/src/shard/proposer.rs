@@ -167,7 +167,7 @@ impl Proposer {
     }
 
     fn check_term(&mut self) {
-        let term = self.group.with_status(|status| status.term);
+        let term = self.group.term();
         if term != self.term {
             self.term = term;
             self.new_table();

@@ -116,7 +116,7 @@ impl Limits {
         series: &[(u32, u64)],
         left_out: &mut BTreeSet<u32>,
     ) -> Result<Option<OverLimit>, SubmitError> {
-        let cell = self.rooms.of(handle.shard, handle.group.status().term);
+        let cell = self.rooms.of(handle.shard, handle.group.term());
         let bytes_max = handle.observed().series_bytes_max.load(Ordering::Relaxed);
         let list = async || {
             let waited = tokio::time::timeout(UNCHECKED_TIMEOUT, self.rooms.wait_for_unchecked(handle.shard)).await;
@@ -149,7 +149,7 @@ impl Limits {
         let handles = self.context.handles();
         let mut shards = locked(&self.rooms.shards);
         shards.retain(|shard, (term, _)| {
-            let leads = |handle: &&ShardHandle| handle.group.status().is_leader && handle.group.status().term == *term;
+            let leads = |handle: &&ShardHandle| handle.group.is_leader() && handle.group.term() == *term;
             handles.get(shard).filter(leads).and_then(scarce_bytes).is_some()
         });
         let rooms: Vec<_> = shards.values().map(|(_, room)| room.clone()).collect();

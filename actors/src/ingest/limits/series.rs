@@ -92,7 +92,7 @@ impl Limits {
         unchecked: Option<&Unchecked>,
     ) -> Result<(Bytes, Option<LeftOut>), SubmitError> {
         // Nearly all clusters stop here. A node that does not lead refuses everything.
-        if self.table.load().is_empty() && unchecked.is_some() || !handle.group.status().is_leader {
+        if self.table.load().is_empty() && unchecked.is_some() || !handle.group.is_leader() {
             return Ok((part, None));
         }
         // The shard refuses what cannot be read.
@@ -133,7 +133,7 @@ impl Limits {
         (of_tenant, of_metric): (u64, u64),
     ) -> Result<Option<(BTreeSet<u32>, OverLimit)>, SubmitError> {
         let key = (handle.shard, Arc::from(part.tenant), part.signal);
-        let tracker = self.trackers.tracker(&key, handle.group.status().term, of_metric > 0);
+        let tracker = self.trackers.tracker(&key, handle.group.term(), of_metric > 0);
         let count = async || {
             // An unconfirmed view may lack the newest series, which would then count as new until the term ends.
             let view = self.context.confirmed_views(&[handle.shard]).await.0.pop();
