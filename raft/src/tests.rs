@@ -4,4 +4,5 @@ mod cluster;
 mod confirm;
 mod hostile;
 mod membership;
+mod sleep;
 mod suite;

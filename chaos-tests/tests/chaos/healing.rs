@@ -7,4 +7,5 @@ mod demotion;
 mod disk;
 mod rules;
 mod settings;
+mod sleep;
 mod state;

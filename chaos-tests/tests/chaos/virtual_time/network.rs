@@ -48,6 +48,8 @@ pub(crate) struct Network {
 struct State {
     rng: StdRng,
     quality: Quality,
+    /// Packets of all connections so far.
+    packets: u64,
     /// Pairs of sender and receiver between which no packet passes.
     cuts: BTreeSet<(IpAddr, IpAddr)>,
     listeners: BTreeMap<SocketAddr, mpsc::Sender<io::Result<Wire>>>,
@@ -59,6 +61,7 @@ impl Network {
         let state = State {
             rng: StdRng::seed_from_u64(seed),
             quality: Quality::GOOD,
+            packets: 0,
             cuts: BTreeSet::new(),
             listeners: BTreeMap::new(),
             sockets: BTreeMap::new(),
@@ -73,6 +76,10 @@ impl Network {
 
     pub(crate) fn set_quality(&self, quality: Quality) {
         self.state().quality = quality;
+    }
+
+    pub(crate) fn packets(&self) -> u64 {
+        self.state().packets
     }
 
     /// Ends all faults.
@@ -131,6 +138,7 @@ impl Network {
 
     /// Waits until a packet of a connection has arrived.
     async fn cross(&self, from: IpAddr, to: IpAddr) {
+        self.state().packets += 1;
         loop {
             match self.draw_delay(from, to) {
                 Some(delay) => return sleep(delay).await,
