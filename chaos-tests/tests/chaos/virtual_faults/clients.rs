@@ -34,6 +34,8 @@ const KEY_SPAN: u64 = 1_000_000;
 const NS_PER_MS: i64 = 1_000_000;
 /// Time between two new writes. They do not wait for each other.
 const PACE: Duration = Duration::from_millis(100);
+/// A time without new writes, in which groups fall asleep and their leases run out.
+const REST: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Earlier writes that the read after a write asks for.
@@ -47,15 +49,16 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    /// Starts clients that run until the test ends.
-    pub(super) fn start(stage: Rc<Stage>, seed: u64) -> Rc<Self> {
+    /// Starts clients that run until the test ends. With `rests`, they are quiet for a quarter of the time.
+    pub(super) fn start(stage: Rc<Stage>, seed: u64, rests: bool) -> Rc<Self> {
         let rng = RefCell::new(StdRng::seed_from_u64(seed));
         let clients = Rc::new(Self { stage, rng, begun: Cell::new(0), acknowledged: Cell::new(0) });
         let running = clients.clone();
         spawn_local(async move {
             loop {
                 spawn_local(running.clone().write_and_read());
-                sleep(PACE).await;
+                let is_resting = rests && running.rng.borrow_mut().random_ratio(1, 90);
+                sleep(if is_resting { REST } else { PACE }).await;
             }
         });
         clients
