@@ -9,6 +9,7 @@ mod column;
 mod columns;
 mod config;
 mod count;
+mod demand;
 mod error;
 mod fields;
 mod filter;
@@ -36,6 +37,8 @@ mod stream;
 mod stream_table;
 mod tail;
 mod templates;
+#[cfg(test)]
+mod tests;
 mod view;
 mod words;
 mod write;

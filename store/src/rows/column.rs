@@ -287,10 +287,15 @@ pub(crate) fn encode_blobs(all: &Blobs, out: &mut Vec<u8>) -> Blobs {
         put_uvarint(out, width as u64);
         out.extend_from_slice(&all.bytes);
     } else {
-        out.push(encoding::BLOBS);
-        all.encode(out);
+        encode_plain(all, out);
     }
     distinct
+}
+
+/// Encodes the values as they are.
+pub(crate) fn encode_plain(all: &Blobs, out: &mut Vec<u8>) {
+    out.push(encoding::BLOBS);
+    all.encode(out);
 }
 
 /// Distinct blobs in order of their first use, and the position of each value in them.

@@ -3,15 +3,17 @@
 /// Configuration of one [`super::RowsHead`].
 #[derive(Clone, Debug)]
 pub struct HeadConfig {
-    /// Freeze the tail into a run at this many body bytes.
+    /// Freeze the tail into a run at this many body bytes. A small head begins with a quarter of them.
     pub tail_bytes_max: usize,
-    /// Freeze the tail into a run at this many applied parts.
+    /// Freeze the tail into a run at this many batches. Only many tenants fill it so, because small batches are joined.
     pub tail_batches_max: usize,
+    /// Join the batches of a tenant that hold less memory than this.
+    pub batch_bytes_min: usize,
     /// Close a granule at this many rows.
     pub granule_rows_max: usize,
     /// Close a granule at about this many raw bytes.
     pub granule_bytes_max: usize,
-    /// Runs of one size class that are merged into one of the next.
+    /// Small runs of one size class that are merged into one of the next.
     pub run_fanout: usize,
     /// zstd level of runs; they live in memory and are rewritten by the seal.
     pub run_level: i32,
@@ -26,7 +28,8 @@ impl Default for HeadConfig {
     fn default() -> Self {
         Self {
             tail_bytes_max: 4 << 20,
-            tail_batches_max: 64,
+            tail_batches_max: 192,
+            batch_bytes_min: 128 << 10,
             granule_rows_max: 8192,
             granule_bytes_max: 1 << 20,
             run_fanout: 8,

@@ -1,4 +1,4 @@
-//! The fields of JSON and logfmt lines as columns. A seal derives them from the lines, which stay as they are.
+//! The fields of JSON and logfmt lines as columns. A seal or a query derives them from the lines, which stay as they are.
 //!
 //! Columns have keys and values exactly as the lines spell them. Nothing here resolves an escape or names a label, so the
 //! parsers of a query language keep the last word.

@@ -1,4 +1,4 @@
-//! Work for the pool: sorts and compresses a full tail into a run, or merges runs of one size class.
+//! Work for the pool: sorts and compresses a full tail into a run, or merges runs that have become too many.
 use std::sync::Arc;
 
 use super::config::HeadConfig;
@@ -12,6 +12,10 @@ use crate::model::Signal;
 
 /// A job takes at most so many full tails. A longer one would keep the next job of its head waiting.
 const TAILS_MAX: usize = 4;
+/// Runs of full tails are merged only once there are so many, which few heads reach. A seal holds a granule of each run
+/// open, and a search compares the traces of each pair of runs.
+const LOG_RUNS_MAX: usize = 64;
+const SPAN_RUNS_MAX: usize = 32;
 
 /// Work on immutable pieces of one head. At most one is in flight a head.
 #[derive(Debug)]
@@ -45,21 +49,23 @@ impl FreezeJob {
 impl RowsHead {
     /// Work that is due, unless a job is in flight: a tail that is full, else runs to merge. Ask after each append and install.
     pub fn freeze_job(&mut self) -> Option<FreezeJob> {
-        if self.job_in_flight {
+        if self.job_in_flight.is_some() {
             return None;
         }
-        let is_full =
-            self.tail_raw_bytes >= self.config.tail_bytes_max || self.tail.len() >= self.config.tail_batches_max;
+        // The tail grows with the runs, so that a head with a small share of the memory is compressed, too.
+        let run_bytes: usize = self.runs.iter().map(|run| run.bytes as usize).sum();
+        let bytes_max = run_bytes.min(self.config.tail_bytes_max).max(self.full_bytes_min());
+        let is_full = self.tail_raw_bytes >= bytes_max || self.tail.len() >= self.config.tail_batches_max;
         let (runs, tail) =
             if is_full { (Vec::new(), self.tail_to_freeze()) } else { (self.runs_to_merge()?, Vec::new()) };
-        self.job_in_flight = true;
+        self.job_in_flight = Some(tail.len());
         let (version, streams) = (self.version, self.view().streams.clone());
         Some(FreezeJob { signal: self.signal, version, config: self.config.clone(), streams, runs, tail })
     }
 
     /// Takes the result of the job in flight. Views published before keep their pieces.
     pub fn install(&mut self, frozen: Frozen) {
-        self.job_in_flight = false;
+        self.job_in_flight = None;
         let Frozen { run, runs_len, tail_len } = frozen;
         let merged_from = self.runs.len() - runs_len;
         let merged: u64 = self.runs.drain(merged_from..).map(|r| r.bytes).sum();
@@ -73,7 +79,7 @@ impl RowsHead {
 
     /// Gives up the job in flight, because it failed or its pool is gone; the work becomes due again.
     pub fn abandon_job(&mut self) {
-        self.job_in_flight = false;
+        self.job_in_flight = None;
     }
 
     /// The oldest batches, at least one.
@@ -88,11 +94,21 @@ impl RowsHead {
         self.tail.iter().take_while(has_room).cloned().collect()
     }
 
-    /// The newest runs, once there are `run_fanout` of the newest one's size class: they cover contiguous log positions.
+    /// Raw bytes of the smallest tail that is full.
+    fn full_bytes_min(&self) -> usize {
+        (self.config.tail_bytes_max / 4).max(1)
+    }
+
+    /// The newest runs, once there are enough of the newest one's size class: they cover contiguous log positions.
     fn runs_to_merge(&self) -> Option<Vec<Arc<Run>>> {
-        let fanout = self.config.run_fanout.max(2);
-        let class = |run: &Run| run.bytes.max(1).ilog(fanout as u64);
-        let newest = class(self.runs.last()?);
+        let of_small = self.config.run_fanout.max(2);
+        let of_full = if self.signal == Signal::Traces { SPAN_RUNS_MAX } else { LOG_RUNS_MAX };
+        let class = |run: &Run| match run.raw_bytes / self.full_bytes_min() {
+            0 => (false, run.raw_bytes.max(1).ilog(of_small)),
+            tails => (true, tails.ilog(of_full)),
+        };
+        let newest @ (is_full, _) = class(self.runs.last()?);
+        let fanout = if is_full { of_full } else { of_small };
         let alike = self.runs.iter().rev().take_while(|r| class(r) <= newest).count();
         (alike >= fanout).then(|| self.runs[self.runs.len() - alike..].to_vec())
     }
@@ -106,7 +122,7 @@ mod tests {
 
     #[test]
     fn a_long_tail_is_frozen_in_bounded_jobs() {
-        let config = HeadConfig { tail_bytes_max: 10_000, run_fanout: 100, ..HeadConfig::default() };
+        let config = HeadConfig { tail_bytes_max: 10_000, batch_bytes_min: 0, ..HeadConfig::default() };
         let (mut head, tenant) = (RowsHead::new(Signal::Logs, config), Arc::from("t"));
         let labels = Labels::from_pairs([("a", "b")]).unwrap();
         let stream = head.resolve(&tenant, 1, labels.as_bytes()).unwrap();

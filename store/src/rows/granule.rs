@@ -1,5 +1,6 @@
 //! A granule: up to some thousand sorted rows, one compressed column an attribute, with statistics to skip it by.
 mod build;
+mod copy;
 mod meta;
 mod open;
 mod prune;
@@ -13,6 +14,7 @@ pub(crate) use meta::{
 };
 pub(crate) use open::{OpenGranule, RowHeads, decode_pieces, init};
 
+use super::demand::Demand;
 use super::error::{Result, decoding};
 use super::piece::ClosedPiece;
 use super::reading::{Form, Reading};
@@ -40,6 +42,8 @@ pub(crate) struct Granule {
     pub(crate) events: Option<ClosedPiece>,
     /// Log lines of version 2 have this in the place of a token filter.
     pub(crate) words: Option<WordFilter>,
+    /// Only the granules of runs have this. Queries build the indexes of their lines.
+    pub(crate) demand: Option<Demand>,
 }
 
 impl Granule {
@@ -52,7 +56,18 @@ impl Granule {
         let events = meta.derived.as_ref().and_then(|derived| derived.events.clone()).map(|(offset, events)| {
             ClosedPiece::Granule(Arc::new(Self::with_id(id + 1, *events, file.clone(), base.saturating_add(offset))))
         });
-        Self { end_ns: meta.end_ns(), meta, file, base, id, origin: id, made_at: u64::MAX, events, words: None }
+        Self {
+            end_ns: meta.end_ns(),
+            meta,
+            file,
+            base,
+            id,
+            origin: id,
+            made_at: u64::MAX,
+            events,
+            words: None,
+            demand: None,
+        }
     }
 
     /// Estimate of the memory of its directory entry.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 
 use super::config::HeadConfig;
+use super::demand::Demand;
 use super::format::Version;
 use super::piece::Source;
 use super::run::{Run, sources_of};
@@ -18,6 +19,10 @@ use crate::model::Signal;
 
 /// Streams that are scanned before they become an indexed segment.
 const OPEN_STREAMS_MAX: usize = 512;
+/// Small batches of one size class that are joined into one.
+const JOIN_FANOUT: usize = 4;
+/// A join looks at this many of the newest batches, so that a backlog does not slow appends down.
+const JOIN_REACH: usize = 256;
 
 /// Immutable state of a head at one moment.
 #[derive(Debug)]
@@ -29,7 +34,7 @@ pub struct HeadView {
     pub(crate) streams: Arc<StreamTable>,
     /// Oldest first.
     pub(crate) runs: Vec<Arc<Run>>,
-    /// Applied parts that are not in a run yet, in log order.
+    /// Applied parts that are not in a run yet. Those of a tenant are in log order.
     pub(crate) tail: Vec<Arc<TailBatch>>,
     /// Estimate of the memory held.
     pub bytes: u64,
@@ -93,7 +98,8 @@ pub struct RowsHead {
     pub(super) runs: Vec<Arc<Run>>,
     pub(super) tail: Vec<Arc<TailBatch>>,
     pub(super) tail_raw_bytes: usize,
-    pub(super) job_in_flight: bool,
+    /// Number of the oldest batches that the job in flight freezes, if there is a job.
+    pub(super) job_in_flight: Option<usize>,
     /// Order of pieces is log order; nothing else needs positions.
     last_position: u64,
     pub(super) view: Option<Arc<HeadView>>,
@@ -115,7 +121,7 @@ impl RowsHead {
             runs: Vec::new(),
             tail: Vec::new(),
             tail_raw_bytes: 0,
-            job_in_flight: false,
+            job_in_flight: None,
             last_position: 0,
             view: None,
             stats: HeadStats::default(),
@@ -187,10 +193,30 @@ impl RowsHead {
             self.stats.min_time = Some(self.stats.min_time.map_or(batch.min_ns, |t| t.min(batch.min_ns)));
             self.stats.max_time = Some(self.stats.max_time.map_or(batch.max_ns, |t| t.max(batch.max_ns)));
             self.tail_raw_bytes += batch.raw_bytes();
+            // The new batch waits for the next join, because `announce` needs it alone.
+            while self.join_batches(&tenant) {}
             self.tail.push(Arc::new(batch));
             self.view = None;
         }
         Ok(PartOutcome { accepted, ..PartOutcome::default() })
+    }
+
+    /// Joins the tenant's newest batches if enough of them are small and alike. Each view and query pays for a batch.
+    fn join_batches(&mut self, tenant: &Arc<str>) -> bool {
+        let batch_bytes_min = self.config.batch_bytes_min;
+        let from = self.job_in_flight.unwrap_or(0).max(self.tail.len().saturating_sub(JOIN_REACH));
+        let is_own = |batch: &TailBatch| Arc::ptr_eq(&batch.tenant, tenant);
+        let bytes = |at: &usize| self.tail[*at].memory_bytes();
+        let class = |at: &usize| bytes(at).ilog(JOIN_FANOUT);
+        let mut own = (from..self.tail.len()).rev().filter(|at| is_own(&self.tail[*at])).peekable();
+        let Some(newest) = own.peek().map(class) else { return false };
+        let alike = own.take_while(|at| bytes(at) < batch_bytes_min && class(at) <= newest);
+        let Some(first) = alike.skip(JOIN_FANOUT - 1).last() else { return false };
+        let batches: Vec<_> = self.tail.extract_if(first.., |batch| is_own(batch)).collect();
+        let mut joined = TailBatch::join(tenant, &batches);
+        joined.demand = (joined.memory_bytes() >= batch_bytes_min).then(Demand::default);
+        self.tail.push(Arc::new(joined));
+        true
     }
 
     /// Adds the batch that was appended last to the arrivals.

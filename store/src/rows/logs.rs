@@ -6,6 +6,7 @@ mod arrivals;
 mod chunk;
 mod chunks;
 mod fields;
+mod fresh;
 mod repeats;
 mod sorted;
 

@@ -2,9 +2,11 @@
 //!
 //! A piece is opened when the merge reaches the least key it may hold, so a scan that stops early opens little.
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap};
+use std::collections::BinaryHeap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+
+use hashbrown::HashMap;
 
 use super::error::Result;
 use super::filter::value_hash;

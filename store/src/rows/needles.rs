@@ -1,8 +1,7 @@
 //! The literals that a scan looks for, as keys of the filters of both versions.
 use super::error::Result;
 use super::filter::{may_contain, needle_keys};
-use super::reading::Reading;
-use super::words::{ESCAPE_KEY, WordFilter, is_never_escaped, literal_keys};
+use super::words::{ESCAPE_KEY, is_never_escaped, literal_keys};
 
 /// The keys of each literal of a set.
 type Set = Vec<Vec<u64>>;
@@ -39,9 +38,14 @@ impl Needles {
         self.tokens.iter().all(|set| set.iter().any(|keys| keys.iter().all(|key| may_contain(filter, *key))))
     }
 
-    /// Reads only the pages that the answer needs.
-    pub(crate) fn may_be_in_words(&self, filter: &WordFilter, reading: &Reading) -> Result<bool> {
-        let may_have = |keys: &Vec<u64>| all(keys, |key| filter.may_contain(*key, reading));
+    /// Whether a word filter may rule out a granule.
+    pub(crate) fn has_words(&self) -> bool {
+        !self.words.is_empty()
+    }
+
+    /// Asks a word filter only for the keys that the answer needs.
+    pub(crate) fn may_be_in_words(&self, has_key: &dyn Fn(u64) -> Result<bool>) -> Result<bool> {
+        let may_have = |keys: &Vec<u64>| all(keys, |key| has_key(*key));
         all(&self.words, |set| Ok(!all(set, |keys| Ok(!may_have(keys)?))?))
     }
 }

@@ -4,6 +4,7 @@ use std::sync::atomic::AtomicU64;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::demand::Index;
 use super::error::Result;
 use crate::block_cache::BlockCache;
 use crate::memory::Account;
@@ -20,6 +21,8 @@ pub(crate) struct Reading {
     pub(crate) cache: Option<Arc<BlockCache>>,
     pub(crate) read: AtomicU64,
     pub(crate) decompressed: AtomicU64,
+    /// Bytes of the fresh lines for which the scan has built an index.
+    pub(crate) indexed: AtomicU64,
 }
 
 /// A decoded form of a piece, or of the source that begins with the piece.
@@ -57,6 +60,8 @@ pub(crate) enum Form<'a> {
     LabelPages,
     LabelPage(u32),
     TracePages,
+    /// An index of log lines that are not sealed.
+    Fresh(Index),
 }
 
 impl Form<'_> {
@@ -87,6 +92,7 @@ impl Form<'_> {
             Self::LabelPages => (22, 0),
             Self::LabelPage(page) => (23, u64::from(page)),
             Self::TracePages => (24, 0),
+            Self::Fresh(index) => (25, index as u64),
         };
         detail << 5 | tag
     }

@@ -59,8 +59,8 @@ impl Region {
         Ok(Self { at, len, raw_len: raw_len as u32, codec, crc: r.u32("region checksum")? })
     }
 
-    /// Reads, checks and decompresses the region.
-    pub(crate) fn read(&self, file: &dyn ReadAt, base: u64, name: &'static str) -> Result<Vec<u8>> {
+    /// Reads and checks the stored bytes.
+    pub(crate) fn read_stored(&self, file: &dyn ReadAt, base: u64, name: &'static str) -> Result<Vec<u8>> {
         let at = base.saturating_add(self.at);
         let stored = file.read_range(at, self.len as usize).map_err(|source| {
             file.report(at, name, DamageKind::of_read(&source), &source);
@@ -72,6 +72,13 @@ impl Region {
             file.report(at, name, DamageKind::Checksum, &reason);
             return Err(Error::Checksum { region: name, at });
         }
+        Ok(stored)
+    }
+
+    /// Reads, checks and decompresses the region.
+    pub(crate) fn read(&self, file: &dyn ReadAt, base: u64, name: &'static str) -> Result<Vec<u8>> {
+        let at = base.saturating_add(self.at);
+        let stored = self.read_stored(file, base, name)?;
         let raw = match self.codec {
             Codec::Raw => stored,
             Codec::Zstd => DECOMPRESSOR

@@ -162,7 +162,8 @@ impl RowBatch {
 
     /// Appends a row of `piece`.
     pub(super) fn push(&mut self, piece: &Arc<Piece>, row: u32) {
-        let at = match self.pieces.iter().rposition(|p| Arc::ptr_eq(p, piece)) {
+        let last = self.rows.last().map(|last| last.0 as usize).filter(|at| Arc::ptr_eq(&self.pieces[*at], piece));
+        let at = match last.or_else(|| self.pieces.iter().rposition(|p| Arc::ptr_eq(p, piece))) {
             Some(at) => at,
             None => {
                 self.pieces.push(piece.clone());

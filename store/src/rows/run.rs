@@ -1,17 +1,17 @@
-//! A run: sorted, compressed granules of one head, in memory.
+//! A run: sorted, compressed granules of one head, in memory. Log lines stay whole, and have no filter.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::config::HeadConfig;
+use super::demand::Demand;
 use super::error::Result;
 use super::format::Version;
-use super::granule::{Granule, GranuleMeta};
+use super::granule::Granule;
 use super::piece::{ClosedPiece, Piece, Source};
 use super::stream_table::StreamTable;
 use super::tail::TailBatch;
-use super::words::PageWriter;
 use super::write::{GranuleLimits, scan_everything, write_granules};
 use crate::block_cache::BlockCache;
 use crate::model::Signal;
@@ -20,8 +20,10 @@ use crate::model::Signal;
 #[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) granules: Vec<(Arc<str>, Arc<Granule>)>,
-    /// Compressed bytes held.
+    /// Memory of the compressed bytes and of their directory entries.
     pub(crate) bytes: u64,
+    /// Body bytes of the parts that it was made of.
+    pub(crate) raw_bytes: usize,
     /// Repeated rows that were left out on the way here, of the tenants that had any.
     pub(crate) dropped: BTreeMap<Arc<str>, u64>,
 }
@@ -43,20 +45,22 @@ pub(crate) fn build_run(
 ) -> Result<Run> {
     let in_runs = runs.iter().flat_map(|r| r.granules.iter().map(|(t, _)| t));
     let tenants: BTreeSet<&Arc<str>> = in_runs.chain(tail.iter().map(|b| &b.tenant)).collect();
-    let mut run = Run { granules: Vec::new(), bytes: 0, dropped: BTreeMap::new() };
+    let raw_bytes = runs.iter().map(|run| run.raw_bytes).chain(tail.iter().map(|batch| batch.raw_bytes())).sum();
+    let mut run = Run { granules: Vec::new(), bytes: 0, raw_bytes, dropped: BTreeMap::new() };
     for (tenant, count) in runs.iter().flat_map(|r| &r.dropped) {
         *run.dropped.entry(tenant.clone()).or_default() += count;
     }
     let origin = BlockCache::register();
     for tenant in tenants {
         let sources = sources_of(signal, tenant, streams, runs, tail);
-        let limits = GranuleLimits::of_run(config, version);
+        let limits = GranuleLimits::of_run(signal, config, version);
         let scan = scan_everything(signal, version, tenant, i64::MIN, sources)?;
         let renumber = |piece: &Piece, row| piece.stream_ref(row);
         let dropped = write_granules(signal, scan, limits, &renumber, &mut |_| Ok(true), &mut |meta, bytes| {
-            let (granule, len) = in_memory(meta, bytes);
-            run.bytes += len;
-            run.granules.push((tenant.clone(), Arc::new(Granule { origin, ..granule })));
+            run.bytes += (bytes.len() + meta.memory_bytes()) as u64;
+            let granule = Granule::new(meta, Arc::new(Bytes::from(bytes.into_boxed_slice())), 0);
+            let demand = Some(Demand::default());
+            run.granules.push((tenant.clone(), Arc::new(Granule { origin, demand, ..granule })));
             Ok(())
         })?;
         if dropped > 0 {
@@ -64,20 +68,6 @@ pub(crate) fn build_run(
         }
     }
     Ok(run)
-}
-
-/// A granule with the pages of its word filter, if it has one, and its bytes.
-fn in_memory(mut meta: GranuleMeta, mut bytes: Vec<u8>) -> (Granule, u64) {
-    let mut words = PageWriter::default();
-    if let Some(regions) = &mut meta.of_lines {
-        words.add(std::mem::take(&mut regions.word_slices), &mut bytes, 0);
-        let pages = words.end_group(bytes.len() as u64);
-        bytes.extend(pages);
-    }
-    bytes.shrink_to_fit();
-    let (len, file) = (bytes.len() as u64, Arc::new(Bytes::from(bytes)));
-    let words = words.groups.pop().and_then(|group| group.filters(BlockCache::register(), file.clone(), 0).next());
-    (Granule { words, ..Granule::new(meta, file, 0) }, len)
 }
 
 /// The tenant's pieces of some runs and the tail after them. Log rows are one source, because their streams

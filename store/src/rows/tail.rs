@@ -1,8 +1,9 @@
-//! A tail batch: one applied part as it came, with light columns over its bytes.
+//! A tail batch: applied parts as they came, with light columns over their bytes.
 use std::sync::Arc;
 
-use bytes::Bytes;
+use hashbrown::HashMap;
 
+use super::demand::Demand;
 use super::granule::RowHeads;
 use super::row::{AttrRef, ValueRef};
 use super::scan::AttrCondition;
@@ -12,23 +13,27 @@ use crate::codec::{Error, Reader};
 use crate::model::{Scope, Signal, Value, ValueType, intrinsic};
 use crate::part::{RowRef, RowsBody, ShapeColumn};
 
-/// Where one row lies in its part's body.
+/// Memory of a part besides its body.
+const PART_BYTES: usize = 48;
+
+/// The place of one row in its part's body. The values follow the line.
 #[derive(Clone, Copy, Debug)]
 struct TailRow {
     time_ns: i64,
     stream: u32,
     shape: u32,
+    part: u32,
     body_at: u32,
     body_len: u32,
-    values_at: u32,
     values_len: u32,
 }
 
-/// The rows of one part of one tenant, unsorted. Values were checked when it was built.
+/// The rows of some parts of one tenant, unsorted. Values were checked when it was built.
 #[derive(Debug)]
 pub(crate) struct TailBatch {
     pub(crate) tenant: Arc<str>,
-    bytes: Bytes,
+    parts: Vec<Arc<[u8]>>,
+    raw_bytes: usize,
     shapes: Vec<Vec<ShapeColumn>>,
     rows: Vec<TailRow>,
     /// One a row for traces, else empty.
@@ -39,6 +44,8 @@ pub(crate) struct TailBatch {
     pub(crate) end_ns: i64,
     /// Names the batch in the cache.
     pub(crate) id: u64,
+    /// Only a batch that will not be joined again is worth an index.
+    pub(crate) demand: Option<Demand>,
 }
 
 impl TailBatch {
@@ -53,8 +60,7 @@ impl TailBatch {
         let too_long = |_| Error::Invalid { what: "part body length", at: 0 };
         u32::try_from(body.len()).map_err(too_long)?;
         let defs = u32::try_from(refs.len()).map_err(too_long)?;
-        let bytes = Bytes::copy_from_slice(body);
-        let mut walk = RowsBody::new(&bytes, defs)?;
+        let mut walk = RowsBody::new(body, defs)?;
         let head_len =
             |shape: &Vec<ShapeColumn>| shape.iter().rposition(|c| c.scope == Scope::Intrinsic).map_or(0, |at| at + 1);
         let heads: Vec<usize> = walk.shapes.iter().map(head_len).collect();
@@ -75,27 +81,65 @@ impl TailBatch {
                 time_ns,
                 stream: refs[row.stream as usize].0,
                 shape: row.shape,
-                body_at: offset_in(body_of(&bytes), row.body),
+                part: 0,
+                body_at: offset_in(body, row.body),
                 body_len: row.body.len() as u32,
-                values_at: offset_in(body_of(&bytes), row.values),
                 values_len: row.values.len() as u32,
             });
         }
         walk.finish()?;
         rows.shrink_to_fit();
-        let shapes = std::mem::take(&mut walk.shapes);
-        drop(walk);
         Ok(Self {
             tenant: tenant.clone(),
-            bytes,
-            shapes,
+            parts: vec![body.into()],
+            raw_bytes: body.len(),
+            shapes: walk.shapes,
             rows,
             trace_ids,
             min_ns,
             max_ns,
             end_ns,
             id: BlockCache::register(),
+            demand: None,
         })
+    }
+
+    /// One batch with the rows of several, in their order. It shares their bytes, and counts as much memory as they do.
+    pub(crate) fn join(tenant: &Arc<str>, batches: &[Arc<Self>]) -> Self {
+        let mut all = Self {
+            tenant: tenant.clone(),
+            parts: Vec::with_capacity(batches.iter().map(|batch| batch.parts.len()).sum()),
+            raw_bytes: 0,
+            shapes: Vec::new(),
+            rows: Vec::with_capacity(batches.iter().map(|batch| batch.len()).sum()),
+            trace_ids: Vec::with_capacity(batches.iter().map(|batch| batch.trace_ids.len()).sum()),
+            min_ns: i64::MAX,
+            max_ns: i64::MIN,
+            end_ns: i64::MIN,
+            id: BlockCache::register(),
+            demand: None,
+        };
+        let mut known = HashMap::new();
+        let mut numbers = Vec::new();
+        for batch in batches {
+            numbers.clear();
+            for shape in &batch.shapes {
+                numbers.push(*known.entry(shape).or_insert_with(|| {
+                    all.shapes.push(shape.clone());
+                    all.shapes.len() as u32 - 1
+                }));
+            }
+            let first = all.parts.len() as u32;
+            let moved = |row: &TailRow| TailRow { part: first + row.part, shape: numbers[row.shape as usize], ..*row };
+            all.rows.extend(batch.rows.iter().map(moved));
+            all.parts.extend_from_slice(&batch.parts);
+            all.trace_ids.extend_from_slice(&batch.trace_ids);
+            all.raw_bytes += batch.raw_bytes;
+            all.min_ns = all.min_ns.min(batch.min_ns);
+            all.max_ns = all.max_ns.max(batch.max_ns);
+            all.end_ns = all.end_ns.max(batch.end_ns);
+        }
+        all
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -104,12 +148,15 @@ impl TailBatch {
 
     /// Bytes held.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.bytes.len() + self.rows.len() * size_of::<TailRow>() + self.trace_ids.len() * 16
+        self.raw_bytes
+            + self.parts.len() * PART_BYTES
+            + self.rows.len() * size_of::<TailRow>()
+            + self.trace_ids.len() * 16
     }
 
-    /// Bytes of the part's body.
+    /// Bytes of the parts' bodies.
     pub(crate) fn raw_bytes(&self) -> usize {
-        self.bytes.len()
+        self.raw_bytes
     }
 
     pub(crate) fn stream_ref(&self, row: u32) -> u32 {
@@ -126,7 +173,7 @@ impl TailBatch {
 
     pub(crate) fn body(&self, row: u32) -> &[u8] {
         let row = &self.rows[row as usize];
-        &self.bytes[row.body_at as usize..][..row.body_len as usize]
+        &self.parts[row.part as usize][row.body_at as usize..][..row.body_len as usize]
     }
 
     pub(crate) fn shape(&self, row: u32) -> &[ShapeColumn] {
@@ -145,7 +192,7 @@ impl TailBatch {
     /// Encoded values in the order of the shape.
     pub(crate) fn values(&self, row: u32) -> &[u8] {
         let row = &self.rows[row as usize];
-        &self.bytes[row.values_at as usize..][..row.values_len as usize]
+        &self.parts[row.part as usize][(row.body_at + row.body_len) as usize..][..row.values_len as usize]
     }
 
     /// The trace id of each span.
@@ -211,19 +258,16 @@ impl TailBatch {
 
     /// Calls `each` in order until it returns false.
     pub(crate) fn walk_attrs<'a>(&'a self, row: u32, each: &mut dyn FnMut(AttrRef<'a>) -> bool) -> Result<(), Error> {
-        let mut r = Reader::new(self.values(row));
+        let values = self.values(row);
+        let mut r = Reader::new(values);
         for column in self.shape(row) {
-            let value = read_value(&mut r, self.values(row), column.value_type)?;
+            let value = read_value(&mut r, values, column.value_type)?;
             if !each(AttrRef { scope: column.scope, key: &column.key, value }) {
                 break;
             }
         }
         Ok(())
     }
-}
-
-fn body_of(bytes: &Bytes) -> &[u8] {
-    bytes
 }
 
 /// Offset of `inner`, a subslice of `outer`.

@@ -8,4 +8,4 @@ mod slices;
 
 pub(crate) use keys::{ESCAPE_KEY, is_never_escaped, literal_keys};
 pub(crate) use pages::{PageGroup, PageWriter, WordFilter};
-pub(crate) use slices::WordKeys;
+pub(crate) use slices::{WordKeys, may_be_in_slices};

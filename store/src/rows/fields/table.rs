@@ -1,4 +1,6 @@
 //! The table of a granule's fields: their keys, and the keys that each line has.
+use bytes::Bytes;
+
 use super::split::{NESTING, Syntax};
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::rows::granule::{decode_optional, encode_optional};
@@ -14,6 +16,8 @@ pub struct Fields {
     pub shapes: Vec<FieldShape>,
     /// For each line, the number of its shape from 1 on. Odd lines have 0, and the table says nothing about them.
     pub lines: Vec<u8>,
+    /// The regions of the columns, if no block has them.
+    pub(in crate::rows) regions: Bytes,
 }
 
 /// A key that some lines have.
@@ -53,7 +57,7 @@ impl Fields {
 
     /// Bytes in memory besides those of the encoded table.
     pub(in crate::rows) fn overhead_bytes(&self) -> usize {
-        size_of_val(&self.keys[..]) + size_of_val(&self.shapes[..])
+        size_of_val(&self.keys[..]) + size_of_val(&self.shapes[..]) + self.regions.len()
     }
 
     /// `count {key column} count {syntax keys} lines`.

@@ -6,7 +6,7 @@ use hashbrown::{HashMap, HashTable};
 use super::meta::{ColumnMeta, ColumnStats, GranuleMeta, LineRegions, StreamSpan};
 use crate::codec::{put_ivarint, put_uvarint};
 use crate::model::{Scope, Signal, ValueType, intrinsic};
-use crate::rows::column::{Blobs, Column, encode_blobs};
+use crate::rows::column::{Blobs, Column, encode_blobs, encode_plain};
 use crate::rows::error::Result;
 use crate::rows::fields::put_fields;
 use crate::rows::filter::{KeySet, add_line, build_filter, value_hash};
@@ -51,8 +51,8 @@ pub(crate) struct GranuleBuilder {
     raw_bytes: usize,
     version: Version,
     level: i32,
-    /// Whether the fields of log lines get columns.
-    has_fields: bool,
+    /// Whether log lines stay whole, without templates, fields and filter.
+    is_plain: bool,
     words: WordKeys,
 }
 
@@ -82,7 +82,7 @@ impl GranuleBuilder {
             raw_bytes: 0,
             version: Version::First,
             level,
-            has_fields: false,
+            is_plain: false,
             words: WordKeys::default(),
         }
     }
@@ -92,9 +92,9 @@ impl GranuleBuilder {
         Self { version, ..self }
     }
 
-    /// The same with or without columns for the fields of log lines. Only version 2 can have them.
-    pub(crate) fn with_fields(self, has_fields: bool) -> Self {
-        Self { has_fields, ..self }
+    /// The same with or without plain log lines, which only runs may have.
+    pub(crate) fn with_plain_lines(self, is_plain: bool) -> Self {
+        Self { is_plain, ..self }
     }
 
     pub(crate) fn column_count(&self) -> usize {
@@ -198,7 +198,11 @@ impl GranuleBuilder {
             put_runs(&self.stream_ids, &mut raw);
             self.writer.put(&raw)
         });
-        let (body, tokens, of_lines) = if self.signal == Signal::Logs && self.version >= Version::Second {
+        let (body, tokens, of_lines) = if self.is_plain {
+            let mut raw = Vec::new();
+            encode_plain(&self.body, &mut raw);
+            (self.writer.put(&raw), None, None)
+        } else if self.signal == Signal::Logs && self.version >= Version::Second {
             let (body, regions) = self.put_lines();
             (body, None, Some(regions))
         } else {
@@ -255,7 +259,7 @@ impl GranuleBuilder {
     /// Writes log lines in version 2, as templates and variables if that pays.
     fn put_lines(&mut self) -> (Region, LineRegions) {
         let start = self.writer.out.len();
-        let fields = self.has_fields.then(|| put_fields(&self.body, &mut self.writer.out)).flatten();
+        let fields = put_fields(&self.body, &mut self.writer.out);
         let field_bytes = (self.writer.out.len() - start) as u32;
         let (templates, body) = match SplitLines::new(&self.body) {
             Some(split) => {

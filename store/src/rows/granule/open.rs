@@ -87,6 +87,16 @@ impl OpenGranule {
         self.granule.meta.rows as usize
     }
 
+    /// Bytes of all lines and values, about as the builder has counted them. Reads all columns.
+    pub(crate) fn raw_bytes(&self) -> Result<usize> {
+        let mut bytes: usize = self.granule.meta.spans.iter().map(|span| span.body_bytes as usize).sum();
+        for at in 0..self.columns.len() {
+            let column = self.column(at)?;
+            bytes += (0..column.len()).map(|i| column.blob(i).map_or(size_of::<u64>(), <[u8]>::len)).sum::<usize>();
+        }
+        Ok(bytes)
+    }
+
     pub(crate) fn time_ns(&self, row: u32) -> i64 {
         self.heads.times[row as usize]
     }

@@ -21,12 +21,13 @@ impl Granule {
     /// Whether some body may have the needles.
     pub(crate) fn may_have_needles(&self, needles: &Needles, reading: &Reading) -> Result<bool> {
         if let Some(words) = &self.words {
-            return needles.may_be_in_words(words, reading);
+            return needles.may_be_in_words(&|key| words.may_contain(key, reading));
         }
         match &self.meta.tokens {
             _ if !needles.has_tokens() => Ok(true),
             Some(region) => Ok(needles.may_be_in_tokens(&self.filter(region, "token filter", reading)?)),
-            None => Ok(false),
+            // A run has no filter. In a block, only empty lines have none.
+            None => Ok(self.demand.is_some()),
         }
     }
 

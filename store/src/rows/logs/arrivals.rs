@@ -11,15 +11,22 @@ use crate::rows::tail::TailBatch;
 
 /// Memory of the batches of one shard. The batches of the newest log entry stay, whatever their size.
 const BYTES_MAX: usize = 2 << 20;
-/// Batches of one shard. Each view copies their list.
+/// Batches of one shard.
 const BATCHES_MAX: usize = 1024;
+/// Views share the list of batches in groups of this length. A new batch copies only the first and the last group.
+const GROUP_LEN: usize = 32;
+
+/// A batch behind its log position.
+type Arrival = (u64, Arc<TailBatch>);
 
 /// Applied batches with their log positions.
 #[derive(Clone, Debug, Default)]
 pub struct Arrivals {
     /// Every batch behind this position is here.
     complete_after: u64,
-    batches: VecDeque<(u64, Arc<TailBatch>)>,
+    /// No group is empty.
+    groups: VecDeque<Arc<Vec<Arrival>>>,
+    len: usize,
     bytes: usize,
     /// Number of the first batches that belong to a frozen head, and its streams. The others belong to the open head.
     frozen: Option<(usize, Arc<StreamTable>)>,
@@ -38,20 +45,28 @@ impl Arrivals {
 
     pub(crate) fn push(&mut self, position: u64, batch: Arc<TailBatch>) {
         self.bytes += batch.memory_bytes();
-        self.batches.push_back((position, batch));
-        while (self.bytes > BYTES_MAX || self.batches.len() > BATCHES_MAX) && self.batches[0].0 < position {
+        self.len += 1;
+        match self.groups.back_mut().filter(|last| last.len() < GROUP_LEN) {
+            Some(last) => Arc::make_mut(last).push((position, batch)),
+            None => self.groups.push_back(Arc::new(vec![(position, batch)])),
+        }
+        while (self.bytes > BYTES_MAX || self.len > BATCHES_MAX) && self.groups[0][0].0 < position {
             self.forget_oldest();
         }
     }
 
     /// Notes that the open head was frozen. The batches of an earlier head go, so that only one table of streams stays.
     pub(crate) fn freeze(&mut self, head: &HeadView) {
-        if self.batches.len() > self.frozen_count() {
+        if self.len > self.frozen_count() {
             while self.frozen.is_some() {
                 self.forget_oldest();
             }
-            self.frozen = Some((self.batches.len(), head.streams.clone()));
+            self.frozen = Some((self.len, head.streams.clone()));
         }
+    }
+
+    fn batches(&self) -> impl DoubleEndedIterator<Item = &Arrival> {
+        self.groups.iter().flat_map(|group| group.iter())
     }
 
     fn frozen_count(&self) -> usize {
@@ -59,7 +74,12 @@ impl Arrivals {
     }
 
     fn forget_oldest(&mut self) {
-        if let Some((position, batch)) = self.batches.pop_front() {
+        if let Some(first) = self.groups.front_mut() {
+            let (position, batch) = Arc::make_mut(first).remove(0);
+            if first.is_empty() {
+                self.groups.pop_front();
+            }
+            self.len -= 1;
             self.complete_after = position;
             self.bytes -= batch.memory_bytes();
         }
@@ -68,16 +88,16 @@ impl Arrivals {
 
     /// Whether a batch of the tenant came behind a log position.
     pub fn has_news(&self, tenant: &str, position: u64) -> bool {
-        self.batches.iter().rev().take_while(|(at, _)| *at > position).any(|(_, batch)| *batch.tenant == *tenant)
+        self.batches().rev().take_while(|(at, _)| *at > position).any(|(_, batch)| *batch.tenant == *tenant)
     }
 
     /// The tenant's batches, and the log position of each.
     pub(in crate::rows) fn sources(&self, tenant: &str, open: Option<&HeadView>) -> (Vec<Source>, Vec<u64>) {
         let frozen = self.frozen.as_ref().map(|(count, streams)| (0..*count, streams));
-        let open = open.map(|head| (self.frozen_count()..self.batches.len(), &head.streams));
+        let open = open.map(|head| (self.frozen_count()..self.len, &head.streams));
         let (mut sources, mut positions) = (Vec::new(), Vec::new());
         for (range, streams) in frozen.into_iter().chain(open) {
-            let own = || self.batches.range(range.clone()).filter(|(_, batch)| *batch.tenant == *tenant);
+            let own = || self.batches().take(range.end).skip(range.start).filter(|(_, batch)| *batch.tenant == *tenant);
             positions.extend(own().map(|(position, _)| *position));
             sources.push(Source::new(streams.clone(), own().map(|(_, b)| ClosedPiece::Tail(b.clone())).collect()));
         }
@@ -101,6 +121,17 @@ mod tests {
         let stream = head.resolve(&tenant, 1, labels.as_bytes()).unwrap();
         head.append(&tenant, position, &[stream], PartRef::decode(&part).unwrap().body, 0).unwrap();
         head.announce(arrivals);
+    }
+
+    #[test]
+    fn small_batches_arrive_one_by_one_and_change_no_earlier_view() {
+        let (mut head, mut arrivals) = (RowsHead::new(Signal::Logs, HeadConfig::default()), Arrivals::default());
+        (1..=50).for_each(|position| push(&mut head, &mut arrivals, position, 10));
+        let earlier = arrivals.clone();
+        (51..=1100).for_each(|position| push(&mut head, &mut arrivals, position, 10));
+        assert!(earlier.sources("t", Some(&head.view())).1.into_iter().eq(1..=50));
+        assert!(arrivals.sources("t", Some(&head.view())).1.into_iter().eq(77..=1100));
+        assert!(arrivals.batches().all(|(position, batch)| batch.len() == 1 && batch.min_ns == *position as i64));
     }
 
     #[test]

@@ -6,12 +6,14 @@ use crate::model::{Scope, ValueType};
 use crate::rows::column::Column;
 use crate::rows::columns::{Chunk, Mask};
 use crate::rows::error::Result;
+use crate::rows::granule::Granule;
 use crate::rows::needles::Needles;
 use crate::rows::piece::{ClosedPiece, Rows};
 use crate::rows::row::Row;
 use crate::rows::scan::{AttrCondition, AttrTest, overlaps};
 use crate::rows::stream::StreamInfo;
 use crate::rows::templates::Templates;
+use crate::rows::words::may_be_in_slices;
 
 /// Lines by stream and time. Masks have a bit for each position. Times, lines and metadata are read at their first use.
 #[derive(Debug)]
@@ -44,9 +46,19 @@ impl<'a> LogChunk<'a> {
 
     /// The same for other needles.
     pub fn may_have(&self, needles: &Needles) -> Result<bool> {
+        if let Some(granule) = self.sealed() {
+            return granule.may_have_needles(needles, self.chunk.reading);
+        }
+        // A tail batch is listed even if it has no stream of the scan.
+        let words = if needles.has_words() && !self.stretches().is_empty() { self.fresh_words()? } else { None };
+        words.map_or(Ok(true), |words| needles.may_be_in_words(&|key| Ok(may_be_in_slices(&words.slices, key))))
+    }
+
+    /// The granule, if the lines lie in a block.
+    pub(super) fn sealed(&self) -> Option<&Granule> {
         match &self.chunk.closed {
-            ClosedPiece::Granule(granule) => granule.may_have_needles(needles, self.chunk.reading),
-            ClosedPiece::Tail(_) => Ok(true),
+            ClosedPiece::Granule(granule) if granule.demand.is_none() => Some(granule),
+            _ => None,
         }
     }
 
@@ -94,10 +106,12 @@ impl<'a> LogChunk<'a> {
         self.chunk.row(self.row_number(position))
     }
 
-    /// The templates of the lines, by position. Only granules of version 2 have them, and only if it pays.
+    /// The templates of the lines, by position. They exist only where they pay, and not in blocks of version 1.
     pub fn templates(&self) -> Result<Option<Arc<Templates>>> {
-        let ClosedPiece::Granule(granule) = &self.chunk.closed else { return Ok(None) };
-        let templates = granule.templates(self.chunk.reading)?;
+        let templates = match self.sealed() {
+            Some(granule) => granule.templates(self.chunk.reading)?,
+            None => self.fresh_words()?.and_then(|words| words.templates.clone()),
+        };
         self.chunk.hold(templates.as_ref().map_or(0, |templates| templates.memory_bytes()))?;
         Ok(templates)
     }

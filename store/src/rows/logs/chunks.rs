@@ -121,7 +121,10 @@ impl LogChunks {
             let stretches = listed.layout.get().into_iter().flat_map(|layout| &layout.stretches);
             return stretches.map(|stretch| (stretch.stream, stretch.first_ns, stretch.last_ns)).collect();
         };
-        let mut times = batch.stream_times();
+        let mut times = match self.reading.find::<SortedTail>(batch.id, Form::Sorted) {
+            Some(sorted) => sorted.spans.iter().map(|span| (span.stream, span.min_ns, span.max_ns)).collect(),
+            None => batch.stream_times(),
+        };
         times.retain_mut(|(stream, ..)| {
             *stream = self.selection.number(listed.source, *stream);
             *stream != NOT_SELECTED

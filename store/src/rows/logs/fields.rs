@@ -7,18 +7,16 @@ use crate::rows::column::Column;
 use crate::rows::columns::Values;
 use crate::rows::error::{Error, Result, decoding};
 use crate::rows::fields::Fields;
-use crate::rows::piece::ClosedPiece;
 use crate::rows::reading::Form;
-use crate::rows::region::Region;
 
 impl LogChunk<'_> {
-    /// The table of the lines' fields. Only sealed lines of version 2 have one.
+    /// The table of the lines' fields. Blocks of version 1 have none, and fresh lines may lack it.
     pub fn fields(&self) -> Result<Option<Arc<Fields>>> {
-        let ClosedPiece::Granule(granule) = &self.chunk.closed else { return Ok(None) };
+        let Some(granule) = self.sealed() else { return self.fresh_fields() };
         let Some(region) = granule.meta.of_lines.as_ref().and_then(|regions| regions.fields) else { return Ok(None) };
         self.chunk.hold(region.raw_len as usize)?;
         let fields = self.chunk.reading.cached(granule.id, Form::Fields, || {
-            let raw = self.read(&region, "fields")?;
+            let raw = granule.read_counted(&region, "fields", self.chunk.reading)?;
             let fields = Fields::decode(&raw, self.chunk.rows() as usize).map_err(decoding("fields"))?;
             let bytes = raw.len() + fields.overhead_bytes();
             Ok((fields, bytes))
@@ -35,16 +33,14 @@ impl LogChunk<'_> {
         self.chunk.hold(region.raw_len as usize + 2 * rows * size_of::<u32>())?;
         self.chunk.reading.cached(self.chunk.closed.id(), Form::Field(key), || {
             let lines = fields.lines_with(key);
-            let column =
-                Column::decode(&self.read(&region, NAME)?, lines.len(), ValueType::Str).map_err(decoding(NAME))?;
+            let raw = match self.sealed() {
+                Some(granule) => granule.read_counted(&region, NAME, self.chunk.reading)?,
+                None => region.read(&fields.regions, 0, NAME)?,
+            };
+            let column = Column::decode(&raw, lines.len(), ValueType::Str).map_err(decoding(NAME))?;
             let values = Values::from_texts(column, &lines, rows);
             let bytes = values.memory_bytes();
             Ok((values, bytes))
         })
-    }
-
-    fn read(&self, region: &Region, name: &'static str) -> Result<Vec<u8>> {
-        let ClosedPiece::Granule(granule) = &self.chunk.closed else { return Err(Error::Mismatch { region: name }) };
-        granule.read_counted(region, name, self.chunk.reading)
     }
 }

@@ -159,9 +159,10 @@ mod tests {
     use crate::part::{PartRef, RowsPartBuilder};
     use crate::rows::{HeadConfig, RowScan, RowsHead, RowsView};
 
-    /// A head that is never frozen. A batch has lines as (pod, time).
+    /// A head that is never frozen, and joins no batches. A batch has lines as (pod, time).
     fn chunks_of(batches: impl Iterator<Item = Vec<(&'static str, i64)>>) -> LogChunks {
-        let (mut head, tenant) = (RowsHead::new(Signal::Logs, HeadConfig::default()), Arc::from("t"));
+        let config = HeadConfig { batch_bytes_min: 0, ..HeadConfig::default() };
+        let (mut head, tenant) = (RowsHead::new(Signal::Logs, config), Arc::from("t"));
         for (position, lines) in (1..).zip(batches) {
             let mut builder = RowsPartBuilder::new(Signal::Logs, &tenant);
             for (pod, time_ns) in lines {

@@ -17,7 +17,8 @@ use crate::rows::stream_table::StreamTable;
 /// Derived regions are small, and a higher level gains little.
 const ZSTD_LEVEL: i32 = 3;
 
-/// Appends the table of traces, the trees and the columns of events to a finished granule. Returns the table.
+/// Appends the table of traces, the trees and the columns of events to a finished granule, unless it is a copy that has
+/// them. Returns the table.
 pub(crate) fn add_derived(
     meta: &mut GranuleMeta,
     bytes: &mut Vec<u8>,
@@ -28,6 +29,9 @@ pub(crate) fn add_derived(
     let reading = Arc::default();
     let chunk = Chunk::new(&plain, streams, &reading);
     let table = TraceTable::compute(&chunk)?;
+    if meta.derived.is_some() {
+        return Ok(table);
+    }
     let mut writer = RegionWriter::new(ZSTD_LEVEL);
     writer.out = std::mem::take(bytes);
     let traces = writer.put(&table.encode());

@@ -123,16 +123,16 @@ impl<'a> TraceIndex<'a> {
     }
 
     fn load(&self, number: usize) -> Result<Arc<Vec<IndexEntry>>> {
-        let [first, pieces] = self.source.identity();
+        let [first, last] = self.source.identity();
         let Some((section, pages)) = &self.stored else {
-            return self.reading.cached_while(first, Form::IndexPage(number), pieces, || {
+            return self.reading.cached_while(first, Form::IndexPage(number), last, || {
                 let entries = self.build()?;
                 let bytes = size_of_val(&entries[..]);
                 Ok((entries, bytes))
             });
         };
         let page = stored_page(section, pages, number)?;
-        let is_sound = page.iter().all(|entry| u64::from(entry.piece()) < pieces);
+        let is_sound = page.iter().all(|entry| (entry.piece() as usize) < self.source.outlines.len());
         if is_sound { Ok(page) } else { Err(Error::Mismatch { region: "trace index" }) }
     }
 

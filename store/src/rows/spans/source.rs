@@ -48,9 +48,9 @@ impl SpanSource {
         Self { outlines, rows, min_ns, end_ns, made_at, pieces }
     }
 
-    /// Id of the first piece, and the number of pieces. They name the content, because a tail only grows at its end.
+    /// Ids of the first and the last piece. They name the content, because each change of a tail replaces one of them.
     pub(crate) fn identity(&self) -> [u64; 2] {
-        [self.outlines.first().map_or(u64::MAX, |outline| outline.id), self.outlines.len() as u64]
+        [self.outlines.first(), self.outlines.last()].map(|outline| outline.map_or(u64::MAX, |outline| outline.id))
     }
 
     /// The section of a block, if the spans lie in one.

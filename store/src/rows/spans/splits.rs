@@ -100,8 +100,8 @@ fn neighbours(sources: &[SpanSource], at: usize) -> Vec<usize> {
 
 /// The entries of two sources with keys that both have. For one source: those of keys that it has more than once.
 fn common(older: &SpanSource, newer: &SpanSource, reading: &Arc<Reading>) -> Result<Arc<[Vec<IndexEntry>; 2]>> {
-    let ([old_id, old_len], [new_id, new_len]) = (older.identity(), newer.identity());
-    reading.cached_while(new_id, Form::Common(old_id), fingerprint([old_len, new_len]), || {
+    let ([old_id, old_last], [new_id, new_last]) = (older.identity(), newer.identity());
+    reading.cached_while(new_id, Form::Common(old_id), fingerprint([old_last, new_last]), || {
         let sources = [older, newer];
         let (small, large) = if older.rows <= newer.rows { (0, 1) } else { (1, 0) };
         let mut common = [Vec::new(), Vec::new()];

@@ -47,6 +47,15 @@ impl<'a> SplitLines<'a> {
         Some(own)
     }
 
+    /// Returns the templates alone. `each` gets texts that have all words of the lines, and no others.
+    pub(crate) fn into_templates(mut self, mut each: impl FnMut(&[u8])) -> Templates {
+        self.templates.texts.iter().flat_map(|text| text.split(|byte| *byte == PLACEHOLDER)).for_each(&mut each);
+        self.variables.iter().for_each(|variable| each(variable.of(self.bytes)));
+        self.templates.lines.shrink_to_fit();
+        self.templates.texts.bytes.shrink_to_fit();
+        self.templates
+    }
+
     /// Writes the templates and the variables, and returns their regions. `each` gets texts that have all words of the
     /// lines, and no others.
     pub(crate) fn put(&self, level: i32, out: &mut Vec<u8>, mut each: impl FnMut(&[u8])) -> (Region, Region) {

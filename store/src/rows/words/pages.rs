@@ -1,13 +1,15 @@
 //! Pages of the word filter. The granules of a section form groups, and each group has its own pages.
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::slices::{SLICES, may_contain, slice_of};
 use crate::codec::{self, Reader, put_uvarint};
 use crate::read_at::ReadAt;
-use crate::rows::error::Result;
+use crate::rows::error::{Error, Result};
+use crate::rows::granule::init;
 use crate::rows::reading::{Form, Reading};
 use crate::rows::region::{Region, RegionWriter};
 
+const NAME: &str = "word filter";
 /// A group ends with this many bytes of filters, because the seal holds them all.
 const GROUP_BYTES: usize = 4 << 20;
 /// A page has several slices of each granule if it would be smaller than this.
@@ -68,11 +70,12 @@ impl PageGroup {
     /// The filter of each granule of the group, whose section begins at `base`. `id` names the pages in the cache.
     pub(crate) fn filters(self, id: u64, file: Arc<dyn ReadAt>, base: u64) -> impl Iterator<Item = WordFilter> {
         let stride = self.widths.iter().map(|width| *width as usize).sum();
-        let pages = Arc::new(Pages { id, file, base, regions: self.pages, stride });
+        let widths = self.widths.clone();
+        let pages = Arc::new(Pages { id, file, base, regions: self.pages, stride, widths, crcs: OnceLock::new() });
         let mut end = 0;
-        self.widths.into_iter().map(move |width| {
+        self.widths.into_iter().zip(0..).map(move |(width, number)| {
             end += width;
-            WordFilter { pages: pages.clone(), offset: end - width, width }
+            WordFilter { pages: pages.clone(), number, offset: end - width, width }
         })
     }
 }
@@ -86,12 +89,32 @@ struct Pages {
     regions: Vec<Region>,
     /// Bytes of one slice of all granules.
     stride: usize,
+    widths: Vec<u32>,
+    /// The checksum of each granule's slices, once a compaction has asked for one.
+    crcs: OnceLock<Vec<u32>>,
+}
+
+impl Pages {
+    /// Checks the pages one by one, and returns the checksum of each granule's slices.
+    fn read_crcs(&self) -> Result<Vec<u32>> {
+        let mut hashers = vec![crc32fast::Hasher::new(); self.widths.len()];
+        for region in &self.regions {
+            for mut rest in region.read(&*self.file, self.base, NAME)?.chunks_exact(self.stride) {
+                for (hasher, width) in hashers.iter_mut().zip(&self.widths) {
+                    hasher.update(&rest[..*width as usize]);
+                    rest = &rest[*width as usize..];
+                }
+            }
+        }
+        Ok(hashers.into_iter().map(crc32fast::Hasher::finalize).collect())
+    }
 }
 
 /// The share of one granule in the pages of its group.
 #[derive(Clone, Debug)]
 pub(crate) struct WordFilter {
     pages: Arc<Pages>,
+    number: u32,
     offset: u32,
     width: u32,
 }
@@ -99,15 +122,32 @@ pub(crate) struct WordFilter {
 impl WordFilter {
     /// Whether a line of the granule may have a key.
     pub(crate) fn may_contain(&self, key: u64, reading: &Reading) -> Result<bool> {
-        let Pages { id, file, base, regions, stride } = &*self.pages;
+        let Pages { id, file, base, regions, stride, .. } = &*self.pages;
         let (slice, slices_per_page) = (slice_of(key), SLICES / regions.len());
         let region = &regions[slice / slices_per_page];
         let page = reading.cached(*id, Form::IndexPage(slice / slices_per_page), || {
             let _held = reading.memory.charge(u64::from(region.raw_len))?;
-            Ok((region.read(&**file, *base, "word filter")?, region.raw_len as usize))
+            Ok((region.read(&**file, *base, NAME)?, region.raw_len as usize))
         })?;
         let start = slice % slices_per_page * stride + self.offset as usize;
         Ok(may_contain(&page[start..][..self.width as usize], key))
+    }
+
+    /// The granule's slices, one after the other. They are read singly, because a compaction cannot hold the pages of
+    /// all its inputs.
+    pub(crate) fn slices(&self) -> Result<Vec<u8>> {
+        let Pages { file, base, regions, stride, crcs, .. } = &*self.pages;
+        let crc = init(crcs, || self.pages.read_crcs())?[self.number as usize];
+        let per_page = SLICES / regions.len();
+        let mut slices = vec![0; self.width as usize * SLICES];
+        for (slice, out) in slices.chunks_exact_mut(self.width as usize).enumerate() {
+            let at = base + regions[slice / per_page].at + (slice % per_page * stride) as u64 + u64::from(self.offset);
+            file.read_exact_at(out, at).map_err(|source| Error::Read { region: NAME, at, source })?;
+        }
+        if crc32fast::hash(&slices) != crc {
+            return Err(Error::Checksum { region: NAME, at: base + regions[0].at });
+        }
+        Ok(slices)
     }
 
     pub(crate) fn stored_bytes(&self) -> u64 {
@@ -200,6 +240,11 @@ mod tests {
             let (directory, file) = section(&widths);
             let groups = PageGroup::decode_all(&mut Reader::new(&directory), widths.len()).unwrap();
             assert_eq!(groups.iter().map(|group| group.pages.len()).collect::<Vec<_>>(), pages);
+            let filters = groups.iter().flat_map(|group| group.clone().filters(0, Arc::new(file.clone()), 0));
+            for (n, (filter, width)) in filters.zip(&widths).enumerate() {
+                let slices = (0..SLICES).flat_map(|slice| vec![if slice == n { 0xff } else { 0u8 }; *width]);
+                assert!(slices.eq(filter.slices().unwrap()));
+            }
             assert_eq!(passing(groups, &file).unwrap(), (0..widths.len() as u64).map(|n| vec![n]).collect::<Vec<_>>());
         }
     }

@@ -50,6 +50,12 @@ pub(super) fn may_contain(slice: &[u8], key: u64) -> bool {
     probes(key, slice.len()).all(|bit| slice[bit / 8] & (1 << (bit % 8)) != 0)
 }
 
+/// The same for all slices of a filter.
+pub(crate) fn may_be_in_slices(slices: &[u8], key: u64) -> bool {
+    let width = slices.len() / SLICES;
+    may_contain(&slices[slice_of(key) * width..][..width], key)
+}
+
 fn probe_count(key: u64) -> usize {
     if is_word(key) { WORD_PROBES } else { PROBES }
 }
@@ -72,10 +78,9 @@ mod tests {
         let mut keys = WordKeys::default();
         (0..5000).for_each(|n| keys.add_text(format!("order {n} placed").as_bytes()));
         let slices = keys.take_slices();
-        let width = slices.len() / SLICES;
         let passes = |token: &String| {
             let keys = literal_keys(format!(" {token} ").as_bytes());
-            keys.into_iter().all(|key| may_contain(&slices[slice_of(key) * width..][..width], key))
+            keys.into_iter().all(|key| may_be_in_slices(&slices, key))
         };
         assert!((0..5000).map(|n| n.to_string()).all(|token| passes(&token)));
         let numbers: Vec<String> = (5000..10_000).map(|n| n.to_string()).collect();

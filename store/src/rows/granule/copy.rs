@@ -1,0 +1,51 @@
+//! Reads a sealed granule in its stored form, for a compaction that does not encode it again.
+use super::{Granule, GranuleMeta};
+use crate::rows::error::{Result, decoding};
+use crate::rows::fields::Fields;
+use crate::rows::region::Region;
+
+impl Granule {
+    /// Whether it has all regions of a granule of version 2 and 3. Runs and blocks of version 1 lack some.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.words.is_some() || self.meta.derived.is_some()
+    }
+
+    /// The entry and the bytes, as the builder has returned them. `None` if the regions do not follow each other.
+    ///
+    /// Every region is checked, so that no damage gets into a new block.
+    pub(crate) fn copy(&self) -> Result<Option<(GranuleMeta, Vec<u8>)>> {
+        let mut meta = self.meta.clone();
+        let mut regions: Vec<Region> = row_regions(&meta).collect();
+        if let Some(derived) = &meta.derived {
+            regions.extend([derived.traces, derived.parents]);
+            if let Some((offset, events)) = &derived.events {
+                regions.extend(row_regions(events).map(|own| Region { at: offset.saturating_add(own.at), ..own }));
+            }
+        }
+        if let (Some(of_lines), Some(words)) = (&mut meta.of_lines, &self.words) {
+            of_lines.word_slices = words.slices()?;
+            regions.extend(of_lines.templates);
+            if let Some(table) = of_lines.fields {
+                let raw = self.read(&table, "fields")?;
+                let fields = Fields::decode(&raw, self.meta.rows as usize).map_err(decoding("fields"))?;
+                regions.extend(fields.keys.iter().filter_map(|key| key.column).chain([table]));
+            }
+        }
+        regions.sort_by_key(|region| (region.at, region.len));
+        let mut bytes = Vec::new();
+        for region in regions {
+            if region.at != bytes.len() as u64 {
+                return Ok(None);
+            }
+            bytes.extend(region.read_stored(&*self.file, self.base, "granule")?);
+        }
+        Ok(Some((meta, bytes)))
+    }
+}
+
+/// The regions that a granule has in every version.
+fn row_regions(meta: &GranuleMeta) -> impl Iterator<Item = Region> {
+    let of_columns = meta.columns.iter().flat_map(|column| [Some(column.data), column.filter]);
+    let own = [Some(meta.times), Some(meta.shapes), meta.stream_ids, Some(meta.body), meta.tokens];
+    own.into_iter().chain(of_columns).flatten()
+}
