@@ -41,8 +41,9 @@ impl Blobs {
         self.bytes.get(from..*self.ends.get(i)? as usize)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &[u8]> {
-        (0..self.len()).filter_map(|i| self.get(i))
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = &[u8]> {
+        let mut from = 0;
+        self.ends.iter().map(move |end| &self.bytes[std::mem::replace(&mut from, *end as usize)..*end as usize])
     }
 
     fn encode(&self, out: &mut Vec<u8>) {

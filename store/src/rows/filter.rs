@@ -44,10 +44,10 @@ pub(crate) fn value_hash(value: &[u8]) -> u64 {
 }
 
 /// Encodes a filter over distinct key hashes: words of 64 bits, little-endian.
-pub(crate) fn build_filter(keys: &KeySet) -> Vec<u8> {
+pub(crate) fn build_filter(keys: impl ExactSizeIterator<Item = u64>) -> Vec<u8> {
     let words = (keys.len() * BITS_PER_KEY).div_ceil(64).max(1);
     let mut bits = vec![0u64; words];
-    for &key in keys {
+    for key in keys {
         for at in probes(key, words) {
             bits[at / 64] |= 1 << (at % 64);
         }
@@ -69,7 +69,16 @@ fn probes(key: u64, words: usize) -> impl Iterator<Item = usize> {
 }
 
 fn is_token_byte(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || byte >= 0x80
+    /// A table needs no branch, which would be hard to predict in ids.
+    static TABLE: [bool; 256] = {
+        let (mut table, mut byte) = ([true; 256], 0u8);
+        while byte < 0x80 {
+            table[byte as usize] = byte.is_ascii_alphanumeric();
+            byte += 1;
+        }
+        table
+    };
+    TABLE[usize::from(byte)]
 }
 
 /// Tokens with their start.
@@ -123,7 +132,7 @@ mod tests {
     fn filter_of(lines: &[&[u8]]) -> Vec<u8> {
         let mut keys = KeySet::default();
         lines.iter().for_each(|l| add_line(&mut keys, l));
-        build_filter(&keys)
+        build_filter(keys.into_iter())
     }
 
     fn may_match(filter: &[u8], needle: &[u8]) -> bool {

@@ -288,7 +288,7 @@ impl GranuleBuilder {
         (!bodies.bytes.is_empty()).then(|| {
             let mut keys = KeySet::default();
             bodies.iter().for_each(|line| add_line(&mut keys, line));
-            self.writer.put_raw(&build_filter(&keys))
+            self.writer.put_raw(&build_filter(keys.into_iter()))
         })
     }
 
@@ -307,7 +307,7 @@ impl GranuleBuilder {
         // Readers ask no filter of other bytes than trace ids, but version 1 has them.
         let has_filter = value_type == ValueType::Str
             || value_type == ValueType::Bytes && (self.version == Version::First || key == intrinsic::TRACE_ID);
-        let filter = has_filter.then(|| self.writer.put_raw(&build_filter(&distinct.iter().map(value_hash).collect())));
+        let filter = has_filter.then(|| self.writer.put_raw(&build_filter(distinct.iter().map(value_hash))));
         ColumnMeta { scope, value_type, key, count, stats, data, filter }
     }
 }

@@ -63,7 +63,7 @@ impl Keys {
 }
 
 fn add_parts(keys: &mut impl Extend<u64>, token: &[u8]) {
-    keys.extend(gram_keys(token));
+    add_grams(keys, token);
     keys.extend(prefix_keys(token).chain(suffix_keys(token)));
 }
 
@@ -83,7 +83,7 @@ pub(crate) fn literal_keys(literal: &[u8]) -> Vec<u64> {
             (false, true) => keys.extend(suffix_keys(token).last()),
             (false, false) => {}
         }
-        keys.extend(gram_keys(token));
+        add_grams(&mut keys, token);
     }
     // Words come first, because their answers are seldom wrong.
     keys.sort_by_key(|key| !is_word(*key));
@@ -104,16 +104,26 @@ fn plain_key(hash: u64) -> u64 {
     hash & !(WORD_BIT | TOKEN_BIT)
 }
 
-/// The keys of all grams that look like a part of a word, and of a sample of the others.
-fn gram_keys(token: &[u8]) -> impl Iterator<Item = u64> {
-    token.windows(GRAM_BYTES).filter_map(|gram| {
+/// Adds the keys of all grams that look like a part of a word, and of a sample of the others.
+fn add_grams(keys: &mut impl Extend<u64>, token: &[u8]) {
+    let Some(start) = token.get(..GRAM_BYTES - 1) else { return };
+    // One bit for each of the latest bytes that is a lower-case letter.
+    let with = |bits: u32, byte: &u8| bits << 1 | u32::from(byte.is_ascii_lowercase());
+    let mut lower = start.iter().fold(0, with);
+    // The sample is random, so a branch on it would often be mispredicted. Each key is written, and some are kept.
+    let (mut kept, mut len) = ([0; 16], 0);
+    for gram in token.windows(GRAM_BYTES) {
+        lower = with(lower, &gram[GRAM_BYTES - 1]);
+        let is_of_word = gram[0].is_ascii_alphabetic() & (lower.trailing_ones() as usize >= GRAM_BYTES - 1);
         let hash = xxh3_64_with_seed(gram, GRAM_SEED);
-        let is_of_word = gram
-            .iter()
-            .zip(0..)
-            .fold(true, |is, (byte, at)| is & (byte.is_ascii_lowercase() | (at == 0 && byte.is_ascii_uppercase())));
-        (is_sampled(hash) | is_of_word).then_some(plain_key(hash))
-    })
+        kept[len] = plain_key(hash);
+        len += usize::from(is_sampled(hash) | is_of_word);
+        if len == kept.len() {
+            keys.extend(kept);
+            len = 0;
+        }
+    }
+    keys.extend(kept[..len].iter().copied());
 }
 
 /// The keys of the letters with which a token begins, shortest first.
@@ -162,6 +172,18 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn grams_are_those_of_the_format(token in "[a-zA-B1é]{0,80}") {
+            let expected = token.as_bytes().windows(5).filter_map(|gram| {
+                let hash = xxh3_64_with_seed(gram, 0x6772_616d);
+                let is_of_word = gram[0].is_ascii_alphabetic() && gram[1..].iter().all(u8::is_ascii_lowercase);
+                (is_of_word || (hash >> 40).is_multiple_of(4)).then_some(hash & !3)
+            });
+            let mut keys: Vec<u64> = Vec::new();
+            add_grams(&mut keys, token.as_bytes());
+            prop_assert_eq!(keys, expected.collect::<Vec<_>>());
+        }
+
         #[test]
         fn a_line_has_the_keys_of_all_its_parts(bytes: Vec<u8>, text in "[a-cA1é =]{0,60}", from in 0usize..60, len in 0usize..30) {
             for line in [bytes.as_slice(), text.as_bytes()] {
