@@ -171,8 +171,8 @@ fn rows() -> impl Strategy<Value = Vec<MemoryRow>> {
     })
 }
 
-fn node(rows: &[MemoryRow], granule_rows: usize, level: Level) -> Arc<dyn Scatter> {
-    let layout = Layout { part_rows: 50, granule_rows, freeze_parts: 1, seal_parts: 1, level };
+fn node(rows: &[MemoryRow], granule_rows: usize, seal_parts: usize, level: Level) -> Arc<dyn Scatter> {
+    let layout = Layout { part_rows: 50, granule_rows, freeze_parts: 1, seal_parts, level };
     Arc::new(Alone(MemorySource { rows: rows.to_vec() }.stored(layout)))
 }
 
@@ -197,9 +197,10 @@ proptest! {
     fn columns_answer_as_parsers_do(
         rows in rows(),
         granule_rows in select(&[3, 12, 50][..]),
+        seal_parts in select(&[1, 9][..]),
         pipelines in prop::collection::vec((select(&PARSERS[..]), select(&FILTERS[..])), 2),
     ) {
-        let nodes = [Level::FIRST, Level::SECOND].map(|level| node(&rows, granule_rows, level));
+        let nodes = [node(&rows, granule_rows, 1, Level::FIRST), node(&rows, granule_rows, seal_parts, Level::SECOND)];
         for ((parser, filter), query) in pipelines.iter().flat_map(|pipeline| QUERIES.map(|query| (*pipeline, query))) {
             let text = query.replace("CLEAN", "LOG | drop __error__, __error_details__");
             let text = text.replace("LOG", &format!("{{app=\"x\"}} {parser} {filter}"));
@@ -217,7 +218,7 @@ fn the_first_of_two_keys_with_one_name_gives_the_label() {
         source.push(&[("app", "x")], T0 * S + MS, line, &[]);
     }
     let query = r#"sum by (a_v) (count_over_time({app="x"} | logfmt [4ms]))"#;
-    let Ok(LogValue::Matrix(series)) = answer(&node(&source.rows, 50, Level::SECOND), query) else { panic!() };
+    let Ok(LogValue::Matrix(series)) = answer(&node(&source.rows, 50, 1, Level::SECOND), query) else { panic!() };
     let counts: Vec<_> = series.iter().map(|one| (one.labels.get("a_v"), one.points[0].1)).collect();
     assert_eq!(counts, [(Some("1"), 1.0), (Some("2"), 2.0)]);
 }

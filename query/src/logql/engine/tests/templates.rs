@@ -52,7 +52,7 @@ proptest! {
         seal_parts in select(&[1, 9][..]),
         filters in prop::collection::vec(filter(), 12),
     ) {
-        let nodes = [Level::FIRST, Level::SECOND].map(|level| node(&rows, seal_parts, level));
+        let nodes = [node(&rows, 1, Level::FIRST), node(&rows, seal_parts, Level::SECOND)];
         for filter in filters {
             for text in [format!("{{app=\"x\"}} {filter}"), format!("count_over_time({{app=\"x\"}} {filter} [5ms])")] {
                 let [whole, split] = nodes.each_ref().map(|node| answer(node, &text));
@@ -64,7 +64,7 @@ proptest! {
 
     #[test]
     fn patterns_from_templates_count_the_lines_that_they_find(rows in rows(), seal_parts in select(&[1, 9][..])) {
-        let [whole, split] = [Level::FIRST, Level::SECOND].map(|level| node(&rows, seal_parts, level));
+        let [whole, split] = [node(&rows, 1, Level::FIRST), node(&rows, seal_parts, Level::SECOND)];
         let found = block_on(patterns(&split, &ctx(), "{app=\"x\"}", (T0 * S, (T0 + 1) * S, S))).unwrap();
         for series in found.series {
             let text = format!("count_over_time({{app=\"x\"}} |> `{}` [1m])", series.pattern);
