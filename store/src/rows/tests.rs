@@ -14,6 +14,7 @@ use super::{
     Block, Deletion, HeadConfig, LineTest, Needles, Removal, Row, RowScan, RowsHead, RowsView, compact_without, seal,
     verify,
 };
+use crate::block_cache::BlockCache;
 use crate::facts::CompactedFacts;
 use crate::level::Level;
 use crate::limits::{Cutoffs, DeleteLines};
@@ -220,6 +221,25 @@ fn batches_are_not_joined_with_those_of_a_job_or_of_another_tenant() {
     feed.head.install(job.run().unwrap());
     assert!(feed.head.tail.len() < 25);
     assert_eq!(open(sealed(&mut feed.head)).tenant_facts().collect::<Vec<_>>(), [(TENANT, 53), ("zeta", 50)]);
+}
+
+/// A join takes three batches away. So a tail often has the same first batch and length as three parts before.
+#[test]
+fn the_cached_index_of_traces_follows_the_joins_of_a_tail() {
+    let mut feed = Feed::new(Signal::Traces, HeadConfig::default());
+    let cache = Some(Arc::new(BlockCache::new(16 << 20)));
+    for spans in 1..40 {
+        (0..3).for_each(|_| feed.push(spans..spans + 1));
+        let view = RowsView { heads: vec![feed.head.view()], cache: cache.clone(), ..RowsView::new(Signal::Traces) };
+        let chunks = view.span_chunks(&RowScan::new(TENANT, i64::MIN, i64::MAX)).unwrap();
+        let counts = (0..chunks.latest_starts().count()).map(|at| {
+            let chunk = chunks.chunk(at).unwrap();
+            let mut rows = chunks.rows_in_range(&chunk).unwrap();
+            chunks.drop_repeats(&chunk, &mut rows).unwrap();
+            u64::from(rows.count())
+        });
+        assert_eq!(counts.sum::<u64>(), spans);
+    }
 }
 
 /// Three seals of 32 granules each. Each begins with a retry of the rows before it.
