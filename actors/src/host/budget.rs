@@ -3,6 +3,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use trine_query::memory::QueryMemory;
 use trine_store::tsdb::BlockCache;
@@ -20,7 +21,7 @@ pub struct Shares {
     pub heads_hard: u64,
     /// Labels and indexes of the seals that are being written.
     pub seals: u64,
-    /// Tables of the compaction of log lines or spans that is running.
+    /// Tables and buffers of the compactions that are running.
     pub compaction: u64,
     /// Recent log records kept in memory for replication and apply.
     pub wal_cache: u64,
@@ -94,6 +95,8 @@ pub struct Budget {
     shrinking: AtomicU64,
     /// One of them has ended.
     shrunk: Notify,
+    /// Heads have changed, and exceed their soft share.
+    pressed: Notify,
 }
 
 /// A job that makes heads smaller, until it is dropped.
@@ -141,6 +144,7 @@ impl Budget {
             series_bytes: AtomicU64::new(0),
             shrinking: AtomicU64::new(0),
             shrunk: Notify::new(),
+            pressed: Notify::new(),
         }
     }
 
@@ -160,6 +164,14 @@ impl Budget {
         // Two adds and not a store: shards report independently.
         self.heads_bytes.fetch_add(after, Ordering::Relaxed);
         self.heads_bytes.fetch_sub(before, Ordering::Relaxed);
+        if self.facts_bytes() > self.shares.heads_soft {
+            self.pressed.notify_waiters();
+        }
+    }
+
+    /// Ends at the first change after this call that leaves the heads above their soft share.
+    pub(crate) fn next_pressure(&self) -> Notified<'_> {
+        self.pressed.notified()
     }
 
     pub fn heads_bytes(&self) -> u64 {

@@ -24,7 +24,7 @@ use super::fetch::Copying;
 use super::freezer::Freezes;
 use super::load::Load;
 use super::mark::{Marks, Unarchived};
-use super::merger::{LastFetch, Merges, Merging, RETIRED_TICK, Retired};
+use super::merger::{LastFetch, Merges, Merging, Retired};
 use super::pool::Pool;
 use super::repair::Repair;
 use super::reply::EntryReply;
@@ -306,7 +306,6 @@ impl Actor for ShardActor {
         ctx.set_mailbox_capacity(64);
         self.publish();
         self.publish_pending();
-        ctx.run_interval(RETIRED_TICK, |actor, _| actor.remove_retired());
         self.start_merge(ctx);
     }
 

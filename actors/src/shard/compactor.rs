@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::FutureExt;
 use tokio::sync::watch;
+use tokio::task::JoinError;
 use tracing::{debug, warn};
 use trine_store::entry::{encode_age_streams, encode_compact, encode_expire};
 use trine_store::limits::Cutoffs;
@@ -49,6 +51,8 @@ const STEP_MS_LEAST: u64 = 1_000;
 const STEP_MS_MOST: u64 = 600_000;
 /// Between two looks while blocks of a split are left. Each of them is rewritten by itself, and takes room twice until then.
 const SHARED_TICK: Duration = Duration::from_millis(250);
+/// A search for facts to expire looks so far ahead, so that an idle shard needs few searches.
+const AHEAD_MS: u64 = 60_000;
 
 /// Settings of a compactor.
 #[derive(Clone, Debug)]
@@ -67,15 +71,24 @@ pub(super) async fn compact(handle: ShardHandle, config: Arc<CompactorConfig>, m
     let mut ticks = tokio::time::interval(config.tick);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut searched = Searched::default();
+    let mut unexpired = Unexpired::default();
+    let mut statuses = handle.group.watch();
     loop {
         tokio::select! {
             _ = stop.changed() => return,
             _ = ticks.tick() => {}
             () = tokio::time::sleep(SHARED_TICK), if handle.has_shared_blocks() => {}
         }
-        if handle.group.status().is_leader && !handle.disk.is_full() {
+        let is_leader = statuses.borrow_and_update().is_leader;
+        if !is_leader || is_empty(&handle) {
+            // Only an election or an entry brings work.
+            tokio::select! {
+                _ = stop.changed() => return,
+                Ok(()) = statuses.changed() => {}
+            }
+        } else if !handle.disk.is_full() {
             // Nothing starts this task again, so a panic must not end it.
-            match AssertUnwindSafe(look(&handle, &config, &mut searched)).catch_unwind().await {
+            match AssertUnwindSafe(look(&handle, &config, &mut searched, &mut unexpired)).catch_unwind().await {
                 Ok(Ok(()) | Err(SubmitError::NotLeader { .. })) => {}
                 Ok(Err(error)) => warn!(shard = handle.shard, %error, "an expiry or compaction could not be proposed"),
                 Err(_panic) => config.expiry.report_failure(handle.shard, "the compactor panicked"),
@@ -84,26 +97,64 @@ pub(super) async fn compact(handle: ShardHandle, config: Arc<CompactorConfig>, m
     }
 }
 
-async fn look(handle: &ShardHandle, config: &CompactorConfig, searched: &mut Searched) -> Result<(), SubmitError> {
+fn is_empty(handle: &ShardHandle) -> bool {
+    // In the order in which facts move, so that none is missed.
+    let has_open_facts = handle.observed().head_facts.load(Ordering::Relaxed) > 0;
     let view = handle.view();
-    let manifest = handle.observed().manifest.load_full();
-    let is_empty =
-        manifest.blocks.is_empty() && handle.observed().head_facts.load(std::sync::atomic::Ordering::Relaxed) == 0;
-    if is_empty {
-        return Ok(());
-    }
-    let agreed = config.expiry.agreed();
-    let now_ms = agreed.as_ref().map_or_else(unix_ms, |(_, now_ms)| *now_ms);
-    for signal in Signal::ALL {
-        // This node's own settings or clock may be wrong, and what it expired here would be gone on every node.
-        let wanted = agreed.as_ref().map_or_else(Cutoffs::default, |(ages, now_ms)| ages.cutoffs(signal, *now_ms));
-        let looked_at = view.clone();
+    let is_sealing = view.logs.heads.len() > 1 || view.traces.heads.len() > 1;
+    !has_open_facts && !is_sealing && handle.observed().manifest.load().blocks.is_empty()
+}
+
+/// The last search of each signal that found nothing to expire: the log index and the step, and the cut-offs that it tried.
+#[derive(Default)]
+struct Unexpired([Option<((u64, u64), Cutoffs)>; Signal::ALL.len()]);
+
+impl Unexpired {
+    /// Returns the cut-offs that a signal needs at a time. They may be empty unless the shard is a step behind.
+    async fn search(
+        &mut self,
+        view: &Arc<ShardView>,
+        signal: Signal,
+        (ages, now_ms): &(Arc<RetentionPeriods>, u64),
+    ) -> Result<Cutoffs, JoinError> {
+        let known = &mut self.0[signal as usize - 1];
+        let step_ms = ages.step_ms();
+        let key = (view.position, step_ms);
+        let wanted = ages.cutoffs(signal, *now_ms);
+        if known.as_ref().is_some_and(|(at, tried)| *at == key && !is_behind(tried, &wanted, signal, 0)) {
+            return Ok(Cutoffs::default());
+        }
+        let ahead = ages.cutoffs(signal, now_ms.saturating_add(AHEAD_MS));
+        let (view, tried) = (view.clone(), ahead.clone());
         let search = tokio::task::spawn_blocking(move || {
             // Tests put this bug back in debug builds.
             debug_assert!(std::env::var_os("TRINE_TEST_BUG").is_none_or(|bug| bug != "expiry-panics"));
-            needed(&looked_at, signal, wanted)
+            let is_near = is_behind(&cutoffs_of(&view, signal), &needed(&view, signal, ahead), signal, step_ms);
+            is_near.then(|| needed(&view, signal, wanted))
         });
-        let mut wanted = search.await.unwrap_or_else(|error| {
+        let found = search.await?;
+        *known = found.is_none().then_some((key, tried));
+        Ok(found.unwrap_or_default())
+    }
+}
+
+async fn look(
+    handle: &ShardHandle,
+    config: &CompactorConfig,
+    searched: &mut Searched,
+    unexpired: &mut Unexpired,
+) -> Result<(), SubmitError> {
+    let view = handle.view();
+    let manifest = handle.observed().manifest.load_full();
+    let agreed = config.expiry.agreed();
+    let now_ms = agreed.as_ref().map_or_else(unix_ms, |(_, now_ms)| *now_ms);
+    for signal in Signal::ALL {
+        let found = match &agreed {
+            Some(agreed) => unexpired.search(&view, signal, agreed).await,
+            // This node's own settings or clock may be wrong, and what it expired here would be gone on every node.
+            None => Ok(Cutoffs::default()),
+        };
+        let mut wanted = found.unwrap_or_else(|error| {
             config.expiry.report_failure(handle.shard, &error.to_string());
             // The size limit still applies.
             Cutoffs::default()

@@ -66,6 +66,9 @@ impl Healer {
         let mut ticks = tokio::time::interval(RETRY);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
+            // Only this task moves blocks into quarantine.
+            let lost = self.handle.observed().lost.load_full();
+            self.outvoted.retain(|file, _| lost.contains_key(file));
             tokio::select! {
                 _ = stop.changed() => return,
                 complaint = self.complaints.recv() => match complaint {
@@ -73,7 +76,10 @@ impl Healer {
                     Some(Complaint::Outvoted { file, digest }) => self.give_in(&file, digest).await,
                     None => return,
                 },
-                _ = ticks.tick() => self.heal_all().await,
+                _ = ticks.tick(), if !lost.is_empty() => self.heal_all().await,
+            }
+            if lost.is_empty() {
+                ticks.reset();
             }
         }
     }
@@ -127,9 +133,8 @@ impl Healer {
         }
     }
 
-    async fn heal_all(&mut self) {
+    async fn heal_all(&self) {
         let lost = self.handle.observed().lost.load_full();
-        self.outvoted.retain(|file, _| lost.contains_key(file));
         // The newest data come first, because most queries ask for them.
         let manifest = self.handle.observed().manifest.load_full();
         for file in manifest.blocks.iter().rev().map(|block| &block.file).filter(|file| lost.contains_key(*file)) {

@@ -23,8 +23,8 @@ const AGAIN: Duration = Duration::from_secs(10);
 /// A file that the manifest has dropped stays at least this long after it, and after another node has read it: a
 /// snapshot that is being fetched may name it.
 const RETIRED_KEEP: Duration = Duration::from_secs(60);
-/// How often dropped files are looked at.
-pub(super) const RETIRED_TICK: Duration = Duration::from_secs(5);
+/// Interval between two checks of dropped files, while there are any.
+const RETIRED_TICK: Duration = Duration::from_secs(5);
 /// Longest sleep of a merge at a time, so that it ends soon when it is told to.
 const NAP: Duration = Duration::from_millis(50);
 
@@ -230,7 +230,10 @@ impl ShardActor {
     }
 
     /// Takes over what a compaction has put on disk.
-    pub(super) fn take_swapped(&mut self, swapped: &Swapped) {
+    pub(super) fn take_swapped(&mut self, swapped: &Swapped, ctx: &mut Context<Self>) {
+        if self.retired.is_empty() {
+            ctx.run_later(RETIRED_KEEP, Self::remove_retired);
+        }
         let view = self.observed.view.load_full();
         for file in &swapped.removed {
             let metrics = view.metrics.blocks.iter().filter(|b| b.name() == file).map(Arc::downgrade).collect();
@@ -255,11 +258,14 @@ impl ShardActor {
     }
 
     /// Removes the files that nobody wants any more.
-    pub(super) fn remove_retired(&mut self) {
+    fn remove_retired(&mut self, ctx: &mut Context<Self>) {
         let fetched_ago = self.observed.fetched.ago();
         let (wanted, gone): (Vec<Retired>, Vec<Retired>) =
             self.retired.drain(..).partition(|retired| retired.is_wanted(fetched_ago));
         self.retired = wanted;
+        if !self.retired.is_empty() {
+            ctx.run_later(RETIRED_TICK, Self::remove_retired);
+        }
         if gone.is_empty() {
             return;
         }
@@ -323,7 +329,7 @@ impl Handler<SwapDone> for ShardActor {
                 });
                 let (signal, blocks) = (compaction.request.signal.as_str(), inputs.len());
                 info!(shard = self.shard, signal, blocks, read, written, "compacted");
-                self.take_swapped(&swapped);
+                self.take_swapped(&swapped, ctx);
             }
             Ok(None) => info!(shard = self.shard, index = compaction.index, "the blocks of a compaction have changed"),
             Err(error) => {

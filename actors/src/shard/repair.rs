@@ -191,7 +191,7 @@ impl Handler<RepairDone> for ShardActor {
             }
             Written::Adopted(swapped) => {
                 self.change_lost(|lost| lost.retain(|file, _| !swapped.removed.contains(file)));
-                self.take_swapped(&swapped);
+                self.take_swapped(&swapped, ctx);
             }
         });
         // Nobody waits any more when the replica is being closed.

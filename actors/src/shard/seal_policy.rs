@@ -113,6 +113,11 @@ impl SealPolicy {
         (head.keeps_series && bytes > of_metrics && head.series_bytes >= bytes / 8).then_some(signal)
     }
 
+    /// Time until the age of a head can change the decision about it.
+    pub(super) fn until_next_age(&self, age: Duration) -> Duration {
+        self.head_age_max.saturating_sub(age).min(ENDED_SERIES_AGE.checked_sub(age).unwrap_or(Duration::MAX))
+    }
+
     /// `age` counts from the head's first fact. There is memory pressure while the node's heads exceed their soft share.
     pub(super) fn decide(&self, head: HeadSize, age: Duration, has_pressure: bool) -> Option<SealCause> {
         if head.facts == 0 {

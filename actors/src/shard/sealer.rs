@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
 use trine_raft::GroupStatus;
+use trine_store::entry::SealReason;
+use trine_store::model::Signal;
 
 use super::handle::{ShardHandle, SubmitError};
 use super::seal_policy::{HeadSize, SealCause, SealCounts, SealPolicy, heads_count};
@@ -16,8 +18,10 @@ use crate::host::clock::unix_ms;
 use crate::host::level::Level;
 use crate::meta::MetaState;
 
-/// Interval between two checks of the shard.
+/// Min interval between two checks of the shard.
 const TICK: Duration = Duration::from_millis(250);
+/// Max interval between two checks.
+const REST_MAX: Duration = Duration::from_secs(60);
 /// Timeout of a seal. The sealer then logs a warning and checks again.
 const SEAL_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time for which the log of the newest seal stays, so that a slow follower needs no snapshot.
@@ -25,7 +29,7 @@ const FOLLOWERS_PATIENCE: Duration = Duration::from_secs(10);
 /// Time until a purge shows in the list of the replicas that hold the log back.
 const PURGE_DELAY: Duration = Duration::from_secs(1);
 
-/// Runs until `stop` changes.
+/// Runs until `stop` changes. It checks the shard after an event or at a deadline, so an idle shard costs nothing.
 pub(super) async fn keep(
     handle: ShardHandle,
     (head_age_max, meta): (Duration, watch::Receiver<Arc<MetaState>>),
@@ -35,8 +39,10 @@ pub(super) async fn keep(
     mut stop: watch::Receiver<bool>,
 ) {
     let mut sealed = handle.sealed.clone();
-    let mut ticks = tokio::time::interval(TICK);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    // Each applied entry, election and purge changes the status.
+    let mut statuses = handle.group.watch();
+    let mut pressure = std::pin::pin!(budget.next_pressure());
+    let (mut earliest, mut latest) = (Instant::now(), Instant::now());
     let mut first_fact: Option<Instant> = None;
     // The seal in progress: the loop goes on meanwhile, since what it makes durable must be forgotten.
     let mut sealing: Option<JoinHandle<()>> = None;
@@ -47,22 +53,39 @@ pub(super) async fn keep(
     let mut unpurged_at = Instant::now();
     let unarchived = || handle.observed().unarchived.get(meta.borrow().backups.archive(unix_ms()).is_some());
     loop {
+        let is_due = async {
+            sleep_until(earliest).await;
+            tokio::select! {
+                () = sleep_until(latest) => {}
+                () = &mut pressure, if first_fact.is_some() => {}
+                Ok(()) = statuses.changed() => {}
+                Ok(()) = log_pressure.changed() => {}
+                Ok(()) = changed_meta.changed() => changed_meta.mark_changed(),
+            }
+        };
         tokio::select! {
             _ = stop.changed() => return,
             changed = sealed.changed() => {
                 if changed.is_err() { return }
                 let (before, _) = std::mem::replace(&mut newest_seal, (*sealed.borrow_and_update(), Instant::now()));
                 forget(&handle, before, unarchived()).await;
+                latest = earliest;
                 continue;
             }
-            _ = ticks.tick() => {}
+            () = is_due => {}
         }
-        let status = handle.group.status();
+        let now = Instant::now();
+        (earliest, latest) = (now + TICK, now + REST_MAX);
+        pressure.set(budget.next_pressure());
+        let status = statuses.borrow_and_update().clone();
         if sealing.is_some() || !is_purged(&status, *handle.sealed.borrow()) {
             unpurged_at = Instant::now();
         }
         if is_purge_due(&status, newest_seal.0, newest_seal.1.elapsed()) {
             forget(&handle, newest_seal.0, unarchived()).await;
+            latest = earliest;
+        } else if !is_purged(&status, newest_seal.0) {
+            latest = newest_seal.1 + FOLLOWERS_PATIENCE;
         }
         if changed_meta.has_changed().unwrap_or(false) {
             heads = heads_count(&changed_meta.borrow_and_update(), handle.shard);
@@ -70,6 +93,10 @@ pub(super) async fn keep(
         let policy = SealPolicy::new(&budget.shares, heads, head_age_max);
         handle.observed().series_bytes_max.store(policy.series_bytes_max, Ordering::Relaxed);
         sealing = sealing.filter(|task| !task.is_finished());
+        let is_laggard = log_pressure.borrow_and_update().contains(&handle.replica);
+        if sealing.is_some() || (is_laggard && status.is_leader) {
+            latest = earliest;
+        }
         if !status.is_leader || sealing.is_some() {
             first_fact = first_fact.filter(|_| status.is_leader);
             continue;
@@ -77,10 +104,12 @@ pub(super) async fn keep(
         let head = head_size(&handle);
         first_fact = if head.facts == 0 { None } else { first_fact.or_else(|| Some(Instant::now())) };
         let age = first_fact.map_or(Duration::ZERO, |at| at.elapsed());
+        if first_fact.is_some() {
+            latest = latest.min(now + policy.until_next_age(age).min(REST_MAX));
+        }
         let pressed = budget.facts_bytes() > budget.shares.heads_soft;
         // The replica stays in the list until the log of its last seal is purged. Another seal would not help.
-        let holds_log_back =
-            unpurged_at.elapsed() >= PURGE_DELAY && log_pressure.borrow_and_update().contains(&handle.replica);
+        let holds_log_back = unpurged_at.elapsed() >= PURGE_DELAY && is_laggard;
         if let Some(cause) = policy.decide(head, age, pressed).or(holds_log_back.then_some(SealCause::Log)) {
             let only = policy
                 .rows_to_seal(head)
@@ -94,20 +123,21 @@ pub(super) async fn keep(
                     "active series fill the shard's memory, so writes cost more CPU and disk; add memory or drop series"
                 );
             }
-            let reason = cause.reason();
-            let handle = handle.clone();
-            sealing = Some(tokio::spawn(async move {
-                let sealed = match only {
-                    Some(signal) => handle.seal_rows(signal).await,
-                    None => handle.seal(reason, SEAL_TIMEOUT).await,
-                };
-                match sealed {
-                    Ok(()) => debug!(shard = handle.shard, ?reason, "sealed by the sealer"),
-                    Err(SubmitError::NotLeader { .. }) => {}
-                    Err(error) => warn!(shard = handle.shard, %error, ?reason, "a seal did not finish"),
-                }
-            }));
+            latest = earliest;
+            sealing = Some(tokio::spawn(seal(handle.clone(), only, cause.reason())));
         }
+    }
+}
+
+async fn seal(handle: ShardHandle, only: Option<Signal>, reason: SealReason) {
+    let sealed = match only {
+        Some(signal) => handle.seal_rows(signal).await,
+        None => handle.seal(reason, SEAL_TIMEOUT).await,
+    };
+    match sealed {
+        Ok(()) => debug!(shard = handle.shard, ?reason, "sealed by the sealer"),
+        Err(SubmitError::NotLeader { .. }) => {}
+        Err(error) => warn!(shard = handle.shard, %error, ?reason, "a seal did not finish"),
     }
 }
 
