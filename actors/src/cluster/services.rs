@@ -94,7 +94,11 @@ impl Services {
             reconciler: Arc::default(),
             expiry: Arc::default(),
             room,
-            merges: Arc::new(Merges::new(config.compaction_bytes_per_second)),
+            merges: Arc::new(Merges::new(
+                config.pool_threads,
+                context.budget.shares.compaction,
+                config.compaction_bytes_per_second,
+            )),
         }
     }
 }

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use actix::{AsyncContext, Context, Handler, Message, WrapFuture};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tracing::{info, warn};
 use trine_store::shard::{BLOCKS_DIR, CompactJob, Compacted, Compaction, FileError, Swapped};
@@ -28,13 +29,17 @@ const RETIRED_TICK: Duration = Duration::from_secs(5);
 /// Longest sleep of a merge at a time, so that it ends soon when it is told to.
 const NAP: Duration = Duration::from_millis(50);
 
-/// Merging of a node: one merge at a time, and so many bytes a second, since what disk and processor do for it they do
-/// not do for writes and queries.
+/// The merges of a node. They share threads, memory and a rate, so that they leave room for writes and queries.
 #[derive(Debug)]
 pub struct Merges {
     pool: Pool,
+    /// A permit for each MiB.
+    memory: Arc<Semaphore>,
+    memory_mib: u32,
     /// 0: unbounded.
     bytes_per_second: u64,
+    /// Time at which the bytes of all merges so far are within the rate.
+    paid_at: Arc<Mutex<Option<std::time::Instant>>>,
     counts: Mutex<MergeCounts>,
 }
 
@@ -56,9 +61,23 @@ pub struct MergeCounts {
 }
 
 impl Merges {
-    /// At most `bytes_per_second` are read (0: unbounded).
-    pub fn new(bytes_per_second: u64) -> Self {
-        Self { pool: Pool::new(1), bytes_per_second, counts: Mutex::default() }
+    /// Merges take half of the cores, and together read at most `bytes_per_second` (0: unbounded).
+    pub fn new(cores: usize, memory_bytes: u64, bytes_per_second: u64) -> Self {
+        let memory_mib = (memory_bytes >> 20).clamp(1, 1 << 24) as u32;
+        Self {
+            pool: Pool::new(cores / 2),
+            memory: Arc::new(Semaphore::new(memory_mib as usize)),
+            memory_mib,
+            bytes_per_second,
+            paid_at: Arc::default(),
+            counts: Mutex::default(),
+        }
+    }
+
+    /// Waits for the memory of a merge. A merge that needs more than there is runs alone.
+    async fn room(&self, bytes: u64) -> Option<OwnedSemaphorePermit> {
+        let mib = bytes.div_ceil(1 << 20).min(u64::from(self.memory_mib));
+        self.memory.clone().acquire_many_owned(mib as u32).await.ok()
     }
 
     /// Counters since the process started.
@@ -73,17 +92,22 @@ impl Merges {
     /// Told of bytes that a merge has read: sleeps as the pace wants it, and fails once `cancelled`.
     #[expect(clippy::disallowed_methods, reason = "a blocking thread sleeps by the machine's clock")]
     fn pace(&self, cancelled: Arc<AtomicBool>) -> impl FnMut(u64) -> io::Result<()> + Send + 'static {
-        let (bytes_per_second, mut paid_at) = (self.bytes_per_second, std::time::Instant::now());
+        let (bytes_per_second, all_paid_at) = (self.bytes_per_second, self.paid_at.clone());
         move |bytes| {
             let nanos = bytes.saturating_mul(1_000_000_000).checked_div(bytes_per_second).unwrap_or(0);
-            paid_at = paid_at.max(std::time::Instant::now()) + Duration::from_nanos(nanos);
+            let paid_at = {
+                let mut all = all_paid_at.lock().unwrap_or_else(PoisonError::into_inner);
+                let now = std::time::Instant::now();
+                let from = all.map_or(now, |at| at.max(now));
+                *all.insert(from + Duration::from_nanos(nanos))
+            };
             loop {
                 if cancelled.load(Ordering::Relaxed) {
                     return Err(io::Error::new(io::ErrorKind::Interrupted, "the replica is closed or was replaced"));
                 }
                 // Sleeping for less than a nap would only cost.
                 let left = paid_at.saturating_duration_since(std::time::Instant::now());
-                if left < NAP {
+                if left < NAP || bytes == 0 {
                     return Ok(());
                 }
                 std::thread::sleep(NAP);
@@ -189,9 +213,10 @@ impl ShardActor {
         let (addr, resets) = (ctx.address(), self.resets);
         let work = async move {
             let held = files.acquire_owned().await;
+            let room = merges.room(job.memory_bytes()).await;
             let mut pace = merges.pace(cancelled);
             let done = merges.pool.run(move || {
-                let _held = held;
+                let _held = (held, room);
                 job.run(&dir, &mut pace)
             });
             let result = done.await.map_err(WorkError::from).and_then(|r| Ok(r?));
@@ -346,10 +371,21 @@ impl Handler<SwapDone> for ShardActor {
 mod tests {
     use super::*;
 
+    #[tokio::test]
+    async fn merges_run_side_by_side_as_far_as_their_memory_reaches() {
+        use futures::FutureExt;
+        let merges = Merges::new(8, 100 << 20, 0);
+        let running = [40, 40, 40].map(|mib| merges.room(mib << 20).now_or_never());
+        assert_eq!(running.iter().flatten().count(), 2);
+        drop(running);
+        let running = [500, 1].map(|mib| merges.room(mib << 20).now_or_never());
+        assert_eq!(running.each_ref().map(Option::is_some), [true, false]);
+    }
+
     #[test]
     fn a_merge_keeps_its_pace_and_ends_when_it_is_cancelled() {
         let cancelled = Arc::new(AtomicBool::new(false));
-        let mut pace = Merges::new(1 << 20).pace(cancelled.clone());
+        let mut pace = Merges::new(1, 0, 1 << 20).pace(cancelled.clone());
         let began = Instant::now();
         pace(1 << 18).unwrap();
         assert!(
@@ -359,7 +395,7 @@ mod tests {
         );
         cancelled.store(true, Ordering::Relaxed);
         assert_eq!(pace(1 << 30).unwrap_err().kind(), io::ErrorKind::Interrupted);
-        let mut free = Merges::new(0).pace(Arc::default());
+        let mut free = Merges::new(1, 0, 0).pace(Arc::default());
         free(u64::MAX).unwrap();
     }
 }

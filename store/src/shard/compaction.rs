@@ -195,6 +195,19 @@ impl CompactJob {
         self.inputs.iter().map(|entry| entry.bytes).sum()
     }
 
+    /// Estimate of the memory that the merge takes.
+    pub fn memory_bytes(&self) -> u64 {
+        /// Labels, postings and chunk references of a series in one input.
+        const SERIES_BYTES: u64 = 400;
+        let of_input = |entry: &BlockEntry| match entry.signal {
+            Signal::Metrics => entry.series.saturating_mul(SERIES_BYTES),
+            // An open granule is there twice: as columns and as rows.
+            Signal::Logs | Signal::Traces => entry.table_bytes().saturating_add(2 * self.rows.granule_bytes_max as u64),
+        };
+        // The writer's buffers are counted like the cache.
+        self.inputs.iter().map(of_input).fold(2 * MERGE_CACHE_BYTES as u64, u64::saturating_add)
+    }
+
     /// Merges the inputs into a file beside the blocks, durably. Streams: the memory does not grow with the inputs' samples.
     /// `progress` is told of bytes that were read; an error of it ends the work.
     pub fn run(&self, dir: &Path, progress: &mut dyn FnMut(u64) -> io::Result<()>) -> Result<Compacted, FileError> {

@@ -50,13 +50,13 @@ struct Planned<'m> {
     max_ms: i64,
 }
 
-impl Planned<'_> {
+impl BlockEntry {
     /// Estimate of the memory that a compaction takes for the block's tables.
-    fn table_bytes(&self) -> u64 {
+    pub(super) fn table_bytes(&self) -> u64 {
         const STREAM_BYTES: u64 = 800;
         /// A stream in the directory entry of a granule, which has some thousand spans.
         const PLACE_BYTES: u64 = 48;
-        let BlockEntry { signal, series, facts, .. } = *self.entry;
+        let BlockEntry { signal, series, facts, .. } = *self;
         let places = match signal {
             Signal::Metrics => return 0,
             Signal::Logs => series,
@@ -64,7 +64,9 @@ impl Planned<'_> {
         };
         series.saturating_mul(STREAM_BYTES).saturating_add(places.saturating_mul(PLACE_BYTES))
     }
+}
 
+impl Planned<'_> {
     fn overlaps(&self, other: &Self) -> bool {
         self.min_ms <= other.max_ms && self.max_ms >= other.min_ms
     }
@@ -179,7 +181,7 @@ fn early(policy: &CompactionPolicy, blocks: &[Planned<'_>], now_ms: i64) -> Opti
 fn runs(policy: &CompactionPolicy, blocks: &[Planned<'_>], members: &[usize]) -> Vec<Vec<usize>> {
     let (mut runs, mut run, mut bytes): (Vec<Vec<usize>>, Vec<usize>, u64) = (Vec::new(), Vec::new(), 0);
     for &at in members {
-        let tables = run.iter().chain([&at]).map(|at| blocks[*at].table_bytes()).fold(0, u64::saturating_add);
+        let tables = run.iter().chain([&at]).map(|at| blocks[*at].entry.table_bytes()).fold(0, u64::saturating_add);
         let fits = bytes.saturating_add(blocks[at].entry.bytes) <= policy.bytes_max && tables <= policy.table_bytes_max;
         let between = || run.first().map_or(at..at, |first| *first..at).filter(|other| !run.contains(other));
         let keeps_order = !between().any(|other| blocks[other].overlaps(&blocks[at]));
