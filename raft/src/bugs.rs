@@ -31,7 +31,8 @@ impl Bugs {
         Self::named(std::env::var("TRINE_TEST_BUG").ok().as_deref())
     }
 
-    fn has(&self, name: &str) -> bool {
+    /// Whether the node has the bug of this name.
+    pub fn has(&self, name: &str) -> bool {
         self.name.as_deref() == Some(name)
     }
 

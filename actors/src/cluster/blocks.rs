@@ -124,14 +124,18 @@ fn sections<'v>(view: &'v ShardView, tenant: &str) -> BTreeMap<&'v str, Section>
 }
 
 /// Path of a block that the current manifest of a shard names.
-pub(super) fn path(context: &NodeContext, shard: u32, file: &str) -> Option<PathBuf> {
+pub(super) fn path(context: &NodeContext, request: &proto::ReadBlockRequest) -> Option<PathBuf> {
+    let (shard, file) = (request.shard, request.file.as_str());
     let handle = context.handles.load().get(&shard).cloned()?;
     let (manifest, retired) = (handle.observed().manifest.load_full(), handle.observed().retired.load());
     let is_there = manifest.blocks.iter().any(|b| b.file == file) || retired.contains(file);
     if !is_there {
         return None;
     }
-    handle.observed().fetched.now();
+    // New blocks are read all the time. If that kept the inputs of compactions, a busy leader would never remove them.
+    if !request.is_new {
+        handle.observed().fetched.now();
+    }
     if handle.observed().lost.load().contains_key(file) {
         return None;
     }

@@ -115,7 +115,7 @@ impl Node for NodeService {
     async fn read_block(&self, request: Request<ReadBlockRequest>) -> Result<Response<Self::ReadBlockStream>, Status> {
         let request = request.into_inner();
         self.check(request.to.as_ref())?;
-        let path = blocks::path(&self.context, request.shard, &request.file).ok_or_else(|| {
+        let path = blocks::path(&self.context, &request).ok_or_else(|| {
             Status::not_found(Refusal::BlockNotHere { file: request.file.clone(), shard: request.shard }.words())
         })?;
         let file = std::fs::File::open(&path).map_err(|e| Status::not_found(format!("{}: {e}", path.display())))?;

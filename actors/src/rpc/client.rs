@@ -104,9 +104,10 @@ impl BlockSource for Peers {
         shard: u32,
         file: &str,
         offset: u64,
+        is_new: bool,
     ) -> io::Result<BoxStream<'static, io::Result<Bytes>>> {
         let mut client = self.client(node.0).map_err(io::Error::other)?;
-        let request = ReadBlockRequest { to: self.to(node.0), shard, file: file.to_owned(), offset };
+        let request = ReadBlockRequest { to: self.to(node.0), shard, file: file.to_owned(), offset, is_new };
         let stream = client.read_block(request).await.map_err(failed)?.into_inner();
         Ok(stream.map(|chunk| chunk.map(|c| c.data).map_err(failed)).boxed())
     }
@@ -117,7 +118,8 @@ impl BlockSource for Peers {
         let reply = answer(LIST_TIMEOUT, client.list_blocks(request)).await.map_err(io::Error::other)?;
         let blocks = reply.blocks.into_iter().map(listed).collect::<io::Result<_>>()?;
         let compacted = (reply.compactions_pending == 0).then_some(reply.compaction);
-        Ok(ListedBlocks { position: reply.position, compacted, blocks })
+        let pending = reply.pending.iter().map(|noted| noted.index).collect();
+        Ok(ListedBlocks { position: reply.position, compacted, pending, blocks })
     }
 }
 

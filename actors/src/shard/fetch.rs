@@ -42,13 +42,15 @@ const CHUNK_PATIENCE: Duration = Duration::from_secs(10);
 /// Reads another node's block files. Implemented over gRPC by [`crate::rpc::Peers`].
 #[async_trait]
 pub trait BlockSource: Send + Sync + 'static {
-    /// The bytes of a block file of `shard` on `node` from `offset` on, in order.
+    /// The bytes of a block file of `shard` on `node` from `offset` on, in order. The node keeps the inputs of its
+    /// compactions for further reads, unless the block `is_new`.
     async fn read_block(
         &self,
         node: NodeId,
         shard: u32,
         file: &str,
         offset: u64,
+        is_new: bool,
     ) -> io::Result<BoxStream<'static, io::Result<Bytes>>>;
 
     /// The blocks of `shard` that the manifest on `node` names.
@@ -65,6 +67,8 @@ pub struct ListedBlocks {
     pub position: u64,
     /// Log index of the last compaction that it has applied since its start (0: none), if it has carried out all.
     pub compacted: Option<u64>,
+    /// Log indexes of the compactions that it has yet to carry out.
+    pub pending: Vec<u64>,
     pub blocks: Vec<ListedBlock>,
 }
 
@@ -133,11 +137,13 @@ struct Origin<'a> {
     shard: u32,
     /// The node is given up when it has given nothing new so many times in a row.
     tries: u32,
+    /// The file is the result of a seal or compaction. It does not count as a copy for a new replica.
+    is_new: bool,
 }
 
 impl<'a> Origin<'a> {
     fn new((source, node): (&'a dyn BlockSource, NodeId), shard: u32) -> Self {
-        Self { source, node, shard, tries: TRIES_WITHOUT_PROGRESS }
+        Self { source, node, shard, tries: TRIES_WITHOUT_PROGRESS, is_new: false }
     }
 }
 
@@ -400,7 +406,7 @@ impl Fetches {
         let mut tries = 0;
         loop {
             let before = len_of(&partial)?;
-            if before > 0 {
+            if before > 0 && !origin.is_new {
                 self.resumed.fetch_add(1, Ordering::Relaxed);
             }
             let broke_off = match self.fetch_rest(origin, &partial, entry).await {
@@ -424,7 +430,7 @@ impl Fetches {
 
     /// Appends what is missing; `Ok` once the file is as long as it should be, and synced.
     async fn fetch_rest(&self, origin: Origin<'_>, partial: &Path, entry: &BlockEntry) -> io::Result<()> {
-        let Origin { source, node, shard, .. } = origin;
+        let Origin { source, node, shard, is_new, .. } = origin;
         let mut file = fs::OpenOptions::new().create(true).append(true).open(partial)?;
         let mut len = file.metadata()?.len();
         if len > entry.bytes {
@@ -432,7 +438,8 @@ impl Fetches {
             len = 0;
         }
         if len < entry.bytes {
-            let opened = tokio::time::timeout(CHUNK_PATIENCE, source.read_block(node, shard, &entry.file, len)).await;
+            let opened =
+                tokio::time::timeout(CHUNK_PATIENCE, source.read_block(node, shard, &entry.file, len, is_new)).await;
             let mut chunks = opened.map_err(|_| silent(node))??;
             while len < entry.bytes {
                 let chunk = tokio::time::timeout(CHUNK_PATIENCE, chunks.next()).await.map_err(|_| silent(node))?;
@@ -442,7 +449,9 @@ impl Fetches {
                 }
                 file.write_all(&chunk)?;
                 len += chunk.len() as u64;
-                self.pay(shard, chunk.len() as u64).await;
+                if !is_new {
+                    self.pay(shard, chunk.len() as u64).await;
+                }
             }
         }
         // A sync of a whole block would hold up the requests on this thread.

@@ -96,6 +96,7 @@ mod tests {
         let position = LogPosition { term: 1, leader: 1, index: 10 };
         let own = Manifest { position, blocks: vec![entry(own)], ..Manifest::default() };
         let listed = |digest: &Option<u128>| ListedBlocks {
+            pending: Vec::new(),
             position: 10,
             compacted: Some(4),
             blocks: digest.iter().map(|d| ListedBlock { entry: entry(*d), damaged: false }).collect(),
@@ -121,10 +122,10 @@ mod tests {
     fn a_replica_that_is_behind_lacks_nothing() {
         let position = LogPosition { term: 1, leader: 1, index: 10 };
         let own = Manifest { position, blocks: vec![entry(1)], ..Manifest::default() };
-        let behind = ListedBlocks { position: 9, compacted: Some(4), blocks: Vec::new() };
+        let behind = ListedBlocks { position: 9, compacted: Some(4), ..ListedBlocks::default() };
         assert_eq!(compare(&own, Some(4), &[(1, behind)]), []);
         for (mine, theirs) in [(Some(4), None), (None, None), (Some(4), Some(5)), (Some(5), Some(4))] {
-            let compacting = ListedBlocks { position: 10, compacted: theirs, blocks: Vec::new() };
+            let compacting = ListedBlocks { position: 10, compacted: theirs, ..ListedBlocks::default() };
             assert_eq!(compare(&own, mine, &[(1, compacting)]), [], "it may have compacted the block");
         }
     }

@@ -22,6 +22,7 @@ impl BlockSource for Breaking {
         _shard: u32,
         _file: &str,
         offset: u64,
+        _is_new: bool,
     ) -> io::Result<BoxStream<'static, io::Result<Bytes>>> {
         self.calls.fetch_add(1, Ordering::Relaxed);
         let rest = &self.content[offset as usize..];
@@ -154,10 +155,11 @@ impl BlockSource for Nodes {
         shard: u32,
         file: &str,
         offset: u64,
+        _is_new: bool,
     ) -> io::Result<BoxStream<'static, io::Result<Bytes>>> {
         let (replica, blocks) = &self.0[&node];
         assert!(blocks.iter().any(|entry| entry.file == file), "{node} was asked for {file}, which it has not listed");
-        replica.read_block(node, shard, file, offset).await
+        replica.read_block(node, shard, file, offset, false).await
     }
 
     async fn list_blocks(&self, node: NodeId, _shard: u32) -> io::Result<ListedBlocks> {
