@@ -373,6 +373,11 @@ impl Cluster {
         self.services.expiry.failed()
     }
 
+    /// Blocks of an origin that seals and compactions have added on this node since the process started.
+    pub fn new_blocks(&self, origin: crate::shard::BlockOrigin) -> u64 {
+        self.services.new_blocks.count(origin)
+    }
+
     /// Counts of this node's compactions since the process started.
     pub fn merged(&self) -> crate::shard::MergeCounts {
         self.services.merges.counts()

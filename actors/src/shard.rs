@@ -13,6 +13,7 @@ mod generator;
 mod handle;
 mod healer;
 mod hot;
+mod leader_blocks;
 mod load;
 mod machine;
 mod mark;
@@ -40,6 +41,7 @@ pub use fetch::{BlockSource, FetchCounts, Fetches, ListedBlock, ListedBlocks, Ne
 pub use handle::{ShardHandle, SubmitError};
 pub(crate) use healer::Complaint;
 pub(crate) use hot::{Hot, HotStreams};
+pub use leader_blocks::{BlockOrigin, NewBlocks};
 pub use merger::{MergeCounts, Merges};
 pub use pool::{Pool, PoolError};
 pub use replica::{Replica, ReplicaContext, directory};

@@ -18,7 +18,7 @@ use crate::reconciler::salvage::Salvage;
 use crate::ruler::Ruler;
 use crate::scatter::ClusterScatter;
 use crate::scraper::ClusterEnv;
-use crate::shard::{Expiry, HotStreams, Merges, Room};
+use crate::shard::{Expiry, HotStreams, Merges, NewBlocks, Room};
 
 pub(crate) struct Services {
     pub(super) router: Router,
@@ -34,6 +34,7 @@ pub(crate) struct Services {
     pub(super) room: Arc<Room>,
     /// Bounds how much is compacted at a time.
     pub(super) merges: Arc<Merges>,
+    pub(super) new_blocks: Arc<NewBlocks>,
     pub(super) ruler: Arc<Ruler>,
     pub(super) scraper: Arc<Scraper<ClusterEnv>>,
     pub(super) limits: Arc<Limits>,
@@ -64,6 +65,11 @@ impl Services {
         let ledger = Arc::new(NodeLedger::new(context.clone()));
         let spreader = Arc::new(Spreader::new(context.clone(), hot));
         let room = Arc::<Room>::default();
+        // Tests in virtual time write little, and must fetch all the same.
+        #[cfg(debug_assertions)]
+        let fetches_small = context.virtual_host.is_some();
+        #[cfg(not(debug_assertions))]
+        let fetches_small = false;
         let env = ClusterEnv {
             context: context.clone(),
             router: router.clone(),
@@ -94,6 +100,7 @@ impl Services {
             reconciler: Arc::default(),
             expiry: Arc::default(),
             room,
+            new_blocks: Arc::new(NewBlocks::new(fetches_small)),
             merges: Arc::new(Merges::new(
                 config.pool_threads,
                 context.budget.shares.compaction,

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use tracing::{info, warn};
 use trine_store::shard::{BLOCKS_DIR, MANIFEST_FILE, Manifest};
 
@@ -17,6 +18,8 @@ use crate::shard::{PoolError, ShardHandle};
 const SNAPSHOTS_DIR: &str = "snapshots";
 /// A block that is compacted away meanwhile is left out of another try.
 const TRIES: u32 = 3;
+/// Time that this node's followers get for their seals, after the leaders have finished theirs.
+const SEALS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval between two looks for snapshots that have expired.
 const EXPIRE_EVERY: Duration = Duration::from_secs(60);
 
@@ -41,6 +44,14 @@ impl Cluster {
             let flushed = self.flush().await;
             if !flushed.errors.is_empty() {
                 return Err(SnapshotError::NotFlushed { reasons: flushed.errors });
+            }
+            // A replica that has stopped meanwhile has left this node, or is linked as it is.
+            let handles: Vec<ShardHandle> = self.context.handles().values().cloned().collect();
+            let sealed = join_all(handles.iter().map(ShardHandle::finish_seals));
+            if tokio::time::timeout(SEALS_TIMEOUT, sealed).await.is_err() {
+                return Err(SnapshotError::NotFlushed {
+                    reasons: vec!["this node is still writing its blocks".into()],
+                });
             }
         }
         let data_dir = self.context.config.data_dir.clone();

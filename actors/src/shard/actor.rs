@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use actix::{Actor, ActorContext, AsyncContext, Context, Handler, Message, WrapFuture};
+use actix::{Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message, WrapFuture};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot, watch};
@@ -22,6 +22,7 @@ use trine_store::shard::{
 use super::error::{Failed, WorkError};
 use super::fetch::Copying;
 use super::freezer::Freezes;
+use super::leader_blocks::{LeaderBlocks, is_urgent};
 use super::load::Load;
 use super::mark::{Marks, Unarchived};
 use super::merger::{LastFetch, Merges, Merging, Retired};
@@ -95,6 +96,9 @@ pub struct Lost {
 /// Between two tries to write a block on a full disk.
 const FULL_PAUSE: Duration = Duration::from_secs(1);
 
+/// With more seals that are not on disk, a follower does not wait for its leader's blocks.
+const WAITING_SEALS_MAX: usize = 4;
+
 /// Owner of a [`ShardState`].
 #[derive(Debug)]
 pub struct ShardActor {
@@ -105,6 +109,9 @@ pub struct ShardActor {
     pub(super) observed: Arc<Observed>,
     pub(super) budget: Arc<Budget>,
     pub(super) pool: Pool,
+    pub(super) leader_blocks: Arc<LeaderBlocks>,
+    /// Ends the wait of a seal for the leader's blocks.
+    hurry: Arc<AtomicBool>,
     /// Seals waiting to be written.
     seals: VecDeque<Box<SealJob>>,
     /// Log indexes of the seals that are not on disk, oldest first.
@@ -154,14 +161,27 @@ pub(super) struct ActorParts {
     pub(super) budget: Arc<Budget>,
     pub(super) pool: Pool,
     pub(super) observed: Arc<Observed>,
+    pub(super) leader_blocks: Arc<LeaderBlocks>,
     pub(super) sealed: watch::Sender<u64>,
     pub(super) failed: watch::Sender<Option<Failed>>,
 }
 
 impl ShardActor {
     pub(super) fn new(parts: ActorParts, state: ShardState) -> Self {
-        let ActorParts { files, merge_files, merges, shard, dir, config, budget, pool, observed, sealed, failed } =
-            parts;
+        let ActorParts {
+            files,
+            merge_files,
+            merges,
+            shard,
+            dir,
+            config,
+            budget,
+            pool,
+            observed,
+            leader_blocks,
+            sealed,
+            failed,
+        } = parts;
         let (seals, sealing_bytes, sealing_at) = (VecDeque::new(), VecDeque::new(), VecDeque::new());
         Self {
             shard,
@@ -171,6 +191,8 @@ impl ShardActor {
             observed,
             budget,
             pool,
+            leader_blocks,
+            hurry: Arc::default(),
             seals,
             sealing_at,
             merges,
@@ -217,6 +239,11 @@ impl ShardActor {
 
     /// Writes the next seal, or else puts in the next merged or repaired block.
     pub(super) fn start_writing(&mut self, ctx: &mut Context<Self>) {
+        let holds_others_up = !self.waiting.is_empty()
+            || !self.repairs.is_empty()
+            || self.sealing_at.len() > WAITING_SEALS_MAX
+            || self.seals.iter().any(|job| is_urgent(job));
+        self.hurry.store(holds_others_up, Ordering::Relaxed);
         if self.writing {
             return;
         }
@@ -226,8 +253,13 @@ impl ShardActor {
         let (addr, resets) = (ctx.address(), self.resets);
         let (shard, files, budget, observed) =
             (self.shard, self.files.clone(), self.budget.clone(), self.observed.clone());
+        let leader_blocks = self.leader_blocks.clone();
+        let wanted = leader_blocks.of_seal(&job, &self.hurry);
         let work = async move {
+            let mut fetched = leader_blocks.fetch(wanted, &files).await;
             let result = loop {
+                let mut fetched = std::mem::take(&mut fetched);
+                let leader_blocks = leader_blocks.clone();
                 let (sealing, dir, before) = (job.clone(), dir.clone(), before.clone());
                 let held = files.clone().acquire_owned().await;
                 // Until its head is gone, or it has to wait for room on the disk.
@@ -235,7 +267,9 @@ impl ShardActor {
                 let room = budget.room_for_seal(job.metrics.stats().seal_bytes).await;
                 let done = pool.run(move || {
                     let _held = (held, room);
-                    sealing.run(&dir, &before)
+                    let accepted = fetched.accept(|offer| sealing.accept(offer));
+                    let sealed = sealing.run_with(&dir, &before, &accepted);
+                    sealed.inspect(|new| leader_blocks.report(&fetched, &new.manifest.blocks[before.blocks.len()..]))
                 });
                 let done = done.await;
                 match done {
@@ -452,10 +486,19 @@ impl Handler<Reset> for ShardActor {
 
 /// Asks to be told once no seal, merged block or repair is being written or waits for it. A snapshot replaces the
 /// directory's manifest only then; no new seal comes while it is installed, since raft applies nothing meanwhile.
+/// Until then, no seal waits for the leader.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(super) struct WhenQuiet {
-    pub(super) quiet: oneshot::Sender<()>,
+    quiet: oneshot::Sender<()>,
+}
+
+impl WhenQuiet {
+    pub(super) async fn wait(addr: &Addr<ShardActor>) -> Result<(), WorkError> {
+        let (quiet, becomes_quiet) = oneshot::channel();
+        addr.send(Self { quiet }).await.map_err(|_| WorkError::Stopped)?;
+        becomes_quiet.await.map_err(|_| WorkError::Stopped)
+    }
 }
 
 impl Handler<WhenQuiet> for ShardActor {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -400,9 +400,20 @@ impl Fetches {
         Ok(())
     }
 
+    /// Brings the result of a seal or compaction to `path`. It gives up early, because the caller can write the block itself.
+    pub(super) async fn fetch_new(
+        &self,
+        leader: (&dyn BlockSource, NodeId),
+        shard: u32,
+        path: &Path,
+        entry: &BlockEntry,
+    ) -> io::Result<()> {
+        self.fetch_one(Origin { tries: 1, is_new: true, ..Origin::new(leader, shard) }, path, entry).await
+    }
+
     /// Fetches one file, again and again from where it broke off, as long as more of it comes.
     async fn fetch_one(&self, origin: Origin<'_>, path: &Path, entry: &BlockEntry) -> io::Result<()> {
-        let partial = path.with_extension("partial");
+        let partial = partial_of(path);
         let mut tries = 0;
         loop {
             let before = len_of(&partial)?;
@@ -486,6 +497,11 @@ pub(super) fn forget_incoming(dir: &Path) -> io::Result<()> {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
         _ => Ok(()),
     }
+}
+
+/// The file that has the first bytes of `path` during its fetch.
+pub(super) fn partial_of(path: &Path) -> PathBuf {
+    path.with_extension("partial")
 }
 
 fn silent(from: NodeId) -> io::Error {

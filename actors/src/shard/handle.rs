@@ -12,7 +12,7 @@ use trine_store::model::Signal;
 use trine_store::registers::{Register, RegisterChange, RegisterRefusal};
 use trine_store::shard::{PartOutcome, ShardView};
 
-use super::actor::{Cut, LedgerCut, Observed, ShardActor};
+use super::actor::{Cut, LedgerCut, Observed, ShardActor, WhenQuiet};
 use super::error::WorkError;
 use super::healer::Complaint;
 use super::registers::ReadRegisters;
@@ -189,6 +189,11 @@ impl ShardHandle {
             () = no_room => Err(SubmitError::DiskFull { reason: self.disk.no_room() }),
             sealed = self.seal(SealReason::Requested, timeout) => sealed,
         }
+    }
+
+    /// Returns once the seals that this replica has applied are on disk.
+    pub(crate) async fn finish_seals(&self) -> Result<(), WorkError> {
+        WhenQuiet::wait(&self.addr).await
     }
 
     /// Has a block looked at, and healed if it needs to be. Returns before that.

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use actix::Addr;
 use async_trait::async_trait;
 use bytes::Bytes;
-use tokio::sync::oneshot;
 use trine_raft::{Committed, Machine, NodeId, Position, Recovered, SnapshotManifest};
 use trine_store::shard::{BlockOpener, LogPosition, Manifest, write_manifest};
 
@@ -38,6 +37,19 @@ pub(super) struct ShardMachine {
     pub(super) replayed: Arc<AtomicU64>,
     /// Held while blocks are fetched ahead: a new leader sends its snapshot, too.
     pub(super) prefetching: tokio::sync::Mutex<()>,
+    #[cfg(debug_assertions)]
+    pub(super) bugs: trine_raft::Bugs,
+}
+
+/// Changes a word in an entry, as bad memory could. The replica then seals a block that is sound in itself, but wrong.
+#[cfg(debug_assertions)]
+fn alter(mut entry: Committed) -> Committed {
+    if let trine_raft::Payload::Normal(bytes) = &mut entry.payload
+        && let Some(at) = bytes.windows(5).position(|word| word == b"right")
+    {
+        *bytes = [&bytes[..at], &b"wrong"[..], &bytes[at + 5..]].concat().into();
+    }
+    entry
 }
 
 fn position(p: LogPosition) -> Position {
@@ -79,6 +91,8 @@ impl Machine for ShardMachine {
         let bytes: usize = batch.iter().map(Committed::payload_bytes).sum();
         self.replayed.fetch_add(bytes as u64, Ordering::Relaxed);
         self.observed.load.add(bytes as u64);
+        #[cfg(debug_assertions)]
+        let batch = if self.bugs.has("alter-lines") { batch.into_iter().map(alter).collect() } else { batch };
         let applied = self.addr.send(Apply { batch }).await;
         if is_replay {
             let is_long = || {
@@ -123,11 +137,11 @@ impl Machine for ShardMachine {
             let at = LogPosition { term: at.term, leader: at.leader, index: at.index };
             manifest.membership = Some((at, bytes.to_vec()));
         }
+        // A seal that still waits for the leader would write over the snapshot's block of the same name.
+        WhenQuiet::wait(&self.addr).await.map_err(other)?;
         let (from, copying) = ((&*self.source, source), &self.observed.copying);
         self.fetches.fetch_blocks(from, self.shard, &self.dir, &manifest, copying).await?;
-        let (quiet, becomes_quiet) = oneshot::channel();
-        self.addr.send(WhenQuiet { quiet }).await.map_err(|e| other(e.to_string()))?;
-        becomes_quiet.await.map_err(|_| other(format!("shard {} stopped", self.shard)))?;
+        WhenQuiet::wait(&self.addr).await.map_err(other)?;
         let (dir, made, opener) = (self.dir.clone(), manifest.clone(), self.opener.clone());
         let blocks = self.pool.run(move || {
             let blocks = opener.open_sound(&dir, &made.blocks)?;

@@ -211,13 +211,18 @@ impl ShardActor {
         self.merging = Some(Merging { cancelled: cancelled.clone() });
         let (dir, merges, files) = (self.dir.clone(), self.merges.clone(), self.merge_files.clone());
         let (addr, resets) = (ctx.address(), self.resets);
+        let leader_blocks = self.leader_blocks.clone();
+        let wanted = leader_blocks.of_compaction(&job, self.state.level(), &cancelled);
         let work = async move {
+            let mut fetched = leader_blocks.fetch(wanted, &files).await;
             let held = files.acquire_owned().await;
             let room = merges.room(job.memory_bytes()).await;
             let mut pace = merges.pace(cancelled);
             let done = merges.pool.run(move || {
                 let _held = (held, room);
-                job.run(&dir, &mut pace)
+                let accepted = fetched.accept(|offer| job.accept(&dir, &offer, &mut pace)).pop();
+                let merged = accepted.map_or_else(|| job.run(&dir, &mut pace), Ok);
+                merged.inspect(|merged| leader_blocks.report(&fetched, merged.output.as_slice()))
             });
             let result = done.await.map_err(WorkError::from).and_then(|r| Ok(r?));
             if addr.send(MergeDone { resets, result: result.map(Box::new) }).await.is_err() {

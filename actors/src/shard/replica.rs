@@ -1,8 +1,8 @@
 //! Opening and closing a shard's replica on this node.
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use actix::{Actor, Addr};
@@ -21,6 +21,7 @@ use super::failure::Failure;
 use super::fetch::{BlockSource, Copying, Fetches, Neighbours};
 use super::handle::{QUEUE_PARTS, ShardHandle};
 use super::healer::{COMPLAINTS_QUEUED, Complaint, Healer};
+use super::leader_blocks::{LeaderBlocks, NewBlocks};
 use super::load::Load;
 use super::machine::ShardMachine;
 use super::mark::{Marks, Unarchived};
@@ -64,6 +65,9 @@ pub struct ReplicaContext {
     /// Where damage is written down.
     pub healing: Healing,
     pub disk: Arc<DiskGuard>,
+    pub new_blocks: Arc<NewBlocks>,
+    #[cfg(debug_assertions)]
+    pub bugs: trine_raft::Bugs,
 }
 
 /// Raft group of a shard: group 0 is the metadata group.
@@ -129,7 +133,19 @@ impl Replica {
             unarchived: Unarchived::default(),
         });
         let (writing, merging) = (Arc::new(Semaphore::new(1)), Arc::new(Semaphore::new(1)));
+        let leader_blocks = Arc::new(LeaderBlocks {
+            shard,
+            dir: dir.clone(),
+            node: context.node,
+            status: OnceLock::new(),
+            source: context.source.clone(),
+            fetches: context.fetches.clone(),
+            budget: context.budget.clone(),
+            new_blocks: context.new_blocks.clone(),
+            runtime: tokio::runtime::Handle::current(),
+        });
         let parts = ActorParts {
+            leader_blocks: leader_blocks.clone(),
             files: writing.clone(),
             merge_files: merging.clone(),
             merges: context.merges.clone(),
@@ -158,6 +174,8 @@ impl Replica {
             joined: joined.clone(),
             replayed,
             prefetching: tokio::sync::Mutex::default(),
+            #[cfg(debug_assertions)]
+            bugs: context.bugs.clone(),
         };
         let storage = Storage::Device(context.device.clone());
         let opened = context.multi.open(group_of(shard), ReplicaId(replica), storage, Arc::new(machine)).await;
@@ -170,6 +188,7 @@ impl Replica {
             }
         };
         joined.store(true, Ordering::Relaxed);
+        leader_blocks.status.get_or_init(|| group.watch());
         let (work, queue) = mpsc::channel(QUEUE_PARTS);
         let budget = context.budget.clone();
         let handle = ShardHandle {

@@ -5,6 +5,7 @@ mod cluster;
 mod compaction;
 mod demotion;
 mod disk;
+mod leader_blocks;
 mod rules;
 mod settings;
 mod sleep;

@@ -16,7 +16,7 @@ use trine_actors::host::watchdog::RuntimeKind;
 use trine_actors::ingest::spread::SpreadView;
 use trine_actors::meta::{META_SHARD, Operation, OperationState};
 use trine_actors::rpc::proto::{ReplicaStatus, ScrubReply, StatusReply, Verification};
-use trine_actors::shard::{FetchCounts, MergeCounts, SealCause};
+use trine_actors::shard::{BlockOrigin, FetchCounts, MergeCounts, SealCause};
 use trine_api::MetricsSource;
 use trine_api::metrics::MetricKind::{Counter, Gauge};
 use trine_api::metrics::{Label, Metric, MetricFamily, Reading};
@@ -191,6 +191,14 @@ const METRICS: &[Metric<Snapshot>] = &[
         "trine_store_replay_done_bytes",
         "Bytes of `trine_store_replay_bytes` that are applied. It is the lower one while the node is not ready.",
         |s| s.replayed.done as f64,
+    ),
+    Metric::labelled(
+        Counter,
+        "trine_store_new_blocks_total",
+        &[("origin", "written, fetched, refused, late")],
+        "Blocks from seals and compactions, by origin. A follower fetches the leader's block, and writes its own \
+         if that is late or differs. Run a scrub if `refused` rises.",
+        |s| BlockOrigin::ALL.map(|origin| reading([origin.as_str()], s.cluster.new_blocks(origin))).into(),
     ),
     // Compaction.
     Metric::counter("trine_store_compactions_total", "Compactions carried out on this node.", |s| s.merged.done as f64),

@@ -1,4 +1,5 @@
 //! Sealed blocks of rows: one file, per-tenant sections, read by range.
+mod compare;
 mod digest;
 mod directory;
 mod footer;

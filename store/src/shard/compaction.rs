@@ -16,6 +16,7 @@ use crate::limits::{Cutoffs, HiddenLines, Limits, LineTombstone, Tombstone};
 use crate::model::Signal;
 use crate::shard::blocks::{BlockOpener, OpenBlocks};
 use crate::shard::files::{BLOCKS_DIR, FileError, io_error, sync_dir, write_manifest};
+use crate::shard::offer::Offer;
 use crate::shard::seal::Checked;
 use crate::shard::{BlockEntry, Manifest, entry_of};
 use crate::slots::Share;
@@ -195,6 +196,21 @@ impl CompactJob {
         self.inputs.iter().map(|entry| entry.bytes).sum()
     }
 
+    /// Estimates whether the merge copies more than two thirds of its facts. It is then cheaper than [`Self::accept`].
+    pub fn copies_most(&self) -> bool {
+        let encoded = |input: &BlockEntry| {
+            // Granules of two inputs meet within each stream of log lines, and at both ends of a block of spans.
+            let granules = match input.signal {
+                Signal::Metrics => 0,
+                _ if self.compaction.share.as_ref().is_some_and(|share| share.concerns(input.made_at)) => u64::MAX,
+                Signal::Logs => input.series,
+                Signal::Traces => 2,
+            };
+            input.facts.min(granules.saturating_mul(self.rows.granule_rows_max as u64))
+        };
+        self.inputs.iter().map(encoded).sum::<u64>() <= self.inputs.iter().map(|input| input.facts).sum::<u64>() / 3
+    }
+
     /// Estimate of the memory that the merge takes.
     pub fn memory_bytes(&self) -> u64 {
         /// Labels, postings and chunk references of a series in one input.
@@ -227,6 +243,31 @@ impl CompactJob {
         }
     }
 
+    /// Takes another replica's block of log lines or spans in place of [`Self::run`]. Fails unless it has exactly the rows
+    /// that the merge would keep.
+    pub fn accept(
+        &self,
+        dir: &Path,
+        offer: &Offer,
+        progress: &mut dyn FnMut(u64) -> io::Result<()>,
+    ) -> io::Result<Compacted> {
+        let compaction = self.compaction.clone();
+        let CompactRequest { signal, window_ms, .. } = compaction.request;
+        let block = offer.open(compaction.output(), compaction.index, window_ms)?;
+        let blocks = self.open_inputs(dir).map_err(io::Error::other)?;
+        let inputs = if signal == Signal::Logs { &blocks.logs } else { &blocks.traces };
+        let facts =
+            block.compare_with_inputs(signal, inputs, (&*self.limits.cutoffs, &mut self.removal()?), progress)?;
+        fs::create_dir_all(dir.join(MERGES_DIR))?;
+        fs::rename(&offer.path, dir.join(MERGES_DIR).join(compaction.output()))?;
+        Ok(Compacted { compaction, inputs: self.inputs.clone(), output: Some(offer.entry.clone()), facts })
+    }
+
+    fn open_inputs(&self, dir: &Path) -> Result<OpenBlocks, FileError> {
+        let cache = Arc::new(tsdb::BlockCache::new(MERGE_CACHE_BYTES));
+        BlockOpener { cache, ..self.opener.clone() }.open_sound(dir, &self.inputs)
+    }
+
     /// A request counts only for the inputs that are older than it. Every replica still knows it while one of these has a line
     /// to delete, so all of them remove the same lines.
     fn removal(&self) -> io::Result<rows::Removal> {
@@ -252,9 +293,7 @@ impl CompactJob {
         path: &Path,
         progress: &mut dyn FnMut(u64) -> io::Result<()>,
     ) -> Result<Compacted, FileError> {
-        let cache = Arc::new(tsdb::BlockCache::new(MERGE_CACHE_BYTES));
-        let opener = BlockOpener { cache, ..self.opener.clone() };
-        let blocks = opener.open_sound(dir, &self.inputs)?;
+        let blocks = self.open_inputs(dir)?;
         let out = File::create(path).map_err(io_error("create", path))?;
         let mut out = Checked::new(BufWriter::with_capacity(1 << 20, out));
         let CompactRequest { signal, window_ms, .. } = self.compaction.request;

@@ -14,6 +14,7 @@ use crate::registers::Registers;
 use crate::shard::blocks::{BlockOpener, OpenBlocks};
 use crate::shard::child::Child;
 use crate::shard::files::{BLOCKS_DIR, FileError, io_error, sync_dir, write_manifest};
+use crate::shard::offer::Offer;
 use crate::shard::{BlockEntry, Compaction, DedupWindow, Ledger, LogPosition, Manifest, ManifestLimits, SealedFacts};
 use crate::{rows, tsdb};
 
@@ -60,6 +61,21 @@ pub struct Sealed {
     pub added: OpenBlocks,
 }
 
+/// Another replica's block that has the rows of a head, with this replica's counts for the ledger.
+#[derive(Debug)]
+pub struct Accepted {
+    offer: Offer,
+    tenants: Vec<SealedFacts>,
+}
+
+impl Accepted {
+    fn move_to(&self, blocks_dir: &Path) -> Result<(BlockEntry, Vec<SealedFacts>), FileError> {
+        let path = blocks_dir.join(&self.offer.entry.file);
+        fs::rename(&self.offer.path, &path).map_err(io_error("rename to", &path))?;
+        Ok((self.offer.entry.clone(), self.tenants.clone()))
+    }
+}
+
 /// Facts of one written block that both engines report.
 struct Written {
     facts: u64,
@@ -74,12 +90,29 @@ impl SealJob {
     /// Writes a block for each signal that has facts, makes them durable, then replaces the manifest. `before` is the
     /// manifest so far. Idempotent: a crash before the rename leaves the old manifest and the log in force.
     pub fn run(&self, dir: &Path, before: &Manifest) -> Result<Sealed, FileError> {
+        self.run_with(dir, before, &[])
+    }
+
+    /// Decodes another replica's block of log lines or spans. Fails unless it has exactly the rows of the head.
+    pub fn accept(&self, offer: Offer) -> io::Result<Accepted> {
+        let signal = offer.entry.signal;
+        let block = offer.open(self.file_name(signal), self.position.index, 0)?;
+        let tenants = block.compare_with_head(if signal == Signal::Logs { &self.logs } else { &self.traces })?;
+        Ok(Accepted { offer, tenants })
+    }
+
+    /// Seals like [`Self::run`], but takes the accepted blocks instead of writing them.
+    pub fn run_with(&self, dir: &Path, before: &Manifest, accepted: &[Accepted]) -> Result<Sealed, FileError> {
         let blocks_dir = dir.join(BLOCKS_DIR);
         fs::create_dir_all(&blocks_dir).map_err(io_error("create", &blocks_dir))?;
         let mut manifest = self.manifest_after(before);
         let first_new = manifest.blocks.len();
         for signal in Signal::ALL {
-            let written = self.write_signal(signal, &blocks_dir).inspect_err(|_| self.remove_written(&blocks_dir))?;
+            let written = match accepted.iter().find(|block| block.offer.entry.signal == signal) {
+                Some(block) => block.move_to(&blocks_dir).map(Some),
+                None => self.write_signal(signal, &blocks_dir),
+            };
+            let written = written.inspect_err(|_| self.remove_written(&blocks_dir))?;
             let Some((block, tenants)) = written else { continue };
             manifest.blocks.push(block);
             manifest.ledger.count_sealed(signal, &tenants);
@@ -133,7 +166,8 @@ impl SealJob {
         }
     }
 
-    fn file_name(&self, signal: Signal) -> String {
+    /// File of a signal's block; the same on every replica.
+    pub fn file_name(&self, signal: Signal) -> String {
         format!("{:010}-{}.trnb", self.epoch, signal.as_str())
     }
 

@@ -274,6 +274,7 @@ fn a_part_that_no_head_takes_is_refused_by_the_leader() {
 mod alone;
 mod deletion;
 mod lines;
+mod offers;
 mod registers;
 mod split;
 mod versions;

@@ -67,6 +67,9 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
             ..ShardConfig::default()
         },
         merges: services.merges.clone(),
+        new_blocks: services.new_blocks.clone(),
+        #[cfg(debug_assertions)]
+        bugs: context.virtual_host.as_ref().map(|host| host.bugs()).unwrap_or_default(),
         compactor: Arc::new(CompactorConfig {
             policy: config.compaction.clone(),
             expiry: services.expiry.clone(),

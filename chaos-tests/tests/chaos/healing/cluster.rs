@@ -65,21 +65,34 @@ impl Nodes {
         version: &str,
         ruler: RulerConfig,
     ) -> Self {
-        let dir = memory_dir();
-        let network = Network::new(seed());
-        let mut configs = configs(dir.path(), count, SHARDS);
-        let mut nodes = Vec::new();
-        for config in &mut configs {
+        let change = |config: &mut ClusterConfig| {
             config.compaction = compaction.clone();
             config.retention = retention.clone();
             config.ruler = ruler.clone();
             config.version = version.into();
-            nodes.push(Process::start(&network, config, None).await);
+        };
+        Self::start_changed(count, SHARDS, &change, None).await
+    }
+
+    /// The same with any settings, and with a known bug in the first node.
+    pub(crate) async fn start_changed(
+        count: usize,
+        shards: u32,
+        change: &dyn Fn(&mut ClusterConfig),
+        mut bug: Option<&str>,
+    ) -> Self {
+        let dir = memory_dir();
+        let network = Network::new(seed());
+        let mut configs = configs(dir.path(), count, shards);
+        let mut nodes = Vec::new();
+        for config in &mut configs {
+            change(config);
+            nodes.push(Process::start(&network, config, bug.take()).await);
         }
         let nodes = Self { nodes, configs, network, _dir: dir };
         let is_whole = |node: &Cluster| {
             let whole_count = node.own_status().replicas.iter().filter(|r| r.voters.len() == count).count();
-            node.ready().is_ok() && whole_count == SHARDS as usize + 1
+            node.ready().is_ok() && whole_count == shards as usize + 1
         };
         trine_test_kit::until("every node has all its replicas", PATIENCE, || async {
             let lacking = nodes.nodes.iter().find(|node| !is_whole(node));
@@ -98,8 +111,9 @@ impl Nodes {
     pub(crate) async fn wait_even_leaders(&self) {
         until("the leaders are even", || async {
             let led: Vec<usize> = (0..self.nodes.len()).map(|node| self.led(node)).collect();
-            let share = (SHARDS as usize).div_ceil(led.len());
-            led.iter().sum::<usize>() == SHARDS as usize && led.iter().all(|count| *count <= share)
+            let shards = self.configs[0].shards_count as usize;
+            let share = shards.div_ceil(led.len());
+            led.iter().sum::<usize>() == shards && led.iter().all(|count| *count <= share)
         })
         .await;
     }

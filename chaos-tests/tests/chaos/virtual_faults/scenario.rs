@@ -55,6 +55,8 @@ async fn rounds(stage: &Rc<Stage>, faults: &[Fault], mut rng: StdRng, rests: boo
         clients.until_each_node_serves().await?;
         stage.violations().is_empty().then_some(())?;
     }
+    let has_fetched = async || stage.has_fetched.get().then_some(()).ok_or_else(|| "none so far".to_owned());
+    stage.until("a follower takes a block of its leader", has_fetched).await?;
     stage.tell(&clients.summary());
     Some(())
 }

@@ -1,8 +1,9 @@
 //! The cluster of one run, and the violations that it has shown.
-use std::cell::{Ref, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::time::Duration;
 
 use tempfile::TempDir;
+use trine_actors::shard::BlockOrigin;
 use trine_actors::{Cluster, ClusterConfig};
 use trine_chaos_tests::nemesis::checker::{Broken, Violation, check};
 use trine_chaos_tests::nemesis::history::History;
@@ -24,6 +25,8 @@ pub(super) struct Stage {
     nodes: [RefCell<Option<Process>>; NODES],
     /// Violations that the history does not show.
     noted: RefCell<Vec<Violation>>,
+    /// Whether some follower has taken a block of its leader.
+    pub(super) has_fetched: Cell<bool>,
     _dir: TempDir,
 }
 
@@ -44,6 +47,7 @@ impl Stage {
             bug,
             nodes: Default::default(),
             noted: RefCell::default(),
+            has_fetched: Cell::new(false),
             _dir: dir,
         }
     }
@@ -109,6 +113,14 @@ impl Stage {
 
     fn note_failures(&self, node: usize) {
         let Some(process) = self.node(node) else { return };
+        self.has_fetched.set(self.has_fetched.get() || process.new_blocks(BlockOrigin::Fetched) > 0);
+        // A known bug may let replicas differ, and must go on to its own violation.
+        if self.bug.is_none() && process.new_blocks(BlockOrigin::Refused) > 0 {
+            self.note(
+                Some(node),
+                Broken::Damaged { what: "the leader's block differs from this replica's rows".into() },
+            );
+        }
         let damage =
             process.healing().records().into_iter().map(|record| Broken::Damaged { what: format!("{record:?}") });
         let books =

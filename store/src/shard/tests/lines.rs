@@ -79,7 +79,7 @@ impl Driven {
     /// Returns the deleted and the expired lines.
     fn carry_out(&mut self) -> (u64, u64) {
         let job = CompactJob::new(&self.state.pending()[0], &self.manifest, &config());
-        let compacted = job.run(self.dir.path(), &mut |_| Ok(())).unwrap();
+        let compacted = offers::merge_and_accept(&job, self.dir.path());
         let swapped = compacted.swap(self.dir.path(), &self.manifest, &config().opener()).unwrap().unwrap();
         self.state.swapped(&swapped);
         self.state.settle_pending(&swapped.manifest);

@@ -83,7 +83,7 @@ fn compact(dir: &Path) -> Manifest {
         };
         state.apply(at(index), &encode_compact(&plan(&manifest).unwrap())).unwrap();
         let merged =
-            CompactJob::new(state.pending().last().unwrap(), &manifest, &config).run(dir, &mut |_| Ok(())).unwrap();
+            offers::merge_and_accept(&CompactJob::new(state.pending().last().unwrap(), &manifest, &config), dir);
         manifest = merged.swap(dir, &manifest, &config.opener()).unwrap().unwrap().manifest;
         assert_eq!(plan(&manifest), None);
     }

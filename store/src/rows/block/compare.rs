@@ -1,0 +1,134 @@
+//! Compares a block that another replica has written with the rows that this one would write (ADR 0044).
+//!
+//! It covers all rows, and the footer's digest, tenants, counts of rows and times. It does not build indexes or filters.
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use super::digest::Digest;
+use super::{Block, Section};
+use crate::facts::{CompactedFacts, SealedFacts};
+use crate::limits::Cutoffs;
+use crate::model::Signal;
+use crate::rows::format::Version;
+use crate::rows::head::HeadView;
+use crate::rows::piece::Source;
+use crate::rows::removal::{Judge, Removal};
+use crate::rows::write::scan_everything;
+
+type Progress<'a> = dyn FnMut(u64) -> io::Result<()> + 'a;
+
+impl Block {
+    /// Fails unless the block has the rows of `head`. Returns the counts of [`super::seal_counted`].
+    pub(crate) fn compare_with_head(self: &Arc<Self>, head: &HeadView) -> io::Result<Vec<SealedFacts>> {
+        let mut own = Content::new(head.signal, head.version);
+        let mut counts = Vec::new();
+        for tenant in head.tenants() {
+            let (facts, repeated) =
+                own.add(&tenant, i64::MIN, head.sources(&tenant), &mut Judge::idle(), &mut |_| Ok(()))?;
+            let folded = head.dropped(&tenant) + repeated;
+            counts.push(SealedFacts { tenant, facts, folded });
+        }
+        own.compare(self, &mut |_| Ok(()))?;
+        Ok(counts)
+    }
+
+    /// Fails unless the block has the rows that [`super::compact_without`] keeps. Returns the counts of that function.
+    pub(crate) fn compare_with_inputs(
+        self: &Arc<Self>,
+        signal: Signal,
+        inputs: &[Arc<Self>],
+        (cutoffs, removal): (&Cutoffs, &mut Removal),
+        progress: &mut Progress<'_>,
+    ) -> io::Result<Vec<CompactedFacts>> {
+        let mut own = Content::new(signal, inputs.iter().map(|input| input.version).max().unwrap_or_default());
+        let tenants: BTreeSet<&str> = inputs.iter().flat_map(|input| input.tenants()).collect();
+        let mut counts = Vec::new();
+        for tenant in tenants {
+            let cutoff_ns = cutoffs.of(tenant);
+            let mut rows = 0u64;
+            let mut named = Vec::new();
+            for input in inputs {
+                let Some(entry) = input.position(tenant)?.map(|at| &input.footer.sections[at]) else { continue };
+                rows += entry.rows;
+                if entry.max_ns >= cutoff_ns {
+                    named.extend(input.source(tenant)?.map(|source| (input.name(), source)));
+                }
+            }
+            let mut judge = Judge::new(removal, tenant, &named);
+            let sources = named.iter().map(|(_, source)| source.clone()).collect();
+            let (facts, folded) = own.add(tenant, cutoff_ns, sources, &mut judge, &mut |_| progress(0))?;
+            let (deleted, moved) = (judge.deleted, judge.moved);
+            let expired = rows.saturating_sub(facts + folded + deleted + moved);
+            counts.push(CompactedFacts { tenant: tenant.into(), facts, folded, expired, deleted, moved });
+        }
+        own.compare(self, progress)?;
+        Ok(counts)
+    }
+}
+
+/// Summary of rows that does not depend on their encoding.
+struct Content {
+    signal: Signal,
+    version: Version,
+    digest: Digest,
+    /// Each tenant with the count of its rows, and their earliest and latest time.
+    tenants: Vec<(String, u64, i64, i64)>,
+}
+
+impl Content {
+    fn new(signal: Signal, version: Version) -> Self {
+        Self { signal, version, digest: Digest::new(version), tenants: Vec::new() }
+    }
+
+    /// Adds a tenant. Returns the counts of its kept and its repeated rows. `progress` is told of rows.
+    fn add(
+        &mut self,
+        tenant: &str,
+        cutoff_ns: i64,
+        sources: Vec<Source>,
+        judge: &mut Judge<'_>,
+        progress: &mut Progress<'_>,
+    ) -> io::Result<(u64, u64)> {
+        let mut scan = scan_everything(self.signal, self.version, tenant, cutoff_ns, sources)?;
+        let mut rows = 0;
+        let (mut min_ns, mut max_ns) = (i64::MAX, i64::MIN);
+        while let Some(batch) = scan.next_batch()? {
+            progress(batch.len() as u64)?;
+            for row in batch.rows() {
+                if judge.keeps(row)? {
+                    self.digest.add(tenant, row)?;
+                    rows += 1;
+                    (min_ns, max_ns) = (min_ns.min(row.time_ns()), max_ns.max(row.time_ns()));
+                }
+            }
+        }
+        self.digest.end_tenant();
+        if rows > 0 {
+            self.tenants.push((tenant.to_owned(), rows, min_ns, max_ns));
+        }
+        Ok((rows, scan.stats().rows_repeated))
+    }
+
+    /// Compares the footer of a block, and then its decoded rows. `progress` is told of the block's bytes.
+    fn compare(&self, block: &Arc<Block>, progress: &mut Progress<'_>) -> io::Result<()> {
+        let agree = |is_same: bool, what: &str| match is_same {
+            true => Ok(()),
+            false => Err(io::Error::new(io::ErrorKind::InvalidData, format!("the block differs in its {what}"))),
+        };
+        let listed: Vec<_> =
+            block.footer.sections.iter().map(|s| (s.tenant.clone(), s.rows, s.min_ns, s.max_ns)).collect();
+        agree((block.signal, block.version) == (self.signal, self.version), "signal or version")?;
+        agree(listed == self.tenants, "tenants, counts or times")?;
+        agree(block.footer.digest == self.digest.finish(), "digest")?;
+        let mut decoded = Self::new(self.signal, self.version);
+        let mut pay = |rows: u64| progress(rows.saturating_mul(block.summary.bytes) / block.summary.facts.max(1));
+        for tenant in block.tenants() {
+            let Some(source) = block.source(tenant)? else { continue };
+            source.section.iter().try_for_each(Section::check_labels)?;
+            let (_, repeated) = decoded.add(tenant, i64::MIN, vec![source], &mut Judge::idle(), &mut pay)?;
+            agree(repeated == 0, "repeated rows")?;
+        }
+        agree(decoded.digest.finish() == self.digest.finish(), "rows")
+    }
+}
