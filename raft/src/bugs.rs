@@ -59,6 +59,11 @@ impl Bugs {
     pub(crate) fn reads_unconfirmed(&self) -> bool {
         self.has("read-without-majority")
     }
+
+    /// Whether a follower answers queries before it has caught up with its leader.
+    pub(crate) fn reads_behind(&self) -> bool {
+        self.has("read-without-waiting")
+    }
 }
 
 /// How long a follower may take before its silence counts as consent.

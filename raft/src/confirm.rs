@@ -28,45 +28,76 @@
 //!
 //! An answer given before *t* says nothing of what was granted, committed and acknowledged between it and *t*. So a call
 //! never joins a message that is on its way; it waits for the next, together with all others that came meanwhile.
+//!
+//! # Followers
+//!
+//! A follower counts the same majority for its leader's vote *v*. The leader must be part of it. It agrees only if 1 holds
+//! and the follower counts with the leader's voter sets, and it names the index that the follower must apply. So with three
+//! voters, a follower asks only its leader, in the message that also confirms the groups that its own node leads.
+//!
+//! # Reads never go back
+//!
+//! A follower may apply an entry before its leader does. So the index of [`crate::Multi::read_points`] covers all that any
+//! replica may have shown (see [`crate::frontier`]), and a leader waits for its own apply, too. Entries that were shown under
+//! other votes were committed, so 1 and 3 cover them.
+mod rounds;
+mod tally;
 
-use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use std::time::Duration;
 
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver;
 use tokio::runtime::Handle;
-use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout_at};
 
 use crate::config::MultiConfig;
-use crate::connections::{Connections, Lane};
+use crate::connections::Connections;
 use crate::error::{NoReadPoint, NotLeader};
-use crate::ids::{GroupId, NodeId, ReplicaId};
-use crate::network::client;
-use crate::progress::NotLed;
+use crate::ids::{GroupId, NodeId};
+use crate::progress::{NotLed, Progress};
 use crate::registry::{Opened, Registry};
-use crate::wire::{VERSION, proto};
+use crate::type_config::Vote;
+use crate::wire::{self, proto};
+use rounds::Rounds;
+use tally::{Seat, Tally};
+
+/// Time limit for the answers if followers may read. The caller then still has time to ask the leaders.
+const FOLLOWER_ANSWER_TIMEOUT: Duration = Duration::from_millis(200);
+/// Time limit for a follower to catch up.
+const FOLLOWER_APPLY_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// The replicas that may give a read point.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Readers {
+    Leaders,
+    /// Followers, too. Their questions belong to feature level 3.
+    Any,
+}
 
 /// Asks the peers. One a node.
 pub(crate) struct Confirmer {
     config: Arc<MultiConfig>,
-    connections: Arc<Connections>,
     registry: Arc<Registry>,
-    handle: Handle,
-    rounds: Mutex<HashMap<NodeId, mpsc::UnboundedSender<Ask>>>,
+    rounds: Rounds,
 }
 
-/// What one peer is asked about one group; equal questions of one round are asked once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Question {
-    group: GroupId,
-    replica: ReplicaId,
-    term: u64,
-    leader: u64,
+/// One group of a call.
+struct Claim {
+    progress: Arc<Progress>,
+    is_leader: bool,
+    tally: Tally,
+    /// Log index that this replica must apply.
+    point: u64,
 }
 
-/// A question, and who wants to know.
-struct Ask {
-    question: Question,
-    tally: Arc<Tally>,
+/// The questions of one call to one peer.
+struct Sheet {
+    node: NodeId,
+    questions: Vec<proto::Question>,
+    /// For each question, the position of its claim and the seat of the replica that is asked.
+    seats: Vec<(usize, Seat)>,
 }
 
 impl Confirmer {
@@ -76,216 +107,152 @@ impl Confirmer {
         registry: Arc<Registry>,
         handle: Handle,
     ) -> Self {
-        Self { config, connections, registry, handle, rounds: Mutex::default() }
+        Self { rounds: Rounds::new(Arc::clone(&config), connections, handle), config, registry }
+    }
+
+    pub(crate) fn sent_count(&self) -> u64 {
+        self.rounds.sent_count()
     }
 
     /// See [`crate::Multi::confirm`].
     pub(crate) async fn confirm(&self, groups: &[GroupId]) -> Vec<Result<(), NotLeader>> {
-        // All groups are asked about before the first answer is awaited.
-        let begun: Vec<_> = groups.iter().map(|group| self.begin(*group)).collect();
-        let mut answers = Vec::with_capacity(begun.len());
-        for (group, begun) in groups.iter().zip(begun) {
-            answers.push(match begun {
-                Ok(verdict) => match verdict.await {
-                    Ok(true) => Ok(()),
-                    Ok(false) | Err(_) => Err(self.refusal(*group, NoReadPoint::NoMajority)),
-                },
-                Err(reason) => Err(self.refusal(*group, reason)),
-            });
-        }
-        answers
+        let claims = groups.iter().zip(self.confirmed(groups, Readers::Leaders).await);
+        claims.map(|(group, claim)| claim.map(drop).map_err(|reason| self.refusal(*group, reason))).collect()
     }
 
-    /// Checks what this node knows by itself, and queues the questions to the others.
-    fn begin(&self, group: GroupId) -> Result<oneshot::Receiver<bool>, NoReadPoint> {
-        let opened = self.registry.get(group).ok_or(NoReadPoint::NotOpen)?;
-        let vote = opened.progress.led_by(opened.replica.0).map_err(|error| match error {
-            NotLed::NotLeader => NoReadPoint::NotLeader,
-            NotLed::NotApplied => NoReadPoint::NotApplied,
-        })?;
-        let (sets, voters) = voters(&opened);
-        let (tally, verdict) = Tally::new(sets);
+    /// See [`crate::Multi::read_points`].
+    pub(crate) async fn read_points(&self, groups: &[GroupId], readers: Readers) -> Vec<Result<u64, NotLeader>> {
+        let claims = self.confirmed(groups, readers).await;
+        let confirmed_at = Instant::now();
+        let mut points = Vec::with_capacity(claims.len());
+        for (group, claim) in groups.iter().zip(claims) {
+            let point = match claim {
+                #[cfg(debug_assertions)]
+                Ok(claim) if !claim.is_leader && self.config.bugs.reads_behind() => Ok(0),
+                Ok(claim) if claim.progress.frontier.has_applied(claim.point) => Ok(claim.point),
+                Ok(Claim { progress, is_leader, point, .. }) => {
+                    let timeout = if is_leader { self.config.election_min } else { FOLLOWER_APPLY_TIMEOUT };
+                    let is_reached = progress.frontier.reach(point, confirmed_at + timeout).await;
+                    if is_reached { Ok(point) } else { Err(NoReadPoint::Behind) }
+                }
+                Err(reason) => Err(reason),
+            };
+            points.push(point.map_err(|reason| self.refusal(*group, reason)));
+        }
+        points
+    }
+
+    /// Returns the claim of each group that a majority confirms.
+    async fn confirmed(&self, groups: &[GroupId], readers: Readers) -> Vec<Result<Claim, NoReadPoint>> {
+        let mut sheets = Vec::new();
+        let mut claims = Vec::with_capacity(groups.len());
+        for (position, group) in groups.iter().enumerate() {
+            let begun =
+                self.registry.read(*group, |opened| self.begin((position, *group), opened, readers, &mut sheets));
+            claims.push(begun.unwrap_or(Err(NoReadPoint::NotOpen)));
+        }
+        let counting = self.count(&mut claims, sheets);
+        match readers {
+            Readers::Leaders => counting.await,
+            Readers::Any => timeout_at(Instant::now() + FOLLOWER_ANSWER_TIMEOUT, counting).await.unwrap_or_default(),
+        }
+        for claim in &mut claims {
+            if claim.as_ref().is_ok_and(|claim| claim.tally.verdict() != Some(true)) {
+                *claim = Err(NoReadPoint::NoMajority);
+            }
+        }
+        claims
+    }
+
+    /// Checks what this node knows by itself, and adds the questions to the others.
+    fn begin(
+        &self,
+        (position, group): (usize, GroupId),
+        opened: &Opened,
+        readers: Readers,
+        sheets: &mut Vec<Sheet>,
+    ) -> Result<Claim, NoReadPoint> {
+        let me = opened.replica.0;
+        let vote = vote_to_confirm(opened, readers)?;
+        let leader = vote.leader_id.node_id;
+        let metrics = opened.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        let sets = membership.get_joint_config();
+        let mut tally = Tally::new(sets);
         // After its vote was read, so that a vote granted since is seen.
-        tally.count(opened.replica, opened.progress.is_still(&vote));
-        for (replica, node) in voters {
-            if replica == opened.replica {
-                continue;
-            }
-            #[cfg(debug_assertions)]
-            if self.config.bugs.reads_unconfirmed() {
-                tally.count(replica, true);
-            }
-            let question = Question { group, replica, term: vote.leader_id.term, leader: vote.leader_id.node_id };
-            self.ask(node, Ask { question, tally: Arc::clone(&tally) });
+        tally.count(Seat::new(sets, leader, me), opened.progress.is_still(&vote));
+        #[cfg(debug_assertions)]
+        if leader == me && self.config.bugs.reads_unconfirmed() {
+            membership.voter_ids().for_each(|replica| tally.count(Seat::new(sets, leader, replica), true));
         }
-        Ok(verdict)
+        if tally.verdict().is_none() {
+            let mut with_leader = tally;
+            with_leader.count(Seat::new(sets, leader, leader), true);
+            let is_leader_enough = leader != me && with_leader.verdict() == Some(true);
+            for (&replica, member) in membership.nodes() {
+                let seat = Seat::new(sets, leader, replica);
+                if replica == me || !seat.counts() || (is_leader_enough && replica != leader) {
+                    continue;
+                }
+                let counted = || wire::position(metrics.membership_config.log_id().as_ref()).unwrap_or_default();
+                let membership = (replica == leader).then(counted);
+                let sheet = sheet_of(sheets, NodeId(member.node));
+                sheet.questions.push(proto::Question {
+                    group: group.0,
+                    replica,
+                    vote: Some((&vote).into()),
+                    membership,
+                });
+                sheet.seats.push((position, seat));
+            }
+        }
+        let point = if leader == me { opened.progress.frontier.own_point() } else { 0 };
+        Ok(Claim { progress: Arc::clone(&opened.progress), is_leader: leader == me, tally, point })
     }
 
-    fn ask(&self, node: NodeId, ask: Ask) {
-        let mut rounds = self.rounds.lock().unwrap_or_else(PoisonError::into_inner);
-        let queue = rounds.entry(node).or_insert_with(|| {
-            let (sender, queue) = mpsc::unbounded_channel();
-            let (config, connections) = (Arc::clone(&self.config), Arc::clone(&self.connections));
-            self.handle.spawn(ask_in_rounds(config, connections, node, queue));
-            sender
-        });
-        // If its task is gone, so is the runtime; the tally is dropped, which says no.
-        drop(queue.send(ask));
+    /// Asks the peers, and counts their answers until no further one can change a verdict.
+    async fn count(&self, claims: &mut [Result<Claim, NoReadPoint>], sheets: Vec<Sheet>) {
+        let ask = |sheet: Sheet| async move { (sheet.seats, self.rounds.ask(sheet.node, sheet.questions).await) };
+        let mut asked: FuturesUnordered<_> = sheets.into_iter().map(ask).collect();
+        while let Some((seats, answers)) = asked.next().await {
+            for (nth, (position, seat)) in seats.into_iter().enumerate() {
+                let Ok(claim) = &mut claims[position] else { continue };
+                // No answer is no.
+                let point = answers.get(nth).copied().flatten();
+                claim.tally.count(seat, point.is_some());
+                claim.point = claim.point.max(point.unwrap_or(0));
+            }
+            if claims.iter().flatten().all(|claim| claim.tally.verdict().is_some()) {
+                return;
+            }
+        }
     }
 
     fn refusal(&self, group: GroupId, reason: NoReadPoint) -> NotLeader {
-        let leader = self.registry.get(group).and_then(|opened| opened.status.borrow().leader);
+        let leader = self.registry.read(group, |opened| opened.status.borrow().leader).flatten();
         NotLeader { leader, reason }
     }
 }
 
-type Voters = (Vec<BTreeSet<ReplicaId>>, Vec<(ReplicaId, NodeId)>);
-
-/// The voter sets in force, and where the voters live.
-fn voters(opened: &Opened) -> Voters {
-    let membership = Arc::clone(&opened.raft.metrics().borrow_watched().membership_config);
-    let membership = membership.membership();
-    let sets = membership.get_joint_config().iter().map(|set| set.iter().copied().map(ReplicaId).collect()).collect();
-    let node = |replica: u64| membership.get_node(&replica).map(|member| (ReplicaId(replica), NodeId(member.node)));
-    (sets, membership.voter_ids().filter_map(node).collect())
-}
-
-/// Asks one peer, round after round: whatever waits when a round begins is in it.
-async fn ask_in_rounds(
-    config: Arc<MultiConfig>,
-    connections: Arc<Connections>,
-    node: NodeId,
-    mut queue: mpsc::UnboundedReceiver<Ask>,
-) {
-    let mut waiting = Vec::new();
-    while queue.recv_many(&mut waiting, usize::MAX).await > 0 {
-        let mut round: HashMap<Question, Vec<Arc<Tally>>> = HashMap::new();
-        for ask in waiting.drain(..).filter(|ask| !ask.tally.is_decided()) {
-            round.entry(ask.question).or_default().push(ask.tally);
-        }
-        if round.is_empty() {
-            continue;
-        }
-        let questions: Vec<Question> = round.keys().copied().collect();
-        let answers = ask_once(&config, &connections, node, &questions).await;
-        for (nth, question) in questions.iter().enumerate() {
-            // No answer is no.
-            let still = answers.get(nth).copied().unwrap_or(false);
-            for tally in round.remove(question).unwrap_or_default() {
-                tally.count(question.replica, still);
-            }
+/// The vote under which this replica leads or follows.
+fn vote_to_confirm(opened: &Opened, readers: Readers) -> Result<Vote, NoReadPoint> {
+    match opened.progress.led_by(opened.replica.0) {
+        Ok(vote) => Ok(vote),
+        Err(NotLed::NotApplied) => Err(NoReadPoint::NotApplied),
+        Err(NotLed::NotLeader) => {
+            let follows = |vote: &Vote| readers == Readers::Any && vote.leader_id.node_id != opened.replica.0;
+            let vote = opened.progress.held_vote().filter(follows).ok_or(NoReadPoint::NotLeader)?;
+            // The leader agrees only if the vote is committed.
+            Ok(Vote { committed: true, ..vote })
         }
     }
 }
 
-/// One message; no answers at all if the peer does not answer in time.
-async fn ask_once(config: &MultiConfig, connections: &Connections, node: NodeId, questions: &[Question]) -> Vec<bool> {
-    let Some(channel) = connections.channel(node, Lane::Control) else { return Vec::new() };
-    let request = proto::ConfirmRequest {
-        version: VERSION,
-        cluster: config.cluster.clone(),
-        node: node.0,
-        questions: questions.iter().map(Into::into).collect(),
-    };
-    let mut client = client(channel);
-    match tokio::time::timeout(config.election_min, client.confirm(request)).await {
-        Ok(Ok(reply)) => reply.into_inner().still,
-        Ok(Err(status)) => {
-            tracing::debug!(%node, %status, "read point refused");
-            Vec::new()
-        }
-        Err(_) => {
-            tracing::debug!(%node, "read point not answered in time");
-            Vec::new()
-        }
+fn sheet_of(sheets: &mut Vec<Sheet>, node: NodeId) -> &mut Sheet {
+    let position = sheets.partition_point(|sheet| sheet.node < node);
+    if sheets.get(position).is_none_or(|sheet| sheet.node != node) {
+        sheets.insert(position, Sheet { node, questions: Vec::new(), seats: Vec::new() });
     }
-}
-
-impl From<&Question> for proto::Question {
-    fn from(question: &Question) -> Self {
-        // Under a vote that leads, thus committed.
-        let vote = proto::Vote { term: question.term, leader: question.leader, committed: true };
-        Self { group: question.group.0, replica: question.replica.0, vote: Some(vote) }
-    }
-}
-
-/// Answers for one group and call.
-struct Tally {
-    state: Mutex<Count>,
-}
-
-struct Count {
-    sets: Vec<BTreeSet<ReplicaId>>,
-    yes: BTreeSet<ReplicaId>,
-    no: BTreeSet<ReplicaId>,
-    verdict: Option<oneshot::Sender<bool>>,
-}
-
-impl Tally {
-    fn new(sets: Vec<BTreeSet<ReplicaId>>) -> (Arc<Self>, oneshot::Receiver<bool>) {
-        let (sender, verdict) = oneshot::channel();
-        let count = Count { sets, yes: BTreeSet::new(), no: BTreeSet::new(), verdict: Some(sender) };
-        (Arc::new(Self { state: Mutex::new(count) }), verdict)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Count> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Counts one replica's answer; gives the verdict as soon as the others cannot change it.
-    fn count(&self, replica: ReplicaId, still: bool) {
-        let mut count = self.lock();
-        if still {
-            count.yes.insert(replica)
-        } else {
-            count.no.insert(replica)
-        };
-        if let Some(verdict) = decide(&count.sets, &count.yes, &count.no)
-            && let Some(sender) = count.verdict.take()
-        {
-            // It fails if nobody waits any more: the caller went away.
-            sender.send(verdict).ok();
-        }
-    }
-
-    fn is_decided(&self) -> bool {
-        self.lock().verdict.as_ref().is_none_or(oneshot::Sender::is_closed)
-    }
-}
-
-/// Yes with a majority of each set; no once some set cannot have one; `None` while it is open.
-fn decide(sets: &[BTreeSet<ReplicaId>], yes: &BTreeSet<ReplicaId>, no: &BTreeSet<ReplicaId>) -> Option<bool> {
-    let majority = |set: &BTreeSet<ReplicaId>| set.len() / 2 + 1;
-    if sets.is_empty() || sets.iter().any(|set| set.len() - set.intersection(no).count() < majority(set)) {
-        return Some(false);
-    }
-    sets.iter().all(|set| set.intersection(yes).count() >= majority(set)).then_some(true)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_majority_of_each_set_decides() {
-        let set = |ids: &[u64]| ids.iter().copied().map(ReplicaId).collect::<BTreeSet<_>>();
-        let check = |sets: &[&[u64]], yes: &[u64], no: &[u64], expected: Option<bool>| {
-            let sets: Vec<_> = sets.iter().map(|ids| set(ids)).collect();
-            assert_eq!(decide(&sets, &set(yes), &set(no)), expected, "{sets:?} yes {yes:?} no {no:?}");
-        };
-        check(&[&[1]], &[1], &[], Some(true));
-        check(&[&[1]], &[], &[1], Some(false));
-        check(&[&[1, 2, 3]], &[1], &[], None);
-        check(&[&[1, 2, 3]], &[1, 3], &[], Some(true));
-        check(&[&[1, 2, 3]], &[1], &[2], None);
-        check(&[&[1, 2, 3]], &[1], &[2, 3], Some(false));
-        check(&[&[1, 2]], &[1], &[], None);
-        check(&[&[1, 2]], &[1], &[2], Some(false));
-        check(&[&[1], &[1, 2, 3]], &[1], &[], None);
-        check(&[&[1], &[1, 2, 3]], &[1, 2], &[], Some(true));
-        check(&[&[1, 2, 3], &[4, 5, 6]], &[1, 2, 4], &[], None);
-        check(&[&[1, 2, 3], &[4, 5, 6]], &[1, 2, 4], &[5, 6], Some(false));
-        check(&[&[2, 3]], &[1], &[], None);
-        check(&[], &[1], &[], Some(false));
-    }
+    &mut sheets[position]
 }

@@ -125,4 +125,7 @@ pub enum NoReadPoint {
     /// No majority said in time that it follows.
     #[error("no majority answered")]
     NoMajority,
+    /// This replica did not apply the entries up to the read point in time.
+    #[error("behind the read point")]
+    Behind,
 }

@@ -9,10 +9,12 @@
 //! log_store sled_store device replay     logs, and their replay at a start
 //! network trunk server peers link        messages between nodes, and their encryption
 //! pulse sleep wake                       one heartbeat for all idle groups; their leases; their first proposal
-//! confirm hand_over succession           read points; changes of leaders before a stop and after a crash
+//! confirm attest frontier                read points
+//! hand_over succession                   changes of leaders before a stop and after a crash
 //! bugs sim virtual_time fuzz             hooks for tests
 //! ```
 
+mod attest;
 #[cfg(debug_assertions)]
 mod bugs;
 mod config;
@@ -20,6 +22,7 @@ mod confirm;
 mod connections;
 mod device;
 mod error;
+mod frontier;
 #[doc(hidden)]
 pub mod fuzz;
 mod group;
@@ -62,6 +65,7 @@ mod tests;
 #[cfg(debug_assertions)]
 pub use bugs::Bugs;
 pub use config::{Admit, MultiConfig};
+pub use confirm::Readers;
 pub use device::{Bounds, Done, LogDevice, Mark};
 pub use error::{Error, NoReadPoint, NotLeader, ProposeError};
 pub use group::{Group, LEARNER_BEHIND_MAX, Proposed, UNHEARD_MAX};

@@ -12,7 +12,7 @@ use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{Semaphore, watch};
 
 use crate::config::MultiConfig;
-use crate::confirm::Confirmer;
+use crate::confirm::{Confirmer, Readers};
 use crate::connections::Connections;
 use crate::device::LogDevice;
 use crate::error::{Error, NotLeader};
@@ -185,6 +185,17 @@ impl Multi {
         self.confirmer.confirm(groups).await
     }
 
+    /// Read points for queries: for each group, a log index that this node has applied. It covers everything that was
+    /// acknowledged, or read on any replica, before this call. A replica waits only a short time to catch up.
+    pub async fn read_points(&self, groups: &[GroupId], readers: Readers) -> Vec<Result<u64, NotLeader>> {
+        self.confirmer.read_points(groups, readers).await
+    }
+
+    /// Number of messages that this node has sent for read points.
+    pub fn confirmations_sent(&self) -> u64 {
+        self.confirmer.sent_count()
+    }
+
     /// Asks the voters of each group led here to take over, the most caught-up one first, until none is led here or `within` is
     /// over. Groups with one voter stay. Returns the groups still led here that have other voters.
     pub async fn hand_over_leaders(&self, within: Duration) -> Vec<GroupId> {
@@ -253,7 +264,14 @@ impl Starter {
             StateMachine::open(Arc::clone(&machine), Arc::clone(&progress), config.node).await.map_err(recover)?;
         check_no_gap(&mut log, &mut state_machine).await.map_err(recover)?;
         replay(&mut log, &mut state_machine).await.map_err(recover)?;
-        let network = Network { config: Arc::clone(&config), connections, group, replica, shares_device };
+        let network = Network {
+            config: Arc::clone(&config),
+            connections,
+            group,
+            replica,
+            shares_device,
+            progress: Arc::clone(&progress),
+        };
         let raft = Raft::new(replica.0, raft_config, network, log, state_machine)
             .await
             .map_err(|fatal| fatal_error(&fatal))?;

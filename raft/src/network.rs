@@ -25,6 +25,7 @@ use crate::config::MultiConfig;
 use crate::connections::{Connections, Lane};
 use crate::ids::{GroupId, NodeId, ReplicaId};
 use crate::kept::{Keeper, kept};
+use crate::progress::Progress;
 use crate::record::encode_membership_message;
 use crate::server::MESSAGE_BYTES_MAX;
 use crate::trunk::{Client, STALLED_AFTER, Trunk};
@@ -49,6 +50,7 @@ pub(crate) struct Network {
     pub(crate) connections: Arc<Connections>,
     pub(crate) group: GroupId,
     pub(crate) replica: ReplicaId,
+    pub(crate) progress: Arc<Progress>,
     /// Only such groups share a trunk. A device that stands still fills its window, which must not stop the metadata.
     pub(crate) shares_device: bool,
 }
@@ -63,6 +65,7 @@ impl Network {
             target: ReplicaId(target),
             target_node: NodeId(member.node),
             lane,
+            progress: Arc::clone(&self.progress),
             shares_device: self.shares_device,
         }
     }
@@ -93,6 +96,7 @@ pub(crate) struct Peer {
     target: ReplicaId,
     target_node: NodeId,
     lane: Lane,
+    progress: Arc<Progress>,
     shares_device: bool,
 }
 
@@ -261,6 +265,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
+        // Every append and heartbeat passes here. A follower may show an entry before this leader has applied it.
+        let progress = Arc::clone(&self.progress);
+        let input = input.inspect(move |request| progress.frontier.announce(request.leader_commit));
         if self.lane == Lane::Control && !self.uses_trunk() {
             return stream_append_sequential(self, input, option);
         }

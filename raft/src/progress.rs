@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::frontier::Frontier;
 use crate::type_config::{LogId, Vote};
 
 /// Shared by a replica's log store (vote) and state machine (applied), and read by [`crate::Multi::confirm`].
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
+    pub(crate) frontier: Frontier,
     state: Mutex<State>,
     contact: Mutex<Contact>,
 }
@@ -49,7 +51,14 @@ impl Progress {
     }
 
     pub(crate) fn set_applied(&self, applied: Option<LogId>) {
+        // First, because `led_by` allows read points as soon as the state has the position.
+        self.frontier.set_applied(applied);
         self.lock().applied = applied;
+    }
+
+    /// The newest vote, which names the leader of a follower.
+    pub(crate) fn held_vote(&self) -> Option<Vote> {
+        self.lock().vote
     }
 
     /// Whether this replica holds no vote above `vote`.

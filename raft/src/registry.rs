@@ -76,8 +76,13 @@ impl Registry {
     }
 
     pub(crate) fn get(&self, group: GroupId) -> Option<Opened> {
+        self.read(group, Opened::clone)
+    }
+
+    /// Reads an open group under the lock of the registry.
+    pub(crate) fn read<T>(&self, group: GroupId, read: impl FnOnce(&Opened) -> T) -> Option<T> {
         match self.lock().get(&group)? {
-            Slot::Open(opened) => Some(opened.clone()),
+            Slot::Open(opened) => Some(read(opened)),
             Slot::Opening => None,
         }
     }

@@ -225,12 +225,7 @@ impl raft_server::Raft for Service {
     async fn confirm(&self, request: Request<proto::ConfirmRequest>) -> Result<Response<proto::ConfirmReply>, Status> {
         let message = request.get_ref();
         self.local.check_node(message.version, &message.cluster, message.node)?;
-        let still = |question: &proto::Question| {
-            let (opened, vote) = (self.local.registry.get(GroupId(question.group))?, question.vote.as_ref()?);
-            Some(opened.replica.0 == question.replica && opened.progress.is_still(&vote.into()))
-        };
-        let still = message.questions.iter().map(|question| still(question).unwrap_or(false)).collect();
-        Ok(Response::new(proto::ConfirmReply { still }))
+        Ok(Response::new(crate::attest::answer(&self.local.registry, &message.questions)))
     }
 }
 

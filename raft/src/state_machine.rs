@@ -52,6 +52,7 @@ impl StateMachine {
         let Batch { entries, responders, membership, last, .. } = std::mem::take(batch);
         let Some(last) = last else { return Ok(()) };
         let wanted = entries.len();
+        self.progress.frontier.begin_apply(last.index());
         let replies = unpanicked(self.machine.apply(entries)).await?;
         if replies.len() != wanted {
             return Err(io::Error::other(format!("machine gave {} replies for {wanted} entries", replies.len())));

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use tokio::sync::watch;
 
 use crate::testing::{cluster, introduce, leader, leader_among, open_everywhere, soon, steady_cluster};
-use crate::{GroupId, NoReadPoint};
+use crate::{GroupId, NoReadPoint, Readers};
 
 const GROUP: GroupId = GroupId(1);
 
@@ -43,6 +43,39 @@ async fn many_groups_are_asked_about_at_once() {
             let still = node.group(*group).status().is_leader;
             assert_eq!(answer.is_ok(), still, "{group} on node {nth}, led by {leads}: {answer:?}");
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_needs_its_leader_and_a_majority() {
+    for count in [3, 5] {
+        let mut nodes = steady_cluster(count).await;
+        let leads = open_everywhere(&mut nodes, GROUP).await;
+        nodes.swap(0, leads);
+        let written = soon(nodes[0].group(GROUP).propose(Bytes::from("x")).unwrap()).await.unwrap();
+        let follower = &nodes[1];
+        follower.machine(GROUP).holds(1).await;
+        let read = async |readers| follower.multi().read_points(&[GROUP], readers).await.remove(0);
+        assert_eq!(read(Readers::Leaders).await.unwrap_err().reason, NoReadPoint::NotLeader);
+
+        // A bare majority is left. A follower gives up early, so a busy machine may need several calls.
+        let majority = nodes.len() / 2 + 1;
+        nodes[majority..].iter().for_each(|node| follower.peers.remove(node.id));
+        let point = soon(async {
+            loop {
+                if let Ok(point) = read(Readers::Any).await {
+                    return point;
+                }
+            }
+        });
+        assert_eq!(point.await, written.position.index);
+        if count == 5 {
+            follower.peers.remove(nodes[2].id);
+            assert_eq!(read(Readers::Any).await.unwrap_err().reason, NoReadPoint::NoMajority);
+        }
+        introduce(&nodes);
+        follower.peers.remove(nodes[0].id);
+        assert_eq!(read(Readers::Any).await.unwrap_err().reason, NoReadPoint::NoMajority);
     }
 }
 
@@ -85,7 +118,7 @@ async fn an_isolated_leader_gives_none() {
     assert_eq!(nodes[old].machine(GROUP).holds(1).await, ["newer"]);
 }
 
-/// Leaders change all the time; whenever one gives a read point, it holds all that was acknowledged before it was asked.
+/// Leaders change all the time; a replica that gives a read point holds all that was acknowledged or read before.
 #[tokio::test(flavor = "multi_thread")]
 async fn read_points_hold_what_was_acknowledged() {
     let mut nodes = cluster(3).await;
@@ -110,9 +143,10 @@ async fn read_points_hold_what_was_acknowledged() {
         while !stopped.load(Ordering::SeqCst) {
             for (nth, node) in reading.iter().enumerate() {
                 let wanted = acknowledged.load(Ordering::SeqCst);
-                if soon(node.multi().confirm(&[GROUP])).await[0].is_ok() {
+                if soon(node.multi().read_points(&[GROUP], Readers::Any)).await[0].is_ok() {
                     let held = node.machine(GROUP).items().len();
                     assert!(held >= wanted, "node {nth} holds {held} of {wanted}");
+                    acknowledged.fetch_max(held, Ordering::SeqCst);
                     given.send_modify(|given| given[nth] += 1);
                 }
             }
@@ -120,8 +154,8 @@ async fn read_points_hold_what_was_acknowledged() {
     });
     for _ in 0..9 {
         let leads = leader(&nodes, GROUP).await;
-        let before = gives.borrow_and_update()[leads];
-        soon(gives.wait_for(|given| given[leads] > before)).await.unwrap();
+        let before = *gives.borrow_and_update();
+        soon(gives.wait_for(|given| (0..3).all(|nth| given[nth] > before[nth]))).await.unwrap();
         let left = soon(nodes[leads].multi().hand_over_leaders(Duration::from_secs(20))).await;
         assert_eq!(left, Vec::new());
     }

@@ -63,16 +63,23 @@ async fn requests_for_somebody_else_are_refused() {
     }
     let mine = proto::Vote { term: before.term, leader: right.replica, committed: true };
     let older = proto::Vote { term: before.term - 1, ..mine };
-    let question = |group, replica, vote| proto::Question { group, replica, vote };
+    let question = |group, replica, vote| proto::Question { group, replica, vote, membership: None };
+    let crate::Position { term, leader, index } = before.membership.unwrap();
+    let membership = proto::Position { term, leader, index };
+    let of_follower =
+        |vote, counted| proto::Question { membership: Some(counted), ..question(GROUP.0, right.replica, Some(vote)) };
     let questions = vec![
         question(GROUP.0, right.replica, Some(mine)),
         question(GROUP.0, right.replica, Some(older)),
         question(GROUP.0, right.replica + 1, Some(mine)),
         question(GROUP.0 + 1, right.replica, Some(mine)),
         question(GROUP.0, right.replica, None),
+        of_follower(mine, membership),
+        of_follower(proto::Vote { term: before.term + 1, ..mine }, membership),
+        of_follower(mine, proto::Position { index: membership.index + 1, ..membership }),
     ];
     let reply = soon(client.confirm(proto::ConfirmRequest { questions, ..asked })).await.unwrap();
-    assert_eq!(reply.into_inner().still, [true, false, false, false, false]);
+    assert_eq!(reply.into_inner().still, [true, false, false, false, false, true, false, false]);
 
     // Who is found still checks what it is sent.
     let hole = proto::Entry { position: Some(proto::Position { term: 1, leader: 7, index: 5 }), payload: None };
