@@ -174,6 +174,16 @@ impl Cluster {
         Arc::new(self.services.scatter.clone())
     }
 
+    /// The same for queries that share one confirmation, as the rules of a group do. They may miss later writes.
+    pub fn scatter_as_of_now(&self) -> Arc<dyn Scatter> {
+        Arc::new(self.services.scatter.as_of_now())
+    }
+
+    /// Number of messages that this node has sent to confirm reads.
+    pub fn confirmations_sent(&self) -> u64 {
+        self.context.multi.get().map_or(0, |multi| multi.confirmations_sent())
+    }
+
     /// Registers of the shards that this node leads.
     pub fn registers(&self) -> &ClusterRegisters {
         &self.services.registers

@@ -1,41 +1,45 @@
-//! The way of a query: one fragment to every node that leads a shard, frames back as they are made.
+//! The way of a query: one fragment to each node that answers for some shards, frames back as they are made.
 mod accounts;
+pub(crate) mod cover;
 mod damage;
 mod inline;
+mod local;
 mod missed;
 mod pool;
 mod reply;
+mod session;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use accounts::accounted;
-use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::BoxStream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use trine_query::fragment::{Fragment, FragmentLimits, Language};
-use trine_query::promql::SegmentCache;
+use trine_query::promql::{Cost, Demand, SegmentCache};
 use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
-use trine_query::{Error, Result, memory, run_fragment};
+use trine_query::{Error, Result, memory};
+use trine_raft::{NodeId, Readers};
 use trine_store::model::{Slot, slot_of_trace};
 use trine_store::slots::SlotRange;
 
 use crate::context::NodeContext;
 use crate::error::PeerError;
-use crate::host::clock::unix_ns;
 use crate::rpc::{answer, proto};
-use crate::shard::PoolError;
-pub(crate) use damage::Asked;
-use damage::{Patience, Watch, without_lost};
+use crate::shard::ShardHandle;
+use accounts::{Checklist, accounted};
+use cover::{Cover, Covers, Route};
+use damage::Patience;
+pub(crate) use local::Asked;
 use missed::{Missed, give_up, not_leading};
 use pool::QueryPool;
 pub(crate) use reply::Reply;
+use session::Session;
 
 /// Fragments that may wait for the query pool, for each of the node's pool threads.
 const QUERIES_WAITING: usize = 64;
@@ -45,6 +49,10 @@ const FRAMES_QUEUED: usize = 8;
 const HELD_BYTES: usize = 4 << 20;
 /// Time limit for a node to begin its answer.
 const OPEN_PATIENCE: Duration = Duration::from_secs(4);
+/// The same for a node that is asked in the place of the leaders.
+const FOLLOWER_OPEN_TIMEOUT: Duration = Duration::from_millis(250);
+/// Replicas from which a node estimates the size of a query.
+const SHARDS_SAMPLED: usize = 4;
 /// Time after a query's deadline in which fragments end by themselves, unless a disk or a full pool holds them.
 const LATE_GRACE: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_millis(40);
@@ -56,6 +64,8 @@ pub(crate) struct ClusterScatter {
     /// Pool of the queries, so that neither they nor the shards starve the others.
     pool: QueryPool,
     pub(crate) segments: SegmentCache,
+    covers: Arc<Covers>,
+    session: Option<Arc<Session>>,
 }
 
 impl ClusterScatter {
@@ -63,59 +73,65 @@ impl ClusterScatter {
         let threads = context.config.pool_threads;
         let pool = QueryPool::new(threads * 2, threads * QUERIES_WAITING, threads);
         let segments = SegmentCache::new(context.budget.shares.segments);
-        Self { context, pool, segments }
+        Self { context, pool, segments, covers: Arc::default(), session: None }
+    }
+
+    /// The same for queries that share their read points. They see every write that was acknowledged before this call.
+    pub(crate) fn as_of_now(&self) -> Self {
+        Self { session: Some(Arc::new(Session::new(self.covers.get(&self.context)))), ..self.clone() }
     }
 }
 
 impl Scatter for ClusterScatter {
     fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
-        let shards = self.context.meta().shards.keys().copied().collect();
-        self.scatter_to(shards, None, ctx, fragment)
+        self.scatter_to(None, ctx, fragment)
     }
 
     fn scatter_trace(&self, ctx: &QueryContext, id: &[u8; 16], fragment: Fragment) -> BoxStream<'static, Result<Item>> {
-        let mut shards: BTreeSet<u32> = self.context.meta().shards.keys().copied().collect();
-        // Before the cluster exists, there is none.
-        let slot = slot_of_trace(&ctx.tenant, id);
-        let owner = self.context.meta().shard_of(slot);
-        shards.retain(|shard| *shard == owner);
-        self.scatter_to(shards, Some(slot), ctx, fragment)
+        self.scatter_to(Some(slot_of_trace(&ctx.tenant, id)), ctx, fragment)
     }
 }
 
 impl ClusterScatter {
     fn scatter_to(
         &self,
-        shards: BTreeSet<u32>,
         slot: Option<Slot>,
         ctx: &QueryContext,
         fragment: Fragment,
     ) -> BoxStream<'static, Result<Item>> {
+        let cover = self.session.as_ref().map_or_else(|| self.covers.get(&self.context), |s| s.cover.clone());
+        let mut shards = cover.shards.clone();
+        if let Some(owner) = slot.map(|slot| cover.meta.shard_of(slot)) {
+            // Before the cluster exists, there is none.
+            shards.retain(|shard| *shard == owner);
+        }
         let (tx, rx) = mpsc::channel(FRAMES_QUEUED);
-        let (started, give_up) = (Instant::now(), give_up(Instant::now(), ctx.deadline.into()));
-        let me = self.context.node_name(self.context.node_id());
+        let started = Instant::now();
+        let me: Arc<str> = self.context.node_name(self.context.node_id()).into();
         let drive = Drive {
             scatter: self.clone(),
             ctx: ctx.clone(),
             fragment,
+            me: me.clone(),
+            cover,
             shards: shards.clone(),
             slot,
             started,
-            give_up,
+            give_up: give_up(started, ctx.deadline.into()),
             tx,
         };
         accounted(driven(drive.run(), rx), shards, me, ctx.strict)
     }
 }
 
-/// Returns the items that `work` sends, and drives it as they are asked for: a query needs no task beside the one that
-/// waits for it, and ends with it.
+/// Returns the items that `work` sends in batches, and drives it as they are asked for: a query needs no task beside the
+/// one that waits for it, and ends with it.
 fn driven<T: Send + 'static>(
     work: impl Future<Output = ()> + Send + 'static,
-    items: mpsc::Receiver<T>,
+    batches: mpsc::Receiver<Vec<T>>,
 ) -> BoxStream<'static, T> {
     let work = futures::stream::once(work).filter_map(|()| std::future::ready(None));
-    futures::stream::select(ReceiverStream::new(items), work).boxed()
+    futures::stream::select(ReceiverStream::new(batches), work).flat_map(futures::stream::iter).boxed()
 }
 
 /// One scatter in progress. Ends when all shards have answered or nobody listens any more.
@@ -123,20 +139,24 @@ struct Drive {
     scatter: ClusterScatter,
     ctx: QueryContext,
     fragment: Fragment,
-    shards: BTreeSet<u32>,
+    /// Name of this node.
+    me: Arc<str>,
+    cover: Arc<Cover>,
+    /// Sorted.
+    shards: Vec<u32>,
     /// The only slot that the query needs.
     slot: Option<Slot>,
     started: Instant,
     /// From here on shards that have not answered are left out.
     give_up: Instant,
-    tx: mpsc::Sender<Result<Item>>,
+    tx: mpsc::Sender<Vec<Result<Item>>>,
 }
 
 /// Result of one node for its shards.
 #[derive(Debug, Default)]
 struct NodeAnswer {
     /// The node's name; none when no node could be asked.
-    node: Option<String>,
+    node: Option<Arc<str>>,
     /// Ask again: (shard, leader if known, why).
     again: Vec<(u32, Option<u64>, String)>,
     /// Shards that splits of those which have answered have made, with their slots.
@@ -161,56 +181,110 @@ impl Drive {
     }
 
     async fn ask_all(&self) {
-        let me = self.scatter.context.node_name(self.scatter.context.node_id());
-        let mut pending = self.shards.clone();
-        if pending.is_empty() {
+        if self.shards.is_empty() {
             let error = Some("the cluster has not been created yet".to_owned());
-            let first = ShardAnswer { node: me, error, ..ShardAnswer::default() };
+            let first = ShardAnswer { node: self.me.clone(), error, ..ShardAnswer::default() };
             return self.send(Err(Error::ShardMissing(first.into()))).await;
         }
-        let mut asked = pending.clone();
+        let mut session = self.scatter.session.as_deref();
+        if let Some(session) = session {
+            session.confirm(&self.scatter.context).await;
+        }
+        let mut children = BTreeSet::new();
+        let mut pending = Vec::new();
         let mut missed = Missed::default();
         let mut patience = Patience::until(self.started + self.give_up.saturating_duration_since(self.started) / 2);
-        let mut attempt = 0;
-        while !pending.is_empty() {
-            if attempt > 0 {
-                if Instant::now() + RETRY_PAUSE >= self.give_up || self.tx.is_closed() {
-                    break;
-                }
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-            attempt += 1;
-            let mut by_node: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
-            for shard in std::mem::take(&mut pending) {
-                by_node.entry(self.scatter.context.leader_of(shard, attempt).unwrap_or(0)).or_default().push(shard);
-            }
+        let (mut readers, mut route) = self.first_route();
+        for attempt in 2.. {
             let accept_incomplete = patience.accept_incomplete();
-            let asks = by_node.into_iter().map(|(node, shards)| self.ask(node, Asked { shards, accept_incomplete }));
+            let asks = route.into_iter().map(|(node, shards)| {
+                let points = session.map(|session| session.points(&shards)).unwrap_or_default();
+                self.ask(node, Asked { shards, points, readers, accept_incomplete })
+            });
+            let asks: Vec<_> = asks.collect();
             for answer in join_all(asks).await {
                 if answer.over {
                     return;
                 }
-                if let Some(hopeless) = answer.damage {
-                    patience.met(hopeless);
-                }
                 // A shard that was split since the query began has answered for fewer slots. Its new shards have the others.
                 for (shard, slots) in answer.children {
-                    if self.slot.is_none_or(|slot| slots.contains(slot)) && asked.insert(shard) {
-                        missed.note(shard, None, "a split is making it".to_owned());
-                        pending.insert(shard);
+                    let is_needed = self.slot.is_none_or(|slot| slots.contains(slot));
+                    if is_needed && self.shards.binary_search(&shard).is_err() && children.insert(shard) {
+                        pending.push(shard);
                     }
                 }
+                // The failure of a follower says nothing about its shard.
+                let is_of_leader = readers == Readers::Leaders;
+                if let Some(hopeless) = answer.damage.filter(|_| is_of_leader) {
+                    patience.met(hopeless);
+                }
                 for (shard, leader, reason) in answer.again {
-                    self.scatter.context.leaders.set(shard, leader);
-                    missed.note(shard, answer.node.as_deref(), reason);
-                    pending.insert(shard);
+                    if is_of_leader || leader.is_some() {
+                        self.scatter.context.leaders.set(shard, leader);
+                    }
+                    missed.note(shard, answer.node.as_deref().filter(|_| is_of_leader), reason);
+                    pending.push(shard);
                 }
             }
+            if pending.is_empty() {
+                return;
+            }
+            pending.sort_unstable();
+            pending.dedup();
+            if readers == Readers::Leaders {
+                if Instant::now() + RETRY_PAUSE >= self.give_up {
+                    break;
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            readers = Readers::Leaders;
+            session = None;
+            route = self.leaders_of(&std::mem::take(&mut pending), attempt);
         }
-        let shards_count = asked.len();
-        let nothing = pending.len() == shards_count;
-        for shard in pending {
-            let account = missed.account(shard, &me);
+        self.leave_out(pending, self.shards.len() + children.len(), missed).await;
+    }
+
+    /// Chooses the fewest nodes for a small query. Any other one needs the cores, memory and caches of all leaders.
+    fn first_route(&self) -> (Readers, Route) {
+        if self.slot.is_none() && self.cover.meta.nodes.len() == 1 {
+            (Readers::Leaders, Route::from([(self.scatter.context.node_id(), self.shards.clone())]))
+        } else if self.slot.is_none() && self.cover.readers() == Readers::Any && self.is_small() {
+            (Readers::Any, self.cover.route.clone())
+        } else {
+            (Readers::Leaders, self.leaders_of(&self.shards, 1))
+        }
+    }
+
+    /// Judges by a few replicas of this node, because series are spread evenly over the shards.
+    fn is_small(&self) -> bool {
+        let Some(demand) = Demand::from_fragment(&self.fragment) else { return false };
+        let me = Some(NodeId(self.scatter.context.node_id()));
+        let handles = self.scatter.context.handles();
+        // Leaders have answered the earlier queries that seemed large, so their indexes are in the cache.
+        let led = handles.values().filter(|handle| handle.group.leader_node() == me);
+        let mut views: Vec<_> = led.take(SHARDS_SAMPLED).map(ShardHandle::view).collect();
+        if views.is_empty() {
+            let current = handles.values().filter(|handle| handle.group.has_caught_up());
+            views.extend(current.take(SHARDS_SAMPLED).map(ShardHandle::view));
+        }
+        let sampled = views.len() as u64;
+        let work = demand.narrow(&self.ctx.tenant, &mut views).and_then(|cost| cost.work.checked_div(sampled));
+        work.is_some_and(|work| work.saturating_mul(self.shards.len() as u64) <= Cost::SMALL_WORK_MAX)
+    }
+
+    fn leaders_of(&self, shards: &[u32], attempt: u32) -> Route {
+        let mut route = Route::new();
+        for shard in shards {
+            route.entry(self.scatter.context.leader_of(*shard, attempt).unwrap_or(0)).or_default().push(*shard);
+        }
+        route
+    }
+
+    /// Reports the shards that are given up, of `shards_count` that were asked.
+    async fn leave_out(&self, shards: Vec<u32>, shards_count: usize, mut missed: Missed) {
+        let nothing = shards.len() == shards_count;
+        for shard in shards {
+            let account = missed.account(shard, &self.me);
             if self.ctx.strict {
                 return self.send(Err(Error::ShardMissing(account.into()))).await;
             }
@@ -222,7 +296,7 @@ impl Drive {
     }
 
     fn out(&self) -> Out<'_> {
-        Out { tx: &self.tx, strict: self.ctx.strict }
+        Out { tx: &self.tx, strict: self.ctx.strict, session: self.scatter.session.as_deref() }
     }
 
     async fn send(&self, item: Result<Item>) {
@@ -235,12 +309,12 @@ impl Drive {
         }
         let reply_bytes_max = self.scatter.context.budget.shares.query;
         let limits = FragmentLimits::new(reply_bytes_max, self.ctx.deadline, self.ctx.memory.clone());
-        let name = self.scatter.context.node_name(node);
+        let name: Arc<str> = self.scatter.context.node_name(node).into();
         let replies = if node == self.scatter.context.node_id() {
             let fragment = self.fragment.clone();
             self.scatter.local(fragment, self.ctx.tenant.clone(), asked.clone(), limits)
         } else {
-            match self.remote(node, &asked, &limits).await {
+            match Box::pin(self.remote(node, &asked, &limits)).await {
                 Ok(replies) => replies,
                 Err(error) => return again(Some(name), asked.shards, &error.to_string()),
             }
@@ -265,9 +339,12 @@ impl Drive {
             timeout_ms: patience.as_millis() as u64,
             reply_bytes_max: limits.reply_bytes_max,
             accept_incomplete: asked.accept_incomplete,
+            any_replica: asked.readers == Readers::Any,
+            points: if self.cover.readers() == Readers::Any { asked.points.clone() } else { Vec::new() },
         });
         request.set_timeout(patience);
-        let begin = OPEN_PATIENCE.min(self.give_up.saturating_duration_since(Instant::now()));
+        let begin = if asked.readers == Readers::Any { FOLLOWER_OPEN_TIMEOUT } else { OPEN_PATIENCE };
+        let begin = begin.min(self.give_up.saturating_duration_since(Instant::now()));
         let stream = answer(begin, client.run_fragment(request)).await?;
         let memory = self.ctx.memory.clone();
         let take = move |reply: std::result::Result<proto::FragmentReply, tonic::Status>| {
@@ -283,14 +360,15 @@ impl Drive {
 
 /// Destination of the answers of all nodes.
 struct Out<'d> {
-    tx: &'d mpsc::Sender<Result<Item>>,
+    tx: &'d mpsc::Sender<Vec<Result<Item>>>,
     strict: bool,
+    session: Option<&'d Session>,
 }
 
 impl Out<'_> {
     async fn send(&self, item: Result<Item>) {
         // Nobody may be listening any more: the next look at the channel ends the work.
-        drop(self.tx.send(item).await);
+        drop(self.tx.send(vec![item]).await);
     }
 
     /// Passes a node's replies on. Until [`HELD_BYTES`] are exceeded they are held back, so that a node that dies can
@@ -299,41 +377,44 @@ impl Out<'_> {
         &self,
         mut replies: BoxStream<'static, Result<Reply>>,
         shards: Vec<u32>,
-        name: String,
+        name: Arc<str>,
     ) -> NodeAnswer {
         let mut answer = NodeAnswer { node: Some(name.clone()), ..NodeAnswer::default() };
-        let mut held: Vec<Item> = Vec::with_capacity(shards.len() + 1);
+        let mut held = Vec::with_capacity(shards.len() + 1);
         let (mut held_bytes, mut streaming) = (0, false);
-        let mut open: BTreeSet<u32> = shards.iter().copied().collect();
+        let mut open = Checklist::new(shards);
         // Once all shards are done the answer is whole, whatever becomes of the connection: its end is not waited for.
-        while !open.is_empty()
+        while !open.is_done()
             && let Some(reply) = replies.next().await
         {
             match reply {
                 Ok(Reply::Frame(frame)) => {
                     held_bytes += frame.len();
-                    held.push(Item::Frame(frame));
+                    held.push(Ok(Item::Frame(frame)));
                 }
                 Ok(Reply::Done { shard, replica, position, incomplete: error, children }) => {
                     answer.children.extend(children);
-                    open.remove(&shard);
+                    if let Some(session) = self.session {
+                        session.note(shard, position);
+                    }
+                    open.tick(shard);
                     let account = ShardAnswer { shard, node: name.clone(), replica, position, error };
                     if self.strict && account.error.is_some() {
                         self.send(Err(Error::ShardMissing(account.into()))).await;
                         answer.over = true;
                         return answer;
                     }
-                    held.push(Item::ShardDone(account));
+                    held.push(Ok(Item::ShardDone(account)));
                 }
                 Ok(Reply::Damage { hopeless, reason }) => {
                     answer.damage = Some(hopeless);
-                    return self.broken((&shards, open), streaming, answer, name, &std::io::Error::other(reason)).await;
+                    return self.broken(open, streaming, answer, name, &std::io::Error::other(reason)).await;
                 }
                 Ok(Reply::NotLeader { shard, leader }) => {
-                    open.remove(&shard);
+                    open.tick(shard);
                     answer.again.push((shard, leader, not_leading(leader)));
                 }
-                Err(Error::Io(error)) => return self.broken((&shards, open), streaming, answer, name, &error).await,
+                Err(Error::Io(error)) => return self.broken(open, streaming, answer, name, &error).await,
                 Err(error) => {
                     self.send(Err(error)).await;
                     answer.over = true;
@@ -346,40 +427,37 @@ impl Out<'_> {
                 return answer;
             }
         }
-        if !open.is_empty() {
+        if !open.is_done() {
             let error = std::io::Error::other("the answer ended early");
-            return self.broken((&shards, open), streaming, answer, name, &error).await;
+            return self.broken(open, streaming, answer, name, &error).await;
         }
         answer.over = !self.release(&mut held).await;
         answer
     }
 
-    async fn release(&self, held: &mut Vec<Item>) -> bool {
-        for item in held.drain(..) {
-            if self.tx.send(Ok(item)).await.is_err() {
-                return false;
-            }
-        }
-        true
+    async fn release(&self, held: &mut Vec<Result<Item>>) -> bool {
+        self.tx.send(std::mem::take(held)).await.is_ok()
     }
 
     /// A node went away in the middle of its answer. What is held back is dropped, so that all its shards are asked
     /// again; once something was passed on, those that are `open` are missing.
     async fn broken(
         &self,
-        (shards, open): (&[u32], BTreeSet<u32>),
+        mut open: Checklist,
         streaming: bool,
         mut answer: NodeAnswer,
-        name: String,
+        name: Arc<str>,
         error: &std::io::Error,
     ) -> NodeAnswer {
         if !streaming {
+            // The next answers name the new shards again.
+            answer.children.clear();
             let refused: BTreeSet<u32> = answer.again.iter().map(|(shard, ..)| *shard).collect();
-            let left = shards.iter().filter(|shard| !refused.contains(shard));
+            let left = open.all().iter().filter(|shard| !refused.contains(shard));
             answer.again.extend(left.map(|shard| (*shard, None, error.to_string())));
             return answer;
         }
-        for shard in open {
+        while let Some(shard) = open.pop() {
             let error = Some(format!("the answer broke off: {error}"));
             let account = ShardAnswer { shard, node: name.clone(), error, ..ShardAnswer::default() };
             if self.strict {
@@ -393,107 +471,9 @@ impl Out<'_> {
     }
 }
 
-fn again(node: Option<String>, shards: Vec<u32>, reason: &str) -> NodeAnswer {
+fn again(node: Option<Arc<str>>, shards: Vec<u32>, reason: &str) -> NodeAnswer {
     let again = shards.into_iter().map(|s| (s, None, reason.to_owned())).collect();
     NodeAnswer { node, again, ..NodeAnswer::default() }
-}
-
-impl ClusterScatter {
-    /// Runs a fragment over this node's shards of the list; used for local shards and to answer other nodes.
-    pub(crate) fn local(
-        &self,
-        fragment: Fragment,
-        tenant: Arc<str>,
-        asked: Asked,
-        limits: FragmentLimits,
-    ) -> BoxStream<'static, Result<Reply>> {
-        let (tx, rx) = mpsc::channel(FRAMES_QUEUED);
-        driven(self.clone().run_local(fragment, tenant, asked, limits, tx), rx)
-    }
-
-    async fn run_local(
-        self,
-        fragment: Fragment,
-        tenant: Arc<str>,
-        asked: Asked,
-        limits: FragmentLimits,
-        tx: mpsc::Sender<Result<Reply>>,
-    ) {
-        let handles = self.context.handles();
-        let watch = Watch::new(handles.clone(), &asked.shards);
-        let (mut views, mut not_led) = self.context.confirmed_views(&asked.shards).await;
-        // The asking node comes again in a moment.
-        let splitting = views.extract_if(.., |view| view.is_splitting());
-        not_led.extend(splitting.map(|view| (view.shard, Some(self.context.node_id()))));
-        for (shard, leader) in not_led {
-            if tx.send(Ok(Reply::NotLeader { shard, leader })).await.is_err() {
-                return;
-            }
-        }
-        if views.is_empty() {
-            return;
-        }
-        let (views, mut missing) = if asked.accept_incomplete { without_lost(views) } else { (views, BTreeMap::new()) };
-        let watch = watch.over(&views);
-        let replica = |shard: u32| handles.get(&shard).map_or(0, |h| h.replica);
-        let answered: Vec<_> = views.iter().map(|v| (v.shard, replica(v.shard), v.position, v.children())).collect();
-        let frames = tx.clone();
-        let stop = limits.stop.clone();
-        let node = self.context.node_name(self.context.node_id());
-        let limits = limits.with_helpers(self.pool.helpers()).with_segments(self.segments.clone()).at(unix_ns());
-        let of_tenant = tenant.clone();
-        // A fragment that still waits for a thread never begins, one that runs ends at its next look.
-        let _waiting = stop.on_drop();
-        let slot = inline::way(&fragment, &views).and_then(|way| Some((way, self.pool.free_slot(&of_tenant)?)));
-        let work = Arc::new((fragment, tenant, views, limits));
-        let here = match slot {
-            Some((way, slot)) => inline::spawn(way, slot, work.clone()).await,
-            None => None,
-        };
-        let ran = if let Some((ran, frames)) = here {
-            for frame in frames {
-                if tx.send(Ok(Reply::Frame(frame))).await.is_err() {
-                    return;
-                }
-            }
-            Ok(ran)
-        } else {
-            let job = move || {
-                let mut sink =
-                    |frame: Bytes| frames.blocking_send(Ok(Reply::Frame(frame))).map_err(|_| Error::Canceled);
-                let (fragment, tenant, views, limits) = &*work;
-                run_fragment(fragment, tenant, views, limits, &mut sink)
-            };
-            tokio::select! {
-                ran = self.pool.run(&of_tenant, job) => ran,
-                () = tx.closed() => return,
-            }
-        };
-        let result = match ran {
-            Ok(result) => result,
-            Err(PoolError::Full) => {
-                Err(Error::Overloaded { reason: format!("too many queries wait on node {node}: try again later") })
-            }
-            Err(e @ PoolError::Broken(_)) => Err(Error::Execution { message: e.to_string() }),
-        };
-        let closing: Vec<Result<Reply>> = match result {
-            Ok(()) => answered
-                .into_iter()
-                .map(|(shard, replica, position, children)| {
-                    Ok(Reply::Done { shard, replica, position, incomplete: missing.remove(&shard), children })
-                })
-                .collect(),
-            Err(error) => match watch.explains(&error) {
-                Some(met) => vec![Ok(Reply::Damage { hopeless: met.hopeless, reason: met.reason })],
-                None => vec![Err(error)],
-            },
-        };
-        for reply in closing {
-            if tx.send(reply).await.is_err() {
-                return;
-            }
-        }
-    }
 }
 
 /// Language of a fragment from another node.
@@ -503,6 +483,8 @@ pub(crate) fn language_of(number: u32) -> Option<Language> {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     fn done(shard: u32) -> Result<Reply> {
@@ -519,13 +501,14 @@ mod tests {
 
     /// What is passed on of a node's replies: frames and shards, and the shards that are to be asked for again.
     async fn forwarded(replies: Vec<Result<Reply>>) -> (usize, Vec<u32>, Vec<u32>) {
-        let (tx, mut rx) = mpsc::channel(16);
+        let (tx, rx) = mpsc::channel(16);
         let replies = futures::stream::iter(replies).boxed();
-        let answer = Out { tx: &tx, strict: false }.forward(replies, vec![3, 4], "n2".to_owned()).await;
+        let answer = Out { tx: &tx, strict: false, session: None }.forward(replies, vec![3, 4], "n2".into()).await;
         assert!(!answer.over);
         drop(tx);
         let (mut frames, mut shards) = (0, Vec::new());
-        while let Some(item) = rx.recv().await {
+        let mut items = driven(async {}, rx);
+        while let Some(item) = items.next().await {
             match item.unwrap() {
                 Item::Frame(_) => frames += 1,
                 Item::ShardDone(account) => shards.push(account.shard),

@@ -204,7 +204,7 @@ impl Scatter for Views {
         }
         let limits = FragmentLimits::new(64 << 20, ctx.deadline, ctx.memory.clone()).at(self.now_s * 1_000_000_000);
         if let Some(shard) = self.missing.filter(|_| ctx.strict) {
-            let (node, error) = ("n1".to_owned(), Some("down".to_owned()));
+            let (node, error) = ("n1".into(), Some("down".to_owned()));
             let down = ShardAnswer { shard, node, error, ..ShardAnswer::default() };
             return stream::iter([Err(trine_query::Error::ShardMissing(down.into()))]).boxed();
         }
@@ -219,7 +219,7 @@ impl Scatter for Views {
         }
         for view in &self.views {
             let error = (Some(view.shard) == self.missing).then(|| "down".to_owned());
-            let (shard, node) = (view.shard, "n1".to_owned());
+            let (shard, node) = (view.shard, "n1".into());
             let answer = match error {
                 None => ShardAnswer { shard, node, replica: 5, position: view.position, error },
                 Some(_) => ShardAnswer { shard, node, error, ..ShardAnswer::default() },

@@ -1,11 +1,12 @@
 //! Which shards and replicas an answer comes from, and up to which position of their logs (P4).
+use std::sync::Arc;
 
 /// One shard's account of its part in an answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShardAnswer {
     pub shard: u32,
     /// Name of the node that answered, or was asked last.
-    pub node: String,
+    pub node: Arc<str>,
     /// The replica that answered; 0 when none did.
     pub replica: u64,
     /// Log index up to which the answer is complete; 0 when no replica answered.
@@ -34,6 +35,9 @@ impl Completeness {
     /// Adds a shard's account. Of two, as a query of several fragments has them, the worse one stays: a shard that any
     /// fragment misses is missing from the answer, and the answer is as new as its oldest part.
     pub fn add(&mut self, answer: ShardAnswer) {
+        if self.shards.last().is_none_or(|last| last.shard < answer.shard) {
+            return self.shards.push(answer);
+        }
         let at = self.shards.partition_point(|s| s.shard < answer.shard);
         match self.shards.get_mut(at).filter(|s| s.shard == answer.shard) {
             None => self.shards.insert(at, answer),
@@ -46,6 +50,10 @@ impl Completeness {
 
     /// Adds what another fragment of the same query learnt.
     pub fn add_all(&mut self, other: Self) {
+        if self.shards.is_empty() {
+            *self = other;
+            return;
+        }
         for answer in other.shards {
             self.add(answer);
         }

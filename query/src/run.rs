@@ -42,7 +42,7 @@ pub fn fragment_items(
     });
     match ran {
         Ok(()) => items.extend(shards.iter().map(|view| {
-            let node = "here".to_owned();
+            let node = "here".into();
             Ok(Item::ShardDone(ShardAnswer {
                 shard: view.shard,
                 node,

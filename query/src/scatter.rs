@@ -1,4 +1,4 @@
-//! How an engine reaches the shards: one fragment to every node that leads one, frames back as they are made.
+//! The way of an engine to the shards: one fragment to each node that answers for some, frames back as they are made.
 use std::sync::Arc;
 use std::time::Instant;
 

@@ -5,6 +5,7 @@
 mod block;
 mod chunk;
 mod error;
+mod estimate;
 mod head;
 mod merge;
 #[cfg(test)]
@@ -19,6 +20,7 @@ pub use block::{
 };
 pub(crate) use chunk::decode_columns;
 pub use error::{Error, Result};
+pub use estimate::{Estimate, Probe};
 pub use head::{FreezeJob, Frozen, HeadConfig, HeadStats, HeadView, MetricsHead, SeriesRef};
 pub use view::{
     CountSeries, FamilyMetadata, FloatReader, MetricsView, Presence, Series, SeriesSet, TextSet, ViewStats,

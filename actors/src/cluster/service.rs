@@ -8,7 +8,7 @@ use futures::stream::{BoxStream, FuturesUnordered};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 use trine_query::fragment::{Fragment, FragmentLimits};
-use trine_raft::ProposeError;
+use trine_raft::{ProposeError, Readers};
 
 use super::services::Services;
 use super::{blocks, flush, settings, upgrade};
@@ -105,7 +105,12 @@ impl Node for NodeService {
         let memory = self.context.budget.queries.account();
         let limits = FragmentLimits::new(request.reply_bytes_max, deadline, memory);
         let tenant: Arc<str> = request.tenant.into();
-        let asked = scatter::Asked { shards: request.shards, accept_incomplete: request.accept_incomplete };
+        let asked = scatter::Asked {
+            shards: request.shards,
+            points: request.points,
+            readers: if request.any_replica { Readers::Any } else { Readers::Leaders },
+            accept_incomplete: request.accept_incomplete,
+        };
         let replies = self.services.scatter.local(fragment, tenant, asked, limits);
         Ok(Response::new(replies.map(|reply| Ok(Reply::into_proto(reply))).boxed()))
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use trine_query::rules::evaluate::{Evaluation, Surroundings};
+use trine_query::rules::overlay::Overlay;
 use trine_store::model::Slot;
 
 use super::changes::Changes;
@@ -68,7 +69,7 @@ pub(super) trait RuleEnv: Send + Sync + 'static {
 
     fn registers(&self) -> Self::Registers;
 
-    /// Surroundings of an evaluation. Each query may take as long as `patience`.
+    /// Surroundings of one evaluation, whose queries may miss later writes. Each query may take as long as `patience`.
     fn surroundings(&self, tenant: &Arc<str>, around: &Around, patience: Duration) -> Surroundings;
 
     /// Whether a majority confirms that the node leads a shard.
@@ -129,7 +130,9 @@ impl RuleEnv for Ruler {
     }
 
     fn surroundings(&self, tenant: &Arc<str>, around: &Around, patience: Duration) -> Surroundings {
-        Self::surroundings(self, tenant, around, patience)
+        // Rules find the results of earlier rules in the overlay, so the whole group needs only one confirmation.
+        let overlay = Arc::new(Overlay::before(Arc::new(self.scatter.as_of_now())));
+        Surroundings { overlay, ..Self::surroundings(self, tenant, around, patience) }
     }
 
     async fn leads(&self, shard: u32) -> bool {

@@ -1,6 +1,7 @@
 //! A net under the way of a query: an answer accounts for every shard that was asked, once (promise P4). What breaks
 //! that is a defect above here, which must not look like data that does not exist, or exists twice.
-use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::task::Poll;
 
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
@@ -15,31 +16,65 @@ const TWICE: &str = "was answered for twice (a defect of Trine: please report it
 /// of a shard ends any query.
 pub(super) fn accounted(
     items: impl Stream<Item = Result<Item>> + Send + Unpin + 'static,
-    shards: BTreeSet<u32>,
-    me: String,
+    shards: Vec<u32>,
+    me: Arc<str>,
     strict: bool,
 ) -> BoxStream<'static, Result<Item>> {
-    let accounts = Accounts { left: shards.clone(), shards, over: false, me };
-    stream::unfold((items, accounts), move |(mut items, mut accounts)| async move {
+    let mut accounts = Accounts { left: Checklist::new(shards), over: false, me };
+    let mut items = items.fuse();
+    stream::poll_fn(move |cx| {
         if accounts.over {
-            return None;
+            return Poll::Ready(None);
         }
-        let item = match items.next().await {
-            Some(item) => accounts.take(item),
-            None => accounts.missing(strict)?,
-        };
-        Some((item, (items, accounts)))
+        items.poll_next_unpin(cx).map(|item| match item {
+            Some(item) => Some(accounts.take(item)),
+            None => accounts.missing(strict),
+        })
     })
     .boxed()
 }
 
+/// Shards, and whether each one has answered.
+pub(super) struct Checklist {
+    /// Sorted.
+    shards: Vec<u32>,
+    is_open: Vec<bool>,
+    open_count: usize,
+}
+
+impl Checklist {
+    pub(super) fn new(mut shards: Vec<u32>) -> Self {
+        shards.sort_unstable();
+        Self { is_open: vec![true; shards.len()], open_count: shards.len(), shards }
+    }
+
+    /// Ticks a shard off. Returns whether it was open, or `None` if it is not on the list.
+    pub(super) fn tick(&mut self, shard: u32) -> Option<bool> {
+        let was_open = std::mem::take(&mut self.is_open[self.shards.binary_search(&shard).ok()?]);
+        self.open_count -= usize::from(was_open);
+        Some(was_open)
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.open_count == 0
+    }
+
+    pub(super) fn all(&self) -> &[u32] {
+        &self.shards
+    }
+
+    /// Ticks the first open shard off.
+    pub(super) fn pop(&mut self) -> Option<u32> {
+        let shard = self.shards[self.is_open.iter().position(|is_open| *is_open)?];
+        self.tick(shard).map(|_| shard)
+    }
+}
+
 struct Accounts {
-    shards: BTreeSet<u32>,
-    /// Without an account.
-    left: BTreeSet<u32>,
+    left: Checklist,
     over: bool,
     /// The node that was asked.
-    me: String,
+    me: Arc<str>,
 }
 
 impl Accounts {
@@ -49,7 +84,7 @@ impl Accounts {
             Ok(Item::Frame(_)) => {}
             Ok(Item::ShardDone(account)) => {
                 let shard = account.shard;
-                if !self.left.remove(&shard) && self.shards.contains(&shard) {
+                if self.left.tick(shard) == Some(false) {
                     self.over = true;
                     error!(shard, "a query got two answers for one shard");
                     return Err(Error::Execution { message: format!("shard {shard} {TWICE}") });
@@ -60,7 +95,7 @@ impl Accounts {
     }
 
     fn missing(&mut self, strict: bool) -> Option<Result<Item>> {
-        let shard = self.left.pop_first()?;
+        let shard = self.left.pop()?;
         error!(shard, "a query got no answer for a shard");
         let node = self.me.clone();
         let account = ShardAnswer { shard, node, error: Some(LOST.to_owned()), ..ShardAnswer::default() };
@@ -87,8 +122,8 @@ mod tests {
     }
 
     async fn passed(items: Vec<Result<Item>>, strict: bool) -> Vec<String> {
-        let shards = BTreeSet::from([3, 4]);
-        let out = accounted(stream::iter(items), shards, "n1".to_owned(), strict).collect::<Vec<_>>().await;
+        let shards = vec![3, 4];
+        let out = accounted(stream::iter(items), shards, "n1".into(), strict).collect::<Vec<_>>().await;
         let say = |item: Result<Item>| match item {
             Ok(Item::Frame(_)) => "frame".to_owned(),
             Ok(Item::ShardDone(ShardAnswer { shard, error: None, .. })) => shard.to_string(),

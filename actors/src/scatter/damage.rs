@@ -13,14 +13,6 @@ use crate::shard::ShardHandle;
 /// Time that a query waits for the repair of a damaged block before it takes an answer without it.
 const HEAL_PATIENCE: Duration = Duration::from_secs(3);
 
-/// Shards that a node is asked for.
-#[derive(Clone, Debug)]
-pub(crate) struct Asked {
-    pub(crate) shards: Vec<u32>,
-    /// Answer without what damaged blocks hold, and say so.
-    pub(crate) accept_incomplete: bool,
-}
-
 /// Patience of a query that asks for a whole answer.
 #[derive(Debug)]
 pub(super) struct Patience {
@@ -54,7 +46,7 @@ pub(super) struct Watch {
     shards: Vec<u32>,
     met_before: u64,
     /// The fragment sees blocks in quarantine, whatever has become of them when it ends.
-    sees_lost: bool,
+    pub(super) sees_lost: bool,
 }
 
 /// Damage that a fragment has met.
@@ -65,8 +57,12 @@ pub(super) struct Met {
 }
 
 impl Watch {
-    pub(super) fn new(handles: Arc<BTreeMap<u32, ShardHandle>>, shards: &[u32]) -> Self {
-        let mut watch = Self { handles, shards: shards.to_vec(), met_before: 0, sees_lost: false };
+    /// Notes the views that the fragment runs over. A block that is in quarantine there may be healed before the
+    /// fragment meets it.
+    pub(super) fn new(handles: Arc<BTreeMap<u32, ShardHandle>>, views: &[Arc<ShardView>]) -> Self {
+        let shards = views.iter().map(|view| view.shard).collect();
+        let sees_lost = views.iter().any(|view| !view.lost().is_empty());
+        let mut watch = Self { handles, shards, met_before: 0, sees_lost };
         watch.met_before = watch.met();
         watch
     }
@@ -78,12 +74,6 @@ impl Watch {
     /// Counts how often damage was met in the shards.
     fn met(&self) -> u64 {
         self.observed().map(|h| h.observed().damage_met.load(Ordering::Acquire)).sum()
-    }
-
-    /// Notes the views that the fragment runs over. A block that is in quarantine there may be healed before the
-    /// fragment meets it.
-    pub(super) fn over(self, views: &[Arc<ShardView>]) -> Self {
-        Self { sees_lost: views.iter().any(|view| !view.lost().is_empty()), ..self }
     }
 
     /// Whether a fragment failed because of damage.
@@ -131,7 +121,7 @@ mod tests {
         let mut view = ShardView::default();
         view.metrics.blocks.push(Arc::new(Block::lost("0000000001-metrics.trnb", summary)));
         let explains = |view: ShardView, error: &Error| {
-            Watch::new(Arc::default(), &[0]).over(&[Arc::new(view)]).explains(error).map(|met| met.hopeless)
+            Watch::new(Arc::default(), &[Arc::new(view)]).explains(error).map(|met| met.hopeless)
         };
         let corrupt = || Error::Corrupt { what: "metrics", reason: "in quarantine".into() };
         assert_eq!(explains(view.clone(), &corrupt()), Some(false));

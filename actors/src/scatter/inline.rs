@@ -1,79 +1,59 @@
 //! Fragments that are over before another thread would have begun with them.
 //!
-//! What exists on a small node is answered out of indexes in a fraction of the time that two changes of thread take,
-//! and so are the samples of a few series. The thread that serves the request gives its other work away meanwhile, as
-//! it must: something may have to be read from the disk.
+//! The samples of a few series are read in a fraction of the time that two changes of thread take, and so are short lists
+//! of names. If the disk may be needed, the thread that serves the request gives its other work away meanwhile.
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::runtime::{Handle, RuntimeFlavor};
-use trine_query::fragment::{Fragment, FragmentLimits, Language};
-use trine_query::promql::fragment::{is_lookup, is_of_few_series};
+use trine_query::fragment::{Fragment, FragmentLimits};
+use trine_query::promql::Cost;
 use trine_query::{Error, Result, run_fragment};
 use trine_store::shard::ShardView;
 
 use super::pool::Slot;
 
-/// Series of all shards, up to which a question about them takes no more than some milliseconds.
-const SERIES_MAX: u64 = 32 << 10;
-/// Samples that are read before it is clear that there are too many to go on here: less than a millisecond's worth.
-const SAMPLES_TRIED: u64 = 1024;
-
-/// Ways to run a fragment on the thread that serves the request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Inline {
-    /// To its end.
-    Whole,
-    /// Runs as long as it reads few samples.
-    Try,
-}
-
-/// Whether [`run`] may be called here and for this fragment.
-pub(super) fn way(fragment: &Fragment, views: &[Arc<ShardView>]) -> Option<Inline> {
-    let is_worker = Handle::try_current().is_ok_and(|h| h.runtime_flavor() == RuntimeFlavor::MultiThread);
-    if !is_worker || fragment.language != Language::PromQl {
-        return None;
-    }
-    let series = || views.iter().map(|view| view.metrics.stats().series).sum::<u64>();
-    if is_lookup(&fragment.payload) {
-        return (series() <= SERIES_MAX).then_some(Inline::Whole);
-    }
-    is_of_few_series(&fragment.payload).then_some(Inline::Try)
-}
+/// Highest [`Cost::work`] of a fragment that runs here. It also limits the samples, because an estimate may be wrong.
+const WORK_MAX: u64 = 128 << 10;
+/// After more work, the other tasks of the thread get a turn. A rule group runs many fragments in a row.
+const WORK_WITHOUT_YIELD: u64 = WORK_MAX / 8;
 
 /// A fragment with its tenant, views and limits.
-type Work = (Fragment, Arc<str>, Vec<Arc<ShardView>>, FragmentLimits);
+pub(super) type Work = (Fragment, Arc<str>, Vec<Arc<ShardView>>, FragmentLimits);
+/// The outcome of a fragment, and its frames, which are charged until they are dropped.
+type Ran = (Result<()>, Vec<Bytes>);
 
-/// Calls [`run`] in a new task, which this thread takes next. So the query sees its deadline while a disk blocks the thread.
-pub(super) async fn spawn(way: Inline, slot: Slot, work: Arc<Work>) -> Option<(Result<()>, Vec<Bytes>)> {
-    let task = tokio::spawn(async move {
-        let _slot = slot;
-        let (fragment, tenant, views, limits) = &*work;
-        run(way, fragment, tenant, views, limits)
-    });
-    task.await.unwrap_or_else(|error| Some((Err(Error::Execution { message: error.to_string() }), Vec::new())))
+/// Whether [`run`] may be called on this thread.
+pub(super) fn fits(cost: Cost) -> bool {
+    cost.work <= WORK_MAX && (!cost.may_block() || Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread)
 }
 
-/// Runs a fragment on this thread. Its outcome, and the frames that it made, which are charged until they are dropped;
-/// `None` when it was tried only, and reads too much.
-fn run(
-    way: Inline,
-    fragment: &Fragment,
-    tenant: &str,
-    views: &[Arc<ShardView>],
-    limits: &FragmentLimits,
-) -> Option<(Result<()>, Vec<Bytes>)> {
-    let tried = limits.trying(SAMPLES_TRIED);
-    let limits = if way == Inline::Try { &tried } else { limits };
+/// Runs a fragment on this thread. `None` if it reads too much.
+pub(super) async fn run(cost: Cost, slot: Slot, work: Arc<Work>) -> Option<Ran> {
+    let attempt = move || {
+        let _slot = slot;
+        attempt(&work, WORK_MAX)
+    };
+    let ran = if cost.may_block() {
+        // This thread takes the new task next. So the query sees its deadline while a disk blocks the thread.
+        tokio::spawn(async move { tokio::task::block_in_place(attempt) }).await.ok()
+    } else {
+        catch_unwind(AssertUnwindSafe(attempt)).ok()
+    };
+    if cost.work > WORK_WITHOUT_YIELD {
+        tokio::task::yield_now().await;
+    }
+    ran.unwrap_or_else(|| Some((Err(Error::Execution { message: "the query panicked".to_owned() }), Vec::new())))
+}
+
+fn attempt((fragment, tenant, views, limits): &Work, samples_max: u64) -> Option<Ran> {
     let mut frames = Vec::new();
-    let ran = tokio::task::block_in_place(|| {
-        run_fragment(fragment, tenant, views, limits, &mut |frame| {
-            frames.push(frame);
-            Ok(())
-        })
+    let ran = run_fragment(fragment, tenant, views, &limits.trying(samples_max), &mut |frame| {
+        frames.push(frame);
+        Ok(())
     });
-    let is_too_much = way == Inline::Try && matches!(ran, Err(Error::Limit { .. }));
-    (!is_too_much).then_some((ran, frames))
+    (!matches!(ran, Err(Error::Limit { .. }))).then_some((ran, frames))
 }
 
 #[cfg(test)]
@@ -82,13 +62,15 @@ mod tests {
 
     use prost::Message;
     use tokio::time::Instant;
+    use trine_query::fragment::Language;
     use trine_query::memory::QueryMemory;
-    use trine_query::promql::fragment::{Lookup, MatcherMessage, Request, Select, VERSION};
+    use trine_query::promql::Demand;
+    use trine_query::promql::fragment::{Lookup, LookupKind, MatcherMessage, Request, Select, VERSION};
     use trine_store::index::MatchOp;
     use trine_store::model::Labels;
     use trine_store::model::signal::key_hash;
     use trine_store::part::{MetricsPartBuilder, PartRef};
-    use trine_store::tsdb::{HeadConfig, MetricsHead, MetricsView};
+    use trine_store::tsdb::{Block, BlockSummary, HeadConfig, MetricsHead, MetricsView};
 
     use super::*;
 
@@ -124,38 +106,52 @@ mod tests {
         })
     }
 
-    #[tokio::test(flavor = "multi_thread")]
-    async fn few_samples_are_read_here_and_many_are_not_sent_by_halves() {
+    #[test]
+    fn few_samples_are_read_here_and_many_are_not_sent_by_halves() {
         let memory = QueryMemory::new(1 << 30, 1 << 30);
-        let views = [view(&[5, 900]), view(&[3000])];
-        // On a worker of the runtime, as requests are.
-        tokio::spawn(async move {
-            let deadline = Instant::now().into_std() + Duration::from_secs(60);
-            let limits = FragmentLimits::new(u64::MAX, deadline, memory.account());
-            let named = ("__name__", MatchOp::Eq, "m");
-            for (n, is_few) in [("5", true), ("900", true), ("3000", false), ("none", true)] {
-                let fragment = asking(&[named, ("n", MatchOp::Eq, n)]);
-                assert_eq!(way(&fragment, &views), Some(Inline::Try));
-                let ran = run(Inline::Try, &fragment, "t", &views, &limits);
-                assert_eq!(ran.is_some(), is_few, "{n}");
-                assert!(ran.is_none_or(|(ran, frames)| ran.is_ok() && frames.is_empty() == (n == "none")), "{n}");
-                assert!(limits.stop.check().is_ok(), "it can be run again");
-            }
-            assert_eq!(memory.held_bytes(), 0);
-            for matchers in [&[named][..], &[named, ("n", MatchOp::Regex, ".*")], &[named, ("n", MatchOp::Eq, "")], &[]]
-            {
-                assert_eq!(way(&asking(matchers), &views), None, "{matchers:?}");
-            }
-            let lookup = fragment(Request { lookup: Some(Lookup::default()), ..Request::default() });
-            assert_eq!(way(&lookup, &views), Some(Inline::Whole));
-        })
-        .await
-        .unwrap();
+        let deadline = Instant::now().into_std() + Duration::from_secs(60);
+        let limits = FragmentLimits::new(u64::MAX, deadline, memory.account());
+        for (n, is_few) in [("5", true), ("900", true), ("3000", false), ("none", true)] {
+            let views = vec![view(&[5, 900]), view(&[3000])];
+            let ran = attempt(&(asking(&[("n", MatchOp::Eq, n)]), "t".into(), views, limits.clone()), 1024);
+            assert_eq!(ran.is_some(), is_few, "{n}");
+            assert!(ran.is_none_or(|(ran, frames)| ran.is_ok() && frames.is_empty() == (n == "none")), "{n}");
+            assert!(limits.stop.check().is_ok(), "it can be run again");
+        }
+        assert_eq!(memory.held_bytes(), 0);
+    }
+
+    /// The views that are left for a fragment, and whether it runs here.
+    fn narrowed(fragment: &Fragment, views: &[Arc<ShardView>]) -> (usize, bool) {
+        let mut views = views.to_vec();
+        let cost = Demand::from_fragment(fragment).and_then(|demand| demand.narrow("t", &mut views));
+        (views.len(), cost.is_some_and(fits))
+    }
+
+    #[tokio::test]
+    async fn only_shards_that_may_match_are_read_and_they_decide_on_the_thread() {
+        let views = [view(&[5, 900]), view(&[200_000]), Arc::default()];
+        for (op, n, expected) in [
+            (MatchOp::Eq, "none", (0, true)),
+            (MatchOp::Eq, "5", (1, true)),
+            (MatchOp::Eq, "200000", (1, false)),
+            (MatchOp::Eq, "", (2, false)),
+            (MatchOp::NotEq, "none", (2, false)),
+            (MatchOp::Regex, "5|6", (2, false)),
+        ] {
+            assert_eq!(narrowed(&asking(&[("__name__", MatchOp::Eq, "m"), ("n", op, n)]), &views), expected, "{n}");
+        }
+        for (kind, expected) in [(LookupKind::LabelNames, (2, true)), (LookupKind::Metadata, (3, false))] {
+            let lookup = Some(Lookup { kind: kind as u32, ..Lookup::default() });
+            assert_eq!(narrowed(&fragment(Request { lookup, ..Request::default() }), &views), expected);
+        }
     }
 
     #[tokio::test]
     async fn a_runtime_of_one_thread_has_no_other_to_give_its_work_to() {
-        let lookup = fragment(Request { lookup: Some(Lookup::default()), ..Request::default() });
-        assert_eq!(way(&lookup, &[view(&[5])]), None);
+        let summary = BlockSummary { bytes: 1, facts: 1, series: 1, min_time: 0, max_time: 0, digest: 0 };
+        let mut view = ShardView::default();
+        view.metrics.blocks.push(Arc::new(Block::lost("block", summary)));
+        assert_eq!(narrowed(&asking(&[]), &[Arc::new(view)]), (1, false));
     }
 }

@@ -39,7 +39,7 @@ impl Missed {
     pub(super) fn account(&mut self, shard: u32, me: &str) -> ShardAnswer {
         let last = self.0.remove(&shard);
         let (node, reason) = last.unwrap_or_else(|| (me.to_owned(), NO_LEADER.to_owned()));
-        ShardAnswer { shard, node, error: Some(reason), ..ShardAnswer::default() }
+        ShardAnswer { shard, node: node.into(), error: Some(reason), ..ShardAnswer::default() }
     }
 }
 

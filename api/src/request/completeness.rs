@@ -49,6 +49,7 @@ fn shards(completeness: &Completeness) -> String {
     missing
 }
 
+/// Lists shards until the text is longer than a header may be.
 fn list<'a>(shards: impl Iterator<Item = &'a ShardAnswer>) -> String {
     let mut out = String::new();
     for shard in shards {
@@ -56,6 +57,9 @@ fn list<'a>(shards: impl Iterator<Item = &'a ShardAnswer>) -> String {
             out.push_str(", ");
         }
         push(&mut out, shard);
+        if out.len() > SHARDS_BYTES_MAX {
+            break;
+        }
     }
     out
 }

@@ -47,7 +47,7 @@ impl Scatter for Said {
 }
 
 fn done(position: u64) -> ShardAnswer {
-    ShardAnswer { node: "n1".to_owned(), replica: 1, position, ..ShardAnswer::default() }
+    ShardAnswer { node: "n1".into(), replica: 1, position, ..ShardAnswer::default() }
 }
 
 /// Applies each part to an empty shard of its own.

@@ -56,6 +56,9 @@ fn ask(language: Language, bytes: &[u8]) {
     let memory = QueryMemory::new(QUERY_BYTES_MAX, QUERY_BYTES_MAX).account();
     let limits = FragmentLimits::new(QUERY_BYTES_MAX, Instant::now() + DEADLINE, memory.clone());
     let fragment = Fragment { language, payload: Bytes::copy_from_slice(bytes) };
+    if let Some(demand) = promql::Demand::from_fragment(&fragment) {
+        demand.narrow(TENANT, &mut vec![sample::view()]);
+    }
     drop(run_fragment(&fragment, TENANT, &[sample::view()], &limits, &mut |_| Ok(())));
     if language == Language::PromQl {
         // Once to keep what can be kept, once with what is kept.

@@ -6,6 +6,7 @@ mod compaction;
 mod demotion;
 mod disk;
 mod leader_blocks;
+mod reads;
 mod rules;
 mod settings;
 mod sleep;

@@ -75,6 +75,11 @@ mod bugs {
     }
 
     #[test]
+    fn a_follower_that_reads_without_waiting_is_caught() {
+        is_caught("read-without-waiting", &[Fault::BadNetwork], is_loss);
+    }
+
+    #[test]
     fn a_vote_that_a_restart_forgets_is_caught() {
         // Elections raise the terms first, so that a forgotten vote is older than the log.
         is_caught("skip-vote-fsync", &[Fault::PauseLeader, Fault::PauseLeader, Fault::KillAll], is_older_vote);

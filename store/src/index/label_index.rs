@@ -64,6 +64,11 @@ impl LabelIndex {
         self.names.get(name).into_iter().flatten().map(|(value, ids)| (value.as_ref(), ids))
     }
 
+    /// Ids whose label `name` has `value`.
+    pub(crate) fn ids(&self, name: &str, value: &str) -> Option<&RoaringBitmap> {
+        self.names.get(name)?.get(value)
+    }
+
     /// Estimate of the memory held.
     pub fn memory_bytes(&self) -> usize {
         self.names.values().flatten().map(|(value, ids)| postings_bytes(value, ids)).sum()
@@ -86,7 +91,7 @@ impl Postings for LabelIndex {
     }
 
     fn with_value(&self, name: &str, value: &str) -> Result<RoaringBitmap, Infallible> {
-        Ok(self.names.get(name).and_then(|values| values.get(value)).cloned().unwrap_or_default())
+        Ok(self.ids(name, value).cloned().unwrap_or_default())
     }
 
     fn with_values(

@@ -1,5 +1,6 @@
 //! Sealed blocks of metrics, read by range.
 mod compact;
+mod estimate;
 mod format;
 mod inspect;
 mod output;

@@ -163,6 +163,44 @@ fn matchers_select_alike_in_tail_run_and_block() {
 }
 
 #[test]
+fn an_estimate_rules_out_only_what_the_indexes_in_memory_do() {
+    let mut world = World::default();
+    world.floats("a", &[&[("n", "x"), ("l", "1")], &[("n", "x"), ("l", "2")], &[("n", "y"), ("l", "3")]]);
+    world.floats("b", &[&[("n", "z")]]);
+    let tail = world.view();
+    assert!(world.take_job(), "nothing to freeze");
+    world.finish_job();
+    let run = world.view();
+    let block = model::sealed(&run);
+    let probe = |pairs: &[(&str, &str)]| {
+        let equal = pairs.iter().map(|(name, value)| Matcher::equal(*name, *value)).collect();
+        Probe { equal, scanned: Vec::new(), range_ms: (i64::MIN, i64::MAX) }
+    };
+    assert_eq!(block.estimate("a", &probe(&[("n", "z")])).series, 3, "nothing of the block is read yet");
+    assert_eq!(series(&block, "a", &[("n", MatchOp::Eq, "x")]).len(), 2);
+    assert_eq!(block.estimate("a", &probe(&[("n", "x"), ("l", "3")])).series, 2, "one of the labels is read");
+    assert_eq!(series(&block, "a", &[("l", MatchOp::Eq, "3")]).len(), 1);
+    for (stage, view) in [("tail", &tail), ("run", &run), ("block", &block)] {
+        for (pairs, count) in [
+            (&[][..], 3),
+            (&[("n", "x")], 2),
+            (&[("n", "x"), ("l", "2")], 1),
+            (&[("n", "x"), ("l", "3")], 0),
+            (&[("n", "1")], 0),
+            (&[("n", "z")], 0),
+            (&[("none", "x")], 0),
+        ] {
+            let Estimate { series, samples, .. } = view.estimate("a", &probe(pairs));
+            assert_eq!((series, samples), (count, count), "{stage}: {pairs:?}");
+        }
+        assert_eq!(view.estimate("c", &probe(&[])).series, 0, "{stage}");
+        assert_eq!(view.estimate("a", &Probe { range_ms: (2, 9), ..probe(&[]) }).series, 0, "{stage}");
+    }
+    let lost = MetricsView { blocks: vec![Arc::new(Block::lost("b", block.blocks[0].summary()))], ..block };
+    assert_ne!(lost.estimate("c", &probe(&[("n", "z")])).series, 0, "a lost block may have any series");
+}
+
+#[test]
 fn names_of_one_tenant_read_nothing_of_another() {
     let mut world = World::default();
     let labels = Labels::from_pairs([("n", "x")]).unwrap();

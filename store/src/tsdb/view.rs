@@ -18,7 +18,7 @@ pub use reader::FloatReader;
 pub use series::{Series, SeriesSet};
 pub use texts::TextSet;
 
-use super::{Block, HeadView, Result};
+use super::{Block, Estimate, HeadView, Probe, Result};
 use crate::index::Matcher;
 use crate::limits::Limits;
 use crate::memory::Account;
@@ -111,6 +111,19 @@ impl MetricsView {
     ) -> Result<impl Iterator<Item = Result<SeriesSet>> + use<'a>> {
         let selection = Selection::new(self, tenant, matchers, range, memory)?;
         Ok(selection.batches().map(move |batch| selection.list(batch, &ALL_KINDS)))
+    }
+
+    /// Estimates a selection from the indexes that are in memory. Reads no file.
+    pub fn estimate(&self, tenant: &str, probe: &Probe) -> Estimate {
+        let (min_ms, max_ms) = probe.range_ms;
+        let mut sum = Estimate::default();
+        for block in self.blocks.iter().filter(|block| block.overlaps(min_ms, max_ms)) {
+            block.estimate(tenant, probe, &mut sum);
+        }
+        for head in self.heads.iter().filter(|head| head.overlaps(min_ms, max_ms)) {
+            head.estimate(tenant, probe, &mut sum);
+        }
+        sum
     }
 
     /// The numbers of the blocks in which the tenant's samples of a range are, none of which any other block of this process ever

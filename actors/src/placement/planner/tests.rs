@@ -1,5 +1,6 @@
 //! Plans for small clusters, goal by goal.
 mod changes;
+mod large;
 mod scale_in;
 
 use super::*;

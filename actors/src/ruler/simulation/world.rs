@@ -247,7 +247,7 @@ impl Scatter for Node {
         let mut out: Vec<BoxStream<'static, trine_query::Result<Item>>> = Vec::new();
         for (shard, data) in world.shards.iter().enumerate() {
             let mut answer =
-                ShardAnswer { shard: shard as u32, node: "n".to_owned(), replica: 1, position: 1, error: None };
+                ShardAnswer { shard: shard as u32, node: "n".into(), replica: 1, position: 1, error: None };
             if world.missing[shard] {
                 answer.error = Some("no leader".to_owned());
                 if ctx.strict {

@@ -26,7 +26,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 pub(crate) struct Nodes {
     pub(crate) nodes: Vec<Process>,
     pub(crate) configs: Vec<ClusterConfig>,
-    network: Network,
+    pub(crate) network: Network,
     _dir: TempDir,
 }
 

@@ -12,8 +12,8 @@ const QUIET: Duration = Duration::from_secs(5);
 
 /// Three nodes whose groups have been idle for [`QUIET`].
 async fn sleeping(shards: u32) -> Nodes {
-    let nodes = Nodes::start_newest(3, shards).await;
-    until("the leaders are even", || async { (0..3).all(|node| nodes.led(node) == shards as usize / 3) }).await;
+    let nodes = Nodes::start_changed(3, shards, &|_| (), None).await;
+    nodes.wait_even_leaders().await;
     sleep(QUIET).await;
     nodes
 }

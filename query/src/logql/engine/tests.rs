@@ -55,7 +55,7 @@ impl Nodes {
             for _ in node {
                 items.push(Ok(Item::ShardDone(ShardAnswer {
                     shard,
-                    node: "n".to_owned(),
+                    node: "n".into(),
                     replica: 1,
                     position: 1,
                     error: None,

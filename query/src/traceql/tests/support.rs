@@ -49,7 +49,7 @@ impl Scatter for MemCluster {
             let answer = |n: usize| ShardAnswer {
                 replica: 1,
                 shard: first + n as u32,
-                node: format!("n{node}"),
+                node: format!("n{node}").into(),
                 position: 7,
                 error: (self.missing == Some(first + n as u32)).then(|| "gone".to_owned()),
             };

@@ -104,7 +104,7 @@ impl Scatter for MemoryScatter {
             });
             items.extend(frames);
             let answer =
-                ShardAnswer { shard: number as u32, node: "memory".to_owned(), replica: 1, position: 1, error: None };
+                ShardAnswer { shard: number as u32, node: "memory".into(), replica: 1, position: 1, error: None };
             items.push(done.map(|()| ScatterItem::ShardDone(answer)));
         }
         stream::iter(items).boxed()

@@ -64,7 +64,7 @@ impl<'a> SeriesAt<'a> {
 }
 
 /// Postings of one label name, by symbol of the value.
-type NamePostings = Vec<(u32, RoaringBitmap)>;
+pub(super) type NamePostings = Vec<(u32, RoaringBitmap)>;
 
 fn directory_bytes(directory: &Directory) -> usize {
     let extents = directory.value_pages.len() + directory.times_pages.len() + directory.series.len();

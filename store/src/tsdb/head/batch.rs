@@ -89,6 +89,11 @@ impl Batch {
         }))
     }
 
+    /// Rows that a selection may have to scan or sort, however few series it has.
+    pub(super) fn unsorted_len(&self) -> usize {
+        if self.order.rows.get().is_some() { self.blobs.len() } else { self.len() }
+    }
+
     /// Samples of all kinds.
     pub(in crate::tsdb) fn len(&self) -> usize {
         self.series.len() + self.blobs.len()

@@ -3,11 +3,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use roaring::RoaringBitmap;
+use smallvec::SmallVec;
 
 use super::packed::{PackedLabels, Packer};
 use super::pieces::Piece;
 use crate::index::{LabelIndex, Matcher, SeeValue, matches_labels, select};
 use crate::model::{Labels, Slot};
+use crate::tsdb::estimate::{Estimate, INDEX_EFFORT, Probe, common_max};
 
 /// Memory of a series without an index besides its labels: its place in the list, and the allocation of its labels.
 const PLAIN_BYTES: usize = 64;
@@ -138,6 +140,26 @@ impl DefSegment {
                 .map(|(id, _)| id)
                 .collect(),
         }
+    }
+
+    /// Adds the tenant's series that may match, and the values that a selection looks at.
+    pub(super) fn estimate(&self, tenant: &str, probe: &Probe, sum: &mut Estimate) {
+        let Some(index) = &self.index else {
+            let matching = self.of_tenant(tenant).filter(|(_, labels)| matches_labels(labels.as_bytes(), &probe.equal));
+            sum.series += matching.count() as u64;
+            sum.effort += self.len() as u64;
+            return;
+        };
+        sum.effort += INDEX_EFFORT;
+        let Some(index) = index.get(tenant) else { return };
+        sum.values += probe
+            .scanned
+            .iter()
+            .filter_map(|name| index.names.get(name.as_str()))
+            .map(|values| values.len() as u64)
+            .sum::<u64>();
+        let lists: Option<SmallVec<[_; 8]>> = probe.equal.iter().map(|m| index.ids(&m.name, &m.value)).collect();
+        sum.series += lists.map_or(0, |lists| common_max(&lists).unwrap_or_else(|| index.len()));
     }
 
     pub(super) fn tenants<'a>(&'a self) -> Box<dyn Iterator<Item = &'a Arc<str>> + 'a> {

@@ -11,6 +11,7 @@ use super::run::Run;
 use super::{DEFS_UNINDEXED_MAX, HeadConfig, HeadStats, TAIL_SAMPLES_PER_SERIES};
 use crate::index::{Matcher, SeeValue};
 use crate::model::{Labels, Slot};
+use crate::tsdb::estimate::{Estimate, Probe};
 
 /// A head at one log position. Never changes; cheap to hold.
 #[derive(Clone, Debug)]
@@ -45,6 +46,17 @@ impl HeadView {
         let mut ids = RoaringBitmap::new();
         self.defs.iter().for_each(|segment| ids |= segment.select(tenant, matchers));
         ids - &*self.idle
+    }
+
+    /// Adds this head to an estimate. Idle series count, too.
+    pub(in crate::tsdb) fn estimate(&self, tenant: &str, probe: &Probe, sum: &mut Estimate) {
+        let before = sum.series;
+        self.defs.iter().for_each(|segment| segment.estimate(tenant, probe, sum));
+        if sum.series > before {
+            let HeadStats { facts, series, min_time, max_time, .. } = self.stats;
+            sum.samples += (sum.series - before) * probe.samples_of_series(facts, series, (min_time, max_time));
+            sum.unsorted_rows += self.batches.iter().map(|batch| batch.unsorted_len() as u64).sum::<u64>();
+        }
     }
 
     /// Whether far more series or samples wait for a freeze than one usually takes. They need several times the memory until then.

@@ -1,0 +1,169 @@
+//! Runs a fragment over the replicas of this node, for its own queries and for those of other nodes.
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use tokio::sync::mpsc;
+use trine_query::fragment::{Fragment, FragmentLimits};
+use trine_query::promql::{Cost, Demand};
+use trine_query::{Error, Result, run_fragment};
+use trine_raft::Readers;
+use trine_store::shard::ShardView;
+
+use super::damage::{Watch, without_lost};
+use super::inline::{self, Work};
+use super::{ClusterScatter, FRAMES_QUEUED, Reply, driven};
+use crate::host::clock::unix_ns;
+use crate::shard::{PoolError, ShardHandle};
+
+/// Shards that a node is asked for.
+#[derive(Clone, Debug)]
+pub(crate) struct Asked {
+    pub(crate) shards: Vec<u32>,
+    /// For each shard, a read point that the query has already, or 0. May be empty.
+    pub(crate) points: Vec<u64>,
+    pub(crate) readers: Readers,
+    /// Answer without what damaged blocks hold, and say so.
+    pub(crate) accept_incomplete: bool,
+}
+
+type Replies = Vec<Result<Reply>>;
+
+/// The shards of a fragment, before it runs.
+struct Taken {
+    views: Vec<Arc<ShardView>>,
+    /// One for each view. They are sent after the frames.
+    done: Replies,
+    refused: Replies,
+}
+
+impl ClusterScatter {
+    /// Runs a fragment over this node's shards of the list.
+    pub(crate) fn local(
+        &self,
+        fragment: Fragment,
+        tenant: Arc<str>,
+        asked: Asked,
+        limits: FragmentLimits,
+    ) -> BoxStream<'static, Result<Reply>> {
+        let (tx, rx) = mpsc::channel(FRAMES_QUEUED);
+        driven(self.clone().run_local(fragment, tenant, asked, limits, tx), rx)
+    }
+
+    async fn run_local(
+        self,
+        fragment: Fragment,
+        tenant: Arc<str>,
+        asked: Asked,
+        limits: FragmentLimits,
+        tx: mpsc::Sender<Replies>,
+    ) {
+        let handles = self.context.handles();
+        let Taken { mut views, mut done, refused } = self.take_views(&handles, &asked).await;
+        if (!refused.is_empty() && tx.send(refused).await.is_err()) || views.is_empty() {
+            return;
+        }
+        if asked.accept_incomplete {
+            let mut missing;
+            (views, missing) = without_lost(views);
+            for reply in &mut done {
+                if let Ok(Reply::Done { shard, incomplete, .. }) = reply {
+                    *incomplete = missing.remove(shard);
+                }
+            }
+        }
+        let cost = Demand::from_fragment(&fragment).and_then(|demand| demand.narrow(&tenant, &mut views));
+        let watch = Watch::new(handles, &views);
+        if watch.sees_lost && asked.readers == Readers::Any {
+            let reason = "a block is in quarantine".to_owned();
+            return drop(tx.send(vec![Ok(Reply::Damage { hopeless: false, reason })]).await);
+        }
+        let limits = limits.with_helpers(self.pool.helpers()).with_segments(self.segments.clone()).at(unix_ns());
+        // A fragment that still waits for a thread never begins, one that runs ends at its next look.
+        let _waiting = limits.stop.on_drop();
+        let closing = match self.execute(Arc::new((fragment, tenant, views, limits)), cost, &tx).await {
+            Ok(()) => done,
+            Err(error) => match watch.explains(&error) {
+                Some(met) => vec![Ok(Reply::Damage { hopeless: met.hopeless, reason: met.reason })],
+                None => vec![Err(error)],
+            },
+        };
+        // The query may have ended.
+        drop(tx.send(closing).await);
+    }
+
+    /// Takes the view of each replica that has reached a read point of the query (P2).
+    async fn take_views(&self, handles: &BTreeMap<u32, ShardHandle>, asked: &Asked) -> Taken {
+        let count = asked.shards.len();
+        let mut taken =
+            Taken { views: Vec::with_capacity(count), done: Vec::with_capacity(count), refused: Vec::new() };
+        let mut here = Vec::with_capacity(count);
+        let mut unconfirmed = Vec::with_capacity(count);
+        for (nth, &shard) in asked.shards.iter().enumerate() {
+            let Some(handle) = handles.get(&shard) else {
+                taken.refused.push(Ok(Reply::NotLeader { shard, leader: None }));
+                continue;
+            };
+            let point = asked.points.get(nth).copied().filter(|point| *point > 0 && handle.view().position >= *point);
+            if point.is_none() {
+                unconfirmed.push(handle.group.id());
+            }
+            here.push((handle, point));
+        }
+        let confirmed = match self.context.multi.get().filter(|_| !unconfirmed.is_empty()) {
+            Some(multi) => multi.read_points(&unconfirmed, asked.readers).await,
+            None => Vec::new(),
+        };
+        let mut confirmed = confirmed.into_iter();
+        let me = self.context.node_id();
+        for (handle, point) in here {
+            let ShardHandle { shard, replica, .. } = *handle;
+            let view = handle.view();
+            // Raft may have confirmed a replica that has just replaced the one of this handle.
+            let is_current = point.or_else(|| confirmed.next()?.ok()).is_some_and(|point| view.position >= point);
+            if is_current && !view.is_splitting() {
+                let children = view.children();
+                taken.done.push(Ok(Reply::Done {
+                    shard,
+                    replica,
+                    position: view.position,
+                    incomplete: None,
+                    children,
+                }));
+                taken.views.push(view);
+            } else {
+                // A leader that is splitting names itself, so that the asking node comes again in a moment.
+                let leader = handle.group.leader_node().map(|node| node.0).filter(|node| is_current || *node != me);
+                taken.refused.push(Ok(Reply::NotLeader { shard, leader }));
+            }
+        }
+        taken
+    }
+
+    /// Runs a fragment on this thread or on the pool, and sends its frames.
+    async fn execute(&self, work: Arc<Work>, cost: Option<Cost>, tx: &mpsc::Sender<Replies>) -> Result<()> {
+        let tenant = work.1.clone();
+        if let Some(cost) = cost.filter(|cost| inline::fits(*cost))
+            && let Some(slot) = self.pool.free_slot(&tenant)
+            && let Some((ran, frames)) = inline::run(cost, slot, work.clone()).await
+        {
+            ran?;
+            let frames = frames.into_iter().map(Reply::Frame).map(Ok).collect();
+            return tx.send(frames).await.map_err(|_| Error::Canceled);
+        }
+        let tx = tx.clone();
+        let job = move || {
+            let mut sink = |frame: Bytes| tx.blocking_send(vec![Ok(Reply::Frame(frame))]).map_err(|_| Error::Canceled);
+            let (fragment, tenant, views, limits) = &*work;
+            run_fragment(fragment, tenant, views, limits, &mut sink)
+        };
+        self.pool.run(&tenant, job).await.map_err(|error| match error {
+            PoolError::Full => {
+                let node = self.context.node_name(self.context.node_id());
+                Error::Overloaded { reason: format!("too many queries wait on node {node}: try again later") }
+            }
+            PoolError::Broken(_) => Error::Execution { message: error.to_string() },
+        })?
+    }
+}
