@@ -27,6 +27,6 @@ fn agree(opened: &Opened, question: &proto::Question) -> Option<u64> {
         return opened.progress.is_still(&vote).then_some(0);
     }
     let leads = opened.progress.led_by(opened.replica.0) == Ok(vote);
-    let membership = wire::position(opened.raft.metrics().borrow_watched().membership_config.log_id().as_ref());
+    let membership = wire::position(opened.metrics.borrow_watched().membership_config.log_id().as_ref());
     (leads && membership == question.membership).then(|| opened.progress.frontier.follower_point())
 }

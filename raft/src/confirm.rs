@@ -175,8 +175,7 @@ impl Confirmer {
         let me = opened.replica.0;
         let vote = vote_to_confirm(opened, readers)?;
         let leader = vote.leader_id.node_id;
-        let metrics = opened.raft.metrics();
-        let metrics = metrics.borrow_watched();
+        let metrics = opened.metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
         let sets = membership.get_joint_config();
         let mut tally = Tally::new(sets);

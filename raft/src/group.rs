@@ -101,7 +101,7 @@ impl Group {
     }
 
     fn stopped(&self) -> Option<ProposeError> {
-        self.opened.raft.metrics().borrow_watched().running_state.as_ref().err().map(fatal_proposal)
+        self.opened.metrics.borrow_watched().running_state.as_ref().err().map(fatal_proposal)
     }
 
     /// The group as of now.

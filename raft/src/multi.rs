@@ -282,8 +282,8 @@ impl Starter {
             // Nobody else could win: don't wait for the election timeout.
             raft.trigger().elect(false).await.map_err(|fatal| fatal_error(&fatal))?;
         }
-        let (metrics, (sleep, held)) = (raft.metrics(), Default::default());
-        Ok(Arc::new(OpenGroup { config, replica, raft, progress, machine, status, metrics, sleep, held }))
+        let (metrics, sleep) = (raft.metrics(), Default::default());
+        Ok(Arc::new(OpenGroup { config, replica, raft, progress, machine, status, metrics, sleep }))
     }
 }
 

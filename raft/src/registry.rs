@@ -15,7 +15,6 @@ use crate::sleep::{Pulses, Sleep};
 use crate::state_machine::Raft;
 use crate::status::GroupStatus;
 use crate::type_config::{RaftMetrics, TypeConfig};
-use crate::wake::Held;
 
 /// One open group, as the server and read points reach it.
 pub(crate) type Opened = Arc<OpenGroup>;
@@ -29,7 +28,6 @@ pub(crate) struct OpenGroup {
     pub(crate) status: watch::Receiver<GroupStatus>,
     pub(crate) metrics: WatchReceiverOf<TypeConfig, RaftMetrics>,
     pub(crate) sleep: Sleep,
-    pub(crate) held: Held,
 }
 
 impl OpenGroup {

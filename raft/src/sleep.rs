@@ -6,11 +6,23 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::type_config::{LeaderId, Moment, RaftMetrics};
+use bytes::Bytes;
 
-/// The pulses of one replica.
-#[derive(Debug, Default)]
-pub(crate) struct Sleep(Mutex<Pulses>);
+use crate::type_config::{LeaderId, Moment, RaftMetrics, Responder};
+
+/// The sleep of one replica.
+#[derive(Default)]
+pub(crate) struct Sleep {
+    pulses: Mutex<Pulses>,
+    held: Mutex<Held>,
+}
+
+/// The proposals that wait until their leader is awake, in order.
+#[derive(Default)]
+pub(crate) struct Held {
+    pub(crate) proposals: Vec<(Bytes, Responder)>,
+    pub(crate) bytes: usize,
+}
 
 /// The pulses under one leader.
 #[derive(Debug, Default)]
@@ -29,9 +41,13 @@ pub(crate) struct Pulses {
 }
 
 impl Sleep {
+    pub(crate) fn held(&self) -> MutexGuard<'_, Held> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// The pulses under the leader that `metrics` name. Those under an earlier leader are forgotten.
     pub(crate) fn under(&self, metrics: &RaftMetrics) -> MutexGuard<'_, Pulses> {
-        let mut pulses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pulses = self.pulses.lock().unwrap_or_else(PoisonError::into_inner);
         let leader = Some(metrics.vote.leader_id);
         if pulses.leader != leader {
             *pulses = Pulses { leader, ..Pulses::default() };

@@ -67,7 +67,7 @@ fn silent_leaders(config: &MultiConfig, registry: &Registry) -> BTreeMap<NodeId,
 
 /// Drops the lease of `leader`, and stands for election unless another follower has been faster.
 async fn succeed(opened: &Opened, leader: ReplicaId) -> Result<(), Fatal<TypeConfig>> {
-    let vote = opened.raft.metrics().borrow_watched().vote;
+    let vote = opened.metrics.borrow_watched().vote;
     if vote.leader_id.node_id != leader.0 {
         return Ok(());
     }
@@ -77,7 +77,7 @@ async fn succeed(opened: &Opened, leader: ReplicaId) -> Result<(), Fatal<TypeCon
     let turns =
         opened.status.borrow().voters.keys().filter(|voter| **voter != leader && **voter < opened.replica).count();
     tokio::time::sleep(TURN * turns as u32).await;
-    if opened.raft.metrics().borrow_watched().vote == vote {
+    if opened.metrics.borrow_watched().vote == vote {
         opened.raft.trigger().elect(true).await?;
     }
     Ok(())

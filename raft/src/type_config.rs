@@ -50,6 +50,8 @@ pub(crate) struct ShippedSnapshot {
 /// A time of tokio's clock, in openraft's type.
 pub(crate) type Moment = openraft::type_config::alias::InstantOf<TypeConfig>;
 pub(crate) type RaftMetrics = openraft::RaftMetrics<TypeConfig>;
+pub(crate) type Responder =
+    openraft::impls::ProgressResponder<TypeConfig, openraft::raft::ClientWriteResult<TypeConfig>>;
 pub(crate) type LogId = openraft::LogId<LeaderId>;
 pub(crate) type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
 pub(crate) type Vote = openraft::Vote<LeaderId>;

@@ -1,41 +1,19 @@
 //! Proposals to a leader that has slept. openraft takes none before a majority has answered one of its own heartbeats.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use bytes::Bytes;
 use futures::FutureExt;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
-use openraft::impls::ProgressResponder;
-use openraft::raft::ClientWriteResult;
 use tokio::runtime::Handle;
 use tokio::task::coop::unconstrained;
 use tokio::time::timeout;
 
 use crate::registry::Opened;
-use crate::type_config::{Command, Moment, RaftMetrics, TypeConfig};
+use crate::type_config::{Command, Moment, RaftMetrics, Responder, TypeConfig};
 
 /// Further proposals get `Busy` while the leader wakes.
 const HELD_BYTES_MAX: usize = 64 << 20;
-
-type Responder = ProgressResponder<TypeConfig, ClientWriteResult<TypeConfig>>;
-
-/// The proposals that wait until their leader is awake, in order.
-#[derive(Default)]
-pub(crate) struct Held(Mutex<Queue>);
-
-#[derive(Default)]
-struct Queue {
-    proposals: Vec<(Bytes, Responder)>,
-    bytes: usize,
-}
-
-impl Held {
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// Queues a proposal behind all earlier ones. `None` if the queue is full.
 pub(crate) fn propose(
@@ -44,7 +22,7 @@ pub(crate) fn propose(
     payload: Bytes,
     responder: Responder,
 ) -> Option<Result<(), Fatal<TypeConfig>>> {
-    let mut held = opened.held.lock();
+    let mut held = opened.sleep.held();
     if held.proposals.is_empty() {
         if !must_wake(opened) {
             return write(opened, payload, responder);
@@ -61,7 +39,7 @@ pub(crate) fn propose(
 async fn release(opened: Opened) {
     wake(&opened).await;
     // The lock stays, so that no later proposal overtakes these.
-    let mut held = opened.held.lock();
+    let mut held = opened.sleep.held();
     for (payload, responder) in std::mem::take(&mut *held).proposals {
         // A failure drops the responder, and its caller then asks the group for the reason.
         drop(write(&opened, payload, responder));
