@@ -264,6 +264,7 @@ impl Starter {
             StateMachine::open(Arc::clone(&machine), Arc::clone(&progress), config.node).await.map_err(recover)?;
         check_no_gap(&mut log, &mut state_machine).await.map_err(recover)?;
         replay(&mut log, &mut state_machine).await.map_err(recover)?;
+        let sleep = Arc::default();
         let network = Network {
             config: Arc::clone(&config),
             connections,
@@ -271,6 +272,7 @@ impl Starter {
             replica,
             shares_device,
             progress: Arc::clone(&progress),
+            sleep: Arc::clone(&sleep),
         };
         let raft = Raft::new(replica.0, raft_config, network, log, state_machine)
             .await
@@ -282,7 +284,7 @@ impl Starter {
             // Nobody else could win: don't wait for the election timeout.
             raft.trigger().elect(false).await.map_err(|fatal| fatal_error(&fatal))?;
         }
-        let (metrics, sleep) = (raft.metrics(), Default::default());
+        let metrics = raft.metrics();
         Ok(Arc::new(OpenGroup { config, replica, raft, progress, machine, status, metrics, sleep }))
     }
 }

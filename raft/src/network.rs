@@ -17,19 +17,22 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
     TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
+use openraft::{Instant as _, OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use prost::Message as _;
+use tokio::sync::Semaphore;
 use tonic::{Code, Status, Streaming};
 
 use crate::config::MultiConfig;
 use crate::connections::{Connections, Lane};
 use crate::ids::{GroupId, NodeId, ReplicaId};
 use crate::kept::{Keeper, kept};
+use crate::log_reader::READ_BYTES_MAX;
 use crate::progress::Progress;
 use crate::record::encode_membership_message;
 use crate::server::MESSAGE_BYTES_MAX;
-use crate::trunk::{Client, STALLED_AFTER, Trunk};
-use crate::type_config::{Member, ShippedSnapshot, Snapshot, TypeConfig, Vote};
+use crate::sleep::Sleep;
+use crate::trunk::{Client, STALLED_AFTER, Trunk, weight};
+use crate::type_config::{Member, Moment, ShippedSnapshot, Snapshot, TypeConfig, Vote};
 use crate::wire::proto::raft_client::RaftClient;
 use crate::wire::{self, VERSION, missing, proto};
 
@@ -51,6 +54,7 @@ pub(crate) struct Network {
     pub(crate) group: GroupId,
     pub(crate) replica: ReplicaId,
     pub(crate) progress: Arc<Progress>,
+    pub(crate) sleep: Arc<Sleep>,
     /// Only such groups share a trunk. A device that stands still fills its window, which must not stop the metadata.
     pub(crate) shares_device: bool,
 }
@@ -65,6 +69,8 @@ impl Network {
             target: ReplicaId(target),
             target_node: NodeId(member.node),
             lane,
+            window: Semaphore::new(READ_BYTES_MAX),
+            sleep: Arc::clone(&self.sleep),
             progress: Arc::clone(&self.progress),
             shares_device: self.shares_device,
         }
@@ -96,6 +102,9 @@ pub(crate) struct Peer {
     target: ReplicaId,
     target_node: NodeId,
     lane: Lane,
+    /// This replica's share of the trunk, so that one that hangs or catches up leaves room for the others.
+    window: Semaphore,
+    sleep: Arc<Sleep>,
     progress: Arc<Progress>,
     shares_device: bool,
 }
@@ -123,14 +132,18 @@ impl Peer {
     }
 
     /// Queues a request on the trunk, and returns its future outcome.
-    async fn queue(&self, request: AppendEntriesRequest<TypeConfig>) -> BoxFuture<'static, Outcome> {
+    async fn queue(&self, request: AppendEntriesRequest<TypeConfig>) -> BoxFuture<'_, Outcome> {
         let request = Some(append_request(&request, None));
         let append = proto::GroupAppend { id: 0, group: self.group.0, replica: self.target.0, request };
+        let room = self.window.acquire_many(weight(&append).min(READ_BYTES_MAX) as u32).await;
         let reply = match self.trunk() {
             Ok(trunk) => Ok(trunk.send(append).await),
             Err(error) => Err(error),
         };
-        Box::pin(async move { append_outcome(reply?.await.map_err(|status| refused(&status))?) })
+        Box::pin(async move {
+            let _room = room;
+            append_outcome(reply?.await.map_err(|status| refused(&status))?)
+        })
     }
 
     /// Sends `input` over the trunk. It is polled only once the trunk is open, so no log is read for a dead node.
@@ -265,6 +278,11 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
+        // openraft takes only the time from the answer to a heartbeat, and commits nothing by it.
+        if self.lane == Lane::Control && self.sleep.answers_heartbeat(self.target.0, Moment::now()) {
+            let outcomes: BoxStream<'s, Outcome> = Box::pin(input.map(|request| Ok(Ok(request.prev_log_id))));
+            return Box::pin(std::future::ready(Ok(outcomes)));
+        }
         // Every append and heartbeat passes here. A follower may show an entry before this leader has applied it.
         let progress = Arc::clone(&self.progress);
         let input = input.inspect(move |request| progress.frontier.announce(request.leader_commit));

@@ -27,7 +27,7 @@ pub(crate) struct OpenGroup {
     pub(crate) machine: Arc<dyn Machine>,
     pub(crate) status: watch::Receiver<GroupStatus>,
     pub(crate) metrics: WatchReceiverOf<TypeConfig, RaftMetrics>,
-    pub(crate) sleep: Sleep,
+    pub(crate) sleep: Arc<Sleep>,
 }
 
 impl OpenGroup {

@@ -36,11 +36,20 @@ pub(crate) struct Pulses {
     timeout: Duration,
     /// On the leader: each follower, with the sending time of the last pulse that it has accepted.
     answers: Vec<(u64, Moment)>,
+    /// On a waking leader: the followers whose next heartbeat counts as answered, each up to a time.
+    vouched: Vec<(u64, Moment)>,
     /// On the leader: the time of the last proposal.
     proposed: Option<Moment>,
 }
 
 impl Sleep {
+    /// Whether a pulse stands for this heartbeat. See [`Pulses::vouch`].
+    pub(crate) fn answers_heartbeat(&self, follower: u64, now: Moment) -> bool {
+        let mut pulses = self.pulses.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = pulses.vouched.iter().position(|(replica, _)| *replica == follower);
+        found.is_some_and(|at| now < pulses.vouched.swap_remove(at).1)
+    }
+
     pub(crate) fn held(&self) -> MutexGuard<'_, Held> {
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -82,6 +91,12 @@ impl Pulses {
             Some((_, last)) => *last = sent.max(*last),
             None => self.answers.push((follower, sent)),
         }
+    }
+
+    /// Lets each pulse that was accepted within `age_max` stand for one heartbeat.
+    pub(crate) fn vouch(&mut self, now: Moment, age_max: Duration) {
+        let ends = self.answers.iter().map(|(follower, sent)| (*follower, *sent + age_max));
+        self.vouched = ends.filter(|(_, end)| now < *end).collect();
     }
 
     pub(crate) fn note_proposal(&mut self, now: Moment) {

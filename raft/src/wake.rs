@@ -1,4 +1,6 @@
 //! Proposals to a leader that has slept. openraft takes none before a majority has answered one of its own heartbeats.
+//!
+//! The network answers that heartbeat itself for each follower that has just accepted a pulse, so waking needs no round trip.
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -60,9 +62,11 @@ pub(crate) async fn wake(opened: &Opened) {
         let awake =
             async { while is_stale(opened, &metrics.borrow_and_update()) && metrics.changed().await.is_ok() {} };
         if timeout(opened.config.heartbeat, awake).await.is_ok() {
-            return;
+            break;
         }
     }
+    // Again, because the heartbeat does not show that the core has taken the proposal.
+    opened.with_pulses(|_, pulses| pulses.note_proposal(Moment::now()));
 }
 
 /// Notes a proposal, and tells whether the leader's lease rests on pulses.
@@ -70,7 +74,11 @@ fn must_wake(opened: &Opened) -> bool {
     let now = Moment::now();
     opened.with_pulses(|metrics, pulses| {
         pulses.note_proposal(now);
-        is_stale(opened, metrics) && pulses.has_lease(metrics, now, opened.config.election_max)
+        let must = is_stale(opened, metrics) && pulses.has_lease(metrics, now, opened.config.election_max);
+        if must {
+            pulses.vouch(now, opened.config.heartbeat * 3);
+        }
+        must
     })
 }
 
