@@ -10,6 +10,7 @@ mod columns;
 mod config;
 mod count;
 mod demand;
+mod distinct;
 mod error;
 mod fields;
 mod filter;

@@ -1,6 +1,5 @@
 //! One typed column of a granule: dense values of one type, coded by the encoding that pays.
-use hashbrown::HashTable;
-
+use super::distinct::{Distinct, Span};
 use super::row::ValueRef;
 use crate::codec::{Error, Reader, put_ivarint, put_uvarint};
 use crate::model::ValueType;
@@ -95,7 +94,7 @@ impl Column {
     }
 
     /// Appends a value of the column's type and returns its raw bytes; a value of another type is a caller's mistake.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, value: ValueRef<'_>) -> usize {
         match (self, value) {
             (Self::Empty(n), ValueRef::Empty) => {
@@ -122,7 +121,7 @@ impl Column {
                 all.push(v);
                 v.len()
             }
-            (column, value) => unreachable!("a {:?} in a column of {column:?}", value.value_type()),
+            _ => unreachable!("a value has the type of its column"),
         }
     }
 
@@ -301,27 +300,18 @@ pub(crate) fn encode_plain(all: &Blobs, out: &mut Vec<u8>) {
 
 /// Distinct blobs in order of their first use, and the position of each value in them.
 pub(crate) fn distinct(all: &Blobs) -> (Blobs, Vec<u32>) {
-    let mut distinct = Blobs::default();
-    let mut table: HashTable<u32> = HashTable::with_capacity(all.len());
-    let mut ids = Vec::with_capacity(all.len());
-    let mut last = None;
-    for blob in all.iter() {
-        if last.replace(blob) == Some(blob) {
-            ids.push(ids[ids.len() - 1]);
-            continue;
-        }
-        let hash = super::filter::value_hash(blob);
-        let known = table.find(hash, |&id| distinct.get(id as usize) == Some(blob)).copied();
-        ids.push(known.unwrap_or_else(|| {
-            let id = distinct.len() as u32;
-            distinct.push(blob);
-            table.insert_unique(hash, id, |&id| {
-                super::filter::value_hash(distinct.get(id as usize).unwrap_or_default())
-            });
-            id
-        }));
+    let (mut found, mut from) = (Distinct::default(), 0);
+    let spans = all.ends.iter().map(|end| {
+        let start = std::mem::replace(&mut from, *end);
+        Span { start, len: end - start }
+    });
+    found.find(&all.bytes, spans);
+    if found.texts.len() == all.len() {
+        return (all.clone(), found.numbers);
     }
-    (distinct, ids)
+    let mut distinct = Blobs::default();
+    found.texts.iter().for_each(|text| distinct.push(text.of(&all.bytes)));
+    (distinct, found.numbers)
 }
 
 fn encode_dict(all: &Blobs, ids: &[u32], out: &mut Vec<u8>) {

@@ -276,7 +276,7 @@ fn offset_in(outer: &[u8], inner: &[u8]) -> u32 {
 }
 
 /// Reads one value without copying. `all` is what `r` reads.
-#[inline]
+#[inline(always)]
 pub(crate) fn read_value<'a>(r: &mut Reader<'a>, all: &'a [u8], t: ValueType) -> Result<ValueRef<'a>, Error> {
     Ok(match t {
         ValueType::Str => ValueRef::Str(r.str("string value")?),

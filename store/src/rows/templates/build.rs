@@ -4,8 +4,9 @@ use hashbrown::{HashMap, HashTable};
 
 use super::split::{PLACEHOLDER, split};
 use super::table::{TEMPLATES_MAX, Templates};
-use super::variables::{Span, VariableWriter};
+use super::variables::VariableWriter;
 use crate::rows::column::Blobs;
+use crate::rows::distinct::Span;
 use crate::rows::filter::value_hash;
 use crate::rows::region::{Region, RegionWriter};
 

@@ -1,4 +1,4 @@
-//! The border between template and variables, and the questions that a template answers. All constants are on disk.
+//! The border between template and variables, and the questions that a template answers. Placeholder and bits are on disk.
 use std::ops::Range;
 
 use memchr::memmem;
@@ -6,6 +6,8 @@ use memchr::memmem;
 /// Stands for a variable in a template. No other digit is left there.
 pub(super) const PLACEHOLDER: u8 = b'0';
 const DIGIT: u64 = 1;
+/// Lines are read in blocks with one bit of a mask for each byte.
+const BLOCK_BYTES: usize = u64::BITS as usize;
 
 /// The bit of each byte in an alphabet. Bytes between words have none.
 const BITS: [u64; 256] = {
@@ -27,38 +29,77 @@ const BITS: [u64; 256] = {
 /// Appends the template of a line, and calls `each` for its variables. Returns their alphabet.
 #[inline]
 pub(super) fn split(line: &[u8], template: &mut Vec<u8>, mut each: impl FnMut(Range<usize>)) -> u64 {
-    let (mut copied, mut alphabet) = (0, 0);
-    let mut is_in_word = |byte: &&u8| {
-        let bit = BITS[usize::from(**byte)];
-        alphabet |= bit;
-        bit != 0
-    };
-    while let Some(digit) = first_digit(&line[copied..]).map(|at| copied + at) {
-        let start = digit - line[copied..digit].iter().rev().take_while(&mut is_in_word).count();
-        let end = digit + line[digit..].iter().take_while(&mut is_in_word).count();
-        template.extend_from_slice(&line[copied..start]);
-        template.push(PLACEHOLDER);
-        each(start..end);
-        copied = end;
+    let (mut copied, mut alphabet) = (0usize, 0u64);
+    for (block, base) in line.chunks(BLOCK_BYTES).zip((0usize..).step_by(BLOCK_BYTES)) {
+        let (all_digits, words) = classify(block);
+        let mut digits = all_digits & bits_from(copied.max(base) - base);
+        let mut variables = 0u64;
+        while digits != 0 {
+            let from_digit = bits_from(digits.trailing_zeros() as usize);
+            let first = BLOCK_BYTES - (!words & !from_digit).leading_zeros() as usize;
+            let behind = (!words & from_digit).trailing_zeros() as usize;
+            variables |= bits_from(first) & !bits_from(behind);
+            digits &= bits_from(behind);
+            // A word at the border of the block may go on beyond it.
+            let (mut start, mut end) = (base + first, base + behind);
+            if first == 0 {
+                start -= word_len(line[..start].iter().rev(), &mut alphabet);
+            }
+            if behind == BLOCK_BYTES {
+                end += word_len(line[end..].iter(), &mut alphabet);
+            }
+            push_start(&line[copied..], start - copied, template);
+            template.push(PLACEHOLDER);
+            each(start..end);
+            alphabet |= DIGIT;
+            copied = end;
+        }
+        let mut others = variables & !all_digits;
+        while others != 0 {
+            alphabet |= BITS[usize::from(block[others.trailing_zeros() as usize])];
+            others &= others - 1;
+        }
     }
     template.extend_from_slice(&line[copied..]);
     alphabet
 }
 
-/// Looks at eight bytes at a time.
+/// One bit for each digit of a block, and one for each byte of a word. The compiler makes vector instructions of it.
 #[inline]
-fn first_digit(text: &[u8]) -> Option<usize> {
-    const EACH: u64 = u64::MAX / 0xff;
-    let (words, rest) = text.as_chunks::<8>();
-    for (nth, word) in words.iter().enumerate() {
-        // Digits are now the bytes below 10. The sum sets the highest bit of all others.
-        let values = u64::from_le_bytes(*word) ^ (EACH * u64::from(b'0'));
-        let digits = !(((values & (EACH * 0x7f)) + EACH * (0x80 - 10)) | values) & (EACH * 0x80);
-        if digits != 0 {
-            return Some(8 * nth + digits.trailing_zeros() as usize / 8);
-        }
+fn classify(block: &[u8]) -> (u64, u64) {
+    let mut classes = [0u8; BLOCK_BYTES];
+    classes[..block.len()].copy_from_slice(block);
+    for byte in &mut classes {
+        let is_digit = byte.wrapping_sub(b'0') < 10;
+        let is_letter = (*byte | 0x20).wrapping_sub(b'a') < 26;
+        *byte = u8::from(is_digit) | u8::from(is_digit | is_letter | (*byte == b'.') | (*byte >= 0x80)) << 1;
     }
-    rest.iter().position(u8::is_ascii_digit).map(|at| 8 * words.len() + at)
+    // The product has the lowest bit of each of eight bytes in its highest byte.
+    let gather = |eight: u64| (eight & 0x0101_0101_0101_0101).wrapping_mul(0x0102_0408_1020_4080) >> 56;
+    let eights = classes.as_chunks::<8>().0.iter().map(|eight| u64::from_le_bytes(*eight));
+    eights.rfold((0, 0), |(digits, words), eight| (digits << 8 | gather(eight), words << 8 | gather(eight >> 1)))
+}
+
+#[inline]
+fn bits_from(bit: usize) -> u64 {
+    u64::MAX.unbounded_shl(bit as u32)
+}
+
+/// Counts the first bytes that belong to a word, and adds them to an alphabet.
+#[inline]
+fn word_len<'a>(bytes: impl Iterator<Item = &'a u8>, alphabet: &mut u64) -> usize {
+    bytes.map(|byte| BITS[usize::from(*byte)]).take_while(|bit| *bit != 0).inspect(|bit| *alphabet |= *bit).count()
+}
+
+/// Appends the first bytes of a text. A copy of a fixed length needs no call.
+#[inline]
+fn push_start(text: &[u8], len: usize, out: &mut Vec<u8>) {
+    let end = out.len() + len;
+    match text.first_chunk::<32>().filter(|chunk| len <= chunk.len()) {
+        Some(chunk) => out.extend_from_slice(chunk),
+        None => out.extend_from_slice(&text[..len]),
+    }
+    out.truncate(end);
 }
 
 /// The common part of some lines.
@@ -154,8 +195,18 @@ mod tests {
         }
 
         #[test]
-        fn the_first_digit_is_found(text: Vec<u8>) {
-            prop_assert_eq!(first_digit(&text), text.iter().position(u8::is_ascii_digit));
+        fn each_word_with_a_digit_is_a_variable(bytes: Vec<u8>, text in "([a-zA.é]{0,70}[0-9]{0,2}[b-z]{0,70}[ =]){0,4}[a1]?") {
+            for line in [&bytes[..], text.as_bytes()] {
+                let bit = |byte: &u8| BITS[usize::from(*byte)];
+                let words = || line.chunk_by(|a, b| bit(a) != 0 && bit(b) != 0);
+                let is_variable = |word: &&[u8]| word.iter().any(u8::is_ascii_digit);
+                let (mut template, mut variables) = (Vec::new(), Vec::new());
+                let alphabet = split(line, &mut template, |at| variables.push(&line[at]));
+                prop_assert_eq!(alphabet, words().filter(is_variable).flatten().fold(0, |all, byte| all | bit(byte)));
+                prop_assert_eq!(variables, words().filter(is_variable).collect::<Vec<_>>());
+                let expected = words().flat_map(|word| if is_variable(&word) { &b"0"[..] } else { word });
+                prop_assert!(expected.eq(&template));
+            }
         }
     }
 }

@@ -1,8 +1,9 @@
 //! The table of a granule's templates, which also puts the lines together again.
 use super::split::{PLACEHOLDER, Template};
-use super::variables::{NUMBERS_MAX, Span, put_numbers, read_columns, read_numbers};
+use super::variables::{NUMBERS_MAX, put_numbers, read_columns, read_numbers};
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::rows::column::Blobs;
+use crate::rows::distinct::Span;
 use crate::rows::region::REGION_RAW_BYTES_MAX;
 
 pub(super) const TEMPLATES_MAX: usize = NUMBERS_MAX;

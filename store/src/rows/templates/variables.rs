@@ -1,9 +1,6 @@
 //! The columns of variables. Bytes of one kind lie together in a *part*, because each part is compressed alone.
-use hashbrown::HashTable;
-use hashbrown::hash_table::Entry;
-
 use crate::codec::{Error, Reader, put_uvarint};
-use crate::rows::filter::value_hash;
+use crate::rows::distinct::{Distinct, Span};
 
 /// The first byte of a column's description. On disk: never reuse a number.
 mod coding {
@@ -26,24 +23,6 @@ const PLANE_WIDTH_MAX: usize = 64;
 const HEX_WIDTH_MIN: usize = 8;
 /// Numbers below this have two bytes.
 pub(super) const NUMBERS_MAX: usize = 1 << 16;
-
-/// The place of a text in a buffer.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Span {
-    pub(super) start: u32,
-    pub(super) len: u32,
-}
-
-impl Span {
-    pub(super) fn new(start: usize, len: usize) -> Self {
-        Self { start: start as u32, len: len as u32 }
-    }
-
-    #[inline]
-    pub(super) fn of(self, buffer: &[u8]) -> &[u8] {
-        &buffer[self.start as usize..][..self.len as usize]
-    }
-}
 
 /// Appends numbers below `count`: nothing for one number, the low bytes, and then the high bytes if there are any.
 pub(super) fn put_numbers(numbers: &[u32], count: usize, out: &mut Vec<u8>) {
@@ -77,30 +56,27 @@ struct Parts<T> {
 pub(super) struct VariableWriter<'a> {
     bytes: &'a [u8],
     parts: Parts<Vec<u8>>,
-    /// The distinct values of the latest column, a table of them, and the number of each value.
-    distinct: Vec<Span>,
-    table: HashTable<u32>,
-    numbers: Vec<u32>,
+    distinct: Distinct,
 }
 
 impl<'a> VariableWriter<'a> {
     pub(super) fn new(bytes: &'a [u8]) -> Self {
-        Self { bytes, parts: Parts::default(), distinct: Vec::new(), table: HashTable::new(), numbers: Vec::new() }
+        Self { bytes, parts: Parts::default(), distinct: Distinct::default() }
     }
 
     /// Adds a column with at least one value. `each` gets the distinct values.
     pub(super) fn add_column(&mut self, all: &[Span], each: &mut impl FnMut(&[u8])) {
-        self.find_distinct(all);
-        self.distinct.iter().for_each(|value| each(value.of(self.bytes)));
-        let count = self.distinct.len();
+        self.distinct.find(self.bytes, all.iter().copied());
+        self.distinct.texts.iter().for_each(|value| each(value.of(self.bytes)));
+        let count = self.distinct.texts.len();
         let has_dictionary = 2 * count <= all.len() && count <= NUMBERS_MAX;
-        let values = if has_dictionary { &self.distinct[..] } else { all };
+        let values = if has_dictionary { &self.distinct.texts[..] } else { all };
         let (coding, width) = coding_of(values, self.bytes);
         let (bytes, Parts { descriptions, texts, numbers, planes, hex }) = (self.bytes, &mut self.parts);
         descriptions.push(coding + if has_dictionary { coding::DICTIONARY } else { 0 });
         if has_dictionary {
             put_uvarint(descriptions, count as u64);
-            put_numbers(&self.numbers, count, numbers);
+            put_numbers(&self.distinct.numbers, count, numbers);
         }
         if coding != coding::TEXT {
             put_uvarint(descriptions, width as u64);
@@ -118,31 +94,6 @@ impl<'a> VariableWriter<'a> {
                 texts.extend_from_slice(value.of(bytes));
                 texts.push(TEXT_END);
             }),
-        }
-    }
-
-    fn find_distinct(&mut self, all: &[Span]) {
-        let Self { bytes, distinct, table, numbers, .. } = self;
-        distinct.clear();
-        numbers.clear();
-        // Clearing a large table for each short column would take quadratic time.
-        *table = HashTable::with_capacity(all.len());
-        let mut last = None;
-        for span in all {
-            let value = span.of(bytes);
-            let value_of = |number: &u32| distinct[*number as usize].of(bytes);
-            let number = match last.filter(|last| value_of(last) == value) {
-                Some(same) => same,
-                None => match table.entry(value_hash(value), |n| value_of(n) == value, |n| value_hash(value_of(n))) {
-                    Entry::Occupied(known) => *known.get(),
-                    Entry::Vacant(new) => {
-                        distinct.push(*span);
-                        *new.insert(distinct.len() as u32 - 1).get()
-                    }
-                },
-            };
-            numbers.push(number);
-            last = Some(number);
         }
     }
 
