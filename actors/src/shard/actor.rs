@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use actix::{Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message, WrapFuture};
+use actix::{Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, WrapFuture};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot, watch};
@@ -74,6 +74,38 @@ pub struct Observed {
 }
 
 impl Observed {
+    pub(super) fn new(
+        state: &mut ShardState,
+        manifest: Manifest,
+        damaged: Vec<BlockDamage>,
+        damage_met: Arc<AtomicU64>,
+    ) -> Self {
+        let applied_term = AtomicU64::new(manifest.position.term);
+        let lost = |damage: BlockDamage| (damage.file.clone(), Lost { damage, hopeless: false });
+        Self {
+            view: ArcSwap::from_pointee(state.view()),
+            manifest: ArcSwap::from_pointee(manifest),
+            head_bytes: AtomicU64::new(0),
+            head_facts: AtomicU64::new(0),
+            series_bytes_max: AtomicU64::new(0),
+            applied_term,
+            level: AtomicU32::new(state.level().number()),
+            lost: ArcSwap::from_pointee(damaged.into_iter().map(lost).collect()),
+            pending: ArcSwap::default(),
+            compaction: AtomicU64::new(0),
+            retired: ArcSwap::default(),
+            fetched: LastFetch::default(),
+            damage_met,
+            no_room: AtomicBool::new(false),
+            load: Load::default(),
+            copying: Copying::default(),
+            generator: ArcSwap::default(),
+            time_ms: AtomicU64::new(state.time_ms()),
+            marks: Marks::default(),
+            unarchived: Unarchived::default(),
+        }
+    }
+
     /// Feature level of the shard at the last applied entry.
     pub fn level(&self) -> Level {
         Level::new(self.level.load(Ordering::Relaxed)).unwrap_or_default()
@@ -126,6 +158,10 @@ pub struct ShardActor {
     /// Merged blocks waiting to be put in.
     pub(super) merged: VecDeque<Box<Compacted>>,
     pub(super) retired: Vec<Retired>,
+    /// Jobs that are removing retired files.
+    pub(super) removals: usize,
+    /// Snapshots that are being installed. Meanwhile no merged or repaired block is put in, and no file is removed.
+    pub(super) installs: usize,
     /// Repaired blocks waiting to be put in.
     pub(super) repairs: VecDeque<Repair>,
     /// Whether a seal, a merged block or a repair is being written: one at a time, since each makes a new manifest of
@@ -201,6 +237,8 @@ impl ShardActor {
             merge_files,
             merged: VecDeque::new(),
             retired: Vec::new(),
+            removals: 0,
+            installs: 0,
             repairs: VecDeque::new(),
             waiting: Vec::new(),
             writing: false,
@@ -237,17 +275,38 @@ impl ShardActor {
         ctx.stop();
     }
 
-    /// Writes the next seal, or else puts in the next merged or repaired block.
+    /// Puts in a merged block, or else writes the next seal, or else puts in a repaired block.
     pub(super) fn start_writing(&mut self, ctx: &mut Context<Self>) {
         let holds_others_up = !self.waiting.is_empty()
             || !self.repairs.is_empty()
             || self.sealing_at.len() > WAITING_SEALS_MAX
             || self.seals.iter().any(|job| is_urgent(job));
-        self.hurry.store(holds_others_up, Ordering::Relaxed);
+        // The hurry lasts until all seals are written, or a slow leader would keep the queue full.
+        let hurries = holds_others_up || self.hurry.load(Ordering::Relaxed);
+        self.hurry.store(hurries && !self.sealing_at.is_empty(), Ordering::Relaxed);
         if self.writing {
             return;
         }
-        let Some(job) = self.seals.pop_front().map(Arc::<SealJob>::from) else { return self.start_swap(ctx) };
+        // A swap is short. Behind the seals of a busy shard, it might never get its turn.
+        if self.installs == 0
+            && let Some(compacted) = self.merged.pop_front()
+        {
+            self.start_swap(compacted, ctx);
+        } else if let Some(job) = self.seals.pop_front() {
+            self.start_seal(job.into(), ctx);
+        } else if self.installs == 0
+            && let Some(repair) = self.repairs.pop_front()
+        {
+            self.start_repair(repair, ctx);
+        } else if self.removals == 0 {
+            for quiet in self.waiting.drain(..) {
+                // The caller may have given up.
+                quiet.send(()).ok();
+            }
+        }
+    }
+
+    fn start_seal(&mut self, job: Arc<SealJob>, ctx: &mut Context<Self>) {
         self.writing = true;
         let (dir, before, pool) = (self.dir.clone(), self.observed.manifest.load_full(), self.pool.clone());
         let (addr, resets) = (ctx.address(), self.resets);
@@ -472,6 +531,7 @@ impl Handler<Reset> for ShardActor {
         self.repairs.clear();
         self.observed.lost.store(Arc::default());
         self.sealing_bytes.clear();
+        self.keep_retired(&msg.manifest);
         let (index, term) = (msg.manifest.position.index, msg.manifest.position.term);
         self.observed.manifest.store(Arc::new(msg.manifest.clone()));
         self.state = ShardState::new(self.shard, self.config.clone(), Some((msg.manifest, msg.blocks)));
@@ -484,9 +544,38 @@ impl Handler<Reset> for ShardActor {
     }
 }
 
-/// Asks to be told once no seal, merged block or repair is being written or waits for it. A snapshot replaces the
-/// directory's manifest only then; no new seal comes while it is installed, since raft applies nothing meanwhile.
-/// Until then, no seal waits for the leader.
+/// Keeps the actor away from the manifest and the blocks while a snapshot replaces them. No new seal comes meanwhile,
+/// because raft applies nothing.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(super) struct Install {
+    ended: oneshot::Receiver<()>,
+}
+
+impl Install {
+    /// Returns once the actor's running work is on disk. Dropping the result lets the actor go on.
+    pub(super) async fn begin(addr: &Addr<ShardActor>) -> Result<oneshot::Sender<()>, WorkError> {
+        let (installing, ended) = oneshot::channel();
+        addr.send(Self { ended }).await.map_err(|_| WorkError::Stopped)?;
+        WhenQuiet::wait(addr).await?;
+        Ok(installing)
+    }
+}
+
+impl Handler<Install> for ShardActor {
+    type Result = ();
+
+    fn handle(&mut self, msg: Install, ctx: &mut Self::Context) {
+        self.installs += 1;
+        ctx.spawn(msg.ended.into_actor(self).map(|_, actor: &mut Self, ctx| {
+            actor.installs -= 1;
+            actor.start_writing(ctx);
+        }));
+    }
+}
+
+/// Asks to be told once all seals are on disk, and no job changes the manifest or the blocks. Until then, no seal waits
+/// for the leader.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(super) struct WhenQuiet {
@@ -572,3 +661,6 @@ pub(super) fn recover(
     let state = ShardState::new(shard, config, Some((manifest.clone(), blocks)));
     Ok(Recovered { state, manifest, damaged })
 }
+
+#[cfg(test)]
+mod tests;

@@ -162,7 +162,7 @@ impl LeaderBlocks {
         let heads = [(Signal::Logs, job.logs.bytes), (Signal::Traces, job.traces.bytes)].into_iter();
         let large = heads.filter(|(signal, bytes)| job.touched.contains(signal) && *bytes >= self.new_blocks.bytes_min);
         let files: Vec<String> = large.map(|(signal, _)| job.file_name(signal)).collect();
-        let pays = job.level >= Level::THIRD && !is_urgent(job) && !files.is_empty();
+        let pays = job.level >= Level::THIRD && !is_urgent(job) && !files.is_empty() && !self.is_memory_short();
         self.wanted(Work::Seal, job.position.index, files, hurry).filter(|_| pays)
     }
 
@@ -195,13 +195,9 @@ impl LeaderBlocks {
     /// Returns the blocks that have come, which are the first ones of those wanted.
     async fn fetch_in_time(self: Arc<Self>, wanted: Wanted, _held: Option<OwnedSemaphorePermit>) -> Vec<Offer> {
         let given_up = async {
-            loop {
-                if let Err(reason) = self.may_wait(&wanted) {
-                    sleep(GRACE).await;
-                    return Err(reason);
-                }
-                sleep(wanted.work.pause(wanted.since.elapsed())).await;
-            }
+            let reason = self.end_of_wait(&wanted).await;
+            sleep(GRACE).await;
+            Err(reason)
         };
         let mut offers = Vec::new();
         let result = tokio::select! {
@@ -219,12 +215,26 @@ impl LeaderBlocks {
         offers
     }
 
+    fn is_memory_short(&self) -> bool {
+        self.budget.facts_bytes() >= self.budget.shares.heads_replay
+    }
+
+    /// Returns the reason once the follower may wait no longer.
+    async fn end_of_wait(&self, wanted: &Wanted) -> io::Error {
+        loop {
+            if let Err(reason) = self.may_wait(wanted) {
+                return reason;
+            }
+            sleep(wanted.work.pause(wanted.since.elapsed())).await;
+        }
+    }
+
     fn may_wait(&self, wanted: &Wanted) -> io::Result<()> {
         let reason = if self.leader() != Some(wanted.leader) {
             "the leader has changed"
         } else if wanted.hurry.load(Ordering::Relaxed) {
             "other work of the replica waits"
-        } else if wanted.work == Work::Seal && self.budget.facts_bytes() >= self.budget.shares.heads_replay {
+        } else if wanted.work == Work::Seal && self.is_memory_short() {
             "memory for unsealed data is short"
         } else if wanted.since.elapsed() >= wanted.work.timeout() {
             "timeout"
@@ -236,7 +246,11 @@ impl LeaderBlocks {
 
     async fn transfer(&self, wanted: &Wanted, offers: &mut Vec<Offer>) -> io::Result<()> {
         let entries = self.until_listed(wanted).await?;
-        let _turn = self.new_blocks.transfers[wanted.work as usize].acquire().await.map_err(io::Error::other)?;
+        let _turn = tokio::select! {
+            biased;
+            turn = self.new_blocks.transfers[wanted.work as usize].acquire() => turn.map_err(io::Error::other)?,
+            reason = self.end_of_wait(wanted) => return Err(reason),
+        };
         std::fs::create_dir_all(self.dir.join(MERGES_DIR))?;
         for entry in entries {
             let path = self.path(&entry.file);
@@ -292,4 +306,4 @@ impl LeaderBlocks {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

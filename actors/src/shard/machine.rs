@@ -9,7 +9,7 @@ use bytes::Bytes;
 use trine_raft::{Committed, Machine, NodeId, Position, Recovered, SnapshotManifest};
 use trine_store::shard::{BlockOpener, LogPosition, Manifest, write_manifest};
 
-use super::actor::{Apply, Observed, Reset, ShardActor, WhenQuiet};
+use super::actor::{Apply, Install, Observed, Reset, ShardActor};
 use super::fetch::{self, BlockSource, Fetches, Neighbours};
 use super::pool::Pool;
 use crate::error::chain;
@@ -137,11 +137,10 @@ impl Machine for ShardMachine {
             let at = LogPosition { term: at.term, leader: at.leader, index: at.index };
             manifest.membership = Some((at, bytes.to_vec()));
         }
-        // A seal that still waits for the leader would write over the snapshot's block of the same name.
-        WhenQuiet::wait(&self.addr).await.map_err(other)?;
+        // First, because a seal or a merge would write over the snapshot's block of the same name.
+        let _installing = Install::begin(&self.addr).await.map_err(other)?;
         let (from, copying) = ((&*self.source, source), &self.observed.copying);
         self.fetches.fetch_blocks(from, self.shard, &self.dir, &manifest, copying).await?;
-        WhenQuiet::wait(&self.addr).await.map_err(other)?;
         let (dir, made, opener) = (self.dir.clone(), manifest.clone(), self.opener.clone());
         let blocks = self.pool.run(move || {
             let blocks = opener.open_sound(&dir, &made.blocks)?;

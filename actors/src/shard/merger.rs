@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use actix::{AsyncContext, Context, Handler, Message, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, Handler, Message, WrapFuture};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tracing::{info, warn};
-use trine_store::shard::{BLOCKS_DIR, CompactJob, Compacted, Compaction, FileError, Swapped};
+use trine_store::shard::{BLOCKS_DIR, CompactJob, Compacted, Compaction, FileError, Manifest, Swapped, entry_of};
 use trine_store::{rows, tsdb};
 
 use super::actor::ShardActor;
@@ -237,9 +237,8 @@ impl ShardActor {
         ctx.run_later(AGAIN, |actor, ctx| actor.start_merge(ctx));
     }
 
-    /// Puts in the next merged block, or else a repaired one.
-    pub(super) fn start_swap(&mut self, ctx: &mut Context<Self>) {
-        let Some(compacted) = self.merged.pop_front() else { return self.start_repair(ctx) };
+    /// Puts in a merged block.
+    pub(super) fn start_swap(&mut self, compacted: Box<Compacted>, ctx: &mut Context<Self>) {
         (self.writing, self.swapping) = (true, true);
         let (dir, before, pool) = (self.dir.clone(), self.observed.manifest.load_full(), self.pool.clone());
         let (addr, resets, opener, files) = (ctx.address(), self.resets, self.config.opener(), self.files.clone());
@@ -282,6 +281,12 @@ impl ShardActor {
         self.publish();
     }
 
+    /// Keeps the retired files that a snapshot names, because its leader has not compacted them yet.
+    pub(super) fn keep_retired(&mut self, snapshot: &Manifest) {
+        self.retired.retain(|retired| entry_of(snapshot, &retired.file).is_none());
+        self.publish_retired();
+    }
+
     fn publish_retired(&self) {
         let files: BTreeSet<String> = self.retired.iter().map(|r| r.file.clone()).collect();
         self.observed.retired.store(Arc::new(files));
@@ -291,7 +296,7 @@ impl ShardActor {
     fn remove_retired(&mut self, ctx: &mut Context<Self>) {
         let fetched_ago = self.observed.fetched.ago();
         let (wanted, gone): (Vec<Retired>, Vec<Retired>) =
-            self.retired.drain(..).partition(|retired| retired.is_wanted(fetched_ago));
+            self.retired.drain(..).partition(|retired| self.installs > 0 || retired.is_wanted(fetched_ago));
         self.retired = wanted;
         if !self.retired.is_empty() {
             ctx.run_later(RETIRED_TICK, Self::remove_retired);
@@ -302,13 +307,18 @@ impl ShardActor {
         self.publish_retired();
         let (blocks_dir, shard, pool) = (self.dir.join(BLOCKS_DIR), self.shard, self.pool.clone());
         let paths: Vec<PathBuf> = gone.into_iter().map(|retired| blocks_dir.join(retired.file)).collect();
-        actix::spawn(async move {
+        self.removals += 1;
+        let work = async move {
             let removed = pool.run(move || paths.iter().try_for_each(std::fs::remove_file));
             // What stays goes at the next start.
             if let Ok(Err(error)) = removed.await {
                 warn!(shard, %error, "a block that was compacted could not be removed");
             }
-        });
+        };
+        ctx.spawn(work.into_actor(self).map(|(), actor: &mut Self, ctx| {
+            actor.removals -= 1;
+            actor.start_writing(ctx);
+        }));
     }
 }
 

@@ -110,14 +110,7 @@ impl ShardActor {
         self.observed.lost.store(Arc::new(lost));
     }
 
-    pub(super) fn start_repair(&mut self, ctx: &mut Context<Self>) {
-        let Some(Repair { entry, from, done }) = self.repairs.pop_front() else {
-            for quiet in self.waiting.drain(..) {
-                // Nobody listens any more when the snapshot was given up.
-                quiet.send(()).ok();
-            }
-            return;
-        };
+    pub(super) fn start_repair(&mut self, Repair { entry, from, done }: Repair, ctx: &mut Context<Self>) {
         self.writing = true;
         let (dir, before, pool) = (self.dir.clone(), self.observed.manifest.load_full(), self.pool.clone());
         let (addr, resets, opener) = (ctx.address(), self.resets, self.config.opener());

@@ -1,31 +1,28 @@
 //! Opening and closing a shard's replica on this node.
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use actix::{Actor, Addr};
-use arc_swap::ArcSwap;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use trine_raft::{GroupId, LogDevice, Multi, NodeId, ReplicaId, Stopped, Storage};
 use trine_store::model::Spreads;
-use trine_store::shard::{BlockDamage, FileError, OnDamage, ShardConfig};
+use trine_store::shard::{FileError, OnDamage, ShardConfig};
 
-use super::actor::{ActorParts, Lost, Observed, Recovered, ShardActor, Stop, recover};
+use super::actor::{ActorParts, Observed, Recovered, ShardActor, Stop, recover};
 use super::arbiters::Arbiters;
 use super::compactor::{CompactorConfig, compact};
 use super::error::Failed;
 use super::failure::Failure;
-use super::fetch::{BlockSource, Copying, Fetches, Neighbours};
+use super::fetch::{BlockSource, Fetches, Neighbours};
 use super::handle::{QUEUE_PARTS, ShardHandle};
 use super::healer::{COMPLAINTS_QUEUED, Complaint, Healer};
 use super::leader_blocks::{LeaderBlocks, NewBlocks};
-use super::load::Load;
 use super::machine::ShardMachine;
-use super::mark::{Marks, Unarchived};
-use super::merger::{LastFetch, Merges};
+use super::merger::Merges;
 use super::pool::Pool;
 use super::proposer::Proposer;
 use super::seal_policy::SealCounts;
@@ -107,31 +104,9 @@ impl Replica {
         let Recovered { mut state, manifest, damaged } = recovered
             .map_err(|_| Error::Panicked { what: "the shard's files" })?
             .map_err(|source| file_error(shard, source))?;
-        let applied_term = AtomicU64::new(manifest.position.term);
         let (sealed, sealed_rx) = watch::channel(manifest.position.index);
         let (failed, failed_rx) = watch::channel(None);
-        let observed = Arc::new(Observed {
-            view: ArcSwap::from_pointee(state.view()),
-            manifest: ArcSwap::from_pointee(manifest),
-            head_bytes: AtomicU64::new(0),
-            head_facts: AtomicU64::new(0),
-            series_bytes_max: AtomicU64::new(0),
-            applied_term,
-            level: AtomicU32::new(state.level().number()),
-            lost: ArcSwap::from_pointee(lost(damaged)),
-            pending: ArcSwap::default(),
-            compaction: AtomicU64::new(0),
-            retired: ArcSwap::default(),
-            fetched: LastFetch::default(),
-            damage_met,
-            no_room: AtomicBool::new(false),
-            load: Load::default(),
-            copying: Copying::default(),
-            generator: ArcSwap::default(),
-            time_ms: AtomicU64::new(state.time_ms()),
-            marks: Marks::default(),
-            unarchived: Unarchived::default(),
-        });
+        let observed = Arc::new(Observed::new(&mut state, manifest, damaged, damage_met));
         let (writing, merging) = (Arc::new(Semaphore::new(1)), Arc::new(Semaphore::new(1)));
         let leader_blocks = Arc::new(LeaderBlocks {
             shard,
@@ -277,10 +252,6 @@ fn on_damage(complain: &mpsc::Sender<Complaint>, met: &Arc<AtomicU64>) -> OnDama
             tracing::warn!(%error, "found damage while the replica's healer takes no reports; the next scrub finds it again");
         }
     })
-}
-
-fn lost(damaged: Vec<BlockDamage>) -> BTreeMap<String, Lost> {
-    damaged.into_iter().map(|damage| (damage.file.clone(), Lost { damage, hopeless: false })).collect()
 }
 
 /// Directory of all replicas in the data directory.

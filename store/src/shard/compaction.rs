@@ -215,13 +215,24 @@ impl CompactJob {
     pub fn memory_bytes(&self) -> u64 {
         /// Labels, postings and chunk references of a series in one input.
         const SERIES_BYTES: u64 = 400;
-        let of_input = |entry: &BlockEntry| match entry.signal {
-            Signal::Metrics => entry.series.saturating_mul(SERIES_BYTES),
+        /// A span's part of the trace index, and of the table of traces that lie in several granules.
+        const SPAN_BYTES: u64 = 8;
+        /// Granules that a merge of spans opens early, or holds for a batch.
+        const SPAN_GRANULES: u64 = 48;
+        let granule_bytes = self.rows.granule_bytes_max as u64;
+        let of_input = |entry: &BlockEntry| {
             // An open granule is there twice: as columns and as rows.
-            Signal::Logs | Signal::Traces => entry.table_bytes().saturating_add(2 * self.rows.granule_bytes_max as u64),
+            let of_rows = entry.table_bytes().saturating_add(2 * granule_bytes);
+            match entry.signal {
+                Signal::Metrics => entry.series.saturating_mul(SERIES_BYTES),
+                Signal::Logs => of_rows,
+                Signal::Traces => of_rows.saturating_add(entry.facts.saturating_mul(SPAN_BYTES)),
+            }
         };
+        let granules = if self.compaction.request.signal == Signal::Traces { SPAN_GRANULES } else { 0 };
         // The writer's buffers are counted like the cache.
-        self.inputs.iter().map(of_input).fold(2 * MERGE_CACHE_BYTES as u64, u64::saturating_add)
+        let fixed_bytes = 2 * MERGE_CACHE_BYTES as u64 + granules * granule_bytes;
+        self.inputs.iter().map(of_input).fold(fixed_bytes, u64::saturating_add)
     }
 
     /// Merges the inputs into a file beside the blocks, durably. Streams: the memory does not grow with the inputs' samples.

@@ -9,7 +9,7 @@ use crate::shard::fetch::ListedBlocks;
 
 /// Has sealed up to entry 5, and works on the compaction of entry 7. Counts the questions.
 #[derive(Default)]
-struct Stuck(AtomicU64);
+pub(crate) struct Stuck(AtomicU64);
 
 #[async_trait]
 impl BlockSource for Stuck {
@@ -30,21 +30,25 @@ impl BlockSource for Stuck {
     }
 }
 
-/// Returns the number of questions until the follower gives up, if `event` happens as the wait begins.
-async fn questions(work: Work, index: u64, event: fn(&Budget, &mut GroupStatus, &AtomicBool)) -> u64 {
-    let dir = tempfile::tempdir().unwrap();
-    let leader = Arc::<Stuck>::default();
-    let follower = Arc::new(LeaderBlocks {
+pub(crate) fn follower(dir: &std::path::Path, leader: Arc<Stuck>) -> Arc<LeaderBlocks> {
+    Arc::new(LeaderBlocks {
         shard: 0,
-        dir: dir.path().to_owned(),
+        dir: dir.to_owned(),
         node: NodeId(2),
         status: OnceLock::new(),
-        source: leader.clone(),
+        source: leader,
         fetches: Arc::new(Fetches::new(1, 0)),
         budget: Arc::new(Budget::new(1 << 30)),
         new_blocks: Arc::new(NewBlocks::new(true)),
         runtime: Handle::current(),
-    });
+    })
+}
+
+/// Returns the number of questions until the follower gives up, if `event` happens as the wait begins.
+async fn questions(work: Work, index: u64, event: fn(&Budget, &mut GroupStatus, &AtomicBool)) -> u64 {
+    let dir = tempfile::tempdir().unwrap();
+    let leader = Arc::<Stuck>::default();
+    let follower = follower(dir.path(), leader.clone());
     let hurry = Arc::new(AtomicBool::new(false));
     let wanted = || follower.wanted(work, index, vec!["block".to_owned()], &hurry);
     assert!(wanted().is_none(), "a replay waits for no leader");

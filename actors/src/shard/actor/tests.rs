@@ -1,0 +1,138 @@
+//! The order in which seals, compactions and snapshots change the files of a replica.
+use trine_store::entry::{WriteEntryBuilder, encode_compact, encode_seal};
+use trine_store::model::{Labels, Signal};
+use trine_store::part::{PartRef, RowsPartBuilder};
+use trine_store::shard::{CompactRequest, ProposerTable, ShardConfig, read_manifest};
+
+use super::*;
+use crate::shard::leader_blocks::tests::follower;
+
+#[derive(Message)]
+#[rtype(result = "bool")]
+struct Holds(fn(&ShardActor) -> bool);
+
+impl Handler<Holds> for ShardActor {
+    type Result = bool;
+
+    fn handle(&mut self, msg: Holds, _ctx: &mut Self::Context) -> bool {
+        (msg.0)(self)
+    }
+}
+
+struct Driven {
+    addr: Addr<ShardActor>,
+    files: Arc<Semaphore>,
+    index: u64,
+    dir: tempfile::TempDir,
+}
+
+impl Driven {
+    /// Starts a replica with two blocks, whose merge has ended during an install.
+    async fn merged_during_install() -> (Self, oneshot::Sender<()>) {
+        let dir = tempfile::tempdir().unwrap();
+        let Recovered { mut state, manifest, damaged } = recover(0, dir.path(), ShardConfig::default()).unwrap();
+        let files = Arc::new(Semaphore::new(1));
+        let parts = ActorParts {
+            files: files.clone(),
+            merge_files: Arc::new(Semaphore::new(1)),
+            merges: Arc::new(Merges::new(1, 0, 0)),
+            shard: 0,
+            dir: dir.path().to_owned(),
+            config: ShardConfig::default(),
+            budget: Arc::new(Budget::new(1 << 30)),
+            pool: Pool::new(1),
+            observed: Arc::new(Observed::new(&mut state, manifest, damaged, Arc::default())),
+            leader_blocks: follower(dir.path(), Arc::default()),
+            sealed: watch::Sender::new(0),
+            failed: watch::Sender::new(None),
+        };
+        let mut shard = Self { addr: ShardActor::new(parts, state).start(), files, index: 0, dir };
+        shard.seal_line().await;
+        shard.seal_line().await;
+        let installing = Install::begin(&shard.addr).await.unwrap();
+        let inputs = shard.on_disk().blocks.into_iter().map(|block| block.file).collect();
+        shard.apply(encode_compact(&CompactRequest { signal: Signal::Logs, window_ms: 1, inputs })).await;
+        shard.until("the merge ends", |actor| actor.merging.is_none()).await;
+        (shard, installing)
+    }
+
+    async fn apply(&mut self, entry: Vec<u8>) {
+        self.index += 1;
+        let position = Position { term: 1, leader: 1, index: self.index };
+        let batch = vec![Committed { position, payload: Payload::Normal(entry.into()) }];
+        self.addr.send(Apply { batch }).await.unwrap().unwrap();
+    }
+
+    async fn seal_line(&mut self) {
+        let mut part = RowsPartBuilder::new(Signal::Logs, "t");
+        let stream = part.stream(1, Labels::from_pairs([("app", "a")]).unwrap().as_bytes());
+        part.row(stream, self.index as i64 + 1, b"line", std::iter::empty());
+        let part = part.finish();
+        let mut table = ProposerTable::new(self.index + 1);
+        let mut entry = WriteEntryBuilder::new(table.id(), table.len());
+        table.add(&mut entry, &PartRef::decode(&part).unwrap()).unwrap();
+        self.apply(entry.finish()).await;
+        self.apply(encode_seal(SealReason::HeadBytes)).await;
+    }
+
+    async fn holds(&self, condition: fn(&ShardActor) -> bool) -> bool {
+        self.addr.send(Holds(condition)).await.unwrap()
+    }
+
+    async fn until(&self, what: &str, condition: fn(&ShardActor) -> bool) {
+        let probe = || async { if self.holds(condition).await { Ok(()) } else { Err("not so".to_owned()) } };
+        trine_test_kit::until(what, Duration::from_secs(60), probe).await;
+    }
+
+    fn on_disk(&self) -> Manifest {
+        read_manifest(self.dir.path()).unwrap().unwrap()
+    }
+}
+
+#[test]
+fn a_merged_block_waits_for_the_end_of_an_install() {
+    actix::System::new().block_on(async {
+        let (shard, installing) = Driven::merged_during_install().await;
+        WhenQuiet::wait(&shard.addr).await.unwrap();
+        assert_eq!(shard.on_disk().blocks.len(), 2);
+        drop(installing);
+        shard.until("the block is put in", |actor| actor.state.pending().is_empty()).await;
+        assert_eq!(shard.on_disk().blocks.len(), 1);
+    });
+}
+
+#[test]
+fn files_that_a_snapshot_names_are_no_longer_retired() {
+    actix::System::new().block_on(async {
+        let (shard, installing) = Driven::merged_during_install().await;
+        let manifest = shard.on_disk();
+        drop(installing);
+        shard.until("the inputs are retired", |actor| actor.retired.len() == 2).await;
+        let blocks = ShardConfig::default().opener().open_sound(shard.dir.path(), &manifest.blocks).unwrap();
+        shard.addr.send(Reset { manifest, blocks }).await.unwrap();
+        assert!(shard.holds(|actor| actor.retired.is_empty() && actor.observed.retired.load().is_empty()).await);
+    });
+}
+
+#[test]
+fn a_queue_of_seals_lets_a_merged_block_pass_and_hurries_until_it_is_empty() {
+    actix::System::new().block_on(async {
+        let (mut shard, installing) = Driven::merged_during_install().await;
+        let files = shard.files.clone();
+        let held = files.acquire().await.unwrap();
+        for _ in 0..=WAITING_SEALS_MAX {
+            shard.seal_line().await;
+        }
+        drop(installing);
+        shard.until("the install ends", |actor| actor.installs == 0).await;
+        // The semaphore is fair, so exactly one seal passes.
+        drop(held);
+        let held = files.acquire().await.unwrap();
+        shard.until("one seal is done", |actor| actor.sealing_at.len() == WAITING_SEALS_MAX).await;
+        assert!(shard.holds(|actor| actor.swapping && actor.hurry.load(Ordering::Relaxed)).await);
+        drop(held);
+        WhenQuiet::wait(&shard.addr).await.unwrap();
+        assert!(shard.holds(|actor| !actor.hurry.load(Ordering::Relaxed)).await);
+        assert_eq!(shard.on_disk().blocks.iter().map(|block| block.facts).collect::<Vec<_>>(), [2, 1, 1, 1, 1, 1]);
+    });
+}
