@@ -1,12 +1,14 @@
 //! The actor that owns one shard replica's state. Its handlers stay under a millisecond: they apply committed entries,
 //! swap pieces that the pool has made, and publish views; they never touch a disk.
+mod install;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use actix::{Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, WrapFuture};
+use actix::{Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message, WrapFuture};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot, watch};
@@ -15,10 +17,11 @@ use trine_raft::{Committed, Payload, Position};
 use trine_store::entry::SealReason;
 use trine_store::generator;
 use trine_store::shard::{
-    Applied, BlockDamage, Compacted, Compaction, FileError, Ledger, LogPosition, Manifest, OpenBlocks, SealJob, Sealed,
-    ShardState, ShardView,
+    Applied, BlockDamage, Compacted, Compaction, FileError, Ledger, LogPosition, Manifest, SealJob, Sealed, ShardState,
+    ShardView,
 };
 
+pub(super) use self::install::{Install, Reset};
 use super::error::{Failed, WorkError};
 use super::fetch::Copying;
 use super::freezer::Freezes;
@@ -503,74 +506,6 @@ impl Handler<SealDone> for ShardActor {
             // The old manifest and the log are still in force; going on would only grow memory.
             Err(error) => self.fail(Failed::Seal { source: Arc::new(error) }, ctx),
         }
-    }
-}
-
-/// Replaces the whole state: a snapshot has been installed on disk.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(super) struct Reset {
-    pub(super) manifest: Manifest,
-    pub(super) blocks: OpenBlocks,
-}
-
-impl Handler<Reset> for ShardActor {
-    type Result = ();
-
-    fn handle(&mut self, msg: Reset, ctx: &mut Self::Context) {
-        self.freezes.forget(None);
-        self.resets += 1;
-        self.writing = false;
-        self.seals.clear();
-        self.sealing_at.clear();
-        self.merged.clear();
-        if let Some(merging) = self.merging.take() {
-            merging.cancel();
-        }
-        // Whoever waits for a repair is told by its end; all files are sound now.
-        self.repairs.clear();
-        self.observed.lost.store(Arc::default());
-        self.sealing_bytes.clear();
-        self.keep_retired(&msg.manifest);
-        let (index, term) = (msg.manifest.position.index, msg.manifest.position.term);
-        self.observed.manifest.store(Arc::new(msg.manifest.clone()));
-        self.state = ShardState::new(self.shard, self.config.clone(), Some((msg.manifest, msg.blocks)));
-        self.publish();
-        self.publish_pending();
-        self.observed.applied_term.store(term, Ordering::Release);
-        self.sealed.send_replace(index);
-        info!(shard = self.shard, index, "installed a snapshot");
-        self.start_merge(ctx);
-    }
-}
-
-/// Keeps the actor away from the manifest and the blocks while a snapshot replaces them. No new seal comes meanwhile,
-/// because raft applies nothing.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(super) struct Install {
-    ended: oneshot::Receiver<()>,
-}
-
-impl Install {
-    /// Returns once the actor's running work is on disk. Dropping the result lets the actor go on.
-    pub(super) async fn begin(addr: &Addr<ShardActor>) -> Result<oneshot::Sender<()>, WorkError> {
-        let (installing, ended) = oneshot::channel();
-        addr.send(Self { ended }).await.map_err(|_| WorkError::Stopped)?;
-        WhenQuiet::wait(addr).await?;
-        Ok(installing)
-    }
-}
-
-impl Handler<Install> for ShardActor {
-    type Result = ();
-
-    fn handle(&mut self, msg: Install, ctx: &mut Self::Context) {
-        self.installs += 1;
-        ctx.spawn(msg.ended.into_actor(self).map(|_, actor: &mut Self, ctx| {
-            actor.installs -= 1;
-            actor.start_writing(ctx);
-        }));
     }
 }
 
