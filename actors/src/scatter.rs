@@ -11,6 +11,7 @@ mod session;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -51,6 +52,8 @@ const HELD_BYTES: usize = 4 << 20;
 const OPEN_PATIENCE: Duration = Duration::from_secs(4);
 /// The same for a node that is asked in the place of the leaders.
 const FOLLOWER_OPEN_TIMEOUT: Duration = Duration::from_millis(250);
+/// Time limit for the rest of its answer. Its disk may hang, or its pool may be full.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Replicas from which a node estimates the size of a query.
 const SHARDS_SAMPLED: usize = 4;
 /// Time after a query's deadline in which fragments end by themselves, unless a disk or a full pool holds them.
@@ -319,6 +322,12 @@ impl Drive {
                 Err(error) => return again(Some(name), asked.shards, &error.to_string()),
             }
         };
+        let replies = match asked.readers {
+            Readers::Leaders => replies,
+            Readers::Any => {
+                tentative(replies, FOLLOWER_TIMEOUT.min(self.give_up.saturating_duration_since(self.started) / 2))
+            }
+        };
         self.out().forward(replies, asked.shards, name).await
     }
 
@@ -356,6 +365,25 @@ impl Drive {
         };
         Ok(stream.map(take).boxed())
     }
+}
+
+/// Ends the replies of followers early if they fail, are late, or are too long to be held back. Their leaders are asked then.
+fn tentative(replies: BoxStream<'static, Result<Reply>>, timeout: Duration) -> BoxStream<'static, Result<Reply>> {
+    let mut bytes = 0;
+    let goes_on = move |reply: &Result<Reply>| {
+        if let Ok(Reply::Frame(frame)) = reply {
+            bytes += frame.len();
+        }
+        std::future::ready(reply.is_ok() && bytes <= HELD_BYTES)
+    };
+    let mut replies = replies.take_while(goes_on);
+    let mut late = Box::pin(tokio::time::sleep(timeout));
+    // The timer is polled only while the replies wait, and not for each shard.
+    let next = move |cx: &mut Context<'_>| match replies.poll_next_unpin(cx) {
+        Poll::Pending => late.as_mut().poll(cx).map(|()| None),
+        ready => ready,
+    };
+    futures::stream::poll_fn(next).boxed()
 }
 
 /// Destination of the answers of all nodes.
@@ -501,8 +529,11 @@ mod tests {
 
     /// What is passed on of a node's replies: frames and shards, and the shards that are to be asked for again.
     async fn forwarded(replies: Vec<Result<Reply>>) -> (usize, Vec<u32>, Vec<u32>) {
+        forwarded_stream(futures::stream::iter(replies).boxed()).await
+    }
+
+    async fn forwarded_stream(replies: BoxStream<'static, Result<Reply>>) -> (usize, Vec<u32>, Vec<u32>) {
         let (tx, rx) = mpsc::channel(16);
-        let replies = futures::stream::iter(replies).boxed();
         let answer = Out { tx: &tx, strict: false, session: None }.forward(replies, vec![3, 4], "n2".into()).await;
         assert!(!answer.over);
         drop(tx);
@@ -515,6 +546,22 @@ mod tests {
             }
         }
         (frames, shards, answer.again.into_iter().map(|(shard, ..)| shard).collect())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_follower_that_hangs_fails_or_sends_much_leaves_its_shards_to_the_leaders() {
+        let of_follower = |replies: Vec<Result<Reply>>| {
+            let hanging = futures::stream::iter(replies).chain(futures::stream::pending());
+            forwarded_stream(tentative(hanging.boxed(), FOLLOWER_TIMEOUT))
+        };
+        assert_eq!(of_follower(vec![frame(), done(3), done(4)]).await, (1, vec![3, 4], vec![]));
+        for replies in [
+            vec![frame(), done(3)],
+            vec![Err(Error::Overloaded { reason: "the pool is full".to_owned() })],
+            vec![frame(), Ok(Reply::Frame(vec![0; HELD_BYTES].into())), done(3), done(4)],
+        ] {
+            assert_eq!(of_follower(replies).await, (0, vec![], vec![3, 4]));
+        }
     }
 
     /// Found by a soak: a node that died between its last shard and the end of its stream was left out of the answer in

@@ -35,11 +35,13 @@
 //! and the follower counts with the leader's voter sets, and it names the index that the follower must apply. So with three
 //! voters, a follower asks only its leader, in the message that also confirms the groups that its own node leads.
 //!
-//! # Reads never go back
+//! # The order of reads
 //!
 //! A follower may apply an entry before its leader does. So the index of [`crate::Multi::read_points`] covers all that any
 //! replica may have shown (see [`crate::frontier`]), and a leader waits for its own apply, too. Entries that were shown under
 //! other votes were committed, so 1 and 3 cover them.
+//!
+//! A leader whose apply stalls answers with what it has applied. By 2, it then lacks only entries that are not acknowledged.
 mod rounds;
 mod tally;
 
@@ -67,6 +69,8 @@ use tally::{Seat, Tally};
 const FOLLOWER_ANSWER_TIMEOUT: Duration = Duration::from_millis(200);
 /// Time limit for a follower to catch up.
 const FOLLOWER_APPLY_TIMEOUT: Duration = Duration::from_millis(50);
+/// Time limit for a leader to apply what its followers may have shown.
+const LEADER_APPLY_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The replicas that may give a read point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,9 +135,13 @@ impl Confirmer {
                 Ok(claim) if !claim.is_leader && self.config.bugs.reads_behind() => Ok(0),
                 Ok(claim) if claim.progress.frontier.has_applied(claim.point) => Ok(claim.point),
                 Ok(Claim { progress, is_leader, point, .. }) => {
-                    let timeout = if is_leader { self.config.election_min } else { FOLLOWER_APPLY_TIMEOUT };
+                    let timeout = if is_leader { LEADER_APPLY_TIMEOUT } else { FOLLOWER_APPLY_TIMEOUT };
                     let is_reached = progress.frontier.reach(point, confirmed_at + timeout).await;
-                    if is_reached { Ok(point) } else { Err(NoReadPoint::Behind) }
+                    if is_reached || is_leader {
+                        Ok(point.min(progress.frontier.applied()))
+                    } else {
+                        Err(NoReadPoint::Behind)
+                    }
                 }
                 Err(reason) => Err(reason),
             };

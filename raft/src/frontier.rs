@@ -15,7 +15,7 @@ pub(crate) struct Frontier {
     /// End of the batch that the machine has. Readers see it before `applied` says so.
     applying: AtomicU64,
     /// Highest index that this replica has named as committed to a follower.
-    announced: AtomicU64,
+    pub(crate) announced: AtomicU64,
     /// Highest index that a reader has waited for in vain.
     missed: AtomicU64,
     moved: Notify,
@@ -38,7 +38,7 @@ impl Frontier {
 
     /// The index that a leader must have applied for a read.
     pub(crate) fn own_point(&self) -> u64 {
-        self.applied.load(SeqCst).max(self.announced.load(SeqCst))
+        self.applied().max(self.announced.load(SeqCst))
     }
 
     /// The index that a follower of this leader must have applied for a read.
@@ -46,8 +46,12 @@ impl Frontier {
         self.own_point().max(self.applying.load(SeqCst))
     }
 
+    pub(crate) fn applied(&self) -> u64 {
+        self.applied.load(SeqCst)
+    }
+
     pub(crate) fn has_applied(&self, index: u64) -> bool {
-        self.applied.load(SeqCst) >= index
+        self.applied() >= index
     }
 
     /// Waits until `index` is applied. After a wait in vain, it fails at once until the replica has reached that index.

@@ -262,6 +262,11 @@ impl Group {
         })
     }
 
+    #[cfg(test)]
+    pub(crate) fn frontier(&self) -> &crate::frontier::Frontier {
+        &self.opened.progress.frontier
+    }
+
     /// Makes the group's core panic.
     #[cfg(test)]
     pub(crate) async fn panic_core(&self) {

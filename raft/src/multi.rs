@@ -186,7 +186,7 @@ impl Multi {
     }
 
     /// Read points for queries: for each group, a log index that this node has applied. It covers everything that was
-    /// acknowledged, or read on any replica, before this call. A replica waits only a short time to catch up.
+    /// acknowledged before this call. Unless a leader's apply stalls, it also covers what was read on any replica.
     pub async fn read_points(&self, groups: &[GroupId], readers: Readers) -> Vec<Result<u64, NotLeader>> {
         self.confirmer.read_points(groups, readers).await
     }

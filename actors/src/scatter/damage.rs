@@ -46,7 +46,7 @@ pub(super) struct Watch {
     shards: Vec<u32>,
     met_before: u64,
     /// The fragment sees blocks in quarantine, whatever has become of them when it ends.
-    pub(super) sees_lost: bool,
+    sees_lost: bool,
 }
 
 /// Damage that a fragment has met.

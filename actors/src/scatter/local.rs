@@ -75,10 +75,6 @@ impl ClusterScatter {
         }
         let cost = Demand::from_fragment(&fragment).and_then(|demand| demand.narrow(&tenant, &mut views));
         let watch = Watch::new(handles, &views);
-        if watch.sees_lost && asked.readers == Readers::Any {
-            let reason = "a block is in quarantine".to_owned();
-            return drop(tx.send(vec![Ok(Reply::Damage { hopeless: false, reason })]).await);
-        }
         let limits = limits.with_helpers(self.pool.helpers()).with_segments(self.segments.clone()).at(unix_ns());
         // A fragment that still waits for a thread never begins, one that runs ends at its next look.
         let _waiting = limits.stop.on_drop();

@@ -9,7 +9,8 @@ use futures::future::join_all;
 use tokio::sync::watch;
 
 use crate::testing::{cluster, introduce, leader, leader_among, open_everywhere, soon, steady_cluster};
-use crate::{GroupId, NoReadPoint, Readers};
+use crate::type_config::to_log_id;
+use crate::{GroupId, NoReadPoint, Position, Readers};
 
 const GROUP: GroupId = GroupId(1);
 
@@ -55,6 +56,8 @@ async fn a_follower_needs_its_leader_and_a_majority() {
         let written = soon(nodes[0].group(GROUP).propose(Bytes::from("x")).unwrap()).await.unwrap();
         let follower = &nodes[1];
         follower.machine(GROUP).holds(1).await;
+        // The network notes each commit position before a follower hears it.
+        assert_eq!(nodes[0].group(GROUP).frontier().announced.load(Ordering::SeqCst), written.position.index);
         let read = async |readers| follower.multi().read_points(&[GROUP], readers).await.remove(0);
         assert_eq!(read(Readers::Leaders).await.unwrap_err().reason, NoReadPoint::NotLeader);
 
@@ -77,6 +80,16 @@ async fn a_follower_needs_its_leader_and_a_majority() {
         follower.peers.remove(nodes[0].id);
         assert_eq!(read(Readers::Any).await.unwrap_err().reason, NoReadPoint::NoMajority);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_whose_apply_stalls_answers_with_what_it_has_applied() {
+    let mut nodes = cluster(1).await;
+    open_everywhere(&mut nodes, GROUP).await;
+    let group = nodes[0].group(GROUP);
+    let applied = soon(group.propose(Bytes::from("x")).unwrap()).await.unwrap().position;
+    group.frontier().announce(Some(to_log_id(&Position { index: applied.index + 1, ..applied })));
+    assert_eq!(soon(nodes[0].multi().read_points(&[GROUP], Readers::Leaders)).await, [Ok(applied.index)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
