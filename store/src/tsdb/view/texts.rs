@@ -32,25 +32,25 @@ impl TextSet {
 
     /// Takes in a text that is not there yet, unless the account is full: see [`Self::check`].
     pub fn see(&mut self, text: &str) {
-        if self.texts.get(self.next).is_some_and(|expected| expected == text) {
-            self.next += 1;
-        } else if self.full.is_none() {
-            self.look_for(text);
+        if !self.has(text) && self.full.is_none() {
+            self.add(text);
         }
     }
 
     /// Whether a text is there.
-    pub(super) fn has(&self, text: &str) -> bool {
-        self.positions.find(self.hasher.hash_one(text), |at| self.texts[*at as usize] == text).is_some()
+    pub(super) fn has(&mut self, text: &str) -> bool {
+        if self.texts.get(self.next).is_none_or(|expected| expected != text) {
+            let found = self.positions.find(self.hasher.hash_one(text), |at| self.texts[*at as usize] == text);
+            let Some(at) = found else { return false };
+            self.next = *at as usize;
+        }
+        self.next += 1;
+        true
     }
 
-    fn look_for(&mut self, text: &str) {
+    fn add(&mut self, text: &str) {
         let Self { texts, positions, hasher, held, .. } = self;
         let hash = hasher.hash_one(text);
-        if let Some(at) = positions.find(hash, |at| texts[*at as usize] == text) {
-            self.next = *at as usize + 1;
-            return;
-        }
         if let Err(exceeded) = held.add(text.len() as u64 + TEXT_BYTES) {
             self.full = Some(exceeded);
             return;
