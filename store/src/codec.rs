@@ -2,6 +2,10 @@
 //!
 //! Every decoder in this crate goes through [`Reader`], so that a hostile length is an [`Error`] and never a panic or a
 //! huge allocation.
+use std::num::NonZeroUsize;
+
+/// Bytes of the longest varint.
+const VARINT_BYTES_MAX: usize = 10;
 
 /// Why bytes could not be decoded. `at` is the offset in the slice that was handed to [`Reader::new`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,6 +49,22 @@ pub fn put_ivarint(out: &mut Vec<u8>, v: i64) {
 pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_uvarint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
+}
+
+/// Value and length of the varint at the start of `bytes`. `None` if it is truncated or has more than 64 bits.
+///
+/// Callers read short varints themselves. They are small enough to be inlined only while this function is not.
+#[inline(never)]
+pub fn leading_uvarint(bytes: &[u8]) -> Option<(u64, NonZeroUsize)> {
+    let mut value = 0;
+    for at in 0..VARINT_BYTES_MAX {
+        let byte = *bytes.get(at)?;
+        value |= u64::from(byte & 0x7f) << (7 * at);
+        if byte < 0x80 {
+            return (at + 1 < VARINT_BYTES_MAX || byte <= 1).then_some((value, NonZeroUsize::new(at + 1)?));
+        }
+    }
+    None
 }
 
 /// A cursor over untrusted bytes.
@@ -115,37 +135,19 @@ impl<'a> Reader<'a> {
 
     #[inline]
     pub fn uvarint(&mut self, what: &'static str) -> Result<u64, Error> {
+        let rest = self.bytes.get(self.at..).unwrap_or_default();
         // Nearly all lengths and references have one byte or two.
-        match self.bytes.get(self.at..) {
-            Some([one @ 0..0x80, ..]) => {
-                self.at += 1;
-                Ok(u64::from(*one))
-            }
-            Some([low, high @ 0..0x80, ..]) => {
-                self.at += 2;
-                Ok(u64::from(low & 0x7f) | u64::from(*high) << 7)
-            }
-            _ => self.long_uvarint(what),
-        }
-    }
-
-    fn long_uvarint(&mut self, what: &'static str) -> Result<u64, Error> {
-        let start = self.at;
-        let mut value = 0u64;
-        for shift in (0..64).step_by(7) {
-            let Some(&byte) = self.bytes.get(self.at) else {
-                return Err(Error::Truncated { what, at: self.at });
-            };
-            self.at += 1;
-            if shift == 63 && byte > 1 {
-                break;
-            }
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err(Error::Invalid { what, at: start })
+        let (value, len) = match rest {
+            [one @ 0..0x80, ..] => (u64::from(*one), 1),
+            [low, high @ 0..0x80, ..] => (u64::from(low & 0x7f) | u64::from(*high) << 7, 2),
+            _ => match leading_uvarint(rest) {
+                Some((value, len)) => (value, len.get()),
+                None if rest.len() < VARINT_BYTES_MAX => return Err(Error::Truncated { what, at: self.bytes.len() }),
+                None => return Err(Error::Invalid { what, at: self.at }),
+            },
+        };
+        self.at += len;
+        Ok(value)
     }
 
     /// A varint that fits 32 bits.
@@ -229,7 +231,11 @@ mod tests {
 
     #[test]
     fn hostile_lengths_are_errors() {
-        assert!(Reader::new(&[0xff; 11]).uvarint("v").is_err());
+        let error = |bytes: &[u8]| Reader::new(bytes).uvarint("v").unwrap_err();
+        (0..10).for_each(|at| assert_eq!(error(&[0xff; 9][..at]), Error::Truncated { what: "v", at }));
+        for last in [2, 0x80, 0xff] {
+            assert_eq!(error(&[&[0xff; 9][..], &[last]].concat()), Error::Invalid { what: "v", at: 0 });
+        }
         assert!(Reader::new(&[0xff, 0xff, 0xff, 0xff, 0x0f, 1]).bytes("b").is_err());
         assert!(Reader::new(&[200, 1, 0]).count(2, "n").is_err());
     }

@@ -397,6 +397,7 @@ impl WriteEntryBuilder {
     pub fn part(&mut self, part: &PartRef<'_>, refs: &[u32]) {
         let tenant = self.tenant(part.tenant);
         let out = &mut self.parts;
+        out.reserve(64 + 3 * refs.len() + part.body.len());
         out.push(part.signal as u8);
         put_uvarint(out, tenant);
         out.extend_from_slice(&part.digest.to_le_bytes());

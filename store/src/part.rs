@@ -17,7 +17,7 @@ pub use without::Remainder;
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::codec::{Error, Reader, put_bytes, uvarint_len};
+use crate::codec::{Error, Reader, put_bytes, put_uvarint, uvarint_len};
 use crate::model::{Signal, TENANT_BYTES_MAX};
 
 /// Version byte of an encoded part.
@@ -101,6 +101,14 @@ impl<'a> PartRef<'a> {
         let body = r.bytes("part body")?;
         Ok(Self { signal, tenant, digest, assigned_ns, facts_count, defs, body })
     }
+
+    /// Returns the oldest time in the part. It reads the whole body, so it fails for one that no replica could apply.
+    pub fn oldest_time(&self) -> Result<i64, Error> {
+        match self.signal {
+            Signal::Metrics => MetricsBody::oldest_ms(self.body, self.defs.len() as u32),
+            Signal::Logs | Signal::Traces => RowsBody::oldest_ns(self.body, self.defs.len() as u32, self.assigned_ns),
+        }
+    }
 }
 
 /// Collects definitions, in the bytes that become the part; shared by the builders of the signals.
@@ -114,6 +122,8 @@ struct Envelope {
     out: Vec<u8>,
     /// Bytes of the definitions' count in the head, as of now.
     count_len: usize,
+    /// Offset of the digest in the head.
+    stamps_at: usize,
     defs_count: u32,
     facts_count: u32,
     assigned_ns: i64,
@@ -126,6 +136,9 @@ struct Envelope {
 /// Bytes of a part's head between the tenant and the count of the definitions: digest, assigned time, facts.
 const STAMPS_BYTES: usize = 16 + 8 + 4;
 
+/// Capacity at which the buffers of a builder begin. Those of a small request then never grow.
+const BUFFER_BYTES_MIN: usize = 512;
+
 impl Envelope {
     fn new(signal: Signal, tenant: &str) -> Self {
         Self {
@@ -133,6 +146,7 @@ impl Envelope {
             tenant: tenant.to_owned(),
             out: Vec::new(),
             count_len: 1,
+            stamps_at: 2 + uvarint_len(tenant.len() as u64) + tenant.len(),
             defs_count: 0,
             facts_count: 0,
             assigned_ns: 0,
@@ -157,7 +171,7 @@ impl Envelope {
     /// Writes the head, with room for what is known at the end.
     fn begin(&mut self) {
         if self.out.is_empty() {
-            self.out.reserve(self.expected.max(64 + self.tenant.len()));
+            self.out.reserve(self.expected.max(BUFFER_BYTES_MIN));
             self.out.push(PART_VERSION);
             self.out.push(self.signal as u8);
             put_bytes(&mut self.out, self.tenant.as_bytes());
@@ -166,23 +180,21 @@ impl Envelope {
     }
 
     /// Where the definitions begin.
+    #[inline]
     fn head_len(&self) -> usize {
-        self.stamps_at() + STAMPS_BYTES + self.count_len
-    }
-
-    fn stamps_at(&self) -> usize {
-        2 + uvarint_len(self.tenant.len() as u64) + self.tenant.len()
+        self.stamps_at + STAMPS_BYTES + self.count_len
     }
 
     /// Bytes of the definitions so far.
+    #[inline]
     fn defs_len(&self) -> usize {
         self.out.len().saturating_sub(self.head_len())
     }
 
-    /// The encoded part. What is added from here on belongs to the next one, of the same signal and tenant.
-    fn finish(&mut self, body: &[u8]) -> Vec<u8> {
+    /// The encoded part, with the pieces of `body` joined. Later definitions belong to the next part.
+    fn finish(&mut self, body: &[&[u8]]) -> Vec<u8> {
         self.begin();
-        let (digest_at, defs_at) = (self.stamps_at(), self.head_len());
+        let (digest_at, defs_at) = (self.stamps_at, self.head_len());
         let (assigned_at, facts_at) = (digest_at + 16, digest_at + 24);
         let mut out = std::mem::take(&mut self.out);
         out[facts_at..facts_at + 4].copy_from_slice(&self.facts_count.to_le_bytes());
@@ -192,8 +204,11 @@ impl Envelope {
             *byte = (left & 0x7f) as u8 | if more { 0x80 } else { 0 };
             left >>= 7;
         }
-        put_bytes(&mut out, body);
-        if out.capacity() / 2 > out.len() {
+        let body_len: usize = body.iter().map(|piece| piece.len()).sum();
+        out.reserve_exact(uvarint_len(body_len as u64) + body_len);
+        put_uvarint(&mut out, body_len as u64);
+        body.iter().for_each(|piece| out.extend_from_slice(piece));
+        if out.capacity() / 2 > out.len().max(BUFFER_BYTES_MIN) {
             out.shrink_to_fit();
         }
         // The assigned time is still zero here, so a retry with a later stamp has the same digest.
@@ -222,7 +237,7 @@ mod tests {
                 let defs_len = envelope.defs_len();
                 envelope.facts_count = 7;
                 envelope.assigned_ns = -9;
-                let bytes = envelope.finish(b"body");
+                let bytes = envelope.finish(&[b"bo", b"dy"]);
                 let part = PartRef::decode(&bytes).unwrap();
                 assert_eq!((part.tenant, part.facts_count, part.assigned_ns), ("tenant", 7, -9), "{count} {round}");
                 assert_eq!((part.body, part.defs.len()), (&b"body"[..], count as usize));
@@ -230,7 +245,7 @@ mod tests {
                 assert_eq!(defs_len, part.defs.iter().map(|d| 9 + d.key.len()).sum::<usize>());
                 assert_eq!(envelope.defs_len(), 0);
                 let mut unstamped = bytes.clone();
-                unstamped[envelope.stamps_at()..][..24].fill(0);
+                unstamped[envelope.stamps_at..][..24].fill(0);
                 assert_eq!(part.digest, xxh3_128(&unstamped));
             }
         }

@@ -90,11 +90,14 @@ pub fn decode_attrs(bytes: &[u8]) -> Result<Vec<Attr>, Error> {
 
 /// Reads `scope type key`.
 pub fn read_column<'a>(r: &mut Reader<'a>) -> Result<(Scope, ValueType, &'a str), Error> {
+    Ok((read_scope(r)?, read_type(r)?, r.str("attribute key")?))
+}
+
+#[inline]
+pub(crate) fn read_scope(r: &mut Reader<'_>) -> Result<Scope, Error> {
     let at = r.position();
     let scope = r.u8("attribute scope")?;
-    let scope = Scope::from_u8(scope).ok_or(Error::Unknown { what: "attribute scope", value: u64::from(scope), at })?;
-    let value_type = read_type(r)?;
-    Ok((scope, value_type, r.str("attribute key")?))
+    Scope::from_u8(scope).ok_or(Error::Unknown { what: "attribute scope", value: u64::from(scope), at })
 }
 
 /// Appends `scope type key`.

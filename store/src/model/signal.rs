@@ -1,7 +1,7 @@
 //! Signals, slots, and the canonical hash that maps keys to slots.
 //!
 //! The hash is xxh3-64 with seed 0 over `varint(len tenant) tenant key`. It routes and never identifies.
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use crate::codec::{Error, Reader};
 
@@ -51,6 +51,16 @@ impl Signal {
 
 /// xxh3-64 of a tenant and a canonical key (see the module's doc).
 pub fn key_hash(tenant: &str, key: &[u8]) -> u64 {
+    // A copy of a usual key costs less than the state of a streaming hash.
+    let mut buffer = [0; 256];
+    if let Ok(tenant_len @ 0..0x80) = u8::try_from(tenant.len())
+        && let Some(whole) = buffer.get_mut(..1 + tenant.len() + key.len())
+    {
+        whole[0] = tenant_len;
+        whole[1..1 + tenant.len()].copy_from_slice(tenant.as_bytes());
+        whole[1 + tenant.len()..].copy_from_slice(key);
+        return xxh3_64(whole);
+    }
     let mut h = Xxh3::new();
     // As `put_uvarint` writes it, without its allocation: this runs for every series of a request.
     let mut left = tenant.len();
@@ -91,5 +101,15 @@ mod tests {
         assert_eq!(labels.as_bytes(), b"\x08__name__\x02up\x03job\x04node");
         assert_eq!(key_hash("default", labels.as_bytes()), 0x524e_3e03_ae62_d767);
         assert_eq!(slot_of_trace("default", &[7; 16]).0, 2851);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn keys_of_any_length_are_hashed_alike(tenant in "[a-z]{0,150}", key in "[a-z]{0,300}") {
+            let mut whole = Vec::new();
+            crate::codec::put_bytes(&mut whole, tenant.as_bytes());
+            whole.extend_from_slice(key.as_bytes());
+            assert_eq!(key_hash(&tenant, key.as_bytes()), xxh3_64(&whole));
+        }
     }
 }

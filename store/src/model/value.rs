@@ -119,7 +119,7 @@ impl Value {
     }
 
     /// Moves `r` past one value without building it. Refuses what [`Self::decode`] refuses.
-    #[inline]
+    #[inline(always)]
     pub fn skip(r: &mut Reader<'_>, value_type: ValueType) -> Result<(), Error> {
         match value_type {
             ValueType::Str => r.skip_str("string value"),
@@ -134,6 +134,7 @@ impl Value {
 }
 
 /// Reads a type tag and refuses one this version does not know.
+#[inline]
 pub fn read_type(r: &mut Reader<'_>) -> Result<ValueType, Error> {
     let at = r.position();
     let tag = r.u8("value type")?;

@@ -40,14 +40,18 @@ impl MetricsPartBuilder {
     /// Parts will be about so long, so that they need not grow.
     pub fn expect(&mut self, bytes: usize) {
         self.envelope.expected = bytes;
+        // A sample is much shorter than the labels of its series.
+        self.body.reserve(bytes / 12);
     }
 
     /// Adds a series by its canonical labels and returns its position. `hash` is `key_hash(tenant, key)`.
+    #[inline]
     pub fn series(&mut self, hash: u64, key: &[u8]) -> u32 {
         self.envelope.define(hash, key)
     }
 
     /// Float samples of one series, (ms, bits), in the order they came.
+    #[inline]
     pub fn floats(&mut self, series: u32, samples: impl ExactSizeIterator<Item = (i64, u64)>) {
         if samples.len() == 0 {
             return;
@@ -80,6 +84,7 @@ impl MetricsPartBuilder {
         put_bytes(&mut self.body, unit.as_bytes());
     }
 
+    #[inline]
     fn record(&mut self, series: u32, kind: SampleKind, n: usize) {
         put_uvarint(&mut self.body, u64::from(series));
         self.body.push(kind as u8);
@@ -87,10 +92,12 @@ impl MetricsPartBuilder {
     }
 
     /// Bytes of definitions and body so far.
+    #[inline]
     pub fn bytes_len(&self) -> usize {
         self.envelope.defs_len() + self.body.len()
     }
 
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.body.is_empty()
     }
@@ -102,7 +109,7 @@ impl MetricsPartBuilder {
 
     /// The encoded part; what is added from here on belongs to the next one.
     pub fn take(&mut self) -> Vec<u8> {
-        let part = self.envelope.finish(&self.body);
+        let part = self.envelope.finish(&[&self.body]);
         self.body.clear();
         self.last_ms = 0;
         part
@@ -158,9 +165,39 @@ impl<'a> MetricsBody<'a> {
 
     /// Walks the whole body once, so that a later walk cannot fail half-way.
     pub fn check(body: &'a [u8], defs_count: u32) -> Result<(), Error> {
+        Self::oldest_ms(body, defs_count).map(drop)
+    }
+
+    /// Checks a body and returns the time of its oldest sample.
+    pub(super) fn oldest_ms(body: &'a [u8], defs_count: u32) -> Result<i64, Error> {
         let mut walk = Self::new(body, defs_count);
-        while walk.next_record()?.is_some() {}
-        Ok(())
+        let mut oldest = i64::MAX;
+        loop {
+            walk.lone_floats(|_, time_ms, _| oldest = oldest.min(time_ms));
+            match walk.next_record()? {
+                Some(MetricRecord::Floats { samples, .. }) => samples.for_each(|(ms, _)| oldest = oldest.min(ms)),
+                Some(MetricRecord::Blob { time_ms, .. }) => oldest = oldest.min(time_ms),
+                Some(MetricRecord::Metadata { .. }) => {}
+                None => return Ok(oldest),
+            }
+        }
+    }
+
+    /// Reads records as long as each has one float, as those of a scrape do, and visits their series, time and bits.
+    /// This is faster than [`Self::next_record`], which reads any other record and reports errors.
+    #[inline]
+    pub(crate) fn lone_floats(&mut self, mut visit: impl FnMut(u32, i64, u64)) {
+        let mut r = self.reader.clone();
+        while let Ok(series) = r.uvarint("series position")
+            && series < u64::from(self.defs_count)
+            && r.array("kind and count").is_ok_and(|found: [u8; 2]| found == [SampleKind::Float as u8, 1])
+            && let Ok(step_ms) = r.ivarint("sample time")
+            && let Ok(bits) = r.u64("sample value")
+        {
+            self.reader = r.clone();
+            self.last_ms = self.last_ms.wrapping_add(step_ms);
+            visit(series as u32, self.last_ms, bits);
+        }
     }
 
     /// The next record, or `None` at the end.
@@ -248,6 +285,32 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn lone_floats_are_read_as_any_records(
+            records in prop::collection::vec((0..200u32, prop::collection::vec((-9000..9000i64, any::<u64>()), 1..3)), 1..9),
+            damage: Option<(prop::sample::Index, u8)>,
+        ) {
+            let mut builder = MetricsPartBuilder::new("t");
+            records.into_iter().for_each(|(series, samples)| builder.floats(series, samples.into_iter()));
+            if let Some((at, byte)) = damage {
+                *at.get_mut(&mut builder.body) = byte;
+            }
+            let read = |is_fast: bool| {
+                let mut walk = MetricsBody::new(&builder.body, 190);
+                let mut all = Vec::new();
+                loop {
+                    if is_fast {
+                        walk.lone_floats(|series, ms, bits| all.push((series, (ms, bits))));
+                    }
+                    match walk.next_record() {
+                        Ok(Some(MetricRecord::Floats { series, samples })) => all.extend(samples.map(|s| (series, s))),
+                        other => return (all, other.err()),
+                    }
+                }
+            };
+            prop_assert_eq!(read(true), read(false));
+        }
+
         #[test]
         fn garbage_never_panics(bytes: Vec<u8>) {
             let _unchecked = PartRef::decode(&bytes);

@@ -1,8 +1,8 @@
 //! The body of a logs or traces part: rows with typed attributes, their keys spelled out once a part.
-use super::Envelope;
+use super::{BUFFER_BYTES_MIN, Envelope};
 use crate::codec::{Error, Reader, put_bytes, put_ivarint, put_uvarint};
-use crate::model::attrs::{Scope, put_column, read_column};
-use crate::model::value::{Value, ValueType};
+use crate::model::attrs::{Scope, put_column, read_scope};
+use crate::model::value::{Value, ValueType, read_type};
 use crate::model::{Attr, Signal};
 
 /// A column of a shape: the scope, key and type of one attribute, in the order in which the row has them.
@@ -31,6 +31,16 @@ impl RowValue for &Value {
     }
 }
 
+impl RowValue for &str {
+    fn value_type(self) -> ValueType {
+        ValueType::Str
+    }
+
+    fn encode(self, out: &mut Vec<u8>) {
+        put_bytes(out, self.as_bytes());
+    }
+}
+
 /// Builds a part of log entries or spans. Rows of one part with the same attribute names share a *shape*.
 #[derive(Debug)]
 pub struct RowsPartBuilder {
@@ -49,9 +59,9 @@ impl RowsPartBuilder {
             envelope: Envelope::new(signal, tenant),
             shapes: Vec::new(),
             shape_ids: hashbrown::HashMap::new(),
-            rows: Vec::new(),
+            rows: Vec::with_capacity(BUFFER_BYTES_MIN),
             last_ns: 0,
-            scratch: Vec::new(),
+            scratch: Vec::with_capacity(BUFFER_BYTES_MIN),
         }
     }
 
@@ -93,9 +103,7 @@ impl RowsPartBuilder {
         self.scratch.clear();
         let columns = attrs.clone().count();
         put_uvarint(&mut self.scratch, columns as u64);
-        for (scope, key, value) in attrs.clone() {
-            put_column(&mut self.scratch, scope, value.value_type(), key);
-        }
+        attrs.clone().for_each(|(scope, key, value)| put_column(&mut self.scratch, scope, value.value_type(), key));
         let shape = match self.shape_ids.get(&self.scratch) {
             Some(&id) => id,
             None => {
@@ -110,13 +118,12 @@ impl RowsPartBuilder {
         put_ivarint(&mut self.rows, time_ns.wrapping_sub(self.last_ns));
         self.last_ns = time_ns;
         put_bytes(&mut self.rows, body);
-        for (_, _, value) in attrs {
-            value.encode(&mut self.rows);
-        }
+        attrs.for_each(|(_, _, value)| value.encode(&mut self.rows));
         self.envelope.facts_count += 1;
     }
 
     /// Bytes of definitions, shapes and rows so far.
+    #[inline]
     pub fn bytes_len(&self) -> usize {
         self.envelope.defs_len() + self.shapes.len() + self.rows.len()
     }
@@ -127,12 +134,12 @@ impl RowsPartBuilder {
 
     /// The encoded part ([`super::PartRef`]).
     pub fn finish(mut self) -> Vec<u8> {
-        let mut body = Vec::with_capacity(self.shapes.len() + self.rows.len() + 16);
-        put_uvarint(&mut body, self.shape_ids.len() as u64);
-        body.extend_from_slice(&self.shapes);
-        put_uvarint(&mut body, u64::from(self.envelope.facts_count));
-        body.extend_from_slice(&self.rows);
-        self.envelope.finish(&body)
+        let mut head = self.scratch;
+        head.clear();
+        put_uvarint(&mut head, self.shape_ids.len() as u64);
+        head.extend_from_slice(&self.shapes);
+        put_uvarint(&mut head, u64::from(self.envelope.facts_count));
+        self.envelope.finish(&[&head, &self.rows])
     }
 }
 
@@ -175,6 +182,14 @@ pub struct RowsBody<'a> {
 impl<'a> RowsBody<'a> {
     /// Decodes the shapes.
     pub fn new(body: &'a [u8], defs_count: u32) -> Result<Self, Error> {
+        Self::open(body, defs_count, |r| r.str("attribute key").map(str::to_owned))
+    }
+
+    fn open(
+        body: &'a [u8],
+        defs_count: u32,
+        key: impl Fn(&mut Reader<'a>) -> Result<String, Error>,
+    ) -> Result<Self, Error> {
         let mut r = Reader::new(body);
         let n = r.count(1, "shapes count")?;
         let mut shapes = Vec::with_capacity(n);
@@ -182,8 +197,11 @@ impl<'a> RowsBody<'a> {
             let columns = r.count(3, "columns count")?;
             let mut shape = Vec::with_capacity(columns);
             for _ in 0..columns {
-                let (scope, value_type, key) = read_column(&mut r)?;
-                shape.push(ShapeColumn { scope, value_type, key: key.to_owned() });
+                shape.push(ShapeColumn {
+                    scope: read_scope(&mut r)?,
+                    value_type: read_type(&mut r)?,
+                    key: key(&mut r)?,
+                });
             }
             shapes.push(shape);
         }
@@ -193,9 +211,18 @@ impl<'a> RowsBody<'a> {
 
     /// Walks the whole body once, so that a later walk cannot fail half-way.
     pub fn check(body: &'a [u8], defs_count: u32) -> Result<(), Error> {
-        let mut walk = Self::new(body, defs_count)?;
-        while walk.next_row()?.is_some() {}
-        walk.finish()
+        Self::oldest_ns(body, defs_count, 0).map(drop)
+    }
+
+    /// Checks a body and returns the time of its oldest row. Rows without a time have `assigned_ns`.
+    pub(super) fn oldest_ns(body: &'a [u8], defs_count: u32, assigned_ns: i64) -> Result<i64, Error> {
+        // This walk needs no keys, so it copies none.
+        let mut walk = Self::open(body, defs_count, |r| r.skip_str("attribute key").map(|()| String::new()))?;
+        let mut oldest = i64::MAX;
+        while let Some(row) = walk.next_row()? {
+            oldest = oldest.min(if row.time_ns == 0 { assigned_ns } else { row.time_ns });
+        }
+        walk.finish().map(|()| oldest)
     }
 
     /// Checks that nothing follows the last row. Call it after [`Self::next_row`] has returned `None`.

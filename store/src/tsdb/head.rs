@@ -11,10 +11,9 @@ mod run;
 mod tests;
 mod view;
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
-use hashbrown::HashTable;
+use hashbrown::{HashMap, HashTable};
 use roaring::RoaringBitmap;
 
 use batch::Batch;
@@ -136,6 +135,8 @@ pub struct MetricsHead {
     defs: Vec<Arc<DefSegment>>,
     runs: Vec<Arc<Run>>,
     batches: Vec<Arc<Batch>>,
+    /// Samples that no view or job has yet. Small parts share this batch.
+    batch_open: Batch,
     metadata: Vec<Arc<MetadataPiece>>,
     job: Option<InFlight>,
     published: Option<Arc<HeadView>>,
@@ -171,6 +172,7 @@ impl MetricsHead {
             defs: Vec::new(),
             runs: Vec::new(),
             batches: Vec::new(),
+            batch_open: Batch::default(),
             metadata: Vec::new(),
             job: None,
             published: None,
@@ -266,6 +268,7 @@ impl MetricsHead {
         if let Some(published) = &self.published {
             return published.clone();
         }
+        self.close_batch();
         if self.defs_open.len() > 0 {
             let segment = std::mem::replace(&mut self.defs_open, DefSegment::starting_at(self.series.len() as u32));
             let indexed = self.defs.iter().take_while(|segment| segment.is_indexed()).count();
@@ -284,6 +287,13 @@ impl MetricsHead {
         view
     }
 
+    fn close_batch(&mut self) {
+        if self.batch_open.len() > 0 {
+            let fixed = self.job.map_or(0, |job| job.batches_count);
+            pieces::push(&mut self.batches, fixed, std::mem::take(&mut self.batch_open), PIECE_SIZE_MAX);
+        }
+    }
+
     /// Sizes now.
     pub fn stats(&self) -> HeadStats {
         let runs: usize = self.runs.iter().map(|run| run.bytes()).sum();
@@ -291,7 +301,9 @@ impl MetricsHead {
         let blobs_last = self.blobs_last.len() * 48;
         let series_bytes = self.series_bytes();
         HeadStats {
-            bytes: (runs + batches + blobs_last) as u64 + series_bytes + self.known_metadata.bytes(),
+            bytes: (runs + batches + self.batch_open.bytes() + blobs_last) as u64
+                + series_bytes
+                + self.known_metadata.bytes(),
             series_bytes,
             seal_bytes: self.labels_bytes + self.series.len() as u64 * SEALING_BYTES,
             series: self.series.len() as u64 - self.idle.len(),
@@ -318,6 +330,7 @@ impl MetricsHead {
         if self.job.is_some() {
             return None;
         }
+        self.close_batch();
         let indexed = self.defs.iter().take_while(|segment| segment.is_indexed()).count();
         let unindexed: usize = self.defs[indexed..].iter().map(|segment| segment.len()).sum();
         let samples: usize = self.batches.iter().map(|batch| batch.len()).sum();

@@ -44,8 +44,19 @@ impl<'a> BitWriter<'a> {
     }
 
     /// `value >> k` zeros, a one, then the low `k` bits; `k` is at most 63.
-    #[inline]
+    #[inline(always)]
     pub(super) fn rice(&mut self, value: u64, k: u32) {
+        let quotient = value >> k;
+        if quotient < u64::from(ESCAPE) && quotient as u32 + k < 32 {
+            self.write(((value & ((1u64 << k) - 1)) << 1 | 1) << quotient, quotient as u32 + 1 + k);
+        } else {
+            self.rice_wide(value, k);
+        }
+    }
+
+    /// Writes a Rice code of any length.
+    #[inline(never)]
+    fn rice_wide(&mut self, value: u64, k: u32) {
         let quotient = value >> k;
         if quotient >= u64::from(ESCAPE) {
             self.write(1 << ESCAPE, ESCAPE + 1);
@@ -371,6 +382,21 @@ mod tests {
             r.rice_each(k, values.len() - from, |v| back.push(v));
             prop_assert_eq!(&back[..], &values[from..]);
             prop_assert!(r.is_within());
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn short_codes_are_written_as_wide_ones(codes in proptest::collection::vec((0..=u64::MAX, 24..64u32, 0..40u32), 0..50)) {
+            let (mut short, mut wide) = (Vec::new(), Vec::new());
+            let mut writers = (BitWriter::new(&mut short), BitWriter::new(&mut wide));
+            for (value, shift, k) in codes {
+                writers.0.rice(value >> shift, k);
+                writers.1.rice_wide(value >> shift, k);
+            }
+            writers.0.finish();
+            writers.1.finish();
+            assert_eq!(short, wide);
         }
     }
 }

@@ -63,10 +63,7 @@ pub(in crate::tsdb) fn encode(values: &[u64], scratch: &mut Scratch, out: &mut V
         return;
     }
     let Scratch { ints, residuals } = scratch;
-    let misses_max = values.len() / 8 + 1;
-    let exceptions =
-        exponent_of(values, misses_max).and_then(|e| scale_all(values, e, misses_max, ints).map(|n| (e, n)));
-    match exceptions {
+    match scale_usual(values, ints).or_else(|| scale_any(values, ints)) {
         Some((exponent, 0)) => out.push(exponent as u8),
         Some((exponent, count)) => {
             out.push(exponent as u8 | EXCEPTIONS);
@@ -79,6 +76,23 @@ pub(in crate::tsdb) fn encode(values: &[u64], scratch: &mut Scratch, out: &mut V
         }
     }
     ints::encode_with(ints, residuals, out);
+}
+
+/// Fills `ints`, and returns the exponent and the count of exceptions. `None` when there are too many.
+fn scale_any(values: &[u64], ints: &mut Vec<i64>) -> Option<(usize, usize)> {
+    let misses_max = values.len() / 8 + 1;
+    let exponent = exponent_of(values, misses_max)?;
+    Some((exponent, scale_all(values, exponent, misses_max, ints)?))
+}
+
+/// Does the work of [`scale_any`] in one pass, if the exponent of the first values suits all.
+fn scale_usual(values: &[u64], ints: &mut Vec<i64>) -> Option<(usize, usize)> {
+    let exponent = exponent_of(values.get(..4)?, 0)?;
+    ints.resize(values.len(), 0);
+    for (int, bits) in ints.iter_mut().zip(values) {
+        *int = scaled(*bits, exponent)?;
+    }
+    Some((exponent, 0))
 }
 
 /// Fills `ints`; the count of exceptions, or `None` when there are too many.
@@ -281,6 +295,18 @@ mod tests {
             let mut out = Vec::new();
             if decode(&bytes, count, &mut Scratch::default(), &mut out).is_ok() {
                 prop_assert_eq!(out.len(), count);
+            }
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn usual_values_are_scaled_as_any(decimals in proptest::collection::vec((-999..999i32, 0..3usize), 4..12)) {
+            let values: Vec<u64> = decimals.iter().map(|(m, e)| (f64::from(*m) / POWERS[*e]).to_bits()).collect();
+            let (mut usual, mut general) = (vec![1; 7], Vec::new());
+            if let Some(found) = scale_usual(&values, &mut usual) {
+                assert_eq!(Some(found), scale_any(&values, &mut general));
+                assert_eq!(usual, general);
             }
         }
     }

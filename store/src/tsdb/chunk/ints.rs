@@ -64,15 +64,13 @@ struct Plan {
     cost_bits: u64,
 }
 
-/// Residuals of `x` under an order and centre, as zigzag numbers.
+/// Residuals of `x` under an order and centre, as zigzag numbers. `x` has at least two elements.
 fn residuals(x: &[i64], order: u8, center: i64) -> impl Iterator<Item = u64> {
-    let skip = if order == 2 { 2 } else { 1 };
-    (skip..x.len()).map(move |i| {
-        zigzag(match order {
-            0 => x[i].wrapping_sub(center),
-            1 => x[i].wrapping_sub(x[i - 1]).wrapping_sub(center),
-            _ => x[i].wrapping_sub(x[i - 1]).wrapping_sub(x[i - 1].wrapping_sub(x[i - 2])),
-        })
+    let (skip, mut step) = if order == 2 { (2, x[1].wrapping_sub(x[0])) } else { (1, center) };
+    x[skip..].iter().zip(&x[skip - 1..]).map(move |(number, before)| {
+        let found = if order == 0 { *number } else { number.wrapping_sub(*before) };
+        let predicted = if order == 2 { std::mem::replace(&mut step, found) } else { center };
+        zigzag(found.wrapping_sub(predicted))
     })
 }
 

@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::batch::Batch;
 use super::metadata::MetadataPiece;
 use super::{MetricsHead, PIECE_SIZE_MAX, SeriesRef, pieces};
 use crate::codec;
 use crate::facts::{Conflict, PartOutcome};
 use crate::level::Level;
-use crate::part::{FloatRun, MetricRecord, MetricsBody, SampleKind};
+use crate::part::{MetricRecord, MetricsBody, SampleKind};
 use crate::tsdb::FamilyMetadata;
 
 /// The newest record of each (series, kind) that is not a float: (ms, hash of the payload).
@@ -66,16 +65,21 @@ impl MetricsHead {
         }
         self.last_position = position;
         let mut outcome = PartOutcome::default();
-        let mut batch = Batch::with_capacity(body.len() / SAMPLE_BYTES_MIN);
+        let before = (self.batch_open.series.len(), self.batch_open.blobs.len());
+        self.batch_open.reserve(body.len() / SAMPLE_BYTES_MIN);
         let mut metadata = MetadataPiece::default();
         let mut records = MetricsBody::new(body, defs_count);
-        while let Some(record) = records.next_record()? {
+        loop {
+            records.lone_floats(|series, time_ms, bits| {
+                self.floats(refs[series as usize], series, std::iter::once((time_ms, bits)), &mut outcome);
+            });
+            let Some(record) = records.next_record()? else { break };
             match record {
                 MetricRecord::Floats { series, samples } => {
-                    self.floats(refs[series as usize], series, samples, &mut batch, &mut outcome);
+                    self.floats(refs[series as usize], series, samples, &mut outcome);
                 }
                 MetricRecord::Blob { series, kind, time_ms, payload } => {
-                    self.blob(refs[series as usize], series, kind, time_ms, payload, &mut batch, &mut outcome);
+                    self.blob(refs[series as usize], series, kind, time_ms, payload, &mut outcome);
                 }
                 MetricRecord::Metadata { family, metric_type, help, unit } => {
                     let new = FamilyMetadata { metric_type, help: help.to_owned(), unit: unit.to_owned() };
@@ -85,29 +89,29 @@ impl MetricsHead {
                 }
             }
         }
-        self.take_in(batch, metadata);
+        self.take_in(before, metadata);
         Ok(outcome)
     }
 
+    #[inline]
     fn floats(
         &mut self,
         series: SeriesRef,
         in_part: u32,
-        samples: FloatRun<'_>,
-        batch: &mut Batch,
+        samples: impl Iterator<Item = (i64, u64)>,
         outcome: &mut PartOutcome,
     ) {
-        let histograms_ms = self.histograms_ms(series);
+        let histograms_ms = self.has_histograms.then(|| self.histograms_ms(series));
         let state = &mut self.series[series.0 as usize];
         let mut last = state.last();
         for (time_ms, bits) in samples {
-            if histograms_ms.contains(&Some(time_ms)) {
+            if histograms_ms.is_some_and(|times| times.contains(&Some(time_ms))) {
                 note(outcome, Conflict { series: in_part, time_ms, existing_bits: 0, new_bits: bits });
                 continue;
             }
             match arrive(&mut last, time_ms, bits) {
                 Arrival::New => {
-                    batch.push(series.0, time_ms, bits);
+                    self.batch_open.push(series.0, time_ms, bits);
                     outcome.accepted += 1;
                 }
                 Arrival::Repeated => outcome.repeated += 1,
@@ -121,7 +125,7 @@ impl MetricsHead {
 
     /// Times of the newest histograms of a series, at which it can have no float. At level 1 it can have both.
     fn histograms_ms(&self, series: SeriesRef) -> [Option<i64>; 2] {
-        if self.level < Level::SECOND || !self.has_histograms {
+        if self.level < Level::SECOND {
             return [None; 2];
         }
         HISTOGRAMS.map(|kind| self.blobs_last.get(&(series.0, kind)).map(|(last_ms, _)| *last_ms))
@@ -141,7 +145,6 @@ impl MetricsHead {
         }
     }
 
-    #[expect(clippy::too_many_arguments, reason = "the fields of a record, its place in the part, and two outputs")]
     fn blob(
         &mut self,
         series: SeriesRef,
@@ -149,7 +152,6 @@ impl MetricsHead {
         kind: SampleKind,
         time_ms: i64,
         payload: &[u8],
-        batch: &mut Batch,
         outcome: &mut PartOutcome,
     ) {
         if let Some(existing_bits) = self.sample_at(series, kind, time_ms) {
@@ -167,23 +169,25 @@ impl MetricsHead {
                     self.blobs_last.insert((series.0, kind), last);
                     self.has_histograms |= HISTOGRAMS.contains(&kind);
                 }
-                batch.push_blob(series.0, kind, time_ms, payload);
+                self.batch_open.push_blob(series.0, kind, time_ms, payload);
                 outcome.accepted += 1;
             }
         }
     }
 
-    fn take_in(&mut self, batch: Batch, metadata: MetadataPiece) {
-        if batch.len() > 0 {
-            self.facts += batch.len() as u64;
-            let times = batch.times_ms.iter().copied().chain(batch.blobs.iter().map(|blob| blob.time_ms));
-            for time_ms in times {
-                self.min_ms = self.min_ms.min(time_ms);
-                self.max_ms = self.max_ms.max(time_ms);
-            }
-            let fixed = self.job.map_or(0, |job| job.batches_count);
-            pieces::push(&mut self.batches, fixed, batch, PIECE_SIZE_MAX);
+    /// Counts the samples of the open batch behind so many floats and blobs.
+    fn take_in(&mut self, (floats, blobs): (usize, usize), metadata: MetadataPiece) {
+        let batch = &self.batch_open;
+        if batch.len() > floats + blobs {
+            self.facts += (batch.len() - floats - blobs) as u64;
+            let times =
+                batch.times_ms[floats..].iter().copied().chain(batch.blobs[blobs..].iter().map(|blob| blob.time_ms));
+            (self.min_ms, self.max_ms) =
+                times.fold((self.min_ms, self.max_ms), |(min, max), ms| (min.min(ms), max.max(ms)));
             self.published = None;
+        }
+        if batch.len() >= PIECE_SIZE_MAX / 2 {
+            self.close_batch();
         }
         if !metadata.is_empty() {
             pieces::push(&mut self.metadata, 0, metadata, usize::MAX);

@@ -46,13 +46,10 @@ pub(in crate::tsdb) struct BlobRecord {
 }
 
 impl Batch {
-    pub(super) fn with_capacity(floats: usize) -> Self {
-        Self {
-            series: Vec::with_capacity(floats),
-            times_ms: Vec::with_capacity(floats),
-            bits: Vec::with_capacity(floats),
-            ..Self::default()
-        }
+    pub(super) fn reserve(&mut self, floats: usize) {
+        self.series.reserve(floats);
+        self.times_ms.reserve(floats);
+        self.bits.reserve(floats);
     }
 
     #[inline]

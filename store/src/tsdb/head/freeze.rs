@@ -82,53 +82,57 @@ impl FreezeJob {
     }
 }
 
-/// Sorts rows by series, keeping their order within: by counting, unless the references are far apart.
-fn by_series(mut rows: Vec<(u32, u32, u32)>) -> Vec<(u32, u32, u32)> {
-    let (first, last) = rows.iter().fold((u32::MAX, 0), |(min, max), row| (min.min(row.0), max.max(row.0)));
+/// (series, ms, bits) of all floats by series, in log order within. Sorts by counting, unless the references are far apart.
+fn by_series(batches: &[Arc<Batch>]) -> Vec<(u32, i64, u64)> {
+    let all_series = || batches.iter().flat_map(|batch| &batch.series);
+    let rows = batches.iter().flat_map(|batch| batch.series.iter().zip(&batch.times_ms).zip(&batch.bits));
+    let rows = rows.map(|((series, time_ms), bits)| (*series, *time_ms, *bits));
+    let count = all_series().count();
+    let (first, last) = all_series().fold((u32::MAX, 0), |(min, max), series| (min.min(*series), max.max(*series)));
     let span = last.saturating_sub(first) as usize + 1;
-    if span > rows.len() * 4 {
-        rows.sort_by_key(|row| row.0);
-        return rows;
+    let mut sorted = Vec::with_capacity(count);
+    if span > count * 4 {
+        sorted.extend(rows);
+        sorted.sort_by_key(|row: &(u32, i64, u64)| row.0);
+        return sorted;
     }
     let mut next = vec![0u32; span + 1];
-    rows.iter().for_each(|row| next[(row.0 - first) as usize + 1] += 1);
+    all_series().for_each(|series| next[(series - first) as usize + 1] += 1);
     for at in 1..next.len() {
         next[at] += next[at - 1];
     }
-    let mut sorted = vec![(0, 0, 0); rows.len()];
-    for row in rows {
+    sorted.resize(count, (0, 0, 0));
+    rows.for_each(|row| {
         let slot = &mut next[(row.0 - first) as usize];
         sorted[*slot as usize] = row;
         *slot += 1;
-    }
+    });
     sorted
 }
 
 /// The samples of batches by (series, kind), in log order within.
 struct SortedTail<'a> {
     batches: &'a [Arc<Batch>],
-    /// (series, batch, row) of floats.
-    floats: std::iter::Peekable<std::vec::IntoIter<(u32, u32, u32)>>,
+    /// (series, ms, bits) of floats.
+    floats: Vec<(u32, i64, u64)>,
+    floats_taken: usize,
     /// (series, kind, batch, row) of the others.
     blobs: std::iter::Peekable<std::vec::IntoIter<(u32, u8, u32, u32)>>,
 }
 
 impl<'a> SortedTail<'a> {
     fn of(batches: &'a [Arc<Batch>]) -> Self {
-        let mut floats: Vec<(u32, u32, u32)> = Vec::with_capacity(batches.iter().map(|b| b.series.len()).sum());
         let mut blobs = Vec::new();
         for (at, batch) in (0..).zip(batches) {
-            floats.extend(batch.series.iter().zip(0..).map(|(series, row)| (*series, at, row)));
             blobs.extend(batch.blobs.iter().zip(0..).map(|(blob, row)| (blob.series, blob.kind as u8, at, row)));
         }
-        let floats = by_series(floats);
         blobs.sort_unstable();
-        Self { batches, floats: floats.into_iter().peekable(), blobs: blobs.into_iter().peekable() }
+        Self { batches, floats: by_series(batches), floats_taken: 0, blobs: blobs.into_iter().peekable() }
     }
 
     /// (series, kind) of what comes next.
     fn key(&mut self) -> Option<(u32, u8)> {
-        let float = self.floats.peek().map(|f| (f.0, SampleKind::Float as u8));
+        let float = self.floats.get(self.floats_taken).map(|f| (f.0, SampleKind::Float as u8));
         let blob = self.blobs.peek().map(|b| (b.0, b.1));
         float.into_iter().chain(blob).min()
     }
@@ -137,11 +141,11 @@ impl<'a> SortedTail<'a> {
     fn take(&mut self, times: &mut Vec<i64>, bits: &mut Vec<u64>, payloads: &mut Vec<Vec<u8>>) -> SampleKind {
         let key = self.key();
         let mut kind = SampleKind::Float;
-        while let Some((_, batch, row)) = self.floats.next_if(|f| Some((f.0, SampleKind::Float as u8)) == key) {
-            let batch = &self.batches[batch as usize];
-            times.push(batch.times_ms[row as usize]);
-            bits.push(batch.bits[row as usize]);
-        }
+        let floats = &self.floats[self.floats_taken..];
+        let count = floats.iter().take_while(|f| Some((f.0, SampleKind::Float as u8)) == key).count();
+        times.extend(floats[..count].iter().map(|f| f.1));
+        bits.extend(floats[..count].iter().map(|f| f.2));
+        self.floats_taken += count;
         while let Some((_, _, batch, row)) = self.blobs.next_if(|b| Some((b.0, b.1)) == key) {
             let batch = &self.batches[batch as usize];
             let record = &batch.blobs[row as usize];
@@ -161,10 +165,15 @@ mod tests {
     fn rows_are_sorted_by_series_in_log_order() {
         let cases: [Vec<u32>; 4] = [vec![], vec![5], vec![3, 1, 3, 2, 1, 1, 3], vec![u32::MAX, 0, u32::MAX, 7]];
         for series in cases {
-            let rows: Vec<(u32, u32, u32)> = series.iter().zip(0..).map(|(s, row)| (*s, row / 3, row % 3)).collect();
+            let rows: Vec<(u32, i64, u64)> = series.iter().zip(0i64..).map(|(s, ms)| (*s, ms, 9 - ms as u64)).collect();
+            let batches = rows.chunks(3).map(|rows| {
+                let mut batch = Batch::default();
+                rows.iter().for_each(|&(series, ms, bits)| batch.push(series, ms, bits));
+                Arc::new(batch)
+            });
             let mut expected = rows.clone();
             expected.sort_unstable();
-            assert_eq!(by_series(rows), expected);
+            assert_eq!(by_series(&batches.collect::<Vec<_>>()), expected);
         }
     }
 }
