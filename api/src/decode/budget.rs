@@ -47,10 +47,12 @@ impl Budget {
     /// Takes `bytes` now or refuses: for a while, or for good when the whole budget would not do.
     pub(crate) fn take(&self, bytes: usize) -> Result<Held, ApiError> {
         self.check(bytes)?;
-        let permits = Arc::clone(&self.units)
-            .try_acquire_many_owned(units_of(bytes))
-            .map_err(|_| ApiError::Busy { retry_after_s: RETRY_AFTER_S })?;
-        Ok(Held { budget: self.clone(), permits, beside: 0, waited: Arc::default() })
+        Ok(Held { budget: self.clone(), permits: self.permits(bytes)?, beside: 0, waited: Arc::default() })
+    }
+
+    fn permits(&self, bytes: usize) -> Result<OwnedSemaphorePermit, ApiError> {
+        let permits = Arc::clone(&self.units).try_acquire_many_owned(units_of(bytes));
+        permits.map_err(|_| ApiError::Busy { retry_after_s: RETRY_AFTER_S })
     }
 
     /// Fails if `bytes` never fit.
@@ -88,8 +90,7 @@ impl Held {
         if self.units() + units_of(bytes) as usize > self.budget.units_max {
             return Err(self.budget.too_large());
         }
-        let more = self.budget.take(bytes)?;
-        self.permits.merge(more.permits);
+        self.permits.merge(self.budget.permits(bytes)?);
         Ok(())
     }
 

@@ -2,8 +2,9 @@
 //!
 //! The same request gives the same parts, so a retry has the same digests (P3).
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
+use hashbrown::HashMap;
 use trine_store::model::signal::{key_hash, slot_of_hash};
 use trine_store::model::{Demoted, Scope, SeriesDemotions, Signal, Slot, TenantDemotions};
 use trine_store::part::{
@@ -51,7 +52,7 @@ struct Done<'a> {
 
 impl<'a> Done<'a> {
     fn new(held: &'a mut Held) -> Self {
-        Self { parts: Vec::new(), held, refused: None }
+        Self { parts: Vec::with_capacity(SHARDS_USUAL), held, refused: None }
     }
 
     /// Once the budget refused, nothing more is kept.
@@ -133,6 +134,8 @@ impl<'a> MetricsSplit<'a> {
 
     /// The whole request spells out `bytes`, which go to about [`SHARDS_USUAL`] parts.
     pub(crate) fn expect(&mut self, bytes: usize) {
+        self.whole.open.reserve(SHARDS_USUAL);
+        self.whole.places.reserve(SHARDS_USUAL);
         self.reserve = bytes + bytes / 4;
         self.expected = (self.reserve / SHARDS_USUAL).min(METRICS_PART_BYTES_TARGET + PART_SLACK_BYTES);
     }
@@ -241,9 +244,10 @@ impl<'a> MetricsSplit<'a> {
     /// Full parts in the order they filled, then the open ones by shard; an error when the budget has no room for them.
     pub(crate) fn finish(mut self) -> Result<Vec<ShardPart>, ApiError> {
         for mut parts in [self.whole, self.demoted] {
-            parts.open.sort_unstable_by_key(|open| open.shard);
-            for open in parts.open.iter_mut().filter(|open| !open.part.is_empty()) {
-                self.done.push(open.take());
+            for at in parts.places {
+                if let Some(open) = parts.open.get_mut(at as usize).filter(|open| !open.part.is_empty()) {
+                    self.done.push(open.take());
+                }
             }
         }
         self.done.finish()
@@ -299,7 +303,7 @@ pub(crate) struct RowsSplit<'a> {
     shard_of: ShardOf<'a>,
     /// Given to rows whose time is 0; 0 leaves them at 0.
     assigned_ns: i64,
-    open: BTreeMap<u32, OpenRows>,
+    open: BTreeMap<u32, Box<OpenRows>>,
     done: Done<'a>,
 }
 
@@ -333,10 +337,8 @@ impl<'a> RowsSplit<'a> {
             return 0;
         }
         let shard = (self.shard_of)(slot);
-        let open = self.open.entry(shard).or_insert_with(|| OpenRows {
-            slot,
-            part: RowsPartBuilder::new(self.signal, self.tenant),
-            streams: HashMap::new(),
+        let open = self.open.entry(shard).or_insert_with(|| {
+            Box::new(OpenRows { slot, part: RowsPartBuilder::new(self.signal, self.tenant), streams: HashMap::new() })
         });
         let position = match open.streams.get(&stream.number) {
             Some(&position) => position,

@@ -6,13 +6,14 @@
 //! leave by themselves. With more series than fit, a full generation stays for a minute, or each scrape would replace all of them.
 //! A decoder takes the read lock for many series at a time, and writes what it has learned behind its
 //! request: agents that send what they always send never write.
+use std::ops::Range;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
 use hashbrown::HashTable;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_seed};
 
-/// Memory of an entry beside its key: the entry, its part of the table, and the allocation of the key.
+/// Memory of an entry beside its key: the entry, its part of the table, and spare capacity.
 const ENTRY_BYTES: usize = 72;
 
 /// Series that are looked for under one lock: few enough that a writer soon has its turn.
@@ -20,8 +21,6 @@ const FINDS_LOCKED: u32 = 256;
 /// What one request learns at most: its bytes lie beside the cache until the end of the request. What is left is learned when it is
 /// sent again.
 const LEARNED_BYTES_MAX: usize = 2 << 20;
-/// Series of the old generation that one request takes over.
-const AGED_MAX: usize = 16 << 10;
 
 /// Min time between two changes of the generations.
 const GENERATION_AGE_MIN: Duration = Duration::from_secs(60);
@@ -35,36 +34,50 @@ pub(crate) struct LabelDigest([u64; 2]);
 struct Known {
     digest: LabelDigest,
     hash: u64,
-    key: Box<[u8]>,
+    /// Place in the generation's keys.
+    key: Range<u32>,
 }
 
-impl Known {
-    fn bytes(&self) -> usize {
-        self.key.len() + ENTRY_BYTES
-    }
-}
-
+/// Series in the order in which they came. Each scrape repeats that order, so lookups read the memory from front to back.
 #[derive(Debug, Default)]
 struct Generation {
-    series: HashTable<Known>,
+    series: Vec<Known>,
+    keys: Vec<u8>,
+    /// Positions in `series`.
+    positions: HashTable<u32>,
     bytes: usize,
 }
 
 impl Generation {
-    fn find(&self, digest: LabelDigest) -> Option<&Known> {
-        self.series.find(digest.0[0], |known| known.digest == digest)
+    fn position(&self, digest: LabelDigest) -> Option<usize> {
+        self.positions.find(digest.0[0], |at| self.series[*at as usize].digest == digest).map(|at| *at as usize)
     }
 
-    fn take(&mut self, digest: LabelDigest) -> Option<Known> {
-        let entry = self.series.find_entry(digest.0[0], |known| known.digest == digest).ok()?;
-        let (known, _) = entry.remove();
-        self.bytes -= known.bytes();
-        Some(known)
+    /// Hash and key of the series at a position.
+    fn get(&self, position: usize) -> (u64, &[u8]) {
+        let Known { hash, key, .. } = &self.series[position];
+        (*hash, &self.keys[key.start as usize..key.end as usize])
     }
 
-    fn add(&mut self, known: Known) {
-        self.bytes += known.bytes();
-        self.series.insert_unique(known.digest.0[0], known, |known| known.digest.0[0]);
+    /// Adds a series, unless it is there already or the generation would exceed `bytes_max`.
+    fn add(&mut self, digest: LabelDigest, hash: u64, key: &[u8], bytes_max: usize) {
+        if self.bytes + key.len() + ENTRY_BYTES > bytes_max || self.position(digest).is_some() {
+            return;
+        }
+        let Self { series, keys, positions, bytes } = self;
+        *bytes += key.len() + ENTRY_BYTES;
+        positions.insert_unique(digest.0[0], series.len() as u32, |at| series[*at as usize].digest.0[0]);
+        reserve_little(series, 1);
+        series.push(Known { digest, hash, key: keys.len() as u32..(keys.len() + key.len()) as u32 });
+        reserve_little(keys, key.len());
+        keys.extend_from_slice(key);
+    }
+}
+
+/// Grows a full vector by an eighth, because doubling would exceed the cache's bound.
+fn reserve_little<T>(items: &mut Vec<T>, more: usize) {
+    if items.capacity() - items.len() < more {
+        items.reserve_exact(more + items.len() / 8);
     }
 }
 
@@ -108,7 +121,8 @@ pub(crate) struct SeriesCache {
 impl SeriesCache {
     /// At most about `bytes_max` of memory; 0 keeps nothing.
     pub(crate) fn new(bytes_max: usize) -> Self {
-        Self { seed: rand::random(), series: RwLock::default(), bytes_max: bytes_max / 2, age_min: GENERATION_AGE_MIN }
+        let bytes_max = (bytes_max / 2).min(u32::MAX as usize);
+        Self { seed: rand::random(), series: RwLock::default(), bytes_max, age_min: GENERATION_AGE_MIN }
     }
 
     /// Whether more series arrive than fit. Most lookups would then fail, and cost more than the others save.
@@ -124,7 +138,7 @@ impl SeriesCache {
             series: None,
             finds_left: 0,
             learned: Generation::default(),
-            aged: Vec::new(),
+            next: 0,
         }
     }
 }
@@ -138,9 +152,10 @@ pub(crate) struct Lookup<'c> {
     series: Option<RwLockReadGuard<'c, Generations>>,
     /// Series that are looked for before the lock is given back.
     finds_left: u32,
+    /// New series, and those that were found in the old generation.
     learned: Generation,
-    /// Found in the old generation.
-    aged: Vec<LabelDigest>,
+    /// Position in the young generation behind the series that was found last.
+    next: usize,
 }
 
 impl Lookup<'_> {
@@ -152,7 +167,7 @@ impl Lookup<'_> {
 
     /// Hash and canonical labels, if they are known.
     pub(crate) fn find(&mut self, digest: LabelDigest) -> Option<(u64, &[u8])> {
-        let Self { cache, series, finds_left, aged, .. } = self;
+        let Self { cache, series, finds_left, learned, next, .. } = self;
         if *finds_left == 0 {
             // Given back first: a lock that is taken twice by one may wait for a writer that waits for the first.
             drop(series.take());
@@ -160,48 +175,35 @@ impl Lookup<'_> {
         }
         *finds_left -= 1;
         let series = series.get_or_insert_with(|| cache.series.read().unwrap_or_else(PoisonError::into_inner));
-        let known = match series.young.find(digest) {
-            Some(known) => known,
-            None => {
-                let known = series.old.find(digest)?;
-                if aged.len() < AGED_MAX {
-                    aged.push(digest);
-                }
-                known
-            }
-        };
-        Some((known.hash, &known.key))
+        let is_next = series.young.series.get(*next).is_some_and(|known| known.digest == digest);
+        if let Some(position) = is_next.then_some(*next).or_else(|| series.young.position(digest)) {
+            *next = position + 1;
+            return Some(series.young.get(position));
+        }
+        let (hash, key) = series.old.get(series.old.position(digest)?);
+        learned.add(digest, hash, key, cache.bytes_max.min(LEARNED_BYTES_MAX));
+        Some((hash, key))
     }
 
     /// Notes what was found for a digest, as long as there is room for it.
     pub(crate) fn learn(&mut self, digest: LabelDigest, hash: u64, key: &[u8]) {
-        let bytes = self.learned.bytes + key.len() + ENTRY_BYTES;
-        if bytes <= self.cache.bytes_max.min(LEARNED_BYTES_MAX) && self.learned.find(digest).is_none() {
-            self.learned.add(Known { digest, hash, key: key.into() });
-        }
+        self.learned.add(digest, hash, key, self.cache.bytes_max.min(LEARNED_BYTES_MAX));
     }
 
     /// Keeps what was learned.
     pub(crate) fn close(self) {
-        let Self { cache, series, learned, aged, .. } = self;
+        let Self { cache, series, learned, .. } = self;
         drop(series);
-        if learned.bytes == 0 && aged.is_empty() {
+        if learned.bytes == 0 {
             return;
         }
         let mut series = cache.series.write().unwrap_or_else(PoisonError::into_inner);
-        for digest in aged {
-            if let Some(known) = series.old.take(digest) {
-                match series.make_room(known.bytes(), cache.bytes_max, cache.age_min) {
-                    true => series.young.add(known),
-                    false => series.old.add(known),
-                }
-            }
-        }
-        for known in learned.series {
-            if series.young.find(known.digest).is_none()
-                && series.make_room(known.bytes(), cache.bytes_max, cache.age_min)
+        for (position, known) in learned.series.iter().enumerate() {
+            let (hash, key) = learned.get(position);
+            if series.young.position(known.digest).is_none()
+                && series.make_room(key.len() + ENTRY_BYTES, cache.bytes_max, cache.age_min)
             {
-                series.young.add(known);
+                series.young.add(known.digest, hash, key, cache.bytes_max);
             }
         }
     }
@@ -286,5 +288,18 @@ mod tests {
             }
         });
         assert_eq!(bytes(&cache), 3 + ENTRY_BYTES);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn series_are_found_in_any_order(order in proptest::collection::vec(0..8u8, 0..40)) {
+            let cache = SeriesCache::new(1 << 20);
+            let key = |i: u8| vec![i; usize::from(i)];
+            (0..6).for_each(|i| keep(&cache, "t", &[i], u64::from(i), &key(i)));
+            let mut lookup = cache.open("t");
+            for i in order {
+                assert_eq!(lookup.find(lookup.digest(&[i])), (i < 6).then_some((u64::from(i), &key(i)[..])));
+            }
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! A zero-copy walk over protobuf's wire format.
 //!
 //! The hot decoders walk messages field by field instead of building them, so nothing is allocated for a sample.
+use trine_store::codec::leading_uvarint;
 
 /// Why bytes are not protobuf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -46,6 +47,12 @@ impl<'a> Fields<'a> {
     /// Number and value of the next field, `None` at the end.
     #[inline]
     pub fn next_field(&mut self) -> Result<Option<(u32, Field<'a>)>, WireError> {
+        self.next_inlined()
+    }
+
+    /// [`Self::next_field`] for the loops that run for each sample, line or span. Each call adds its code to the binary.
+    #[inline(always)]
+    pub(crate) fn next_inlined(&mut self) -> Result<Option<(u32, Field<'a>)>, WireError> {
         if self.rest.is_empty() {
             return Ok(None);
         }
@@ -112,7 +119,7 @@ impl<'a> Fields<'a> {
         Ok(out)
     }
 
-    #[inline]
+    #[inline(always)]
     fn varint(&mut self) -> Result<u64, WireError> {
         // Nearly every tag and length of a label or sample is one byte, and that of a series two.
         match self.rest {
@@ -124,23 +131,11 @@ impl<'a> Fields<'a> {
                 self.rest = rest;
                 Ok(u64::from(low & 0x7f) | u64::from(*high) << 7)
             }
-            _ => self.long_varint(),
-        }
-    }
-
-    fn long_varint(&mut self) -> Result<u64, WireError> {
-        let mut value = 0u64;
-        for (at, &byte) in self.rest.iter().take(10).enumerate() {
-            if at == 9 && byte > 1 {
-                break;
-            }
-            value |= u64::from(byte & 0x7f) << (7 * at);
-            if byte < 0x80 {
-                self.rest = &self.rest[at + 1..];
-                return Ok(value);
+            _ => {
+                let (value, len) = leading_uvarint(self.rest).ok_or(self.error())?;
+                self.take(len.get()).map(|_| value)
             }
         }
-        Err(self.error())
     }
 }
 

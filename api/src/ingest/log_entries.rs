@@ -8,7 +8,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use trine_store::model::signal::key_hash;
-use trine_store::model::{Labels, LabelsBuilder, Scope, Signal, Spreads, Value};
+use trine_store::model::{Labels, LabelsBuilder, Scope, Signal, Spreads};
 use trine_store::part::Stamps;
 
 use crate::backend::{LogPolicy, ShardPart};
@@ -146,7 +146,8 @@ pub(crate) struct Collector<'a> {
     split: RowsSplit<'a>,
     builder: LabelsBuilder,
     out: Entries,
-    values: Vec<(String, Value)>,
+    /// Positions of the pairs that are kept of an entry's metadata.
+    kept: Vec<usize>,
 }
 
 /// A stream that was accepted.
@@ -167,7 +168,7 @@ impl<'a> Collector<'a> {
             split: RowsSplit::new(Signal::Logs, tenant, shard_of, limits.now_ns, held),
             builder: LabelsBuilder::default(),
             out: Entries::default(),
-            values: Vec::new(),
+            kept: Vec::new(),
         }
     }
 
@@ -237,7 +238,9 @@ impl<'a> Collector<'a> {
             return None;
         }
         let hash = key_hash(self.tenant, labels.as_bytes());
-        let level = level::of_pairs(&self.limits.policy.level_fields, labels.iter()).map(str::to_owned);
+        let level =
+            level::of_pairs(&self.limits.policy.level_fields, pairs.iter().map(|(n, v)| (n.as_str(), v.as_str())))
+                .map(str::to_owned);
         Some(Stream { number, hash, labels, level })
     }
 
@@ -289,26 +292,27 @@ impl<'a> Collector<'a> {
                 return;
             }
         };
-        self.values.clear();
+        self.kept.clear();
         let policy = &*self.limits.policy;
+        let pair = |at: usize| (metadata[at].0.as_ref(), metadata[at].1.as_ref());
         let mut explicit = None;
-        for (name, value) in metadata.iter().map(|(name, value)| (name.as_ref(), value.as_ref())) {
+        for at in 0..metadata.len() {
+            let (name, value) = pair(at);
             if value.is_empty() {
                 continue;
             } else if name == level::DETECTED_LEVEL && policy.adds_levels() {
-                explicit = Some(level::normalize(value).to_owned());
-            } else if let Some((_, earlier)) = self.values.iter_mut().find(|(found, _)| found == name) {
-                *earlier = Value::Str(value.to_owned());
+                explicit = Some(level::normalize(value));
+            } else if let Some(earlier) = self.kept.iter_mut().find(|earlier| pair(**earlier).0 == name) {
+                *earlier = at;
             } else {
-                self.values.push((name.to_owned(), Value::Str(value.to_owned())));
+                self.kept.push(at);
             }
         }
-        if policy.adds_levels() {
-            let level = explicit.unwrap_or_else(|| detect(&policy.level_fields, stream, line, metadata));
-            self.values.push((level::DETECTED_LEVEL.to_owned(), Value::Str(level)));
-        }
+        let level =
+            explicit.or_else(|| policy.adds_levels().then(|| detect(&policy.level_fields, stream, line, metadata)));
         let key = StreamKey { number: stream.number, key: stream.labels.as_bytes(), hash: stream.hash };
-        let attrs = self.values.iter().map(|(n, v)| (Scope::Record, n.as_str(), v));
+        let pairs = self.kept.iter().map(|at| pair(*at)).chain(level.map(|level| (level::DETECTED_LEVEL, level)));
+        let attrs = pairs.map(|(name, value)| (Scope::Record, name, value));
         self.split.row(slot, key, time_ns, line.as_bytes(), attrs);
     }
 
@@ -424,10 +428,10 @@ fn add_service_name(pairs: &mut Vec<(String, String)>, policy: &LogPolicy) {
     pairs.push((SERVICE_NAME.to_owned(), name));
 }
 
-fn detect<T: AsRef<str>>(fields: &[String], stream: &Stream, line: &str, metadata: &[(T, T)]) -> String {
+fn detect<'a, T: AsRef<str>>(fields: &[String], stream: &'a Stream, line: &str, metadata: &'a [(T, T)]) -> &'a str {
     let pairs = metadata.iter().map(|(name, value)| (name.as_ref(), value.as_ref()));
     let named = stream.level.as_deref().or_else(|| level::of_pairs(fields, pairs.clone()));
-    named.unwrap_or_else(|| level::detect(fields, pairs, line)).to_owned()
+    named.unwrap_or_else(|| level::detect(fields, pairs, line))
 }
 
 fn show(pairs: &[(String, String)]) -> String {

@@ -69,7 +69,7 @@ fn decode_stream<C: Collect>(bytes: &[u8], collector: &mut C) -> Result<(), ApiE
     // The labels may come after the entries: the first walk finds them.
     let (mut labels, mut entries) = (&b""[..], 0);
     let mut walk = fields(bytes, "StreamAdapter");
-    while let Some((number, field)) = walk.next_field()? {
+    while let Some((number, field)) = walk.next_inlined()? {
         match (number, field) {
             (1, Field::Bytes(b)) => labels = b,
             (2, Field::Bytes(_)) => entries += 1,
@@ -79,7 +79,7 @@ fn decode_stream<C: Collect>(bytes: &[u8], collector: &mut C) -> Result<(), ApiE
     let Some(stream) = open_stream(labels_of(&lossy(labels))?, entries, collector) else { return Ok(()) };
     let mut metadata = Vec::new();
     let mut walk = fields(bytes, "StreamAdapter");
-    while let Some((number, field)) = walk.next_field()? {
+    while let Some((number, field)) = walk.next_inlined()? {
         if let (2, Field::Bytes(entry)) = (number, field) {
             metadata.clear();
             let (time_ns, line) = decode_entry(entry, &mut metadata)?;
@@ -126,7 +126,7 @@ fn add_entry<C: Collect>(
 fn decode_entry<'a>(bytes: &'a [u8], metadata: &mut Metadata<'a>) -> Result<(i64, Cow<'a, str>), WireError> {
     let (mut time_ns, mut line) = (0, Cow::Borrowed(""));
     let mut walk = fields(bytes, "EntryAdapter");
-    while let Some((number, field)) = walk.next_field()? {
+    while let Some((number, field)) = walk.next_inlined()? {
         match (number, field) {
             (1, Field::Bytes(b)) => time_ns = decode_timestamp(b)?,
             (2, Field::Bytes(b)) => line = lossy(b),
@@ -140,7 +140,7 @@ fn decode_entry<'a>(bytes: &'a [u8], metadata: &mut Metadata<'a>) -> Result<(i64
 fn decode_timestamp(bytes: &[u8]) -> Result<i64, WireError> {
     let (mut seconds, mut nanos) = (0i64, 0i64);
     let mut walk = fields(bytes, "Timestamp");
-    while let Some((number, field)) = walk.next_field()? {
+    while let Some((number, field)) = walk.next_inlined()? {
         match (number, field) {
             (1, Field::Varint(v)) => seconds = v as i64,
             (2, Field::Varint(v)) => nanos = v as i64,

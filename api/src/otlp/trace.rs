@@ -98,7 +98,7 @@ impl Request for ExportTraceServiceRequest {
             for scope in resource.scope_spans {
                 let key = decoder.stream_key(&attrs, scope.scope.unwrap_or_default(), &scope.schema_url);
                 let Some(stream) = decoder.stream(&key, scope.spans.len()) else { continue };
-                scope.spans.into_iter().for_each(|span| decoder.span(stream, span, &[]));
+                scope.spans.into_iter().for_each(|mut span| decoder.span(stream, &mut span, &[]));
             }
         }
         Ok(())
@@ -175,12 +175,13 @@ impl Decoder<'_> {
     fn encoded_spans(&mut self, key: &[u8], spans: &[bytes::Bytes]) -> Result<(), ApiError> {
         let Some(stream) = self.stream(key, spans.len()) else { return Ok(()) };
         let mut attrs = Vec::new();
+        let mut span = Span::default();
         for encoded in spans {
-            match read_usual(encoded, self.cutter.bytes_max, &mut attrs) {
-                Some(span) => self.span(stream, span, &attrs),
+            match read_usual(encoded, self.cutter.bytes_max, &mut attrs, &mut span) {
+                Some(()) => self.span(stream, &mut span, &attrs),
                 None => {
-                    let span = protobuf::decode(encoded, &mut self.mending)?;
-                    self.span(stream, span, &[]);
+                    span = protobuf::decode(encoded, &mut self.mending)?;
+                    self.span(stream, &mut span, &[]);
                 }
             }
         }
@@ -188,8 +189,8 @@ impl Decoder<'_> {
     }
 
     /// Adds a span, with `attrs` after its own attributes.
-    fn span(&mut self, stream: StreamKey<'_>, mut span: Span, attrs: &[(&str, Borrowed<'_>)]) {
-        let trace_id = match trace_id_of(&span) {
+    fn span(&mut self, stream: StreamKey<'_>, span: &mut Span, attrs: &[(&str, Borrowed<'_>)]) {
+        let trace_id = match trace_id_of(span) {
             Ok(trace_id) => trace_id,
             Err(bad) => {
                 self.refused.add(bad.reason(), 1, || bad.to_string());
@@ -199,7 +200,7 @@ impl Decoder<'_> {
             }
         };
         let span_id: [u8; 8] = span.span_id.as_slice().try_into().unwrap_or_default();
-        fill_in_start(&mut span, self.limits.now_ns);
+        fill_in_start(span, self.limits.now_ns);
         let columns = SpanColumns::new(span, &mut self.cutter);
         if let Some(bytes) = columns.oversize() {
             let (span, trace) = (hex::encode(span_id), hex::encode(trace_id));
@@ -214,8 +215,7 @@ impl Decoder<'_> {
             let text = || format!("span {span} starts at {start}, oldest acceptable time is {oldest}{hint}");
             return self.refused.add("too_old", 1, text);
         }
-        let own = columns.iter().map(|(scope, key, value)| (scope, key, Borrowed::Model(value)));
-        let all = own.chain(attrs.iter().map(|&(key, value)| (Scope::Record, key, value)));
+        let all = columns.iter().chain(attrs.iter().map(|&(key, value)| (Scope::Record, key, value)));
         self.split.row(slot_of_trace(self.tenant, &trace_id), stream, columns.start_ns, &[], all);
     }
 }

@@ -72,7 +72,7 @@ pub(crate) fn decode(context: Context<'_>, message: &[u8], held: &mut Held) -> R
     let mut decoded = Decoded::default();
     let mut scratch = Scratch::default();
     let mut request = fields(message, "WriteRequest");
-    while let Some((number, field)) = request.next_field()? {
+    while let Some((number, field)) = request.next_inlined()? {
         match (number, field) {
             (1, Field::Bytes(series)) => {
                 decode_series(series, limits, lookup.as_mut(), &mut scratch, &mut decoded, &mut split)?;
@@ -103,7 +103,7 @@ fn decode_series<'a>(
     let labels = walk.leading_run(1)?;
     let refused = decoded.refused();
     let mut scattered = false;
-    while let Some((number, field)) = walk.next_field()? {
+    while let Some((number, field)) = walk.next_inlined()? {
         let Some(bytes) = field.bytes() else { continue };
         match number {
             1 => scattered = true,

@@ -29,19 +29,8 @@ const WORDS: [(&str, &[&str]); 7] = [
     ("fatal", &["fatal"]),
 ];
 
-/// For the first three letters of a word, one bit for each level of [`WORDS`] that has this letter there. The words of a
-/// level begin alike.
-const BEGINNINGS: [[u8; 256]; 3] = {
-    let (mut table, mut nth) = ([[0; 256]; 3], 0);
-    while nth < 3 * WORDS.len() {
-        let (level, at) = (nth / 3, nth % 3);
-        let letter = WORDS[level].0.as_bytes()[at];
-        table[at][letter as usize] |= 1 << level;
-        table[at][letter.to_ascii_uppercase() as usize] |= 1 << level;
-        nth += 1;
-    }
-    table
-};
+/// Places of a line that are searched for a level word at once.
+const LANES: usize = 16;
 
 /// The level that `text` means by a table, in any case.
 fn level_of(table: &[(&'static str, &[&str])], text: &str) -> Option<&'static str> {
@@ -89,7 +78,13 @@ fn of_severity_number(number: &str) -> &'static str {
 fn of_line(fields: &[String], line: &str) -> &'static str {
     let text = line.trim_ascii();
     let is_json = text.starts_with('{') && text.ends_with('}');
-    let field = if is_json { json_field(fields, text) } else { logfmt_field(fields, line) };
+    let field = if is_json {
+        json_field(fields, text)
+    } else if may_have_pair(fields, line) {
+        logfmt_field(fields, line)
+    } else {
+        None
+    };
     field.and_then(|value| level_of(&VALUES, value)).or_else(|| first_word(line)).unwrap_or(UNKNOWN)
 }
 
@@ -140,13 +135,25 @@ fn json_field<'a>(fields: &[String], line: &'a str) -> Option<&'a str> {
     None
 }
 
+/// Whether a level name stands before an `=`. Most other lines are no logfmt, and need not be parsed.
+fn may_have_pair(fields: &[String], line: &str) -> bool {
+    let bytes = line.as_bytes();
+    // One bit for each last letter of a name, in any case.
+    let bit = |text: &[u8]| text.last().map_or(0, |letter| 1u32 << (letter % 32));
+    let endings = fields.iter().fold(0, |bits, name| bits | bit(name.as_bytes()));
+    memchr::memchr_iter(b'=', bytes).filter(|end| bit(&bytes[..*end]) & endings != 0).any(|end| {
+        fields.iter().any(|name| bytes[end.saturating_sub(name.len())..end].eq_ignore_ascii_case(name.as_bytes()))
+    })
+}
+
 /// The value of the best level name, in any case, among the pairs up to the first mistake.
 fn logfmt_field<'a>(fields: &[String], line: &'a str) -> Option<&'a str> {
     let rank = |key: &str| fields.iter().position(|name| name.eq_ignore_ascii_case(key));
     let mut best: Option<(usize, &str)> = None;
-    // Without `=`, no key has a value.
-    let mut rest = line.contains('=').then_some(line)?;
-    while let Some((key, value, behind)) = logfmt_pair(rest) {
+    let mut rest = line;
+    while !matches!(best, Some((0, _)))
+        && let Some((key, value, behind)) = logfmt_pair(rest)
+    {
         rest = behind;
         if let Some(rank) = rank(key).filter(|rank| best.is_none_or(|(best, _)| *rank < best)) {
             best = Some((rank, value));
@@ -183,18 +190,48 @@ fn end_of_quoted(text: &str) -> Option<usize> {
 }
 
 /// The level that the first level word means.
+fn first_word(line: &str) -> Option<&'static str> {
+    for from in (0..line.len()).step_by(LANES) {
+        let rest = &line.as_bytes()[from..];
+        let mut padded = [0; LANES + 2];
+        let mut starts = beginnings(rest.first_chunk().unwrap_or_else(|| {
+            padded[..rest.len()].copy_from_slice(rest);
+            &padded
+        }));
+        while starts != 0 {
+            if let Some(level) = word_at(line, from + starts.trailing_zeros() as usize / 8) {
+                return Some(level);
+            }
+            starts &= starts - 1;
+        }
+    }
+    None
+}
+
+/// One byte for each place, which is 1 if the first three letters of a level stand there. The words of a level begin
+/// alike. The loop has no branch, so the compiler uses vector instructions.
+fn beginnings(bytes: &[u8; LANES + 2]) -> u128 {
+    let mut found = [0; LANES];
+    for (at, found) in found.iter_mut().enumerate() {
+        for (level, _) in &WORDS {
+            let has = |nth: usize| bytes[at + nth] | 0x20 == level.as_bytes()[nth];
+            *found |= u8::from(has(0) & has(1) & has(2));
+        }
+    }
+    u128::from_le_bytes(found)
+}
+
+/// The level of the word that begins at `start`.
 ///
 /// A word inside a path or a name, as in `/var/log/error.log`, is none. So only certain signs may stand beside it.
-fn first_word(line: &str) -> Option<&'static str> {
+fn word_at(line: &str, start: usize) -> Option<&'static str> {
     let bytes = line.as_bytes();
-    let levels_at = |at: usize, letters: &[u8]| BEGINNINGS[at][usize::from(letters[at])];
-    let may_begin = |letters: &[u8]| levels_at(0, letters) & levels_at(1, letters) & levels_at(2, letters) != 0;
-    let starts = bytes.windows(3).enumerate().filter(|(_, letters)| may_begin(letters)).map(|(start, _)| start);
-    starts.filter(|start| start.checked_sub(1).is_none_or(|at| is_before_word(bytes[at]))).find_map(|start| {
-        let end = start + bytes[start..].iter().take_while(|byte| byte.is_ascii_alphabetic()).count();
-        let is_word = bytes.get(end).is_none_or(|sign| is_behind_word(*sign));
-        line.get(start..end).filter(|_| is_word).and_then(|word| level_of(&WORDS, word))
-    })
+    if start > 0 && !is_before_word(bytes[start - 1]) {
+        return None;
+    }
+    let end = start + bytes[start..].iter().take_while(|byte| byte.is_ascii_alphabetic()).count();
+    let is_word = bytes.get(end).is_none_or(|sign| is_behind_word(*sign));
+    line.get(start..end).filter(|_| is_word).and_then(|word| level_of(&WORDS, word))
 }
 
 fn is_before_word(sign: u8) -> bool {
@@ -288,6 +325,13 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn filters_lose_no_level(line in r#"( |=|"|é|x{1,20}|level=|LVL=|lvl|Trace|debug|INFO|warn|err|critical|fatal){0,20}"#) {
+            prop_assert_eq!(first_word(&line), (0..line.len()).find_map(|start| word_at(&line, start)));
+            let fields = &LogPolicy::usual().level_fields;
+            prop_assert!(may_have_pair(fields, &line) || logfmt_field(fields, &line).is_none_or(str::is_empty));
+        }
+
         #[test]
         fn garbage_never_panics(line in r#"[{}\[\]"\\:,=level é\n]{0,40}"#) {
             let _unchecked = of_line(&line);

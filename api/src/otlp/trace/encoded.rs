@@ -8,7 +8,7 @@ use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
-use trine_store::codec::put_bytes;
+use trine_store::codec::{put_bytes, put_ivarint};
 use trine_store::model::{Value, ValueType};
 use trine_store::part::RowValue;
 
@@ -54,6 +54,7 @@ pub(super) struct ScopeSpans {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Borrowed<'a> {
     Text(&'a str),
+    Bytes(&'a [u8]),
     Bool(bool),
     Int(i64),
     Double(f64),
@@ -64,6 +65,7 @@ impl RowValue for Borrowed<'_> {
     fn value_type(self) -> ValueType {
         match self {
             Self::Text(_) => ValueType::Str,
+            Self::Bytes(_) => ValueType::Bytes,
             Self::Bool(_) => ValueType::Bool,
             Self::Int(_) => ValueType::Int,
             Self::Double(_) => ValueType::Double,
@@ -71,29 +73,32 @@ impl RowValue for Borrowed<'_> {
         }
     }
 
+    #[inline]
     fn encode(self, out: &mut Vec<u8>) {
         match self {
             Self::Text(text) => put_bytes(out, text.as_bytes()),
+            Self::Bytes(bytes) => put_bytes(out, bytes),
             Self::Bool(b) => Value::Bool(b).encode(out),
-            Self::Int(int) => Value::Int(int).encode(out),
+            Self::Int(int) => put_ivarint(out, int),
             Self::Double(double) => Value::Double(double).encode(out),
             Self::Model(value) => value.encode(out),
         }
     }
 }
 
-/// Reads a span without its attributes, which replace those in `attrs`. `None` if the span is large or broken, or if an
+/// Reads a span into `attrs` and `rest`, whose buffers it reuses. `None` if the span is large or broken, or if an
 /// attribute has more than `attribute_bytes`, is no scalar, or is written in an unusual way.
 pub(super) fn read_usual<'a>(
     span: &'a [u8],
     attribute_bytes: usize,
     attrs: &mut Vec<(&'a str, Borrowed<'a>)>,
-) -> Option<Span> {
+    rest: &mut Span,
+) -> Option<()> {
     if span.len() > SMALL_BYTES_MAX {
         return None;
     }
     attrs.clear();
-    let mut rest = Span::default();
+    rest.clear();
     let mut left = span;
     let mut add =
         |pair: &'a [u8]| attribute(pair).filter(|_| pair.len() <= attribute_bytes).map(|attr| attrs.push(attr));
@@ -103,9 +108,16 @@ pub(super) fn read_usual<'a>(
             left = after;
         }
         let mut walk = fields(left, "Span");
-        let Some(field) = walk.next_field().ok()? else { return Some(rest) };
+        let Some(field) = walk.next_inlined().ok()? else { return Some(()) };
         let (encoded, after) = left.split_at(left.len() - walk.left());
         match field {
+            (1, Field::Bytes(id)) => id.clone_into(&mut rest.trace_id),
+            (2, Field::Bytes(id)) => id.clone_into(&mut rest.span_id),
+            (4, Field::Bytes(id)) => id.clone_into(&mut rest.parent_span_id),
+            (5, Field::Bytes(name)) => std::str::from_utf8(name).ok()?.clone_into(&mut rest.name),
+            (6, Field::Varint(kind)) => rest.kind = kind as i32,
+            (7, Field::Fixed64(ns)) => rest.start_time_unix_nano = ns,
+            (8, Field::Fixed64(ns)) => rest.end_time_unix_nano = ns,
             (ATTRIBUTES, pair) => add(pair.bytes()?)?,
             _ => rest.merge(encoded).ok()?,
         }
@@ -155,6 +167,7 @@ mod tests {
 
     const REQUEST: &str = r#"{"resourceSpans": [{"scopeSpans": [{"spans": [
         {"traceId": "0102030405060708090a0b0c0d0e0f10", "spanId": "0102030405060708", "name": "usual", "kind": 2,
+         "parentSpanId": "0302030405060708", "startTimeUnixNano": "5", "endTimeUnixNano": "9",
          "status": {"code": 2}, "events": [{"name": "e"}], "attributes": [
             {"key": "s", "value": {"stringValue": "a text"}}, {"key": "b", "value": {"boolValue": false}},
             {"key": "i", "value": {"intValue": "-7"}}, {"key": "d", "value": {"doubleValue": 0.5}}]},
