@@ -6,10 +6,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use trine_store::codec;
 use trine_store::limits::Cutoffs;
 use trine_store::model::Signal;
-use trine_store::part::{MetricRecord, MetricsBody, PartRef, RowsBody};
 use trine_store::rows::{RowScan, RowsView};
 use trine_store::shard::ShardView;
 use trine_store::tsdb::MetricsView;
@@ -35,27 +33,6 @@ impl MetaState {
     pub(crate) fn leaders_refuse_expired(&self) -> bool {
         self.level >= Level::THIRD || self.nodes.values().all(|node| number_of(&node.version) >= Level::THIRD.number())
     }
-}
-
-/// Returns the oldest time in a part. It reads the whole body, so it fails for one that no replica could apply.
-pub(super) fn oldest_time(part: &PartRef<'_>) -> Result<i64, codec::Error> {
-    let mut oldest = i64::MAX;
-    if part.signal == Signal::Metrics {
-        let mut records = MetricsBody::new(part.body, part.defs.len() as u32);
-        while let Some(record) = records.next_record()? {
-            oldest = match record {
-                MetricRecord::Floats { samples, .. } => samples.fold(oldest, |oldest, (ms, _)| oldest.min(ms)),
-                MetricRecord::Blob { time_ms, .. } => oldest.min(time_ms),
-                MetricRecord::Metadata { .. } => oldest,
-            };
-        }
-        return Ok(oldest);
-    }
-    let mut rows = RowsBody::new(part.body, part.defs.len() as u32)?;
-    while let Some(row) = rows.next_row()? {
-        oldest = oldest.min(if row.time_ns == 0 { part.assigned_ns } else { row.time_ns });
-    }
-    rows.finish().map(|()| oldest)
 }
 
 impl ShardHandle {

@@ -18,7 +18,7 @@ use trine_store::shard::{Expired, PartOutcome, ProposerTable};
 use trine_store::slots::{Share, SlotRange};
 
 use super::actor::Observed;
-use super::cutoffs::{cutoffs_of, oldest_time};
+use super::cutoffs::cutoffs_of;
 use super::handle::{Answered, Ends, SubmitError, Work};
 use super::reply::EntryReply;
 use crate::host::clock::unix_ms;
@@ -256,7 +256,7 @@ impl Proposer {
         }
         let invalid = |e: trine_store::codec::Error| SubmitError::Invalid { reason: e.to_string() };
         let part = PartRef::decode(part).map_err(invalid)?;
-        let oldest = oldest_time(&part).map_err(invalid)?;
+        let oldest = part.oldest_time().map_err(invalid)?;
         debug_assert!(check_body(part.signal, part.body, part.defs.len()).is_ok());
         // The router cuts the part anew once it knows the split. A line whose place is not settled here yet comes again, too.
         if slots.is_some_and(|slots| !part.is_within(slots, &self.spreads.borrow()).unwrap_or(false)) {
