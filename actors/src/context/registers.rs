@@ -56,7 +56,7 @@ impl ClusterRegisters {
         match confirmed.map(|confirmed| confirmed.map_err(|refused| refused.reason)) {
             Some(Ok(())) => {}
             None | Some(Err(NoReadPoint::NotOpen | NoReadPoint::NotLeader)) => return Err(RegisterError::NotLeader),
-            Some(Err(reason @ (NoReadPoint::NotApplied | NoReadPoint::NoMajority))) => {
+            Some(Err(reason @ (NoReadPoint::NotApplied | NoReadPoint::Behind | NoReadPoint::NoMajority))) => {
                 return Err(RegisterError::Unavailable(reason.to_string()));
             }
         }
