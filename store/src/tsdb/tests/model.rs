@@ -245,6 +245,8 @@ impl World {
             builder.floats(at, [(1, 1f64.to_bits())].into_iter());
         }
         self.append(&builder.finish());
+        // Parts share a batch until a view is taken.
+        self.view();
     }
 
     /// (series, ms, bits) in one part.
