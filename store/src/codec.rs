@@ -190,7 +190,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Checks and skips what [`Self::str`] reads. This is faster for ASCII.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn skip_str(&mut self, what: &'static str) -> Result<(), Error> {
         let at = self.at;
         let bytes = self.bytes(what)?;

@@ -15,6 +15,8 @@ pub use rows::{RowRef, RowValue, RowsBody, RowsPartBuilder, ShapeColumn};
 pub use stamps::Stamps;
 pub use without::Remainder;
 
+use std::hint::black_box;
+
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint, uvarint_len};
@@ -94,6 +96,7 @@ impl<'a> PartRef<'a> {
         let mut r = Reader::new(bytes);
         let PartHead { signal, tenant, digest, assigned_ns, facts_count } = PartHead::read(&mut r)?;
         let n = r.count(9, "definitions count")?;
+        prefetch(bytes);
         let mut defs = Vec::with_capacity(n);
         for _ in 0..n {
             defs.push(DefRef { hash: r.u64("definition hash")?, key: r.bytes("definition key")? });
@@ -111,6 +114,20 @@ impl<'a> PartRef<'a> {
     }
 }
 
+/// Loads bytes into the CPU's cache. A walk from one length to the next would wait for each cache line in turn.
+fn prefetch(bytes: &[u8]) {
+    const CACHE_LINE_BYTES: usize = 64;
+    black_box(bytes.iter().step_by(CACHE_LINE_BYTES).fold(0u8, |all, byte| all | byte));
+}
+
+/// Reserves room in a buffer, and brings it into the CPU's cache. Short writes to many parts in turn would wait for
+/// each cache line.
+fn reserve_cached(buffer: &mut Vec<u8>, bytes: usize) {
+    let len = buffer.len();
+    buffer.resize(len + bytes, 0);
+    black_box(buffer).truncate(len);
+}
+
 /// Collects definitions, in the bytes that become the part; shared by the builders of the signals.
 ///
 /// Most bytes of a metrics part are definitions, so they are written where they stay, behind the part's head.
@@ -124,6 +141,8 @@ struct Envelope {
     count_len: usize,
     /// Offset of the digest in the head.
     stamps_at: usize,
+    /// Length up to which `out` was brought into the CPU's cache.
+    cached_len: usize,
     defs_count: u32,
     facts_count: u32,
     assigned_ns: i64,
@@ -138,6 +157,8 @@ const STAMPS_BYTES: usize = 16 + 8 + 4;
 
 /// Capacity at which the buffers of a builder begin. Those of a small request then never grow.
 const BUFFER_BYTES_MIN: usize = 512;
+/// Room for definitions that is brought into the CPU's cache at a time.
+const CACHED_BYTES: usize = 8 << 10;
 
 impl Envelope {
     fn new(signal: Signal, tenant: &str) -> Self {
@@ -146,6 +167,7 @@ impl Envelope {
             tenant: tenant.to_owned(),
             out: Vec::new(),
             count_len: 1,
+            cached_len: 0,
             stamps_at: 2 + uvarint_len(tenant.len() as u64) + tenant.len(),
             defs_count: 0,
             facts_count: 0,
@@ -162,6 +184,11 @@ impl Envelope {
             self.out.insert(self.head_len(), 0);
             self.count_len += 1;
         }
+        if self.out.len() >= self.cached_len {
+            self.cached_len = self.out.capacity().min(self.out.len() + CACHED_BYTES);
+            let bytes = self.cached_len - self.out.len();
+            reserve_cached(&mut self.out, bytes);
+        }
         self.out.extend_from_slice(&hash.to_le_bytes());
         put_bytes(&mut self.out, key);
         self.defs_count += 1;
@@ -172,6 +199,7 @@ impl Envelope {
     fn begin(&mut self) {
         if self.out.is_empty() {
             self.out.reserve(self.expected.max(BUFFER_BYTES_MIN));
+            self.cached_len = 0;
             self.out.push(PART_VERSION);
             self.out.push(self.signal as u8);
             put_bytes(&mut self.out, self.tenant.as_bytes());

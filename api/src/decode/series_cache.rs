@@ -27,7 +27,7 @@ const GENERATION_AGE_MIN: Duration = Duration::from_secs(60);
 
 /// What label bytes are known by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LabelDigest([u64; 2]);
+pub(crate) struct LabelDigest(u64, u64);
 
 /// A series that was seen.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ struct Generation {
 
 impl Generation {
     fn position(&self, digest: LabelDigest) -> Option<usize> {
-        self.positions.find(digest.0[0], |at| self.series[*at as usize].digest == digest).map(|at| *at as usize)
+        self.positions.find(digest.0, |at| self.series[*at as usize].digest == digest).map(|at| *at as usize)
     }
 
     /// Hash and key of the series at a position.
@@ -66,7 +66,7 @@ impl Generation {
         }
         let Self { series, keys, positions, bytes } = self;
         *bytes += key.len() + ENTRY_BYTES;
-        positions.insert_unique(digest.0[0], series.len() as u32, |at| series[*at as usize].digest.0[0]);
+        positions.insert_unique(digest.0, series.len() as u32, |at| series[*at as usize].digest.0);
         reserve_little(series, 1);
         series.push(Known { digest, hash, key: keys.len() as u32..(keys.len() + key.len()) as u32 });
         reserve_little(keys, key.len());
@@ -162,7 +162,7 @@ impl Lookup<'_> {
     /// The digest of a series' encoded labels.
     pub(crate) fn digest(&self, labels: &[u8]) -> LabelDigest {
         let digest = xxh3_128_with_seed(labels, self.seed);
-        LabelDigest([digest as u64, (digest >> 64) as u64])
+        LabelDigest(digest as u64, (digest >> 64) as u64)
     }
 
     /// Hash and canonical labels, if they are known.

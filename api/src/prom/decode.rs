@@ -113,7 +113,7 @@ fn decode_series<'a>(
             _ => {}
         }
     }
-    if decoded.refused() != refused {
+    if decoded.refused().iter().sum::<u64>() > refused.iter().sum::<u64>() {
         decoded.name_refused(refused, series)?;
     }
     let mut lookup = lookup.filter(|_| !scattered).map(|lookup| (lookup.digest(labels), lookup));

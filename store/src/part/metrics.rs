@@ -1,5 +1,5 @@
 //! The body of a metrics part: tagged records of samples.
-use super::Envelope;
+use super::{Envelope, reserve_cached};
 use crate::codec::{Error, Reader, put_bytes, put_ivarint, put_uvarint};
 use crate::model::Signal;
 
@@ -41,7 +41,7 @@ impl MetricsPartBuilder {
     pub fn expect(&mut self, bytes: usize) {
         self.envelope.expected = bytes;
         // A sample is much shorter than the labels of its series.
-        self.body.reserve(bytes / 12);
+        reserve_cached(&mut self.body, bytes / 12);
     }
 
     /// Adds a series by its canonical labels and returns its position. `hash` is `key_hash(tenant, key)`.

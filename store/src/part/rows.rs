@@ -103,7 +103,9 @@ impl RowsPartBuilder {
         self.scratch.clear();
         let columns = attrs.clone().count();
         put_uvarint(&mut self.scratch, columns as u64);
-        attrs.clone().for_each(|(scope, key, value)| put_column(&mut self.scratch, scope, value.value_type(), key));
+        for (scope, key, value) in attrs.clone() {
+            put_column(&mut self.scratch, scope, value.value_type(), key);
+        }
         let shape = match self.shape_ids.get(&self.scratch) {
             Some(&id) => id,
             None => {
@@ -118,7 +120,9 @@ impl RowsPartBuilder {
         put_ivarint(&mut self.rows, time_ns.wrapping_sub(self.last_ns));
         self.last_ns = time_ns;
         put_bytes(&mut self.rows, body);
-        attrs.for_each(|(_, _, value)| value.encode(&mut self.rows));
+        for (_, _, value) in attrs {
+            value.encode(&mut self.rows);
+        }
         self.envelope.facts_count += 1;
     }
 

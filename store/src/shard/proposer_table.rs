@@ -35,7 +35,7 @@ impl Refs {
     fn find(&mut self, digest: Digest) -> Option<u32> {
         // Each scrape brings its series in the same order, and a lookup among millions would miss the CPU's caches.
         if self.known.get(self.next).is_none_or(|next| next.digest != digest) {
-            self.next = *self.positions.find(digest.0[0], |at| self.known[*at as usize].digest == digest)? as usize;
+            self.next = *self.positions.find(digest.0, |at| self.known[*at as usize].digest == digest)? as usize;
         }
         self.next += 1;
         Some(self.known[self.next - 1].reference)
@@ -43,7 +43,7 @@ impl Refs {
 
     fn push(&mut self, new: Known) {
         let Self { known, positions, .. } = self;
-        positions.insert_unique(new.digest.0[0], known.len() as u32, |at| known[*at as usize].digest.0[0]);
+        positions.insert_unique(new.digest.0, known.len() as u32, |at| known[*at as usize].digest.0);
         known.push(new);
     }
 }
@@ -56,11 +56,11 @@ struct Known {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Digest([u64; 2]);
+struct Digest(u64, u64);
 
 impl Digest {
     fn of(def: &DefRef<'_>, seed: u64) -> Self {
-        Self([xxh3_64_with_seed(def.key, seed), def.hash])
+        Self(xxh3_64_with_seed(def.key, seed), def.hash)
     }
 }
 
