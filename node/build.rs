@@ -11,7 +11,7 @@ const PACK_RELOCATIONS: &str = "-Wl,-z,pack-relative-relocs";
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
-    if var("OPT_LEVEL")? != "z" || var("TARGET")? != var("HOST")? {
+    if var("OPT_LEVEL")? != "s" || var("TARGET")? != var("HOST")? {
         return Ok(());
     }
     for flag in [FOLD_FUNCTIONS, PACK_RELOCATIONS] {
