@@ -251,7 +251,7 @@ impl Reconciler {
         self.changing.retain(|_, task| !task.is_finished());
         let (agreed, own) = (self.context.replication_factor(), self.context.config.replication_factor);
         let shards = self.replicas.iter().filter_map(|(shard, r)| {
-            let group = r.handle.group.clone();
+            let group = Some(&r.handle.group).filter(|group| group.is_leader())?.clone();
             // The planner takes replicas away from level 2 on. Before that, this node's own file may be the one that differs, so it
             // never takes votes away.
             let of_level_1 = || agreed.unwrap_or_else(|| own.max(group.status().voters.len()));
@@ -397,9 +397,9 @@ const ANSWER_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// A group as placement sees it.
 pub(crate) fn view_of(group: &Group) -> GroupView {
-    let status = &group.status();
+    let silent = group.silent(ANSWER_AGE_MAX).into_iter().map(|replica| replica.0).collect();
     let plain = |set: &BTreeMap<ReplicaId, NodeId>| set.keys().map(|r| r.0).collect::<BTreeSet<u64>>();
-    GroupView {
+    group.with_status(|status| GroupView {
         voters: plain(&status.voters),
         changing_to: match &status.voter_sets[..] {
             [] | [_] => None,
@@ -409,8 +409,8 @@ pub(crate) fn view_of(group: &Group) -> GroupView {
         matched: status.matched.iter().filter_map(|(r, m)| Some((r.0, m.as_ref()?.index))).collect(),
         last_index: status.last_log.unwrap_or(0),
         membership_committed: status.membership.is_some() && status.membership <= status.committed,
-        silent: group.silent(ANSWER_AGE_MAX).into_iter().map(|replica| replica.0).collect(),
-    }
+        silent,
+    })
 }
 
 async fn take_step(group: &Group, record: &ShardRecord, step: MembershipStep) -> Result<(), StepError> {

@@ -285,7 +285,17 @@ impl Starter {
             raft.trigger().elect(false).await.map_err(|fatal| fatal_error(&fatal))?;
         }
         let metrics = raft.metrics();
-        Ok(Arc::new(OpenGroup { config, replica, raft, progress, machine, status, metrics, sleep }))
+        Ok(Arc::new(OpenGroup {
+            config,
+            replica,
+            raft,
+            progress,
+            machine,
+            status,
+            metrics,
+            has_timer: true.into(),
+            sleep,
+        }))
     }
 }
 

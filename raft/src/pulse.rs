@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -73,7 +74,9 @@ fn beat(group: GroupId, opened: &Opened, now: Moment, sleepers: Option<&mut BTre
         }
         (false, needs_heartbeat)
     });
-    opened.raft.runtime_config().tick(needs_timer);
+    if opened.has_timer.swap(needs_timer, Ordering::Relaxed) != needs_timer {
+        opened.raft.runtime_config().tick(needs_timer);
+    }
     if needs_heartbeat {
         // A core with a full queue must not hold up the other groups. It is asked again at the next beat.
         drop(unconstrained(opened.raft.trigger().heartbeat()).now_or_never());

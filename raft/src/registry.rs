@@ -1,6 +1,7 @@
 //! The groups open on a node, by id.
 
 use std::collections::HashMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openraft::async_runtime::WatchReceiver;
@@ -27,6 +28,8 @@ pub(crate) struct OpenGroup {
     pub(crate) machine: Arc<dyn Machine>,
     pub(crate) status: watch::Receiver<GroupStatus>,
     pub(crate) metrics: WatchReceiverOf<TypeConfig, RaftMetrics>,
+    /// Whether openraft's own timer runs.
+    pub(crate) has_timer: AtomicBool,
     pub(crate) sleep: Arc<Sleep>,
 }
 

@@ -30,10 +30,17 @@ const TURN: Duration = Duration::from_millis(30);
 
 /// Runs until the runtime ends.
 pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, peers: Arc<PeerBook>) {
+    // After the end of this range, openraft's own timer has taken over.
+    let suspect = config.heartbeat * 2..config.election_max * 2;
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
         let peers = &peers;
-        join_all(silent_leaders(&config, &registry).into_iter().map(|(node, groups)| async move {
+        let mut leaders = leaders(&config, &registry);
+        leaders.retain(|_, (silence, _)| *silence < suspect.end);
+        // No node becomes a suspect before this pause is over.
+        let longest = leaders.values().map(|(silence, _)| *silence).max().unwrap_or_default();
+        let pause = suspect.start.saturating_sub(longest).max(LOOK_EVERY);
+        leaders.retain(|_, (silence, _)| suspect.contains(silence));
+        join_all(leaders.into_iter().map(|(node, (_, groups))| async move {
             if peers.refuses(node, REFUSAL_PATIENCE).await {
                 join_all(groups.iter().map(|(leader, opened)| async move {
                     if let Err(error) = succeed(opened, *leader).await {
@@ -44,24 +51,23 @@ pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, peers
             }
         }))
         .await;
+        tokio::time::sleep(pause).await;
     }
 }
 
-/// The nodes that are silent in all groups that they lead, with the leader and the follower here of each group.
-fn silent_leaders(config: &MultiConfig, registry: &Registry) -> BTreeMap<NodeId, Vec<(ReplicaId, Opened)>> {
-    let mut led: BTreeMap<NodeId, Vec<(ReplicaId, Opened)>> = BTreeMap::new();
+/// The time for which a node is silent in all groups that it leads, with the leader and the follower here of each group.
+type Led = (Duration, Vec<(ReplicaId, Opened)>);
+
+fn leaders(config: &MultiConfig, registry: &Registry) -> BTreeMap<NodeId, Led> {
+    let mut led = BTreeMap::new();
     for (_, opened) in registry.all() {
         let leader = opened.status.borrow().leader.filter(|(_, node)| *node != config.node);
         if let Some((leader, node)) = leader {
-            led.entry(node).or_default().push((leader, opened));
+            let (silence, groups) = led.entry(node).or_insert((Duration::MAX, Vec::new()));
+            *silence = opened.progress.silence().min(*silence);
+            groups.push((leader, opened));
         }
     }
-    // After the end of this range, openraft's own timer has taken over.
-    let suspect = config.heartbeat * 2..config.election_max * 2;
-    led.retain(|_, groups| {
-        let silence = groups.iter().map(|(_, opened)| opened.progress.silence()).min();
-        silence.is_some_and(|silence| suspect.contains(&silence))
-    });
     led
 }
 

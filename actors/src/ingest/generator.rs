@@ -139,19 +139,19 @@ impl Generators {
     /// Proposes time and settings unless the shard has fresh ones. Returns whether this node may write to the shard.
     fn steer(&self, handle: &ShardHandle) -> bool {
         let meta = self.context.meta();
-        let group = handle.group.status();
-        if meta.level < Level::SECOND || !group.is_leader || self.context.disk.is_full() {
+        let (is_leader, term) = handle.group.with_status(|status| (status.is_leader, status.term));
+        if meta.level < Level::SECOND || !is_leader || self.context.disk.is_full() {
             return false;
         }
         // The lock is held until the entries are queued, so that no other part overtakes them.
         let Steering { wanted, shards } = &mut *self.steering.lock().unwrap_or_else(PoisonError::into_inner);
         wanted.update(&meta);
-        let last = shards.get(&handle.shard).filter(|last| last.term == group.term);
+        let last = shards.get(&handle.shard).filter(|last| last.term == term);
         if last.is_none_or(|last| last.at.elapsed() >= CLOCK_EVERY || last.settings_version != wanted.version) {
             let at = Instant::now();
             let began = last.map_or(at, |last| last.began);
             if self.entries(handle, &meta, wanted, began).into_iter().all(|entry| handle.propose_ahead(entry)) {
-                shards.insert(handle.shard, Steered { term: group.term, began, at, settings_version: wanted.version });
+                shards.insert(handle.shard, Steered { term, began, at, settings_version: wanted.version });
             }
         }
         true

@@ -220,7 +220,7 @@ impl Replica {
     /// Why the replica can no longer follow its log, if so.
     pub(crate) fn failure(&self) -> Option<Failure> {
         let failed = self.failed.borrow().as_ref().map(|failed| Failure::Storage(chain(failed)));
-        failed.or_else(|| match self.handle.group.status().stopped? {
+        failed.or_else(|| match self.handle.group.with_status(|status| status.stopped.clone())? {
             panicked @ Stopped::Panicked => Some(Failure::Panic(panicked.to_string())),
             other @ (Stopped::Closed | Stopped::Failed(_)) => Some(Failure::Storage(other.to_string())),
         })
