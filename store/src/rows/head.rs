@@ -215,6 +215,8 @@ impl RowsHead {
         let batches: Vec<_> = self.tail.extract_if(first.., |batch| is_own(batch)).collect();
         let mut joined = TailBatch::join(tenant, &batches);
         joined.demand = (joined.memory_bytes() >= batch_bytes_min).then(Demand::default);
+        let before: usize = batches.iter().map(|batch| batch.memory_bytes()).sum();
+        self.stats.bytes -= (before - joined.memory_bytes()) as u64;
         self.tail.push(Arc::new(joined));
         true
     }

@@ -164,6 +164,15 @@ impl Piece {
         }
     }
 
+    /// Id of the piece and reference of the row's stream. Rows that agree in both have the same stream.
+    #[inline]
+    pub(crate) fn stream_id(&self, row: u32) -> (u64, u32) {
+        match &self.rows {
+            Rows::Tail(batch) => (batch.id, batch.stream_ref(row)),
+            Rows::Granule(granule) => (granule.granule.id, granule.stream_ref(row)),
+        }
+    }
+
     pub(crate) fn stream(&self, row: u32) -> &Arc<StreamInfo> {
         self.streams
             .get(StreamRef(self.stream_ref(row)))

@@ -15,6 +15,8 @@ use crate::part::{RowRef, RowsBody, ShapeColumn};
 
 /// Memory of a part besides its body.
 const PART_BYTES: usize = 48;
+/// A join copies parts that are smaller on average into one buffer, because each costs a cache miss in every later pass.
+const SHARED_BYTES_MIN: usize = 4 << 10;
 
 /// The place of one row in its part's body. The values follow the line.
 #[derive(Clone, Copy, Debug)]
@@ -104,7 +106,7 @@ impl TailBatch {
         })
     }
 
-    /// One batch with the rows of several, in their order. It shares their bytes, and counts as much memory as they do.
+    /// One batch with the rows of several, in their order. It shares the bytes of large parts.
     pub(crate) fn join(tenant: &Arc<str>, batches: &[Arc<Self>]) -> Self {
         let mut all = Self {
             tenant: tenant.clone(),
@@ -139,7 +141,24 @@ impl TailBatch {
             all.max_ns = all.max_ns.max(batch.max_ns);
             all.end_ns = all.end_ns.max(batch.end_ns);
         }
+        if all.raw_bytes < all.parts.len() * SHARED_BYTES_MIN {
+            all.pack();
+        }
         all
+    }
+
+    /// Copies all parts into one.
+    fn pack(&mut self) {
+        let mut bytes: Vec<u8> = Vec::with_capacity(self.raw_bytes);
+        for of_part in self.rows.chunk_by_mut(|a, b| a.part == b.part) {
+            let start = bytes.len() as u32;
+            bytes.extend_from_slice(&self.parts[of_part[0].part as usize]);
+            for row in of_part {
+                row.part = 0;
+                row.body_at += start;
+            }
+        }
+        self.parts = vec![bytes.into()];
     }
 
     pub(crate) fn len(&self) -> usize {

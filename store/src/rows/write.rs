@@ -76,7 +76,8 @@ pub(crate) fn write_granules(
 ) -> Result<u64> {
     let builder =
         GranuleBuilder::new(signal, limits.level).with_version(limits.version).with_plain_lines(limits.is_plain);
-    let mut writer = Writer { signal, limits, builder, renumber, sink, waiting: None, last_trace: None };
+    let mut writer =
+        Writer { signal, limits, builder, renumber, sink, waiting: None, last_trace: None, last_stream: None };
     while let Some(batch) = scan.next_batch()? {
         for &(piece, row) in &batch.rows {
             let piece = &batch.pieces[piece as usize];
@@ -103,6 +104,8 @@ struct Writer<'w, 'r, 's> {
     waiting: Option<(Arc<Piece>, u32)>,
     /// The trace of the last span that was encoded.
     last_trace: Option<TraceId>,
+    /// The stream of the last row that was encoded, and its new number.
+    last_stream: Option<((u64, u32), u32)>,
 }
 
 impl Writer<'_, '_, '_> {
@@ -153,7 +156,13 @@ impl Writer<'_, '_, '_> {
         if self.limits.is_full(&self.builder, continues_trace) {
             self.end_granule()?;
         }
-        self.builder.begin_row((self.renumber)(row.piece, row.row), row.time_ns(), trace_id, row.body()?);
+        let id = row.piece.stream_id(row.row);
+        let stream = match self.last_stream {
+            Some((last, stream)) if last == id => stream,
+            _ => (self.renumber)(row.piece, row.row),
+        };
+        self.last_stream = Some((id, stream));
+        self.builder.begin_row(stream, row.time_ns(), trace_id, row.body()?);
         self.builder.copy_attrs(row)
     }
 

@@ -20,11 +20,13 @@ pub(super) struct Digest {
     /// Hash of the attributes' names, by piece and shape.
     shapes: HashMap<(u64, u32), u64>,
     buffer: Vec<u8>,
+    /// The stream whose key is at the start of the buffer, and the end of that key.
+    stream: Option<((u64, u32), usize)>,
 }
 
 impl Digest {
     pub(super) fn new(version: Version) -> Self {
-        Self { version, hash: Xxh3::new(), sum: None, shapes: HashMap::new(), buffer: Vec::new() }
+        Self { version, hash: Xxh3::new(), sum: None, shapes: HashMap::new(), buffer: Vec::new(), stream: None }
     }
 
     pub(super) fn add(&mut self, tenant: &str, row: Row<'_>) -> Result<()> {
@@ -33,8 +35,15 @@ impl Digest {
             self.hash.update(tenant.as_bytes());
             0
         });
-        self.buffer.clear();
-        put_bytes(&mut self.buffer, row.stream().key());
+        let id = row.piece.stream_id(row.row);
+        match self.stream {
+            Some((last, end)) if last == id => self.buffer.truncate(end),
+            _ => {
+                self.buffer.clear();
+                put_bytes(&mut self.buffer, row.stream().key());
+                self.stream = Some((id, self.buffer.len()));
+            }
+        }
         self.buffer.extend_from_slice(&row.time_ns().to_le_bytes());
         put_bytes(&mut self.buffer, row.body()?);
         match self.version {
@@ -81,7 +90,7 @@ impl Digest {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn put_value(out: &mut Vec<u8>, value: ValueRef<'_>) {
     match value {
         ValueRef::Str(s) => put_bytes(out, s.as_bytes()),

@@ -31,7 +31,7 @@ impl Granule {
                 regions.extend(fields.keys.iter().filter_map(|key| key.column).chain([table]));
             }
         }
-        regions.sort_by_key(|region| (region.at, region.len));
+        regions.sort_unstable_by_key(|region| (region.at, region.len));
         let mut bytes = Vec::new();
         for region in regions {
             if region.at != bytes.len() as u64 {
