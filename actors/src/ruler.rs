@@ -278,7 +278,7 @@ impl Ruler {
             let handle = handles.get(&self.context.shard_of(key.slot()));
             let has_slot =
                 |handle: &ShardHandle| handle.view().share().is_none_or(|share| share.slots().contains(key.slot()));
-            handle.is_some_and(|handle| handle.group.status().is_leader && has_slot(handle))
+            handle.is_some_and(|handle| handle.group.is_leader() && has_slot(handle))
         };
         let before = running.len();
         for (key, group) in running.iter().filter(|(key, _)| !wanted.groups.contains_key(key) && leads(key)) {

@@ -82,7 +82,8 @@ pub enum Readers {
 
 /// Asks the peers. One a node.
 pub(crate) struct Confirmer {
-    config: Arc<MultiConfig>,
+    #[cfg(debug_assertions)]
+    bugs: crate::Bugs,
     registry: Arc<Registry>,
     rounds: Rounds,
 }
@@ -111,7 +112,12 @@ impl Confirmer {
         registry: Arc<Registry>,
         handle: Handle,
     ) -> Self {
-        Self { rounds: Rounds::new(Arc::clone(&config), connections, handle), config, registry }
+        Self {
+            #[cfg(debug_assertions)]
+            bugs: config.bugs.clone(),
+            rounds: Rounds::new(config, connections, handle),
+            registry,
+        }
     }
 
     pub(crate) fn sent_count(&self) -> u64 {
@@ -132,7 +138,7 @@ impl Confirmer {
         for (group, claim) in groups.iter().zip(claims) {
             let point = match claim {
                 #[cfg(debug_assertions)]
-                Ok(claim) if !claim.is_leader && self.config.bugs.reads_behind() => Ok(0),
+                Ok(claim) if !claim.is_leader && self.bugs.reads_behind() => Ok(0),
                 Ok(claim) if claim.progress.frontier.has_applied(claim.point) => Ok(claim.point),
                 Ok(Claim { progress, is_leader, point, .. }) => {
                     let timeout = if is_leader { LEADER_APPLY_TIMEOUT } else { FOLLOWER_APPLY_TIMEOUT };
@@ -190,7 +196,7 @@ impl Confirmer {
         // After its vote was read, so that a vote granted since is seen.
         tally.count(Seat::new(sets, leader, me), opened.progress.is_still(&vote));
         #[cfg(debug_assertions)]
-        if leader == me && self.config.bugs.reads_unconfirmed() {
+        if leader == me && self.bugs.reads_unconfirmed() {
             membership.voter_ids().for_each(|replica| tally.count(Seat::new(sets, leader, replica), true));
         }
         if tally.verdict().is_none() {

@@ -88,11 +88,14 @@ impl Ruler {
             tokio::time::sleep(LOOK_EVERY).await;
             let gap_ms = looked.elapsed().saturating_sub(LOOK_EVERY).as_millis() as i64;
             let live = self.context.live();
-            let is_live = |node: u64| node == self.context.node_id() || live.contains_key(&node);
+            let me = self.context.node_id();
+            let is_live = |node: u64| node == me || live.contains_key(&node);
             let has_majority = |shard: &ShardRecord| {
                 2 * shard.replicas.iter().filter(|replica| is_live(replica.node)).count() > shard.replicas.len()
             };
-            if gap_ms > self.hole_ms() || !self.context.meta().shards.values().all(has_majority) {
+            let meta = self.context.meta();
+            let is_whole = meta.nodes.keys().all(|node| is_live(*node)) || meta.shards.values().all(has_majority);
+            if gap_ms > self.hole_ms() || !is_whole {
                 return self.clock().now_ms() - gap_ms;
             }
         }

@@ -141,6 +141,8 @@ mod tests {
         ] {
             assert_eq!(narrowed(&asking(&[("__name__", MatchOp::Eq, "m"), ("n", op, n)]), &views), expected, "{n}");
         }
+        // Names may need a scan of all recent samples, so these must be few.
+        let views = [view(&[5, 900]), view(&[3000]), Arc::default()];
         for (kind, expected) in [(LookupKind::LabelNames, (2, true)), (LookupKind::Metadata, (3, false))] {
             let lookup = Some(Lookup { kind: kind as u32, ..Lookup::default() });
             assert_eq!(narrowed(&fragment(Request { lookup, ..Request::default() }), &views), expected);

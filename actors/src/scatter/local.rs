@@ -118,7 +118,7 @@ impl ClusterScatter {
             let view = handle.view();
             // Raft may have confirmed a replica that has just replaced the one of this handle.
             let is_current = point.or_else(|| confirmed.next()?.ok()).is_some_and(|point| view.position >= point);
-            if is_current && !view.is_splitting() {
+            if is_current && (view.share().is_none() || !view.is_splitting()) {
                 let children = view.children();
                 taken.done.push(Ok(Reply::Done {
                     shard,
