@@ -1,32 +1,87 @@
 //! The answers to the questions of a peer's [`crate::confirm`]. They never wait, and wake no group.
 
+use std::sync::Arc;
+
 use openraft::async_runtime::WatchReceiver;
+use prost::Message;
 
 use crate::ids::GroupId;
+use crate::memo::{GROUPS_MAX, Memo, Seen};
 use crate::registry::{Opened, Registry};
 use crate::type_config::Vote;
-use crate::wire::{self, proto};
+use crate::wire::{self, Malformed, proto};
 
-/// Answers the questions of a peer.
-pub(crate) fn answer(registry: &Registry, questions: &[proto::Question]) -> proto::ConfirmReply {
-    let (still, mut points): (Vec<bool>, Vec<u64>) = questions
-        .iter()
-        .map(|question| registry.read(GroupId(question.group), |opened| agree(opened, question)).flatten())
-        .map(|point| (point.is_some(), point.unwrap_or(0)))
-        .unzip();
-    if questions.iter().all(|question| question.membership.is_none()) {
-        points.clear();
-    }
-    proto::ConfirmReply { still, points }
+/// Longer lists are not kept.
+const LIST_BYTES_MAX: usize = 128 * GROUPS_MAX;
+
+/// Answers the peers, and keeps the lists that it has agreed to.
+#[derive(Default)]
+pub(crate) struct Attester(Memo<Agreed>);
+
+struct Agreed {
+    list: Vec<u8>,
+    answers: Vec<Answer>,
 }
 
-/// Returns the index that the asking replica must apply, unless the answer is no.
-fn agree(opened: &Opened, question: &proto::Question) -> Option<u64> {
+struct Answer {
+    /// `None` for a no.
+    yes: Option<Seen>,
+    has_point: bool,
+}
+
+impl Attester {
+    pub(crate) fn answer(
+        &self,
+        registry: &Registry,
+        request: &proto::ConfirmRequest,
+    ) -> Result<proto::ConfirmReply, Malformed> {
+        let list = &request.list[..];
+        if list.is_empty() {
+            return Ok(reply(&answers(registry, &request.questions)));
+        }
+        if let Some(agreed) = self.0.find(|agreed| agreed.list == list).filter(|agreed| all_hold(&agreed.answers)) {
+            return Ok(reply(&agreed.answers));
+        }
+        let answers = answers(registry, &proto::ConfirmRequest::decode(list)?.questions);
+        let reply = reply(&answers);
+        if list.len() <= LIST_BYTES_MAX && answers.len() <= GROUPS_MAX && all_hold(&answers) {
+            self.0.keep(Arc::new(Agreed { list: list.to_vec(), answers }));
+        }
+        Ok(reply)
+    }
+}
+
+fn all_hold(answers: &[Answer]) -> bool {
+    answers.iter().all(|answer| answer.yes.as_ref().is_some_and(Seen::is_current))
+}
+
+fn answers(registry: &Registry, questions: &[proto::Question]) -> Vec<Answer> {
+    let answer = |question: &proto::Question| Answer {
+        yes: registry.read(GroupId(question.group), |opened| agree(opened, question)).flatten(),
+        has_point: question.membership.is_some(),
+    };
+    questions.iter().map(answer).collect()
+}
+
+fn reply(answers: &[Answer]) -> proto::ConfirmReply {
+    let point = |answer: &Answer| match &answer.yes {
+        Some(seen) if answer.has_point => seen.progress.frontier.follower_point(),
+        _ => 0,
+    };
+    let has_points = answers.iter().any(|answer| answer.has_point);
+    proto::ConfirmReply {
+        still: answers.iter().map(|answer| answer.yes.is_some()).collect(),
+        points: if has_points { answers.iter().map(point).collect() } else { Vec::new() },
+    }
+}
+
+fn agree(opened: &Opened, question: &proto::Question) -> Option<Seen> {
+    let seen = Seen::now(&opened.progress);
     let vote: Vote = question.vote.as_ref().filter(|_| opened.replica.0 == question.replica)?.into();
     if question.membership.is_none() {
-        return opened.progress.is_still(&vote).then_some(0);
+        return opened.progress.is_still(&vote).then_some(seen);
     }
     let leads = opened.progress.led_by(opened.replica.0) == Ok(vote);
     let membership = wire::position(opened.metrics.borrow_watched().membership_config.log_id().as_ref());
-    (leads && membership == question.membership).then(|| opened.progress.frontier.follower_point())
+    (leads && membership == question.membership).then_some(seen)
 }

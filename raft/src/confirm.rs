@@ -42,6 +42,12 @@
 //! other votes were committed, so 1 and 3 cover them.
 //!
 //! A leader whose apply stalls answers with what it has applied. By 2, it then lacks only entries that are not acknowledged.
+//!
+//! # Kept questions and answers
+//!
+//! Both sides keep what they have derived from votes and voter sets, and check each replica's epoch in its place
+//! ([`crate::memo`]). A vote raises the epoch before it is durable, so 3 holds. A membership raises it before it is in the log,
+//! so kept voter sets are at most one step behind, too. Every call still needs a round of its own, and new indexes.
 mod rounds;
 mod tally;
 
@@ -58,11 +64,12 @@ use crate::config::MultiConfig;
 use crate::connections::Connections;
 use crate::error::{NoReadPoint, NotLeader};
 use crate::ids::{GroupId, NodeId};
-use crate::progress::{NotLed, Progress};
+use crate::memo::{GROUPS_MAX, Memo, Seen};
+use crate::progress::NotLed;
 use crate::registry::{Opened, Registry};
 use crate::type_config::Vote;
 use crate::wire::{self, proto};
-use rounds::Rounds;
+use rounds::{List, Rounds};
 use tally::{Seat, Tally};
 
 /// Time limit for the answers if followers may read. The caller then still has time to ask the leaders.
@@ -86,23 +93,46 @@ pub(crate) struct Confirmer {
     bugs: crate::Bugs,
     registry: Arc<Registry>,
     rounds: Rounds,
+    plans: Memo<Plan>,
+}
+
+/// The part of a call that only a new vote or membership changes.
+struct Plan {
+    groups: Vec<GroupId>,
+    readers: Readers,
+    /// One for each group.
+    claims: Vec<Result<Claim, NoReadPoint>>,
+    sheets: Vec<Sheet>,
+}
+
+/// One group of a plan.
+struct Claim {
+    seen: Seen,
+    is_leader: bool,
+    /// With the answer of this replica.
+    tally: Tally,
+}
+
+/// The questions of a plan to one peer.
+struct Sheet {
+    node: NodeId,
+    list: Arc<List>,
+    /// For each question, the position of its claim and the seat of the replica that is asked.
+    seats: Vec<(usize, Seat)>,
 }
 
 /// One group of a call.
-struct Claim {
-    progress: Arc<Progress>,
-    is_leader: bool,
+struct Count<'p> {
+    claim: &'p Claim,
     tally: Tally,
     /// Log index that this replica must apply.
     point: u64,
 }
 
-/// The questions of one call to one peer.
-struct Sheet {
-    node: NodeId,
-    questions: Vec<proto::Question>,
-    /// For each question, the position of its claim and the seat of the replica that is asked.
-    seats: Vec<(usize, Seat)>,
+impl Plan {
+    fn is_current(&self) -> bool {
+        self.claims.iter().all(|claim| claim.as_ref().is_ok_and(|claim| claim.seen.is_current()))
+    }
 }
 
 impl Confirmer {
@@ -117,6 +147,7 @@ impl Confirmer {
             bugs: config.bugs.clone(),
             rounds: Rounds::new(config, connections, handle),
             registry,
+            plans: Memo::default(),
         }
     }
 
@@ -126,25 +157,32 @@ impl Confirmer {
 
     /// See [`crate::Multi::confirm`].
     pub(crate) async fn confirm(&self, groups: &[GroupId]) -> Vec<Result<(), NotLeader>> {
-        let claims = groups.iter().zip(self.confirmed(groups, Readers::Leaders).await);
-        claims.map(|(group, claim)| claim.map(drop).map_err(|reason| self.refusal(*group, reason))).collect()
+        let plan = self.plan(groups, Readers::Leaders);
+        let counts = groups.iter().zip(self.confirmed(&plan).await);
+        counts.map(|(group, count)| count.map(|_| ()).map_err(|reason| self.refusal(*group, reason))).collect()
     }
 
     /// See [`crate::Multi::read_points`].
     pub(crate) async fn read_points(&self, groups: &[GroupId], readers: Readers) -> Vec<Result<u64, NotLeader>> {
-        let claims = self.confirmed(groups, readers).await;
+        let plan = self.kept_plan(groups, readers);
+        let counts = self.confirmed(&plan).await;
+        if counts.iter().any(|count| matches!(count, Err(NoReadPoint::NoMajority))) {
+            // The voter sets of the plan may be a step behind.
+            self.plans.clear();
+        }
         let confirmed_at = Instant::now();
-        let mut points = Vec::with_capacity(claims.len());
-        for (group, claim) in groups.iter().zip(claims) {
-            let point = match claim {
+        let mut points = Vec::with_capacity(counts.len());
+        for (group, count) in groups.iter().zip(counts) {
+            let point = match count {
                 #[cfg(debug_assertions)]
-                Ok(claim) if !claim.is_leader && self.bugs.reads_behind() => Ok(0),
-                Ok(claim) if claim.progress.frontier.has_applied(claim.point) => Ok(claim.point),
-                Ok(Claim { progress, is_leader, point, .. }) => {
-                    let timeout = if is_leader { LEADER_APPLY_TIMEOUT } else { FOLLOWER_APPLY_TIMEOUT };
-                    let is_reached = progress.frontier.reach(point, confirmed_at + timeout).await;
-                    if is_reached || is_leader {
-                        Ok(point.min(progress.frontier.applied()))
+                Ok(count) if !count.claim.is_leader && self.bugs.reads_behind() => Ok(0),
+                Ok(count) if count.claim.seen.progress.frontier.has_applied(count.point) => Ok(count.point),
+                Ok(Count { claim, point, .. }) => {
+                    let frontier = &claim.seen.progress.frontier;
+                    let timeout = if claim.is_leader { LEADER_APPLY_TIMEOUT } else { FOLLOWER_APPLY_TIMEOUT };
+                    let is_reached = frontier.reach(point, confirmed_at + timeout).await;
+                    if is_reached || claim.is_leader {
+                        Ok(point.min(frontier.applied()))
                     } else {
                         Err(NoReadPoint::Behind)
                     }
@@ -156,26 +194,51 @@ impl Confirmer {
         points
     }
 
-    /// Returns the claim of each group that a majority confirms.
-    async fn confirmed(&self, groups: &[GroupId], readers: Readers) -> Vec<Result<Claim, NoReadPoint>> {
-        let mut sheets = Vec::new();
+    fn kept_plan(&self, groups: &[GroupId], readers: Readers) -> Arc<Plan> {
+        let kept = self.plans.find(|plan| plan.readers == readers && plan.groups == groups);
+        kept.filter(|plan| plan.is_current()).unwrap_or_else(|| {
+            let plan = Arc::new(self.plan(groups, readers));
+            if groups.len() <= GROUPS_MAX && plan.is_current() {
+                self.plans.keep(Arc::clone(&plan));
+            }
+            plan
+        })
+    }
+
+    fn plan(&self, groups: &[GroupId], readers: Readers) -> Plan {
+        let mut sheets: Vec<Sheet> = Vec::new();
         let mut claims = Vec::with_capacity(groups.len());
         for (position, group) in groups.iter().enumerate() {
             let begun =
                 self.registry.read(*group, |opened| self.begin((position, *group), opened, readers, &mut sheets));
             claims.push(begun.unwrap_or(Err(NoReadPoint::NotOpen)));
         }
-        let counting = self.count(&mut claims, sheets);
-        match readers {
+        if readers == Readers::Any {
+            sheets.iter_mut().for_each(|sheet| Arc::make_mut(&mut sheet.list).encode());
+        }
+        Plan { groups: groups.to_vec(), readers, claims, sheets }
+    }
+
+    /// Returns the count of each group that a majority confirms.
+    async fn confirmed<'p>(&self, plan: &'p Plan) -> Vec<Result<Count<'p>, NoReadPoint>> {
+        let mut counts = Vec::with_capacity(plan.claims.len());
+        for claim in &plan.claims {
+            counts.push(claim.as_ref().map_err(|reason| *reason).map(|claim| {
+                let point = if claim.is_leader { claim.seen.progress.frontier.own_point() } else { 0 };
+                Count { claim, tally: claim.tally, point }
+            }));
+        }
+        let counting = self.count(&mut counts, &plan.sheets);
+        match plan.readers {
             Readers::Leaders => counting.await,
             Readers::Any => timeout_at(Instant::now() + FOLLOWER_ANSWER_TIMEOUT, counting).await.unwrap_or_default(),
         }
-        for claim in &mut claims {
-            if claim.as_ref().is_ok_and(|claim| claim.tally.verdict() != Some(true)) {
-                *claim = Err(NoReadPoint::NoMajority);
+        for count in &mut counts {
+            if count.as_ref().is_ok_and(|count| count.tally.verdict() != Some(true)) {
+                *count = Err(NoReadPoint::NoMajority);
             }
         }
-        claims
+        counts
     }
 
     /// Checks what this node knows by itself, and adds the questions to the others.
@@ -186,6 +249,7 @@ impl Confirmer {
         readers: Readers,
         sheets: &mut Vec<Sheet>,
     ) -> Result<Claim, NoReadPoint> {
+        let seen = Seen::now(&opened.progress);
         let me = opened.replica.0;
         let vote = vote_to_confirm(opened, readers)?;
         let leader = vote.leader_id.node_id;
@@ -211,7 +275,7 @@ impl Confirmer {
                 let counted = || wire::position(metrics.membership_config.log_id().as_ref()).unwrap_or_default();
                 let membership = (replica == leader).then(counted);
                 let sheet = sheet_of(sheets, NodeId(member.node));
-                sheet.questions.push(proto::Question {
+                Arc::make_mut(&mut sheet.list).questions.push(proto::Question {
                     group: group.0,
                     replica,
                     vote: Some((&vote).into()),
@@ -220,23 +284,24 @@ impl Confirmer {
                 sheet.seats.push((position, seat));
             }
         }
-        let point = if leader == me { opened.progress.frontier.own_point() } else { 0 };
-        Ok(Claim { progress: Arc::clone(&opened.progress), is_leader: leader == me, tally, point })
+        Ok(Claim { seen, is_leader: leader == me, tally })
     }
 
     /// Asks the peers, and counts their answers until no further one can change a verdict.
-    async fn count(&self, claims: &mut [Result<Claim, NoReadPoint>], sheets: Vec<Sheet>) {
-        let ask = |sheet: Sheet| async move { (sheet.seats, self.rounds.ask(sheet.node, sheet.questions).await) };
-        let mut asked: FuturesUnordered<_> = sheets.into_iter().map(ask).collect();
-        while let Some((seats, answers)) = asked.next().await {
-            for (nth, (position, seat)) in seats.into_iter().enumerate() {
-                let Ok(claim) = &mut claims[position] else { continue };
+    async fn count(&self, counts: &mut [Result<Count<'_>, NoReadPoint>], sheets: &[Sheet]) {
+        let mut asked = FuturesUnordered::new();
+        for sheet in sheets {
+            asked.push(async move { (sheet, self.rounds.ask(sheet.node, &sheet.list).await) });
+        }
+        while let Some((sheet, answers)) = asked.next().await {
+            for (nth, &(position, seat)) in sheet.seats.iter().enumerate() {
+                let Ok(count) = &mut counts[position] else { continue };
                 // No answer is no.
                 let point = answers.get(nth).copied().flatten();
-                claim.tally.count(seat, point.is_some());
-                claim.point = claim.point.max(point.unwrap_or(0));
+                count.tally.count(seat, point.is_some());
+                count.point = count.point.max(point.unwrap_or(0));
             }
-            if claims.iter().flatten().all(|claim| claim.tally.verdict().is_some()) {
+            if counts.iter().flatten().all(|count| count.tally.verdict().is_some()) {
                 return;
             }
         }
@@ -265,7 +330,7 @@ fn vote_to_confirm(opened: &Opened, readers: Readers) -> Result<Vote, NoReadPoin
 fn sheet_of(sheets: &mut Vec<Sheet>, node: NodeId) -> &mut Sheet {
     let position = sheets.partition_point(|sheet| sheet.node < node);
     if sheets.get(position).is_none_or(|sheet| sheet.node != node) {
-        sheets.insert(position, Sheet { node, questions: Vec::new(), seats: Vec::new() });
+        sheets.insert(position, Sheet { node, list: Arc::default(), seats: Vec::new() });
     }
     &mut sheets[position]
 }

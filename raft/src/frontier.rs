@@ -18,6 +18,8 @@ pub(crate) struct Frontier {
     pub(crate) announced: AtomicU64,
     /// Highest index that a reader has waited for in vain.
     missed: AtomicU64,
+    /// Rises with each vote, each membership in the log, and the end of the replica.
+    epoch: AtomicU64,
     moved: Notify,
 }
 
@@ -25,6 +27,15 @@ impl Frontier {
     /// Notes a commit position. A leader must call this before any message carries the position to a follower.
     pub(crate) fn announce(&self, committed: Option<LogId>) {
         self.announced.fetch_max(committed.map_or(0, |id| id.index()), SeqCst);
+    }
+
+    pub(crate) fn epoch(&self) -> u64 {
+        self.epoch.load(SeqCst)
+    }
+
+    /// Outdates the results of [`crate::memo`]. Call it before another node can learn of the change.
+    pub(crate) fn next_epoch(&self) {
+        self.epoch.fetch_add(1, SeqCst);
     }
 
     pub(crate) fn begin_apply(&self, index: u64) {

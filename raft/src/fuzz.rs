@@ -89,5 +89,8 @@ fn messages(bytes: &[u8]) {
     if let Ok(message) = proto::PulseRequest::decode(bytes) {
         drop(pulse::sleepers(&message).map(Iterator::last));
     }
+    if let Ok(message) = proto::ConfirmRequest::decode(bytes) {
+        drop(crate::attest::Attester::default().answer(&Default::default(), &message));
+    }
     network::read_replies(bytes);
 }

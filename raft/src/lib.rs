@@ -9,7 +9,7 @@
 //! log_store sled_store device replay     logs, and their replay at a start
 //! network trunk server peers link        messages between nodes, and their encryption
 //! pulse sleep wake                       one heartbeat for all idle groups; their leases; their first proposal
-//! confirm attest frontier                read points
+//! confirm attest frontier memo           read points
 //! hand_over succession                   changes of leaders before a stop and after a crash
 //! bugs sim virtual_time fuzz             hooks for tests
 //! ```
@@ -33,6 +33,7 @@ mod link;
 mod log_reader;
 mod log_store;
 mod machine;
+mod memo;
 mod multi;
 mod network;
 mod outside;

@@ -154,6 +154,7 @@ impl RaftLogStorage<TypeConfig> for DeviceLog {
             callback.io_completed(Ok(()));
             return Ok(());
         };
+        let entries = entries.inspect(|entry| self.progress.appending(entry));
         let records = entries.map(|entry| encode_entry(&entry)).collect();
         self.device.append(self.stream, first, records, Box::new(|result| callback.io_completed(result)));
         Ok(())

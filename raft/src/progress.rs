@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::frontier::Frontier;
-use crate::type_config::{LogId, Vote};
+use crate::type_config::{Entry, EntryPayload, LogId, Vote};
 
 /// Shared by a replica's log store (vote) and state machine (applied), and read by [`crate::Multi::confirm`].
 #[derive(Debug, Default)]
@@ -48,6 +48,14 @@ impl Progress {
     /// A vote is being saved. Called before it is durable, so before anybody can learn of it.
     pub(crate) fn set_vote(&self, vote: Vote) {
         self.lock().vote = Some(vote);
+        self.frontier.next_epoch();
+    }
+
+    /// An entry is being appended. Called before it can be read from the log.
+    pub(crate) fn appending(&self, entry: &Entry) {
+        if matches!(entry.payload, EntryPayload::Membership(_)) {
+            self.frontier.next_epoch();
+        }
     }
 
     pub(crate) fn set_applied(&self, applied: Option<LogId>) {

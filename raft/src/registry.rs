@@ -73,7 +73,9 @@ impl Registry {
     }
 
     pub(crate) fn remove(&self, group: GroupId) {
-        self.lock().remove(&group);
+        if let Some(Slot::Open(opened)) = self.lock().remove(&group) {
+            opened.progress.frontier.next_epoch();
+        }
     }
 
     pub(crate) fn get(&self, group: GroupId) -> Option<Opened> {

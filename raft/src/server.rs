@@ -20,6 +20,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::attest::Attester;
 use crate::config::{Admit, MultiConfig};
 use crate::ids::{GroupId, NodeId};
 use crate::pulse;
@@ -44,7 +45,8 @@ pub type RaftServer = raft_server::RaftServer<Service>;
 
 pub(crate) fn service(config: &MultiConfig, registry: Arc<Registry>, handle: Handle) -> RaftServer {
     let admit = config.admit.clone();
-    let local = Arc::new(Local { cluster: config.cluster.clone(), node: config.node, registry, admit });
+    let attester = Attester::default();
+    let local = Arc::new(Local { cluster: config.cluster.clone(), node: config.node, registry, admit, attester });
     raft_server::RaftServer::new(Service { local, handle })
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
@@ -62,6 +64,7 @@ struct Local {
     node: NodeId,
     registry: Arc<Registry>,
     admit: Admit,
+    attester: Attester,
 }
 
 /// This node takes no entries now.
@@ -225,7 +228,7 @@ impl raft_server::Raft for Service {
     async fn confirm(&self, request: Request<proto::ConfirmRequest>) -> Result<Response<proto::ConfirmReply>, Status> {
         let message = request.get_ref();
         self.local.check_node(message.version, &message.cluster, message.node)?;
-        Ok(Response::new(crate::attest::answer(&self.local.registry, &message.questions)))
+        self.local.attester.answer(&self.local.registry, message).map(Response::new).map_err(|error| invalid(&error))
     }
 }
 

@@ -374,6 +374,7 @@ impl RaftLogStorage<TypeConfig> for SledLog {
     {
         let mut batch = sled::Batch::default();
         for entry in entries {
+            self.progress.appending(&entry);
             batch.insert(&entry_key(entry.log_id.index()), encode_entry(&entry).as_ref());
         }
         let (applied, receiver) = oneshot::channel();

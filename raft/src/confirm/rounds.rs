@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
+use bytes::Bytes;
+use prost::Message;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 
@@ -20,6 +22,21 @@ const CALLS_MAX: usize = 1024;
 /// For each question, the index that the asking replica must apply, or `None` for a no. Empty if the peer does not answer.
 type Answers = Vec<Option<u64>>;
 
+/// The questions of a call to one peer.
+#[derive(Clone, Default)]
+pub(super) struct List {
+    pub(super) questions: Vec<proto::Question>,
+    /// Empty unless the peer knows the field `list`.
+    encoded: Bytes,
+}
+
+impl List {
+    pub(super) fn encode(&mut self) {
+        let request = proto::ConfirmRequest { questions: self.questions.clone(), ..Default::default() };
+        self.encoded = request.encode_to_vec().into();
+    }
+}
+
 pub(super) struct Rounds {
     caller: Arc<Caller>,
     handle: Handle,
@@ -34,7 +51,7 @@ struct Caller {
 
 struct Call {
     /// Weak, so that the queue of a silent peer keeps no questions that others have decided.
-    questions: Weak<Vec<proto::Question>>,
+    list: Weak<List>,
     answers: oneshot::Sender<Answers>,
 }
 
@@ -49,10 +66,9 @@ impl Rounds {
     }
 
     /// Asks in a round that has not begun yet.
-    pub(super) async fn ask(&self, node: NodeId, questions: Vec<proto::Question>) -> Answers {
-        let questions = Arc::new(questions);
+    pub(super) async fn ask(&self, node: NodeId, list: &Arc<List>) -> Answers {
         let (answers, answered) = oneshot::channel();
-        self.queue(node, Call { questions: Arc::downgrade(&questions), answers });
+        self.queue(node, Call { list: Arc::downgrade(list), answers });
         answered.await.unwrap_or_default()
     }
 
@@ -73,12 +89,20 @@ impl Caller {
         let mut calls = Vec::new();
         while queue.recv_many(&mut calls, CALLS_MAX).await > 0 {
             let mut round = Round::default();
-            let join = |call: Call| Some((round.add(&call.questions.upgrade()?), call.answers));
+            let mut encoded = Bytes::new();
+            let join = |call: Call| {
+                let list = call.list.upgrade().filter(|_| !call.answers.is_closed())?;
+                encoded = list.encoded.clone();
+                Some((round.add(&list.questions), call.answers))
+            };
             let waiting: Vec<_> = calls.drain(..).filter_map(join).collect();
             if waiting.is_empty() {
                 continue;
             }
-            let answers = self.ask_once(node, round.questions).await;
+            if round.lists.len() > 1 {
+                encoded.clear();
+            }
+            let answers = self.ask_once(node, round.questions, encoded).await;
             for (range, caller) in waiting {
                 // The caller may have gone away.
                 drop(caller.send(answers.get(range).unwrap_or_default().to_vec()));
@@ -86,11 +110,12 @@ impl Caller {
         }
     }
 
-    async fn ask_once(&self, node: NodeId, questions: Vec<proto::Question>) -> Answers {
+    async fn ask_once(&self, node: NodeId, questions: Vec<proto::Question>, list: Bytes) -> Answers {
         let Some(channel) = self.connections.channel(node, Lane::Control) else { return Vec::new() };
         let needs_points = questions.iter().any(|question| question.membership.is_some());
+        let questions = if list.is_empty() { questions } else { Vec::new() };
         let cluster = self.config.cluster.clone();
-        let request = proto::ConfirmRequest { version: VERSION, cluster, node: node.0, questions };
+        let request = proto::ConfirmRequest { version: VERSION, cluster, node: node.0, questions, list };
         self.sent.fetch_add(1, Ordering::Relaxed);
         let mut client = client(channel);
         match tokio::time::timeout(self.config.election_min, client.confirm(request)).await {

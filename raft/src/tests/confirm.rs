@@ -110,6 +110,16 @@ async fn an_isolated_leader_gives_none() {
     let old = open_everywhere(&mut nodes, GROUP).await;
     assert_eq!(soon(nodes[old].multi().confirm(&[GROUP])).await, [Ok(())]);
 
+    // From here on, all nodes have kept questions and answers.
+    for node in &nodes {
+        soon(async {
+            while node.multi().read_points(&[GROUP], Readers::Any).await[0].is_err() {
+                tokio::task::yield_now().await;
+            }
+        })
+        .await;
+    }
+
     // It hears nobody, and nobody hears it; it goes on believing that it leads.
     let others: Vec<_> = (0..3).filter(|nth| *nth != old).collect();
     for other in &others {
@@ -126,6 +136,8 @@ async fn an_isolated_leader_gives_none() {
 
     // Reachable again, it is told of the newer vote whether or not it has noticed.
     introduce(&nodes);
+    let read = soon(nodes[old].multi().read_points(&[GROUP], Readers::Any)).await.remove(0);
+    assert!(read.is_err() || nodes[old].machine(GROUP).items() == ["newer"]);
     let refused = soon(nodes[old].multi().confirm(&[GROUP])).await.remove(0);
     assert!(refused.is_err());
     assert_eq!(nodes[old].machine(GROUP).holds(1).await, ["newer"]);

@@ -53,7 +53,7 @@ async fn requests_for_somebody_else_are_refused() {
     let request = proto::VoteRequest { target: Some(right.clone()), vote, last_log: None, leadership_transfer: false };
     assert!(!soon(client.pre_vote(request)).await.unwrap().into_inner().granted);
     assert_eq!(nodes[0].group(GROUP).status().term, before.term);
-    let asked = proto::ConfirmRequest { version: VERSION, cluster: "test".to_owned(), node: 1, questions: Vec::new() };
+    let asked = proto::ConfirmRequest { version: VERSION, cluster: "test".to_owned(), node: 1, ..Default::default() };
     for (request, expected) in [
         (proto::ConfirmRequest { version: 2, ..asked.clone() }, Code::InvalidArgument),
         (proto::ConfirmRequest { cluster: "other".to_owned(), ..asked.clone() }, Code::PermissionDenied),
@@ -151,4 +151,33 @@ async fn the_metadata_store_remembers() {
         assert_eq!(done.reply, format!("{round}"));
         soon(group.stop()).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_known_list_gets_new_points_and_no_yes_after_a_change() {
+    let mut nodes = cluster(1).await;
+    open_everywhere(&mut nodes, GROUP).await;
+    let group = nodes[0].group(GROUP);
+    let crate::Position { term, leader, index } = group.status().membership.unwrap();
+    let question = proto::Question {
+        group: GROUP.0,
+        replica: group.replica().0,
+        vote: Some(proto::Vote { term: group.status().term, leader: group.replica().0, committed: true }),
+        membership: Some(proto::Position { term, leader, index }),
+    };
+    let list =
+        prost::Message::encode_to_vec(&proto::ConfirmRequest { questions: vec![question], ..Default::default() });
+    let cluster = "test".to_owned();
+    let request =
+        proto::ConfirmRequest { version: VERSION, cluster, node: 1, questions: Vec::new(), list: list.into() };
+    let channel = Connections::new(Arc::clone(&nodes[0].peers)).channel(NodeId(1), Lane::Control).unwrap();
+    let mut client = crate::network::client(channel);
+    for _ in 0..2 {
+        let written = soon(group.propose("x".into()).unwrap()).await.unwrap();
+        assert_eq!(soon(client.confirm(request.clone())).await.unwrap().into_inner().points, [written.position.index]);
+    }
+    group.stop().await;
+    assert_eq!(soon(client.confirm(request.clone())).await.unwrap().into_inner().still, [false]);
+    let broken = proto::ConfirmRequest { list: vec![0xff_u8].into(), ..request };
+    assert_eq!(soon(client.confirm(broken)).await.unwrap_err().code(), Code::InvalidArgument);
 }
