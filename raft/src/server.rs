@@ -100,6 +100,22 @@ impl Local {
 }
 
 impl Service {
+    /// Runs `serve` on the groups' runtime. Its error becomes the last reply.
+    fn streaming<T: Send + 'static, F: Future<Output = Result<(), Status>> + Send + 'static>(
+        &self,
+        serve: impl FnOnce(Arc<Local>, mpsc::Sender<Result<T, Status>>) -> F,
+    ) -> Response<ReceiverStream<Result<T, Status>>> {
+        let (replies, receiver) = mpsc::channel(REPLIES_WAITING_MAX);
+        let serving = serve(Arc::clone(&self.local), replies.clone());
+        self.handle.spawn(async move {
+            if let Err(status) = serving.await {
+                // The other end is gone if this fails, and needs no answer.
+                drop(replies.send(Err(status)).await);
+            }
+        });
+        Response::new(ReceiverStream::new(receiver))
+    }
+
     async fn on_runtime<T: Send + 'static>(
         &self,
         work: impl Future<Output = Result<T, Status>> + Send + 'static,
@@ -117,15 +133,7 @@ impl raft_server::Raft for Service {
         &self,
         request: Request<Streaming<proto::AppendRequest>>,
     ) -> Result<Response<Self::AppendStreamStream>, Status> {
-        let (replies, receiver) = mpsc::channel(REPLIES_WAITING_MAX);
-        let local = Arc::clone(&self.local);
-        self.handle.spawn(async move {
-            if let Err(status) = serve_appends(&local, request.into_inner(), &replies).await {
-                // The other end is gone if this fails, and needs no answer.
-                drop(replies.send(Err(status)).await);
-            }
-        });
-        Ok(Response::new(ReceiverStream::new(receiver)))
+        Ok(self.streaming(|local, replies| async move { serve_appends(&local, request.into_inner(), &replies).await }))
     }
 
     type TrunkStream = ReceiverStream<Result<proto::ReplyBatch, Status>>;
@@ -134,14 +142,7 @@ impl raft_server::Raft for Service {
         &self,
         request: Request<Streaming<proto::AppendBatch>>,
     ) -> Result<Response<Self::TrunkStream>, Status> {
-        let (replies, receiver) = mpsc::channel(REPLIES_WAITING_MAX);
-        let local = Arc::clone(&self.local);
-        self.handle.spawn(async move {
-            if let Err(status) = trunk::serve(&local, request.into_inner(), &replies).await {
-                drop(replies.send(Err(status)).await);
-            }
-        });
-        Ok(Response::new(ReceiverStream::new(receiver)))
+        Ok(self.streaming(|local, replies| async move { trunk::serve(&local, request.into_inner(), &replies).await }))
     }
 
     async fn pulse(&self, request: Request<proto::PulseRequest>) -> Result<Response<proto::PulseReply>, Status> {
