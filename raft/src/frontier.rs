@@ -21,6 +21,9 @@ pub(crate) struct Frontier {
     /// Rises with each vote, each membership in the log, and the end of the replica.
     epoch: AtomicU64,
     moved: Notify,
+    /// Highest index that this leader has given to a reader at a follower.
+    wanted: AtomicU64,
+    wanted_more: Notify,
 }
 
 impl Frontier {
@@ -52,9 +55,28 @@ impl Frontier {
         self.applied().max(self.announced.load(SeqCst))
     }
 
-    /// The index that a follower of this leader must have applied for a read.
+    /// The index that a follower of this leader must have applied for a read. Followers hear of its commit at once.
     pub(crate) fn follower_point(&self) -> u64 {
-        self.own_point().max(self.applying.load(SeqCst))
+        let point = self.own_point().max(self.applying.load(SeqCst));
+        if self.wanted.fetch_max(point, SeqCst) < point {
+            self.wanted_more.notify_waiters();
+        }
+        point
+    }
+
+    /// Whether a reader at a follower needs a later entry than `index`.
+    pub(crate) fn is_wanted_beyond(&self, index: u64) -> bool {
+        self.wanted.load(SeqCst) > index
+    }
+
+    pub(crate) async fn wanted_beyond(&self, index: u64) {
+        loop {
+            let more = self.wanted_more.notified();
+            if self.is_wanted_beyond(index) {
+                return;
+            }
+            more.await;
+        }
     }
 
     pub(crate) fn applied(&self) -> u64 {

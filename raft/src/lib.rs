@@ -8,6 +8,7 @@
 //! multi group machine                    all groups of a node; one group; the trait that it replicates
 //! log_store sled_store device replay     logs, and their replay at a start
 //! network trunk server peers link        messages between nodes, and their encryption
+//! commit_pace                            fewer applies on followers
 //! pulse sleep wake                       one heartbeat for all idle groups; their leases; their first proposal
 //! confirm attest frontier memo           read points
 //! hand_over succession                   changes of leaders before a stop and after a crash
@@ -17,6 +18,7 @@
 mod attest;
 #[cfg(debug_assertions)]
 mod bugs;
+mod commit_pace;
 mod config;
 mod confirm;
 mod connections;

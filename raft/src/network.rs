@@ -22,6 +22,7 @@ use prost::Message as _;
 use tokio::sync::Semaphore;
 use tonic::{Code, Status, Streaming};
 
+use crate::commit_pace::paced;
 use crate::config::MultiConfig;
 use crate::connections::{Connections, Lane};
 use crate::ids::{GroupId, NodeId, ReplicaId};
@@ -149,6 +150,7 @@ impl Peer {
     /// Sends `input` over the trunk. It is polled only once the trunk is open, so no log is read for a dead node.
     async fn over_trunk(&self, input: Requests) -> Result<BoxStream<'_, Outcome>, Rpc> {
         self.trunk()?.opened().await.map_err(|status| refused(&status))?;
+        let input: Requests = Box::pin(paced(input, Arc::clone(&self.progress)));
         Ok(Box::pin(input.then(move |request| self.queue(request)).buffered(APPENDS_IN_FLIGHT)))
     }
 
