@@ -115,6 +115,8 @@ struct State {
     urgent: bool,
     /// Bytes in the queue that nobody waits for.
     lazy_bytes: usize,
+    /// The writer will not look at the queue within `idle_flush` by itself.
+    is_asleep: bool,
     stopping: bool,
     fatal: Option<Fatal>,
 }
@@ -168,6 +170,7 @@ impl Wal {
             queue: Vec::new(),
             urgent: false,
             lazy_bytes: 0,
+            is_asleep: false,
             stopping: false,
             fatal: None,
         };
@@ -377,7 +380,7 @@ impl Wal {
             return;
         }
         let op = Op::new(change, result, done);
-        let was_idle = state.queue.is_empty();
+        let was_asleep = std::mem::take(&mut state.is_asleep);
         let was_urgent = state.urgent;
         stats::add(&shared.stats.pending_bytes, op.bytes as u64);
         if op.done.is_none() {
@@ -385,7 +388,9 @@ impl Wal {
         }
         state.urgent |= op.done.is_some() || state.lazy_bytes > LAZY_BYTES_MAX;
         state.queue.push(op);
-        if was_idle || (state.urgent && !was_urgent) {
+        if was_asleep || (state.urgent && !was_urgent) {
+            // The writer would wake only to wait for the lock.
+            drop(state);
             shared.wake.notify_one();
         }
     }

@@ -226,8 +226,13 @@ impl Writer {
     /// Sleeps until something is due and takes the whole queue. Tells whether the log is being closed.
     fn wait(&self, ops: &mut Vec<Op>, pace: &mut Pace) -> bool {
         let mut state = self.shared.state();
+        // A commit mark follows most syncs, and need not wake the writer.
+        let mut expects_mark = true;
         while !state.urgent && !state.stopping {
-            let due = if state.queue.is_empty() { self.until_trim() } else { Some(self.shared.config.idle_flush) };
+            let (flush, trim) = (self.shared.config.idle_flush, self.until_trim());
+            let looks_again = std::mem::take(&mut expects_mark) && trim.is_none_or(|trim| trim > flush);
+            state.is_asleep = state.queue.is_empty() && !looks_again;
+            let due = if state.is_asleep { trim } else { Some(flush) };
             let Some(due) = due else {
                 state = self.shared.wake.wait(state).unwrap_or_else(std::sync::PoisonError::into_inner);
                 continue;
@@ -235,7 +240,7 @@ impl Writer {
             let waited = self.shared.wake.wait_timeout(state, due);
             let (woken, timeout) = waited.unwrap_or_else(std::sync::PoisonError::into_inner);
             state = woken;
-            if timeout.timed_out() {
+            if timeout.timed_out() && (state.is_asleep || !state.queue.is_empty()) {
                 break;
             }
         }
