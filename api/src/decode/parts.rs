@@ -333,6 +333,17 @@ impl<'a> RowsSplit<'a> {
         body: &[u8],
         attrs: impl Iterator<Item = (Scope, &'v str, impl RowValue)> + Clone,
     ) -> usize {
+        self.row_with(slot, stream, time_ns, |part, position| part.borrowed_row(position, time_ns, body, attrs))
+    }
+
+    /// The same for a row that `write` adds. It gets the part, and the position of the stream there.
+    pub(crate) fn row_with(
+        &mut self,
+        slot: Slot,
+        stream: StreamKey<'_>,
+        time_ns: i64,
+        write: impl FnOnce(&mut RowsPartBuilder, u32),
+    ) -> usize {
         if self.is_refused() {
             return 0;
         }
@@ -352,7 +363,7 @@ impl<'a> RowsSplit<'a> {
             open.part.assign_time(self.assigned_ns);
         }
         let before = open.part.bytes_len();
-        open.part.borrowed_row(position, time_ns, body, attrs);
+        write(&mut open.part, position);
         let took = open.part.bytes_len() - before;
         if open.part.bytes_len() >= PART_BODY_BYTES_TARGET
             && let Some(open) = self.open.remove(&shard)

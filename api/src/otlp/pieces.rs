@@ -117,7 +117,7 @@ pub(super) async fn store<M: protobuf::Export, T: Outcome, F: Future<Output = Re
     for piece in pieces.iter() {
         let mut held = held.beside();
         held.decode(weigh::protobuf_bytes(&piece)?).await?;
-        let request = protobuf::decode(&piece, &mut held)?;
+        let request = M::decode_shared(&piece).map_or_else(|| protobuf::decode(&piece, &mut held), Ok)?;
         let export = Export { request, refused: Refusals::default(), bytes_len: piece.len(), piece: place };
         all.add(store(export, held).await?);
         place = Piece::Later;

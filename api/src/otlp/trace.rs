@@ -1,8 +1,10 @@
 //! Spans of an OTLP request into parts: each to its trace's shard, the stream being resource and scope.
+mod columns;
 mod cutter;
 mod encoded;
 mod span;
 
+use columns::Columns;
 use cutter::{Cutter, fitting_limit, saved_bytes};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
@@ -22,8 +24,8 @@ use crate::error::ApiError;
 use crate::ingest::refusals::Refusals;
 use crate::text::units::{self, Unit};
 pub(crate) use encoded::EncodedRequest;
-use encoded::{Borrowed, read_usual};
-use span::{SPAN_BYTES_MAX, SpanColumns, fill_in_start};
+use encoded::read_usual;
+use span::{SPAN_BYTES_MAX, add_span, fill_in_start};
 
 /// Largest resource and scope of a span, encoded: a definition must fit into a log entry.
 const STREAM_BYTES_MAX: usize = 64 << 10;
@@ -73,7 +75,16 @@ pub(crate) fn decode(
     let mending = held.beside();
     let split = RowsSplit::new(Signal::Traces, tenant, shard_of, limits.now_ns, held);
     let cutter = Cutter::new(limits.attribute_bytes);
-    let mut decoder = Decoder { tenant, limits, cutter, split, refused: unread, streams_count: 0, mending };
+    let mut decoder = Decoder {
+        tenant,
+        limits,
+        cutter,
+        split,
+        refused: unread,
+        streams_count: 0,
+        mending,
+        columns: Columns::default(),
+    };
     request.feed(&mut decoder)?;
     let Decoder { cutter, split, refused, .. } = decoder;
     Ok(Decoded { parts: split.finish()?, refused, cut_count: cutter.cut_count })
@@ -98,7 +109,7 @@ impl Request for ExportTraceServiceRequest {
             for scope in resource.scope_spans {
                 let key = decoder.stream_key(&attrs, scope.scope.unwrap_or_default(), &scope.schema_url);
                 let Some(stream) = decoder.stream(&key, scope.spans.len()) else { continue };
-                scope.spans.into_iter().for_each(|mut span| decoder.span(stream, &mut span, &[]));
+                scope.spans.into_iter().for_each(|mut span| decoder.span(stream, &mut span, &Columns::default()));
             }
         }
         Ok(())
@@ -130,6 +141,8 @@ pub(crate) struct Decoder<'a> {
     tenant: &'a str,
     limits: SpanLimits,
     cutter: Cutter,
+    /// The span that is being added.
+    columns: Columns,
     split: RowsSplit<'a>,
     refused: Refusals,
 }
@@ -174,14 +187,14 @@ impl Decoder<'_> {
 
     fn encoded_spans(&mut self, key: &[u8], spans: &[bytes::Bytes]) -> Result<(), ApiError> {
         let Some(stream) = self.stream(key, spans.len()) else { return Ok(()) };
-        let mut attrs = Vec::new();
+        let mut attrs = Columns::default();
         let mut span = Span::default();
         for encoded in spans {
             match read_usual(encoded, self.cutter.bytes_max, &mut attrs, &mut span) {
                 Some(()) => self.span(stream, &mut span, &attrs),
                 None => {
                     span = protobuf::decode(encoded, &mut self.mending)?;
-                    self.span(stream, &mut span, &[]);
+                    self.span(stream, &mut span, &Columns::default());
                 }
             }
         }
@@ -189,7 +202,7 @@ impl Decoder<'_> {
     }
 
     /// Adds a span, with `attrs` after its own attributes.
-    fn span(&mut self, stream: StreamKey<'_>, span: &mut Span, attrs: &[(&str, Borrowed<'_>)]) {
+    fn span(&mut self, stream: StreamKey<'_>, span: &mut Span, attrs: &Columns) {
         let trace_id = match trace_id_of(span) {
             Ok(trace_id) => trace_id,
             Err(bad) => {
@@ -201,22 +214,28 @@ impl Decoder<'_> {
         };
         let span_id: [u8; 8] = span.span_id.as_slice().try_into().unwrap_or_default();
         fill_in_start(span, self.limits.now_ns);
-        let columns = SpanColumns::new(span, &mut self.cutter);
-        if let Some(bytes) = columns.oversize() {
+        let start_ns = span.start_time_unix_nano as i64;
+        self.columns.clear();
+        add_span(span, &mut self.cutter, &mut self.columns);
+        self.columns.append(attrs);
+        let Columns { count, names, values } = &self.columns;
+        let bytes = names.len() + values.len();
+        if bytes > SPAN_BYTES_MAX {
             let (span, trace) = (hex::encode(span_id), hex::encode(trace_id));
             let text = || format!("span {span} of trace {trace} takes {bytes} bytes, limit {SPAN_BYTES_MAX}");
             return self.refused.add("span_too_large", 1, text);
         }
         // A span without any time gets the time at which it came.
-        if columns.start_ns != 0 && columns.start_ns < self.limits.oldest_ns {
+        if start_ns != 0 && start_ns < self.limits.oldest_ns {
             let (span, start, oldest) =
-                (hex::encode(span_id), rfc3339_text(columns.start_ns), rfc3339_text(self.limits.oldest_ns));
-            let hint = units::hint(columns.start_ns, Unit::Nanoseconds);
+                (hex::encode(span_id), rfc3339_text(start_ns), rfc3339_text(self.limits.oldest_ns));
+            let hint = units::hint(start_ns, Unit::Nanoseconds);
             let text = || format!("span {span} starts at {start}, oldest acceptable time is {oldest}{hint}");
             return self.refused.add("too_old", 1, text);
         }
-        let all = columns.iter().chain(attrs.iter().map(|&(key, value)| (Scope::Record, key, value)));
-        self.split.row(slot_of_trace(self.tenant, &trace_id), stream, columns.start_ns, &[], all);
+        self.split.row_with(slot_of_trace(self.tenant, &trace_id), stream, start_ns, |part, position| {
+            part.encoded_row(position, start_ns, &[], (*count, names.as_slice(), values.as_slice()));
+        });
     }
 }
 

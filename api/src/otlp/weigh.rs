@@ -22,7 +22,7 @@ fn count(message: &[u8], depth: usize) -> Result<usize, ApiError> {
     let list = if depth == DEPTH { 1 } else { 2 };
     let mut walk = fields(message, "ExportServiceRequest");
     let mut messages = 0usize;
-    while let Some((number, field)) = walk.next_field()? {
+    while let Some((number, field)) = walk.next_inlined()? {
         if let Field::Bytes(inner) = field {
             messages += 1;
             if number == list && depth > 1 {

@@ -106,6 +106,23 @@ impl RowsPartBuilder {
         for (scope, key, value) in attrs.clone() {
             put_column(&mut self.scratch, scope, value.value_type(), key);
         }
+        self.begin_row(stream, time_ns, body);
+        for (_, _, value) in attrs {
+            value.encode(&mut self.rows);
+        }
+    }
+
+    /// The same for `count` attributes that [`put_column`] has written to `names`, and [`Value::encode`] to `values`.
+    pub fn encoded_row(&mut self, stream: u32, time_ns: i64, body: &[u8], (count, names, values): (u64, &[u8], &[u8])) {
+        self.scratch.clear();
+        put_uvarint(&mut self.scratch, count);
+        self.scratch.extend_from_slice(names);
+        self.begin_row(stream, time_ns, body);
+        self.rows.extend_from_slice(values);
+    }
+
+    /// Writes a row up to its values. Its shape is in `scratch`.
+    fn begin_row(&mut self, stream: u32, time_ns: i64, body: &[u8]) {
         let shape = match self.shape_ids.get(&self.scratch) {
             Some(&id) => id,
             None => {
@@ -120,9 +137,6 @@ impl RowsPartBuilder {
         put_ivarint(&mut self.rows, time_ns.wrapping_sub(self.last_ns));
         self.last_ns = time_ns;
         put_bytes(&mut self.rows, body);
-        for (_, _, value) in attrs {
-            value.encode(&mut self.rows);
-        }
         self.envelope.facts_count += 1;
     }
 

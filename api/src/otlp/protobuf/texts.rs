@@ -10,6 +10,11 @@ use self::Kind::{Message, Text};
 pub(crate) trait Export: prost::Message + Default {
     /// Its texts.
     const TEXTS: Fields;
+
+    /// Reads a message that keeps parts of the body without copying them. `None` leaves the work to [`super::decode`].
+    fn decode_shared(_body: &bytes::Bytes) -> Option<Self> {
+        None
+    }
 }
 
 impl Export for ExportTraceServiceRequest {

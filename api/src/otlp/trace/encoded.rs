@@ -1,17 +1,17 @@
 //! Requests in protobuf whose spans are still encoded.
 //!
 //! The generated messages allocate twice for each attribute. Here the
-//! attributes of a usual span borrow from the request. Any other span goes through the generated decoder, and both ways
-//! give the same bytes.
+//! attributes of a usual span are copied straight from the request. Any other span goes through the generated decoder,
+//! and both ways give the same bytes.
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
 use trine_store::codec::{put_bytes, put_ivarint};
-use trine_store::model::{Value, ValueType};
-use trine_store::part::RowValue;
+use trine_store::model::{Scope, Value, ValueType};
 
+use super::columns::Columns;
 use super::span::SMALL_BYTES_MAX;
 use crate::decode::wire::{Field, fields};
 use crate::otlp::protobuf::{Export, Fields};
@@ -28,6 +28,10 @@ pub(crate) struct EncodedRequest {
 
 impl Export for EncodedRequest {
     const TEXTS: Fields = ExportTraceServiceRequest::TEXTS;
+
+    fn decode_shared(body: &bytes::Bytes) -> Option<Self> {
+        Self::decode(body.clone()).ok()
+    }
 }
 
 #[derive(Message)]
@@ -50,62 +54,23 @@ pub(super) struct ScopeSpans {
     pub(super) schema_url: String,
 }
 
-/// The value of an attribute on its way into a part.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Borrowed<'a> {
-    Text(&'a str),
-    Bytes(&'a [u8]),
-    Bool(bool),
-    Int(i64),
-    Double(f64),
-    Model(&'a Value),
-}
-
-impl RowValue for Borrowed<'_> {
-    fn value_type(self) -> ValueType {
-        match self {
-            Self::Text(_) => ValueType::Str,
-            Self::Bytes(_) => ValueType::Bytes,
-            Self::Bool(_) => ValueType::Bool,
-            Self::Int(_) => ValueType::Int,
-            Self::Double(_) => ValueType::Double,
-            Self::Model(value) => value.value_type(),
-        }
-    }
-
-    #[inline]
-    fn encode(self, out: &mut Vec<u8>) {
-        match self {
-            Self::Text(text) => put_bytes(out, text.as_bytes()),
-            Self::Bytes(bytes) => put_bytes(out, bytes),
-            Self::Bool(b) => Value::Bool(b).encode(out),
-            Self::Int(int) => put_ivarint(out, int),
-            Self::Double(double) => Value::Double(double).encode(out),
-            Self::Model(value) => value.encode(out),
-        }
-    }
-}
-
 /// Reads a span into `attrs` and `rest`, whose buffers it reuses. `None` if the span is large or broken, or if an
 /// attribute has more than `attribute_bytes`, is no scalar, or is written in an unusual way.
-pub(super) fn read_usual<'a>(
-    span: &'a [u8],
-    attribute_bytes: usize,
-    attrs: &mut Vec<(&'a str, Borrowed<'a>)>,
-    rest: &mut Span,
-) -> Option<()> {
+pub(super) fn read_usual(span: &[u8], attribute_bytes: usize, attrs: &mut Columns, rest: &mut Span) -> Option<()> {
     if span.len() > SMALL_BYTES_MAX {
         return None;
     }
     attrs.clear();
     rest.clear();
     let mut left = span;
-    let mut add =
-        |pair: &'a [u8]| attribute(pair).filter(|_| pair.len() <= attribute_bytes).map(|attr| attrs.push(attr));
     loop {
-        while let Some((pair, after)) = short_field(left, (ATTRIBUTES as u8) << 3 | 2) {
-            add(pair)?;
+        let texts = left;
+        while let Some(after) = add_short_text(left, attribute_bytes, attrs) {
             left = after;
+        }
+        if left.len() < texts.len() {
+            // Their tags and lengths are ASCII, so one check covers all keys and texts.
+            std::str::from_utf8(&texts[..texts.len() - left.len()]).ok()?;
         }
         let mut walk = fields(left, "Span");
         let Some(field) = walk.next_inlined().ok()? else { return Some(()) };
@@ -118,42 +83,54 @@ pub(super) fn read_usual<'a>(
             (6, Field::Varint(kind)) => rest.kind = kind as i32,
             (7, Field::Fixed64(ns)) => rest.start_time_unix_nano = ns,
             (8, Field::Fixed64(ns)) => rest.end_time_unix_nano = ns,
-            (ATTRIBUTES, pair) => add(pair.bytes()?)?,
+            (ATTRIBUTES, pair) => add_attribute(pair.bytes().filter(|pair| pair.len() <= attribute_bytes)?, attrs)?,
+            // An empty status is stored like a missing one.
+            (15, Field::Bytes([])) => {}
+            (16, Field::Fixed32(flags)) => rest.flags = flags,
             _ => rest.merge(encoded).ok()?,
         }
         left = after;
     }
 }
 
-/// Splits a field off whose tag is `tag` and whose length has one byte, as nearly all keys and values have.
-#[inline(always)]
-fn short_field(bytes: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
-    match bytes {
-        [found, len @ 0..0x80, rest @ ..] if *found == tag => rest.split_at_checked(usize::from(*len)),
-        _ => None,
+/// Adds the first field if it is an attribute with a text and of less than 128 bytes, as nearly all are. Returns the bytes
+/// behind it. The caller checks for UTF-8.
+#[inline]
+fn add_short_text<'a>(left: &'a [u8], attribute_bytes: usize, attrs: &mut Columns) -> Option<&'a [u8]> {
+    const PAIR: u8 = (ATTRIBUTES as u8) << 3 | 2;
+    const FIRST: u8 = 1 << 3 | 2;
+    const SECOND: u8 = 2 << 3 | 2;
+    let [PAIR, pair_len @ 0..0x80, FIRST, key @ ..] = left else { return None };
+    let key_len = usize::from(*key.first()?);
+    let [SECOND, any_len, FIRST, text @ ..] = key.get(1 + key_len..)? else { return None };
+    let text_len = usize::from(*text.first()?);
+    let pair_len = usize::from(*pair_len);
+    if usize::from(*any_len) != text_len + 2 || pair_len != key_len + text_len + 6 || pair_len > attribute_bytes {
+        return None;
     }
+    let after = left.get(2 + pair_len..)?;
+    attrs.add_short_text(key, text);
+    Some(after)
 }
 
-#[inline]
-fn attribute(pair: &[u8]) -> Option<(&str, Borrowed<'_>)> {
-    if let Some((key, rest)) = short_field(pair, 1 << 3 | 2)
-        && let Some((any, [])) = short_field(rest, 2 << 3 | 2)
-        && let Some((text, [])) = short_field(any, 1 << 3 | 2)
-    {
-        return Some((std::str::from_utf8(key).ok()?, Borrowed::Text(std::str::from_utf8(text).ok()?)));
-    }
+fn add_attribute(pair: &[u8], attrs: &mut Columns) -> Option<()> {
     let mut pair = fields(pair, "KeyValue");
     let (1, Field::Bytes(key)) = pair.next_field().ok()?? else { return None };
     let (2, Field::Bytes(any)) = pair.next_field().ok()?? else { return None };
     let mut any = fields(any, "AnyValue");
-    let value = match any.next_field().ok()?? {
-        (1, Field::Bytes(text)) => Borrowed::Text(std::str::from_utf8(text).ok()?),
-        (2, Field::Varint(b)) => Borrowed::Bool(b != 0),
-        (3, Field::Varint(int)) => Borrowed::Int(int as i64),
-        (4, Field::Fixed64(bits)) => Borrowed::Double(f64::from_bits(bits)),
+    let key = std::str::from_utf8(key).ok()?;
+    match any.next_field().ok()?? {
+        (1, Field::Bytes(text)) if std::str::from_utf8(text).is_ok() => {
+            put_bytes(attrs.add(Scope::Record, ValueType::Str, key), text)
+        }
+        (2, Field::Varint(b)) => Value::Bool(b != 0).encode(attrs.add(Scope::Record, ValueType::Bool, key)),
+        (3, Field::Varint(int)) => put_ivarint(attrs.add(Scope::Record, ValueType::Int, key), int as i64),
+        (4, Field::Fixed64(bits)) => {
+            Value::Double(f64::from_bits(bits)).encode(attrs.add(Scope::Record, ValueType::Double, key))
+        }
         _ => return None,
-    };
-    (pair.left() == 0 && any.left() == 0).then_some((std::str::from_utf8(key).ok()?, value))
+    }
+    (pair.left() == 0 && any.left() == 0).then_some(())
 }
 
 #[cfg(test)]
@@ -171,6 +148,9 @@ mod tests {
          "status": {"code": 2}, "events": [{"name": "e"}], "attributes": [
             {"key": "s", "value": {"stringValue": "a text"}}, {"key": "b", "value": {"boolValue": false}},
             {"key": "i", "value": {"intValue": "-7"}}, {"key": "d", "value": {"doubleValue": 0.5}}]},
+        {"traceId": "0102030405060708090a0b0c0d0e0f10", "spanId": "0402030405060708", "flags": 256, "status": {},
+         "attributes": [{"key": "é", "value": {"stringValue": "größe"}}, {"key": "e", "value": {"stringValue": ""}},
+            {"key": "l", "value": {"stringValue": "a text of more than thirty-two bytes"}}]},
         {"traceId": "0102030405060708090a0b0c0d0e0f10", "spanId": "0202030405060708", "attributes": [
             {"key": "s", "value": {"stringValue": ""}}, {"key": "a", "value": {"arrayValue": {"values": [{}]}}}]}
     ]}]}]}"#;
@@ -178,7 +158,7 @@ mod tests {
     /// The parts of a request, and the numbers of refused spans and cut texts.
     fn stored<M: Export + Request>(body: &[u8], limit: usize) -> Option<(Vec<bytes::Bytes>, u64, u64)> {
         let mut held = crate::decode::budget::Budget::new(64 << 20).take(0).unwrap();
-        let request: M = protobuf::decode(body, &mut held).ok()?;
+        let request: M = M::decode_shared(&body.to_vec().into()).or_else(|| protobuf::decode(body, &mut held).ok())?;
         let decoded =
             decode("t", request, Refusals::default(), SpanLimits::of_any_time(limit), &|_| 0, &mut held).ok()?;
         Some((decoded.parts.into_iter().map(|part| part.part).collect(), decoded.refused.facts, decoded.cut_count))
@@ -187,7 +167,7 @@ mod tests {
     proptest! {
         /// Nodes of two releases must make the same parts of a request, or a shard would not know its repetition (P3).
         #[test]
-        fn both_ways_give_the_same_parts(changes in prop::collection::vec(any::<(prop::sample::Index, u8)>(), 0..3), limit in 4..40usize) {
+        fn both_ways_give_the_same_parts(changes in prop::collection::vec(any::<(prop::sample::Index, u8)>(), 0..3), limit in 4..80usize) {
             let mut body = json_trace::decode(REQUEST.as_bytes()).unwrap().0.encode_to_vec();
             changes.iter().for_each(|(at, byte)| *at.get_mut(&mut body) = *byte);
             let expected = stored::<ExportTraceServiceRequest>(&body, limit);

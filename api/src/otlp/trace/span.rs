@@ -4,13 +4,12 @@ use std::mem::take;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::span::{Event as OtlpEvent, Link as OtlpLink};
 use prost::Message;
-use trine_store::model::attrs::put_column;
+use trine_store::codec::{put_bytes, put_ivarint};
 use trine_store::model::events::{Event, Link, encode_events, encode_links};
-use trine_store::model::{Attr, Scope, Value, intrinsic};
-use trine_store::part::RowValue;
+use trine_store::model::{Scope, ValueType, intrinsic};
 
+use super::columns::Columns;
 use super::cutter::{Cutter, fitting_limit, saved_bytes};
-use super::encoded::Borrowed;
 
 /// Largest span, encoded: it must fit into one log entry, beside its stream.
 pub(super) const SPAN_BYTES_MAX: usize = 768 << 10;
@@ -39,84 +38,57 @@ pub(super) fn fill_in_start(span: &mut Span, now_ns: i64) {
     (span.start_time_unix_nano, span.end_time_unix_nano) = (time_ns, time_ns);
 }
 
-/// Columns of a span.
-pub(super) struct SpanColumns<'a> {
-    pub(super) start_ns: i64,
-    /// Bytes of the span in protobuf.
-    sent_bytes: usize,
-    own: Vec<(&'static str, Borrowed<'a>)>,
-    /// Events, links and attributes, which are taken out of the span.
-    attrs: Vec<Attr>,
+/// Adds the columns of a span. Names, messages and trace states stay whole. Attributes of a span that is too large for a
+/// log entry are cut at less than the cutter's limit, as long as that helps.
+pub(super) fn add_span(span: &mut Span, cutter: &mut Cutter, out: &mut Columns) {
+    add_own_fields(span, out);
+    if span.events.is_empty() && span.links.is_empty() && span.attributes.is_empty() {
+        return;
+    }
+    let limit = fitting_limit(span.encoded_len(), SENT_BYTES_MAX, cutter.bytes_max, |limit| saved_by(span, limit));
+    cutter.with_limit(limit, |cutter| add_lists(span, cutter, out));
 }
 
-impl<'a> SpanColumns<'a> {
-    /// Converts a span. Names, messages and trace states stay whole. Attributes of a span that is too large for a log entry
-    /// are cut at less than the cutter's limit, as long as that helps.
-    pub(super) fn new(span: &'a mut Span, cutter: &mut Cutter) -> Self {
-        let sent_bytes = span.encoded_len();
-        let limit = fitting_limit(sent_bytes, SENT_BYTES_MAX, cutter.bytes_max, |limit| saved_by(span, limit));
-        cutter.with_limit(limit, |cutter| Self::convert(span, sent_bytes, cutter))
+fn add_own_fields(span: &Span, out: &mut Columns) {
+    let (code, message) = span.status.as_ref().map_or((0, ""), |status| (status.code, status.message.as_str()));
+    let parent: &[u8] = if span.parent_span_id.iter().any(|b| *b != 0) { span.parent_span_id.as_slice() } else { &[] };
+    let texts = [
+        (intrinsic::TRACE_ID, ValueType::Bytes, span.trace_id.as_slice()),
+        (intrinsic::SPAN_ID, ValueType::Bytes, span.span_id.as_slice()),
+        (intrinsic::PARENT_SPAN_ID, ValueType::Bytes, parent),
+        (intrinsic::NAME, ValueType::Str, span.name.as_bytes()),
+        (intrinsic::TRACE_STATE, ValueType::Str, span.trace_state.as_bytes()),
+        (intrinsic::STATUS_MESSAGE, ValueType::Str, message.as_bytes()),
+    ];
+    for &(key, value_type, bytes) in texts.iter().filter(|(.., bytes)| !bytes.is_empty()) {
+        put_bytes(out.add(Scope::Intrinsic, value_type, key), bytes);
     }
-
-    fn convert(span: &'a mut Span, sent_bytes: usize, cutter: &mut Cutter) -> Self {
-        let start_ns = span.start_time_unix_nano as i64;
-        let duration_ns = (span.end_time_unix_nano as i64).wrapping_sub(start_ns);
-        let mut own = Vec::with_capacity(12);
-        own.extend([
-            (intrinsic::TRACE_ID, Borrowed::Bytes(&span.trace_id)),
-            (intrinsic::SPAN_ID, Borrowed::Bytes(&span.span_id)),
-        ]);
-        if span.parent_span_id.iter().any(|b| *b != 0) {
-            own.push((intrinsic::PARENT_SPAN_ID, Borrowed::Bytes(&span.parent_span_id)));
-        }
-        let (code, message) = span.status.as_ref().map_or((0, ""), |status| (status.code, status.message.as_str()));
-        let texts = [
-            (intrinsic::NAME, span.name.as_str()),
-            (intrinsic::TRACE_STATE, span.trace_state.as_str()),
-            (intrinsic::STATUS_MESSAGE, message),
-        ];
-        own.extend(texts.into_iter().filter(|(_, t)| !t.is_empty()).map(|(n, t)| (n, Borrowed::Text(t))));
-        let numbers = [
-            (intrinsic::KIND, i64::from(span.kind)),
-            (intrinsic::DURATION_NS, duration_ns),
-            (intrinsic::STATUS_CODE, i64::from(code)),
-            (intrinsic::FLAGS, i64::from(span.flags)),
-            (intrinsic::DROPPED_ATTRIBUTES_COUNT, i64::from(span.dropped_attributes_count)),
-            (intrinsic::DROPPED_EVENTS_COUNT, i64::from(span.dropped_events_count)),
-            (intrinsic::DROPPED_LINKS_COUNT, i64::from(span.dropped_links_count)),
-        ];
-        own.extend(numbers.into_iter().filter(|(_, n)| *n != 0).map(|(name, n)| (name, Borrowed::Int(n))));
-        let mut attrs = Vec::new();
-        let list = |key: &str, bytes| Attr { scope: Scope::Intrinsic, key: key.to_owned(), value: Value::Bytes(bytes) };
-        if !span.events.is_empty() {
-            let events: Vec<Event> = span.events.drain(..).map(|e| event(e, cutter)).collect();
-            attrs.push(list(intrinsic::EVENTS, encode_events(&events)));
-        }
-        if !span.links.is_empty() {
-            let links: Vec<Link> = span.links.drain(..).map(|l| link(l, cutter)).collect();
-            attrs.push(list(intrinsic::LINKS, encode_links(&links)));
-        }
-        attrs.extend(cutter.attrs(take(&mut span.attributes), Scope::Record));
-        Self { start_ns, sent_bytes, own, attrs }
+    let numbers = [
+        (intrinsic::KIND, i64::from(span.kind)),
+        (intrinsic::DURATION_NS, span.end_time_unix_nano.wrapping_sub(span.start_time_unix_nano) as i64),
+        (intrinsic::STATUS_CODE, i64::from(code)),
+        (intrinsic::FLAGS, i64::from(span.flags)),
+        (intrinsic::DROPPED_ATTRIBUTES_COUNT, i64::from(span.dropped_attributes_count)),
+        (intrinsic::DROPPED_EVENTS_COUNT, i64::from(span.dropped_events_count)),
+        (intrinsic::DROPPED_LINKS_COUNT, i64::from(span.dropped_links_count)),
+    ];
+    for &(key, number) in numbers.iter().filter(|(_, number)| *number != 0) {
+        put_ivarint(out.add(Scope::Intrinsic, ValueType::Int, key), number);
     }
+}
 
-    /// Scope, name and value of each column, in their order.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (Scope, &str, Borrowed<'_>)> + Clone {
-        let own = self.own.iter().map(|(name, value)| (Scope::Intrinsic, *name, *value));
-        own.chain(self.attrs.iter().map(|a| (a.scope, a.key.as_str(), Borrowed::Model(&a.value))))
+/// Takes events, links and attributes out of the span.
+fn add_lists(span: &mut Span, cutter: &mut Cutter, out: &mut Columns) {
+    if !span.events.is_empty() {
+        let events: Vec<Event> = span.events.drain(..).map(|e| event(e, cutter)).collect();
+        put_bytes(out.add(Scope::Intrinsic, ValueType::Bytes, intrinsic::EVENTS), &encode_events(&events));
     }
-
-    /// Bytes that the span takes in a log entry, if they are more than [`SPAN_BYTES_MAX`].
-    pub(super) fn oversize(&self) -> Option<usize> {
-        if self.sent_bytes <= SMALL_BYTES_MAX {
-            return None;
-        }
-        let mut columns = Vec::new();
-        for (scope, key, value) in self.iter() {
-            put_column(&mut columns, scope, value.value_type(), key);
-            value.encode(&mut columns);
-        }
-        Some(columns.len()).filter(|bytes| *bytes > SPAN_BYTES_MAX)
+    if !span.links.is_empty() {
+        let links: Vec<Link> = span.links.drain(..).map(|l| link(l, cutter)).collect();
+        put_bytes(out.add(Scope::Intrinsic, ValueType::Bytes, intrinsic::LINKS), &encode_links(&links));
+    }
+    for attr in cutter.attrs(take(&mut span.attributes), Scope::Record) {
+        attr.value.encode(out.add(attr.scope, attr.value.value_type(), &attr.key));
     }
 }
 
