@@ -25,6 +25,8 @@ pub(crate) const BYTES_PER_SECOND_MIN: u64 = 16 << 10;
 const ZSTD_WINDOW_LOG_MAX: u32 = 23;
 /// Step in which decompressed bytes are taken from the budget.
 const GROW_BYTES: usize = 256 << 10;
+/// Max room that is reserved in advance for each byte of gzip.
+const GZIP_RATIO_MAX: usize = 32;
 
 fn too_large() -> ApiError {
     ApiError::TooLarge("http: request body too large".to_owned())
@@ -83,9 +85,19 @@ fn read_error(error: &(dyn std::error::Error + 'static)) -> ApiError {
 }
 
 /// Reads all of `decoder`, at most `bytes_max`, growing `held` as it goes.
-pub(crate) fn decode_all(decoder: impl Read, bytes_max: usize, held: &mut Held) -> Result<Bytes, ApiError> {
-    let mut decoder = decoder.take(bytes_max as u64 + 1);
-    let mut out = Vec::new();
+pub(crate) fn decode_all(mut decoder: impl Read, bytes_max: usize, held: &mut Held) -> Result<Bytes, ApiError> {
+    decode_into(Vec::new(), &mut decoder, bytes_max, held)
+}
+
+/// Reserves the size that the last four bytes of gzip announce, so that the result is not copied while it grows.
+fn gunzip(body: &[u8], bytes_max: usize, held: &mut Held) -> Result<Bytes, ApiError> {
+    let announced = body.last_chunk().map_or(0, |size| u32::from_le_bytes(*size) as usize);
+    let out = Vec::with_capacity(announced.min(body.len().saturating_mul(GZIP_RATIO_MAX)).min(bytes_max) + 1);
+    decode_into(out, &mut flate2::read::MultiGzDecoder::new(body), bytes_max, held)
+}
+
+fn decode_into(mut out: Vec<u8>, decoder: &mut dyn Read, bytes_max: usize, held: &mut Held) -> Result<Bytes, ApiError> {
+    let mut decoder = Read::take(decoder, bytes_max as u64 + 1);
     loop {
         held.grow(GROW_BYTES)?;
         let from = out.len();
@@ -133,7 +145,7 @@ pub(crate) fn decode_content(
 ) -> Option<Result<Bytes, ApiError>> {
     Some(match encoding {
         "" | "identity" => Ok(body),
-        "gzip" => decode_all(flate2::read::MultiGzDecoder::new(&*body), bytes_max, held),
+        "gzip" => gunzip(&body, bytes_max, held),
         "zlib" | "deflate" => decode_all(flate2::read::ZlibDecoder::new(&*body), bytes_max, held),
         "zstd" => match zstd_decoder(&body) {
             Ok(decoder) => decode_all(decoder, bytes_max, held),
