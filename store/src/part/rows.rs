@@ -268,12 +268,40 @@ impl<'a> RowsBody<'a> {
         self.last_ns = self.last_ns.wrapping_add(r.ivarint("row time")?);
         let body = r.bytes("row body")?;
         let from = r.position();
-        for column in &self.shapes[shape as usize] {
-            Value::skip(r, column.value_type)?;
+        let columns = &self.shapes[shape as usize];
+        match values_len(&self.all[from..], columns) {
+            Some(len) => r.take(len, "row values").map(drop)?,
+            None => skip_values(r, columns)?,
         }
         let values = &self.all[from..r.position()];
         Ok(Some(RowRef { stream: stream as u32, shape: shape as u32, time_ns: self.last_ns, body, values }))
     }
+}
+
+/// Length of the values of a row at the start of `bytes`. `None` if [`skip_values`] would fail.
+#[inline]
+fn values_len(bytes: &[u8], shape: &[ShapeColumn]) -> Option<usize> {
+    // A length below 128 is ASCII, so one check covers all short texts that follow each other.
+    let is_text = |texts: &&[u8]| texts.is_empty() || texts.is_ascii() || std::str::from_utf8(texts).is_ok();
+    let (mut texts_at, mut end) = (0usize, 0usize);
+    for column in shape {
+        if let (ValueType::Str, Some(len @ 0..0x80)) = (column.value_type, bytes.get(end).copied()) {
+            end += 1 + usize::from(len);
+            continue;
+        }
+        bytes.get(texts_at..end).filter(is_text)?;
+        let mut r = Reader::new(&bytes[end..]);
+        Value::skip(&mut r, column.value_type).ok()?;
+        end += r.position();
+        texts_at = end;
+    }
+    bytes.get(texts_at..end).filter(is_text).map(|_| end)
+}
+
+/// Checks the values of a row one by one, which names the bad one.
+#[cold]
+fn skip_values(r: &mut Reader<'_>, shape: &[ShapeColumn]) -> Result<(), Error> {
+    shape.iter().try_for_each(|column| Value::skip(r, column.value_type))
 }
 
 #[cfg(test)]
@@ -319,6 +347,26 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn texts_are_checked_together_as_one_by_one(
+            texts in prop::collection::vec(prop::option::of("[aé]{0,3}|[aé]{80,90}"), 0..6),
+            damage in any::<Option<(prop::sample::Index, u8)>>(),
+        ) {
+            let mut bytes = Vec::new();
+            let mut shape = Vec::new();
+            for value in texts.into_iter().map(|text| text.map_or(Value::Int(300), Value::Str)) {
+                value.encode(&mut bytes);
+                shape.push(ShapeColumn { scope: Scope::Record, value_type: value.value_type(), key: String::new() });
+            }
+            bytes.push(0xa9);
+            if let Some((at, byte)) = damage {
+                *at.get_mut(&mut bytes) = byte;
+            }
+            let mut r = Reader::new(&bytes);
+            let expected = skip_values(&mut r, &shape).ok().map(|()| r.position());
+            prop_assert_eq!(values_len(&bytes, &shape), expected);
+        }
+
         #[test]
         fn garbage_never_panics(bytes: Vec<u8>) {
             let _unchecked = RowsBody::check(&bytes, 3);
