@@ -12,7 +12,7 @@ use super::presence::present;
 use super::reading::Reading;
 use super::row::AttrRef;
 use super::scan::{RowScan, overlaps};
-use super::spans::SpanSource;
+use super::spans::{SpanSource, stream_values};
 use super::stream::StreamRef;
 use super::tail::TailBatch;
 use crate::memory::Charge;
@@ -74,6 +74,10 @@ pub(crate) fn attr_values(
     let mut found = Distinct { limit, values: BTreeMap::new(), held: reading.memory.open() };
     for source in sources {
         let source = source?;
+        if let Some(values) = stream_values(&source, (scope, key), range, reading)? {
+            values.into_iter().try_for_each(|value| found.add(value))?;
+            continue;
+        }
         let mut seen = RoaringBitmap::new();
         for (number, _) in source.outlines.iter().enumerate().filter(|(_, o)| overlaps(o.times(), range.0, range.1)) {
             let piece = source.piece(number)?;

@@ -11,9 +11,13 @@ mod events;
 mod index;
 mod join;
 mod scan;
+mod sieve;
 mod source;
 mod splits;
+mod stream_values;
 mod table;
+#[cfg(test)]
+mod tests;
 mod tree;
 
 pub(crate) use by_id::lookup;
@@ -24,6 +28,7 @@ pub use events::EventColumns;
 pub(crate) use index::{IndexEntry, encode_pages};
 pub use scan::TraceScan;
 pub(crate) use source::SpanSource;
+pub(crate) use stream_values::stream_values;
 pub use table::{TraceEntry, TraceTable};
 pub use tree::{Parent, Place, SpanKey, Tree, link_parents};
 

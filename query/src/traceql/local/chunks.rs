@@ -55,6 +55,12 @@ impl Chunks {
         (self.order[at].1 as usize, self.order[at].0)
     }
 
+    /// Whether a search need not open a chunk.
+    pub(super) fn can_skip(&self, at: usize) -> Result<bool> {
+        let (_, shard, position) = self.order[at];
+        Ok(self.shards[shard as usize].can_skip(position as usize)?)
+    }
+
     /// A chunk with its shard. Reads no rows.
     pub(super) fn get(&self, at: usize) -> Result<(&SpanChunks, SpanChunk<'_>)> {
         let (_, shard, position) = self.order[at];

@@ -100,6 +100,9 @@ impl Job for Search {
         if latest_ns < self.newest().cutoff().0 {
             return Ok(ControlFlow::Break(()));
         }
+        if self.chunks.can_skip(at)? {
+            return Ok(ControlFlow::Continue(()));
+        }
         let (shard, chunk) = self.chunks.get(at)?;
         let mut candidates = Vec::new();
         if shard.may_match(&chunk)? {

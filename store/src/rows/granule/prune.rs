@@ -63,7 +63,8 @@ impl Granule {
         Ok(within.any(|id| *id == [0; 16] || may_contain(&filter, value_hash(id))))
     }
 
-    fn filter(&self, region: &Region, name: &'static str, reading: &Reading) -> Result<Arc<Vec<u8>>> {
+    /// Reads a filter through the cache.
+    pub(crate) fn filter(&self, region: &Region, name: &'static str, reading: &Reading) -> Result<Arc<Vec<u8>>> {
         reading.cached(self.id, Form::Filter(region.at), || Ok((self.read(region, name)?, region.raw_len as usize)))
     }
 

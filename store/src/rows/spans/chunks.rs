@@ -1,7 +1,7 @@
 //! The chunks of spans that a query reads in one shard, and the traces that cross their borders.
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use hashbrown::{HashMap, HashSet};
@@ -11,6 +11,7 @@ use super::by_id::may_have;
 use super::chunk::SpanChunk;
 use super::index::trace_key;
 use super::join::Joining;
+use super::sieve;
 use super::source::SpanSource;
 use super::splits::{Address, NEAR_ROWS, Splits};
 use crate::memory::Charge;
@@ -44,6 +45,10 @@ pub struct SpanChunks {
     splits: Vec<OnceLock<(Arc<Splits>, Charge)>>,
     /// For each source: pieces outside of the range that share a trace with it and may satisfy the scan's conditions.
     outside: Vec<OnceLock<Vec<Address>>>,
+    /// For each source: the pieces that pass its sieves.
+    sifted: Vec<OnceLock<Mask>>,
+    /// For each source: the number of pieces that [`Self::may_match`] has ruled out.
+    ruled_out: Vec<AtomicUsize>,
     /// Split traces that were joined, with their first piece.
     joined: Mutex<(HashSet<(TraceId, Address)>, Charge)>,
     reading: Arc<Reading>,
@@ -82,6 +87,8 @@ impl SpanChunks {
         Ok(Self {
             splits: sources.iter().map(|_| OnceLock::new()).collect(),
             outside: sources.iter().map(|_| OnceLock::new()).collect(),
+            sifted: sources.iter().map(|_| OnceLock::new()).collect(),
+            ruled_out: sources.iter().map(|_| AtomicUsize::new(0)).collect(),
             joined: Mutex::new((HashSet::new(), scan.memory.charge(size_of_val(&chunks[..]) as u64)?)),
             scan,
             sources,
@@ -114,7 +121,24 @@ impl SpanChunks {
 
     /// Whether a span of the chunk may satisfy the scan's conditions, by statistics and filters.
     pub fn may_match(&self, chunk: &SpanChunk<'_>) -> Result<bool> {
-        chunk.may_satisfy(&self.scan.conditions)
+        if chunk.may_satisfy(&self.scan.conditions)? {
+            return Ok(true);
+        }
+        // Sieves need the entries of all granules, so only a query that has read half of them in vain builds them.
+        let at = chunk.address.source as usize;
+        let count = self.ruled_out[at].fetch_add(1, Ordering::Relaxed) + 1;
+        if count == self.sources[at].outlines.len() / 2 && self.reading.cache.is_some() {
+            sieve::keep(&self.sources[at], &self.scan.conditions, &self.reading)?;
+        }
+        Ok(false)
+    }
+
+    /// Whether the cache shows that neither [`Self::may_match`] nor [`Self::rows_matching_outside`] would find anything
+    /// in the chunk at a position.
+    pub fn can_skip(&self, at: usize) -> Result<bool> {
+        let Address { source, piece } = self.chunks[at];
+        let sift = || sieve::passing(&self.sources[source as usize], &self.scan.conditions, &self.reading);
+        Ok(!self.sifted[source as usize].get_or_init(sift).contains(piece) && self.outside(source)?.is_empty())
     }
 
     /// Spans that start in the range and have not expired.
@@ -154,20 +178,26 @@ impl SpanChunks {
     pub fn rows_matching_outside(&self, chunk: &SpanChunk<'_>) -> Result<Option<Mask>> {
         let Address { source, piece } = chunk.address;
         let splits = self.splits(source)?;
-        let outside = init(&self.outside[source as usize], || {
-            let mut outside = Vec::new();
-            for &address in splits.pieces.iter().filter(|address| !self.scan.overlaps(self.outline(**address).extent()))
-            {
-                outside.extend(self.may_match(&self.open(address)?)?.then_some(address));
-            }
-            Ok(outside)
-        })?;
+        let outside = self.outside(source)?;
         if outside.is_empty() {
             return Ok(None);
         }
         let reaches_out = |key: &u64| splits.pieces_of(*key).any(|address| outside.binary_search(&address).is_ok());
         let rows = rows_with_keys(chunk, splits.keys_in(piece).filter(reaches_out))?;
         Ok((!rows.is_empty()).then_some(rows))
+    }
+
+    fn outside(&self, source: u32) -> Result<&[Address]> {
+        let outside = init(&self.outside[source as usize], || {
+            let mut outside = Vec::new();
+            for &address in &self.splits(source)?.pieces {
+                if !self.scan.overlaps(self.outline(address).extent()) && self.may_match(&self.open(address)?)? {
+                    outside.push(address);
+                }
+            }
+            Ok(outside)
+        })?;
+        Ok(outside)
     }
 
     /// Removes the spans that repeat a span at a lower log position.
