@@ -279,17 +279,40 @@ fn decode_ints(r: &mut Reader<'_>, count: usize, delta: bool) -> Result<Vec<i64>
 /// Fixed-width, dictionary or plain, whichever is expected to be smallest. Returns the distinct values.
 pub(crate) fn encode_blobs(all: &Blobs, out: &mut Vec<u8>) -> Blobs {
     let (distinct, ids) = distinct(all);
-    let width = all.get(0).map_or(0, <[u8]>::len);
-    if distinct.len() * 4 <= all.len() * 3 {
+    if dictionary_pays(&distinct, &ids) {
         encode_dict(&distinct, &ids, out);
-    } else if width > 0 && all.iter().all(|b| b.len() == width) {
+    } else {
+        encode_each(all, out);
+    }
+    distinct
+}
+
+/// Writes the bytes of [`encode_blobs`] from the result of [`distinct`].
+pub(crate) fn encode_numbered(distinct: &Blobs, ids: &[u32], out: &mut Vec<u8>) {
+    if dictionary_pays(distinct, ids) {
+        encode_dict(distinct, ids, out);
+    } else if distinct.len() == ids.len() {
+        encode_each(distinct, out);
+    } else {
+        let mut all = Blobs::default();
+        ids.iter().for_each(|id| all.push(distinct.get(*id as usize).unwrap_or_default()));
+        encode_each(&all, out);
+    }
+}
+
+fn dictionary_pays(distinct: &Blobs, ids: &[u32]) -> bool {
+    distinct.len() * 4 <= ids.len() * 3
+}
+
+fn encode_each(all: &Blobs, out: &mut Vec<u8>) {
+    let width = all.get(0).map_or(0, <[u8]>::len);
+    if width > 0 && all.iter().all(|b| b.len() == width) {
         out.push(encoding::BLOBS_FIXED);
         put_uvarint(out, width as u64);
         out.extend_from_slice(&all.bytes);
     } else {
         encode_plain(all, out);
     }
-    distinct
 }
 
 /// Encodes the values as they are.

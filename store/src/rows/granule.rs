@@ -1,6 +1,7 @@
 //! A granule: up to some thousand sorted rows, one compressed column an attribute, with statistics to skip it by.
 mod build;
 mod copy;
+mod dictionary;
 mod meta;
 mod open;
 mod prune;

@@ -3,6 +3,7 @@ use std::ops::Range;
 
 use hashbrown::{HashMap, HashTable};
 
+use super::dictionary::Dictionary;
 use super::meta::{ColumnMeta, ColumnStats, GranuleMeta, LineRegions, StreamSpan};
 use crate::codec::{put_ivarint, put_uvarint};
 use crate::model::{Scope, Signal, ValueType, intrinsic};
@@ -12,7 +13,7 @@ use crate::rows::fields::put_fields;
 use crate::rows::filter::{KeySet, add_line, build_filter, value_hash};
 use crate::rows::format::Version;
 use crate::rows::region::{Region, RegionWriter};
-use crate::rows::row::{AttrRef, Row};
+use crate::rows::row::{AttrRef, Row, ValueRef};
 use crate::rows::templates::SplitLines;
 use crate::rows::words::WordKeys;
 
@@ -24,7 +25,23 @@ struct ColumnBuild {
     scope: Scope,
     value_type: ValueType,
     key: String,
+    /// Stays empty for the types that are in `blobs`.
     values: Column,
+    blobs: Dictionary,
+}
+
+impl ColumnBuild {
+    /// Appends a value of the column's type and returns its raw bytes.
+    #[inline(always)]
+    fn push(&mut self, value: ValueRef<'_>) -> usize {
+        let blob = match value {
+            ValueRef::Str(text) => text.as_bytes(),
+            ValueRef::Bytes(bytes) | ValueRef::Nested(_, bytes) => bytes,
+            _ => return self.values.push(value),
+        };
+        self.blobs.push(blob);
+        blob.len()
+    }
 }
 
 /// Collects the rows of one granule; reusable after [`Self::finish`].
@@ -138,7 +155,7 @@ impl GranuleBuilder {
             let mut columns = self.copied_columns[columns.clone()].iter();
             return row.piece.for_each_raw_value(row.row, |value| {
                 if let Some(&at) = columns.next() {
-                    self.raw_bytes += self.columns[at as usize].values.push(value);
+                    self.raw_bytes += self.columns[at as usize].push(value);
                 }
             });
         }
@@ -164,13 +181,14 @@ impl GranuleBuilder {
                 }
             }
         };
-        self.raw_bytes += self.columns[at as usize].values.push(attr.value);
+        self.raw_bytes += self.columns[at as usize].push(attr.value);
         self.shape.push(at);
     }
 
     fn add_column(&mut self, scope: Scope, value_type: ValueType, key: &str, hash: u64) -> u32 {
         let at = self.columns.len() as u32;
-        self.columns.push(ColumnBuild { scope, value_type, key: key.to_owned(), values: Column::new(value_type) });
+        let values = Column::new(value_type);
+        self.columns.push(ColumnBuild { scope, value_type, key: key.to_owned(), values, blobs: Dictionary::default() });
         let columns = &self.columns;
         self.column_table.insert_unique(hash, at, |&c| {
             let c = &columns[c as usize];
@@ -293,15 +311,16 @@ impl GranuleBuilder {
     }
 
     fn put_attr_column(&mut self, column: ColumnBuild) -> ColumnMeta {
-        let ColumnBuild { scope, value_type, key, values } = column;
-        let count = values.len() as u32;
+        let ColumnBuild { scope, value_type, key, values, blobs } = column;
+        let count = (values.len() + blobs.numbers.len()) as u32;
         let mut raw = Vec::new();
-        let Column::Blobs(all) = &values else {
+        if !matches!(values, Column::Blobs(_)) {
             values.encode(&mut raw);
             let data = self.writer.put(&raw);
             return ColumnMeta { scope, value_type, key, count, stats: column_stats(&values), data, filter: None };
-        };
-        let distinct = encode_blobs(all, &mut raw);
+        }
+        blobs.encode(&mut raw);
+        let distinct = blobs.distinct;
         let data = self.writer.put(&raw);
         let stats = if value_type == ValueType::Str { string_stats(&distinct) } else { ColumnStats::None };
         // Readers ask no filter of other bytes than trace ids, but version 1 has them.
