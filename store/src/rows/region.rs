@@ -110,6 +110,13 @@ impl RegionWriter {
         Self { zstd: zstd::bulk::Compressor::new(level).ok(), out: Vec::new() }
     }
 
+    /// Changes the level for later regions.
+    pub(crate) fn set_level(&mut self, level: i32) {
+        if self.zstd.as_mut().is_some_and(|zstd| zstd.set_compression_level(level).is_err()) {
+            self.zstd = None;
+        }
+    }
+
     /// Appends `raw`, compressed when that makes it smaller.
     pub(crate) fn put(&mut self, raw: &[u8]) -> Region {
         match self.zstd.as_mut().filter(|_| raw.len() > 32).and_then(|z| z.compress(raw).ok()) {

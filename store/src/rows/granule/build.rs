@@ -19,6 +19,8 @@ use crate::rows::words::WordKeys;
 
 /// Longest string kept in statistics, in bytes.
 const STAT_BYTES_MAX: usize = 64;
+/// Max zstd level for the columns of spans that are mostly numbers or random ids. A higher one finds little more.
+const NUMBERS_LEVEL: i32 = 1;
 
 #[derive(Debug)]
 struct ColumnBuild {
@@ -41,6 +43,13 @@ impl ColumnBuild {
         };
         self.blobs.push(blob);
         blob.len()
+    }
+
+    /// Whether texts take more room than their numbers. Ids of traces and spans are no texts.
+    fn is_mostly_text(&self) -> bool {
+        let ids = [intrinsic::TRACE_ID, intrinsic::SPAN_ID, intrinsic::PARENT_SPAN_ID];
+        self.blobs.distinct.bytes.len() > self.blobs.numbers.len()
+            && (self.scope != Scope::Intrinsic || !ids.contains(&self.key.as_str()))
     }
 }
 
@@ -231,6 +240,7 @@ impl GranuleBuilder {
         self.body.ends.clear();
         let (min_id, max_id) = self.ids.take().unwrap_or_default();
         let columns = std::mem::take(&mut self.columns).into_iter().map(|c| self.put_attr_column(c)).collect();
+        self.writer.set_level(self.level);
         let meta = GranuleMeta {
             rows: self.times.len() as u32,
             min_ns: self.times.iter().copied().min().unwrap_or_default(),
@@ -311,6 +321,8 @@ impl GranuleBuilder {
     }
 
     fn put_attr_column(&mut self, column: ColumnBuild) -> ColumnMeta {
+        let is_quick = self.signal == Signal::Traces && !column.is_mostly_text();
+        self.writer.set_level(if is_quick { self.level.min(NUMBERS_LEVEL) } else { self.level });
         let ColumnBuild { scope, value_type, key, values, blobs } = column;
         let count = (values.len() + blobs.numbers.len()) as u32;
         let mut raw = Vec::new();
