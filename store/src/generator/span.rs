@@ -181,6 +181,11 @@ pub(super) fn for_each<'a>(
         let values_at = r.position();
         own.fill(Cell::Absent);
         for (value_type, slot) in &columns[shape.clone()] {
+            // Most values are texts that no plan needs.
+            if slot.is_none() && *value_type == ValueType::Str {
+                r.bytes("string value")?;
+                continue;
+            }
             let cell = Cell::read(&mut r, *value_type)?;
             if let Some(slot) = *slot {
                 own[slot] = own[slot].or(cell);

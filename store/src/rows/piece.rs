@@ -254,11 +254,9 @@ impl Piece {
 
     /// Calls `each` for the row's values in their order. Strings come as bytes, and arrays and maps may.
     #[inline]
-    pub(crate) fn for_each_raw_value(&self, row: u32, mut each: impl FnMut(ValueRef<'_>)) -> Result<()> {
+    pub(crate) fn for_each_raw_value(&self, row: u32, each: impl FnMut(ValueRef<'_>)) -> Result<()> {
         match &self.rows {
-            Rows::Tail(batch) => {
-                batch.raw_values(row).try_for_each(|value| value.map(&mut each)).map_err(decoding("tail row"))
-            }
+            Rows::Tail(batch) => batch.for_each_raw_value(row, each).map_err(decoding("tail row")),
             Rows::Granule(granule) => granule.for_each_raw_value(row, each),
         }
     }

@@ -259,20 +259,26 @@ impl TailBatch {
         alternatives.is_empty() || alternatives.iter().any(|all| all.iter().all(may_have))
     }
 
-    /// The row's values in their order. Strings come as bytes, which saves checking them again.
+    /// Calls `each` for the row's values in their order. Strings come as bytes, which saves checking them again.
     #[inline]
-    pub(crate) fn raw_values(&self, row: u32) -> impl Iterator<Item = Result<ValueRef<'_>, Error>> {
+    pub(crate) fn for_each_raw_value(&self, row: u32, mut each: impl FnMut(ValueRef<'_>)) -> Result<(), Error> {
         let values = self.values(row);
         let mut r = Reader::new(values);
-        self.shape(row).iter().map(move |column| match column.value_type {
-            ValueType::Str | ValueType::Bytes => r.bytes("value").map(ValueRef::Bytes),
-            value_type => read_value(&mut r, values, value_type),
-        })
+        for column in self.shape(row) {
+            each(read_raw_value(&mut r, values, column.value_type)?);
+        }
+        Ok(())
     }
 
-    /// The value at a position of the row's shape, in the form of [`Self::raw_values`].
+    /// The value at a position of the row's shape, in the form of [`Self::for_each_raw_value`].
     pub(crate) fn raw_value(&self, row: u32, position: usize) -> Result<ValueRef<'_>, Error> {
-        self.raw_values(row).take(position + 1).try_fold(ValueRef::Empty, |_, value| value)
+        let values = self.values(row);
+        let mut r = Reader::new(values);
+        let mut value = ValueRef::Empty;
+        for column in self.shape(row).iter().take(position + 1) {
+            value = read_raw_value(&mut r, values, column.value_type)?;
+        }
+        Ok(value)
     }
 
     /// Calls `each` in order until it returns false.
@@ -310,6 +316,15 @@ pub(crate) fn read_value<'a>(r: &mut Reader<'a>, all: &'a [u8], t: ValueType) ->
         }
         ValueType::Empty => ValueRef::Empty,
     })
+}
+
+/// The same with strings as bytes.
+#[inline(always)]
+fn read_raw_value<'a>(r: &mut Reader<'a>, all: &'a [u8], t: ValueType) -> Result<ValueRef<'a>, Error> {
+    match t {
+        ValueType::Str | ValueType::Bytes => r.bytes("value").map(ValueRef::Bytes),
+        _ => read_value(r, all, t),
+    }
 }
 
 /// Trace id and duration of a span. `shape` may end after the last intrinsic.

@@ -40,8 +40,13 @@ pub(crate) struct Shapes {
 #[derive(Debug)]
 struct OpenColumn {
     values: Column,
-    starts: Vec<u32>,
+    starts: Arc<[u32]>,
+    /// A bit for each shape that has the column, if that says all about `starts`.
+    in_shapes: Option<u64>,
 }
+
+/// A column looks at so many earlier ones for the same starts.
+const SHARING_REACH: usize = 64;
 
 /// Decoded rows of a granule. Regions are read at their first use.
 #[derive(Debug)]
@@ -237,6 +242,14 @@ impl OpenGranule {
             let shapes = self.shapes()?;
             let of_shape: Vec<u32> =
                 shapes.shapes.iter().map(|s| s.iter().filter(|(c, _)| *c == at).count() as u32).collect();
+            // A walk along rows waits for the memory of the starts, so columns of the same rows share them.
+            let in_shapes = (of_shape.len() <= 64 && of_shape.iter().all(|count| *count <= 1))
+                .then(|| of_shape.iter().fold(0u64, |bits, count| bits << 1 | u64::from(*count)));
+            for other in self.columns[..at as usize].iter().rev().take(SHARING_REACH).filter_map(OnceLock::get) {
+                if in_shapes.is_some() && other.in_shapes == in_shapes && other.values.len() == values.len() {
+                    return Ok((OpenColumn { values, starts: other.starts.clone(), in_shapes }, bytes));
+                }
+            }
             let mut next = 0u64;
             let start = |shape: &u32| {
                 let start = next as u32;
@@ -247,7 +260,7 @@ impl OpenGranule {
             if next != u64::from(meta.count) {
                 return Err(Error::Mismatch { region: "attribute column" });
             }
-            Ok((OpenColumn { values, starts }, bytes))
+            Ok((OpenColumn { values, starts, in_shapes }, bytes))
         })
     }
 
