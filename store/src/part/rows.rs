@@ -1,4 +1,6 @@
 //! The body of a logs or traces part: rows with typed attributes, their keys spelled out once a part.
+use std::sync::Arc;
+
 use super::{BUFFER_BYTES_MIN, Envelope};
 use crate::codec::{Error, Reader, put_bytes, put_ivarint, put_uvarint};
 use crate::model::attrs::{Scope, put_column, read_scope};
@@ -203,6 +205,39 @@ impl<'a> RowsBody<'a> {
         Self::open(body, defs_count, |r| r.str("attribute key").map(str::to_owned))
     }
 
+    /// The same with empty keys in the shapes, which needs no copies.
+    pub(crate) fn without_keys(body: &'a [u8], defs_count: u32) -> Result<Self, Error> {
+        Self::open(body, defs_count, |r| r.skip_str("attribute key").map(|()| String::new()))
+    }
+
+    /// The shapes with their keys. One that is among `known` is shared, and not copied.
+    pub(crate) fn shared_shapes<'k>(
+        &self,
+        known: impl Iterator<Item = &'k Arc<[ShapeColumn]>> + Clone,
+    ) -> Result<Vec<Arc<[ShapeColumn]>>, Error> {
+        let mut r = Reader::new(self.all);
+        let mut shapes: Vec<Arc<[ShapeColumn]>> = Vec::with_capacity(self.shapes.len());
+        let mut columns: Vec<(Scope, ValueType, &[u8])> = Vec::new();
+        for _ in 0..r.count(1, "shapes count")? {
+            columns.clear();
+            for _ in 0..r.count(3, "columns count")? {
+                columns.push((read_scope(&mut r)?, read_type(&mut r)?, r.bytes("attribute key")?));
+            }
+            // The first columns of all spans are alike, so the comparison begins at the end.
+            let found = known.clone().find(|shape| {
+                let mut pairs = shape.iter().zip(&columns).rev();
+                shape.len() == columns.len() && pairs.all(|(c, own)| (c.scope, c.value_type, c.key.as_bytes()) == *own)
+            });
+            let copies = columns.iter().map(|&(scope, value_type, key)| ShapeColumn {
+                scope,
+                value_type,
+                key: String::from_utf8_lossy(key).into_owned(),
+            });
+            shapes.push(found.cloned().unwrap_or_else(|| copies.collect()));
+        }
+        Ok(shapes)
+    }
+
     fn open(
         body: &'a [u8],
         defs_count: u32,
@@ -234,8 +269,7 @@ impl<'a> RowsBody<'a> {
 
     /// Checks a body and returns the time of its oldest row. Rows without a time have `assigned_ns`.
     pub(super) fn oldest_ns(body: &'a [u8], defs_count: u32, assigned_ns: i64) -> Result<i64, Error> {
-        // This walk needs no keys, so it copies none.
-        let mut walk = Self::open(body, defs_count, |r| r.skip_str("attribute key").map(|()| String::new()))?;
+        let mut walk = Self::without_keys(body, defs_count)?;
         let mut oldest = i64::MAX;
         while let Some(row) = walk.next_row()? {
             oldest = oldest.min(if row.time_ns == 0 { assigned_ns } else { row.time_ns });
@@ -329,6 +363,22 @@ mod tests {
         assert_eq!(two.time_ns, 90);
         assert_eq!(two.attrs(&body.shapes[0]).unwrap()[1].value, Value::Int(-3));
         assert!(body.next_row().unwrap().is_none());
+    }
+
+    #[test]
+    fn only_equal_shapes_are_shared() {
+        let mut b = RowsPartBuilder::new(Signal::Logs, "t");
+        let s = b.stream(5, b"\x03app\x01x");
+        let (int, empty) = (Value::Int(1), Value::Empty);
+        for (key, value, count) in [("a", &int, 1), ("b", &int, 1), ("a", &empty, 1), ("a", &int, 2), ("a", &int, 0)] {
+            b.row(s, 1, b"", std::iter::repeat_n((Scope::Record, key, value), count));
+        }
+        let bytes = b.finish();
+        let body = RowsBody::new(PartRef::decode(&bytes).unwrap().body, 1).unwrap();
+        let known: Arc<[ShapeColumn]> = body.shapes[0].clone().into();
+        let shapes = body.shared_shapes(std::iter::once(&known)).unwrap();
+        assert!(Arc::ptr_eq(&shapes[0], &known));
+        assert_eq!(shapes.iter().map(|shape| shape.to_vec()).collect::<Vec<_>>(), body.shapes);
     }
 
     #[test]

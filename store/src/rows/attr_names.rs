@@ -33,7 +33,7 @@ pub(crate) fn attr_columns(scan: &RowScan, sources: &[Source]) -> Result<Vec<(Sc
             ClosedPiece::Tail(batch) => {
                 let rows = (0..batch.len() as u32).filter(|row| contains(range, batch.time_ns(*row)));
                 let shapes: BTreeSet<u32> = rows.map(|row| batch.shape_number(row)).collect();
-                let columns = shapes.into_iter().flat_map(|shape| &batch.shapes()[shape as usize]);
+                let columns = shapes.into_iter().flat_map(|shape| batch.shapes()[shape as usize].iter());
                 columns.for_each(|c| add(&mut found, c.scope, &c.key, c.value_type));
             }
         }

@@ -185,7 +185,7 @@ impl RowsHead {
         debug_assert!(position >= self.last_position, "parts are applied in log order");
         self.last_position = position;
         let tenant = self.tenant(tenant);
-        let batch = TailBatch::decode(self.signal, &tenant, refs, body, assigned_ns)?;
+        let batch = TailBatch::decode(self.signal, &tenant, refs, body, assigned_ns, &self.tail)?;
         let accepted = batch.len() as u32;
         if accepted > 0 {
             self.stats.bytes += batch.memory_bytes() as u64;

@@ -17,6 +17,8 @@ use crate::part::{RowRef, RowsBody, ShapeColumn};
 const PART_BYTES: usize = 48;
 /// A join copies parts that are smaller on average into one buffer, because each costs a cache miss in every later pass.
 const SHARED_BYTES_MIN: usize = 4 << 10;
+/// A part looks for its shapes among so many of the newest batches' shapes.
+const KNOWN_SHAPES_MAX: usize = 64;
 
 /// The place of one row in its part's body. The values follow the line.
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +38,7 @@ pub(crate) struct TailBatch {
     pub(crate) tenant: Arc<str>,
     parts: Vec<Arc<[u8]>>,
     raw_bytes: usize,
-    shapes: Vec<Vec<ShapeColumn>>,
+    shapes: Vec<Arc<[ShapeColumn]>>,
     rows: Vec<TailRow>,
     /// One a row for traces, else empty.
     trace_ids: Vec<[u8; 16]>,
@@ -51,28 +53,30 @@ pub(crate) struct TailBatch {
 }
 
 impl TailBatch {
-    /// Decodes and checks a whole part body; `refs` gives the stream of each of its definitions.
+    /// Decodes and checks a whole part body; `refs` gives the stream of each of its definitions. The batch shares
+    /// shapes with the last ones of `tail`.
     pub(crate) fn decode(
         signal: Signal,
         tenant: &Arc<str>,
         refs: &[StreamRef],
         body: &[u8],
         assigned_ns: i64,
+        tail: &[Arc<Self>],
     ) -> Result<Self, Error> {
         let too_long = |_| Error::Invalid { what: "part body length", at: 0 };
         u32::try_from(body.len()).map_err(too_long)?;
         let defs = u32::try_from(refs.len()).map_err(too_long)?;
-        let mut walk = RowsBody::new(body, defs)?;
+        let mut walk = RowsBody::without_keys(body, defs)?;
+        let shapes = walk.shared_shapes(tail.iter().rev().flat_map(|batch| &batch.shapes).take(KNOWN_SHAPES_MAX))?;
         let head_len =
-            |shape: &Vec<ShapeColumn>| shape.iter().rposition(|c| c.scope == Scope::Intrinsic).map_or(0, |at| at + 1);
-        let heads: Vec<usize> = walk.shapes.iter().map(head_len).collect();
+            |shape: &Arc<[ShapeColumn]>| shape.iter().rposition(|c| c.scope == Scope::Intrinsic).map_or(0, |at| at + 1);
+        let heads: Vec<usize> = shapes.iter().map(head_len).collect();
         let mut rows = Vec::new();
         let mut trace_ids = Vec::new();
         let (mut min_ns, mut max_ns) = (i64::MAX, i64::MIN);
         let mut end_ns = i64::MIN;
         while let Some(row) = walk.next_row()? {
-            let (trace_id, duration_ns) =
-                span_head(&row, &walk.shapes[row.shape as usize][..heads[row.shape as usize]])?;
+            let (trace_id, duration_ns) = span_head(&row, &shapes[row.shape as usize][..heads[row.shape as usize]])?;
             if signal == Signal::Traces {
                 trace_ids.push(trace_id);
             }
@@ -95,7 +99,7 @@ impl TailBatch {
             tenant: tenant.clone(),
             parts: vec![body.into()],
             raw_bytes: body.len(),
-            shapes: walk.shapes,
+            shapes,
             rows,
             trace_ids,
             min_ns,
@@ -204,7 +208,7 @@ impl TailBatch {
         self.rows[row as usize].shape
     }
 
-    pub(crate) fn shapes(&self) -> &[Vec<ShapeColumn>] {
+    pub(crate) fn shapes(&self) -> &[Arc<[ShapeColumn]>] {
         &self.shapes
     }
 
@@ -250,7 +254,7 @@ impl TailBatch {
 
     /// Whether some row has an attribute.
     pub(crate) fn has(&self, scope: Scope, key: &str) -> bool {
-        self.shapes.iter().flatten().any(|column| column.scope == scope && column.key == key)
+        self.shapes.iter().flat_map(|shape| shape.iter()).any(|column| column.scope == scope && column.key == key)
     }
 
     /// Whether the rows have the attributes that some alternative tests. No alternatives: yes.

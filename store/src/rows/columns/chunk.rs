@@ -162,7 +162,11 @@ impl<'a> Chunk<'a> {
             ClosedPiece::Tail(batch) => {
                 let mut shapes = Mask::none(batch.shapes().len() as u32);
                 rows.iter().for_each(|row| shapes.insert(batch.shape_number(row)));
-                shapes.iter().flat_map(|at| &batch.shapes()[at as usize]).map(|c| (c.scope, c.key.as_str())).collect()
+                shapes
+                    .iter()
+                    .flat_map(|at| batch.shapes()[at as usize].iter())
+                    .map(|c| (c.scope, c.key.as_str()))
+                    .collect()
             }
         };
         keys.sort_unstable();

@@ -140,7 +140,8 @@ impl<'a> LogChunk<'a> {
                 granule.meta.columns.iter().map(|c| (c.scope, c.key.as_str(), c.value_type)).collect()
             }
             ClosedPiece::Tail(batch) => {
-                batch.shapes().iter().flatten().map(|c| (c.scope, c.key.as_str(), c.value_type)).collect()
+                let columns = batch.shapes().iter().flat_map(|shape| shape.iter());
+                columns.map(|c| (c.scope, c.key.as_str(), c.value_type)).collect()
             }
         };
         let of_lines = all.into_iter().filter(|(scope, ..)| *scope == Scope::Record);
