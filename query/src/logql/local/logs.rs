@@ -141,6 +141,9 @@ impl Search {
             if rank < self.cutoff.least() {
                 break;
             }
+            if nth == 0 {
+                chunk.load_lines(mask)?;
+            }
             if nth % LINES_PER_CHECK == LINES_PER_CHECK - 1 {
                 self.limits.stop.check()?;
             }

@@ -95,8 +95,14 @@ fn retain_passing(filter: &LineMatcher, chunk: &LogChunk<'_>, mask: &mut Mask) -
             answers[number as usize] = filter.keeps_all(templates.get(number));
         }
         let answer = |position: u32| answers[templates.lines()[position as usize] as usize];
+        mask.retain(|position| answer(position) != Some(false));
+        open.intersect(mask);
         open.retain(|position| answer(position).is_none());
-        mask.retain(|position| answer(position) == Some(true));
+        if !open.is_empty() {
+            // Later stages may read the lines that have passed by their template, too.
+            chunk.load_lines(mask)?;
+        }
+        mask.subtract(&open);
     } else {
         mask.clear();
     }

@@ -5,11 +5,13 @@ use super::{ColumnMeta, Granule};
 use crate::codec::{self, Reader};
 use crate::memory::Charge;
 use crate::model::{Scope, ValueType, intrinsic};
-use crate::rows::column::Column;
+use crate::rows::column::{Blobs, Column};
+use crate::rows::columns::Mask;
 use crate::rows::error::{Error, Result, decoding};
 use crate::rows::reading::{Form, Reading};
 use crate::rows::region::Region;
 use crate::rows::row::{AttrRef, ValueRef};
+use crate::rows::templates::Templates;
 
 /// Time and stream of each row.
 #[derive(Debug, Default)]
@@ -58,6 +60,8 @@ pub(crate) struct OpenGranule {
     /// The column of trace ids.
     trace_ids: Option<usize>,
     body: OnceLock<Column>,
+    /// The lines that were put together without the others.
+    picked: OnceLock<(Mask, Column)>,
     columns: Vec<OnceLock<Arc<OpenColumn>>>,
     held: Mutex<Charge>,
 }
@@ -74,6 +78,7 @@ impl OpenGranule {
             heads: Arc::default(),
             shapes: OnceLock::new(),
             body: OnceLock::new(),
+            picked: OnceLock::new(),
             columns,
             held,
         };
@@ -112,7 +117,11 @@ impl OpenGranule {
 
     #[inline]
     pub(crate) fn body(&self, row: u32) -> Result<&[u8]> {
-        match self.bodies()?.blob(row as usize) {
+        let bodies = match self.picked.get() {
+            Some((rows, bodies)) if rows.contains(row) => bodies,
+            _ => self.bodies()?,
+        };
+        match bodies.blob(row as usize) {
             Some(body) => Ok(body),
             None => Err(Error::Mismatch { region: "bodies" }),
         }
@@ -123,6 +132,23 @@ impl OpenGranule {
         init(&self.body, || self.load_bodies())
     }
 
+    /// A column with at least the lines of some rows. If the first call asks for few, the others are not put together.
+    pub(crate) fn bodies_of(&self, rows: &Mask) -> Result<&Column> {
+        if let Some((picked, bodies)) = self.picked.get() {
+            if rows.iter().all(|row| picked.contains(row)) {
+                return Ok(bodies);
+            }
+        } else if self.body.get().is_none()
+            && 2 * rows.count() as usize <= self.len()
+            && let Some(templates) = self.granule.templates(&self.reading)?
+        {
+            let lines = self.rebuild(&templates, Some(rows))?;
+            drop(self.picked.set((rows.clone(), Column::Blobs(lines))));
+            return self.bodies_of(rows);
+        }
+        self.bodies()
+    }
+
     #[cold]
     fn load_bodies(&self) -> Result<Column> {
         let region = &self.granule.meta.body;
@@ -131,10 +157,20 @@ impl OpenGranule {
             let raw = self.read(region, "bodies")?;
             return Column::decode(&raw, self.len(), ValueType::Bytes).map_err(decoding("bodies"));
         };
+        self.rebuild(&templates, None).map(Column::Blobs)
+    }
+
+    fn rebuild(&self, templates: &Templates, only: Option<&Mask>) -> Result<Blobs> {
+        let region = &self.granule.meta.body;
         let (kept, passing) = templates.rebuild_bytes();
         self.hold(kept)?;
         let _held = self.reading.memory.charge(passing as u64 + 3 * u64::from(region.raw_len))?;
-        templates.rebuild(&self.read(region, "variables")?).map(Column::Blobs).map_err(decoding("variables"))
+        let variables = self.read(region, "variables")?;
+        let lines = match only {
+            Some(rows) => templates.rebuild_only(&variables, rows),
+            None => templates.rebuild(&variables),
+        };
+        lines.map_err(decoding("variables"))
     }
 
     pub(crate) fn trace_id(&self, row: u32) -> Result<[u8; 16]> {

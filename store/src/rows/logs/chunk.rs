@@ -116,6 +116,14 @@ impl<'a> LogChunk<'a> {
         Ok(templates)
     }
 
+    /// Decodes the lines that the caller may read from here on. Reading another one decodes all lines.
+    pub fn load_lines(&self, mask: &Mask) -> Result<()> {
+        if let Rows::Granule(granule) = &self.chunk.piece()?.rows {
+            granule.bodies_of(mask)?;
+        }
+        Ok(())
+    }
+
     /// Keeps the lines that pass a test. Equal lines may be tested only once.
     pub fn retain_lines(&self, mask: &mut Mask, mut passes: impl FnMut(&[u8]) -> bool) -> Result<()> {
         if mask.is_empty() {
@@ -123,7 +131,7 @@ impl<'a> LogChunk<'a> {
         }
         match &self.chunk.piece()?.rows {
             Rows::Tail(batch) => mask.retain(|position| passes(batch.body(self.row_number(position)))),
-            Rows::Granule(granule) => match granule.bodies()? {
+            Rows::Granule(granule) => match granule.bodies_of(mask)? {
                 Column::Dict(lines, ids) => {
                     mask.retain_by_id(ids, lines.len() as u32, |id| passes(lines.get(id as usize).unwrap_or_default()));
                 }

@@ -102,6 +102,7 @@ pub(super) mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::rows::columns::Mask;
     use crate::rows::filter::tokens;
 
     pub(in super::super) fn blobs_of(lines: &[String]) -> Blobs {
@@ -140,7 +141,13 @@ pub(super) mod tests {
             };
             let lines = blobs_of(&lines.iter().map(line).collect::<Vec<_>>());
             let Some((templates, variables, words)) = stored(&lines) else { return Ok(()) };
-            let back = Templates::decode(&templates, lines.len(), lines.bytes.len()).unwrap().rebuild(&variables).unwrap();
+            let table = Templates::decode(&templates, lines.len(), lines.bytes.len()).unwrap();
+            let mut wanted = Mask::all(lines.len() as u32);
+            wanted.retain(|row| row % 2 == 1 && table.lines[row as usize] % 3 == 1);
+            let expected = lines.iter().zip(0u32..).map(|(line, row)| if wanted.contains(row) { line } else { &line[..0] });
+            let some = table.rebuild_only(&variables, &wanted).unwrap();
+            prop_assert!(some.iter().eq(expected));
+            let back = table.rebuild(&variables).unwrap();
             prop_assert_eq!((&back.bytes, &back.ends), (&lines.bytes, &lines.ends));
             prop_assert_eq!(words, lines.iter().flat_map(tokens).map(|(_, token)| token.to_vec()).collect());
         }

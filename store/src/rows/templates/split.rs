@@ -93,7 +93,7 @@ fn word_len<'a>(bytes: impl Iterator<Item = &'a u8>, alphabet: &mut u64) -> usiz
 
 /// Appends the first bytes of a text. A copy of a fixed length needs no call.
 #[inline]
-fn push_start(text: &[u8], len: usize, out: &mut Vec<u8>) {
+pub(super) fn push_start(text: &[u8], len: usize, out: &mut Vec<u8>) {
     let end = out.len() + len;
     match text.first_chunk::<32>().filter(|chunk| len <= chunk.len()) {
         Some(chunk) => out.extend_from_slice(chunk),

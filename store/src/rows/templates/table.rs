@@ -1,8 +1,9 @@
 //! The table of a granule's templates, which also puts the lines together again.
-use super::split::{PLACEHOLDER, Template};
+use super::split::{PLACEHOLDER, Template, push_start};
 use super::variables::{NUMBERS_MAX, put_numbers, read_columns, read_numbers};
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::rows::column::Blobs;
+use crate::rows::columns::Mask;
 use crate::rows::distinct::Span;
 use crate::rows::region::REGION_RAW_BYTES_MAX;
 
@@ -117,7 +118,7 @@ impl Templates {
     /// The lines, from the raw region of their variables.
     pub(in crate::rows) fn rebuild(&self, variables: &[u8]) -> Result<Blobs, Error> {
         let (mut buffer, mut next) = (self.texts.bytes.clone(), self.column_starts());
-        let values = read_columns(variables, &next, &mut buffer)?;
+        let values = read_columns(variables, &mut next, &vec![true; self.column_count], &mut buffer)?;
         buffer.resize(buffer.len() + COPY_BYTES, 0);
         let (before, after) = self.constants();
         let mut lines =
@@ -136,6 +137,38 @@ impl Templates {
         }
         lines.bytes.truncate(end);
         if end == self.line_bytes { Ok(lines) } else { Err(invalid(end)) }
+    }
+
+    /// The same for some lines. The others are empty, and columns that only they have are not decoded.
+    pub(in crate::rows) fn rebuild_only(&self, variables: &[u8], wanted: &Mask) -> Result<Blobs, Error> {
+        let mut are_needed = vec![false; self.column_count];
+        for number in wanted.ids(&self.lines, self.count()).iter() {
+            self.columns_of(number).iter().for_each(|column| are_needed[*column as usize] = true);
+        }
+        let (mut buffer, mut next) = (self.texts.bytes.clone(), self.column_starts());
+        let values = read_columns(variables, &mut next, &are_needed, &mut buffer)?;
+        let (before, after) = self.constants();
+        let mut bytes: Vec<u8> = Vec::with_capacity(self.line_bytes + COPY_BYTES);
+        let mut ends = Vec::with_capacity(self.lines.len());
+        let push = |text: Span, out: &mut Vec<u8>| push_start(&buffer[text.start as usize..], text.len as usize, out);
+        for (number, row) in self.lines.iter().zip(0u32..) {
+            let places = self.variables_of(*number);
+            if wanted.contains(row) {
+                for (constant, column) in before[places.clone()].iter().zip(&self.columns[places]) {
+                    push(*constant, &mut bytes);
+                    push(values[next[*column as usize]], &mut bytes);
+                    next[*column as usize] += 1;
+                    if bytes.len() > self.line_bytes {
+                        return Err(Error::Invalid { what: "bytes of lines", at: bytes.len() });
+                    }
+                }
+                push(after[*number as usize], &mut bytes);
+            } else {
+                self.columns[places].iter().for_each(|column| next[*column as usize] += 1);
+            }
+            ends.push(bytes.len() as u32);
+        }
+        Ok(Blobs { bytes, ends })
     }
 
     /// The places in the texts of the bytes before each variable, and of those after the last one of each template.
@@ -172,7 +205,11 @@ pub(crate) fn decode_templates(bytes: &[u8]) {
     let [rows, low, high, table_bytes, rest @ ..] = bytes else { return };
     let Some((table, variables)) = rest.split_at_checked(usize::from(*table_bytes)) else { return };
     let (rows, line_bytes) = (usize::from(*rows), usize::from(u16::from_le_bytes([*low, *high])));
-    if let Ok(lines) = Templates::decode(table, rows, line_bytes).and_then(|table| table.rebuild(variables)) {
+    let Ok(table) = Templates::decode(table, rows, line_bytes) else { return };
+    let mut wanted = Mask::all(rows as u32);
+    wanted.retain(|row| table.lines[row as usize] > 0);
+    drop(table.rebuild_only(variables, &wanted));
+    if let Ok(lines) = table.rebuild(variables) {
         assert_eq!((lines.iter().count(), lines.bytes.len()), (rows, line_bytes), "lines of templates");
     }
 }

@@ -1,4 +1,6 @@
 //! The columns of variables. Bytes of one kind lie together in a *part*, because each part is compressed alone.
+use std::ops::Range;
+
 use crate::codec::{Error, Reader, put_uvarint};
 use crate::rows::distinct::{Distinct, Span};
 
@@ -24,9 +26,14 @@ const HEX_WIDTH_MIN: usize = 8;
 /// Numbers below this have two bytes.
 pub(super) const NUMBERS_MAX: usize = 1 << 16;
 
+/// The position of each stored byte in numbers below `count`.
+fn shifts(count: usize) -> impl Iterator<Item = u32> {
+    [0u32, 8].into_iter().filter(move |shift| count > 1usize << *shift)
+}
+
 /// Appends numbers below `count`: nothing for one number, the low bytes, and then the high bytes if there are any.
 pub(super) fn put_numbers(numbers: &[u32], count: usize, out: &mut Vec<u8>) {
-    for shift in [0, 8].into_iter().filter(|shift| count > 1 << shift) {
+    for shift in shifts(count) {
         out.extend(numbers.iter().map(|number| (number >> shift) as u8));
     }
 }
@@ -34,7 +41,7 @@ pub(super) fn put_numbers(numbers: &[u32], count: usize, out: &mut Vec<u8>) {
 /// Reads `len` numbers of [`put_numbers`].
 pub(super) fn read_numbers(r: &mut Reader<'_>, len: usize, count: usize) -> Result<Vec<u32>, Error> {
     let (at, mut numbers) = (r.position(), vec![0; len]);
-    for shift in [0, 8].into_iter().filter(|shift| count > 1 << shift) {
+    for shift in shifts(count) {
         numbers.iter_mut().zip(r.take(len, "numbers")?).for_each(|(number, byte)| *number |= u32::from(*byte) << shift);
     }
     match numbers.iter().max() {
@@ -123,8 +130,14 @@ fn coding_of(values: &[Span], bytes: &[u8]) -> (u8, usize) {
     (if values.len() >= PLANE_VALUES_MIN && width <= PLANE_WIDTH_MAX { coding::PLANES } else { coding::TEXT }, width)
 }
 
-/// Decodes columns that begin at `starts`. Appends their bytes to `buffer`, and returns the place of each value there.
-pub(super) fn read_columns(raw: &[u8], starts: &[usize], buffer: &mut Vec<u8>) -> Result<Vec<Span>, Error> {
+/// Decodes the needed ones of the columns that begin at `starts`. Appends their bytes to `buffer`, and returns the place
+/// of each value there. `starts` then points into that list.
+pub(super) fn read_columns(
+    raw: &[u8],
+    starts: &mut [usize],
+    are_needed: &[bool],
+    buffer: &mut Vec<u8>,
+) -> Result<Vec<Span>, Error> {
     let mut r = Reader::new(raw);
     let mut lengths = [0; 5];
     for length in &mut lengths {
@@ -135,7 +148,8 @@ pub(super) fn read_columns(raw: &[u8], starts: &[usize], buffer: &mut Vec<u8>) -
     let mut texts = buffer.len()..buffer.len() + lengths[1];
     buffer.extend_from_slice(parts.texts.take(lengths[1], "variables")?);
     let mut spans = Vec::with_capacity(starts.last().copied().unwrap_or_default());
-    for len in starts.windows(2).map(|ends| ends[1] - ends[0]) {
+    for (column, &is_needed) in are_needed.iter().enumerate() {
+        let len = starts[column + 1] - starts[column];
         let at = parts.descriptions.position();
         let invalid = Error::Invalid { what: "column of variables", at };
         let description = parts.descriptions.u8("coding of variables")?;
@@ -143,21 +157,30 @@ pub(super) fn read_columns(raw: &[u8], starts: &[usize], buffer: &mut Vec<u8>) -
         let count = if has_dictionary { parts.descriptions.uvarint("distinct variables")? } else { len as u64 };
         let count = usize::try_from(count).ok().filter(|count| *count <= len).ok_or_else(|| invalid.clone())?;
         let first = spans.len();
+        starts[column] = first;
         match description & !coding::DICTIONARY {
+            coding::TEXT if !is_needed => skip_texts(buffer, &mut texts, count).ok_or(invalid)?,
             coding::TEXT => {
                 for _ in 0..count {
-                    let len = buffer[texts.clone()].iter().position(|byte| *byte == TEXT_END);
+                    let len = text_len(&buffer[texts.clone()]);
                     spans.push(Span::new(texts.start, len.ok_or_else(|| invalid.clone())?));
                     texts.start += len.unwrap_or_default() + 1;
                 }
             }
             coding @ (coding::PLANES | coding::HEX) => {
-                let (start, width) = (buffer.len(), read_fixed(&mut parts, coding, count, buffer)?);
-                spans.extend((0..count).map(|nth| Span::new(start + nth * width, width)));
+                let (stored, width) = take_fixed(&mut parts, coding, count)?;
+                if is_needed {
+                    let start = buffer.len();
+                    buffer.resize(start + count * width, 0);
+                    unpack_fixed(stored, coding, width, &mut buffer[start..]);
+                    spans.extend((0..count).map(|nth| Span::new(start + nth * width, width)));
+                }
             }
             _ => return Err(invalid),
         }
-        if has_dictionary {
+        if has_dictionary && !is_needed {
+            parts.numbers.take(len * shifts(count).count(), "numbers")?;
+        } else if has_dictionary {
             let distinct = spans.split_off(first);
             spans.extend(read_numbers(&mut parts.numbers, len, count)?.iter().map(|number| distinct[*number as usize]));
         }
@@ -165,8 +188,30 @@ pub(super) fn read_columns(raw: &[u8], starts: &[usize], buffer: &mut Vec<u8>) -
     Ok(spans)
 }
 
-/// Appends `count` values of one width to `buffer`, and returns the width.
-fn read_fixed(parts: &mut Parts<Reader<'_>>, coding: u8, count: usize, buffer: &mut Vec<u8>) -> Result<usize, Error> {
+/// Length of the first text. It tests eight bytes at once, because a loop over the bytes would be hard to predict.
+#[inline]
+fn text_len(texts: &[u8]) -> Option<usize> {
+    const ONES: u64 = u64::MAX / 0xff;
+    let others = texts.first_chunk().map_or(0, |eight| u64::from_le_bytes(*eight)) ^ (ONES * u64::from(TEXT_END));
+    match others.wrapping_sub(ONES) & !others & (ONES << 7) {
+        0 => memchr::memchr(TEXT_END, texts),
+        ends => Some(ends.trailing_zeros() as usize / 8),
+    }
+}
+
+/// Moves the start of `texts` behind `count` of them.
+fn skip_texts(buffer: &[u8], texts: &mut Range<usize>, mut count: usize) -> Option<()> {
+    while count > 0 {
+        // Each text has at least one byte, so no step goes too far.
+        let step = buffer[texts.clone()].get(..count)?;
+        texts.start += count;
+        count -= memchr::memchr_iter(TEXT_END, step).count();
+    }
+    Some(())
+}
+
+/// The stored bytes of `count` values of one width, and the width.
+fn take_fixed<'a>(parts: &mut Parts<Reader<'a>>, coding: u8, count: usize) -> Result<(&'a [u8], usize), Error> {
     let invalid = Error::Invalid { what: "width of variables", at: parts.descriptions.position() };
     let width = usize::try_from(parts.descriptions.uvarint("width of variables")?).unwrap_or_default();
     let is_sound = |bytes: &usize| *bytes > 0 && (coding == coding::PLANES || width.is_multiple_of(2));
@@ -175,15 +220,16 @@ fn read_fixed(parts: &mut Parts<Reader<'_>>, coding: u8, count: usize, buffer: &
         coding::PLANES => parts.planes.take(bytes, "planes of variables")?,
         _ => parts.hex.take(bytes / 2, "hexadecimal variables")?,
     };
-    let start = buffer.len();
-    buffer.resize(start + bytes, 0);
+    Ok((stored, width))
+}
+
+fn unpack_fixed(stored: &[u8], coding: u8, width: usize, out: &mut [u8]) {
     if coding == coding::PLANES {
-        for (at, plane) in stored.chunks_exact(count).enumerate() {
-            buffer[start..].chunks_exact_mut(width).zip(plane).for_each(|(value, byte)| value[at] = *byte);
+        for (at, plane) in stored.chunks_exact(stored.len() / width).enumerate() {
+            out.chunks_exact_mut(width).zip(plane).for_each(|(value, byte)| value[at] = *byte);
         }
     } else {
         let digits = |byte: u8| [byte >> 4, byte & 0xf].map(|digit| HEX_DIGITS[usize::from(digit)]);
-        buffer[start..].as_chunks_mut().0.iter_mut().zip(stored).for_each(|(pair, byte)| *pair = digits(*byte));
+        out.as_chunks_mut().0.iter_mut().zip(stored).for_each(|(pair, byte)| *pair = digits(*byte));
     }
-    Ok(width)
 }
