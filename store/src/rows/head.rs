@@ -185,7 +185,8 @@ impl RowsHead {
         debug_assert!(position >= self.last_position, "parts are applied in log order");
         self.last_position = position;
         let tenant = self.tenant(tenant);
-        let batch = TailBatch::decode(self.signal, &tenant, refs, body, assigned_ns, &self.tail)?;
+        let mut batch = TailBatch::decode(self.signal, &tenant, refs, body, assigned_ns, &self.tail)?;
+        batch.demand = self.demand_of(&batch);
         let accepted = batch.len() as u32;
         if accepted > 0 {
             self.stats.bytes += batch.memory_bytes() as u64;
@@ -214,11 +215,16 @@ impl RowsHead {
         let Some(first) = alike.skip(JOIN_FANOUT - 1).last() else { return false };
         let batches: Vec<_> = self.tail.extract_if(first.., |batch| is_own(batch)).collect();
         let mut joined = TailBatch::join(tenant, &batches);
-        joined.demand = (joined.memory_bytes() >= batch_bytes_min).then(Demand::default);
+        joined.demand = self.demand_of(&joined);
         let before: usize = batches.iter().map(|batch| batch.memory_bytes()).sum();
         self.stats.bytes -= (before - joined.memory_bytes()) as u64;
         self.tail.push(Arc::new(joined));
         true
+    }
+
+    /// Queries index a batch that will be joined at most twice more.
+    fn demand_of(&self, batch: &TailBatch) -> Option<Demand> {
+        (batch.memory_bytes() >= self.config.batch_bytes_min / JOIN_FANOUT.pow(2)).then(Demand::default)
     }
 
     /// Adds the batch that was appended last to the arrivals.

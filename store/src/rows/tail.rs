@@ -48,7 +48,7 @@ pub(crate) struct TailBatch {
     pub(crate) end_ns: i64,
     /// Names the batch in the cache.
     pub(crate) id: u64,
-    /// Only a batch that will not be joined again is worth an index.
+    /// A small batch is not worth an index.
     pub(crate) demand: Option<Demand>,
 }
 

@@ -1,6 +1,7 @@
 //! Readers' view of the rows of one signal of one shard.
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::attr_names::{attr_columns, attr_values};
 use super::block::{Block, Section};
@@ -178,7 +179,10 @@ impl RowsView {
     /// The same for [`Self::arrivals`]. Returns the log position of each chunk, too.
     pub fn arrived_chunks(&self, scan: &RowScan) -> Result<(LogChunks, Vec<u64>)> {
         let (sources, positions) = self.arrivals.sources(&scan.tenant, self.heads.last().map(|open| &**open));
-        let chunks = LogChunks::new(self.unexpired(scan), sources, self.reading(&scan.memory))?;
+        let reading = self.reading(&scan.memory);
+        // A tail reads each line once, so it builds no index.
+        reading.indexed.store(u64::MAX, Ordering::Relaxed);
+        let chunks = LogChunks::new(self.unexpired(scan), sources, reading)?;
         let positions = chunks.listed_pieces().map(|piece| positions[piece]).collect();
         Ok((chunks, positions))
     }

@@ -143,6 +143,16 @@ mod tests {
     }
 
     #[test]
+    fn a_large_part_gets_a_filter_without_a_join() {
+        let mut feed = Feed::new(Signal::Logs, HeadConfig::default());
+        feed.push(0..3000);
+        feed.push(3000..3010);
+        let cache = Some(Arc::new(BlockCache::new(16 << 20)));
+        let view = RowsView { heads: vec![feed.head.view()], cache, ..RowsView::new(Signal::Logs) };
+        assert_eq!(search(&view, " zebra ", &Account::unbounded()).0, 1);
+    }
+
+    #[test]
     fn a_filter_that_the_cache_cannot_keep_is_seldom_built() {
         let view = view(0);
         let builds = (0..2 * MISSES_PER_BUILD).filter(|_| search(&view, " zebra ", &Account::unbounded()).1 > 0);
