@@ -51,22 +51,29 @@ impl Distinct {
         keys.clear();
         // Clearing a large table for each short column would take quadratic time.
         let mut table: HashTable<u32> = HashTable::with_capacity(all.len());
-        numbers.extend(all.map(|span| {
+        numbers.resize(all.len(), 0);
+        // Key, length and number of the value before. The parts of a time seldom change.
+        let mut last = (0u64, u32::MAX, 0u32);
+        for (span, out) in all.zip(numbers.iter_mut()) {
             let key = span.key(buffer);
+            if (key, span.len) == (last.0, last.1) && span.len as usize <= SHORT_BYTES {
+                *out = last.2;
+                continue;
+            }
             let is_it = |number: &u32| {
                 let known = texts[*number as usize];
                 (keys[*number as usize], known.len) == (key, span.len)
                     && (span.len as usize <= SHORT_BYTES || known.of(buffer) == span.of(buffer))
             };
-            if let Some(known) = table.find(spread(key), is_it) {
-                return *known;
+            let number = table.find(spread(key), is_it).copied().unwrap_or(texts.len() as u32);
+            if number as usize == texts.len() {
+                texts.push(span);
+                keys.push(key);
+                table.insert_unique(spread(key), number, |number| spread(keys[*number as usize]));
             }
-            let number = texts.len() as u32;
-            texts.push(span);
-            keys.push(key);
-            table.insert_unique(spread(key), number, |number| spread(keys[*number as usize]));
-            number
-        }));
+            *out = number;
+            last = (key, span.len, number);
+        }
     }
 }
 

@@ -48,14 +48,16 @@ impl Split {
             self.signature.push(Syntax::Logfmt as u8);
             self.pairs(line).is_some() && !self.values.is_empty()
         };
-        is_whole && std::str::from_utf8(line).is_ok()
+        is_whole && (line.is_ascii() || std::str::from_utf8(line).is_ok())
     }
 
     fn push(&mut self, key: &[u8], value: Range<usize>) -> Option<()> {
         if self.values.len() == FIELDS_MAX || self.path.len() + key.len() > KEY_BYTES_MAX {
             return None;
         }
-        self.signature.extend_from_slice(&self.path);
+        if !self.path.is_empty() {
+            self.signature.extend_from_slice(&self.path);
+        }
         self.signature.extend_from_slice(key);
         self.signature.push(KEY_END);
         self.values.push(value);
@@ -70,7 +72,7 @@ impl Split {
         let mut at = start;
         loop {
             let key_start = after(line, at + 1, b'"')?;
-            let key_end = find(line, key_start, |byte| byte == b'"' || byte == b'\\' || byte < b' ');
+            let key_end = find_quote_or(line, key_start, b'\\', b' ');
             if *line.get(key_end)? != b'"' {
                 return None;
             }
@@ -112,16 +114,15 @@ impl Split {
 
     /// Reads a line that has nothing but `key=value` and blanks.
     fn pairs(&mut self, line: &[u8]) -> Option<()> {
-        let ends_word = |byte: u8| byte <= b' ' || byte == b'=' || byte == b'"';
+        let end_of_word = |from: usize| find_quote_or(line, from, b'=', b' ' + 1);
         let mut at = find(line, 0, |byte| byte > b' ');
         while at < line.len() {
-            let key_end = find(line, at, ends_word);
+            let key_end = end_of_word(at);
             if key_end == at || *line.get(key_end)? != b'=' {
                 return None;
             }
             let start = key_end + 1;
-            let end =
-                if line.get(start) == Some(&b'"') { quoted_end(line, start)? } else { find(line, start, ends_word) };
+            let end = if line.get(start) == Some(&b'"') { quoted_end(line, start)? } else { end_of_word(start) };
             if line.get(end).is_some_and(|byte| *byte > b' ') {
                 return None;
             }
@@ -137,6 +138,23 @@ impl Split {
 fn find(line: &[u8], from: usize, passes: impl Fn(u8) -> bool) -> usize {
     let rest = line.get(from..).unwrap_or_default();
     rest.iter().position(|byte| passes(*byte)).map_or(line.len(), |offset| from + offset)
+}
+
+/// The same for a quote, `sign`, or a byte below `least`, which is ASCII. It tests eight bytes at once.
+#[inline(always)]
+fn find_quote_or(line: &[u8], mut from: usize, sign: u8, least: u8) -> usize {
+    let eight_of = |byte: u8| u64::from_le_bytes([byte; 8]);
+    // A borrow may mark a later byte, too, but the first mark is right.
+    let below = |eight: u64, bound: u8| eight.wrapping_sub(eight_of(bound)) & !eight & eight_of(0x80);
+    while let Some(eight) = line.get(from..).and_then(|rest| rest.first_chunk::<8>()) {
+        let eight = u64::from_le_bytes(*eight);
+        let marks = below(eight ^ eight_of(b'"'), 1) | below(eight ^ eight_of(sign), 1) | below(eight, least);
+        if marks != 0 {
+            return from + marks.trailing_zeros() as usize / 8;
+        }
+        from += 8;
+    }
+    find(line, from, |byte| byte == b'"' || byte == sign || byte < least)
 }
 
 #[inline]
@@ -159,7 +177,7 @@ fn empty_object_end(line: &[u8], start: usize) -> Option<usize> {
 fn string_end(line: &[u8], start: usize) -> Option<usize> {
     let mut at = start + 1;
     loop {
-        at = find(line, at, |byte| byte == b'"' || byte == b'\\');
+        at = find_quote_or(line, at, b'\\', 0);
         match line.get(at)? {
             b'"' => return Some(at + 1),
             _ => at += 2,
@@ -192,7 +210,7 @@ fn word_end(line: &[u8], start: usize) -> Option<usize> {
 fn quoted_end(line: &[u8], start: usize) -> Option<usize> {
     let mut at = start + 1;
     loop {
-        at = find(line, at, |byte| byte == b'"' || byte == b'\\' || byte < b' ');
+        at = find_quote_or(line, at, b'\\', b' ');
         match line[at..] {
             [b'"', ..] => return Some(at + 1),
             [b'\\', b'"' | b'\\' | b'n' | b't' | b'r', ..] => at += 2,
@@ -212,6 +230,18 @@ mod tests {
             let pairs = keys.zip(&split.values).map(|(key, value)| [key, b"=", &line[value.clone()], b";"].concat());
             String::from_utf8(pairs.flatten().collect()).unwrap()
         })
+    }
+
+    #[test]
+    fn each_byte_is_found_at_each_place() {
+        for (byte, at) in (0..=u8::MAX).flat_map(|byte| (0..20usize).map(move |at| (byte, at))) {
+            let mut line = [b'#'; 20];
+            line[at] = byte;
+            for least in [0, b' '] {
+                let expected = find(&line, 1, |byte| byte == b'"' || byte == b'=' || byte < least);
+                assert_eq!(find_quote_or(&line, 1, b'=', least), expected, "{byte} at {at}");
+            }
+        }
     }
 
     #[test]

@@ -128,9 +128,11 @@ impl Templates {
             let places = self.variables_of(*number);
             for (constant, column) in before[places.clone()].iter().zip(&self.columns[places]) {
                 let next = &mut next[*column as usize];
-                end = copy(&buffer, *constant, &mut lines.bytes, end).ok_or(invalid(end))?;
-                end = copy(&buffer, values[*next], &mut lines.bytes, end).ok_or(invalid(end))?;
+                // The loads come first, because some processors let none pass a store to an unknown address.
+                let (constant, value) = (*constant, values[*next]);
                 *next += 1;
+                end = copy(&buffer, constant, &mut lines.bytes, end).ok_or(invalid(end))?;
+                end = copy(&buffer, value, &mut lines.bytes, end).ok_or(invalid(end))?;
             }
             end = copy(&buffer, after[*number as usize], &mut lines.bytes, end).ok_or(invalid(end))?;
             lines.ends.push(end as u32);
@@ -155,9 +157,10 @@ impl Templates {
             let places = self.variables_of(*number);
             if wanted.contains(row) {
                 for (constant, column) in before[places.clone()].iter().zip(&self.columns[places]) {
-                    push(*constant, &mut bytes);
-                    push(values[next[*column as usize]], &mut bytes);
+                    let (constant, value) = (*constant, values[next[*column as usize]]);
                     next[*column as usize] += 1;
+                    push(constant, &mut bytes);
+                    push(value, &mut bytes);
                     if bytes.len() > self.line_bytes {
                         return Err(Error::Invalid { what: "bytes of lines", at: bytes.len() });
                     }
