@@ -129,6 +129,11 @@ impl<J: ChunkJob> parallel::Job for Round<J> {
             return Ok(ControlFlow::Break(()));
         }
         let (shard, chunks) = &self.listed[slice];
-        self.job.take(*shard, &chunks.chunk(at)?, partial).map(ControlFlow::Continue)
+        let chunk = chunks.chunk(at)?;
+        // A tail batch is listed even if it has no stream of the scan.
+        if !chunk.stretches().is_empty() {
+            self.job.take(*shard, &chunk, partial)?;
+        }
+        Ok(ControlFlow::Continue(()))
     }
 }
