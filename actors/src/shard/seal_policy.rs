@@ -83,6 +83,8 @@ pub(super) struct HeadSize {
     pub(super) facts: u64,
     /// The parts of `bytes` for log lines and for spans.
     pub(super) rows_bytes: [u64; 2],
+    /// Whether the runs of log lines would soon be merged.
+    pub(super) has_many_log_runs: bool,
     /// Whether the shard has feature level 3. Then series have a share of their own, and outlive a seal.
     pub(super) keeps_series: bool,
 }
@@ -131,7 +133,8 @@ impl SealPolicy {
         // Series stay or come back with the next scrape, so only facts make an early seal worth it.
         let worth_bytes = (bytes_max.min(FACTS_BYTES_MAX) / 4).min(self.share_bytes / 2).max(head.series_bytes / 2);
         let makes_room = has_pressure && (facts_bytes >= worth_bytes || bytes >= self.share_bytes);
-        if is_full || makes_room {
+        let saves_merge = head.has_many_log_runs && head.rows_bytes[0] >= head.bytes / 4 * 3;
+        if is_full || makes_room || saves_merge {
             let is_of_series = head.series_bytes >= head.bytes / 4
                 && head.facts < FACTS_PER_SERIES_MIN * head.series
                 && self.rows_to_seal(head).is_none();
@@ -171,6 +174,7 @@ mod tests {
             series,
             facts,
             rows_bytes: [0; 2],
+            has_many_log_runs: false,
             keeps_series: false,
         }
     }
@@ -216,6 +220,15 @@ mod tests {
             (HeadSize { keeps_series: false, ..of(30, 5, [30, 2]) }, None),
         ] {
             assert_eq!(policy.rows_to_seal(head), expected, "{head:?}");
+        }
+    }
+
+    #[test]
+    fn many_runs_seal_only_a_head_that_is_mostly_log_lines() {
+        let policy = policy(1024 * MIB, 1, Duration::MAX);
+        for (logs_mib, has_many_log_runs, expected) in [(20, true, Some(Bytes)), (20, false, None), (10, true, None)] {
+            let head = HeadSize { rows_bytes: [logs_mib * MIB, 0], has_many_log_runs, ..head(0, 24 * MIB) };
+            assert_eq!(policy.decide(head, Duration::ZERO, false), expected, "{head:?}");
         }
     }
 

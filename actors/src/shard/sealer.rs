@@ -152,6 +152,7 @@ fn head_size(handle: &ShardHandle) -> HeadSize {
         series: metrics.map_or(0, |stats| stats.series),
         facts: handle.observed().head_facts.load(Ordering::Relaxed),
         rows_bytes,
+        has_many_log_runs: view.logs.heads.last().is_some_and(|open| open.has_many_runs()),
         keeps_series: handle.observed().level() >= Level::THIRD,
     }
 }

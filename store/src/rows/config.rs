@@ -3,7 +3,7 @@
 /// Configuration of one [`super::RowsHead`].
 #[derive(Clone, Debug)]
 pub struct HeadConfig {
-    /// Freeze the tail into a run at this many body bytes. A small head begins with a quarter of them.
+    /// Freeze the tail into a run at this many body bytes, or half as many of log lines. A small head begins with a quarter.
     pub tail_bytes_max: usize,
     /// Freeze the tail into a run at this many batches. Only many tenants fill it so, because small batches are joined.
     pub tail_batches_max: usize,

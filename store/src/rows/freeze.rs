@@ -4,7 +4,7 @@ use std::sync::Arc;
 use super::config::HeadConfig;
 use super::error::Result;
 use super::format::Version;
-use super::head::RowsHead;
+use super::head::{HeadView, RowsHead};
 use super::run::{Run, build_run};
 use super::stream_table::StreamTable;
 use super::tail::TailBatch;
@@ -46,6 +46,13 @@ impl FreezeJob {
     }
 }
 
+impl HeadView {
+    /// Whether runs of log lines take most of the head's memory, and would soon be merged. A seal then saves that merge.
+    pub fn has_many_runs(&self) -> bool {
+        self.runs.len() >= LOG_RUNS_MAX / 4 * 3 && self.runs.iter().map(|run| run.bytes).sum::<u64>() >= self.bytes / 2
+    }
+}
+
 impl RowsHead {
     /// Work that is due, unless a job is in flight: a tail that is full, else runs to merge. Ask after each append and install.
     pub fn freeze_job(&mut self) -> Option<FreezeJob> {
@@ -54,7 +61,8 @@ impl RowsHead {
         }
         // The tail grows with the runs, so that a head with a small share of the memory is compressed, too.
         let run_bytes: usize = self.runs.iter().map(|run| run.bytes as usize).sum();
-        let bytes_max = run_bytes.min(self.config.tail_bytes_max).max(self.full_bytes_min());
+        let tail_bytes_max = self.config.tail_bytes_max / if self.signal == Signal::Logs { 2 } else { 1 };
+        let bytes_max = run_bytes.min(tail_bytes_max).max(self.full_bytes_min());
         let is_full = self.tail_raw_bytes >= bytes_max || self.tail.len() >= self.config.tail_batches_max;
         let (runs, tail) =
             if is_full { (Vec::new(), self.tail_to_freeze()) } else { (self.runs_to_merge()?, Vec::new()) };
