@@ -7,7 +7,7 @@ use crate::rows::column::{Blobs, encode_blobs};
 use crate::rows::region::{Region, RegionWriter};
 
 /// Columns are short and have few repeats, so a higher level gains little.
-const ZSTD_LEVEL: i32 = 3;
+const ZSTD_LEVEL: i32 = 1;
 /// A column's distinct values may have this many bytes for each of its lines. Ids and times have more.
 const DISTINCT_BYTES_PER_LINE: usize = 12;
 /// The stored columns may have one byte for this many raw bytes of the lines that are not odd.

@@ -11,7 +11,7 @@ use crate::rows::filter::value_hash;
 use crate::rows::region::{Region, RegionWriter};
 
 /// Columns have few long repeats, so a higher level gains little.
-const ZSTD_LEVEL_MAX: i32 = 3;
+const ZSTD_LEVEL_MAX: i32 = 1;
 
 /// The lines of one granule as templates and variables.
 pub(crate) struct SplitLines<'a> {
