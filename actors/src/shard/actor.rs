@@ -1,135 +1,35 @@
 //! The actor that owns one shard replica's state. Its handlers stay under a millisecond: they apply committed entries,
 //! swap pieces that the pool has made, and publish views; they never touch a disk.
 mod install;
+mod observed;
+mod seal;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use actix::{Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message, WrapFuture};
-use arc_swap::ArcSwap;
+use actix::{Actor, ActorContext, Addr, Context, Handler, Message};
 use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot, watch};
-use tracing::{error, info, warn};
+use tracing::error;
 use trine_raft::{Committed, Payload, Position};
-use trine_store::entry::SealReason;
-use trine_store::generator;
 use trine_store::shard::{
-    Applied, BlockDamage, Compacted, Compaction, FileError, Ledger, LogPosition, Manifest, SealJob, Sealed, ShardState,
-    ShardView,
+    Applied, BlockDamage, Compacted, FileError, Ledger, LogPosition, Manifest, SealJob, ShardState, ShardView,
 };
 
 pub(super) use self::install::{Install, Reset};
+pub(super) use self::observed::{Lost, Observed};
 use super::error::{Failed, WorkError};
-use super::fetch::Copying;
 use super::freezer::Freezes;
 use super::leader_blocks::{LeaderBlocks, is_urgent};
-use super::load::Load;
-use super::mark::{Marks, Unarchived};
-use super::merger::{LastFetch, Merges, Merging, Retired};
+use super::merger::{Merges, Merging, Retired};
 use super::pool::Pool;
 use super::repair::Repair;
 use super::reply::EntryReply;
 use crate::error::chain;
 use crate::host::budget::Budget;
 use crate::host::level::Level;
-
-/// State of a replica that can be read without asking its actor.
-#[derive(Debug)]
-pub struct Observed {
-    pub view: ArcSwap<ShardView>,
-    /// Manifest on disk.
-    pub manifest: ArcSwap<Manifest>,
-    pub head_bytes: AtomicU64,
-    pub head_facts: AtomicU64,
-    /// The shard's part of the memory for series; 0 until it is known.
-    pub series_bytes_max: AtomicU64,
-    /// Raft term of the last applied entry.
-    pub applied_term: AtomicU64,
-    /// Number of the shard's feature level.
-    pub level: AtomicU32,
-    /// Blocks that are in quarantine, by file.
-    pub lost: ArcSwap<BTreeMap<String, Lost>>,
-    /// Compactions that are not carried out yet, in log order.
-    pub pending: ArcSwap<Vec<Compaction>>,
-    /// Log index of the last compaction that was applied since the start.
-    pub(super) compaction: AtomicU64,
-    /// Files that the manifest has dropped and that are still there.
-    pub retired: ArcSwap<BTreeSet<String>>,
-    /// Time at which another node last read a file.
-    pub fetched: LastFetch,
-    /// Counts damage that readers have met: one that fails can see whether that was why.
-    pub damage_met: Arc<AtomicU64>,
-    /// A seal waits for room on the disk.
-    pub no_room: AtomicBool,
-    /// Bytes of entries that were applied.
-    pub load: Load,
-    /// Progress of the copy that the replica needs before it can take part.
-    pub copying: Copying,
-    /// Summary of the metrics from traces.
-    pub generator: ArcSwap<generator::Status>,
-    /// Time of the last applied entry, Unix ms; 0 if it is not known.
-    pub time_ms: AtomicU64,
-    pub marks: Marks,
-    pub unarchived: Unarchived,
-}
-
-impl Observed {
-    pub(super) fn new(
-        state: &mut ShardState,
-        manifest: Manifest,
-        damaged: Vec<BlockDamage>,
-        damage_met: Arc<AtomicU64>,
-    ) -> Self {
-        let applied_term = AtomicU64::new(manifest.position.term);
-        let lost = |damage: BlockDamage| (damage.file.clone(), Lost { damage, hopeless: false });
-        Self {
-            view: ArcSwap::from_pointee(state.view()),
-            manifest: ArcSwap::from_pointee(manifest),
-            head_bytes: AtomicU64::new(0),
-            head_facts: AtomicU64::new(0),
-            series_bytes_max: AtomicU64::new(0),
-            applied_term,
-            level: AtomicU32::new(state.level().number()),
-            lost: ArcSwap::from_pointee(damaged.into_iter().map(lost).collect()),
-            pending: ArcSwap::default(),
-            compaction: AtomicU64::new(0),
-            retired: ArcSwap::default(),
-            fetched: LastFetch::default(),
-            damage_met,
-            no_room: AtomicBool::new(false),
-            load: Load::default(),
-            copying: Copying::default(),
-            generator: ArcSwap::default(),
-            time_ms: AtomicU64::new(state.time_ms()),
-            marks: Marks::default(),
-            unarchived: Unarchived::default(),
-        }
-    }
-
-    /// Feature level of the shard at the last applied entry.
-    pub fn level(&self) -> Level {
-        Level::new(self.level.load(Ordering::Relaxed)).unwrap_or_default()
-    }
-
-    /// Log index of the last compaction that was applied since the start; 0: none.
-    pub fn compaction(&self) -> u64 {
-        self.compaction.load(Ordering::Relaxed)
-    }
-}
-
-/// A block in quarantine.
-#[derive(Clone, Debug)]
-pub struct Lost {
-    pub damage: BlockDamage,
-    /// No replica that answered has it: it will not come back soon.
-    pub hopeless: bool,
-}
-
-/// Between two tries to write a block on a full disk.
-const FULL_PAUSE: Duration = Duration::from_secs(1);
 
 /// With more seals that are not on disk, a follower does not wait for its leader's blocks.
 const WAITING_SEALS_MAX: usize = 4;
@@ -309,56 +209,6 @@ impl ShardActor {
         }
     }
 
-    fn start_seal(&mut self, job: Arc<SealJob>, ctx: &mut Context<Self>) {
-        self.writing = true;
-        let (dir, before, pool) = (self.dir.clone(), self.observed.manifest.load_full(), self.pool.clone());
-        let (addr, resets) = (ctx.address(), self.resets);
-        let (shard, files, budget, observed) =
-            (self.shard, self.files.clone(), self.budget.clone(), self.observed.clone());
-        let leader_blocks = self.leader_blocks.clone();
-        let wanted = leader_blocks.of_seal(&job, &self.hurry);
-        let work = async move {
-            let mut fetched = leader_blocks.fetch(wanted, &files).await;
-            let result = loop {
-                let mut fetched = std::mem::take(&mut fetched);
-                let leader_blocks = leader_blocks.clone();
-                let (sealing, dir, before) = (job.clone(), dir.clone(), before.clone());
-                let held = files.clone().acquire_owned().await;
-                // Until its head is gone, or it has to wait for room on the disk.
-                let shrinking = budget.shrinking();
-                let room = budget.room_for_seal(job.metrics.stats().seal_bytes).await;
-                let done = pool.run(move || {
-                    let _held = (held, room);
-                    let accepted = fetched.accept(|offer| sealing.accept(offer));
-                    let sealed = sealing.run_with(&dir, &before, &accepted);
-                    sealed.inspect(|new| leader_blocks.report(&fetched, &new.manifest.blocks[before.blocks.len()..]))
-                });
-                let done = done.await;
-                match done {
-                    // The head is in memory and its log on disk: wait, it is written once there is room.
-                    Ok(Err(error)) if error.is_disk_full() => {
-                        drop(shrinking);
-                        // Once: it may be tried for hours.
-                        if !observed.no_room.swap(true, Ordering::Relaxed) {
-                            warn!(shard, error = chain(&error), "no disk space for a seal, retrying until there is");
-                        }
-                        tokio::time::sleep(FULL_PAUSE).await;
-                    }
-                    done => break (shrinking, done.map_err(WorkError::from).and_then(|r| Ok(r?))),
-                }
-            };
-            let (_shrinking, result) = result;
-            if observed.no_room.swap(false, Ordering::Relaxed) {
-                info!(shard, "the seal that waited for disk space is done");
-            }
-            let sent = addr.send(SealDone { resets, reason: job.reason, result: result.map(Box::new) }).await;
-            if sent.is_err() {
-                info!("seal finished after its shard had stopped");
-            }
-        };
-        ctx.spawn(work.into_actor(self));
-    }
-
     fn apply_entry(
         &mut self,
         position: LogPosition,
@@ -458,54 +308,6 @@ impl Handler<Apply> for ShardActor {
         self.observed.applied_term.store(term, Ordering::Release);
         self.start_freezes(ctx);
         Ok(replies)
-    }
-}
-
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(super) struct SealDone {
-    resets: u64,
-    reason: SealReason,
-    result: Result<Box<Sealed>, WorkError>,
-}
-
-impl Handler<SealDone> for ShardActor {
-    type Result = ();
-
-    fn handle(&mut self, msg: SealDone, ctx: &mut Self::Context) {
-        if msg.resets != self.resets {
-            // A snapshot came in between: the manifest is another one now.
-            return;
-        }
-        self.writing = false;
-        match msg.result {
-            Ok(sealed) => {
-                let Sealed { manifest, added } = *sealed;
-                self.state.sealed(added);
-                self.state.forget_tombstones(&manifest);
-                self.sealing_bytes.pop_front();
-                self.sealing_at.pop_front();
-                let (index, epoch) = (manifest.position.index, manifest.epoch);
-                let facts: u64 = manifest.blocks.iter().map(|b| b.facts).sum();
-                for (tenant, signal, books) in manifest.ledger.imbalances() {
-                    let signal = signal.as_str();
-                    error!(shard = self.shard, epoch, tenant, signal, ?books, "the books do not balance after a seal");
-                }
-                let manifest = Arc::new(manifest);
-                if msg.reason == SealReason::Mark {
-                    self.observed.marks.manifest.send_replace(Some(manifest.clone()));
-                }
-                self.observed.manifest.store(manifest);
-                self.publish();
-                // A seal of one signal leaves the position, and the log behind it, as they were.
-                self.sealed.send_if_modified(|sealed| std::mem::replace(sealed, index) != index);
-                info!(shard = self.shard, epoch, index, facts, "sealed");
-                self.start_writing(ctx);
-                self.start_merge(ctx);
-            }
-            // The old manifest and the log are still in force; going on would only grow memory.
-            Err(error) => self.fail(Failed::Seal { source: Arc::new(error) }, ctx),
-        }
     }
 }
 

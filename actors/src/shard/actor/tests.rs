@@ -1,5 +1,7 @@
 //! The order in which seals, compactions and snapshots change the files of a replica.
-use trine_store::entry::{WriteEntryBuilder, encode_compact, encode_seal};
+use std::time::Duration;
+
+use trine_store::entry::{SealReason, WriteEntryBuilder, encode_compact, encode_seal};
 use trine_store::model::{Labels, Signal};
 use trine_store::part::{PartRef, RowsPartBuilder};
 use trine_store::shard::{CompactRequest, ProposerTable, ShardConfig, read_manifest};
