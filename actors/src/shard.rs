@@ -2,6 +2,7 @@
 //! log entries of parts, and the handle that everybody else holds.
 mod actor;
 mod arbiters;
+mod awaited;
 mod compactor;
 mod cutoffs;
 mod error;
@@ -33,6 +34,7 @@ mod stream_ages;
 pub(crate) use actor::LedgerCut;
 pub use actor::ShardActor;
 pub use arbiters::Arbiters;
+pub use awaited::Awaited;
 pub use compactor::CompactorConfig;
 pub(crate) use error::WorkError;
 pub use expiry::Expiry;

@@ -19,7 +19,7 @@ use crate::context::NodeContext;
 use crate::error::PeerError;
 use crate::error::wire_text::Refusal;
 use crate::rpc::{answer, proto};
-use crate::shard::ShardHandle;
+use crate::shard::{Awaited, ShardHandle};
 
 /// Between two looks at whether blocks have been rewritten.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
@@ -76,7 +76,16 @@ pub(super) fn tell(handle: &ShardHandle, tenant: &str) -> proto::ListBlocksReply
         pending: pending.iter().map(|c| noted(c, &manifest)).collect(),
         leads: handle.group.leads(),
         tombstones: tombstones.len() as u64,
+        is_coming: false,
     }
+}
+
+/// Answers a follower that waits for the blocks of one seal or compaction.
+pub(super) async fn tell_new(handle: &ShardHandle, awaited: proto::AwaitedBlocks) -> proto::ListBlocksReply {
+    let proto::AwaitedBlocks { index, is_compaction, files, waits } = awaited;
+    let entries = Awaited { index, is_compaction, files, waits }.answer(handle.observed()).await;
+    let blocks = entries.iter().flatten().map(|entry| record(&[], entry, None)).collect();
+    proto::ListBlocksReply { blocks, is_coming: entries.is_none(), ..Default::default() }
 }
 
 fn record(tombstones: &[Arc<Tombstone>], entry: &BlockEntry, section: Option<Section>) -> proto::BlockRecord {
@@ -174,7 +183,8 @@ impl Cluster {
             return Ok(tell(&handle.ok_or(Refusal::ShardNotHere { shard })?, tenant));
         }
         let mut client = context.peers.client(node)?;
-        let request = proto::ListBlocksRequest { to: context.peers.to(node), shard, tenant: tenant.to_owned() };
+        let request =
+            proto::ListBlocksRequest { to: context.peers.to(node), shard, tenant: tenant.to_owned(), awaited: None };
         answer(ADMIN_TIMEOUT, client.list_blocks(request)).await
     }
 }

@@ -147,7 +147,10 @@ impl Node for NodeService {
         self.check(request.to.as_ref())?;
         let handle = self.context.handles().get(&request.shard).cloned();
         let handle = handle.ok_or_else(|| Status::not_found(Refusal::ShardNotHere { shard: request.shard }.words()))?;
-        Ok(Response::new(blocks::tell(&handle, &request.tenant)))
+        Ok(Response::new(match request.awaited {
+            Some(awaited) => blocks::tell_new(&handle, awaited).await,
+            None => blocks::tell(&handle, &request.tenant),
+        }))
     }
 
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinReply>, Status> {

@@ -15,9 +15,9 @@ use trine_store::model::Signal;
 use trine_store::shard::BlockEntry;
 
 use super::proto::node_client::NodeClient;
-use super::proto::{Addressed, BlockRecord, ListBlocksRequest, ReadBlockRequest};
+use super::proto::{Addressed, AwaitedBlocks, BlockRecord, ListBlocksReply, ListBlocksRequest, ReadBlockRequest};
 use crate::error::PeerError;
-use crate::shard::{BlockSource, ListedBlock, ListedBlocks};
+use crate::shard::{Awaited, BlockSource, ListedBlock, ListedBlocks};
 
 /// Largest message either way: a request's parts, or a frame.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
@@ -67,6 +67,12 @@ impl Peers {
     pub fn connect(&self, address: &Address) -> Result<NodeClient<Channel>, PeerError> {
         connect(address, self.book.link())
     }
+
+    async fn list(&self, node: NodeId, shard: u32, awaited: Option<AwaitedBlocks>) -> io::Result<ListBlocksReply> {
+        let mut client = self.client(node.0).map_err(io::Error::other)?;
+        let request = ListBlocksRequest { to: self.to(node.0), shard, tenant: String::new(), awaited };
+        answer(LIST_TIMEOUT, client.list_blocks(request)).await.map_err(io::Error::other)
+    }
 }
 
 fn connect(address: &Address, link: &Arc<Link>) -> Result<NodeClient<Channel>, PeerError> {
@@ -113,13 +119,18 @@ impl BlockSource for Peers {
     }
 
     async fn list_blocks(&self, node: NodeId, shard: u32) -> io::Result<ListedBlocks> {
-        let mut client = self.client(node.0).map_err(io::Error::other)?;
-        let request = ListBlocksRequest { to: self.to(node.0), shard, tenant: String::new() };
-        let reply = answer(LIST_TIMEOUT, client.list_blocks(request)).await.map_err(io::Error::other)?;
+        let reply = self.list(node, shard, None).await?;
         let blocks = reply.blocks.into_iter().map(listed).collect::<io::Result<_>>()?;
         let compacted = (reply.compactions_pending == 0).then_some(reply.compaction);
-        let pending = reply.pending.iter().map(|noted| noted.index).collect();
-        Ok(ListedBlocks { position: reply.position, compacted, pending, blocks })
+        Ok(ListedBlocks { position: reply.position, compacted, blocks })
+    }
+
+    async fn new_blocks(&self, node: NodeId, shard: u32, awaited: Awaited) -> io::Result<Option<Vec<BlockEntry>>> {
+        let Awaited { index, is_compaction, files, waits } = awaited;
+        let reply = self.list(node, shard, Some(AwaitedBlocks { index, is_compaction, files, waits })).await?;
+        let entries = reply.blocks.into_iter().map(|record| listed(record).map(|block| block.entry));
+        let entries = entries.collect::<io::Result<Vec<_>>>()?;
+        Ok((!reply.is_coming).then_some(entries))
     }
 }
 

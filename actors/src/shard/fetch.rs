@@ -21,6 +21,7 @@ use tracing::{debug, info};
 use trine_raft::NodeId;
 use trine_store::shard::{BLOCKS_DIR, BlockEntry, Manifest};
 
+use super::awaited::Awaited;
 use super::load::Load;
 
 /// Directory of what is being fetched, in a replica's directory.
@@ -55,6 +56,9 @@ pub trait BlockSource: Send + Sync + 'static {
 
     /// The blocks of `shard` that the manifest on `node` names.
     async fn list_blocks(&self, node: NodeId, shard: u32) -> io::Result<ListedBlocks>;
+
+    /// Returns those of the awaited blocks that `node` can serve, or `None` while it still works on them.
+    async fn new_blocks(&self, node: NodeId, shard: u32, awaited: Awaited) -> io::Result<Option<Vec<BlockEntry>>>;
 }
 
 /// Finds the living nodes in this node's zone that have a replica of a shard.
@@ -67,8 +71,6 @@ pub struct ListedBlocks {
     pub position: u64,
     /// Log index of the last compaction that it has applied since its start (0: none), if it has carried out all.
     pub compacted: Option<u64>,
-    /// Log indexes of the compactions that it has yet to carry out.
-    pub pending: Vec<u64>,
     pub blocks: Vec<ListedBlock>,
 }
 

@@ -16,6 +16,7 @@ use trine_store::entry::SealReason;
 use trine_store::model::Signal;
 use trine_store::shard::{BlockEntry, CompactJob, MERGES_DIR, Offer, SealJob};
 
+use super::awaited::Awaited;
 use super::fetch::{BlockSource, Fetches, partial_of};
 use crate::error::chain;
 use crate::host::budget::Budget;
@@ -23,7 +24,7 @@ use crate::host::level::Level;
 
 /// Smaller heads and inputs are not worth the calls.
 const BYTES_MIN: u64 = 64 << 10;
-/// Min interval between two questions to the leader. The interval grows with the wait.
+/// Min interval between two checks of whether a follower may wait on. The interval grows with the wait.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 /// Time that a running call or transfer gets once the follower stops waiting.
 const GRACE: Duration = Duration::from_secs(1);
@@ -245,7 +246,7 @@ impl LeaderBlocks {
     }
 
     async fn transfer(&self, wanted: &Wanted, offers: &mut Vec<Offer>) -> io::Result<()> {
-        let entries = self.until_listed(wanted).await?;
+        let entries = self.until_written(wanted).await?;
         let _turn = tokio::select! {
             biased;
             turn = self.new_blocks.transfers[wanted.work as usize].acquire() => turn.map_err(io::Error::other)?,
@@ -260,27 +261,24 @@ impl LeaderBlocks {
         Ok(())
     }
 
-    /// Asks until the leader's manifest has the blocks. It asks at least once, because a finished block is the fastest way.
-    async fn until_listed(&self, wanted: &Wanted) -> io::Result<Vec<BlockEntry>> {
-        let mut was_done = false;
+    /// Waits until the leader has the blocks. It asks at least once, because a finished block is the fastest way.
+    async fn until_written(&self, wanted: &Wanted) -> io::Result<Vec<BlockEntry>> {
+        let is_compaction = wanted.work == Work::Compaction;
         loop {
-            let listed = self.source.list_blocks(wanted.leader, self.shard).await?;
-            let entry_of = |file: &String| {
-                listed.blocks.iter().find(|block| block.entry.file == *file && !block.damaged).map(|b| b.entry.clone())
+            let may_wait = self.may_wait(wanted);
+            let waits = may_wait.is_ok();
+            let awaited = Awaited { index: wanted.index, is_compaction, files: wanted.files.clone(), waits };
+            let answer = tokio::select! {
+                biased;
+                answer = self.source.new_blocks(wanted.leader, self.shard, awaited) => answer?,
+                reason = self.end_of_wait(wanted), if waits => return Err(reason),
             };
-            if let Some(entries) = wanted.files.iter().map(entry_of).collect::<Option<Vec<_>>>() {
-                return Ok(entries);
+            if let Some(entries) = answer {
+                let entry_of = |file: &String| entries.iter().find(|entry| entry.file == *file).cloned();
+                let found: Option<Vec<_>> = wanted.files.iter().map(entry_of).collect();
+                return found.ok_or_else(|| io::Error::other("the leader has no such block"));
             }
-            let is_done = match wanted.work {
-                Work::Seal => listed.position >= wanted.index,
-                Work::Compaction => !listed.pending.contains(&wanted.index),
-            };
-            // One answer is not enough, because a follower may apply the entry just before its leader.
-            if std::mem::replace(&mut was_done, is_done) && is_done {
-                return Err(io::Error::other("the leader has no such block"));
-            }
-            self.may_wait(wanted)?;
-            sleep(wanted.work.pause(wanted.since.elapsed())).await;
+            may_wait?;
         }
     }
 

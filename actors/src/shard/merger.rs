@@ -188,6 +188,7 @@ impl ShardActor {
     pub(super) fn publish_pending(&self) {
         if **self.observed.pending.load() != *self.state.pending() {
             self.observed.pending.store(Arc::new(self.state.pending().to_vec()));
+            self.observed.carried_out.notify_waiters();
         }
     }
 

@@ -96,7 +96,6 @@ mod tests {
         let position = LogPosition { term: 1, leader: 1, index: 10 };
         let own = Manifest { position, blocks: vec![entry(own)], ..Manifest::default() };
         let listed = |digest: &Option<u128>| ListedBlocks {
-            pending: Vec::new(),
             position: 10,
             compacted: Some(4),
             blocks: digest.iter().map(|d| ListedBlock { entry: entry(*d), damaged: false }).collect(),

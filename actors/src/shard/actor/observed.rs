@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
+use tokio::sync::Notify;
 use trine_store::generator;
 use trine_store::shard::{BlockDamage, Compaction, Manifest, ShardState, ShardView};
 
@@ -33,6 +34,8 @@ pub struct Observed {
     pub pending: ArcSwap<Vec<Compaction>>,
     /// Log index of the last compaction that was applied since the start.
     pub(in crate::shard) compaction: AtomicU64,
+    /// A seal is on disk, or `pending` has changed.
+    pub(in crate::shard) carried_out: Notify,
     /// Files that the manifest has dropped and that are still there.
     pub retired: ArcSwap<BTreeSet<String>>,
     /// Time at which another node last read a file.
@@ -73,6 +76,7 @@ impl Observed {
             lost: ArcSwap::from_pointee(damaged.into_iter().map(lost).collect()),
             pending: ArcSwap::default(),
             compaction: AtomicU64::new(0),
+            carried_out: Notify::new(),
             retired: ArcSwap::default(),
             fetched: LastFetch::default(),
             damage_met,

@@ -102,6 +102,7 @@ impl Handler<SealDone> for ShardActor {
                     self.observed.marks.manifest.send_replace(Some(manifest.clone()));
                 }
                 self.observed.manifest.store(manifest);
+                self.observed.carried_out.notify_waiters();
                 self.publish();
                 // A seal of one signal leaves the position, and the log behind it, as they were.
                 self.sealed.send_if_modified(|sealed| std::mem::replace(sealed, index) != index);

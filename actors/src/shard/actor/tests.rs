@@ -1,12 +1,14 @@
 //! The order in which seals, compactions and snapshots change the files of a replica.
 use std::time::Duration;
 
+use futures::FutureExt;
 use trine_store::entry::{SealReason, WriteEntryBuilder, encode_compact, encode_seal};
 use trine_store::model::{Labels, Signal};
 use trine_store::part::{PartRef, RowsPartBuilder};
 use trine_store::shard::{CompactRequest, ProposerTable, ShardConfig, read_manifest};
 
 use super::*;
+use crate::shard::Awaited;
 use crate::shard::leader_blocks::tests::follower;
 
 #[derive(Message)]
@@ -24,6 +26,7 @@ impl Handler<Holds> for ShardActor {
 struct Driven {
     addr: Addr<ShardActor>,
     files: Arc<Semaphore>,
+    observed: Arc<Observed>,
     index: u64,
     dir: tempfile::TempDir,
 }
@@ -48,7 +51,8 @@ impl Driven {
             sealed: watch::Sender::new(0),
             failed: watch::Sender::new(None),
         };
-        let mut shard = Self { addr: ShardActor::new(parts, state).start(), files, index: 0, dir };
+        let observed = parts.observed.clone();
+        let mut shard = Self { addr: ShardActor::new(parts, state).start(), files, observed, index: 0, dir };
         shard.seal_line().await;
         shard.seal_line().await;
         let installing = Install::begin(&shard.addr).await.unwrap();
@@ -100,6 +104,35 @@ fn a_merged_block_waits_for_the_end_of_an_install() {
         drop(installing);
         shard.until("the block is put in", |actor| actor.state.pending().is_empty()).await;
         assert_eq!(shard.on_disk().blocks.len(), 1);
+    });
+}
+
+#[test]
+fn a_follower_gets_its_answer_once_the_entry_is_carried_out() {
+    actix::System::new().block_on(async {
+        let (mut shard, installing) = Driven::merged_during_install().await;
+        let observed = shard.observed.clone();
+        let awaited = |index, is_compaction, file: &str| Awaited {
+            index,
+            is_compaction,
+            files: vec![file.to_owned()],
+            waits: true,
+        };
+        let merged = awaited(5, true, "c000000000005-logs.trnb");
+        let sealed = awaited(7, false, "0000000003-logs.trnb");
+        let mut answers = [Box::pin(merged.answer(&observed)), Box::pin(sealed.answer(&observed))];
+        assert!(answers.iter_mut().all(|answer| answer.as_mut().now_or_never().is_none()));
+        drop(installing);
+        shard.until("the block is put in", |actor| actor.state.pending().is_empty()).await;
+        assert_eq!(answers[0].as_mut().now_or_never(), Some(Some(shard.on_disk().blocks)));
+        shard.seal_line().await;
+        WhenQuiet::wait(&shard.addr).await.unwrap();
+        assert_eq!(answers[1].as_mut().now_or_never(), Some(Some(shard.on_disk().blocks.split_off(1))));
+
+        let compacted_away = awaited(2, false, "0000000001-logs.trnb");
+        assert_eq!(compacted_away.answer(&observed).await, Some(Vec::new()));
+        let not_applied = Awaited { waits: false, ..awaited(8, true, "c000000000008-logs.trnb") };
+        assert_eq!(not_applied.answer(&observed).await, None);
     });
 }
 

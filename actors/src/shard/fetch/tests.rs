@@ -38,6 +38,10 @@ impl BlockSource for Breaking {
     async fn list_blocks(&self, _node: NodeId, _shard: u32) -> io::Result<ListedBlocks> {
         Ok(ListedBlocks::default())
     }
+
+    async fn new_blocks(&self, _node: NodeId, _shard: u32, _awaited: Awaited) -> io::Result<Option<Vec<BlockEntry>>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 fn source(bytes_a_call: usize) -> Breaking {
@@ -166,6 +170,10 @@ impl BlockSource for Nodes {
         let (_, blocks) = self.0.get(&node).ok_or(io::ErrorKind::NotConnected)?;
         let listed = |entry: &BlockEntry| ListedBlock { entry: entry.clone(), damaged: entry.file == "damaged" };
         Ok(ListedBlocks { blocks: blocks.iter().map(listed).collect(), ..ListedBlocks::default() })
+    }
+
+    async fn new_blocks(&self, _node: NodeId, _shard: u32, _awaited: Awaited) -> io::Result<Option<Vec<BlockEntry>>> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 }
 

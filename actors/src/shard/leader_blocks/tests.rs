@@ -5,9 +5,10 @@ use futures::stream::BoxStream;
 use trine_raft::ReplicaId;
 
 use super::*;
+use crate::shard::awaited::HOLD_MAX;
 use crate::shard::fetch::ListedBlocks;
 
-/// Has sealed up to entry 5, and works on the compaction of entry 7. Counts the questions.
+/// Has carried out the entries before 7, and has none of their blocks. Counts the questions.
 #[derive(Default)]
 pub(crate) struct Stuck(AtomicU64);
 
@@ -25,8 +26,18 @@ impl BlockSource for Stuck {
     }
 
     async fn list_blocks(&self, _node: NodeId, _shard: u32) -> io::Result<ListedBlocks> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    async fn new_blocks(&self, _node: NodeId, _shard: u32, awaited: Awaited) -> io::Result<Option<Vec<BlockEntry>>> {
         self.0.fetch_add(1, Ordering::Relaxed);
-        Ok(ListedBlocks { position: 5, pending: vec![7], ..ListedBlocks::default() })
+        if awaited.index < 7 {
+            return Ok(Some(Vec::new()));
+        }
+        if awaited.waits {
+            sleep(HOLD_MAX).await;
+        }
+        Ok(None)
     }
 }
 
@@ -72,8 +83,8 @@ async fn a_follower_asks_only_once_if_it_cannot_wait() {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_waits_only_while_the_leader_works_and_not_for_ever() {
-    for (work, expected) in [(Work::Seal, 120..130), (Work::Compaction, 450..480)] {
-        assert_eq!(questions(work, 4, |_, _, _| {}).await, 2);
+    for (work, expected) in [(Work::Seal, 15..=16), (Work::Compaction, 449..=451)] {
+        assert_eq!(questions(work, 4, |_, _, _| {}).await, 1);
         let count = questions(work, 7, |_, _, _| {}).await;
         assert!(expected.contains(&count), "{work:?}: {count}");
     }
