@@ -119,6 +119,13 @@ groups:
         annotations:
           summary: "The last scrub of {{ $labels.instance }} found blocks that differ from those of the other replicas."
 
+      - alert: TrineBlockRefused
+        expr: increase(trine_store_new_blocks_total{origin="refused"}[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has refused a block of a leader, because it differs from the node's own data."
+
       - alert: TrineLedgerUnbalanced
         expr: trine_ledger_unbalanced_rows > 0 or trine_ledger_verify_imbalances > 0
         labels:
