@@ -20,8 +20,9 @@ use crate::level::Level;
 use crate::limits::{Cutoffs, DeleteLines};
 use crate::memory::Account;
 use crate::model::events::{Event, encode_events};
-use crate::model::{AttrsBuilder, Labels, Scope, Signal, Value, intrinsic};
+use crate::model::{AttrsBuilder, Labels, SLOTS, Scope, Signal, Spread, Spreads, Value, intrinsic};
 use crate::part::{PartRef, RowsPartBuilder};
+use crate::slots::{PastSplit, Share, SlotRange, Split};
 
 pub(super) const TENANT: &str = "acme";
 const SIGNALS: [Signal; 2] = [Signal::Logs, Signal::Traces];
@@ -260,6 +261,44 @@ fn a_compaction_copies_most_granules_and_stays_small() {
         assert!(100 * copied >= percent_min * before.len());
         assert!(merged.bytes <= whole.bytes / 100 * 103);
         assert_eq!((merged.digest, merged.facts), (whole.digest, whole.facts));
+    }
+}
+
+/// The largest stream is spread, so its granules have lines of both halves. So have many granules of spans.
+#[test]
+fn after_a_split_only_granules_without_rows_of_the_other_half_are_copied() {
+    let hash = value_hash(Labels::from_pairs([("pod", pod(u64::MAX))]).unwrap().as_bytes());
+    let spreads = Spreads::new(vec![Spread { hash, from_ns: 0, slots: 16 }], i64::MAX);
+    let split = Split { child: 9, before: SlotRange { first: 0, end: SLOTS }, at: SLOTS / 2 };
+    let sized = |granule_rows_max| HeadConfig { granule_rows_max, ..HeadConfig::default() };
+    let bytes_of = |granule: &Arc<Granule>| granule.copy().unwrap().unwrap().1;
+    for signal in SIGNALS {
+        let blocks = [0..300, 300..600].map(|numbers| open(file_of(signal, &sized(6), numbers)));
+        let before: BTreeSet<_> = blocks.iter().flat_map(granules).map(|granule| bytes_of(&granule)).collect();
+        let mut copied = 0;
+        let mut rows = Vec::new();
+        for is_child in [false, true] {
+            let share = Share::after(None, PastSplit { split, index: 1, time_ms: 0, is_child }, spreads.clone());
+            let mut removal = Removal { share: Some(Arc::new(share)), ..Removal::default() };
+            // The granules are large enough for a copy only by the first size.
+            let [(half, counts), (encoded, expected)] = [sized(12), sized(1000)].map(|config| {
+                let mut file = Vec::new();
+                let left_out = (&Cutoffs::new(0, []), &mut removal);
+                let (_, counts) =
+                    compact_without(signal, &config, &blocks, left_out, &mut |_| Ok(()), &mut file).unwrap();
+                (open(file), counts)
+            });
+            assert_eq!(counts, expected);
+            assert!(counts[0].moved > 0);
+            assert_eq!(content(&half), content(&encoded));
+            copied += granules(&half).iter().filter(|granule| before.contains(&bytes_of(granule))).count();
+            rows.extend(content(&half));
+        }
+        assert!((20..80).contains(&copied), "{signal:?}: {copied} of {}", before.len());
+        let mut all: Vec<_> = blocks.iter().flat_map(content).collect();
+        all.sort();
+        rows.sort();
+        assert_eq!(rows, all);
     }
 }
 
