@@ -264,6 +264,27 @@ fn a_compaction_copies_most_granules_and_stays_small() {
     }
 }
 
+#[test]
+fn a_block_is_compared_with_runs_or_a_tail_with_and_without_repeats() {
+    let config = HeadConfig { tail_bytes_max: 8_000, granule_rows_max: 30, ..HeadConfig::default() };
+    for signal in SIGNALS {
+        let block = open(file_of(signal, &config, 0..400));
+        for (freezes, repeats) in [(false, 0), (false, 7), (true, 0), (true, 7)] {
+            let mut feed = Feed::new(signal, config.clone());
+            let add = if freezes { Feed::push } else { Feed::append };
+            [200..400, 0..199, 0..repeats].into_iter().filter(|n| !n.is_empty()).for_each(|n| add(&mut feed, n));
+            assert!(block.compare_with_head(&feed.head.view()).is_err());
+            feed.append(199..200);
+            let counts = block.compare_with_head(&feed.head.view()).unwrap();
+            assert_eq!((counts[0].facts, counts[0].folded), (400, repeats));
+        }
+        // A repeat in the place of a missing row leaves count and times as they are.
+        let mut feed = Feed::new(signal, config.clone());
+        [0..199, 200..400, 5..6].into_iter().for_each(|numbers| feed.append(numbers));
+        assert!(block.compare_with_head(&feed.head.view()).is_err());
+    }
+}
+
 /// The largest stream is spread, so its granules have lines of both halves. So have many granules of spans.
 #[test]
 fn after_a_split_only_granules_without_rows_of_the_other_half_are_copied() {

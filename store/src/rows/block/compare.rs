@@ -14,6 +14,7 @@ use crate::rows::format::Version;
 use crate::rows::head::HeadView;
 use crate::rows::piece::Source;
 use crate::rows::removal::{Judge, Removal};
+use crate::rows::row::Row;
 use crate::rows::write::scan_everything;
 
 type Progress<'a> = dyn FnMut(u64) -> io::Result<()> + 'a;
@@ -21,7 +22,7 @@ type Progress<'a> = dyn FnMut(u64) -> io::Result<()> + 'a;
 impl Block {
     /// Fails unless the block has the rows of `head`. Returns the counts of [`super::seal_counted`].
     pub(crate) fn compare_with_head(self: &Arc<Self>, head: &HeadView) -> io::Result<Vec<SealedFacts>> {
-        let mut own = Content::new(head.signal, head.version);
+        let mut own = Content::new(self, head.signal, head.version);
         let mut counts = Vec::new();
         for tenant in head.tenants() {
             let (facts, repeated) =
@@ -29,7 +30,7 @@ impl Block {
             let folded = head.dropped(&tenant) + repeated;
             counts.push(SealedFacts { tenant, facts, folded });
         }
-        own.compare(self, &mut |_| Ok(()))?;
+        own.compare(&mut |_| Ok(()))?;
         Ok(counts)
     }
 
@@ -41,7 +42,7 @@ impl Block {
         (cutoffs, removal): (&Cutoffs, &mut Removal),
         progress: &mut Progress<'_>,
     ) -> io::Result<Vec<CompactedFacts>> {
-        let mut own = Content::new(signal, inputs.iter().map(|input| input.version).max().unwrap_or_default());
+        let mut own = Content::new(self, signal, inputs.iter().map(|input| input.version).max().unwrap_or_default());
         let tenants: BTreeSet<&str> = inputs.iter().flat_map(|input| input.tenants()).collect();
         let mut counts = Vec::new();
         for tenant in tenants {
@@ -62,13 +63,15 @@ impl Block {
             let expired = rows.saturating_sub(facts + folded + deleted + moved);
             counts.push(CompactedFacts { tenant: tenant.into(), facts, folded, expired, deleted, moved });
         }
-        own.compare(self, progress)?;
+        own.compare(progress)?;
         Ok(counts)
     }
 }
 
 /// Summary of rows that does not depend on their encoding.
-struct Content {
+struct Content<'b> {
+    /// The block that should have these rows.
+    block: &'b Arc<Block>,
     signal: Signal,
     version: Version,
     digest: Digest,
@@ -76,9 +79,9 @@ struct Content {
     tenants: Vec<(String, u64, i64, i64)>,
 }
 
-impl Content {
-    fn new(signal: Signal, version: Version) -> Self {
-        Self { signal, version, digest: Digest::new(version), tenants: Vec::new() }
+impl<'b> Content<'b> {
+    fn new(block: &'b Arc<Block>, signal: Signal, version: Version) -> Self {
+        Self { block, signal, version, digest: Digest::new(version), tenants: Vec::new() }
     }
 
     /// Adds a tenant. Returns the counts of its kept and its repeated rows. `progress` is told of rows.
@@ -90,16 +93,33 @@ impl Content {
         judge: &mut Judge<'_>,
         progress: &mut Progress<'_>,
     ) -> io::Result<(u64, u64)> {
-        let mut scan = scan_everything(self.signal, self.version, tenant, cutoff_ns, sources)?;
+        let needs_merge = self.needs_merge(tenant, &sources)?;
         let mut rows = 0;
         let (mut min_ns, mut max_ns) = (i64::MAX, i64::MIN);
-        while let Some(batch) = scan.next_batch()? {
-            progress(batch.len() as u64)?;
-            for row in batch.rows() {
-                if judge.keeps(row)? {
-                    self.digest.add(tenant, row)?;
-                    rows += 1;
-                    (min_ns, max_ns) = (min_ns.min(row.time_ns()), max_ns.max(row.time_ns()));
+        let mut take = |row: Row<'_>| -> io::Result<()> {
+            let time_ns = row.time_ns();
+            if time_ns >= cutoff_ns && judge.keeps(row)? {
+                self.digest.add(tenant, row)?;
+                rows += 1;
+                (min_ns, max_ns) = (min_ns.min(time_ns), max_ns.max(time_ns));
+            }
+            Ok(())
+        };
+        let mut repeated = 0;
+        if needs_merge {
+            let mut scan = scan_everything(self.signal, self.version, tenant, cutoff_ns, sources)?;
+            while let Some(batch) = scan.next_batch()? {
+                progress(batch.len() as u64)?;
+                batch.rows().try_for_each(&mut take)?;
+            }
+            repeated = scan.stats().rows_repeated;
+        } else {
+            let reading = Arc::default();
+            for source in &sources {
+                for closed in source.pieces.iter() {
+                    let piece = closed.open(&source.streams, &reading)?;
+                    progress(u64::from(closed.rows()))?;
+                    (0..closed.rows()).try_for_each(|row| take(Row { piece: &piece, row }))?;
                 }
             }
         }
@@ -107,11 +127,20 @@ impl Content {
         if rows > 0 {
             self.tenants.push((tenant.to_owned(), rows, min_ns, max_ns));
         }
-        Ok((rows, scan.stats().rows_repeated))
+        Ok((rows, repeated))
     }
 
-    /// Compares the footer of a block, and then its decoded rows. `progress` is told of the block's bytes.
-    fn compare(&self, block: &Arc<Block>, progress: &mut Progress<'_>) -> io::Result<()> {
+    /// A merge finds repeated rows, and gives the order that the digest of version 1 needs. If the block has as many rows
+    /// as the sources, its writer has found no repeats.
+    fn needs_merge(&self, tenant: &str, sources: &[Source]) -> io::Result<bool> {
+        let listed = self.block.position(tenant)?.map_or(0, |at| self.block.footer.sections[at].rows);
+        let rows: u64 = sources.iter().flat_map(|source| source.pieces.iter()).map(|p| u64::from(p.rows())).sum();
+        Ok(self.version == Version::First || rows != listed)
+    }
+
+    /// Compares the footer of the block, and then its decoded rows. `progress` is told of the block's bytes.
+    fn compare(&self, progress: &mut Progress<'_>) -> io::Result<()> {
+        let block = self.block;
         let agree = |is_same: bool, what: &str| match is_same {
             true => Ok(()),
             false => Err(io::Error::new(io::ErrorKind::InvalidData, format!("the block differs in its {what}"))),
@@ -121,7 +150,7 @@ impl Content {
         agree((block.signal, block.version) == (self.signal, self.version), "signal or version")?;
         agree(listed == self.tenants, "tenants, counts or times")?;
         agree(block.footer.digest == self.digest.finish(), "digest")?;
-        let mut decoded = Self::new(self.signal, self.version);
+        let mut decoded = Self::new(block, self.signal, self.version);
         let mut pay = |rows: u64| progress(rows.saturating_mul(block.summary.bytes) / block.summary.facts.max(1));
         for tenant in block.tenants() {
             let Some(source) = block.source(tenant)? else { continue };
