@@ -179,7 +179,7 @@ impl LeaderBlocks {
     }
 
     /// The leader's node, if it is another one.
-    fn leader(&self) -> Option<NodeId> {
+    pub(super) fn leader(&self) -> Option<NodeId> {
         self.status.get()?.borrow().leader.map(|(_, node)| node).filter(|node| *node != self.node)
     }
 

@@ -2,7 +2,8 @@
 use std::time::Duration;
 
 use futures::FutureExt;
-use trine_store::entry::{SealReason, WriteEntryBuilder, encode_compact, encode_seal};
+use trine_raft::{GroupStatus, NodeId, ReplicaId};
+use trine_store::entry::{SealReason, WriteEntryBuilder, encode_compact, encode_raise, encode_seal};
 use trine_store::model::{Labels, Signal};
 use trine_store::part::{PartRef, RowsPartBuilder};
 use trine_store::shard::{CompactRequest, ProposerTable, ShardConfig, read_manifest};
@@ -27,16 +28,17 @@ struct Driven {
     addr: Addr<ShardActor>,
     files: Arc<Semaphore>,
     observed: Arc<Observed>,
+    leader_blocks: Arc<LeaderBlocks>,
     index: u64,
     dir: tempfile::TempDir,
 }
 
 impl Driven {
-    /// Starts a replica with two blocks, whose merge has ended during an install.
-    async fn merged_during_install() -> (Self, oneshot::Sender<()>) {
+    fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let Recovered { mut state, manifest, damaged } = recover(0, dir.path(), ShardConfig::default()).unwrap();
         let files = Arc::new(Semaphore::new(1));
+        let leader_blocks = follower(dir.path(), Arc::default());
         let parts = ActorParts {
             files: files.clone(),
             merge_files: Arc::new(Semaphore::new(1)),
@@ -44,15 +46,20 @@ impl Driven {
             shard: 0,
             dir: dir.path().to_owned(),
             config: ShardConfig::default(),
-            budget: Arc::new(Budget::new(1 << 30)),
+            budget: leader_blocks.budget.clone(),
             pool: Pool::new(1),
             observed: Arc::new(Observed::new(&mut state, manifest, damaged, Arc::default())),
-            leader_blocks: follower(dir.path(), Arc::default()),
+            leader_blocks: leader_blocks.clone(),
             sealed: watch::Sender::new(0),
             failed: watch::Sender::new(None),
         };
         let observed = parts.observed.clone();
-        let mut shard = Self { addr: ShardActor::new(parts, state).start(), files, observed, index: 0, dir };
+        Self { addr: ShardActor::new(parts, state).start(), files, observed, leader_blocks, index: 0, dir }
+    }
+
+    /// Starts a replica with two blocks, whose merge has ended during an install.
+    async fn merged_during_install() -> (Self, oneshot::Sender<()>) {
+        let mut shard = Self::start();
         shard.seal_line().await;
         shard.seal_line().await;
         let installing = Install::begin(&shard.addr).await.unwrap();
@@ -69,15 +76,19 @@ impl Driven {
         self.addr.send(Apply { batch }).await.unwrap().unwrap();
     }
 
-    async fn seal_line(&mut self) {
+    async fn write(&mut self, line: &[u8]) {
         let mut part = RowsPartBuilder::new(Signal::Logs, "t");
         let stream = part.stream(1, Labels::from_pairs([("app", "a")]).unwrap().as_bytes());
-        part.row(stream, self.index as i64 + 1, b"line", std::iter::empty());
+        part.row(stream, self.index as i64 + 1, line, std::iter::empty());
         let part = part.finish();
         let mut table = ProposerTable::new(self.index + 1);
         let mut entry = WriteEntryBuilder::new(table.id(), table.len());
         table.add(&mut entry, &PartRef::decode(&part).unwrap()).unwrap();
         self.apply(entry.finish()).await;
+    }
+
+    async fn seal_line(&mut self) {
+        self.write(b"line").await;
         self.apply(encode_seal(SealReason::HeadBytes)).await;
     }
 
@@ -133,6 +144,30 @@ fn a_follower_gets_its_answer_once_the_entry_is_carried_out() {
         assert_eq!(compacted_away.answer(&observed).await, Some(Vec::new()));
         let not_applied = Awaited { waits: false, ..awaited(8, true, "c000000000008-logs.trnb") };
         assert_eq!(not_applied.answer(&observed).await, None);
+    });
+}
+
+#[test]
+fn a_follower_compresses_its_lines_once_it_leads_or_memory_is_short() {
+    actix::System::new().block_on(async {
+        for is_elected in [false, true] {
+            let mut shard = Driven::start();
+            let led_by = |n| GroupStatus { leader: Some((ReplicaId(n), NodeId(n))), ..GroupStatus::default() };
+            let status = watch::Sender::new(led_by(1));
+            shard.leader_blocks.status.set(status.subscribe()).unwrap();
+            shard.apply(encode_raise(Level::THIRD)).await;
+            shard.write(&b"x".repeat(2 << 20)).await;
+            assert!(shard.holds(|actor| actor.freezes.jobs == [0; 3]).await);
+            if is_elected {
+                status.send_replace(led_by(2));
+                shard.write(b"line").await;
+            } else {
+                let budget = &shard.leader_blocks.budget;
+                budget.heads_changed(0, budget.shares.heads_soft);
+            }
+            shard.until("the tail is frozen", |actor| actor.state.logs.stats().bytes < (1 << 20)).await;
+            assert!(shard.holds(|actor| actor.freezes.jobs.iter().sum::<u64>() == 1).await);
+        }
     });
 }
 
