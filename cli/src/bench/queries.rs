@@ -92,13 +92,14 @@ const VISIBLE_TOTAL: Duration = Duration::from_secs(15);
 
 const PROBES: [(&str, NewProbe); 1] = [("delay from acknowledged to visible", new_series)];
 
-const QUESTIONS: [Question; 6] = [
+const QUESTIONS: [Question; 7] = [
     Question::new("sum by (mode) of rate, 9 h, step 60 s", "/api/v1/query_range", sum_of_rates),
     Question::new("histogram_quantile, 1 h, step 60 s", "/api/v1/query_range", quantile),
     Question::new("regex over all series, instant", "/api/v1/query", regex_instant),
     Question::new("one series raw, 1 h", "/api/v1/query", one_series),
     Question::new("label values", "/api/v1/label/instance/values", label_values),
     Question::new("series by regex", "/api/v1/series", series_by_regex),
+    Question::new("join with group_left, 1 h, step 60 s", "/api/v1/query_range", join),
 ];
 
 fn range(query: &str, from_s: i64, end_s: i64) -> Parameters {
@@ -119,6 +120,12 @@ fn sum_of_rates(end_s: i64, span_s: i64) -> Parameters {
 fn quantile(end_s: i64, span_s: i64) -> Parameters {
     let query = "histogram_quantile(0.99, sum by (le) (rate(http_request_duration_seconds_bucket[5m])))";
     range(query, end_s - span_s.min(HOUR_S), end_s)
+}
+
+fn join(end_s: i64, span_s: i64) -> Parameters {
+    let busy = r#"sum by (instance) (rate(node_cpu_seconds_total{mode!="idle"}[5m]))"#;
+    let info = r#"node_exporter_build_info{numa_node="0"}"#;
+    range(&format!("{busy} * on (instance) group_left (version) {info}"), end_s - span_s.min(HOUR_S), end_s)
 }
 
 fn instant(query: &str, end_s: i64) -> Parameters {

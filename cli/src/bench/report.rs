@@ -136,7 +136,7 @@ impl Report {
         rows.push(row("compression (raw bytes / bytes on disk)".into(), &|m| per(m.compression_ratio(), 1)));
         for query in self.runs.iter().map(|m| &m.queries).max_by_key(|queries| queries.len()).into_iter().flatten() {
             rows.push(row(format!("ms: {}", query.name), &|m| {
-                per(m.queries.iter().find(|q| q.name == query.name).map(|q| q.p50_ms), 2)
+                per(m.queries.iter().find(|q| q.name == query.name).map(|q| q.p50_ms), 3)
             }));
         }
         if let [first, _, ..] = &self.runs[..] {
