@@ -14,7 +14,8 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::handler::Handler;
-use axum::middleware::{from_fn_with_state, map_request};
+use axum::middleware::{Next, from_fn_with_state, map_request};
+use axum::response::Response;
 use axum::routing::{MethodRouter, any};
 use http::StatusCode;
 use tower::Layer;
@@ -122,9 +123,16 @@ fn finish(routes: Router<Api>, api: &Api, known: &'static [&'static str]) -> Rou
     routes
         .method_not_allowed_fallback(|| async { reply::text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n") })
         .fallback(move |request: Request| async move { not_found::respond(&request, known) })
-        .layer(from_fn_with_state(api.clone(), cors::layer))
-        .layer(axum::middleware::from_fn(clean_path::layer))
-        .layer(axum::middleware::from_fn(drain::layer))
+        .layer(from_fn_with_state(api.clone(), around_rest))
         .layer(compress)
         .with_state(api.clone())
+}
+
+/// These steps share one layer, because each layer clones all those below it for each request.
+async fn around_rest(State(api): State<Api>, request: Request, next: Next) -> Response {
+    let request = drain::wrap(request);
+    if let Some(response) = clean_path::redirect(&request) {
+        return response;
+    }
+    cors::run(&api, request, next).await
 }

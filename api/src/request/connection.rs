@@ -47,17 +47,20 @@ const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
 /// Goes along with each request.
 #[derive(Clone, Debug)]
-pub(crate) struct Connection(Arc<OwnedReadHalf>);
+pub(crate) struct Connection {
+    read: Arc<OwnedReadHalf>,
+    peer: Option<IpAddr>,
+}
 
 impl Connection {
     /// Address of the client.
     pub(crate) fn peer(&self) -> Option<IpAddr> {
-        self.0.peer_addr().ok().map(|address| address.ip().to_canonical())
+        self.peer
     }
 
     /// Returns once the client has closed the connection, or its side of it.
     pub(crate) async fn closed(&self) {
-        while let Ok(ready) = self.0.ready(Interest::READABLE).await
+        while let Ok(ready) = self.read.ready(Interest::READABLE).await
             && !ready.is_read_closed()
         {
             tokio::time::sleep(LOOK_AGAIN).await;
@@ -197,7 +200,9 @@ impl Watched {
     }
 
     pub(crate) fn connection(&self) -> Connection {
-        Connection(self.wire.socket().read.clone())
+        let read = self.wire.socket().read.clone();
+        let peer = read.peer_addr().ok().map(|address| address.ip().to_canonical());
+        Connection { read, peer }
     }
 
     /// Place of the connection within its requests; the service keeps it up to date.

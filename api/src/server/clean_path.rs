@@ -2,20 +2,19 @@
 //!
 //! Clients ask for such paths when their base URL ends in a slash: `http://trine:9090/` and `/loki/api/v1/push`.
 use axum::extract::Request;
-use axum::middleware::Next;
 use axum::response::Response;
 use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderValue, Method, StatusCode, Uri};
 
 use crate::request::reply;
 
-/// Middleware around all REST routes. gRPC clients follow no redirects, so their requests go on as they are.
-pub(super) async fn layer(request: Request, next: Next) -> Response {
+/// Answers a request whose path is not clean. gRPC clients follow no redirects, so their requests go on as they are.
+pub(super) fn redirect(request: &Request) -> Option<Response> {
     let is_grpc = request.headers().get(CONTENT_TYPE).is_some_and(|v| v.as_bytes().starts_with(b"application/grpc"));
-    let Some(location) = location(request.uri()).filter(|_| !is_grpc) else { return next.run(request).await };
+    let location = location(request.uri()).filter(|_| !is_grpc)?;
     if !matches!(*request.method(), Method::GET | Method::HEAD) && is_unclean_group(request.uri().path()) {
         let text = "empty, `.` and `..` segments are not allowed in the path of a rule group\n";
-        return reply::text(StatusCode::BAD_REQUEST, text);
+        return Some(reply::text(StatusCode::BAD_REQUEST, text));
     }
     // After a 301 most clients turn a POST into a GET without its body. After a 307 they send the same request again.
     let status = match *request.method() {
@@ -26,7 +25,7 @@ pub(super) async fn layer(request: Request, next: Next) -> Response {
     if let Ok(location) = HeaderValue::try_from(location) {
         response.headers_mut().insert(LOCATION, location);
     }
-    response
+    Some(response)
 }
 
 /// Whether segments behind the ruler's base path would go. The rest may name another group, or a whole namespace, which a redirected

@@ -2,7 +2,7 @@
 //!
 //! Prometheus' API allows any page, and so does Prometheus. OTLP's paths allow the origins of the settings, as a collector
 //! does. No answer allows credentials. So a page never acts with the rights that its user has at a proxy.
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use http::header::{
@@ -17,8 +17,8 @@ use crate::state::Api;
 /// Paths to which the exporters of browsers send.
 const EXPORTS: [&str; 3] = ["/v1/traces", "/v1/logs", "/v1/metrics"];
 
-/// Middleware around all REST routes.
-pub(super) async fn layer(State(api): State<Api>, request: Request, next: Next) -> Response {
+/// Runs a REST route, and adds the headers of its API.
+pub(super) async fn run(api: &Api, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     if prefixes::at_root(path).starts_with("/api/v1/") {
         prometheus(request, next).await

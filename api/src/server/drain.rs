@@ -8,8 +8,6 @@ use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
-use axum::middleware::Next;
-use axum::response::Response;
 use bytes::Bytes;
 use http::Version;
 use http_body::{Frame, SizeHint};
@@ -24,12 +22,11 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 static DRAINS: Semaphore = Semaphore::const_new(1024);
 
 /// Wraps the bodies of HTTP/1 requests; HTTP/2 ends a stream without its connection.
-pub(super) async fn layer(request: Request, next: Next) -> Response {
-    let request = match request.version() {
+pub(super) fn wrap(request: Request) -> Request {
+    match request.version() {
         Version::HTTP_10 | Version::HTTP_11 => request.map(|body| Body::new(Draining { inner: Some(body) })),
         _ => request,
-    };
-    next.run(request).await
+    }
 }
 
 /// A body that is read on in the background when it is dropped before its end.

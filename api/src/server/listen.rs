@@ -2,11 +2,10 @@
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
-use axum::extract::State;
-use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use http::header::CONNECTION;
 use http::{HeaderValue, Request, StatusCode, Version};
@@ -75,7 +74,8 @@ pub async fn serve_with(
         .keep_alive_timeout(PING_TIMEOUT)
         .initial_stream_window_size(HTTP2_STREAM_WINDOW)
         .initial_connection_window_size(HTTP2_CONNECTION_WINDOW);
-    let router = router.layer(from_fn_with_state(connections.clone(), end_connection));
+    // Builds the service of each route now, and not for each request.
+    let router: Router = router.with_state(());
     // Ends once every connection has dropped its sender.
     let (open, mut all_ended) = mpsc::channel::<Infallible>(1);
     let (stop, stopping) = Stopping::channel();
@@ -87,7 +87,8 @@ pub async fn serve_with(
         };
         match accepted {
             Ok((stream, slot)) => {
-                let (slot, end) = ((slot, open.clone()), connections.end_of_new());
+                let slot = (slot, open.clone());
+                let end = Arc::new(End { time: connections.end_of_new(), connections: connections.clone() });
                 let (builder, router, tls, stopping) = (builder.clone(), router.clone(), tls.clone(), stopping.clone());
                 tokio::spawn(async move {
                     let _slot = slot;
@@ -111,25 +112,22 @@ pub async fn serve_with(
     Ok(())
 }
 
-/// Time at which a request's connection is to end.
-#[derive(Clone, Copy, Debug)]
-struct End(Instant);
+/// The end of one connection.
+struct End {
+    time: Instant,
+    connections: Connections,
+}
 
-/// Ends a connection over HTTP/1 after this answer if it is old or the node is about to stop. HTTP/2 ends its connections without a
-/// lost request by itself.
-async fn end_connection(
-    State(connections): State<Connections>,
-    request: axum::extract::Request,
-    next: Next,
-) -> Response {
-    let is_http1 = request.version() <= Version::HTTP_11;
-    let end = request.extensions().get().copied();
-    let mut response = next.run(request).await;
-    let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS;
-    if is_http1 && !is_upgrade && (connections.are_ending() || end.is_some_and(|End(at)| at <= Instant::now())) {
-        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+impl End {
+    /// Ends a connection over HTTP/1 after this answer if it is old or the node is about to stop. HTTP/2 ends its
+    /// connections without a lost request by itself.
+    fn announce(&self, version: Version, response: &mut Response) {
+        let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS;
+        if version <= Version::HTTP_11 && !is_upgrade && (self.connections.are_ending() || self.time <= Instant::now())
+        {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
     }
-    response
 }
 
 async fn accept(listener: &TcpListener, connections: &Connections) -> std::io::Result<(TcpStream, Slot)> {
@@ -142,7 +140,7 @@ async fn run_connection(
     builder: &Builder<TokioExecutor>,
     stream: TcpStream,
     tls: Option<Tls>,
-    end: Instant,
+    end: Arc<End>,
     router: Router,
     stopping: Stopping,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
@@ -158,11 +156,11 @@ async fn run_connection(
     let watched = Watched::new(wire);
     let (connection, progress) = (watched.connection(), watched.progress());
     let (seen, mut stops) = (progress.clone(), stopping.clone());
+    let end_time = end.time;
     let service = tower::service_fn(move |request: Request<Incoming>| {
         let mut request = progress.request(request);
         request.extensions_mut().insert(connection.clone());
         request.extensions_mut().insert(stopping.clone());
-        request.extensions_mut().insert(End(end));
         if let Some(names) = &names {
             request.extensions_mut().insert(names.clone());
         }
@@ -170,18 +168,22 @@ async fn run_connection(
             request.headers_mut().entry("x-forwarded-proto").or_insert(HeaderValue::from_static("https"));
         }
         let refused = long_query::restore(&mut request);
-        let (router, progress) = (router.clone(), progress.clone());
+        let (router, progress, end) = (router.clone(), progress.clone(), end.clone());
         async move {
-            match refused {
-                Some(answer) => Ok(answer),
-                None => router.oneshot(request).await.inspect(|response| progress.answer(response.status())),
+            if let Some(answer) = refused {
+                return Ok::<Response, Infallible>(answer);
             }
+            let version = request.version();
+            let mut response = router.oneshot(request).await?;
+            end.announce(version, &mut response);
+            progress.answer(response.status());
+            Ok(response)
         }
     });
     let mut connection =
         pin!(builder.serve_connection_with_upgrades(TokioIo::new(watched), TowerToHyperService::new(service)));
     let grows_old = async {
-        tokio::time::sleep_until(end.into()).await;
+        tokio::time::sleep_until(end_time.into()).await;
         if !seen.is_http2() {
             std::future::pending().await
         }
