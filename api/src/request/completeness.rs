@@ -1,10 +1,10 @@
 //! The headers in which every reply to a query says what it comes from, and those that refuse a partial one (P4).
-use std::fmt::Write;
-
 use axum::response::Response;
 use http::header::HeaderName;
 use http::{HeaderMap, HeaderValue};
 use trine_query::scatter::{Completeness, ShardAnswer};
+
+use crate::text::number::push_digits;
 
 /// `whole/all`: shards whose part of the answer is whole, of those that were asked.
 const COMPLETENESS: HeaderName = HeaderName::from_static("x-trine-completeness");
@@ -51,7 +51,7 @@ fn shards(completeness: &Completeness) -> String {
 
 /// Lists shards until the text is longer than a header may be.
 fn list<'a>(shards: impl Iterator<Item = &'a ShardAnswer>) -> String {
-    let mut out = String::new();
+    let mut out = String::with_capacity(SHARDS_BYTES_MAX);
     for shard in shards {
         if !out.is_empty() {
             out.push_str(", ");
@@ -67,12 +67,16 @@ fn list<'a>(shards: impl Iterator<Item = &'a ShardAnswer>) -> String {
 fn push(out: &mut String, s: &ShardAnswer) {
     // Quotes, backslashes and what is not ASCII have no place in such a string; no node has a name with them.
     let plain = |c: &char| matches!(c, ' '..='~') && !matches!(c, '"' | '\\');
-    let written = write!(out, "{};node=\"", s.shard).and_then(|()| {
-        out.extend(s.node.chars().filter(plain));
-        out.push('"');
-        if s.replica == 0 { Ok(()) } else { write!(out, ";replica={};position={}", s.replica, s.position) }
-    });
-    debug_assert!(written.is_ok(), "writing to a string cannot fail");
+    push_digits(out, u64::from(s.shard), 1);
+    out.push_str(";node=\"");
+    out.extend(s.node.chars().filter(plain));
+    out.push('"');
+    if s.replica != 0 {
+        out.push_str(";replica=");
+        push_digits(out, s.replica, 1);
+        out.push_str(";position=");
+        push_digits(out, s.position, 1);
+    }
     match (&s.error, s.replica) {
         (None, _) => {}
         (Some(_), 0) => out.push_str(";missing"),

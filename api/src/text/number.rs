@@ -4,6 +4,11 @@ use std::fmt::Write;
 /// Appends a sample value: shortest decimal that comes back, plain for 1e-6 <= |v| < 1e21 and 0, otherwise with a signed
 /// exponent of at least two digits; `NaN`, `+Inf`, `-Inf`.
 pub fn push_float(out: &mut String, v: f64) {
+    // A decimal of up to 15 digits is the only such one of its float, so it is the shortest.
+    let thousandths = (v * 1000.0 + 0.5) as i64;
+    if (1..1_000_000_000_000_000).contains(&thousandths) && thousandths as f64 / 1000.0 == v {
+        return push_seconds_short(out, thousandths);
+    }
     let written = if v.is_nan() {
         out.push_str("NaN");
         Ok(())
@@ -45,18 +50,37 @@ pub(crate) fn float_text(v: f64) -> String {
 /// Appends milliseconds as a JSON number of seconds, whole or with exactly three decimals, as Prometheus does.
 pub(crate) fn push_seconds(out: &mut String, time_ms: i64) {
     let magnitude = time_ms.unsigned_abs();
-    let sign = if time_ms < 0 { "-" } else { "" };
+    if time_ms < 0 {
+        out.push('-');
+    }
     let (s, ms) = (magnitude / 1000, magnitude % 1000);
-    let written = if ms == 0 { write!(out, "{sign}{s}") } else { write!(out, "{sign}{s}.{ms:03}") };
-    debug_assert!(written.is_ok(), "writing to a string cannot fail");
+    push_digits(out, s, 1);
+    if ms != 0 {
+        out.push('.');
+        push_digits(out, ms, 3);
+    }
+}
+
+/// Appends a number with at least `digits_min` digits, which are 1 to 20. Faster than `write!`.
+pub(crate) fn push_digits(out: &mut String, mut number: u64, digits_min: usize) {
+    let mut digits = [0_u8; 20];
+    let mut count = 0;
+    while number > 0 {
+        digits[count] = (number % 10) as u8;
+        number /= 10;
+        count += 1;
+    }
+    for digit in digits[..count.max(digits_min)].iter().rev() {
+        // The mask tells the compiler that the character is ASCII.
+        out.push(char::from(b'0' + (*digit & 15)));
+    }
 }
 
 /// [`push_seconds`] without trailing zeros, as Loki does.
 pub(crate) fn push_seconds_short(out: &mut String, time_ms: i64) {
-    let from = out.len();
     push_seconds(out, time_ms);
-    if out[from..].contains('.') {
-        out.truncate(from + out[from..].trim_end_matches('0').len());
+    while time_ms % 1000 != 0 && out.ends_with('0') {
+        out.pop();
     }
 }
 
@@ -116,6 +140,12 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn short_decimals_are_printed_as_all_others(digits: i64, shift in 0..64_u32, decimals in 0..5_i32) {
+            let v = (digits >> shift) as f64 / 10_f64.powi(decimals);
+            prop_assert_eq!(float_text(v), v.to_string());
+        }
+
         #[test]
         fn a_printed_float_comes_back(bits: u64) {
             let v = f64::from_bits(bits);
