@@ -1,6 +1,4 @@
 //! From matchers to the set of series, over anything that has postings.
-use std::cmp::Ordering;
-
 use roaring::{MultiOps, RoaringBitmap};
 
 use super::pattern::Pattern;
@@ -85,21 +83,15 @@ fn with_pattern<P: Postings + ?Sized>(index: &P, name: &str, pattern: &Pattern) 
 /// Whether a label set in its canonical encoding satisfies all matchers: the scan where there is no index.
 pub fn matches_labels(labels: &[u8], matchers: &[Matcher]) -> bool {
     let is_exact = |m: &&Matcher| m.op == MatchOp::Eq;
-    let matches = |m: &Matcher| m.matches(value_of(labels, &m.name));
+    let equals = |m: &Matcher| value_of(labels, &m.name) == m.value.as_bytes();
+    let matches = |m: &Matcher| m.matches(std::str::from_utf8(value_of(labels, &m.name)).unwrap_or_default());
     // Comparing a text is cheap, and the metric's name rules out most series.
-    matchers.iter().filter(is_exact).all(matches) && matchers.iter().filter(|m| !is_exact(m)).all(matches)
+    matchers.iter().filter(is_exact).all(equals) && matchers.iter().filter(|m| !is_exact(m)).all(matches)
 }
 
-/// Value of a label in a canonical encoding, whose names are sorted; empty without the label.
-fn value_of<'l>(labels: &'l [u8], name: &str) -> &'l str {
-    for (other, value) in LabelBytesIter::over(labels) {
-        match other.cmp(name.as_bytes()) {
-            Ordering::Less => {}
-            Ordering::Equal => return std::str::from_utf8(value).unwrap_or_default(),
-            Ordering::Greater => break,
-        }
-    }
-    ""
+/// Value of a label in a canonical encoding; empty without the label.
+fn value_of<'l>(labels: &'l [u8], name: &str) -> &'l [u8] {
+    LabelBytesIter::over(labels).find(|(other, _)| *other == name.as_bytes()).unwrap_or_default().1
 }
 
 #[cfg(test)]

@@ -1,18 +1,19 @@
 //! Definition segments: the series of a head in the order in which they came.
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use roaring::RoaringBitmap;
 use smallvec::SmallVec;
 
 use super::packed::{PackedLabels, Packer};
 use super::pieces::Piece;
-use crate::index::{LabelIndex, Matcher, SeeValue, matches_labels, select};
+use crate::index::{LabelIndex, MatchOp, Matcher, SeeValue, matches_labels, select};
 use crate::model::{Labels, Slot};
 use crate::tsdb::estimate::{Estimate, INDEX_EFFORT, Probe, common_max};
 
 /// Memory of a series without an index besides its labels: its place in the list, and the allocation of its labels.
 const PLAIN_BYTES: usize = 64;
+const METRIC_NAME: &str = "__name__";
 
 /// One series.
 #[derive(Clone, Debug)]
@@ -21,12 +22,14 @@ struct SeriesDef {
     labels: Labels,
 }
 
-/// Series with consecutive references. Without an index it is short and is scanned.
+/// Series with consecutive references. Without an index it is short, and the series of a metric are scanned.
 #[derive(Clone, Debug, Default)]
 pub(in crate::tsdb) struct DefSegment {
     first: u32,
     /// The series, as long as there is no index.
     defs: Vec<SeriesDef>,
+    /// For each of `defs`, the [`name_key`] plus its position; sorted. The first query for a metric makes it.
+    by_name: OnceLock<Vec<u64>>,
     /// The labels of the series, once there is an index.
     packed: PackedLabels,
     /// The slot of each series.
@@ -40,6 +43,11 @@ pub(super) fn labels(segments: &[Arc<DefSegment>], series: u32, buffer: &mut Vec
     segments[segments.partition_point(|segment| segment.first <= series).checked_sub(1)?].labels(series, buffer)
 }
 
+/// A hash of a metric's name in the upper 32 bits.
+fn name_key(name: &str) -> u64 {
+    xxhash_rust::xxh3::xxh3_64(name.as_bytes()) << 32
+}
+
 impl Piece for DefSegment {
     fn size(&self) -> usize {
         self.len()
@@ -48,6 +56,7 @@ impl Piece for DefSegment {
     fn append(&mut self, newer: Self) {
         debug_assert!(self.index.is_none() && newer.index.is_none());
         debug_assert_eq!(self.first as usize + self.len(), newer.first as usize);
+        self.by_name.take();
         self.defs.extend(newer.defs);
         self.slots.extend(newer.slots);
         self.bytes += newer.bytes;
@@ -77,6 +86,7 @@ impl DefSegment {
     pub(super) fn push(&mut self, tenant: Arc<str>, labels: Labels, slot: Slot) {
         debug_assert!(self.index.is_none());
         self.bytes += PLAIN_BYTES + labels.as_bytes().len();
+        self.by_name.take();
         self.defs.push(SeriesDef { tenant, labels });
         self.slots.push(slot);
     }
@@ -124,7 +134,7 @@ impl DefSegment {
             + size_of_val(&slots[..])
             + index.values().map(LabelIndex::memory_bytes).sum::<usize>();
         let first = segments.first().map_or(0, |segment| segment.first);
-        Self { first, defs: Vec::new(), packed, slots, index: Some(index), bytes }
+        Self { first, packed, slots, index: Some(index), bytes, ..Self::default() }
     }
 
     /// References of the tenant's series that satisfy all matchers.
@@ -134,20 +144,48 @@ impl DefSegment {
                 Some(Ok(ids)) => ids,
                 None => RoaringBitmap::new(),
             },
-            None => (self.first..)
-                .zip(&self.defs)
-                .filter(|(_, def)| &*def.tenant == tenant && matches_labels(def.labels.as_bytes(), matchers))
-                .map(|(id, _)| id)
-                .collect(),
+            None => {
+                let mut ids = RoaringBitmap::new();
+                self.scan(tenant, matchers, &mut |id| {
+                    ids.insert(id);
+                });
+                ids
+            }
         }
+    }
+
+    /// Calls `see` with the matching series of a segment without an index. Returns the number of series that it read.
+    fn scan(&self, tenant: &str, matchers: &[Matcher], see: &mut dyn FnMut(u32)) -> usize {
+        let check = |position: u32| {
+            let def = &self.defs[position as usize];
+            if &*def.tenant == tenant && matches_labels(def.labels.as_bytes(), matchers) {
+                see(self.first + position);
+            }
+        };
+        let Some(name) = matchers.iter().find(|m| m.op == MatchOp::Eq && m.name == METRIC_NAME) else {
+            (0..self.defs.len() as u32).for_each(check);
+            return self.defs.len();
+        };
+        let mut read = 0;
+        let keys = self.by_name.get_or_init(|| {
+            read = self.defs.len();
+            let names = self.defs.iter().map(|def| name_key(def.labels.get(METRIC_NAME).unwrap_or_default()));
+            let mut keys: Vec<u64> = names.zip(0_u64..).map(|(key, position)| key + position).collect();
+            keys.sort_unstable();
+            keys
+        });
+        let wanted = name_key(&name.value);
+        let rest = &keys[keys.partition_point(|key| *key < wanted)..];
+        let count = rest.iter().take_while(|key| **key >> 32 == wanted >> 32).count();
+        rest[..count].iter().map(|key| *key as u32).for_each(check);
+        read + count
     }
 
     /// Adds the tenant's series that may match, and the values that a selection looks at.
     pub(super) fn estimate(&self, tenant: &str, probe: &Probe, sum: &mut Estimate) {
         let Some(index) = &self.index else {
-            let matching = self.of_tenant(tenant).filter(|(_, labels)| matches_labels(labels.as_bytes(), &probe.equal));
-            sum.series += matching.count() as u64;
-            sum.effort += self.len() as u64;
+            let read = self.scan(tenant, &probe.equal, &mut |_| sum.series += 1);
+            sum.effort += 1 + read as u64;
             return;
         };
         sum.effort += INDEX_EFFORT;
@@ -194,5 +232,29 @@ impl DefSegment {
     fn of_tenant(&self, tenant: &str) -> impl Iterator<Item = (u32, &Labels)> {
         let of_tenant = (self.first..).zip(&self.defs).filter(move |(_, def)| &*def.tenant == tenant);
         of_tenant.map(|(id, def)| (id, &def.labels))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn segment(first: u32, names: &[&str]) -> DefSegment {
+        let mut segment = DefSegment::starting_at(first);
+        for name in names {
+            segment.push(Arc::from("t"), Labels::from_pairs([("A", "b"), (METRIC_NAME, *name)]).unwrap(), Slot(0));
+        }
+        segment
+    }
+
+    #[test]
+    fn only_the_series_of_a_metric_are_scanned_also_after_an_append() {
+        let named = |name: &str| [Matcher::equal(METRIC_NAME, name)];
+        let mut all = segment(5, &["up", "down", "", "up"]);
+        assert_eq!(all.select("t", &named("up")), RoaringBitmap::from_iter([5_u32, 8]));
+        assert_eq!(all.select("t", &named("")), RoaringBitmap::from_iter([7_u32]));
+        assert_eq!(all.scan("other", &named("up"), &mut |id| panic!("series {id} is of another tenant")), 2);
+        all.append(segment(9, &["up"]));
+        assert_eq!(all.select("t", &named("up")), RoaringBitmap::from_iter([5_u32, 8, 9]));
     }
 }
