@@ -162,6 +162,21 @@ fn matchers_select_alike_in_tail_run_and_block() {
     }
 }
 
+/// A block with one series, whose longest gap is from 3 to 9 ms.
+fn block_with_gaps() -> (MetricsView, Model) {
+    let mut world = World::default();
+    world.part("a", &[0, 3, 9, 10, 14].map(|time_ms| Fact::Float { series: 0, time_ms, bits: 0 }));
+    (model::sealed(&world.view()), world.model.clone())
+}
+
+#[test]
+fn a_series_is_absent_within_its_gaps_also_once_they_are_known() {
+    let (block, model) = block_with_gaps();
+    for min_ms in 0..15 {
+        (0..15).for_each(|max_ms| model.check(&block, (min_ms, max_ms)));
+    }
+}
+
 #[test]
 fn an_estimate_rules_out_only_what_the_indexes_in_memory_do() {
     let mut world = World::default();

@@ -1,4 +1,5 @@
 //! One tenant's section of a block: its index, piece by piece.
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, OnceLock};
 
 use roaring::{MultiOps, RoaringBitmap};
@@ -26,7 +27,15 @@ pub(in crate::tsdb) struct TenantIndex {
     directory: Arc<Directory>,
     symbols: Arc<Symbols>,
     /// Pieces of the table of time columns that were asked for: every chunk asks, so they are found without a lock.
-    times: Arc<[OnceLock<Arc<Vec<TimesRef>>>]>,
+    times: Arc<[OnceLock<Arc<Vec<TimesRow>>>]>,
+}
+
+/// A time column in the cache.
+#[derive(Debug)]
+pub(in crate::tsdb) struct TimesRow {
+    pub(in crate::tsdb) column: TimesRef,
+    /// Longest distance between neighbouring times, once a lookup has decoded them; 0 if it is not known.
+    pub(in crate::tsdb) gap_ms_max: AtomicU32,
 }
 
 /// One series of a section.
@@ -139,7 +148,8 @@ impl TenantIndex {
     /// Calls `see` with every value of the label `name`.
     pub(in crate::tsdb) fn label_values(&self, name: &str, see: &mut SeeValue<'_>) -> Result<()> {
         for (value, ids) in self.postings_of(name)?.as_deref().into_iter().flatten() {
-            see(self.symbol(*value)?, &mut ids.iter());
+            // Most callers need no ids, so their iterator is made on demand.
+            see(self.symbol(*value)?, &mut std::iter::once(ids).flatten());
         }
         Ok(())
     }
@@ -227,6 +237,10 @@ impl TenantIndex {
 
     /// A time column by its number.
     pub(in crate::tsdb) fn times(&self, column: u32) -> Result<TimesRef> {
+        Ok(self.times_row(column)?.column)
+    }
+
+    pub(in crate::tsdb) fn times_row(&self, column: u32) -> Result<&TimesRow> {
         let (at, row) = (column as usize / ROWS_PER_PIECE, column as usize % ROWS_PER_PIECE);
         let missing = || self.damaged("time columns", "a column is missing");
         let kept = self.times.get(at).ok_or_else(missing)?;
@@ -237,13 +251,14 @@ impl TenantIndex {
                 kept.get_or_init(|| piece).get(row)
             }
         };
-        found.copied().ok_or_else(missing)
+        found.ok_or_else(missing)
     }
 
-    fn times_piece(&self, extent: Extent) -> Result<Arc<Vec<TimesRef>>> {
+    fn times_piece(&self, extent: Extent) -> Result<Arc<Vec<TimesRow>>> {
         self.piece(extent, "time columns", |raw| {
-            let columns = decode_times(raw)?;
-            let bytes = columns.len() * size_of::<TimesRef>();
+            let row = |column: TimesRef| TimesRow { column, gap_ms_max: AtomicU32::new(0) };
+            let columns: Vec<TimesRow> = decode_times(raw)?.into_iter().map(row).collect();
+            let bytes = columns.len() * size_of::<TimesRow>();
             Ok((columns, bytes))
         })
     }

@@ -1,4 +1,5 @@
 //! A selection's samples in one block.
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use roaring::RoaringBitmap;
@@ -123,21 +124,26 @@ impl BlockSource {
     }
 
     /// Whether a chunk of the series has a record in the presence's range that was not deleted. The chunk's times are read only
-    /// where its first and last time do not tell.
+    /// where its first and last time and its longest gap do not tell.
     pub(super) fn has_records(
         &self,
         (source, series): (usize, u32),
         chunk: &ChunkRef,
         presence: &mut Presence,
     ) -> Result<bool> {
-        let times = self.index.times(chunk.times)?;
+        let row = self.index.times_row(chunk.times)?;
         let deleted = self.deleted_of(series);
-        match presence.by_ends((times.min_ms, times.max_ms), deleted.clone()) {
+        let gap_ms_max = row.gap_ms_max.load(Ordering::Relaxed);
+        match presence.by_ends((row.column.min_ms, row.column.max_ms), deleted.clone()) {
             Known::Yes => Ok(true),
             Known::No => Ok(false),
+            // The chunk begins before the range and ends after it, so only a gap could keep it out.
+            Known::ByTimes if deleted.clone().next().is_none() && presence.outlasts(gap_ms_max) => Ok(true),
             Known::ByTimes => {
                 let column = presence.times((source as u32, 0, chunk.times), |out| {
                     self.times_into(chunk, out)?;
+                    let gap_ms = out.windows(2).map(|pair| pair[0].abs_diff(pair[1])).max().unwrap_or(0);
+                    row.gap_ms_max.store(u32::try_from(gap_ms).unwrap_or(0), Ordering::Relaxed);
                     Ok(())
                 })?;
                 Ok(column.iter().any(|time_ms| is_seen(*time_ms, deleted.clone())))

@@ -44,6 +44,11 @@ impl Presence {
         self.min_ms <= time_ms && time_ms <= self.max_ms
     }
 
+    /// Whether the range is too long to lie within a gap between two times. A gap of 0 is not known.
+    pub(super) fn outlasts(&self, gap_ms: u32) -> bool {
+        gap_ms > 0 && self.max_ms.saturating_sub(self.min_ms) >= i64::from(gap_ms)
+    }
+
     /// Whether a chunk with these first and last times has a record in the range that was not deleted.
     pub(super) fn by_ends(
         &self,
