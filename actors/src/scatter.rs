@@ -20,7 +20,6 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::BoxStream;
 use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
 use trine_query::fragment::{Fragment, FragmentLimits, Language};
 use trine_query::promql::{Cost, Demand, SegmentCache};
 use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
@@ -131,10 +130,17 @@ impl ClusterScatter {
 /// one that waits for it, and ends with it.
 fn driven<T: Send + 'static>(
     work: impl Future<Output = ()> + Send + 'static,
-    batches: mpsc::Receiver<Vec<T>>,
+    mut batches: mpsc::Receiver<Vec<T>>,
 ) -> BoxStream<'static, T> {
-    let work = futures::stream::once(work).filter_map(|()| std::future::ready(None));
-    futures::stream::select(ReceiverStream::new(batches), work).flat_map(futures::stream::iter).boxed()
+    let mut work = Some(Box::pin(work));
+    // The work comes first. With a receiver that waits already, the task would wake itself, and tokio another thread.
+    let next = move |cx: &mut Context<'_>| {
+        if work.as_mut().is_some_and(|work| work.as_mut().poll(cx).is_ready()) {
+            work = None;
+        }
+        batches.poll_recv(cx)
+    };
+    futures::stream::poll_fn(next).flat_map(futures::stream::iter).boxed()
 }
 
 /// One scatter in progress. Ends when all shards have answered or nobody listens any more.

@@ -24,6 +24,15 @@ pub(crate) fn check(operation: Operation) -> io::Result<()> {
     Ok(())
 }
 
+/// Whether [`check`] may fail or wait now.
+#[inline]
+pub(crate) fn are_on() -> bool {
+    #[cfg(debug_assertions)]
+    return injected::rule().is_some_and(|rule| !rule.trim().is_empty());
+    #[cfg(not(debug_assertions))]
+    false
+}
+
 /// How many bytes of a write of `bytes` reach the file before it fails, if it is to stop short.
 #[inline]
 pub(crate) fn torn(bytes: usize) -> Option<usize> {

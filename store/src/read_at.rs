@@ -57,6 +57,11 @@ pub trait ReadAt: Send + Sync + std::fmt::Debug {
         self.len() == 0
     }
 
+    /// `len` bytes from `offset`, if they are to be had without waiting for a disk. Never by default.
+    fn read_ready(&self, _offset: u64, _len: usize) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Told by a reader that `section` at `offset` cannot be read or is not what was written. Nothing by default; a
     /// shard's block files tell their replica, which has them healed.
     fn report(&self, _offset: u64, _section: &'static str, _kind: DamageKind, _reason: &dyn std::fmt::Display) {}
@@ -101,11 +106,36 @@ impl ReadAt for LocalFile {
             FileExt::read_exact_at(&self.file, buf, offset)
         })
     }
+
+    fn read_ready(&self, offset: u64, len: usize) -> Option<Vec<u8>> {
+        if offset.checked_add(len as u64)? > self.len || faults::are_on() {
+            return None;
+        }
+        read_cached(&self.file, offset, len)
+    }
+}
+
+/// Reads from the kernel's page cache. Some file systems always refuse that.
+#[cfg(target_os = "linux")]
+fn read_cached(file: &File, offset: u64, len: usize) -> Option<Vec<u8>> {
+    let mut buf = vec![0; len];
+    let flags = rustix::io::ReadWriteFlags::NOWAIT;
+    let read = rustix::io::preadv2(file, &mut [io::IoSliceMut::new(&mut buf)], offset, flags).ok()?;
+    (read == len).then_some(buf)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn read_cached(_file: &File, _offset: u64, _len: usize) -> Option<Vec<u8>> {
+    None
 }
 
 impl ReadAt for Bytes {
     fn len(&self) -> u64 {
         <[u8]>::len(self) as u64
+    }
+
+    fn read_ready(&self, offset: u64, len: usize) -> Option<Vec<u8>> {
+        self.read_range(offset, len).ok()
     }
 
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
@@ -117,5 +147,21 @@ impl ReadAt for Bytes {
             }
             None => Err(io::ErrorKind::UnexpectedEof.into()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_read_without_waiting_is_whole_or_absent() {
+        let path = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(path.path(), b"abcdef").unwrap();
+        let file = LocalFile::open(path.path()).unwrap();
+        assert!(file.read_ready(2, 3).is_none_or(|bytes| bytes == b"cde"));
+        assert!(file.read_ready(u64::MAX, 1).is_none());
+        path.as_file().set_len(4).unwrap();
+        assert!(file.read_ready(2, 3).is_none());
     }
 }

@@ -16,7 +16,7 @@ mod view;
 pub(crate) use block::decode_tables;
 pub use block::{
     Block, BlockCache, BlockSizes, BlockSummary, compact, contents, recount, retain_tenants, seal, seal_counted,
-    seal_view, verify,
+    seal_view, verify, without_waiting,
 };
 pub(crate) use chunk::decode_columns;
 pub use error::{Error, Result};

@@ -1,7 +1,8 @@
 //! Fragments that are over before another thread would have begun with them.
 //!
 //! The samples of a few series are read in a fraction of the time that two changes of thread take, and so are short lists
-//! of names. If the disk may be needed, the thread that serves the request gives its other work away meanwhile.
+//! of names. If the disk is needed, the thread that serves the request gives its other work away meanwhile.
+use std::io::ErrorKind;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -11,13 +12,14 @@ use trine_query::fragment::{Fragment, FragmentLimits};
 use trine_query::promql::Cost;
 use trine_query::{Error, Result, run_fragment};
 use trine_store::shard::ShardView;
+use trine_store::tsdb::without_waiting;
 
 use super::pool::Slot;
 
 /// Highest [`Cost::work`] of a fragment that runs here. It also limits the samples, because an estimate may be wrong.
 const WORK_MAX: u64 = 128 << 10;
-/// After more work, the other tasks of the thread get a turn. A rule group runs many fragments in a row.
-const WORK_WITHOUT_YIELD: u64 = WORK_MAX / 8;
+/// Work for one of the 128 units after which tokio gives other tasks a turn. A rule group runs many fragments in a row.
+const WORK_PER_UNIT: u64 = WORK_MAX / 128;
 
 /// A fragment with its tenant, views and limits.
 pub(super) type Work = (Fragment, Arc<str>, Vec<Arc<ShardView>>, FragmentLimits);
@@ -31,20 +33,43 @@ pub(super) fn fits(cost: Cost) -> bool {
 
 /// Runs a fragment on this thread. `None` if it reads too much.
 pub(super) async fn run(cost: Cost, slot: Slot, work: Arc<Work>) -> Option<Ran> {
-    let attempt = move || {
-        let _slot = slot;
-        attempt(&work, WORK_MAX)
+    let ran = match at_once(cost, &work) {
+        Some(ran) => {
+            drop(slot);
+            ran
+        }
+        None => {
+            let waiting = move || {
+                let _slot = slot;
+                attempt(&work, WORK_MAX)
+            };
+            // This thread takes the new task next. So the query sees its deadline while a disk blocks the thread.
+            tokio::spawn(async move { tokio::task::block_in_place(waiting) }).await.unwrap_or_else(|_| Some(panicked()))
+        }
     };
-    let ran = if cost.may_block() {
-        // This thread takes the new task next. So the query sees its deadline while a disk blocks the thread.
-        tokio::spawn(async move { tokio::task::block_in_place(attempt) }).await.ok()
-    } else {
-        catch_unwind(AssertUnwindSafe(attempt)).ok()
-    };
-    if cost.work > WORK_WITHOUT_YIELD {
-        tokio::task::yield_now().await;
+    for _ in 0..cost.work / WORK_PER_UNIT {
+        tokio::task::coop::consume_budget().await;
     }
-    ran.unwrap_or_else(|| Some((Err(Error::Execution { message: "the query panicked".to_owned() }), Vec::new())))
+    ran
+}
+
+/// Returns the outcome of [`attempt`], unless the fragment would hold up the thread.
+fn at_once(cost: Cost, work: &Work) -> Option<Option<Ran>> {
+    if cost.may_sort_long() {
+        return None;
+    }
+    match catch_unwind(AssertUnwindSafe(|| without_waiting(|| attempt(work, WORK_MAX)))) {
+        // A runtime of one thread comes here only if the estimate saw no block. The pool takes over then.
+        Ok(Some((Err(Error::Io(error)), _))) if error.kind() == ErrorKind::WouldBlock => {
+            (!cost.may_block()).then_some(None)
+        }
+        Ok(ran) => Some(ran),
+        Err(_) => Some(Some(panicked())),
+    }
+}
+
+fn panicked() -> Ran {
+    (Err(Error::Execution { message: "the query panicked".to_owned() }), Vec::new())
 }
 
 fn attempt((fragment, tenant, views, limits): &Work, samples_max: u64) -> Option<Ran> {
@@ -70,7 +95,7 @@ mod tests {
     use trine_store::model::Labels;
     use trine_store::model::signal::key_hash;
     use trine_store::part::{MetricsPartBuilder, PartRef};
-    use trine_store::tsdb::{Block, BlockSummary, HeadConfig, MetricsHead, MetricsView};
+    use trine_store::tsdb::{Block, BlockSummary, HeadConfig, MetricsHead, MetricsView, seal_view};
 
     use super::*;
 
@@ -155,5 +180,23 @@ mod tests {
         let mut view = ShardView::default();
         view.metrics.blocks.push(Arc::new(Block::lost("block", summary)));
         assert_eq!(narrowed(&asking(&[]), &[Arc::new(view)]), (1, false));
+    }
+
+    #[test]
+    fn a_block_is_read_at_once_when_its_index_is_in_the_cache() {
+        let mut bytes = Vec::new();
+        seal_view(&view(&[5]).metrics, &mut bytes).unwrap();
+        let mut sealed = ShardView::default();
+        sealed.metrics.blocks.push(Arc::new(Block::open(Arc::new(Bytes::from(bytes))).unwrap()));
+        let mut views = vec![Arc::new(sealed)];
+        let fragment = asking(&[("n", MatchOp::Eq, "5")]);
+        let cost = Demand::from_fragment(&fragment).unwrap().narrow("t", &mut views).unwrap();
+        let deadline = Instant::now().into_std() + Duration::from_secs(60);
+        let limits = FragmentLimits::new(u64::MAX, deadline, QueryMemory::unbounded().account());
+        let work: Work = (fragment, "t".into(), views, limits);
+        assert!(at_once(cost, &work).is_none());
+        let (_, frames) = attempt(&work, WORK_MAX).unwrap();
+        assert!(!frames.is_empty());
+        assert_eq!(at_once(cost, &work).unwrap().unwrap().1, frames);
     }
 }

@@ -47,7 +47,12 @@ impl Cost {
 
     /// Whether the fragment may take much longer than its work says.
     pub fn may_block(self) -> bool {
-        self.blocks > 0 || self.unsorted_rows > UNSORTED_ROWS_MAX
+        self.blocks > 0 || self.may_sort_long()
+    }
+
+    /// Whether it may do so even without a read of the disk.
+    pub fn may_sort_long(self) -> bool {
+        self.unsorted_rows > UNSORTED_ROWS_MAX
     }
 }
 

@@ -14,10 +14,13 @@ static FILE: OnceLock<Option<std::ffi::OsString>> = OnceLock::new();
 static BUG: OnceLock<Option<String>> = OnceLock::new();
 static COUNT: AtomicU64 = AtomicU64::new(0);
 
+pub(super) fn rule() -> Option<String> {
+    std::fs::read_to_string(FILE.get_or_init(|| std::env::var_os("TRINE_TEST_FILE_FAULTS")).as_ref()?).ok()
+}
+
 /// Whether the operation of this kind that is about to happen is the n-th.
 fn due(kind: &str) -> bool {
-    let Some(path) = FILE.get_or_init(|| std::env::var_os("TRINE_TEST_FILE_FAULTS")) else { return false };
-    let Ok(rule) = std::fs::read_to_string(path) else { return false };
+    let Some(rule) = rule() else { return false };
     let every = rule.trim().strip_prefix(kind).and_then(|rest| rest.trim().strip_prefix("1/")?.parse::<u64>().ok());
     every.is_some_and(|every| COUNT.fetch_add(1, Ordering::Relaxed) % every.max(1) == every.max(1) - 1)
 }

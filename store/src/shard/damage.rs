@@ -69,6 +69,10 @@ impl ReadAt for BlockFile {
         self.file.read_exact_at(buf, offset)
     }
 
+    fn read_ready(&self, offset: u64, len: usize) -> Option<Vec<u8>> {
+        self.file.read_ready(offset, len)
+    }
+
     fn report(&self, offset: u64, section: &'static str, kind: DamageKind, reason: &dyn fmt::Display) {
         if !self.told.swap(true, Ordering::Relaxed) {
             let (file, section) = (self.name.clone(), section.to_owned());

@@ -9,6 +9,7 @@ mod seal;
 mod sizes;
 mod tables;
 mod tenant;
+mod waiting;
 
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ pub use seal::{seal, seal_counted, seal_view};
 pub use sizes::BlockSizes;
 pub(super) use tables::{ChunkRef, Place};
 pub(super) use tenant::TenantIndex;
+pub use waiting::without_waiting;
 
 use super::chunk::blobs::unpack;
 use super::{Error, FamilyMetadata, Result};
@@ -172,6 +174,7 @@ impl Block {
     pub(super) fn foreign(&self, index: &TenantIndex, limits: &Limits) -> Result<RoaringBitmap> {
         let (mut foreign, mut id) = (RoaringBitmap::new(), 0);
         if self.is_shared(limits) {
+            self.check_may_wait("series")?;
             index.slots(&mut |slot| {
                 if self.is_foreign(limits, Slot(slot)) {
                     foreign.insert(id);
@@ -225,6 +228,7 @@ impl Block {
         decode: impl FnOnce(&[u8]) -> Result<(T, usize), codec::Error>,
     ) -> Result<Arc<T>> {
         self.cache.get((self.cache_id, start.saturating_add(extent.offset)), || {
+            self.check_may_wait(section)?;
             let stored = self.stored(start, len, extent, section)?;
             let raw = unpack(&stored).and_then(|raw| decode(&raw));
             raw.map_err(|source| Error::Decode { block: self.name.clone(), section, source })
@@ -236,7 +240,22 @@ impl Block {
         if extent.offset.checked_add(u64::from(extent.len)).is_none_or(|end| end > len) {
             return Err(Error::Damaged { block: self.name.clone(), section, reason: "it lies outside its tenant" });
         }
+        if !waiting::may_wait()
+            && let Some(bytes) = self.file.read_ready(start.saturating_add(extent.offset), extent.len as usize)
+            && crc32fast::hash(&bytes) == extent.crc
+        {
+            return Ok(bytes);
+        }
+        self.check_may_wait(section)?;
         Opening { file: &*self.file, name: &self.name }.checked(start, extent, section)
+    }
+
+    /// Fails within [`without_waiting`]. It stands before reads of the disk, and before work that no estimate counts.
+    fn check_may_wait(&self, section: &'static str) -> Result<()> {
+        if waiting::may_wait() {
+            return Ok(());
+        }
+        Err(Error::Read { block: self.name.clone(), section, source: std::io::ErrorKind::WouldBlock.into() })
     }
 }
 

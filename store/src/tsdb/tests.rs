@@ -178,6 +178,17 @@ fn a_series_is_absent_within_its_gaps_also_once_they_are_known() {
 }
 
 #[test]
+fn a_read_without_waiting_needs_what_an_earlier_one_has_cached() {
+    let (block, model) = block_with_gaps();
+    for range in [(0, 14), (2, 12)] {
+        let cold = without_waiting(|| block.series_labels("a", &[], range, &Account::unbounded()));
+        assert!(matches!(cold, Err(Error::Read { source, .. }) if source.kind() == std::io::ErrorKind::WouldBlock));
+        model.check(&block, range);
+        without_waiting(|| model.check(&block, range));
+    }
+}
+
+#[test]
 fn an_estimate_rules_out_only_what_the_indexes_in_memory_do() {
     let mut world = World::default();
     world.floats("a", &[&[("n", "x"), ("l", "1")], &[("n", "x"), ("l", "2")], &[("n", "y"), ("l", "3")]]);

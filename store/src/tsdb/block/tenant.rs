@@ -120,6 +120,11 @@ impl TenantIndex {
         Error::Damaged { block: self.block.name().to_owned(), section, reason }
     }
 
+    /// Fails within [`super::without_waiting`].
+    pub(in crate::tsdb) fn check_may_wait(&self, section: &'static str) -> Result<()> {
+        self.block.check_may_wait(section)
+    }
+
     /// Names the block in an error of a decoder.
     pub(in crate::tsdb) fn decode_error(&self, section: &'static str, source: codec::Error) -> Error {
         Error::Decode { block: self.block.name().to_owned(), section, source }

@@ -141,6 +141,7 @@ impl BlockSource {
             Known::ByTimes if deleted.clone().next().is_none() && presence.outlasts(gap_ms_max) => Ok(true),
             Known::ByTimes => {
                 let column = presence.times((source as u32, 0, chunk.times), |out| {
+                    self.index.check_may_wait("time page")?;
                     self.times_into(chunk, out)?;
                     let gap_ms = out.windows(2).map(|pair| pair[0].abs_diff(pair[1])).max().unwrap_or(0);
                     row.gap_ms_max.store(u32::try_from(gap_ms).unwrap_or(0), Ordering::Relaxed);
