@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::fresh::Fresh;
 use super::load::{Load, Signal};
-use super::process::{cpu_seconds, peak_memory_bytes, rest_shares, wait_idle};
+use super::process::{cpu_seconds, peak_memory_bytes, rest_shares, wait_compacted};
 use super::queries::{Asked, QueryTime, ask};
 use super::send::{Sent, send};
 use super::target::{Kind, Target};
@@ -130,8 +130,10 @@ pub(super) async fn measure(
     if target.kind != Kind::Other {
         target.seal(client).await?;
     }
-    let came_to_rest = if watched { wait_idle(pids, &rest).await? } else { true };
-    let cpu = if watched { Some(Cpu { acknowledged_s, sealed_s: cpu_seconds(pids)? - cpu_before }) } else { None };
+    let cpu_at_rest = if watched { wait_compacted(pids, &rest).await? } else { None };
+    let came_to_rest = !watched || cpu_at_rest.is_some();
+    let sealed_s = cpu_at_rest.unwrap_or(cpu_seconds(pids)?) - cpu_before;
+    let cpu = watched.then_some(Cpu { acknowledged_s, sealed_s });
     let rest_after = target.bytes_at_rest()?;
     let directory_bytes = target.directory_bytes()?;
     let peak_memory_bytes = peak_memory_bytes(pids)?;

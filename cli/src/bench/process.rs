@@ -81,12 +81,29 @@ pub(super) async fn rest_shares(pids: &[u32]) -> Result<Vec<f64>, Error> {
     Ok(least)
 }
 
+/// Waits until the processes stay idle for two windows, because a node looks for compactions only every 5 s. Returns their
+/// CPU seconds after the first of them, or `None` if they do not come to rest.
+pub(super) async fn wait_compacted(pids: &[u32], rest: &[f64]) -> Result<Option<f64>, Error> {
+    let deadline = Instant::now() + IDLE_PATIENCE;
+    while Instant::now() < deadline && wait_idle(pids, rest).await? {
+        let cpu_s = cpu_seconds(pids)?;
+        if stays_idle(pids, rest).await? {
+            return Ok(Some(cpu_s));
+        }
+    }
+    Ok(None)
+}
+
+async fn stays_idle(pids: &[u32], rest: &[f64]) -> Result<bool, Error> {
+    Ok(shares(pids).await?.iter().zip(rest).all(|(now, rest)| now - rest < IDLE_SHARE))
+}
+
 /// Waits until every process is idle: uses less than [`IDLE_SHARE`] more than at rest. False when one is still busy at the
 /// end of the patience.
 pub(super) async fn wait_idle(pids: &[u32], rest: &[f64]) -> Result<bool, Error> {
     let deadline = Instant::now() + IDLE_PATIENCE;
     while Instant::now() < deadline {
-        if shares(pids).await?.iter().zip(rest).all(|(now, rest)| now - rest < IDLE_SHARE) {
+        if stays_idle(pids, rest).await? {
             return Ok(true);
         }
     }
