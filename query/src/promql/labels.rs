@@ -3,7 +3,7 @@ use std::cmp::Ordering;
 
 use trine_store::codec::put_bytes;
 use trine_store::index::compare_labels;
-use trine_store::model::{Labels, LabelsBuilder};
+use trine_store::model::Labels;
 
 use super::parser::METRIC_NAME;
 
@@ -12,47 +12,38 @@ pub(super) fn compare(a: &Labels, b: &Labels) -> Ordering {
     compare_labels(a.as_bytes(), b.as_bytes())
 }
 
-fn build(pairs: impl Iterator<Item = (impl AsRef<str>, impl AsRef<str>)>) -> Labels {
-    let mut builder = LabelsBuilder::default();
-    for (name, value) in pairs {
-        builder.push(name.as_ref(), value.as_ref());
-    }
-    builder.build().expect("names of one label set are unique")
-}
-
 /// The labels whose name `is_kept`.
 pub(super) fn keep(labels: &Labels, is_kept: impl Fn(&str) -> bool) -> Labels {
-    if labels.iter().all(|(name, _)| is_kept(name)) {
-        return labels.clone();
-    }
-    build(labels.iter().filter(|(name, _)| is_kept(name)))
+    labels.filtered(&|name| std::str::from_utf8(name).is_ok_and(&is_kept))
 }
 
 /// The labels with `name` set to `value`; an empty value removes it.
 pub(super) fn set(labels: &Labels, name: &str, value: &str) -> Labels {
-    build(labels.iter().filter(|(n, _)| *n != name).chain(std::iter::once((name, value))))
+    labels.with(name, value)
 }
 
 /// Without the labels that describe the metric itself.
 pub(super) fn drop_metric(labels: &Labels) -> Labels {
-    keep(labels, |name| !matches!(name, METRIC_NAME | "__type__" | "__unit__"))
+    labels.filtered(&|name| !matches!(name, b"__name__" | b"__type__" | b"__unit__"))
 }
 
 /// The labels of an aggregation's group.
 pub(super) fn group(labels: &Labels, without: bool, grouping: &[String]) -> Labels {
-    let is_listed = |name: &str| grouping.iter().any(|g| g == name);
-    if without { keep(labels, |name| name != METRIC_NAME && !is_listed(name)) } else { keep(labels, is_listed) }
+    labels.filtered(&|name| is_of_group(name, without, grouping))
+}
+
+fn is_of_group(name: &[u8], without: bool, grouping: &[String]) -> bool {
+    let is_listed = grouping.iter().any(|g| g.as_bytes() == name);
+    if without { name != METRIC_NAME.as_bytes() && !is_listed } else { is_listed }
 }
 
 /// Appends the canonical encoding of [`group`].
 pub(super) fn group_into(labels: &Labels, without: bool, grouping: &[String], out: &mut Vec<u8>) {
-    let is_listed = |name: &[u8]| grouping.iter().any(|g| g.as_bytes() == name);
     if grouping.is_empty() && !without {
         return;
     }
     for (name, value) in labels.iter_bytes() {
-        let is_kept = if without { name != METRIC_NAME.as_bytes() && !is_listed(name) } else { is_listed(name) };
-        if is_kept {
+        if is_of_group(name, without, grouping) {
             put_bytes(out, name);
             put_bytes(out, value);
         }

@@ -169,8 +169,10 @@ impl PlannedGroup {
             out.is_passing_failure |= outcome.is_passing_failure;
         }
         // A series that moved from one rule to another has not ended.
-        let written: BTreeSet<&Labels> = out.state.rules.iter().flat_map(|rule| &rule.written).collect();
-        out.samples.retain(|sample| !sample.is_stale() || !written.contains(&sample.labels));
+        if out.samples.iter().any(Sample::is_stale) {
+            let written: BTreeSet<&Labels> = out.state.rules.iter().flat_map(|rule| &rule.written).collect();
+            out.samples.retain(|sample| !sample.is_stale() || !written.contains(&sample.labels));
+        }
         out
     }
 
@@ -281,7 +283,7 @@ impl PlannedGroup {
         }
         let own = self.labels_of(rule).chain([("__name__", name)]);
         let own: BTreeMap<&str, &str> = own.collect();
-        let mut seen = BTreeSet::new();
+        let mut seen = hashbrown::HashSet::with_capacity(found.len());
         let mut out = Vec::with_capacity(found.len());
         for Element { labels, value, histogram } in found {
             let labels = with_labels(&labels, &own);
@@ -444,9 +446,7 @@ impl From<Refused> for Failure {
 
 /// The labels with others set; an empty value removes a label.
 pub(super) fn with_labels(labels: &Labels, own: &BTreeMap<&str, &str>) -> Labels {
-    let kept = labels.iter().filter(|(name, _)| !own.contains_key(name));
-    let pairs = kept.chain(own.iter().map(|(name, value)| (*name, *value)));
-    Labels::from_pairs(pairs).expect("each name is in one of the two")
+    own.iter().fold(labels.clone(), |labels, (name, value)| labels.with(name, value))
 }
 
 /// The series `ALERTS` and `ALERTS_FOR_STATE` of pending and firing alerts.

@@ -91,6 +91,46 @@ impl Labels {
         LabelBytesIter::over(&self.0)
     }
 
+    /// The labels whose name `is_kept`.
+    pub fn filtered(&self, is_kept: &dyn Fn(&[u8]) -> bool) -> Self {
+        let mut out = Vec::with_capacity(self.0.len());
+        for (_, pair) in self.encoded_pairs().filter(|(name, _)| is_kept(name)) {
+            out.extend_from_slice(pair);
+        }
+        if out.len() == self.0.len() { self.clone() } else { Self::from_canonical(&out) }
+    }
+
+    /// The labels with `name` set to `value`; an empty value removes it.
+    pub fn with(&self, name: &str, value: &str) -> Self {
+        // The bytes to replace.
+        let (mut start, mut end) = (0, 0);
+        for (other, pair) in self.encoded_pairs().take_while(|(other, _)| *other <= name.as_bytes()) {
+            end += pair.len();
+            if other != name.as_bytes() {
+                start = end;
+            }
+        }
+        let mut out = Vec::with_capacity(self.0.len() + name.len() + value.len() + 4);
+        out.extend_from_slice(&self.0[..start]);
+        if !value.is_empty() {
+            put_bytes(&mut out, name.as_bytes());
+            put_bytes(&mut out, value.as_bytes());
+        }
+        out.extend_from_slice(&self.0[end..]);
+        Self::from_canonical(&out)
+    }
+
+    /// Each name with the encoding of its pair.
+    fn encoded_pairs(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        let bytes = self.as_bytes();
+        let mut pairs = LabelBytesIter::over(bytes);
+        std::iter::from_fn(move || {
+            let start = pairs.0.position();
+            let (name, _) = pairs.next()?;
+            Some((name, &bytes[start..pairs.0.position()]))
+        })
+    }
+
     /// Value of `name`, if present.
     pub fn get(&self, name: &str) -> Option<&str> {
         let (_, value) = self.iter_bytes().find(|(n, _)| *n == name.as_bytes())?;
@@ -269,6 +309,19 @@ mod tests {
     fn only_the_canonical_form_decodes() {
         for bad in [&b"\x01b\x011\x01a\x011"[..], b"\x01a\x00", b"\x01a", b"\x01\xff\x011"] {
             assert!(Labels::decode(bad).is_err(), "{bad:?}");
+        }
+    }
+
+    #[test]
+    fn edited_labels_equal_those_that_are_built() {
+        let long = "é".repeat(100);
+        let labels = Labels::from_pairs([("b", long.as_str()), ("bb", "2"), ("d", "3")]).unwrap();
+        for name in ["a", "b", "bb", "c", "d", "e"] {
+            for value in ["", "x", long.as_str()] {
+                let pairs = labels.iter().filter(|(other, _)| *other != name).chain([(name, value)]);
+                assert_eq!(labels.with(name, value), Labels::from_pairs(pairs).unwrap());
+            }
+            assert_eq!(labels.filtered(&|other| other != name.as_bytes()), labels.with(name, ""));
         }
     }
 }

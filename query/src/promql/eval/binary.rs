@@ -11,7 +11,6 @@ use crate::promql::ast::{BinaryOp, Cardinality, Matching};
 use crate::promql::functions::{ABSENT, is_absent};
 use crate::promql::histogram::{Histogram, Keep, ResetHint};
 use crate::promql::labels;
-use crate::promql::parser::METRIC_NAME;
 use crate::promql::plan::{BinaryNode, Grid};
 
 /// An operator between numbers; comparisons yield 0 or 1, set operators and bucket trimming nothing.
@@ -271,12 +270,7 @@ impl Signatures {
 
 /// The labels by which a series is matched.
 fn match_labels(series: &Labels, matching: &Matching) -> Labels {
-    let is_listed = |name: &str| matching.labels.iter().any(|l| l == name);
-    if matching.on {
-        labels::keep(series, is_listed)
-    } else {
-        labels::keep(series, |name| name != METRIC_NAME && !is_listed(name))
-    }
+    labels::group(series, !matching.on, &matching.labels)
 }
 
 /// A result's labels, whether its name is still to go, the series of it once it has a value, and the match that yielded it
