@@ -1,18 +1,30 @@
 //! Writing JSON straight into a string, so that key order and number forms are exactly the contract's.
 
+/// Whether a byte needs an escape in a string.
+static IS_ESCAPED: [bool; 256] = {
+    let mut table = [false; 256];
+    let mut byte = 0;
+    while byte < 0x20 {
+        table[byte] = true;
+        byte += 1;
+    }
+    table[b'"' as usize] = true;
+    table[b'\\' as usize] = true;
+    table
+};
+
 /// Appends `text` as a JSON string with its quotes.
 pub(crate) fn push_json_str(out: &mut String, text: &str) {
     out.push('"');
     let mut plain_from = 0;
-    for (at, byte) in text.bytes().enumerate() {
+    for (at, byte) in text.bytes().enumerate().filter(|(_, byte)| IS_ESCAPED[usize::from(*byte)]) {
         let escape = match byte {
             b'"' => "\\\"",
             b'\\' => "\\\\",
             b'\n' => "\\n",
             b'\r' => "\\r",
             b'\t' => "\\t",
-            0..=0x1f => "",
-            _ => continue,
+            _ => "",
         };
         // Escaped bytes are ASCII, so both cuts are at character borders.
         out.push_str(&text[plain_from..at]);

@@ -151,19 +151,24 @@ async fn texts(
     lookup: Lookup,
     limit: usize,
 ) -> Result<Metadata<Vec<String>>> {
-    // A set: every shard may send the same texts.
-    let (mut found, mut held) = (HashSet::new(), ctx.memory.open());
+    // Each node sends its texts in order, and mostly the same ones. So few of them need the set.
+    let mut found: Vec<String> = Vec::new();
+    let mut out_of_order: HashSet<String> = HashSet::new();
+    let mut held = ctx.memory.open();
     let completeness = ask(scatter, ctx, lookup, |frame| {
         for text in frame.texts {
-            if !found.contains(&text) {
+            if found.last().is_none_or(|last| *last < text) {
                 held.add(text_bytes(&text))?;
-                found.insert(text);
+                found.push(text);
+            } else if found.binary_search(&text).is_err() && !out_of_order.contains(&text) {
+                held.add(text_bytes(&text))?;
+                out_of_order.insert(text);
             }
         }
         Ok(())
     })
     .await?;
-    let mut found: Vec<String> = found.into_iter().collect();
+    found.extend(out_of_order);
     found.sort_unstable();
     Ok(cut(found, limit, completeness, held))
 }

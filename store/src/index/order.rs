@@ -12,6 +12,12 @@ pub fn compare_labels(a: &[u8], b: &[u8]) -> Ordering {
         return a.len().cmp(&b.len());
     };
     // Texts are equal up to the one with the difference: there the texts decide, names and values alike. UTF-8 orders as its bytes.
+    let mut skipped = 0;
+    while a[skipped] < 0x80 && skipped + usize::from(a[skipped]) < differ_at {
+        // The length of this text has one byte.
+        skipped += 1 + usize::from(a[skipped]);
+    }
+    let (a, b, differ_at) = (&a[skipped..], &b[skipped..], differ_at - skipped);
     let mut texts = Reader::new(a);
     loop {
         let start = texts.position();
@@ -32,11 +38,14 @@ pub fn compare_labels(a: &[u8], b: &[u8]) -> Ordering {
 
 /// Where two slices differ; none where one begins with the other.
 fn first_difference(a: &[u8], b: &[u8]) -> Option<usize> {
-    /// Compared at once.
-    const BLOCK: usize = 16;
-    let len = a.len().min(b.len());
-    let (a, b) = (&a[..len], &b[..len]);
-    let equal = a.chunks_exact(BLOCK).zip(b.chunks_exact(BLOCK)).take_while(|(a, b)| a == b).count() * BLOCK;
+    let mut equal = 0;
+    for (x, y) in a.as_chunks::<8>().0.iter().zip(b.as_chunks::<8>().0) {
+        let different = u64::from_le_bytes(*x) ^ u64::from_le_bytes(*y);
+        if different != 0 {
+            return Some(equal + different.trailing_zeros() as usize / 8);
+        }
+        equal += 8;
+    }
     a[equal..].iter().zip(&b[equal..]).position(|(a, b)| a != b).map(|at| equal + at)
 }
 

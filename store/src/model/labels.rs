@@ -35,17 +35,17 @@ impl Labels {
 
     /// Checks that `bytes` are a canonical encoding and takes a copy.
     pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
-        let mut r = Reader::new(bytes);
+        let mut pairs = LabelsIter::over(bytes);
         let mut last: Option<&str> = None;
-        while !r.is_empty() {
-            let at = r.position();
-            let (name, value) = (r.str("label name")?, r.str("label value")?);
+        while !pairs.reader.is_empty() {
+            let at = pairs.reader.position();
+            let (name, value) = (pairs.text("label name")?, pairs.text("label value")?);
             if value.is_empty() || last.is_some_and(|last| last >= name) {
                 return Err(Error::Invalid { what: "label order", at });
             }
             // Lengths have one form, or equal labels would have more than one identity.
             let canonical_bytes = [name, value].map(|text| uvarint_len(text.len() as u64) + text.len());
-            if r.position() - at != canonical_bytes.iter().sum::<usize>() {
+            if pairs.reader.position() - at != canonical_bytes.iter().sum::<usize>() {
                 return Err(Error::Invalid { what: "label length", at });
             }
             last = Some(name);
@@ -140,12 +140,28 @@ impl Labels {
 
 /// Pairs of a canonical encoding in name order.
 #[derive(Clone, Debug)]
-pub struct LabelsIter<'a>(Reader<'a>);
+pub struct LabelsIter<'a> {
+    reader: Reader<'a>,
+    /// All bytes if they are UTF-8, as they are while each length is below 128; otherwise empty. One check of them is much
+    /// faster than one for each text.
+    whole: &'a str,
+}
 
 impl<'a> LabelsIter<'a> {
     /// Over bytes that [`Labels::decode`] has accepted before; ends at the first bad byte.
     pub fn over(bytes: &'a [u8]) -> Self {
-        Self(Reader::new(bytes))
+        Self { reader: Reader::new(bytes), whole: std::str::from_utf8(bytes).unwrap_or_default() }
+    }
+
+    #[inline]
+    fn text(&mut self, what: &'static str) -> Result<&'a str, Error> {
+        let at = self.reader.position();
+        let bytes = self.reader.bytes(what)?;
+        let end = self.reader.position();
+        match self.whole.get(end - bytes.len()..end) {
+            Some(text) => Ok(text),
+            None => std::str::from_utf8(bytes).map_err(|_| Error::Invalid { what, at }),
+        }
     }
 }
 
@@ -176,10 +192,10 @@ impl<'a> Iterator for LabelsIter<'a> {
     type Item = (&'a str, &'a str);
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.0.is_empty() {
+        if self.reader.is_empty() {
             return None;
         }
-        Some((self.0.str("label name").ok()?, self.0.str("label value").ok()?))
+        Some((self.text("label name").ok()?, self.text("label value").ok()?))
     }
 }
 
@@ -323,5 +339,12 @@ mod tests {
             }
             assert_eq!(labels.filtered(&|other| other != name.as_bytes()), labels.with(name, ""));
         }
+    }
+
+    #[test]
+    fn a_length_does_not_complete_a_character_of_the_text_before_it() {
+        let bytes = [vec![1_u8, 0xc3, 0x80, 1], vec![b'x'; 128]].concat();
+        assert!(std::str::from_utf8(&bytes).is_ok());
+        assert!(Labels::decode(&bytes).is_err());
     }
 }
