@@ -23,7 +23,7 @@ use crate::error::chain;
 use crate::host::level::Level;
 use crate::meta::{Command, DoneSplit};
 use crate::reconciler::view_of;
-use crate::shard::{ShardHandle, SubmitError, directory};
+use crate::shard::{BlockSource, ShardHandle, SubmitError, directory};
 
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// A larger head is sealed beforehand, because requests for the moved slots wait for the seal of the split.
@@ -31,7 +31,7 @@ const HEAD_BYTES_MAX: u64 = 2 << 20;
 const SEAL_PATIENCE: Duration = Duration::from_secs(120);
 /// Pause before a split. A shard keeps lines for tails over one seal only, so tails need a round between two seals.
 const TAIL_ROUND: Duration = Duration::from_millis(600);
-/// Time after which a follower reports a split, because its leader may have died.
+/// Interval at which a follower tries to report a split, because a new leader may lack the new shard's files.
 const FOLLOWER_PATIENCE: Duration = Duration::from_secs(1);
 /// Longest time for which the next split waits for the leader of the new shard.
 const LEADER_PATIENCE: Duration = Duration::from_secs(3);
@@ -60,7 +60,7 @@ pub(crate) async fn run(context: Arc<NodeContext>) {
 /// Does this node's share of one split, for as long as it is pending.
 async fn carry_out(context: Arc<NodeContext>, shard: u32, split: Split, turns: Arc<Mutex<()>>) {
     let find = |share: &Share| share.splits().iter().find(|past| past.split == split).copied();
-    let mut durable_since = None;
+    let mut waiting_since = None;
     let mut is_reported = false;
     let mut turn = None;
     tokio::time::sleep(TAIL_ROUND).await;
@@ -70,9 +70,13 @@ async fn carry_out(context: Arc<NodeContext>, shard: u32, split: Split, turns: A
         turn = turn.filter(|_| leads);
         if let Some(handle) = &handle {
             match handle.observed().manifest.load_full().limits.share.as_deref().and_then(find) {
+                Some(_) if is_reported => {}
+                Some(past) if leads => is_reported = report(&context, handle, past).await,
                 Some(past) => {
-                    let is_due = leads || durable_since.get_or_insert_with(Instant::now).elapsed() >= FOLLOWER_PATIENCE;
-                    is_reported = is_reported || (is_due && report(&context, handle, past).await);
+                    if waiting_since.get_or_insert_with(Instant::now).elapsed() >= FOLLOWER_PATIENCE {
+                        waiting_since = None;
+                        is_reported = leader_has(&context, handle, past).await && report(&context, handle, past).await;
+                    }
                 }
                 None if handle.view().share().and_then(find).is_some() => {}
                 None if !leads || !is_ready(&context, handle) => turn = None,
@@ -112,6 +116,14 @@ async fn propose(context: &NodeContext, handle: &ShardHandle, split: Split) -> R
     // No stream is spread while a split is pending, so this table has the places of all lines before the entry.
     let spreads = context.meta().places.spreads();
     handle.propose(encode_split(split, &spreads), true).await.map(drop)
+}
+
+/// Whether the leader of a follower has sealed the split. Every later leader applies it before it answers a query.
+///
+/// A leader whose apply stalls still answers for all its old slots. Beside the new shard, it would show facts twice (P3).
+async fn leader_has(context: &NodeContext, handle: &ShardHandle, past: PastSplit) -> bool {
+    let Some(leader) = handle.group.leader_node() else { return false };
+    context.peers.list_blocks(leader, handle.shard).await.is_ok_and(|listed| listed.position >= past.index)
 }
 
 /// Returns whether the metadata has taken the report.
