@@ -60,7 +60,7 @@ impl Shares {
             seals: budget_bytes / 10,
             compaction: budget_bytes / 8,
             // Two seconds of all that a node can take: whoever is further behind is served from the disk.
-            wal_cache: (budget_bytes / 16).min(64 << 20),
+            wal_cache: (budget_bytes / 16).min(16 << 20),
             block_cache: (budget_bytes / 16).min(512 << 20),
             segments: (budget_bytes / 64).min(64 << 20),
             heads_replay: budget_bytes / 10 * 3,
