@@ -70,6 +70,8 @@ impl Block {
 
 /// Summary of rows that does not depend on their encoding.
 struct Content<'b> {
+    /// Whether these are the block's own rows. They are always searched for repeats.
+    is_decoded: bool,
     /// The block that should have these rows.
     block: &'b Arc<Block>,
     signal: Signal,
@@ -81,7 +83,7 @@ struct Content<'b> {
 
 impl<'b> Content<'b> {
     fn new(block: &'b Arc<Block>, signal: Signal, version: Version) -> Self {
-        Self { block, signal, version, digest: Digest::new(version), tenants: Vec::new() }
+        Self { is_decoded: false, block, signal, version, digest: Digest::new(version), tenants: Vec::new() }
     }
 
     /// Adds a tenant. Returns the counts of its kept and its repeated rows. `progress` is told of rows.
@@ -135,7 +137,7 @@ impl<'b> Content<'b> {
     fn needs_merge(&self, tenant: &str, sources: &[Source]) -> io::Result<bool> {
         let listed = self.block.position(tenant)?.map_or(0, |at| self.block.footer.sections[at].rows);
         let rows: u64 = sources.iter().flat_map(|source| source.pieces.iter()).map(|p| u64::from(p.rows())).sum();
-        Ok(self.version == Version::First || rows != listed)
+        Ok(self.is_decoded || self.version == Version::First || rows != listed)
     }
 
     /// Compares the footer of the block, and then its decoded rows. `progress` is told of the block's bytes.
@@ -150,7 +152,7 @@ impl<'b> Content<'b> {
         agree((block.signal, block.version) == (self.signal, self.version), "signal or version")?;
         agree(listed == self.tenants, "tenants, counts or times")?;
         agree(block.footer.digest == self.digest.finish(), "digest")?;
-        let mut decoded = Self::new(block, self.signal, self.version);
+        let mut decoded = Self { is_decoded: true, ..Self::new(block, self.signal, self.version) };
         let mut pay = |rows: u64| progress(rows.saturating_mul(block.summary.bytes) / block.summary.facts.max(1));
         for tenant in block.tenants() {
             let Some(source) = block.source(tenant)? else { continue };
