@@ -91,7 +91,9 @@ pub(crate) fn decode_all(mut decoder: impl Read, bytes_max: usize, held: &mut He
 
 /// Reserves the size that the last four bytes of gzip announce, so that the result is not copied while it grows.
 fn gunzip(body: &[u8], bytes_max: usize, held: &mut Held) -> Result<Bytes, ApiError> {
-    let announced = body.last_chunk().map_or(0, |size| u32::from_le_bytes(*size) as usize);
+    // The budget counts only the bytes that are filled.
+    const RESERVED_BYTES_MAX: usize = 4 << 20;
+    let announced = body.last_chunk().map_or(0, |size| u32::from_le_bytes(*size) as usize).min(RESERVED_BYTES_MAX);
     let out = Vec::with_capacity(announced.min(body.len().saturating_mul(GZIP_RATIO_MAX)).min(bytes_max) + 1);
     decode_into(out, &mut flate2::read::MultiGzDecoder::new(body), bytes_max, held)
 }
