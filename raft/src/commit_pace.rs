@@ -37,7 +37,7 @@ struct Pace {
     due: Instant,
     /// Length of the entries that were sent since then.
     bytes: usize,
-    /// The newest request without entries, if it waits.
+    /// A request without entries that has the newest commit position, if that waits.
     held: Option<Request>,
 }
 
@@ -59,12 +59,19 @@ impl Pace {
             if frontier.is_wanted_beyond(told) || self.bytes >= BATCH_BYTES || Instant::now() >= self.due {
                 return Some(self.tell(request));
             }
-            match request.entries.last().map(|last| last.log_id) {
-                None => self.held = Some(request),
-                // The commit of these entries will bring another request.
-                last if last > request.leader_commit => return Some(Request { leader_commit: self.told, ..request }),
-                Some(_) => return Some(self.tell(request)),
+            let Some(last) = request.entries.last() else {
+                self.held = Some(request);
+                continue;
+            };
+            if request.leader_commit >= Some(last.log_id) {
+                // This follower is catching up.
+                return Some(self.tell(request));
             }
+            // openraft names a commit only once.
+            if request.leader_commit > self.told {
+                self.held = Some(Request { prev_log_id: Some(last.log_id), entries: Vec::new(), ..request });
+            }
+            return Some(Request { leader_commit: self.told, ..request });
         }
     }
 
@@ -142,8 +149,8 @@ mod tests {
         write(7, 10);
         assert_eq!(ready(&mut output), [(1, 6), (0, 7)], "a lone write");
 
-        write(8, 10);
+        [7, 8].into_iter().for_each(|committed| input.unbounded_send(request(committed, Some(10))).unwrap());
         input.close_channel();
-        assert_eq!(ready(&mut output), [(1, 7), (0, 8)], "the end");
+        assert_eq!(ready(&mut output), [(1, 7), (1, 7), (0, 8)], "the end, with a commit that came with an entry");
     }
 }
