@@ -43,7 +43,9 @@ use seed::Seeding;
 
 /// Interval between two rounds while nothing changes.
 const TICK: Duration = Duration::from_millis(300);
-/// The same while a shard that is led here moves a replica. Each step of a move waits for a look.
+/// Once no group has changed for this time, the replicas are checked only at this interval.
+const IDLE_TICK: Duration = Duration::from_secs(1);
+/// Interval between two rounds while a shard that is led here moves a replica. Each step of a move waits for a look.
 const MOVING_TICK: Duration = Duration::from_millis(40);
 /// The same while a replica waits for its first data. Requests for its slots wait, too.
 const SEEDING_TICK: Duration = Duration::from_millis(15);
@@ -87,6 +89,10 @@ pub(crate) struct Reconciler {
     metadata_is_current: bool,
     /// The metadata has been current, and level with its leader, in this life of the process.
     has_caught_up: bool,
+    /// The last round that had a reason to check the replicas.
+    busy_at: Instant,
+    /// The last round that checked them.
+    checked_at: Instant,
 }
 
 impl Reconciler {
@@ -115,6 +121,8 @@ impl Reconciler {
             salvage,
             metadata_is_current: false,
             has_caught_up: false,
+            busy_at: Instant::now(),
+            checked_at: Instant::now(),
         }
     }
 
@@ -129,13 +137,14 @@ impl Reconciler {
         while !*stop.borrow() {
             self.round().await;
             tokio::select! {
-                _ = ticks.tick() => {}
+                _ = ticks.tick() => continue,
                 () = tokio::time::sleep(MOVING_TICK), if self.leads_a_move() => {}
                 () = tokio::time::sleep(SEEDING_TICK), if self.awaits_seeds() => {}
                 Some(arrived) = self.arriving.join_next_with_id() => self.arrived(arrived).await,
                 changed = meta_changes.changed() => if changed.is_err() { break },
                 _ = stop.changed() => {}
             }
+            self.busy_at = Instant::now();
         }
         self.arriving.abort_all();
         self.replica_context.multi.hand_over_leaders(Duration::from_secs(5)).await;
@@ -154,8 +163,22 @@ impl Reconciler {
 
     fn leads_a_move(&self) -> bool {
         let state = self.context.meta();
-        let moves = |shard: &u32| state.shards.get(shard).is_some_and(|record| !record.leaving.is_empty());
-        self.replicas.iter().any(|(shard, replica)| moves(shard) && replica.handle.group.is_leader())
+        let leads = |shard: &u32| self.replicas.get(shard).is_some_and(|replica| replica.handle.group.is_leader());
+        state.shards.iter().any(|(shard, record)| !record.leaving.is_empty() && leads(shard))
+    }
+
+    /// Whether this round checks the replicas. An idle node does so less often, because the cost grows with the shards.
+    fn is_check_due(&mut self) -> bool {
+        let now = Instant::now();
+        let has_work = !self.opening.is_empty() || !self.damaged.is_empty() || !self.changing.is_empty();
+        if self.replica_context.multi.take_changes() || has_work || self.context.disk.is_full() {
+            self.busy_at = now;
+        }
+        let is_due = now < self.busy_at + IDLE_TICK || now >= self.checked_at + IDLE_TICK;
+        if is_due {
+            self.checked_at = now;
+        }
+        is_due
     }
 
     async fn round(&mut self) {
@@ -176,6 +199,9 @@ impl Reconciler {
             self.context.remember(node);
         }
         self.context.remember_live(&live);
+        if !self.is_check_due() {
+            return;
+        }
         let now_ms = unix_ms();
         // Nodes in maintenance lead nothing and get nothing new.
         let live: BTreeSet<u64> = live.keys().copied().filter(|node| !state.in_maintenance(*node, now_ms)).collect();

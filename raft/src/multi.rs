@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -95,6 +96,11 @@ impl Multi {
         self.connections.share();
     }
 
+    /// Whether the status of any group has changed since the last call. A hint for one caller, who must also look from time to time.
+    pub fn take_changes(&self) -> bool {
+        self.registry.has_changes.swap(false, Ordering::Relaxed)
+    }
+
     /// The runtime of all groups.
     pub fn runtime(&self) -> &Handle {
         &self.handle
@@ -152,6 +158,7 @@ impl Multi {
             connections: Arc::clone(&self.connections),
             replays: Arc::clone(&self.replays),
             progress: Arc::new(Progress::default()),
+            has_changes: Arc::clone(&self.registry.has_changes),
             shares_device: matches!(storage, Storage::Device(_)),
         };
         async move {
@@ -251,12 +258,14 @@ struct Starter {
     connections: Arc<Connections>,
     replays: Arc<Semaphore>,
     progress: Arc<Progress>,
+    has_changes: Arc<AtomicBool>,
     shares_device: bool,
 }
 
 impl Starter {
     async fn start(self, mut log: impl RaftLogStorage<TypeConfig>, machine: Arc<dyn Machine>) -> Result<Opened, Error> {
-        let Self { group, replica, config, raft_config, connections, replays, progress, shares_device } = self;
+        let Self { group, replica, config, raft_config, connections, replays, progress, has_changes, shares_device } =
+            self;
         // Never closed, so it always gives.
         let replaying = replays.acquire_owned().await.map_err(|_| Error::Stopped)?;
         let recover = |source| Error::Recover { group, source };
@@ -279,7 +288,7 @@ impl Starter {
             .map_err(|fatal| fatal_error(&fatal))?;
         drop(replaying);
         progress.opened();
-        let status = follow_status(&raft);
+        let status = follow_status(&raft, has_changes);
         if is_alone(&status.borrow(), replica) {
             // Nobody else could win: don't wait for the election timeout.
             raft.trigger().elect(false).await.map_err(|fatal| fatal_error(&fatal))?;
@@ -321,15 +330,20 @@ fn is_alone(status: &GroupStatus, replica: ReplicaId) -> bool {
 }
 
 /// Keeps a [`GroupStatus`] up to date with openraft's metrics until the group is gone, and then says that it is.
-fn follow_status(raft: &Raft) -> watch::Receiver<GroupStatus> {
+fn follow_status(raft: &Raft, has_changes: Arc<AtomicBool>) -> watch::Receiver<GroupStatus> {
     let mut metrics = raft.metrics();
     let (sender, receiver) = watch::channel(GroupStatus::default());
     sender.send_if_modified(|status| status.update(&metrics.borrow_and_update()));
     tokio::spawn(async move {
         while metrics.changed().await.is_ok() {
-            sender.send_if_modified(|status| status.update(&metrics.borrow_and_update()));
+            let is_new = sender.send_if_modified(|status| status.update(&metrics.borrow_and_update()));
+            // All groups share the flag, so it is read before it is written.
+            if is_new && !has_changes.load(Ordering::Relaxed) {
+                has_changes.store(true, Ordering::Relaxed);
+            }
         }
         sender.send_modify(GroupStatus::silenced);
+        has_changes.store(true, Ordering::Relaxed);
     });
     receiver
 }

@@ -41,7 +41,7 @@ pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, conne
         let (now, shares) = (Moment::now(), connections.are_shared());
         let mut sleepers = BTreeMap::new();
         for (group, opened) in registry.all() {
-            beat(group, &opened, now, shares.then_some(&mut sleepers));
+            beat(&registry, (group, &opened), now, shares.then_some(&mut sleepers));
         }
         for (node, sleepers) in sleepers {
             tokio::spawn(send(config.clone(), registry.clone(), connections.clone(), node, sleepers));
@@ -50,15 +50,24 @@ pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, conne
 }
 
 /// One beat of one replica. Without `sleepers`, a leader keeps openraft's timer.
-fn beat(group: GroupId, opened: &Opened, now: Moment, sleepers: Option<&mut BTreeMap<NodeId, Vec<Sleeper>>>) {
+fn beat(
+    registry: &Registry,
+    (group, opened): (GroupId, &Opened),
+    now: Moment,
+    sleepers: Option<&mut BTreeMap<NodeId, Vec<Sleeper>>>,
+) {
     if opened.status.borrow().stopped.is_some() {
         return;
     }
     let interval = opened.config.heartbeat;
     let (needs_timer, needs_heartbeat) = opened.with_pulses(|metrics, pulses| {
         if !metrics.state.is_leader() {
-            let hears_leader = || metrics.current_leader.is_some() && opened.progress.silence() < interval * 2;
-            return (!pulses.is_waiting(now) && !hears_leader(), false);
+            let silence = opened.progress.silence();
+            if silence >= interval {
+                registry.silence.notify_one();
+            }
+            let hears_leader = metrics.current_leader.is_some() && silence < interval * 2;
+            return (!pulses.is_waiting(now) && !hears_leader, false);
         }
         let Some(sleepers) = sleepers else { return (true, false) };
         let may_sleep = pulses.may_sleep(metrics);

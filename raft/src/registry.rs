@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::type_config::alias::WatchReceiverOf;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::config::MultiConfig;
 use crate::ids::{GroupId, ReplicaId};
@@ -45,6 +45,10 @@ impl OpenGroup {
 #[derive(Default)]
 pub(crate) struct Registry {
     groups: Mutex<HashMap<GroupId, Slot>>,
+    /// A beat has found a follower that has not heard its leader since the beat before.
+    pub(crate) silence: Notify,
+    /// Whether the status of a group has changed. See [`crate::Multi::take_changes`].
+    pub(crate) has_changes: Arc<AtomicBool>,
 }
 
 enum Slot {

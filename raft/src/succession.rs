@@ -52,6 +52,10 @@ pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, peers
         }))
         .await;
         tokio::time::sleep(pause).await;
+        if longest < config.heartbeat {
+            // A beat notices the silence of a node before it is a suspect.
+            registry.silence.notified().await;
+        }
     }
 }
 
