@@ -290,6 +290,7 @@ impl MetricsHead {
     fn close_batch(&mut self) {
         if self.batch_open.len() > 0 {
             let fixed = self.job.map_or(0, |job| job.batches_count);
+            self.batch_open.shrink();
             pieces::push(&mut self.batches, fixed, std::mem::take(&mut self.batch_open), PIECE_SIZE_MAX);
         }
     }

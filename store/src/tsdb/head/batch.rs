@@ -52,6 +52,14 @@ impl Batch {
         self.bits.reserve(floats);
     }
 
+    /// Frees spare capacity of more than an eighth, because [`Batch::bytes`] does not count it.
+    pub(super) fn shrink(&mut self) {
+        let floats = self.series.len() + self.series.len() / 8;
+        self.series.shrink_to(floats);
+        self.times_ms.shrink_to(floats);
+        self.bits.shrink_to(floats);
+    }
+
     #[inline]
     pub(super) fn push(&mut self, series: u32, time_ms: i64, bits: u64) {
         self.series.push(series);
