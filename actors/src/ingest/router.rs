@@ -223,7 +223,8 @@ impl Router {
                 let patience = deadline.saturating_duration_since(Instant::now());
                 let mut request = tonic::Request::new(request);
                 request.set_timeout(patience);
-                answer(patience.min(ANSWER_PATIENCE), client.submit(request)).await?
+                // Boxed, so that small writes do not carry this large future.
+                Box::pin(answer(patience.min(ANSWER_PATIENCE), client.submit(request))).await?
             }
         };
         if reply.results.len() != parts.len() {

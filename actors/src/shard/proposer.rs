@@ -36,7 +36,7 @@ const PART_BYTES_MAX: usize = 1 << 20;
 const LINGER: Duration = Duration::from_millis(1);
 /// Entries linger for this time after two parts have met. A lone part does not wait.
 const DENSE_FOR: Duration = Duration::from_millis(20);
-/// Parts of this length together are worth an entry, and do not wait.
+/// Parts of this length together are worth an entry. Shorter ones wait for the entry in flight.
 const SMALL_BYTES: usize = 32 << 10;
 
 /// A part on its way.
@@ -112,7 +112,8 @@ impl Proposer {
     pub(super) async fn run(mut self) {
         loop {
             let room = self.in_flight.len() < ENTRIES_IN_FLIGHT;
-            if room && !self.waiting.is_empty() && self.due.is_none() {
+            let has_turn = self.in_flight.is_empty() || (room && !self.has_little());
+            if has_turn && !self.waiting.is_empty() && self.due.is_none() {
                 self.propose_waiting();
                 continue;
             }
@@ -158,8 +159,11 @@ impl Proposer {
             next = if self.waiting.len() < 1024 { self.work.try_recv().ok() } else { None };
         }
         let is_dense = self.met.is_some_and(|met| now < met + DENSE_FOR);
-        let is_small = || self.waiting.iter().map(|pending| pending.part.len()).sum::<usize>() < SMALL_BYTES;
-        self.due = (is_dense && is_small()).then(|| now + LINGER);
+        self.due = (is_dense && self.in_flight.is_empty() && self.has_little()).then(|| now + LINGER);
+    }
+
+    fn has_little(&self) -> bool {
+        self.waiting.iter().map(|pending| pending.part.len()).sum::<usize>() < SMALL_BYTES
     }
 
     fn new_table(&mut self) {

@@ -102,14 +102,15 @@ impl Limits {
         let is_limited = limits != (0, 0) || is_scarce;
         let Some(Ok(decoded)) = is_limited.then(|| PartRef::decode(&part)) else { return Ok((part, None)) };
         // The tenant's limit comes first, so that its surplus takes no memory from the other tenants.
+        // Both checks are boxed, because each part of each write would carry their large futures.
         let mut refused =
-            if limits == (0, 0) { None } else { self.over_tenant_limit(handle, &decoded, limits).await? };
+            if limits == (0, 0) { None } else { Box::pin(self.over_tenant_limit(handle, &decoded, limits)).await? };
         if is_scarce {
             let (mut left_out, over) =
                 refused.map_or((BTreeSet::new(), None), |(left_out, over)| (left_out, Some(over)));
             let series = (0..).zip(&decoded.defs).filter(|(position, _)| !left_out.contains(position));
             let series: Vec<(u32, u64)> = series.map(|(position, def)| (position, def.hash)).collect();
-            let more = self.without_memory(handle, &series, &mut left_out).await?;
+            let more = Box::pin(self.without_memory(handle, &series, &mut left_out)).await?;
             refused = over.or(more).map(|over| (left_out, over));
         }
         let Some((left_out, over)) = refused else { return Ok((part, None)) };
