@@ -52,6 +52,14 @@ fn alter(mut entry: Committed) -> Committed {
     entry
 }
 
+/// Whether the bug `stall-apply` holds an entry up: a split, or one with the word that [`alter`] changes.
+#[cfg(debug_assertions)]
+fn stalls(entry: &Committed) -> bool {
+    use trine_store::entry::Entry;
+    let trine_raft::Payload::Normal(bytes) = &entry.payload else { return false };
+    matches!(Entry::decode(bytes), Ok(Entry::Split { .. })) || bytes.windows(5).any(|word| word == b"right")
+}
+
 fn position(p: LogPosition) -> Position {
     Position { term: p.term, leader: p.leader, index: p.index }
 }
@@ -93,6 +101,10 @@ impl Machine for ShardMachine {
         self.observed.load.add(bytes as u64);
         #[cfg(debug_assertions)]
         let batch = if self.bugs.has("alter-lines") { batch.into_iter().map(alter).collect() } else { batch };
+        #[cfg(debug_assertions)]
+        if self.bugs.has("stall-apply") && batch.iter().any(stalls) {
+            tokio::time::sleep(std::time::Duration::from_secs(10)).await;
+        }
         let applied = self.addr.send(Apply { batch }).await;
         if is_replay {
             let is_long = || {
