@@ -13,9 +13,7 @@ import json
 import math
 import pathlib
 import random
-import re
 import shlex
-import socket
 import subprocess
 import sys
 import tempfile
@@ -26,58 +24,13 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-EXAMPLE = 'example: compare.py --node ./trine --agent "./trine agent" --peer ./promtail'
+from servers import OPENER, Ended, Failed, Process, free_port, running, start_node
+
+EXAMPLE = 'example: agent.py --node ./trine --agent "./trine agent" --peer ./promtail'
 LIMIT = "systemd-run --scope --quiet -p CPUQuota=20% -p MemoryMax=128M -p MemorySwapMax=0"
 # Time without a new stored line after which a run fails.
 PATIENCE_S = 120
 PROBES_PER_SECOND = 20
-OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-
-class Failed(Exception):
-    """A run has no valid figure."""
-
-
-class Ended(Failed):
-    """A process has ended by itself."""
-
-
-@dataclasses.dataclass
-class Process:
-    popen: subprocess.Popen[bytes]
-    log: pathlib.Path
-
-    def check(self) -> None:
-        if self.popen.poll() is not None:
-            raise Ended(f"{self.log.stem} ended with the status {self.popen.returncode}:\n{self.log.read_text()[-2000:]}")
-
-    def cpu_s(self) -> float:
-        """Returns the time of all threads, in user and kernel mode."""
-        self.check()
-        # This is the id of clock_getcpuclockid(3). The ticks of /proc are too coarse for an idle process.
-        return time.clock_gettime(~self.popen.pid << 3 | 2)
-
-    def peak_mib(self) -> float:
-        self.check()
-        [kib] = re.findall(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{self.popen.pid}/status").read_text())
-        return int(kib) / 1024
-
-
-@contextlib.contextmanager
-def running(command: list[str], log: pathlib.Path) -> Iterator[Process]:
-    with log.open("w") as file:
-        popen = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
-    try:
-        yield Process(popen, log)
-    finally:
-        popen.kill()
-        popen.wait()
-
-
-def free_port(kind: socket.SocketKind = socket.SOCK_STREAM) -> int:
-    with socket.socket(type=kind) as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 @dataclasses.dataclass
@@ -99,26 +52,6 @@ class Node:
         """Returns the times of the probes from `start_ns` on."""
         streams = self.ask(tenant, "query_range", query='{job="bench"}', start=start_ns, end=time.time_ns(), limit=5000)
         return {int(entry[0]) for stream in streams for entry in stream["values"]}
-
-
-@contextlib.contextmanager
-def start_node(binary: str, work: pathlib.Path) -> Iterator[Node]:
-    http = f"127.0.0.1:{free_port()}"
-    command = [binary, "node", "--node-name=bench", "--advertise=127.0.0.1", f"--data-dir={work / 'node'}", f"--http={http}"]
-    command += [f"--rpc=127.0.0.1:{free_port()}", f"--gossip=127.0.0.1:{free_port(socket.SOCK_DGRAM)}", "--bootstrap-expect=1"]
-    command += [f'--set=listen.{name}=""' for name in ["loki", "tempo", "mimir", "otlp_grpc", "otlp_http"]]
-    with running(command, work / "node.log") as process:
-        end = time.monotonic() + PATIENCE_S
-        while True:
-            process.check()
-            try:
-                OPENER.open(f"http://{http}/ready", timeout=PATIENCE_S).close()
-                break
-            except OSError as error:
-                if time.monotonic() > end:
-                    raise Failed(f"the node is not ready: {error}") from error
-                time.sleep(0.1)
-        yield Node(f"http://{http}")
 
 
 def cri_line(time_ns: int, rng: random.Random) -> str:
@@ -305,8 +238,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="trine-agent-bench-", dir=flags.work) as folder:
         work = pathlib.Path(folder).resolve()
         load = Load.write(work / "pods", flags.files, flags.megabytes)
-        with start_node(flags.node, work) as node:
-            bench = Bench(node, load, work, flags)
+        with start_node(flags.node, work) as (_, url):
+            bench = Bench(Node(url), load, work, flags)
             agent = bench.measure("agent", shlex.split(flags.agent))
             peer = bench.measure("peer", shlex.split(flags.peer))
     print(f"{sum(load.file_bytes) / 1e6:,.0f} MB in {load.lines:,} lines\n\n{table(agent, peer, flags.files)}")

@@ -1,0 +1,170 @@
+#!/usr/bin/env python3
+"""Measure the CPU time of kube-prometheus' rules in Trine and in Prometheus, one server after the other.
+
+Each server gets eight minutes of the same series just before its rounds. Only the rules write during the rounds.
+The CPU time is that of the whole process.
+"""
+
+import argparse
+import contextlib
+import dataclasses
+import json
+import pathlib
+import re
+import struct
+import sys
+import tempfile
+import time
+import urllib.error
+import urllib.parse
+import urllib.request
+from collections.abc import Iterator
+
+from kube_series import Cluster
+from servers import OPENER, Failed, Process, free_port, running, start_node, wait_ready
+
+EXAMPLE = "example: rules.py --node ./trine --prometheus ./prometheus kube-prometheus/manifests/*Rule.yaml"
+SCRAPES = 32
+SCRAPE_S = 15
+SAMPLES_PER_REQUEST = 2000
+
+
+def call(url: str, body: bytes | None = None) -> str:
+    headers = {"Content-Type": "application/x-protobuf", "Content-Encoding": "snappy"} if body else {}
+    try:
+        with OPENER.open(urllib.request.Request(url, body, headers), timeout=60) as answer:
+            return str(answer.read(), "utf-8")
+    except urllib.error.HTTPError as error:
+        raise Failed(f"{url} answers {error.code}: {error.read(2000).decode(errors='replace')}") from error
+
+
+def varint(number: int) -> bytes:
+    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
+
+
+def field(number: int, data: bytes) -> bytes:
+    return bytes([number << 3 | 2]) + varint(len(data)) + data
+
+
+def write_history(url: str, cluster: Cluster) -> None:
+    series = [
+        (b"".join(field(1, field(1, k.encode()) + field(2, v.encode())) for k, v in sorted(labels.items())), value, rate)
+        for labels, value, rate in sorted(cluster.series, key=lambda one: one[0]["instance"])
+    ]
+    first_s = int(time.time()) - (SCRAPES - 1) * SCRAPE_S
+    for scrape in range(SCRAPES):
+        timestamp = b"\x10" + varint((first_s + scrape * SCRAPE_S) * 1000)
+        # Values rise unevenly, because even steps are too easy to decode.
+        elapsed_s = (scrape + scrape * 7 % 5 / 10) * SCRAPE_S
+        for offset in range(0, len(series), SAMPLES_PER_REQUEST):
+            message = b"".join(
+                field(1, labels + field(2, struct.pack("<Bd", 9, value + rate * elapsed_s) + timestamp))
+                for labels, value, rate in series[offset : offset + SAMPLES_PER_REQUEST]
+            )
+            # The body is a snappy block with one literal.
+            call(f"{url}/api/v1/write", varint(len(message)) + struct.pack("<BI", 0xFC, len(message) - 1) + message)
+
+
+def rule_file(text: str, interval_s: int) -> str:
+    """Unwraps a PrometheusRule, and replaces the intervals of its groups."""
+    if "\nspec:\n" in text:
+        text = re.sub(r"(?m)^  ", "", text.split("\nspec:\n", 1)[1])
+    return re.sub(r"(?m)^([- ]+interval:) .*", rf"\1 {interval_s}s", text)
+
+
+def total(page: str, name: str) -> float:
+    return sum(float(value) for value in re.findall(rf"(?m)^prometheus_rule_{name}(?:{{.*}})? (\S+)$", page))
+
+
+@dataclasses.dataclass
+class Figures:
+    rows: dict[str, float]
+    # Number of series of each recorded name.
+    recorded: dict[str, int]
+
+
+def measure(process: Process, url: str, config: pathlib.Path, cluster: Cluster, flags: argparse.Namespace) -> Figures:
+    write_history(url, cluster)
+    config.write_text(f"global:\n  evaluation_interval: {flags.interval_s}s\nrule_files: ['{config.parent}/rules-*.yaml']\n")
+    call(f"{url}/-/reload", b"")
+    # The first rounds do not count, because groups read the results of other groups.
+    time.sleep(3 * flags.interval_s)
+    before = call(f"{url}/metrics")
+    cpu_before_s = process.cpu_s()
+    time.sleep(flags.rounds * flags.interval_s)
+    cpu_s = process.cpu_s() - cpu_before_s
+    after = call(f"{url}/metrics")
+    evaluations, failed, missed = (
+        total(after, name) - total(before, name)
+        for name in ["evaluations_total", "evaluation_failures_total", "group_iterations_missed_total"]
+    )
+    if failed or not evaluations:
+        raise Failed(f"{process.log.stem}: {failed:.0f} of {evaluations:.0f} evaluations failed")
+    rules = [rule for group in json.loads(call(f"{url}/api/v1/rules"))["data"]["groups"] for rule in group["rules"]]
+    query = urllib.parse.urlencode({"query": 'count by (__name__) ({__name__=~".+:.+"})'})
+    counts = json.loads(call(f"{url}/api/v1/query?{query}"))["data"]["result"]
+    recorded = {count["metric"]["__name__"]: int(count["value"][1]) for count in counts}
+    rows = {
+        "CPU ms a round": 1000 * cpu_s * len(rules) / evaluations,
+        "ms of all groups in the last round": 1000 * total(after, "group_last_duration_seconds"),
+        "rules": len(rules),
+        "missed rounds of groups": missed,
+        "recorded series": sum(recorded.values()),
+        "alerts": sum(len(rule.get("alerts") or []) for rule in rules),
+    }
+    return Figures(rows, recorded)
+
+
+@contextlib.contextmanager
+def start_prometheus(binary: str, config: pathlib.Path) -> Iterator[tuple[Process, str]]:
+    http = f"127.0.0.1:{free_port()}"
+    command = [binary, f"--config.file={config}", f"--storage.tsdb.path={config.parent}/prometheus"]
+    command += [f"--web.listen-address={http}", "--web.enable-remote-write-receiver", "--web.enable-lifecycle"]
+    with running(command, config.parent / "prometheus.log") as process:
+        wait_ready(process, f"http://{http}/-/ready")
+        yield process, f"http://{http}"
+
+
+def parse_flags() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, epilog=EXAMPLE)
+    parser.add_argument("rules", nargs="+", type=pathlib.Path, metavar="FILE", help="rule file or PrometheusRule")
+    parser.add_argument("--node", required=True, metavar="FILE", help="binary of Trine")
+    parser.add_argument("--prometheus", required=True, metavar="FILE", help="binary of Prometheus")
+    parser.add_argument("--pods", type=int, default=1000, help="number of pods [default: %(default)s]")
+    parser.add_argument("--interval-s", type=int, default=5, help="interval of all groups [default: %(default)s]")
+    parser.add_argument("--rounds", type=int, default=3, help="number of measured rounds [default: %(default)s]")
+    flags = parser.parse_args()
+    if min(flags.pods, flags.interval_s, flags.rounds) <= 0:
+        parser.error("--pods, --interval-s and --rounds must be above 0")
+    if (flags.rounds + 3) * flags.interval_s > 120:
+        parser.error("--rounds and three more must fit into 120 s, because the series get no new samples")
+    return flags
+
+
+def main() -> None:
+    flags = parse_flags()
+    cluster = Cluster(flags.pods)
+    with tempfile.TemporaryDirectory(prefix="trine-rules-bench-") as folder:
+        work = pathlib.Path(folder)
+        for number, path in enumerate(flags.rules):
+            (work / f"rules-{number}.yaml").write_text(rule_file(path.read_text(), flags.interval_s))
+        config = work / "prometheus.yml"
+        config.write_text("global: {}\n")
+        with start_node(flags.node, work, f'--set=prometheus.config_file="{config}"') as (process, url):
+            ours = measure(process, url, config, cluster, flags)
+        config.write_text("global: {}\n")
+        with start_prometheus(flags.prometheus, config) as (process, url):
+            theirs = measure(process, url, config, cluster, flags)
+    print(f"{len(cluster.series):,} series\n\n| | Trine | Prometheus | ratio |\n|---|---:|---:|---:|")
+    for title, value in ours.rows.items():
+        peer = theirs.rows[title]
+        print(f"| {title} | {value:,.0f} | {peer:,.0f} | {f'{value / peer:.2f}' if peer else ''} |")
+    if names := {name for name, _ in ours.recorded.items() ^ theirs.recorded.items()}:
+        raise Failed(f"the servers recorded different numbers of series for {', '.join(sorted(names))}")
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except (Failed, OSError) as error:
+        sys.exit(f"error: {error}")

@@ -1,0 +1,85 @@
+"""Processes that the benchmarks start on loopback, with their CPU time and memory."""
+
+import contextlib
+import dataclasses
+import pathlib
+import re
+import socket
+import subprocess
+import time
+import urllib.request
+from collections.abc import Iterator
+
+START_TIMEOUT_S = 120
+OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+class Failed(Exception):
+    """A run has no valid figure."""
+
+
+class Ended(Failed):
+    """A process has ended by itself."""
+
+
+@dataclasses.dataclass
+class Process:
+    popen: subprocess.Popen[bytes]
+    log: pathlib.Path
+
+    def check(self) -> None:
+        if self.popen.poll() is not None:
+            raise Ended(f"{self.log.stem} ended with the status {self.popen.returncode}:\n{self.log.read_text()[-2000:]}")
+
+    def cpu_s(self) -> float:
+        """Returns the time of all threads, in user and kernel mode."""
+        self.check()
+        # This is the id of clock_getcpuclockid(3). The ticks of /proc are too coarse for an idle process.
+        return time.clock_gettime(~self.popen.pid << 3 | 2)
+
+    def peak_mib(self) -> float:
+        self.check()
+        [kib] = re.findall(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{self.popen.pid}/status").read_text())
+        return int(kib) / 1024
+
+
+@contextlib.contextmanager
+def running(command: list[str], log: pathlib.Path) -> Iterator[Process]:
+    with log.open("w") as file:
+        popen = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+    try:
+        yield Process(popen, log)
+    finally:
+        popen.kill()
+        popen.wait()
+
+
+def free_port(kind: socket.SocketKind = socket.SOCK_STREAM) -> int:
+    with socket.socket(type=kind) as probe:
+        probe.bind(("127.0.0.1", 0))
+        return int(probe.getsockname()[1])
+
+
+def wait_ready(process: Process, url: str) -> None:
+    end = time.monotonic() + START_TIMEOUT_S
+    while True:
+        process.check()
+        try:
+            OPENER.open(url, timeout=START_TIMEOUT_S).close()
+            return
+        except OSError as error:
+            if time.monotonic() > end:
+                raise Failed(f"{process.log.stem} is not ready: {error}") from error
+            time.sleep(0.1)
+
+
+@contextlib.contextmanager
+def start_node(binary: str, work: pathlib.Path, *flags: str) -> Iterator[tuple[Process, str]]:
+    """Starts a Trine node. Yields it with its URL."""
+    http = f"127.0.0.1:{free_port()}"
+    command = [binary, "node", "--node-name=bench", "--advertise=127.0.0.1", f"--data-dir={work / 'node'}", f"--http={http}"]
+    command += [f"--rpc=127.0.0.1:{free_port()}", f"--gossip=127.0.0.1:{free_port(socket.SOCK_DGRAM)}", "--bootstrap-expect=1"]
+    command += [f'--set=listen.{name}=""' for name in ["loki", "tempo", "mimir", "otlp_grpc", "otlp_http"]]
+    with running([*command, *flags], work / "node.log") as process:
+        wait_ready(process, f"http://{http}/ready")
+        yield process, f"http://{http}"
