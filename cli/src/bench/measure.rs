@@ -11,6 +11,9 @@ use super::target::{Kind, Target};
 use crate::error::Error;
 use crate::out;
 
+const SYNCS: &str = "trine_store_wal_fsyncs_total";
+const COMPACTED_BYTES: &str = r#"trine_store_compaction_bytes_total{direction="written"}"#;
+
 /// What was measured at one target.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Measured {
@@ -19,6 +22,10 @@ pub(super) struct Measured {
     pub(super) sent: Sent,
     /// Elections while the load ran. `None` where there are none to count.
     pub(super) elections: Option<u64>,
+    /// Syncs of the write-ahead log while the load ran, on the Trine node with the most.
+    pub(super) syncs: Option<f64>,
+    /// Bytes that compactions wrote until the servers were idle, on the Trine node with the most.
+    pub(super) compacted_bytes: Option<f64>,
     /// CPU of the server processes; `None` when no process was given.
     pub(super) cpu: Option<Cpu>,
     /// Peak resident memory of each process.
@@ -120,12 +127,15 @@ pub(super) async fn measure(
     let watched = !pids.is_empty();
     let rest = if watched { rest_shares(pids).await? } else { Vec::new() };
     let terms_before = target.terms(client).await?;
-    let rest_before = target.bytes_at_rest()?;
+    let rest_before = sealed_bytes(client, target).await?;
+    let syncs_before = target.trine_metric(client, SYNCS).await;
+    let compacted_before = target.trine_metric(client, COMPACTED_BYTES).await;
     let cpu_before = cpu_seconds(pids)?;
     let bar = progress(load, &target.name);
     let sent = send(load, (&target.urls, &target.sign_in), &bar).await?;
     bar.finish_and_clear();
     let acknowledged_s = cpu_seconds(pids)? - cpu_before;
+    let syncs = max_increase(&syncs_before, &target.trine_metric(client, SYNCS).await);
     let terms_after = target.terms(client).await?;
     if target.kind != Kind::Other {
         target.seal(client).await?;
@@ -134,7 +144,8 @@ pub(super) async fn measure(
     let came_to_rest = !watched || cpu_at_rest.is_some();
     let sealed_s = cpu_at_rest.unwrap_or(cpu_seconds(pids)?) - cpu_before;
     let cpu = watched.then_some(Cpu { acknowledged_s, sealed_s });
-    let rest_after = target.bytes_at_rest()?;
+    let compacted_bytes = max_increase(&compacted_before, &target.trine_metric(client, COMPACTED_BYTES).await);
+    let rest_after = sealed_bytes(client, target).await?;
     let directory_bytes = target.directory_bytes()?;
     let peak_memory_bytes = peak_memory_bytes(pids)?;
     let queries = match asked {
@@ -148,6 +159,8 @@ pub(super) async fn measure(
         nodes: target.data_dirs.len().max(1),
         sent,
         elections: terms_before.zip(terms_after).map(|(before, after)| after.saturating_sub(before)),
+        syncs,
+        compacted_bytes,
         cpu,
         peak_memory_bytes,
         rest_bytes: rest_before.zip(rest_after).map(|(before, after)| after.saturating_sub(before)),
@@ -159,9 +172,33 @@ pub(super) async fn measure(
     })
 }
 
+/// Returns the bytes of sealed data. It asks Trine's nodes, because they keep the inputs of a compaction for a minute.
+async fn sealed_bytes(client: &reqwest::Client, target: &Target) -> Result<Option<u64>, Error> {
+    let bytes = target.trine_metric(client, "trine_store_blocks_bytes").await;
+    if bytes.is_empty() || bytes.len() != target.data_dirs.len() {
+        return target.bytes_at_rest();
+    }
+    Ok(Some(bytes.iter().sum::<f64>() as u64))
+}
+
+fn max_increase(before: &[f64], after: &[f64]) -> Option<f64> {
+    before.iter().zip(after).map(|(before, after)| after - before).reduce(f64::max)
+}
+
 pub(super) fn progress(load: &Load, name: &str) -> ProgressBar {
     let template = "{msg} {wide_bar} {human_pos} of {human_len}  {per_sec}  {eta}";
     ProgressBar::new(load.facts())
         .with_message(format!("{} to {name}", load.signal.facts()))
         .with_style(out::bar_style(template))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_busiest_node_counts() {
+        assert_eq!(max_increase(&[90.0, 10.0], &[95.0, 40.0]), Some(30.0));
+        assert_eq!(max_increase(&[], &[95.0]), None);
+    }
 }

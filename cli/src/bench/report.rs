@@ -99,6 +99,7 @@ impl Report {
         let mut rows = vec![
             row("acknowledged".into(), &|m| m.target.clone()),
             row(format!("{facts}/s"), &|m| number(m.facts_per_second())),
+            row("requests/s".into(), &|m| number(m.sent.requests as f64 / m.sent.seconds)),
             row("MB/s raw".into(), &|m| format!("{:.1}", m.raw_bytes_per_second() / 1e6)),
             row("duration of the writes in s".into(), &|m| format!("{:.2}", m.sent.seconds)),
             row("response time in ms, p50 / p99 / max".into(), &|m| {
@@ -111,6 +112,8 @@ impl Report {
             row("elections".into(), &|m| m.elections.map_or("-".into(), |e| e.to_string())),
         ];
         let per = |v: Option<f64>, digits: usize| v.map_or("-".to_owned(), |v| format!("{v:.digits$}"));
+        rows.push(row("log syncs/s, busiest node".into(), &|m| per(m.syncs.map(|syncs| syncs / m.sent.seconds), 0)));
+        rows.push(row("MB written by compactions, one node".into(), &|m| per(m.compacted_bytes.map(|b| b / 1e6), 1)));
         rows.push(row(format!("CPU s per million {facts}, until sealed"), &|m| per(m.cpu_s_per_million(), 3)));
         if signal == Signal::Logs {
             rows.push(row("CPU s per GB of lines, until sealed".into(), &|m| per(m.cpu_s_per_gb(), 2)));
@@ -231,6 +234,8 @@ mod tests {
             nodes: 3,
             sent: Sent { seconds: 2.0, facts: 4_000_000, raw_bytes: 800_000_000, ..Sent::default() },
             elections: Some(0),
+            syncs: Some(914.0),
+            compacted_bytes: Some(23_400_000.0),
             cpu: Some(Cpu { acknowledged_s: 3.0, sealed_s: 6.0 }),
             peak_memory_bytes: vec![100 << 20; 3],
             rest_bytes: Some(24_000_000),
@@ -257,7 +262,7 @@ mod tests {
             history: None,
         };
         let table = report.table();
-        for cell in ["2,000,000", "400.0", "1.500", "2.00 |", "100.0", "100, 100, 100"] {
+        for cell in ["2,000,000", "400.0", "1.500", "2.00 |", "100.0", "100, 100, 100", " 457 |", " 23.4 |"] {
             assert!(table.contains(cell), "{cell} is not in\n{table}");
         }
     }

@@ -140,7 +140,7 @@ impl Target {
         let deadline = Instant::now() + FLUSH_TIMEOUT;
         while Instant::now() < deadline {
             self.flush(client).await?;
-            if self.gauge(client, in_memory).await? == 0.0 {
+            if self.metric(client, in_memory).await?.iter().all(|value| *value == 0.0) {
                 return Ok(());
             }
             tokio::time::sleep(FLUSH_POLL).await;
@@ -148,15 +148,23 @@ impl Target {
         Err(Error::Bench(format!("{} still has lines in memory after {FLUSH_TIMEOUT:?}", self.name)))
     }
 
-    /// Reads the value of one series from the server's `/metrics`.
-    async fn gauge(&self, client: &reqwest::Client, series: &str) -> Result<f64, Error> {
-        let base = self.bases.first().ok_or_else(|| Error::Bench("no URL is given".into()))?;
-        let url = format!("{base}/metrics");
-        let failed = |e: reqwest::Error| Error::Bench(format!("read {url}: {}", crate::error::chain(&e)));
-        let reply = client.get(&url).timeout(FLUSH_TIMEOUT).send().await.map_err(failed)?;
-        let text = reply.error_for_status().map_err(failed)?.text().await.map_err(failed)?;
-        let value = text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok());
-        value.ok_or_else(|| Error::Bench(format!("{url} has no {series}")))
+    /// Reads the value of one series from `/metrics` of each node.
+    async fn metric(&self, client: &reqwest::Client, series: &str) -> Result<Vec<f64>, Error> {
+        let mut values = Vec::new();
+        for base in &self.bases {
+            let url = format!("{base}/metrics");
+            let failed = |e: reqwest::Error| Error::Bench(format!("read {url}: {}", crate::error::chain(&e)));
+            let reply = client.get(&url).timeout(FLUSH_TIMEOUT).send().await.map_err(failed)?;
+            let text = reply.error_for_status().map_err(failed)?.text().await.map_err(failed)?;
+            let value = text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse::<f64>().ok());
+            values.push(value.ok_or_else(|| Error::Bench(format!("{url} has no {series}")))?);
+        }
+        Ok(values)
+    }
+
+    /// Reads one series of each Trine node. Returns no values for other servers, or if `/metrics` cannot be read.
+    pub(super) async fn trine_metric(&self, client: &reqwest::Client, series: &str) -> Vec<f64> {
+        if self.kind == Kind::Trine { self.metric(client, series).await.unwrap_or_default() } else { Vec::new() }
     }
 
     pub(super) async fn flush(&self, client: &reqwest::Client) -> Result<(), Error> {
