@@ -3,7 +3,7 @@
 //! Most searches are for words, and lines have few distinct ones. So words get more keys and more bits than ids do.
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::rows::filter::{GRAM_BYTES, GRAM_SEED, KeySet, is_sampled, tokens};
+use crate::rows::filter::{GRAM_BYTES, GRAM_SEED, is_sampled, tokens};
 
 const TOKEN_SEED: u64 = 0;
 const PREFIX_SEED: u64 = 1 << 40;
@@ -13,8 +13,9 @@ const WORD_BIT: u64 = 1;
 const TOKEN_BIT: u64 = 2;
 /// Longest prefix and suffix of a token that is a key.
 const AFFIX_BYTES_MAX: usize = 3;
-/// A larger set would not fit into the processor's cache. Only random text has so many keys, and few of them repeat.
-const DISTINCT_MAX: usize = 100_000;
+/// Places for the tokens that are remembered. A larger table would not fit into the processor's cache.
+const RECENT_TOKENS: usize = 1 << 14;
+
 /// The key of lines with an escape that may stand for any character.
 pub(crate) const ESCAPE_KEY: u64 = 0x5c5c_5c5c_5c5c_5c5d;
 
@@ -23,48 +24,35 @@ pub(super) fn is_word(key: u64) -> bool {
     key & WORD_BIT != 0
 }
 
-/// The keys of some texts.
+/// The keys of some texts. They may repeat, because a set costs more than setting some bits of the filter twice.
 #[derive(Debug, Default)]
 pub(super) struct Keys {
-    distinct: KeySet,
-    /// Keys of the tokens that came after the set was full. They may repeat.
-    others: Vec<u64>,
+    pub(super) all: Vec<u64>,
+    /// Keys of tokens, each at a place that its bits tell. No token has the key 0.
+    recent: Vec<u64>,
 }
 
 impl Keys {
     /// Adds the keys of the tokens of a text.
     pub(super) fn add_text(&mut self, text: &[u8]) {
+        if self.recent.is_empty() {
+            self.recent.resize(RECENT_TOKENS, 0);
+        }
         for (_, token) in tokens(text) {
             let key = token_key(token);
-            // The other keys of a token seen before are already in.
-            if self.distinct.len() < DISTINCT_MAX {
-                if self.distinct.insert(key) {
-                    add_parts(&mut self.distinct, token);
-                }
-            } else if !self.distinct.contains(&key) {
-                self.others.push(key);
-                add_parts(&mut self.others, token);
+            if std::mem::replace(&mut self.recent[(key >> 32) as usize % RECENT_TOKENS], key) != key {
+                self.all.push(key);
+                add_grams(&mut self.all, token);
+                prefix_keys(token).for_each(|key| self.all.push(key));
+                suffix_keys(token).for_each(|key| self.all.push(key));
             }
         }
     }
 
-    pub(super) fn add(&mut self, key: u64) {
-        self.distinct.insert(key);
-    }
-
-    pub(super) fn iter(&self) -> impl Iterator<Item = u64> {
-        self.distinct.iter().chain(&self.others).copied()
-    }
-
     pub(super) fn clear(&mut self) {
-        self.distinct.clear();
-        self.others.clear();
+        self.all.clear();
+        self.recent.clear();
     }
-}
-
-fn add_parts(keys: &mut impl Extend<u64>, token: &[u8]) {
-    add_grams(keys, token);
-    keys.extend(prefix_keys(token).chain(suffix_keys(token)));
 }
 
 /// Whether a line needs [`ESCAPE_KEY`].
@@ -105,13 +93,15 @@ fn plain_key(hash: u64) -> u64 {
 }
 
 /// Adds the keys of all grams that look like a part of a word, and of a sample of the others.
-fn add_grams(keys: &mut impl Extend<u64>, token: &[u8]) {
-    let Some(start) = token.get(..GRAM_BYTES - 1) else { return };
+fn add_grams(keys: &mut Vec<u64>, token: &[u8]) {
+    if token.len() < GRAM_BYTES {
+        return;
+    }
     // One bit for each of the latest bytes that is a lower-case letter.
     let with = |bits: u32, byte: &u8| bits << 1 | u32::from(byte.is_ascii_lowercase());
-    let mut lower = start.iter().fold(0, with);
+    let mut lower = token[..GRAM_BYTES - 1].iter().fold(0, with);
     // The sample is random, so a branch on it would often be mispredicted. Each key is written, and some are kept.
-    let (mut kept, mut len) = ([0; 16], 0);
+    let (mut kept, mut len) = ([0u64; 16], 0);
     for gram in token.windows(GRAM_BYTES) {
         lower = with(lower, &gram[GRAM_BYTES - 1]);
         let is_of_word = gram[0].is_ascii_alphabetic() & (lower.trailing_ones() as usize >= GRAM_BYTES - 1);
@@ -123,7 +113,7 @@ fn add_grams(keys: &mut impl Extend<u64>, token: &[u8]) {
             len = 0;
         }
     }
-    keys.extend(kept[..len].iter().copied());
+    keys.extend_from_slice(&kept[..len]);
 }
 
 /// The keys of the letters with which a token begins, shortest first.
@@ -143,15 +133,15 @@ mod tests {
 
     use super::*;
 
-    fn keys_of(line: &[u8]) -> KeySet {
+    fn keys_of(line: &[u8]) -> Vec<u64> {
         let mut keys = Keys::default();
         keys.add_text(line);
-        keys.iter().collect()
+        keys.all
     }
 
     #[test]
-    fn no_key_is_lost_beyond_a_full_set() {
-        let numbers: String = (0..DISTINCT_MAX).map(|n| format!("{n} ")).collect();
+    fn no_key_is_lost_beyond_a_full_table() {
+        let numbers: String = (0..4 * RECENT_TOKENS).map(|n| format!("{n} ")).collect();
         let keys = keys_of(format!("{numbers}connection refused").as_bytes());
         assert!(literal_keys(b"9 connection ref").iter().all(|key| keys.contains(key)));
     }

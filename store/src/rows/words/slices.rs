@@ -21,23 +21,39 @@ impl WordKeys {
     }
 
     pub(crate) fn add_escapes(&mut self, lines: &Blobs) {
-        if lines.bytes.contains(&b'\\') && lines.iter().any(has_rare_escape) {
-            self.0.add(ESCAPE_KEY);
+        if memchr::memchr(b'\\', &lines.bytes).is_some() && lines.iter().any(has_rare_escape) {
+            self.0.all.push(ESCAPE_KEY);
         }
     }
 
     /// The slices of the filter, one after the other. No key is left afterwards.
     pub(crate) fn take_slices(&mut self) -> Vec<u8> {
-        let bits = self.0.iter().map(probe_count).sum::<usize>() * BITS_PER_THREE_PROBES / 3;
+        let bits = distinct_probes(&self.0.all) * BITS_PER_THREE_PROBES / 3;
         let width = bits.div_ceil(8 * SLICES).max(1);
         let mut slices = vec![0; width * SLICES];
-        for key in self.0.iter() {
+        for &key in &self.0.all {
             let slice = &mut slices[slice_of(key) * width..][..width];
             probes(key, width).for_each(|bit| slice[bit / 8] |= 1 << (bit % 8));
         }
         self.0.clear();
         slices
     }
+}
+
+/// Estimate of the probes of the distinct keys. Each key marks one bit, and counts if it is the first there.
+fn distinct_probes(keys: &[u64]) -> usize {
+    let bits = (8 * keys.len()).next_power_of_two().max(1 << 16);
+    let mut marks = vec![0u64; bits / 64];
+    let (mut marked, mut count) = (0usize, 0usize);
+    for &key in keys {
+        let bit = (key >> 8) as usize & (bits - 1);
+        let is_first = usize::from(marks[bit / 64] >> (bit % 64) & 1 == 0);
+        marks[bit / 64] |= 1 << (bit % 64);
+        marked += is_first;
+        count += is_first * probe_count(key);
+    }
+    // A new key has met half of the marks on average, and was missed if it hit one.
+    count + count * marked / (2 * bits)
 }
 
 /// The number of the slice with the bits of a key.
@@ -72,6 +88,24 @@ fn probes(key: u64, width: usize) -> impl Iterator<Item = usize> {
 mod tests {
     use super::super::literal_keys;
     use super::*;
+
+    #[test]
+    fn repeated_keys_do_not_count_for_the_size() {
+        for (count, times) in [(1u64, 1usize), (8000, 1), (8000, 5), (130_000, 1)] {
+            let keys: Vec<u64> = (0..count).map(|n| xxhash_rust::xxh3::xxh3_64(&n.to_le_bytes())).collect();
+            let exact: usize = keys.iter().map(|key| probe_count(*key)).sum();
+            assert!(distinct_probes(&keys.repeat(times)).abs_diff(exact) <= exact / 50, "{count}, {times}");
+        }
+    }
+
+    #[test]
+    fn the_next_filter_gets_the_same_tokens_again() {
+        let mut keys = WordKeys::default();
+        keys.add_text(b"order 7");
+        let first = keys.take_slices();
+        keys.add_text(b"order 7");
+        assert_eq!(keys.take_slices(), first);
+    }
 
     #[test]
     fn absent_words_pass_far_less_often_than_absent_numbers() {
