@@ -45,6 +45,16 @@ pub(super) struct Distinct {
 
 impl Distinct {
     pub(super) fn find(&mut self, buffer: &[u8], all: impl ExactSizeIterator<Item = Span>) {
+        self.find_within(buffer, all, usize::MAX);
+    }
+
+    /// The same, but it gives up and returns `false` once the distinct texts have more than `bytes_max`.
+    pub(super) fn find_within(
+        &mut self,
+        buffer: &[u8],
+        all: impl ExactSizeIterator<Item = Span>,
+        bytes_max: usize,
+    ) -> bool {
         let Self { texts, numbers, keys } = self;
         texts.clear();
         numbers.clear();
@@ -52,6 +62,7 @@ impl Distinct {
         // Clearing a large table for each short column would take quadratic time.
         let mut table: HashTable<u32> = HashTable::with_capacity(all.len());
         numbers.resize(all.len(), 0);
+        let mut bytes = 0usize;
         // Key, length and number of the value before. The parts of a time seldom change.
         let mut last = (0u64, u32::MAX, 0u32);
         for (span, out) in all.zip(numbers.iter_mut()) {
@@ -67,6 +78,10 @@ impl Distinct {
             };
             let number = table.find(spread(key), is_it).copied().unwrap_or(texts.len() as u32);
             if number as usize == texts.len() {
+                bytes += span.len as usize;
+                if bytes > bytes_max {
+                    return false;
+                }
                 texts.push(span);
                 keys.push(key);
                 table.insert_unique(spread(key), number, |number| spread(keys[*number as usize]));
@@ -74,6 +89,7 @@ impl Distinct {
             *out = number;
             last = (key, span.len, number);
         }
+        true
     }
 }
 

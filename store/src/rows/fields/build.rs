@@ -3,7 +3,8 @@ use hashbrown::HashMap;
 
 use super::split::{KEY_END, Split, Syntax};
 use super::table::{ENTRIES_MAX, FieldKey, FieldShape, Fields};
-use crate::rows::column::{Blobs, encode_blobs};
+use crate::rows::column::{Blobs, encode_numbered};
+use crate::rows::distinct::{Distinct, Span};
 use crate::rows::region::{Region, RegionWriter};
 
 /// Columns are short and have few repeats, so a higher level gains little.
@@ -19,14 +20,16 @@ const SPARE_BYTES: usize = 256;
 pub(crate) fn put_fields(lines: &Blobs, out: &mut Vec<u8>) -> Option<Region> {
     let mut collector = Collector::default();
     let mut split = Split::default();
+    let mut start = 0usize;
     for line in lines.iter() {
-        collector.add(line, &mut split);
+        collector.add(line, start, &mut split);
+        start += line.len();
     }
     if collector.fields.shapes.is_empty() {
         return None;
     }
     let mut writer = RegionWriter::new(ZSTD_LEVEL);
-    collector.put_columns(&mut writer, out);
+    collector.put_columns(&lines.bytes, &mut writer, out);
     writer.out = std::mem::take(out);
     let table = writer.put(&collector.fields.encode());
     *out = writer.out;
@@ -39,20 +42,20 @@ struct Collector {
     key_numbers: HashMap<Vec<u8>, u8>,
     /// Shape numbers by signature.
     shape_numbers: HashMap<Vec<u8>, u8>,
-    /// The values of each key.
-    columns: Vec<Blobs>,
+    /// The places of the values of each key, in the bytes of all lines.
+    columns: Vec<Vec<Span>>,
     /// Bytes of the lines that are not odd.
     line_bytes: usize,
 }
 
 impl Collector {
-    fn add(&mut self, line: &[u8], split: &mut Split) {
+    fn add(&mut self, line: &[u8], start: usize, split: &mut Split) {
         let number = if split.read(line) { self.shape_number(&split.signature) } else { None };
         self.fields.lines.push(number.unwrap_or_default());
         let Some(number) = number else { return };
         self.line_bytes += line.len();
         for (key, value) in self.fields.shapes[usize::from(number) - 1].keys.iter().zip(&split.values) {
-            self.columns[usize::from(*key)].push(&line[value.clone()]);
+            self.columns[usize::from(*key)].push(Span::new(start + value.start, value.len()));
         }
     }
 
@@ -85,18 +88,22 @@ impl Collector {
         }
         let number = self.columns.len() as u8;
         self.fields.keys.push(FieldKey { path: std::str::from_utf8(path).ok()?.to_owned(), column: None });
-        self.columns.push(Blobs::default());
+        self.columns.push(Vec::new());
         self.key_numbers.insert(path.to_vec(), number);
         Some(number)
     }
 
     /// Compresses the columns with `writer`, and appends the smallest ones to `out` as long as they fit the limit.
-    fn put_columns(&mut self, writer: &mut RegionWriter, out: &mut Vec<u8>) {
+    fn put_columns(&mut self, bytes: &[u8], writer: &mut RegionWriter, out: &mut Vec<u8>) {
         let mut packed: Vec<(usize, Region)> = Vec::new();
         let mut raw = Vec::new();
-        for (key, values) in self.columns.iter().enumerate().filter(|(_, values)| values.len() > 0) {
-            raw.clear();
-            if encode_blobs(values, &mut raw).bytes.len() <= values.len() * DISTINCT_BYTES_PER_LINE + SPARE_BYTES {
+        let mut found = Distinct::default();
+        for (key, values) in self.columns.iter().enumerate().filter(|(_, values)| !values.is_empty()) {
+            if found.find_within(bytes, values.iter().copied(), values.len() * DISTINCT_BYTES_PER_LINE + SPARE_BYTES) {
+                let mut distinct = Blobs::default();
+                found.texts.iter().for_each(|text| distinct.push(text.of(bytes)));
+                raw.clear();
+                encode_numbered(&distinct, &found.numbers, &mut raw);
                 packed.push((key, writer.put(&raw)));
             }
         }
