@@ -2,7 +2,7 @@
 use hashbrown::hash_table::Entry;
 use hashbrown::{HashMap, HashTable};
 
-use super::split::{PLACEHOLDER, split};
+use super::split::{COPY_BYTES, PLACEHOLDER, split};
 use super::table::{TEMPLATES_MAX, Templates};
 use super::variables::VariableWriter;
 use crate::rows::column::Blobs;
@@ -12,6 +12,8 @@ use crate::rows::region::{Region, RegionWriter};
 
 /// Columns have few long repeats, so a higher level gains little.
 const ZSTD_LEVEL_MAX: i32 = 1;
+/// The list of variables grows by at least so many places.
+const VARIABLES_STEP: usize = 1024;
 
 /// The lines of one granule as templates and variables.
 pub(crate) struct SplitLines<'a> {
@@ -26,25 +28,35 @@ impl<'a> SplitLines<'a> {
     pub(crate) fn new(lines: &'a Blobs) -> Option<Self> {
         let mut own = Self { bytes: &lines.bytes, templates: Templates::default(), variables: Vec::new() };
         let (mut numbers, mut columns) = (HashTable::new(), HashMap::new());
-        let (mut text, mut start) = (Vec::new(), 0);
+        let mut buffer: Vec<u8> = Vec::new();
+        let (mut start, mut variable_count) = (0usize, 0usize);
         for line in lines.iter() {
-            text.clear();
-            let span = |at: std::ops::Range<usize>| Span::new(start + at.start, at.len());
-            let alphabet = split(line, &mut text, |at| own.variables.push(span(at)));
+            if buffer.len() < line.len() + COPY_BYTES {
+                buffer.resize(line.len() + COPY_BYTES, 0);
+            }
+            let room = variable_count + line.len().div_ceil(2);
+            if own.variables.len() < room {
+                own.variables.resize(room + VARIABLES_STEP, Span::default());
+            }
+            let found =
+                split(&lines.bytes, Span::new(start, line.len()), &mut buffer, &mut own.variables[variable_count..]);
             start += line.len();
+            variable_count += found.variable_count;
+            let text = &buffer[..found.template_len];
             let Templates { texts, .. } = &own.templates;
             let text_of = |number: &u32| texts.get(*number as usize).unwrap_or_default();
-            let number = match numbers.entry(value_hash(&text), |n| text_of(n) == text, |n| value_hash(text_of(n))) {
+            let number = match numbers.entry(value_hash(text), |n| text_of(n) == text, |n| value_hash(text_of(n))) {
                 Entry::Occupied(known) => *known.get(),
-                Entry::Vacant(new) => *new.insert(add_template(&mut own.templates, &text, &mut columns)).get(),
+                Entry::Vacant(new) => *new.insert(add_template(&mut own.templates, text, &mut columns)).get(),
             };
             let Templates { texts, alphabets, lines: of_lines, .. } = &mut own.templates;
             if texts.len() > TEMPLATES_MAX.min(lines.len() / 2) || texts.bytes.len() > lines.bytes.len() / 2 {
                 return None;
             }
-            alphabets[number as usize] |= alphabet;
+            alphabets[number as usize] |= found.alphabet;
             of_lines.push(number);
         }
+        own.variables.truncate(variable_count);
         Some(own)
     }
 
@@ -147,6 +159,7 @@ pub(super) mod tests {
             let expected = lines.iter().zip(0u32..).map(|(line, row)| if wanted.contains(row) { line } else { &line[..0] });
             let some = table.rebuild_only(&variables, &wanted).unwrap();
             prop_assert!(some.iter().eq(expected));
+            prop_assert!(some.bytes.capacity() <= some.bytes.len() + COPY_BYTES);
             let back = table.rebuild(&variables).unwrap();
             prop_assert_eq!((&back.bytes, &back.ends), (&lines.bytes, &lines.ends));
             prop_assert_eq!(words, lines.iter().flat_map(tokens).map(|(_, token)| token.to_vec()).collect());

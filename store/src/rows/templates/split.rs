@@ -3,11 +3,15 @@ use std::ops::Range;
 
 use memchr::memmem;
 
+use crate::rows::distinct::Span;
+
 /// Stands for a variable in a template. No other digit is left there.
 pub(super) const PLACEHOLDER: u8 = b'0';
 const DIGIT: u64 = 1;
 /// Lines are read in blocks with one bit of a mask for each byte.
 const BLOCK_BYTES: usize = u64::BITS as usize;
+/// Short texts are copied with this length, because a fixed length needs no call.
+pub(super) const COPY_BYTES: usize = 48;
 
 /// The bit of each byte in an alphabet. Bytes between words have none.
 const BITS: [u64; 256] = {
@@ -26,12 +30,26 @@ const BITS: [u64; 256] = {
     bits
 };
 
-/// Appends the template of a line, and calls `each` for its variables. Returns their alphabet.
-#[inline]
-pub(super) fn split(line: &[u8], template: &mut Vec<u8>, mut each: impl FnMut(Range<usize>)) -> u64 {
+/// The result of [`split`].
+pub(super) struct SplitLine {
+    pub(super) template_len: usize,
+    pub(super) variable_count: usize,
+    /// The alphabet of the variables.
+    pub(super) alphabet: u64,
+}
+
+/// Writes the template of the line at a place of `bytes`, and the places of its variables.
+///
+/// `template` must have room for the line, and `places` for half of its bytes, rounded up. They are no vectors,
+/// because each store would wait for the load of a length.
+pub(super) fn split(bytes: &[u8], place: Span, template: &mut [u8], places: &mut [Span]) -> SplitLine {
+    let line = place.of(bytes);
+    // Reads of a fixed length may go on into the next lines.
+    let onward = &bytes[place.start as usize..];
     let (mut copied, mut alphabet) = (0usize, 0u64);
+    let (mut template_len, mut variable_count) = (0usize, 0usize);
     for (block, base) in line.chunks(BLOCK_BYTES).zip((0usize..).step_by(BLOCK_BYTES)) {
-        let (all_digits, words) = classify(block);
+        let (all_digits, words) = classify(&onward[base..], block.len());
         let mut digits = all_digits & bits_from(copied.max(base) - base);
         let mut variables = 0u64;
         while digits != 0 {
@@ -48,9 +66,11 @@ pub(super) fn split(line: &[u8], template: &mut Vec<u8>, mut each: impl FnMut(Ra
             if behind == BLOCK_BYTES {
                 end += word_len(line[end..].iter(), &mut alphabet);
             }
-            push_start(&line[copied..], start - copied, template);
-            template.push(PLACEHOLDER);
-            each(start..end);
+            copy_start(&onward[copied..], start - copied, &mut template[template_len..]);
+            template_len += start - copied + 1;
+            template[template_len - 1] = PLACEHOLDER;
+            places[variable_count] = Span::new(place.start as usize + start, end - start);
+            variable_count += 1;
             alphabet |= DIGIT;
             copied = end;
         }
@@ -60,15 +80,18 @@ pub(super) fn split(line: &[u8], template: &mut Vec<u8>, mut each: impl FnMut(Ra
             others &= others - 1;
         }
     }
-    template.extend_from_slice(&line[copied..]);
-    alphabet
+    copy_start(&onward[copied..], line.len() - copied, &mut template[template_len..]);
+    SplitLine { template_len: template_len + line.len() - copied, variable_count, alphabet }
 }
 
-/// One bit for each digit of a block, and one for each byte of a word. The compiler makes vector instructions of it.
+/// One bit for each digit among the first `len` bytes, and one for each byte of a word. The compiler makes vector
+/// instructions of it.
 #[inline]
-fn classify(block: &[u8]) -> (u64, u64) {
-    let mut classes = [0u8; BLOCK_BYTES];
-    classes[..block.len()].copy_from_slice(block);
+fn classify(text: &[u8], len: usize) -> (u64, u64) {
+    let mut classes = match text.first_chunk::<BLOCK_BYTES>() {
+        Some(block) => *block,
+        None => padded(text),
+    };
     for byte in &mut classes {
         let is_digit = byte.wrapping_sub(b'0') < 10;
         let is_letter = (*byte | 0x20).wrapping_sub(b'a') < 26;
@@ -77,7 +100,17 @@ fn classify(block: &[u8]) -> (u64, u64) {
     // The product has the lowest bit of each of eight bytes in its highest byte.
     let gather = |eight: u64| (eight & 0x0101_0101_0101_0101).wrapping_mul(0x0102_0408_1020_4080) >> 56;
     let eights = classes.as_chunks::<8>().0.iter().map(|eight| u64::from_le_bytes(*eight));
-    eights.rfold((0, 0), |(digits, words), eight| (digits << 8 | gather(eight), words << 8 | gather(eight >> 1)))
+    let (digits, words) = eights
+        .rfold((0u64, 0u64), |(digits, words), eight| (digits << 8 | gather(eight), words << 8 | gather(eight >> 1)));
+    (digits & !bits_from(len), words & !bits_from(len))
+}
+
+#[cold]
+#[inline(never)]
+fn padded(text: &[u8]) -> [u8; BLOCK_BYTES] {
+    let mut block = [0u8; BLOCK_BYTES];
+    block[..text.len()].copy_from_slice(text);
+    block
 }
 
 #[inline]
@@ -91,15 +124,19 @@ fn word_len<'a>(bytes: impl Iterator<Item = &'a u8>, alphabet: &mut u64) -> usiz
     bytes.map(|byte| BITS[usize::from(*byte)]).take_while(|bit| *bit != 0).inspect(|bit| *alphabet |= *bit).count()
 }
 
-/// Appends the first bytes of a text. A copy of a fixed length needs no call.
-#[inline]
-pub(super) fn push_start(text: &[u8], len: usize, out: &mut Vec<u8>) {
-    let end = out.len() + len;
-    match text.first_chunk::<32>().filter(|chunk| len <= chunk.len()) {
-        Some(chunk) => out.extend_from_slice(chunk),
-        None => out.extend_from_slice(&text[..len]),
+/// Copies the first bytes of a text to the start of `out`. It may overwrite the bytes behind them.
+#[inline(always)]
+pub(super) fn copy_start(text: &[u8], len: usize, out: &mut [u8]) {
+    match (text.first_chunk::<COPY_BYTES>(), out.first_chunk_mut::<COPY_BYTES>()) {
+        (Some(from), Some(to)) if len <= COPY_BYTES => *to = *from,
+        _ => copy_exactly(text, len, out),
     }
-    out.truncate(end);
+}
+
+/// A function of its own, so that the compiler does not join both copies into one call.
+#[inline(never)]
+fn copy_exactly(text: &[u8], len: usize, out: &mut [u8]) {
+    out[..len].copy_from_slice(&text[..len]);
 }
 
 /// The common part of some lines.
@@ -158,9 +195,19 @@ mod tests {
 
     use super::*;
 
+    /// Template, variables and alphabet of a line that has so many digits of other lines on each side.
+    fn split_between(line: &[u8], others: usize) -> (Vec<u8>, Vec<Vec<u8>>, u64) {
+        let mut bytes = vec![b'7'; line.len() + 2 * others];
+        bytes[others..others + line.len()].copy_from_slice(line);
+        let mut text = vec![0u8; line.len() + others];
+        let mut places = vec![Span::default(); line.len().div_ceil(2)];
+        let found = split(&bytes, Span::new(others, line.len()), &mut text, &mut places);
+        text.truncate(found.template_len);
+        (text, places[..found.variable_count].iter().map(|place| place.of(&bytes).to_vec()).collect(), found.alphabet)
+    }
+
     fn template_of(line: &str) -> (Vec<u8>, u64) {
-        let mut text = Vec::new();
-        let alphabet = split(line.as_bytes(), &mut text, |_| {});
+        let (text, _, alphabet) = split_between(line.as_bytes(), 0);
         (text, alphabet)
     }
 
@@ -200,10 +247,10 @@ mod tests {
                 let bit = |byte: &u8| BITS[usize::from(*byte)];
                 let words = || line.chunk_by(|a, b| bit(a) != 0 && bit(b) != 0);
                 let is_variable = |word: &&[u8]| word.iter().any(u8::is_ascii_digit);
-                let (mut template, mut variables) = (Vec::new(), Vec::new());
-                let alphabet = split(line, &mut template, |at| variables.push(&line[at]));
+                prop_assert_eq!(split_between(line, 0), split_between(line, 70));
+                let (template, variables, alphabet) = split_between(line, 0);
                 prop_assert_eq!(alphabet, words().filter(is_variable).flatten().fold(0, |all, byte| all | bit(byte)));
-                prop_assert_eq!(variables, words().filter(is_variable).collect::<Vec<_>>());
+                prop_assert_eq!(variables, words().filter(is_variable).map(<[u8]>::to_vec).collect::<Vec<_>>());
                 let expected = words().flat_map(|word| if is_variable(&word) { &b"0"[..] } else { word });
                 prop_assert!(expected.eq(&template));
             }

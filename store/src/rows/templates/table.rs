@@ -1,5 +1,5 @@
 //! The table of a granule's templates, which also puts the lines together again.
-use super::split::{PLACEHOLDER, Template, push_start};
+use super::split::{COPY_BYTES, PLACEHOLDER, Template, copy_start};
 use super::variables::{NUMBERS_MAX, put_numbers, read_columns, read_numbers};
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
 use crate::rows::column::Blobs;
@@ -8,8 +8,9 @@ use crate::rows::distinct::Span;
 use crate::rows::region::REGION_RAW_BYTES_MAX;
 
 pub(super) const TEMPLATES_MAX: usize = NUMBERS_MAX;
-/// Short texts are copied with this length, because a fixed length needs no call.
-const COPY_BYTES: usize = 32;
+/// Pairs of a constant and a variable that are looked up before they are copied. In one loop, each lookup would wait
+/// for the copy before it, because some processors let no load pass a store to an unknown address.
+const PAIRS_PER_COPY: usize = 256;
 
 /// The templates of the lines of one granule.
 #[derive(Debug, Default)]
@@ -52,7 +53,7 @@ impl Templates {
     /// Bytes that [`Self::rebuild`] returns, and the most that it needs besides them and three times its input.
     pub(in crate::rows) fn rebuild_bytes(&self) -> (usize, usize) {
         let variables: usize = self.lines.iter().map(|number| self.columns_of(*number).len()).sum();
-        (self.line_bytes + size_of_val(&self.lines[..]), variables * size_of::<Span>() + 4 * self.memory_bytes())
+        (self.line_bytes + size_of_val(&self.lines[..]), variables * size_of::<Span>() + 6 * self.memory_bytes())
     }
 
     #[inline]
@@ -117,28 +118,9 @@ impl Templates {
 
     /// The lines, from the raw region of their variables.
     pub(in crate::rows) fn rebuild(&self, variables: &[u8]) -> Result<Blobs, Error> {
-        let (mut buffer, mut next) = (self.texts.bytes.clone(), self.column_starts());
-        let values = read_columns(variables, &mut next, &vec![true; self.column_count], &mut buffer)?;
-        buffer.resize(buffer.len() + COPY_BYTES, 0);
-        let (before, after) = self.constants();
-        let mut lines =
-            Blobs { bytes: vec![0; self.line_bytes + COPY_BYTES], ends: Vec::with_capacity(self.lines.len()) };
-        let (invalid, mut end) = (|at| Error::Invalid { what: "bytes of lines", at }, 0);
-        for number in &self.lines {
-            let places = self.variables_of(*number);
-            for (constant, column) in before[places.clone()].iter().zip(&self.columns[places]) {
-                let next = &mut next[*column as usize];
-                // The loads come first, because some processors let none pass a store to an unknown address.
-                let (constant, value) = (*constant, values[*next]);
-                *next += 1;
-                end = copy(&buffer, constant, &mut lines.bytes, end).ok_or(invalid(end))?;
-                end = copy(&buffer, value, &mut lines.bytes, end).ok_or(invalid(end))?;
-            }
-            end = copy(&buffer, after[*number as usize], &mut lines.bytes, end).ok_or(invalid(end))?;
-            lines.ends.push(end as u32);
-        }
-        lines.bytes.truncate(end);
-        if end == self.line_bytes { Ok(lines) } else { Err(invalid(end)) }
+        let lines = self.rebuild_only(variables, &Mask::all(self.lines.len() as u32))?;
+        let at = lines.bytes.len();
+        if at == self.line_bytes { Ok(lines) } else { Err(Error::Invalid { what: "bytes of lines", at }) }
     }
 
     /// The same for some lines. The others are empty, and columns that only they have are not decoded.
@@ -149,28 +131,37 @@ impl Templates {
         }
         let (mut buffer, mut next) = (self.texts.bytes.clone(), self.column_starts());
         let values = read_columns(variables, &mut next, &are_needed, &mut buffer)?;
+        buffer.resize(buffer.len() + COPY_BYTES, 0);
         let (before, after) = self.constants();
         let mut bytes: Vec<u8> = Vec::with_capacity(self.line_bytes + COPY_BYTES);
-        let mut ends = Vec::with_capacity(self.lines.len());
-        let push = |text: Span, out: &mut Vec<u8>| push_start(&buffer[text.start as usize..], text.len as usize, out);
-        for (number, row) in self.lines.iter().zip(0u32..) {
-            let places = self.variables_of(*number);
-            if wanted.contains(row) {
-                for (constant, column) in before[places.clone()].iter().zip(&self.columns[places]) {
-                    let (constant, value) = (*constant, values[next[*column as usize]]);
-                    next[*column as usize] += 1;
-                    push(constant, &mut bytes);
-                    push(value, &mut bytes);
-                    if bytes.len() > self.line_bytes {
-                        return Err(Error::Invalid { what: "bytes of lines", at: bytes.len() });
-                    }
+        let mut ends = vec![0u32; self.lines.len()];
+        let longest = (0..self.count()).map(|number| self.columns_of(number).len()).max().unwrap_or(0);
+        let mut pairs = vec![[Span::default(); 2]; PAIRS_PER_COPY + longest];
+        let (mut used, mut end) = (0usize, 0usize);
+        for (row, &number) in self.lines.iter().enumerate() {
+            if wanted.contains(row as u32) {
+                let columns = self.columns_of(number);
+                let last = after[number as usize];
+                end += look_up(&before[self.variables_of(number)], columns, &values, &mut next, &mut pairs[used..]);
+                end += last.len as usize;
+                used += columns.len() + 1;
+                pairs[used - 1] = [last, Span::default()];
+                if end > self.line_bytes {
+                    return Err(Error::Invalid { what: "bytes of lines", at: bytes.len() });
                 }
-                push(after[*number as usize], &mut bytes);
             } else {
-                self.columns[places].iter().for_each(|column| next[*column as usize] += 1);
+                self.columns_of(number).iter().for_each(|column| next[*column as usize] += 1);
             }
-            ends.push(bytes.len() as u32);
+            ends[row] = end as u32;
+            if used >= PAIRS_PER_COPY || row + 1 == self.lines.len() {
+                let start = bytes.len();
+                bytes.resize(end + COPY_BYTES, 0);
+                copy_pairs(&buffer, &pairs[..used], &mut bytes[start..]);
+                bytes.truncate(end);
+                used = 0;
+            }
         }
+        bytes.shrink_to(end + COPY_BYTES);
         Ok(Blobs { bytes, ends })
     }
 
@@ -190,16 +181,29 @@ impl Templates {
     }
 }
 
-/// Copies a text to `out[at..]` and returns its end. Both buffers have [`COPY_BYTES`] to spare.
-#[inline]
-fn copy(buffer: &[u8], text: Span, out: &mut [u8], at: usize) -> Option<usize> {
-    let (start, len) = (text.start as usize, text.len as usize);
-    if len <= COPY_BYTES {
-        out.get_mut(at..at + COPY_BYTES)?.copy_from_slice(&buffer[start..start + COPY_BYTES]);
-    } else {
-        out.get_mut(at..at + len)?.copy_from_slice(text.of(buffer));
+/// Pairs each constant of a line with the next value of its column. Returns the bytes of all pairs.
+#[inline(never)]
+fn look_up(constants: &[Span], columns: &[u32], values: &[Span], next: &mut [usize], out: &mut [[Span; 2]]) -> usize {
+    let mut bytes = 0usize;
+    for ((&constant, &column), pair) in constants.iter().zip(columns).zip(out) {
+        let value = values[next[column as usize]];
+        next[column as usize] += 1;
+        *pair = [constant, value];
+        bytes += constant.len as usize + value.len as usize;
     }
-    Some(at + len)
+    bytes
+}
+
+/// Copies texts of `buffer` one after the other.
+#[inline(never)]
+fn copy_pairs(buffer: &[u8], pairs: &[[Span; 2]], out: &mut [u8]) {
+    let mut end = 0usize;
+    for &[constant, value] in pairs {
+        copy_start(&buffer[constant.start as usize..], constant.len as usize, &mut out[end..]);
+        end += constant.len as usize;
+        copy_start(&buffer[value.start as usize..], value.len as usize, &mut out[end..]);
+        end += value.len as usize;
+    }
 }
 
 /// Runs the decoders over bytes that no checksum vouches for. They begin with the number of rows, the bytes of the lines and
