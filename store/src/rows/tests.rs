@@ -18,7 +18,7 @@ use crate::block_cache::BlockCache;
 use crate::facts::CompactedFacts;
 use crate::level::Level;
 use crate::limits::{Cutoffs, DeleteLines};
-use crate::memory::Account;
+use crate::memory::{Account, QueryMemory};
 use crate::model::events::{Event, encode_events};
 use crate::model::{AttrsBuilder, Labels, SLOTS, Scope, Signal, Spread, Spreads, Value, intrinsic};
 use crate::part::{PartRef, RowsPartBuilder};
@@ -175,6 +175,23 @@ fn content(block: &Arc<Block>) -> Vec<String> {
         }
     }
     rows
+}
+
+#[test]
+fn a_query_that_reads_one_line_and_then_all_is_charged_for_them_once() {
+    let blocks = vec![open(file_of(Signal::Logs, &HeadConfig::default(), 0..8000))];
+    let view = RowsView { blocks, ..RowsView::new(Signal::Logs) };
+    let held_bytes = |picks_one: bool| {
+        let memory = QueryMemory::new(1 << 30, 1 << 30).account();
+        let chunks = view.log_chunks(&RowScan::charged(TENANT, (i64::MIN, i64::MAX), &memory)).unwrap();
+        let chunk = chunks.chunk(0).unwrap();
+        if picks_one {
+            chunk.load_lines(&chunk.positions_in(1, 2).unwrap()).unwrap();
+        }
+        chunk.load_lines(&chunk.positions_in(i64::MIN, i64::MAX).unwrap()).unwrap();
+        memory.held_bytes()
+    };
+    assert!(held_bytes(true) < held_bytes(false) / 4 * 5);
 }
 
 #[test]

@@ -163,14 +163,18 @@ impl OpenGranule {
     fn rebuild(&self, templates: &Templates, only: Option<&Mask>) -> Result<Blobs> {
         let region = &self.granule.meta.body;
         let (kept, passing) = templates.rebuild_bytes();
-        self.hold(kept)?;
+        let mut of_lines = self.reading.memory.charge(kept as u64)?;
         let _held = self.reading.memory.charge(passing as u64 + 3 * u64::from(region.raw_len))?;
         let variables = self.read(region, "variables")?;
         let lines = match only {
             Some(rows) => templates.rebuild_only(&variables, rows),
             None => templates.rebuild(&variables),
         };
-        lines.map_err(decoding("variables"))
+        let lines = lines.map_err(decoding("variables"))?;
+        // Some lines keep only their own bytes charged, because all lines may be put together later.
+        of_lines.set((lines.bytes.len() + size_of_val(&lines.ends[..])) as u64)?;
+        self.held.lock().unwrap_or_else(PoisonError::into_inner).absorb(of_lines);
+        Ok(lines)
     }
 
     pub(crate) fn trace_id(&self, row: u32) -> Result<[u8; 16]> {
