@@ -41,6 +41,8 @@ pub(super) struct Distinct {
     /// The position of each value in `texts`.
     pub(super) numbers: Vec<u32>,
     keys: Vec<u64>,
+    /// Each value with its key.
+    keyed: Vec<(Span, u64)>,
 }
 
 impl Distinct {
@@ -55,7 +57,14 @@ impl Distinct {
         all: impl ExactSizeIterator<Item = Span>,
         bytes_max: usize,
     ) -> bool {
-        let Self { texts, numbers, keys } = self;
+        // A loop of its own, so that the processor waits for many values at once. Those of a column lie far apart.
+        self.keyed.clear();
+        self.keyed.extend(all.map(|span| (span, span.key(buffer))));
+        self.number(buffer, bytes_max)
+    }
+
+    fn number(&mut self, buffer: &[u8], bytes_max: usize) -> bool {
+        let Self { texts, numbers, keys, keyed: all } = self;
         texts.clear();
         numbers.clear();
         keys.clear();
@@ -65,8 +74,7 @@ impl Distinct {
         let mut bytes = 0usize;
         // Key, length and number of the value before. The parts of a time seldom change.
         let mut last = (0u64, u32::MAX, 0u32);
-        for (span, out) in all.zip(numbers.iter_mut()) {
-            let key = span.key(buffer);
+        for (&(span, key), out) in all.iter().zip(numbers.iter_mut()) {
             if (key, span.len) == (last.0, last.1) && span.len as usize <= SHORT_BYTES {
                 *out = last.2;
                 continue;
