@@ -7,6 +7,8 @@ use crate::read_at::{DamageKind, ReadAt};
 
 /// Most raw bytes of one region; a bigger one is damage. Granules stay far below, tables of some million streams as well.
 pub(crate) const REGION_RAW_BYTES_MAX: u64 = 1 << 30;
+/// The highest bound that zstd takes for its shortest match.
+const LONG_MATCH_BYTES: u32 = 7;
 
 thread_local! {
     /// Making a context takes longer than decompressing most regions.
@@ -113,6 +115,14 @@ impl RegionWriter {
     /// Changes the level for later regions.
     pub(crate) fn set_level(&mut self, level: i32) {
         if self.zstd.as_mut().is_some_and(|zstd| zstd.set_compression_level(level).is_err()) {
+            self.zstd = None;
+        }
+    }
+
+    /// Makes later regions ignore short repeats. Among digits, these are mostly chance, cost time and save nothing.
+    pub(crate) fn skip_short_matches(&mut self) {
+        let parameter = zstd::zstd_safe::CParameter::MinMatch(LONG_MATCH_BYTES);
+        if self.zstd.as_mut().is_some_and(|zstd| zstd.set_parameter(parameter).is_err()) {
             self.zstd = None;
         }
     }

@@ -119,7 +119,10 @@ impl GranuleBuilder {
     }
 
     /// The same with or without plain log lines, which only runs may have.
-    pub(crate) fn with_plain_lines(self, is_plain: bool) -> Self {
+    pub(crate) fn with_plain_lines(mut self, is_plain: bool) -> Self {
+        if is_plain && self.signal == Signal::Logs {
+            self.writer.skip_short_matches();
+        }
         Self { is_plain, ..self }
     }
 

@@ -84,7 +84,9 @@ impl<'a> SplitLines<'a> {
         starts.windows(2).for_each(|ends| variables.add_column(&sorted[ends[0]..ends[1]], &mut each));
         let mut writer = RegionWriter::new(level.min(ZSTD_LEVEL_MAX));
         writer.out = std::mem::take(out);
-        let regions = (writer.put_parts(&self.templates.encode()), writer.put_parts(&variables.finish()));
+        let templates = writer.put_parts(&self.templates.encode());
+        writer.skip_short_matches();
+        let regions = (templates, writer.put_parts(&variables.finish()));
         *out = writer.out;
         regions
     }
