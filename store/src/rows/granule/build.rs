@@ -74,6 +74,8 @@ pub(crate) struct GranuleBuilder {
     /// For each shape of a piece that rows came from: its shape here, and its columns as a range of `copied_columns`.
     copied: HashMap<(u64, u32), (u32, Range<usize>)>,
     copied_columns: Vec<u32>,
+    /// The entry of `copied` that was found last.
+    last_copied: Option<((u64, u32), u32, Range<usize>)>,
     raw_bytes: usize,
     version: Version,
     level: i32,
@@ -105,6 +107,7 @@ impl GranuleBuilder {
             last_shape: Vec::new(),
             copied: HashMap::new(),
             copied_columns: Vec::new(),
+            last_copied: None,
             raw_bytes: 0,
             version: Version::First,
             level,
@@ -140,10 +143,14 @@ impl GranuleBuilder {
 
     /// Starts a row. Its attributes follow by [`Self::push_attr`], then [`Self::end_row`].
     pub(crate) fn begin_row(&mut self, stream: u32, time_ns: i64, trace_id: [u8; 16], body: &[u8]) {
-        let at = *self.span_of.entry(stream).or_insert_with(|| {
-            self.spans.push(StreamSpan { stream, rows: 0, min_ns: i64::MAX, max_ns: i64::MIN, body_bytes: 0 });
+        let at = if self.spans.last().is_some_and(|span| span.stream == stream) {
             self.spans.len() as u32 - 1
-        });
+        } else {
+            *self.span_of.entry(stream).or_insert_with(|| {
+                self.spans.push(StreamSpan { stream, rows: 0, min_ns: i64::MAX, max_ns: i64::MIN, body_bytes: 0 });
+                self.spans.len() as u32 - 1
+            })
+        };
         let span = &mut self.spans[at as usize];
         span.rows += 1;
         span.min_ns = span.min_ns.min(time_ns);
@@ -162,7 +169,10 @@ impl GranuleBuilder {
     /// Copies the attributes of a row and ends it. Columns are looked up once for each shape of the row's piece.
     pub(crate) fn copy_attrs(&mut self, row: Row<'_>) -> Result<()> {
         let source_shape = row.piece.shape_id(row.row)?;
-        if let Some((shape, columns)) = self.copied.get(&source_shape) {
+        if self.last_copied.as_ref().is_none_or(|last| last.0 != source_shape) {
+            self.last_copied = self.copied.get(&source_shape).map(|found| (source_shape, found.0, found.1.clone()));
+        }
+        if let Some((_, shape, columns)) = &self.last_copied {
             self.shape_ids.push(*shape);
             let mut columns = self.copied_columns[columns.clone()].iter();
             return row.piece.for_each_raw_value(row.row, |value| {
@@ -269,6 +279,7 @@ impl GranuleBuilder {
         self.last_shape.clear();
         self.copied.clear();
         self.copied_columns.clear();
+        self.last_copied = None;
         self.raw_bytes = 0;
         (meta, std::mem::take(&mut self.writer.out))
     }

@@ -311,7 +311,16 @@ impl OpenGranule {
         Column::decode(&raw, meta.count as usize, meta.value_type).map_err(decoding("attribute column"))
     }
 
+    #[inline]
     pub(crate) fn shapes(&self) -> Result<&Shapes> {
+        match self.shapes.get() {
+            Some(shapes) => Ok(shapes),
+            None => self.load_shapes(),
+        }
+    }
+
+    #[cold]
+    fn load_shapes(&self) -> Result<&Shapes> {
         Ok(init(&self.shapes, || {
             self.hold(self.granule.meta.shapes.raw_len as usize * size_of::<u64>() + self.len() * size_of::<u32>())?;
             self.reading.cached(self.granule.id, Form::Shapes, || {
