@@ -143,6 +143,7 @@ impl Entries {
 pub(crate) struct Collector<'a> {
     tenant: &'a str,
     limits: &'a EntryLimits,
+    level_fields: level::FieldNames<'a>,
     split: RowsSplit<'a>,
     builder: LabelsBuilder,
     out: Entries,
@@ -165,6 +166,7 @@ impl<'a> Collector<'a> {
         Self {
             tenant,
             limits,
+            level_fields: level::FieldNames::new(&limits.policy.level_fields),
             split: RowsSplit::new(Signal::Logs, tenant, shard_of, limits.now_ns, held),
             builder: LabelsBuilder::default(),
             out: Entries::default(),
@@ -309,7 +311,7 @@ impl<'a> Collector<'a> {
             }
         }
         let level =
-            explicit.or_else(|| policy.adds_levels().then(|| detect(&policy.level_fields, stream, line, metadata)));
+            explicit.or_else(|| policy.adds_levels().then(|| detect(self.level_fields, stream, line, metadata)));
         let key = StreamKey { number: stream.number, key: stream.labels.as_bytes(), hash: stream.hash };
         let pairs = self.kept.iter().map(|at| pair(*at)).chain(level.map(|level| (level::DETECTED_LEVEL, level)));
         let attrs = pairs.map(|(name, value)| (Scope::Record, name, value));
@@ -428,9 +430,14 @@ fn add_service_name(pairs: &mut Vec<(String, String)>, policy: &LogPolicy) {
     pairs.push((SERVICE_NAME.to_owned(), name));
 }
 
-fn detect<'a, T: AsRef<str>>(fields: &[String], stream: &'a Stream, line: &str, metadata: &'a [(T, T)]) -> &'a str {
+fn detect<'a, T: AsRef<str>>(
+    fields: level::FieldNames<'_>,
+    stream: &'a Stream,
+    line: &str,
+    metadata: &'a [(T, T)],
+) -> &'a str {
     let pairs = metadata.iter().map(|(name, value)| (name.as_ref(), value.as_ref()));
-    let named = stream.level.as_deref().or_else(|| level::of_pairs(fields, pairs.clone()));
+    let named = stream.level.as_deref().or_else(|| level::of_pairs(fields.all, pairs.clone()));
     named.unwrap_or_else(|| level::detect(fields, pairs, line))
 }
 

@@ -32,6 +32,25 @@ const WORDS: [(&str, &[&str]); 7] = [
 /// Places of a line that are searched for a level word at once.
 const LANES: usize = 16;
 
+/// The names of the fields that tell a level, prepared for many lines.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FieldNames<'a> {
+    pub(crate) all: &'a [String],
+    /// The [`ending`] of each name.
+    endings: u32,
+}
+
+impl<'a> FieldNames<'a> {
+    pub(crate) fn new(all: &'a [String]) -> Self {
+        Self { all, endings: all.iter().fold(0u32, |bits, name| bits | ending(name.as_bytes())) }
+    }
+}
+
+/// One bit for the last letter of a text, in any case.
+fn ending(text: &[u8]) -> u32 {
+    text.last().map_or(0, |letter| 1u32 << (letter % 32))
+}
+
 /// The level that `text` means by a table, in any case.
 fn level_of(table: &[(&'static str, &[&str])], text: &str) -> Option<&'static str> {
     table.iter().find(|(_, words)| words.iter().any(|word| word.eq_ignore_ascii_case(text))).map(|(level, _)| *level)
@@ -53,7 +72,7 @@ pub(crate) fn of_pairs<'a>(
 
 /// The level of an entry that names none: by OpenTelemetry's number in its metadata, or by its line.
 pub(crate) fn detect<'a>(
-    fields: &[String],
+    fields: FieldNames<'_>,
     mut metadata: impl Iterator<Item = (&'a str, &'a str)>,
     line: &str,
 ) -> &'static str {
@@ -75,13 +94,13 @@ fn of_severity_number(number: &str) -> &'static str {
 }
 
 /// The level that a line tells, or `unknown`.
-fn of_line(fields: &[String], line: &str) -> &'static str {
+fn of_line(fields: FieldNames<'_>, line: &str) -> &'static str {
     let text = line.trim_ascii();
     let is_json = text.starts_with('{') && text.ends_with('}');
     let field = if is_json {
-        json_field(fields, text)
+        json_field(fields.all, text)
     } else if may_have_pair(fields, line) {
-        logfmt_field(fields, line)
+        logfmt_field(fields.all, line)
     } else {
         None
     };
@@ -136,13 +155,10 @@ fn json_field<'a>(fields: &[String], line: &'a str) -> Option<&'a str> {
 }
 
 /// Whether a level name stands before an `=`. Most other lines are no logfmt, and need not be parsed.
-fn may_have_pair(fields: &[String], line: &str) -> bool {
+fn may_have_pair(fields: FieldNames<'_>, line: &str) -> bool {
     let bytes = line.as_bytes();
-    // One bit for each last letter of a name, in any case.
-    let bit = |text: &[u8]| text.last().map_or(0, |letter| 1u32 << (letter % 32));
-    let endings = fields.iter().fold(0, |bits, name| bits | bit(name.as_bytes()));
-    memchr::memchr_iter(b'=', bytes).filter(|end| bit(&bytes[..*end]) & endings != 0).any(|end| {
-        fields.iter().any(|name| bytes[end.saturating_sub(name.len())..end].eq_ignore_ascii_case(name.as_bytes()))
+    memchr::memchr_iter(b'=', bytes).filter(|end| ending(&bytes[..*end]) & fields.endings != 0).any(|end| {
+        fields.all.iter().any(|name| bytes[end.saturating_sub(name.len())..end].eq_ignore_ascii_case(name.as_bytes()))
     })
 }
 
@@ -250,7 +266,7 @@ mod tests {
     use crate::backend::LogPolicy;
 
     fn of_line(line: &str) -> &'static str {
-        super::of_line(&LogPolicy::usual().level_fields, line)
+        super::of_line(FieldNames::new(&LogPolicy::usual().level_fields), line)
     }
 
     #[test]
@@ -297,10 +313,11 @@ mod tests {
         ] {
             assert_eq!(of_line(line), level, "{line}");
         }
+        let names = FieldNames::new(&fields);
         for (number, level) in [("9", "info"), ("17", "error"), ("0", "unknown"), ("25", "unknown")] {
-            assert_eq!(detect(&fields, [("severity_number", number)].into_iter(), "warn"), level, "{number}");
+            assert_eq!(detect(names, [("severity_number", number)].into_iter(), "warn"), level, "{number}");
         }
-        assert_eq!(detect(&fields, [("a", "9")].into_iter(), "warn"), "warn");
+        assert_eq!(detect(names, [("a", "9")].into_iter(), "warn"), "warn");
     }
 
     #[test]
@@ -329,7 +346,8 @@ mod tests {
         fn filters_lose_no_level(line in r#"( |=|"|é|x{1,20}|level=|LVL=|lvl|Trace|debug|INFO|warn|err|critical|fatal){0,20}"#) {
             prop_assert_eq!(first_word(&line), (0..line.len()).find_map(|start| word_at(&line, start)));
             let fields = &LogPolicy::usual().level_fields;
-            prop_assert!(may_have_pair(fields, &line) || logfmt_field(fields, &line).is_none_or(str::is_empty));
+            let may_have = may_have_pair(FieldNames::new(fields), &line);
+            prop_assert!(may_have || logfmt_field(fields, &line).is_none_or(str::is_empty));
         }
 
         #[test]
