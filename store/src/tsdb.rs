@@ -20,7 +20,7 @@ pub use block::{
 };
 pub(crate) use chunk::decode_columns;
 pub use error::{Error, Result};
-pub use estimate::{Estimate, Probe};
+pub use estimate::{Estimate, Probe, SelectorKey};
 pub use head::{FreezeJob, Frozen, HeadConfig, HeadStats, HeadView, MetricsHead, SeriesRef};
 pub use view::{
     CountSeries, FamilyMetadata, FloatReader, MetricsView, Presence, Series, SeriesSet, TextSet, ViewStats,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use prost::Message;
 use trine_store::index::{MatchOp, Matcher};
 use trine_store::shard::ShardView;
-use trine_store::tsdb::Probe;
+use trine_store::tsdb::{Probe, SelectorKey};
 
 use super::fragment::{Lookup, LookupKind, MatcherMessage, Request, Select};
 use super::parser::METRIC_NAME;
@@ -131,7 +131,8 @@ impl Selector {
 }
 
 fn probe(matchers: Vec<MatcherMessage>, range_ms: (i64, i64)) -> Probe {
-    let mut probe = Probe { equal: Vec::new(), scanned: Vec::new(), range_ms };
+    let selector = SelectorKey::new(matchers.iter().map(|m| (&*m.name, m.op, &*m.value)));
+    let mut probe = Probe { equal: Vec::new(), scanned: Vec::new(), range_ms, selector };
     for MatcherMessage { name, op, value } in matchers {
         if op == MatchOp::Eq as u32 && !value.is_empty() {
             probe.equal.push(Matcher::equal(name, value));

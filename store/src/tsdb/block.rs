@@ -6,6 +6,7 @@ mod inspect;
 mod output;
 mod retain;
 mod seal;
+mod selected;
 mod sizes;
 mod tables;
 mod tenant;
@@ -145,8 +146,7 @@ impl Block {
 
     /// Samples, series, least and greatest time in ms of a tenant, as the footer says; none without samples of it.
     pub fn tenant_summary(&self, tenant: &str) -> Option<(u64, u64, i64, i64)> {
-        let at = self.tenants.binary_search_by(|(name, _)| (**name).cmp(tenant)).ok()?;
-        let entry = &self.tenants[at].1;
+        let entry = &self.tenants[self.section_of(tenant)?].1;
         (entry.facts > 0).then_some((entry.facts, entry.series, entry.min_ms, entry.max_ms))
     }
 
@@ -194,10 +194,12 @@ impl Block {
         if self.lost {
             return Err(Error::Lost { block: self.name.clone() });
         }
-        match self.tenants.binary_search_by(|(name, _)| (**name).cmp(tenant)) {
-            Ok(at) => TenantIndex::load(self, &self.tenants[at].1).map(Some),
-            Err(_) => Ok(None),
-        }
+        self.section_of(tenant).map(|section| TenantIndex::load(self, &self.tenants[section].1)).transpose()
+    }
+
+    /// Position of the tenant's section.
+    fn section_of(&self, tenant: &str) -> Option<usize> {
+        self.tenants.binary_search_by(|(name, _)| (**name).cmp(tenant)).ok()
     }
 
     pub(super) fn metadata(self: &Arc<Self>, tenant: &str, limits: &Limits) -> Result<Vec<(String, FamilyMetadata)>> {

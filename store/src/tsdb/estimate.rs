@@ -1,10 +1,15 @@
 //! The size of a selection, as far as the indexes in memory tell it.
+use std::sync::Arc;
+
 use roaring::RoaringBitmap;
 
+use crate::codec::{put_bytes, put_uvarint};
 use crate::index::Matcher;
 
 /// The [`Estimate::effort`] of one index.
 pub(super) const INDEX_EFFORT: u64 = 16;
+/// Longer selectors have no key.
+const KEY_BYTES_MAX: usize = 2048;
 
 /// The part of a selector that an estimate uses.
 #[derive(Clone, Debug)]
@@ -15,6 +20,34 @@ pub struct Probe {
     pub scanned: Vec<String>,
     /// Both ends are included.
     pub range_ms: (i64, i64),
+    /// The key of all matchers.
+    pub selector: Option<SelectorKey>,
+}
+
+/// Identifies a list of matchers, so that blocks can keep the series that it selects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SelectorKey {
+    pub(super) hash: u64,
+    pub(super) bytes: Arc<[u8]>,
+}
+
+impl SelectorKey {
+    /// Takes the name, the number of the operator, and the value of each matcher. `None` if the list is empty or long.
+    pub fn new<'a>(matchers: impl Iterator<Item = (&'a str, u32, &'a str)>) -> Option<Self> {
+        let mut bytes = Vec::with_capacity(128);
+        for (name, op, value) in matchers {
+            if bytes.len() + name.len() + value.len() > KEY_BYTES_MAX {
+                return None;
+            }
+            put_bytes(&mut bytes, name.as_bytes());
+            put_uvarint(&mut bytes, u64::from(op));
+            put_bytes(&mut bytes, value.as_bytes());
+        }
+        if bytes.is_empty() {
+            return None;
+        }
+        Some(Self { hash: xxhash_rust::xxh3::xxh3_64(&bytes), bytes: bytes.into() })
+    }
 }
 
 /// Sums over the heads and blocks that overlap the range.

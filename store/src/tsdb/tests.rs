@@ -200,7 +200,8 @@ fn an_estimate_rules_out_only_what_the_indexes_in_memory_do() {
     let block = model::sealed(&run);
     let probe = |pairs: &[(&str, &str)]| {
         let equal = pairs.iter().map(|(name, value)| Matcher::equal(*name, *value)).collect();
-        Probe { equal, scanned: Vec::new(), range_ms: (i64::MIN, i64::MAX) }
+        let selector = SelectorKey::new(pairs.iter().map(|(name, value)| (*name, MatchOp::Eq as u32, *value)));
+        Probe { equal, scanned: Vec::new(), range_ms: (i64::MIN, i64::MAX), selector }
     };
     assert_eq!(block.estimate("a", &probe(&[("n", "z")])).series, 3, "nothing of the block is read yet");
     assert_eq!(series(&block, "a", &[("n", MatchOp::Eq, "x")]).len(), 2);
@@ -224,6 +225,27 @@ fn an_estimate_rules_out_only_what_the_indexes_in_memory_do() {
     }
     let lost = MetricsView { blocks: vec![Arc::new(Block::lost("b", block.blocks[0].summary()))], ..block };
     assert_ne!(lost.estimate("c", &probe(&[("n", "z")])).series, 0, "a lost block may have any series");
+}
+
+#[test]
+fn a_block_keeps_selections_apart_by_tenant_and_selector() {
+    let mut world = World::default();
+    world.floats("a", &[&[("n", "x1")], &[("n", "x2")], &[("n", "y")]]);
+    world.floats("b", &[&[("n", "x3")]]);
+    let block = model::sealed(&world.view());
+    let selector = SelectorKey::new([("n", MatchOp::Regex as u32, "x.*")].into_iter());
+    let probe = Probe { equal: Vec::new(), scanned: vec!["n".to_owned()], range_ms: (i64::MIN, i64::MAX), selector };
+    for estimated in [3, 2] {
+        assert_eq!(block.estimate("a", &probe).series, estimated);
+        assert_eq!(series(&block, "a", &[("n", MatchOp::NotRegex, "x.*")]).len(), 1);
+        assert_eq!(series(&block, "a", &[("n", MatchOp::Regex, "x.*")]).len(), 2);
+        assert_eq!(series(&block, "b", &[("n", MatchOp::Regex, "x.*")]).len(), 1);
+    }
+    // These are more selectors than places.
+    for value in (0..600).map(|n: u32| n.to_string()) {
+        assert!(series(&block, "a", &[("n", MatchOp::Eq, value.as_str())]).is_empty());
+        assert_eq!(series(&block, "a", &[("n", MatchOp::NotEq, value.as_str())]).len(), 3);
+    }
 }
 
 #[test]

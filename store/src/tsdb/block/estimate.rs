@@ -1,6 +1,7 @@
 //! The size of a selection in a block, from the footer and the pieces that are in the cache.
 use std::sync::Arc;
 
+use roaring::RoaringBitmap;
 use smallvec::SmallVec;
 
 use super::Block;
@@ -18,9 +19,9 @@ impl Block {
             sum.blocks += 1;
             return;
         }
-        let Ok(position) = self.tenants.binary_search_by(|(name, _)| (**name).cmp(tenant)) else { return };
-        let entry = &self.tenants[position].1;
-        let series = self.series_max(entry, probe, &mut sum.values).unwrap_or(entry.series);
+        let Some(section) = self.section_of(tenant) else { return };
+        let entry = &self.tenants[section].1;
+        let series = self.series_max(section, probe, &mut sum.values).unwrap_or(entry.series);
         let samples = probe.samples_of_series(entry.facts, entry.series, (entry.min_ms, entry.max_ms));
         sum.series += series;
         sum.samples += series * samples;
@@ -29,7 +30,23 @@ impl Block {
     }
 
     /// An upper bound of the series that match; `None` if the cache gives none.
-    fn series_max(&self, entry: &TenantEntry, probe: &Probe, values: &mut u64) -> Option<u64> {
+    fn series_max(&self, section: usize, probe: &Probe, values: &mut u64) -> Option<u64> {
+        if probe.equal.is_empty() && probe.scanned.is_empty() {
+            return None;
+        }
+        let selector = probe.selector.as_ref();
+        if let Some(selected) = selector.and_then(|selector| self.selected(section, selector)) {
+            return Some(selected.ids.len());
+        }
+        let count = self.series_max_by_index(&self.tenants[section].1, probe, values)?;
+        // The query may skip this shard now, and then no selection would leave its result.
+        if let Some(selector) = selector.filter(|_| count == 0) {
+            self.keep_selected(section, selector, RoaringBitmap::new());
+        }
+        Some(count)
+    }
+
+    fn series_max_by_index(&self, entry: &TenantEntry, probe: &Probe, values: &mut u64) -> Option<u64> {
         let directory: Arc<Directory> = self.cached(entry, entry.directory)?;
         let symbols: Arc<Symbols> = self.cached(entry, directory.symbols)?;
         let names = &directory.names;

@@ -1,4 +1,5 @@
 //! The series that match in each block and head, and their listing in batches.
+use std::cell::LazyCell;
 use std::sync::Arc;
 
 use roaring::RoaringBitmap;
@@ -7,11 +8,11 @@ use super::from_block::BlockSource;
 use super::from_head::HeadSource;
 use super::series::{Part, Sources};
 use super::{MetricsView, SeriesSet};
-use crate::index::{Matcher, compare_labels, select};
+use crate::index::{Matcher, compare_labels};
 use crate::memory::{Account, Charge};
 use crate::model::{Labels, Slot};
 use crate::part::SampleKind;
-use crate::tsdb::{Block, Result};
+use crate::tsdb::{Block, Result, SelectorKey};
 
 /// Series of a batch, counted once for each block or head that has them. With usual labels they take 8 MB.
 const BATCH_PARTS: u64 = 16 << 10;
@@ -55,9 +56,9 @@ impl<'a> Selection<'a> {
         let range = view.kept(tenant, range);
         let mut held = memory.open();
         let mut blocks = Vec::new();
+        let selector = LazyCell::new(|| SelectorKey::new(matchers.iter().map(|m| (&*m.name, m.op as u32, &*m.value))));
         for block in view.blocks.iter().filter(|block| block.overlaps(range.0, range.1)) {
-            let Some(index) = block.tenant(tenant)? else { continue };
-            let ids = select(&index, matchers)?;
+            let ids = block.select(tenant, matchers, LazyCell::force(&selector).as_ref())?;
             if !ids.is_empty() {
                 held.add(ids.serialized_size() as u64)?;
                 blocks.push((block, ids));
