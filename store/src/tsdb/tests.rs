@@ -249,6 +249,19 @@ fn a_block_keeps_selections_apart_by_tenant_and_selector() {
 }
 
 #[test]
+fn a_block_with_the_same_values_adds_those_that_another_lacks_in_the_range() {
+    let [x, y] = ["x", "y"].map(|value| Labels::from_pairs([("n", value)]).unwrap());
+    let memory = Account::unbounded();
+    let mut values = TextSet::new(&memory);
+    for y_ms in [100, 5, 6] {
+        let mut world = World::default();
+        world.samples("a", [(&x, 5, 1), (&y, y_ms, 1)].into_iter());
+        model::sealed(&world.view()).label_values("a", "n", &[], (0, 10), &memory, &mut values).unwrap();
+    }
+    assert_eq!(values.sorted().unwrap().0, ["x", "y"]);
+}
+
+#[test]
 fn names_of_one_tenant_read_nothing_of_another() {
     let mut world = World::default();
     let labels = Labels::from_pairs([("n", "x")]).unwrap();

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use roaring::{MultiOps, RoaringBitmap};
 use smallvec::SmallVec;
+use xxhash_rust::xxh3::Xxh3;
 
 use super::Block;
 use super::format::{Directory, Extent, ROWS_PER_PIECE, TenantEntry};
@@ -17,6 +18,10 @@ use crate::tsdb::{Error, FamilyMetadata, Result};
 
 /// A section with more series does not keep their labels in the cache, where they take four times the room of its table.
 const KEPT_LABELS_SERIES_MAX: u32 = 16 << 10;
+/// Marks the key under which the cache has the digest of the postings at an offset.
+const DIGEST: u64 = 1 << 62;
+/// Memory of a digest in the cache.
+const DIGEST_BYTES: usize = 128;
 
 /// A tenant's section. Holds its directory and symbols; other pieces come from the cache.
 #[derive(Clone, Debug)]
@@ -130,11 +135,15 @@ impl TenantIndex {
         Error::Decode { block: self.block.name().to_owned(), section, source }
     }
 
-    fn postings_of(&self, name: &str) -> Result<Option<Arc<NamePostings>>> {
+    fn postings_extent(&self, name: &str) -> Option<Extent> {
         let names = &self.directory.names;
-        let Ok(at) = names.binary_search_by(|(n, _)| n.as_str().cmp(name)) else { return Ok(None) };
+        names.binary_search_by(|(n, _)| n.as_str().cmp(name)).ok().map(|at| names[at].1)
+    }
+
+    fn postings_of(&self, name: &str) -> Result<Option<Arc<NamePostings>>> {
+        let Some(extent) = self.postings_extent(name) else { return Ok(None) };
         let series_count = self.directory.series_count;
-        let postings = self.piece(names[at].1, "postings", |raw| {
+        let postings = self.piece(extent, "postings", |raw| {
             let values = decode_postings(raw, series_count)?;
             let bytes = values.iter().map(|(_, ids)| postings_bytes("", ids)).sum();
             Ok((values, bytes))
@@ -157,6 +166,22 @@ impl TenantIndex {
             see(self.symbol(*value)?, &mut std::iter::once(ids).flatten());
         }
         Ok(())
+    }
+
+    /// A digest of the values of the label `name`. Sections with the same values have the same one.
+    pub(in crate::tsdb) fn values_digest(&self, name: &str) -> Result<Option<u128>> {
+        let Some(extent) = self.postings_extent(name) else { return Ok(None) };
+        let key = (self.block.cache_id, DIGEST | self.start.saturating_add(extent.offset));
+        let digest = self.block.cache.get(key, || -> Result<(u128, usize)> {
+            let mut hasher = Xxh3::new();
+            self.label_values(name, &mut |value, _| {
+                hasher.update(value.as_bytes());
+                // UTF-8 never has this byte.
+                hasher.update(&[0xff]);
+            })?;
+            Ok((hasher.digest128(), DIGEST_BYTES))
+        })?;
+        Ok(Some(*digest))
     }
 
     /// Reads the postings of every name: all else is read by reading all samples.

@@ -104,6 +104,14 @@ impl MetricsView {
         let (min_ms, max_ms) = presence.range();
         for (at, block) in self.blocks.iter().enumerate().filter(|(_, block)| block.overlaps(min_ms, max_ms)) {
             let Some(source) = BlockSource::select(block, tenant, &self.limits)? else { continue };
+            // Most blocks, also of other shards, have the same values of a label.
+            let digest = match wanted {
+                Wanted::Names => None,
+                Wanted::ValuesOf(name) => source.index.values_digest(name)?,
+            };
+            if digest.is_some_and(|digest| texts.has_list(digest)) {
+                continue;
+            }
             let is_within = block.tenant_summary(tenant).is_some_and(|(_, _, first_ms, last_ms)| {
                 presence.contains(first_ms) && presence.contains(last_ms) && !source.has_deleted()
             });
@@ -111,11 +119,14 @@ impl MetricsView {
                 names: &|| source.index.label_names(),
                 values: &|name, see| source.index.label_values(name, see),
             };
-            match is_within {
-                true => index.add_all(wanted, texts)?,
+            let has_all = match is_within {
+                true => index.add_all(wanted, texts).map(|()| true)?,
                 false => index.add_present(wanted, texts, |ids| source.present(ids, at, presence))?,
-            }
+            };
             texts.check()?;
+            if let Some(digest) = digest.filter(|_| has_all) {
+                texts.note_list(digest);
+            }
         }
         Ok(())
     }
@@ -139,10 +150,12 @@ impl MetricsView {
                     Ok(())
                 },
             };
-            match is_within {
-                true if head.idle().is_empty() => index.add_all(wanted, texts)?,
-                true => index.add_present(wanted, texts, |ids| Ok(ids - head.idle()))?,
-                false => index.add_present(wanted, texts, |ids| present(head, ids, at, &deleted, presence))?,
+            if !is_within {
+                index.add_present(wanted, texts, |ids| present(head, ids, at, &deleted, presence))?;
+            } else if head.idle().is_empty() {
+                index.add_all(wanted, texts)?;
+            } else {
+                index.add_present(wanted, texts, |ids| Ok(ids - head.idle()))?;
             }
             texts.check()?;
         }
@@ -184,12 +197,13 @@ impl Index<'_> {
     }
 
     /// Adds the texts of the series that `present` keeps. It asks only for series whose text is still missing.
+    /// Returns true only if no text is missing afterwards.
     fn add_present(
         &self,
         wanted: Wanted<'_>,
         texts: &mut TextSet,
         mut present: impl FnMut(&RoaringBitmap) -> Result<RoaringBitmap>,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         // Most series are present, so one series of each value decides most texts.
         for ids_max in [1, usize::MAX] {
             let mut asked = Vec::new();
@@ -198,13 +212,17 @@ impl Index<'_> {
                 false
             })?;
             if asked.is_empty() {
-                break;
+                return Ok(true);
             }
             asked.sort_unstable();
-            let found = present(&asked.into_iter().collect())?;
+            let asked: RoaringBitmap = asked.into_iter().collect();
+            let found = present(&asked)?;
+            if found.len() == asked.len() {
+                return self.add_all(wanted, texts).map(|()| true);
+            }
             self.for_each_missing(wanted, texts, |ids| ids.take(ids_max).any(|id| found.contains(id)))?;
         }
-        Ok(())
+        Ok(false)
     }
 
     /// Calls `adds` with series of each text that is missing. It says whether to add the text.

@@ -7,6 +7,8 @@ use crate::memory::{Account, Charge, Exceeded};
 
 /// Bytes of a text in a set, besides its letters.
 const TEXT_BYTES: u64 = 56;
+/// Lists whose digests a set keeps.
+const LISTS_MAX: usize = 64;
 
 /// Collects distinct texts, of one shard or of many, allocating once each.
 #[derive(Debug)]
@@ -18,6 +20,8 @@ pub struct TextSet {
     hasher: DefaultHashBuilder,
     /// Behind the text that was seen last. Many places have much the same texts in the same order.
     next: usize,
+    /// Digests of lists whose texts are all here.
+    lists: Vec<u128>,
     held: Charge,
     /// Texts are no longer taken in: the account is full.
     full: Option<Exceeded>,
@@ -27,7 +31,7 @@ impl TextSet {
     /// `memory` is charged for the texts for as long as the set is there.
     pub fn new(memory: &Account) -> Self {
         let (texts, positions, hasher) = (Vec::new(), HashTable::new(), DefaultHashBuilder::default());
-        Self { texts, positions, hasher, next: 0, held: memory.open(), full: None }
+        Self { texts, positions, hasher, next: 0, lists: Vec::new(), held: memory.open(), full: None }
     }
 
     /// Takes in a text that is not there yet, unless the account is full: see [`Self::check`].
@@ -46,6 +50,18 @@ impl TextSet {
         }
         self.next += 1;
         true
+    }
+
+    /// Whether all texts of the list with this digest are known to be here.
+    pub(super) fn has_list(&self, digest: u128) -> bool {
+        self.lists.contains(&digest)
+    }
+
+    /// Notes that all texts of the list with this digest are here.
+    pub(super) fn note_list(&mut self, digest: u128) {
+        if self.lists.len() < LISTS_MAX {
+            self.lists.push(digest);
+        }
     }
 
     fn add(&mut self, text: &str) {
