@@ -308,6 +308,18 @@ mod tests {
     }
 
     #[test]
+    fn little_more_than_a_range_of_nearly_regular_times_is_decoded() {
+        let times: Vec<i64> = (0..1000_i64).map(|n| n * 15_000 + 2 * i64::from(n % 37 == 5)).collect();
+        for bytes in both(&times) {
+            let mut out = Vec::new();
+            let first = decode_between(&bytes, times.len(), (times[600], times[700]), &mut out).unwrap();
+            assert_eq!(out, times[first..first + out.len()]);
+            assert!(first <= 600 && first + out.len() > 700);
+            assert!(bytes[0] & SPARSE == 0 || out.len() < 200, "{}", out.len());
+        }
+    }
+
+    #[test]
     fn a_seek_point_behind_the_end_is_an_error() {
         for bits in [u64::MAX, u64::MAX >> 1, 1 << 20, 40] {
             let mut bytes = vec![SEEKABLE | 1, 0, 0, 0];

@@ -61,9 +61,9 @@ pub(in crate::tsdb) fn decode_between(
     if count == 0 {
         return Ok(0);
     }
-    // What has no points is read whole.
     let (column, points) = match Column::open(&mut r, count)? {
         Form::Dense(column, points) if column.order != 0 && !points.is_empty() => (column, points),
+        Form::Sparse(column) if column.order != 0 => return column.sparse_between(&mut r, (min, max), out),
         _ => return decode(bytes, count, out).map(|()| 0),
     };
     let passed = points.partition_point(|point| column.scale.of(point.x) < min);
@@ -196,6 +196,49 @@ impl Column {
         }
         walk.zeros(left as usize);
         Ok(bits.position() <= bytes.len() * 8)
+    }
+
+    /// Does the work of [`decode_between`] for a sparse column of order 1 or 2, as the times of most scrapes are.
+    fn sparse_between(&self, r: &mut Reader<'_>, (min, max): (i64, i64), out: &mut Vec<i64>) -> Result<usize, Error> {
+        let gap_k = read_k(r)?;
+        let at = r.position();
+        let mut others = r.uvarint("residuals count")?;
+        let bytes = rest(r)?;
+        let mut bits = BitReader::new(bytes, 0);
+        let from = out.len();
+        out.extend(self.heads().map(|x| self.scale.of(x)));
+        let mut first = 0;
+        let mut position = out.len() - from;
+        let mut number = self.scale.of(Point::first(self.order, self.center).x);
+        let mut step = self.center.wrapping_mul(self.scale.divisor);
+        // Each turn takes the numbers without a residual, and the one behind them.
+        while number <= max {
+            let left = (self.count - position) as u64;
+            let (gap, residual) = if others > 0 { bits.rice_pair((gap_k, self.k)) } else { (left, 0) };
+            if others > 0 && gap >= left {
+                return Err(Error::Invalid { what: "residuals gap", at });
+            }
+            let behind = move |steps: u64| number.wrapping_add(step.wrapping_mul(steps as i64));
+            position += gap as usize;
+            if behind(gap) < min {
+                out.truncate(from);
+                first = position;
+            } else {
+                out.extend((0..gap).map(|nth| behind(nth + 1)));
+            }
+            if others == 0 {
+                break;
+            }
+            let change = unzigzag(residual.wrapping_add(1)).wrapping_mul(self.scale.divisor);
+            number = behind(gap + 1).wrapping_add(change);
+            if self.order == 2 {
+                step = step.wrapping_add(change);
+            }
+            out.push(number);
+            position += 1;
+            others -= 1;
+        }
+        if bits.is_within() { Ok(first) } else { Err(truncated(bytes)) }
     }
 }
 
