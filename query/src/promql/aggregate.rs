@@ -129,6 +129,15 @@ impl Cells {
         }
     }
 
+    /// Adds another part of the same aggregation, at the same steps.
+    pub(super) fn absorb(&mut self, other: Self) {
+        match other {
+            Self::Sum(sums, compensations) => self.merge(0, &[sums, compensations]),
+            Self::Plain(_, cells) => self.merge(0, &[cells]),
+            Self::Avg(_) => self.merge(0, &other.columns()),
+        }
+    }
+
     /// The aggregate at every step.
     pub(super) fn finish(self) -> Vec<f64> {
         let mut values: Vec<f64> = match self {

@@ -13,8 +13,18 @@ fn corrupt(e: &trine_store::codec::Error) -> Error {
 
 fn put_value(out: &mut Vec<u8>, value: f64, previous: &mut u64) {
     let bits = value.to_bits();
-    put_uvarint(out, (bits ^ *previous).swap_bytes());
+    let coded = (bits ^ *previous).swap_bytes();
     *previous = bits;
+    if coded >> 56 == 0 {
+        return put_uvarint(out, coded);
+    }
+    // Most fractions need nine or ten bytes. The first eight are made at once, by moving groups of seven bits apart.
+    let halves = (coded & 0x0fff_ffff) | ((coded << 4) & 0x0fff_ffff_0000_0000);
+    let quarters = (halves & 0x0000_3fff_0000_3fff) | ((halves << 2) & 0x3fff_0000_3fff_0000);
+    let groups = (quarters & 0x007f_007f_007f_007f) | ((quarters << 1) & 0x7f00_7f00_7f00_7f00);
+    out.extend_from_slice(&(groups | 0x8080_8080_8080_8080).to_le_bytes());
+    out.extend_from_slice(&[(coded >> 56) as u8, 1]);
+    out.truncate(out.len() - usize::from(coded >> 63 == 0));
 }
 
 fn get_value(r: &mut Reader<'_>, previous: &mut u64) -> Result<f64> {
@@ -24,7 +34,7 @@ fn get_value(r: &mut Reader<'_>, previous: &mut u64) -> Result<f64> {
 
 /// Samples in time order: repeated `delta of delta(zigzag) value`.
 pub(super) fn encode_samples(ts: &[i64], vs: &[f64]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(ts.len() * 4);
+    let mut out = Vec::with_capacity(ts.len() * 6);
     let (mut last, mut delta, mut bits) = (0i64, 0i64, 0u64);
     for (t, v) in ts.iter().zip(vs) {
         let next = t.wrapping_sub(last);
@@ -38,6 +48,9 @@ pub(super) fn encode_samples(ts: &[i64], vs: &[f64]) -> Vec<u8> {
 /// Appends the samples to the columns.
 pub(super) fn decode_samples(bytes: &[u8], ts: &mut Vec<i64>, vs: &mut Vec<f64>) -> Result<()> {
     let mut r = Reader::new(bytes);
+    // A sample takes about this many bytes at most.
+    ts.reserve(bytes.len() / 12);
+    vs.reserve(bytes.len() / 12);
     let (mut last, mut delta, mut bits) = (0i64, 0i64, 0u64);
     while !r.is_empty() {
         delta = delta.wrapping_add(r.ivarint("time").map_err(|e| corrupt(&e))?);
@@ -50,7 +63,7 @@ pub(super) fn decode_samples(bytes: &[u8], ts: &mut Vec<i64>, vs: &mut Vec<f64>)
 
 /// A step column: alternating run lengths of absent and present steps, each present run followed by its values.
 pub(super) fn encode_steps(column: &[f64]) -> Vec<u8> {
-    let mut out = Vec::new();
+    let mut out = Vec::with_capacity(column.len().min(64) * 5 + 8);
     let mut bits = 0u64;
     let mut rest = column;
     while !rest.is_empty() {

@@ -104,27 +104,26 @@ impl EdgesColumn {
         5 * windows * size_of::<f64>()
     }
 
-    /// Begins anew, with windows of `range_ms`.
-    pub fn begin(&mut self, range_ms: i64, per_second: bool) {
-        let Self { sampled, to_start, to_end, gaps, factor, divisor } = self;
-        [sampled, to_start, to_end, gaps, factor].into_iter().for_each(Vec::clear);
-        *divisor = divisor_of(range_ms, per_second);
+    /// A column for windows of `range_ms`.
+    pub fn new(range_ms: i64, per_second: bool) -> Self {
+        Self { divisor: divisor_of(range_ms, per_second), ..Self::default() }
     }
 
-    /// Adds a window, as [`Edges::of`].
-    #[inline]
-    pub fn push(&mut self, ts: &[i64], window: (i64, i64)) {
-        let Distances { sampled, start, end, gaps } = Distances::of(ts, window);
-        self.sampled.push(sampled);
-        self.to_start.push(start);
-        self.to_end.push(end);
-        self.gaps.push(gaps);
+    /// Replaces the windows. `times` has the times of each, as for [`Edges::of`].
+    pub fn fill<'t>(&mut self, times: impl Iterator<Item = &'t [i64]>, windows: &[(i64, i64)]) {
+        for column in [&mut self.sampled, &mut self.to_start, &mut self.to_end, &mut self.gaps, &mut self.factor] {
+            column.resize(windows.len(), 0.0);
+        }
+        let columns = self.sampled.iter_mut().zip(&mut self.to_start).zip(&mut self.to_end).zip(&mut self.gaps);
+        for ((((sampled, start), end), gaps), (ts, window)) in columns.zip(times.zip(windows)) {
+            let found = Distances::of(ts, *window);
+            (*sampled, *start, *end, *gaps) = (found.sampled, found.start, found.end, found.gaps);
+        }
+        self.settle();
     }
 
-    /// Once all windows are there.
-    pub fn settle(&mut self) {
+    fn settle(&mut self) {
         let Self { sampled, to_start, to_end, gaps, factor, divisor } = self;
-        factor.resize(sampled.len(), 0.0);
         let columns = sampled.iter_mut().zip(to_start).zip(to_end).zip(&*gaps).zip(factor);
         for ((((sampled, start), end), gaps), factor) in columns {
             let distances = Distances { sampled: *sampled, start: *start, end: *end, gaps: *gaps };
@@ -156,16 +155,11 @@ mod tests {
             windows in prop::collection::vec((prop::collection::btree_set(1i64..200_000, 0..9), 0i64..50_000), 0..40),
             per_second: bool,
         ) {
-            let mut column = EdgesColumn::default();
-            column.begin(200_000, per_second);
-            let mut alone = Vec::new();
-            for (ts, start) in &windows {
-                let ts: Vec<i64> = ts.iter().map(|t| t + start).collect();
-                let window = (*start, start + 200_000);
-                column.push(&ts, window);
-                alone.push(Edges::of(&ts, window, per_second));
-            }
-            column.settle();
+            let times: Vec<Vec<i64>> = windows.iter().map(|(ts, start)| ts.iter().map(|t| t + start).collect()).collect();
+            let windows: Vec<(i64, i64)> = windows.iter().map(|(_, start)| (*start, start + 200_000)).collect();
+            let alone: Vec<_> = times.iter().zip(&windows).map(|(ts, window)| Edges::of(ts, *window, per_second)).collect();
+            let mut column = EdgesColumn::new(200_000, per_second);
+            column.fill(times.iter().map(Vec::as_slice), &windows);
             prop_assert_eq!(column.iter().collect::<Vec<_>>(), alone);
         }
     }

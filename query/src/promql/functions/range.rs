@@ -223,7 +223,8 @@ impl Windows {
 
 /// Removes stale markers from a series.
 pub fn drop_stale(ts: &mut Vec<i64>, vs: &mut Vec<f64>) {
-    if !vs.iter().any(|v| is_absent(*v)) {
+    // A pass without an early end becomes vector instructions.
+    if !vs.iter().fold(false, |any, v| any | v.is_nan()) || !vs.iter().any(|v| is_absent(*v)) {
         return;
     }
     let keep: Vec<bool> = vs.iter().map(|v| !is_absent(*v)).collect();

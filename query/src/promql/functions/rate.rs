@@ -25,7 +25,9 @@ impl Drops {
     /// Of the values of a whole series. What is no counter has no resets.
     pub fn of(vs: &[f64], is_counter: bool) -> Self {
         let mut at = Vec::new();
-        if is_counter && !vs.is_sorted() {
+        let pairs = vs.iter().zip(vs.get(1..).unwrap_or_default());
+        // A pass without an early end becomes vector instructions.
+        if is_counter && pairs.fold(false, |falls, (before, value)| falls | (value < before)) {
             at.extend(vs.windows(2).zip(1..).filter(|(pair, _)| pair[1] < pair[0]).map(|(_, position)| position));
         }
         Self { at, next: 0 }

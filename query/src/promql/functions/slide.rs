@@ -29,7 +29,8 @@ pub struct Slider {
 impl Slider {
     pub fn new(function: RangeFn, windows: Windows) -> Self {
         let reaches = (0..windows.count).map(|step| windows.reach(&windows.at(step))).collect();
-        Self { function, windows, reaches, times_ms: Vec::new(), spans: Vec::new(), edges: EdgesColumn::default() }
+        let edges = EdgesColumn::new(windows.range_ms, function == RangeFn::Rate);
+        Self { function, windows, reaches, times_ms: Vec::new(), spans: Vec::new(), edges }
     }
 
     /// Memory for series of at most `samples` samples, in bytes.
@@ -84,23 +85,42 @@ impl Slider {
         self.times_ms.clear();
         self.times_ms.extend_from_slice(ts);
         self.spans.clear();
-        self.edges.begin(self.windows.range_ms, self.function == RangeFn::Rate);
         let extrapolates = matches!(self.function, RangeFn::Rate | RangeFn::Increase | RangeFn::Delta)
             && self.windows.extension == Extension::None;
-        let (mut from, mut to) = (0, 0);
-        for &(after, end) in &self.reaches {
-            while to < ts.len() && ts[to] <= end {
-                to += 1;
-            }
-            while from < to && ts[from] <= after {
-                from += 1;
-            }
-            self.spans.push(from as u32..to as u32);
-            if extrapolates {
-                self.edges.push(&ts[from..to], (after, end));
-            }
+        let (mut from, mut to) = (Cursor::default(), Cursor::default());
+        self.spans.extend(self.reaches.iter().map(|&(after, end)| {
+            let end = to.pass(ts, end);
+            from.pass(&ts[..end], after) as u32..end as u32
+        }));
+        if extrapolates {
+            let times = self.spans.iter().map(|span| &ts[span.start as usize..span.end as usize]);
+            self.edges.fill(times, &self.reaches);
         }
-        self.edges.settle();
+    }
+}
+
+/// A position in rising times that only moves forward.
+#[derive(Default)]
+struct Cursor {
+    position: usize,
+    /// Length of the last move. Regular scrapes make the next one as long.
+    stride: usize,
+}
+
+impl Cursor {
+    /// Moves behind all times up to `limit_ms`, and returns the position.
+    #[inline]
+    fn pass(&mut self, ts: &[i64], limit_ms: i64) -> usize {
+        let is_passed = |position: usize| ts.get(position).is_some_and(|time_ms| *time_ms <= limit_ms);
+        let before = self.position;
+        if is_passed((before + self.stride).wrapping_sub(1)) {
+            self.position += self.stride;
+        }
+        while is_passed(self.position) {
+            self.position += 1;
+        }
+        self.stride = self.position - before;
+        self.position
     }
 }
 

@@ -110,7 +110,7 @@ impl Groups {
         }
         for (key, cells) in other.cells {
             if let Some(known) = self.cells.get_mut(&key) {
-                known.merge(0, &cells.columns());
+                known.absorb(cells);
                 continue;
             }
             self.make_room(&key, left)?;
