@@ -2,5 +2,6 @@
 pub(crate) mod json;
 pub(crate) mod json_body;
 pub(crate) mod number;
+pub(crate) mod points;
 pub(crate) mod units;
 pub(crate) mod utf8;

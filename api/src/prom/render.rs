@@ -13,6 +13,7 @@ use crate::request::reply;
 use crate::request::writer::Writer;
 use crate::text::json::{push_json_list, push_json_map, push_json_str, push_json_strs};
 use crate::text::number::{push_float, push_seconds};
+use crate::text::points::push_points;
 use crate::text::units::{self, Unit};
 
 /// Warning of every answer that a limit cut.
@@ -109,7 +110,34 @@ pub(super) fn result(
 
 /// A label set as an object in name order.
 pub(super) fn push_labels(out: &mut String, labels: &Labels) {
-    push_json_map(out, labels.iter());
+    let start = out.len();
+    if push_plain_labels(out, labels.as_bytes()).is_none() {
+        out.truncate(start);
+        push_json_map(out, labels.iter());
+    }
+}
+
+/// Copies the texts of a canonical encoding. `None` unless there are some, and all are short, ASCII and need no escape.
+fn push_plain_labels(out: &mut String, encoded: &[u8]) -> Option<()> {
+    let mut rest = std::str::from_utf8(encoded).ok().filter(|text| text.is_ascii() && !text.is_empty())?;
+    // One pass counts the bytes that would need an escape. They must all turn out to be lengths.
+    let is_escaped = |byte: u8| u8::from(byte < 0x20) | u8::from(byte == b'"') | u8::from(byte == b'\\');
+    let count = |bytes: &[u8]| usize::from(bytes.iter().map(|byte| is_escaped(*byte)).sum::<u8>());
+    let mut escaped: usize = encoded.chunks(224).map(count).sum();
+    out.push_str("{\"");
+    while !rest.is_empty() {
+        for separator in ["\":\"", "\",\""] {
+            let length = *rest.as_bytes().first()?;
+            let (text, behind) = rest.get(1..)?.split_at_checked(usize::from(length))?;
+            escaped -= usize::from(is_escaped(length));
+            out.push_str(text);
+            out.push_str(separator);
+            rest = behind;
+        }
+    }
+    out.truncate(out.len() - 2);
+    out.push('}');
+    (escaped == 0).then_some(())
 }
 
 fn push_point(out: &mut String, time_ms: i64, value: f64) {
@@ -175,7 +203,7 @@ fn push_series(out: &mut String, series: &MatrixSeries) {
     push_labels(out, &series.labels);
     if !series.points.is_empty() {
         out.push_str(",\"values\":");
-        push_json_list(out, &series.points, |out, (time_ms, value)| push_point(out, *time_ms, *value));
+        push_points(out, &series.points);
     }
     if !series.histograms.is_empty() {
         out.push_str(",\"histograms\":");
@@ -191,6 +219,20 @@ mod tests {
     use trine_query::promql::histogram::Buckets;
 
     use super::*;
+
+    #[test]
+    fn labels_of_any_length_are_escaped_where_they_need_it() {
+        for length in 0..140 {
+            for end in ["", "\"", "\\", "\n", "é"] {
+                let value = "x".repeat(length) + end;
+                let labels = Labels::from_pairs([("a", value.as_str()), ("bb", value.as_str())]).unwrap();
+                let (mut text, mut expected) = ("[".to_owned(), "[".to_owned());
+                push_labels(&mut text, &labels);
+                push_json_map(&mut expected, labels.iter());
+                assert_eq!(text, expected);
+            }
+        }
+    }
 
     #[test]
     fn values_as_prometheus_writes_them() {

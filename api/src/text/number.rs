@@ -4,10 +4,8 @@ use std::fmt::Write;
 /// Appends a sample value: shortest decimal that comes back, plain for 1e-6 <= |v| < 1e21 and 0, otherwise with a signed
 /// exponent of at least two digits; `NaN`, `+Inf`, `-Inf`.
 pub fn push_float(out: &mut String, v: f64) {
-    // A decimal of up to 15 digits is the only such one of its float, so it is the shortest.
-    let thousandths = (v * 1000.0 + 0.5) as i64;
-    if (1..1_000_000_000_000_000).contains(&thousandths) && thousandths as f64 / 1000.0 == v {
-        return push_seconds_short(out, thousandths);
+    if let Some(count) = thousandths(v) {
+        return push_seconds_short(out, count);
     }
     let written = if v.is_nan() {
         out.push_str("NaN");
@@ -21,6 +19,14 @@ pub fn push_float(out: &mut String, v: f64) {
         push_exponent(out, v)
     };
     debug_assert!(written.is_ok(), "writing to a string cannot fail");
+}
+
+/// The value in thousandths, if it is not negative and they give its shortest decimal.
+#[inline]
+pub(super) fn thousandths(v: f64) -> Option<i64> {
+    // A decimal of up to 15 digits is the only such one of its float, so it is the shortest.
+    let count = (v * 1000.0 + 0.5) as i64;
+    ((0..1_000_000_000_000_000).contains(&count) && (count as f64 / 1000.0).to_bits() == v.to_bits()).then_some(count)
 }
 
 fn push_exponent(out: &mut String, v: f64) -> std::fmt::Result {

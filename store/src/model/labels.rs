@@ -35,6 +35,9 @@ impl Labels {
 
     /// Checks that `bytes` are a canonical encoding and takes a copy.
     pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
+        if is_canonical_ascii(bytes) {
+            return Ok(Self(Arc::from(bytes)));
+        }
         let mut pairs = LabelsIter::over(bytes);
         let mut last: Option<&str> = None;
         while !pairs.reader.is_empty() {
@@ -136,6 +139,25 @@ impl Labels {
         let (_, value) = self.iter_bytes().find(|(n, _)| *n == name.as_bytes())?;
         std::str::from_utf8(value).ok()
     }
+}
+
+/// Whether the bytes are a canonical encoding of the usual kind: all ASCII, so that each length has one byte.
+fn is_canonical_ascii(bytes: &[u8]) -> bool {
+    fn split_text(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+        let (length, rest) = bytes.split_first()?;
+        rest.split_at_checked(usize::from(*length))
+    }
+    let mut rest = bytes;
+    let mut last: &[u8] = &[];
+    while let Some((name, behind)) = split_text(rest)
+        && let Some((value, behind)) = split_text(behind)
+        && !value.is_empty()
+        && (last.first() < name.first() || last < name)
+    {
+        last = name;
+        rest = behind;
+    }
+    rest.is_empty() && bytes.is_ascii()
 }
 
 /// Pairs of a canonical encoding in name order.
