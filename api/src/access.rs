@@ -7,8 +7,7 @@ mod rules;
 
 use std::net::IpAddr;
 
-use axum::extract::{Request, State};
-use axum::middleware::Next;
+use axum::extract::Request;
 use axum::response::Response;
 use http::header::{CONTENT_TYPE, COOKIE, HOST, ORIGIN, UPGRADE, USER_AGENT};
 use http::uri::Authority;
@@ -38,7 +37,11 @@ const CONFIGURING: [&str; 2] = ["/admin/v1/tokens", "/admin/v1/settings"];
 const NO_ANSWER: u16 = 499;
 
 /// Middleware around all routes.
-pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Next) -> Response {
+pub(crate) async fn layer<F: Future<Output = Response>>(
+    api: Api,
+    mut request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
     // First, so that this check and the routes read the same headers.
     merge_equal(request.headers_mut());
     if request.headers().contains_key(UPGRADE) && has_other_origin(&request) {
@@ -62,7 +65,7 @@ pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Ne
     let from = request.extensions().get::<Connection>().and_then(Connection::peer);
     let changes = is_change(path, request.method());
     match table.mode {
-        _ if rule == Rule::Open => return next.run(request).await,
+        _ if rule == Rule::Open => return next(request).await,
         AccessMode::Off => {
             // A cluster that nobody has configured stores nothing of its own. Tokens and settings are how one is configured.
             let is_recorded = changes && CONFIGURING.iter().any(|start| path.starts_with(start));
@@ -75,7 +78,7 @@ pub(crate) async fn layer(State(api): State<Api>, mut request: Request, next: Ne
             let serving = api.check_ready();
             let is_about_node = !changes && matches!(rule, Rule::AnyToken | Rule::AllTenants | Rule::Admin);
             if is_about_node && !table.starts_closed && serving.is_err() {
-                return next.run(request).await;
+                return next(request).await;
             }
             // The tokens of this node's configuration need no metadata.
             if check::admit(&table, rule, request.headers_mut(), None, api.now_ms(), false).is_ok() {
@@ -135,9 +138,14 @@ pub(crate) fn may_still_read(
 }
 
 /// Answers a request, and records it if it is to be.
-async fn run(api: &Api, next: Next, request: Request, record: Option<AuditRecord>) -> Response {
+async fn run<F: Future<Output = Response>>(
+    api: &Api,
+    next: impl FnOnce(Request) -> F,
+    request: Request,
+    record: Option<AuditRecord>,
+) -> Response {
     let mut pending = Pending { api, record };
-    let mut answer = next.run(request).await;
+    let mut answer = next(request).await;
     let change = answer.extensions_mut().remove::<Changed>().map(|Changed(text)| short(&text)).unwrap_or_default();
     if let Some(record) = &mut pending.record {
         record.status = answer.status().as_u16();

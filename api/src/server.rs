@@ -50,8 +50,8 @@ pub fn main_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
         .merge(ui::routes())
         .merge(links::routes())
         .merge(access::routes());
-    guarded(finish(rest, api, not_found::MAIN).merge(grpc::routes(api)), api)
-        .layer(axum::middleware::from_fn(ui::layer))
+    let port = Port { api: api.clone(), has_ui: true };
+    finish(rest, api, not_found::MAIN).merge(grpc::routes(api)).layer(from_fn_with_state(port, around_all))
 }
 
 /// Grafana Cloud's remote write and Loki's first push, told apart by their headers.
@@ -112,9 +112,23 @@ pub fn zipkin_router(api: &Api, tenant: &str) -> Router {
 
 /// Lets nobody past without the credentials that a route asks for, and ends requests that hang.
 fn guarded(routes: Router, api: &Api) -> Router {
-    routes
-        .layer(from_fn_with_state(api.config().query_timeout(None), deadline::layer))
-        .layer(from_fn_with_state(api.clone(), access::layer))
+    routes.layer(from_fn_with_state(Port { api: api.clone(), has_ui: false }, around_all))
+}
+
+/// State of the steps around all routes of a listener.
+#[derive(Clone)]
+struct Port {
+    api: Api,
+    has_ui: bool,
+}
+
+/// These steps share one layer, as those of [`around_rest`] do.
+async fn around_all(State(port): State<Port>, request: Request, next: Next) -> Response {
+    let Port { api, has_ui } = port;
+    let query_timeout = api.config().query_timeout(None);
+    let limited = move |request: Request| deadline::layer(State(query_timeout), request, next);
+    let checked = move |request: Request| access::layer(api, request, limited);
+    if has_ui { ui::layer(request, checked).await } else { checked(request).await }
 }
 
 /// Adds what all REST routes share. `known` are the paths that the answer to an unknown one may name.

@@ -8,7 +8,6 @@ mod overview;
 
 use axum::Router;
 use axum::extract::{Path, Request};
-use axum::middleware::Next;
 use axum::response::Response;
 use axum::routing::get;
 use http::header::{
@@ -42,13 +41,13 @@ pub(crate) fn routes() -> Router<Api> {
 }
 
 /// Middleware outside the check of tokens: a browser gets the page at the paths that programs use for something else.
-pub(crate) async fn layer(request: Request, next: Next) -> Response {
+pub(crate) async fn layer<F: Future<Output = Response>>(request: Request, next: impl FnOnce(Request) -> F) -> Response {
     let path = request.uri().path();
     if !SHARED_PATHS.contains(&path) {
-        return next.run(request).await;
+        return next(request).await;
     }
     let is_view = matches!(*request.method(), Method::GET | Method::HEAD) && wants_html(request.headers());
-    let mut response = if is_view { page(path) } else { next.run(request).await };
+    let mut response = if is_view { page(path) } else { next(request).await };
     response.headers_mut().insert(VARY, HeaderValue::from_static("Accept, Accept-Encoding"));
     response
 }

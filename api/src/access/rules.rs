@@ -126,9 +126,8 @@ pub fn rule_of(path: &str, method: &Method) -> Rule {
 
 /// Whether a request changes the cluster or the rules of a tenant, or deletes data. Data that agents send are no change.
 pub(super) fn is_change(path: &str, method: &Method) -> bool {
-    let is_of_interest =
-        row_of(path).is_none_or(|(_, rule, _)| matches!(rule, Rule::Admin | Rule::Rules | Rule::Delete));
-    is_of_interest && !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
+    !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
+        && row_of(path).is_none_or(|(_, rule, _)| matches!(rule, Rule::Admin | Rule::Rules | Rule::Delete))
 }
 
 /// The protocol that words a refusal.
