@@ -39,7 +39,7 @@ pub(in crate::tsdb) struct BlockSource {
 struct Page {
     of_times: bool,
     number: u32,
-    bytes: Arc<[u8]>,
+    bytes: Arc<Vec<u8>>,
 }
 
 impl BlockSource {
@@ -274,7 +274,7 @@ impl BlockSource {
         self.index.decode_error(section, source)
     }
 
-    fn page(&self, of_times: bool, number: u32) -> Result<Arc<[u8]>> {
+    fn page(&self, of_times: bool, number: u32) -> Result<Arc<Vec<u8>>> {
         let mut pages = self.pages.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes = match pages.iter().position(|kept| (kept.of_times, kept.number) == (of_times, number)) {
             Some(at) => pages.remove(at).bytes,
@@ -282,7 +282,7 @@ impl BlockSource {
                 if pages.len() >= PAGES_KEPT {
                     pages.remove(0);
                 }
-                Arc::from(self.index.page(of_times, number)?)
+                Arc::new(self.index.page(of_times, number)?)
             }
         };
         pages.push(Page { of_times, number, bytes: bytes.clone() });
