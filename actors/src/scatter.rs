@@ -180,12 +180,14 @@ impl Drive {
     /// Ends early once nobody listens or the deadline has passed: dropping the asks cancels the fragments.
     async fn run(self) {
         tokio::select! {
-            () = self.tx.closed() => {}
+            // A small query is done at the first poll, and need not watch its listener.
+            biased;
             asked = tokio::time::timeout_at((self.ctx.deadline + LATE_GRACE).into(), self.ask_all()) => {
                 if asked.is_err() {
                     self.send(Err(Error::Timeout)).await;
                 }
             }
+            () = self.tx.closed() => {}
         }
     }
 

@@ -73,7 +73,8 @@ impl Params {
 
 /// Refuses what decoding would let pass as another text. A reader of such a text would look for what nobody asked for.
 fn check(encoded: &[u8]) -> Result<(), ApiError> {
-    if !encoded.contains(&b'%') && encoded.is_ascii() {
+    let escapes_ascii = |behind: &[u8]| matches!(behind, [b'0'..=b'7', low, ..] if low.is_ascii_hexdigit());
+    if encoded.is_ascii() && encoded.split(|b| *b == b'%').skip(1).all(escapes_ascii) {
         return Ok(());
     }
     for pair in encoded.split(|b| *b == b'&') {

@@ -24,7 +24,9 @@ static DRAINS: Semaphore = Semaphore::const_new(1024);
 /// Wraps the bodies of HTTP/1 requests; HTTP/2 ends a stream without its connection.
 pub(super) fn wrap(request: Request) -> Request {
     match request.version() {
-        Version::HTTP_10 | Version::HTTP_11 => request.map(|body| Body::new(Draining { inner: Some(body) })),
+        Version::HTTP_10 | Version::HTTP_11 if !request.body().is_end_stream() => {
+            request.map(|body| Body::new(Draining { inner: Some(body) }))
+        }
         _ => request,
     }
 }

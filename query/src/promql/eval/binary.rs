@@ -231,6 +231,7 @@ impl Evaluator {
             outcomes: Vec::new(),
             by_labels: HashMap::new(),
             by_pair: HashMap::new(),
+            last_pairs: vec![None; many.len()],
             remark: None,
         };
         for step in 0..grid.count {
@@ -298,6 +299,8 @@ struct Join<'a> {
     outcomes: Vec<Outcome>,
     by_labels: HashMap<Labels, usize>,
     by_pair: HashMap<(usize, usize), usize>,
+    /// For each series of the many side, its last partner and their outcome. Most keep their partner at all steps.
+    last_pairs: Vec<Option<(usize, usize)>>,
     /// The last one of the present step.
     remark: Option<Remark>,
 }
@@ -362,7 +365,13 @@ impl Join<'_> {
             }
         };
         self.remark = remark.or(self.remark);
-        let id = self.outcome(pair)?;
+        let id = match self.last_pairs.get(pair.0).copied().flatten() {
+            Some((partner, id)) if partner == pair.1 => id,
+            _ => self.outcome(pair)?,
+        };
+        if let Some(last) = self.last_pairs.get_mut(pair.0) {
+            *last = Some((pair.1, id));
+        }
         if self.matching.cardinality == Cardinality::OneToOne {
             if self.matched[group] {
                 return execution(
