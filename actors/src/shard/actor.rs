@@ -288,6 +288,7 @@ impl Handler<Apply> for ShardActor {
     fn handle(&mut self, msg: Apply, ctx: &mut Self::Context) -> Self::Result {
         let mut replies = Vec::with_capacity(msg.batch.len());
         let mut term = 0;
+        let last_compaction = self.observed.compaction();
         for entry in msg.batch {
             let position = log_position(entry.position);
             term = position.term;
@@ -306,6 +307,10 @@ impl Handler<Apply> for ShardActor {
         }
         self.publish();
         self.observed.applied_term.store(term, Ordering::Release);
+        // A void compaction has left `pending` before a view had its entry, so its followers still wait.
+        if self.observed.compaction() != last_compaction {
+            self.observed.carried_out.notify_waiters();
+        }
         self.start_freezes(ctx);
         Ok(replies)
     }

@@ -271,7 +271,8 @@ impl LeaderBlocks {
             let answer = tokio::select! {
                 biased;
                 answer = self.source.new_blocks(wanted.leader, self.shard, awaited) => answer?,
-                reason = self.end_of_wait(wanted), if waits => return Err(reason),
+                // The blocks may be ready, with the answer on its way. The leader does not hold the next one.
+                _ = self.end_of_wait(wanted), if waits => continue,
             };
             if let Some(entries) = answer {
                 let entry_of = |file: &String| entries.iter().find(|entry| entry.file == *file).cloned();

@@ -34,7 +34,7 @@ pub struct Observed {
     pub pending: ArcSwap<Vec<Compaction>>,
     /// Log index of the last compaction that was applied since the start.
     pub(in crate::shard) compaction: AtomicU64,
-    /// A seal is on disk, or `pending` has changed.
+    /// A seal is on disk, `pending` has changed, or the view has a new compaction's entry.
     pub(in crate::shard) carried_out: Notify,
     /// Files that the manifest has dropped and that are still there.
     pub retired: ArcSwap<BTreeSet<String>>,

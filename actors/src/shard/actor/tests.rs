@@ -148,6 +148,20 @@ fn a_follower_gets_its_answer_once_the_entry_is_carried_out() {
 }
 
 #[test]
+fn a_void_compaction_is_answered_once_it_is_applied() {
+    actix::System::new().block_on(async {
+        let mut shard = Driven::start();
+        let observed = shard.observed.clone();
+        let awaited = Awaited { index: 1, is_compaction: true, files: Vec::new(), waits: true };
+        let mut answer = Box::pin(awaited.answer(&observed));
+        assert_eq!(answer.as_mut().now_or_never(), None);
+        let inputs = vec!["0000000001-logs.trnb".to_owned(), "0000000002-logs.trnb".to_owned()];
+        shard.apply(encode_compact(&CompactRequest { signal: Signal::Logs, window_ms: 1, inputs })).await;
+        assert_eq!(answer.as_mut().now_or_never(), Some(Some(Vec::new())));
+    });
+}
+
+#[test]
 fn a_follower_compresses_its_lines_once_it_leads_or_memory_is_short() {
     actix::System::new().block_on(async {
         for is_elected in [false, true] {

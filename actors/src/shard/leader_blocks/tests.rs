@@ -89,3 +89,18 @@ async fn a_follower_waits_only_while_the_leader_works_and_not_for_ever() {
         assert!(expected.contains(&count), "{work:?}: {count}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_must_hurry_during_a_call_asks_once_more() {
+    let dir = tempfile::tempdir().unwrap();
+    let leader = Arc::<Stuck>::default();
+    let follower = follower(dir.path(), leader.clone());
+    let status = watch::Sender::new(GroupStatus { leader: Some((ReplicaId(1), NodeId(1))), ..GroupStatus::default() });
+    follower.status.set(status.subscribe()).unwrap();
+    let wanted = follower.wanted(Work::Seal, 7, vec!["block".to_owned()], &Arc::default()).unwrap();
+    let mut waiting = std::pin::pin!(follower.until_written(&wanted));
+    assert!(futures::poll!(waiting.as_mut()).is_pending());
+    wanted.hurry.store(true, Ordering::Relaxed);
+    waiting.await.unwrap_err();
+    assert_eq!(leader.0.load(Ordering::Relaxed), 2);
+}
