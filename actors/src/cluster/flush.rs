@@ -21,6 +21,8 @@ const FLUSH_PATIENCE: Duration = Duration::from_secs(10);
 pub struct Flushed {
     pub shards_sealed: u32,
     pub errors: Vec<String>,
+    /// Log index of each shard's seal. Leaders before 0.3.0 do not name it.
+    pub(super) indexes: BTreeMap<u32, u64>,
 }
 
 impl Cluster {
@@ -43,6 +45,9 @@ impl Cluster {
             by_node.remove(&0);
             let asks = by_node.into_iter().map(|(node, shards)| self.flush_node(node, shards, deadline));
             for (name, result) in join_all(asks).await {
+                if let Ok(reply) = &result {
+                    flushed.indexes.extend(reply.shards_sealed.iter().copied().zip(reply.indexes.iter().copied()));
+                }
                 let sealed = hindrances.note(name, result);
                 for shard in sealed {
                     flushed.shards_sealed += u32::from(left.remove(&shard));
@@ -125,11 +130,11 @@ mod tests {
     fn every_cause_is_told_once_and_what_got_over_is_not() {
         let mut hindrances = Hindrances::default();
         let errors = grouped([(3, "its disk is full".to_owned()), (0, "its disk is full".to_owned())]);
-        let refused = proto::FlushReply { shards_sealed: vec![1], errors };
+        let refused = proto::FlushReply { shards_sealed: vec![1], errors, indexes: vec![7] };
         assert_eq!(hindrances.note("n1".into(), Ok(refused)), [1]);
         hindrances.note("n2".into(), Err(PeerError::Silent));
         hindrances.note("n3".into(), Err(PeerError::Silent));
-        hindrances.note("n3".into(), Ok(proto::FlushReply { shards_sealed: vec![2], errors: Vec::new() }));
+        hindrances.note("n3".into(), Ok(proto::FlushReply { shards_sealed: vec![2], ..Default::default() }));
         let left = BTreeSet::from([0, 3]);
         let wanted = ["not sealed: shards 0, 3", "n1: shards 0, 3: its disk is full", "n2: does not answer"];
         assert_eq!(hindrances.tell(&left), wanted);

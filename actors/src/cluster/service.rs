@@ -183,7 +183,10 @@ impl Node for NodeService {
         let mut hindered = Vec::new();
         for (shard, result) in join_all(seals).await {
             match result {
-                Ok(()) => reply.shards_sealed.push(shard),
+                Ok(()) => {
+                    reply.shards_sealed.push(shard);
+                    reply.indexes.push(handles.get(&shard).map_or(0, |h| h.observed().manifest.load().position.index));
+                }
                 Err(reason) => hindered.push((shard, reason)),
             }
         }

@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tracing::{info, warn};
-use trine_raft::Readers;
+use trine_raft::GroupStatus;
 use trine_store::shard::{BLOCKS_DIR, MANIFEST_FILE, Manifest};
 
 use super::Cluster;
 use crate::context::NodeContext;
-use crate::host::level::Level;
 use crate::shard::{PoolError, ShardHandle};
 
 /// Directory of snapshots in the data directory.
@@ -22,8 +21,6 @@ const SNAPSHOTS_DIR: &str = "snapshots";
 const TRIES: u32 = 3;
 /// Time that this node's followers get for their seals, after the leaders have finished theirs.
 const SEALS_TIMEOUT: Duration = Duration::from_secs(30);
-/// Pause before a replica that lags is checked again.
-const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
 /// Interval between two looks for snapshots that have expired.
 const EXPIRE_EVERY: Duration = Duration::from_secs(60);
 
@@ -49,12 +46,8 @@ impl Cluster {
             if !flushed.errors.is_empty() {
                 return Err(SnapshotError::NotFlushed { reasons: flushed.errors });
             }
-            // A replica that has stopped meanwhile has left this node, or is linked as it is.
             let handles: Vec<ShardHandle> = self.context.handles().values().cloned().collect();
-            let sealed = async {
-                catch_up(&self.context).await;
-                join_all(handles.iter().map(ShardHandle::finish_seals)).await
-            };
+            let sealed = join_all(handles.iter().map(|h| until_sealed(h, flushed.indexes.get(&h.shard).copied())));
             if tokio::time::timeout(SEALS_TIMEOUT, sealed).await.is_err() {
                 return Err(SnapshotError::NotFlushed {
                     reasons: vec!["this node is still writing its blocks".into()],
@@ -73,18 +66,13 @@ impl Cluster {
     }
 }
 
-/// Waits until this node's replicas have applied all entries that their leaders had at the call. Needs feature level 3.
-async fn catch_up(context: &NodeContext) {
-    let Some(multi) = context.multi.get().filter(|_| context.meta().level >= Level::THIRD) else { return };
-    let mut behind: Vec<_> = context.handles().values().map(|handle| handle.group.id()).collect();
-    loop {
-        let mut points = multi.read_points(&behind, Readers::Any).await.into_iter();
-        behind.retain(|group| points.next().is_some_and(|point| point.is_err()) && multi.group(*group).is_some());
-        if behind.is_empty() {
-            return;
-        }
-        tokio::time::sleep(CATCH_UP_PAUSE).await;
-    }
+/// Waits until a replica has applied the entry at `index`, and has written its seals.
+async fn until_sealed(handle: &ShardHandle, index: Option<u64>) {
+    // A replica that stops meanwhile has left this node, or is linked as it is.
+    let is_done = |status: &GroupStatus| status.applied.map(|at| at.index) >= index || status.stopped.is_some();
+    let mut status = handle.group.watch();
+    status.wait_for(is_done).await.map(drop).ok();
+    handle.finish_seals().await.ok();
 }
 
 /// Removes snapshots that are older than the configuration allows. They keep blocks on the disk that compactions and
