@@ -1,7 +1,7 @@
 //! Followers take the blocks of their leader, unless these are wrong or late (ADR 0044).
-use trine_actors::ClusterConfig;
 use trine_actors::meta::META_SHARD;
 use trine_actors::shard::BlockOrigin;
+use trine_actors::{Cluster, ClusterConfig};
 use trine_store::model::signal::{key_hash, slot_of_hash};
 use trine_store::model::{Labels, Signal};
 use trine_store::part::RowsPartBuilder;
@@ -29,7 +29,12 @@ fn slow_transfers(config: &mut ClusterConfig) {
 
 /// Writes the `n`-th line into the shard that the first node leads, and flushes it.
 async fn seal_line(nodes: &Nodes, n: i64) {
-    let node = &nodes.nodes[0];
+    write_line(&nodes.nodes[0], n).await;
+    assert_eq!(nodes.nodes[0].flush().await.errors, Vec::<String>::new());
+}
+
+/// Writes the `n`-th line into the shard that a node leads.
+async fn write_line(node: &Cluster, n: i64) {
     let shard = node.own_status().replicas.iter().find(|r| r.leads && r.shard != META_SHARD).unwrap().shard;
     let hash = |key: &Labels| key_hash(TENANT, key.as_bytes());
     let mut keys = (0..1000).map(|app: u32| Labels::from_pairs([("app", app.to_string().as_str())]).unwrap());
@@ -38,7 +43,13 @@ async fn seal_line(nodes: &Nodes, n: i64) {
     let stream = part.stream(hash(&key), key.as_bytes());
     part.row(stream, (TIME_MS + n) * 1_000_000, b"the right line", std::iter::empty());
     node.write(vec![(shard, part.finish().into())]).await.unwrap();
-    assert_eq!(node.flush().await.errors, Vec::<String>::new());
+}
+
+/// Takes a snapshot of a node, and counts its blocks.
+async fn blocks_in_snapshot(nodes: &Nodes, node: usize) -> usize {
+    let name = nodes.nodes[node].snapshot_blocks("now", false).await.unwrap();
+    let shards = std::fs::read_dir(nodes.data_dir(node).join("snapshots").join(name)).unwrap().flatten();
+    shards.flat_map(|shard| std::fs::read_dir(shard.path().join(BLOCKS_DIR)).unwrap()).count()
 }
 
 /// Waits for the counts of each node's blocks: written, fetched, refused, late.
@@ -120,10 +131,18 @@ fn a_snapshot_of_a_follower_has_the_block_without_waiting_for_a_slow_leader() {
     virtual_time::run(async {
         let nodes = start(slow_transfers, None).await;
         seal_line(&nodes, 0).await;
-        let name = nodes.nodes[1].snapshot_blocks("now", false).await.unwrap();
-        let shards = std::fs::read_dir(nodes.data_dir(1).join("snapshots").join(name)).unwrap().flatten();
-        assert_eq!(shards.flat_map(|shard| std::fs::read_dir(shard.path().join(BLOCKS_DIR)).unwrap()).count(), 1);
+        assert_eq!(blocks_in_snapshot(&nodes, 1).await, 1);
         until_origins(&nodes, &[[1, 0, 0, 0], [0, 0, 0, 1], [0, 1, 0, 0]]).await;
+        nodes.stop().await;
+    });
+}
+
+#[test]
+fn a_snapshot_waits_for_a_follower_whose_apply_stalls() {
+    virtual_time::run(async {
+        let nodes = start(no_merges, Some("stall-apply")).await;
+        write_line(&nodes.nodes[1], 0).await;
+        assert_eq!(blocks_in_snapshot(&nodes, 0).await, 1);
         nodes.stop().await;
     });
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use trine_actors::cluster::{Wish, WishOptions};
 use trine_actors::host::level::announced;
+use trine_actors::meta::META_SHARD;
 use trine_actors::{Cluster, Retention};
 use trine_query::promql::{LOOKBACK_MS_DEFAULT, RangeQuery, Value, range};
 use trine_query::scatter::{QueryContext, Scatter};
@@ -124,6 +125,23 @@ fn the_queries_of_a_rule_group_confirm_once_and_see_each_series_once_after_a_spl
             is_split
         })
         .await;
+        nodes.stop().await;
+    });
+}
+
+#[test]
+fn a_split_beside_a_leader_whose_apply_stalls_shows_each_series_once() {
+    virtual_time::run(async {
+        let nodes = Nodes::start_changed(3, 3, &|_| {}, Some("stall-apply")).await;
+        nodes.wait_even_leaders().await;
+        nodes.write("up", 2 * SERIES).await;
+        let stalled = nodes.nodes[0].own_status();
+        let shard = stalled.replicas.iter().find(|r| r.leads && r.shard != META_SHARD).unwrap().shard;
+        let node = &nodes.nodes[1];
+        let scatter = node.scatter();
+        node.start_operation(&Wish::Split { shard, into: 2 }, &WishOptions::default()).await.unwrap();
+        until("the shard is split", || async { node.meta().shards.len() == 4 }).await;
+        assert_eq!(count(&scatter, 1, LARGE).await.0, 2 * SERIES);
         nodes.stop().await;
     });
 }
