@@ -22,7 +22,7 @@ type Progress<'a> = dyn FnMut(u64) -> io::Result<()> + 'a;
 impl Block {
     /// Fails unless the block has the rows of `head`. Returns the counts of [`super::seal_counted`].
     pub(crate) fn compare_with_head(self: &Arc<Self>, head: &HeadView) -> io::Result<Vec<SealedFacts>> {
-        let mut own = Content::new(self, head.signal, head.version);
+        let mut own = Content::new(Origin::Head, self, head.signal, head.version);
         let mut counts = Vec::new();
         for tenant in head.tenants() {
             let (facts, repeated) =
@@ -42,7 +42,8 @@ impl Block {
         (cutoffs, removal): (&Cutoffs, &mut Removal),
         progress: &mut Progress<'_>,
     ) -> io::Result<Vec<CompactedFacts>> {
-        let mut own = Content::new(self, signal, inputs.iter().map(|input| input.version).max().unwrap_or_default());
+        let version = inputs.iter().map(|input| input.version).max().unwrap_or_default();
+        let mut own = Content::new(Origin::Inputs, self, signal, version);
         let tenants: BTreeSet<&str> = inputs.iter().flat_map(|input| input.tenants()).collect();
         let mut counts = Vec::new();
         for tenant in tenants {
@@ -68,10 +69,19 @@ impl Block {
     }
 }
 
+/// The place from which rows come.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Head,
+    /// The inputs of a compaction. Only these have rows that expire or are removed.
+    Inputs,
+    /// The block itself, which is always searched for repeats.
+    Block,
+}
+
 /// Summary of rows that does not depend on their encoding.
 struct Content<'b> {
-    /// Whether these are the block's own rows. They are always searched for repeats.
-    is_decoded: bool,
+    origin: Origin,
     /// The block that should have these rows.
     block: &'b Arc<Block>,
     signal: Signal,
@@ -82,8 +92,8 @@ struct Content<'b> {
 }
 
 impl<'b> Content<'b> {
-    fn new(block: &'b Arc<Block>, signal: Signal, version: Version) -> Self {
-        Self { is_decoded: false, block, signal, version, digest: Digest::new(version), tenants: Vec::new() }
+    fn new(origin: Origin, block: &'b Arc<Block>, signal: Signal, version: Version) -> Self {
+        Self { origin, block, signal, version, digest: Digest::new(version), tenants: Vec::new() }
     }
 
     /// Adds a tenant. Returns the counts of its kept and its repeated rows. `progress` is told of rows.
@@ -96,12 +106,22 @@ impl<'b> Content<'b> {
         progress: &mut Progress<'_>,
     ) -> io::Result<(u64, u64)> {
         let needs_merge = self.needs_merge(tenant, &sources)?;
+        // If every row counts, the first row of a piece stands for all. A block that yields fewer rows is refused.
+        let takes_pieces = match self.origin {
+            Origin::Head => !needs_merge,
+            Origin::Inputs => false,
+            Origin::Block => self.version != Version::First,
+        };
         let mut rows = 0;
         let (mut min_ns, mut max_ns) = (i64::MAX, i64::MIN);
         let mut take = |row: Row<'_>| -> io::Result<()> {
             let time_ns = row.time_ns();
             if time_ns >= cutoff_ns && judge.keeps(row)? {
-                self.digest.add(tenant, row)?;
+                if !takes_pieces {
+                    self.digest.add(tenant, row)?;
+                } else if row.row == 0 {
+                    self.digest.add_piece(tenant, row.piece)?;
+                }
                 rows += 1;
                 (min_ns, max_ns) = (min_ns.min(time_ns), max_ns.max(time_ns));
             }
@@ -137,7 +157,7 @@ impl<'b> Content<'b> {
     fn needs_merge(&self, tenant: &str, sources: &[Source]) -> io::Result<bool> {
         let listed = self.block.position(tenant)?.map_or(0, |at| self.block.footer.sections[at].rows);
         let rows: u64 = sources.iter().flat_map(|source| source.pieces.iter()).map(|p| u64::from(p.rows())).sum();
-        Ok(self.is_decoded || self.version == Version::First || rows != listed)
+        Ok(self.origin == Origin::Block || self.version == Version::First || rows != listed)
     }
 
     /// Compares the footer of the block, and then its decoded rows. `progress` is told of the block's bytes.
@@ -152,7 +172,7 @@ impl<'b> Content<'b> {
         agree((block.signal, block.version) == (self.signal, self.version), "signal or version")?;
         agree(listed == self.tenants, "tenants, counts or times")?;
         agree(block.footer.digest == self.digest.finish(), "digest")?;
-        let mut decoded = Self { is_decoded: true, ..Self::new(block, self.signal, self.version) };
+        let mut decoded = Self::new(Origin::Block, block, self.signal, self.version);
         let mut pay = |rows: u64| progress(rows.saturating_mul(block.summary.bytes) / block.summary.facts.max(1));
         for tenant in block.tenants() {
             let Some(source) = block.source(tenant)? else { continue };
@@ -160,6 +180,6 @@ impl<'b> Content<'b> {
             let (_, repeated) = decoded.add(tenant, i64::MIN, vec![source], &mut Judge::idle(), &mut pay)?;
             agree(repeated == 0, "repeated rows")?;
         }
-        agree(decoded.digest.finish() == self.digest.finish(), "rows")
+        agree(decoded.tenants == self.tenants && decoded.digest.finish() == self.digest.finish(), "rows")
     }
 }
