@@ -269,6 +269,9 @@ impl<'a> RowsBody<'a> {
 
     /// Checks a body and returns the time of its oldest row. Rows without a time have `assigned_ns`.
     pub(super) fn oldest_ns(body: &'a [u8], defs_count: u32, assigned_ns: i64) -> Result<i64, Error> {
+        const CACHE_LINE_BYTES: usize = 64;
+        // Another thread wrote the body. The walk would wait for each row's memory, whereas these loads overlap.
+        std::hint::black_box(body.iter().step_by(CACHE_LINE_BYTES).fold(0u8, |all, byte| all ^ byte));
         let mut walk = Self::without_keys(body, defs_count)?;
         let mut oldest = i64::MAX;
         while let Some(row) = walk.next_row()? {
