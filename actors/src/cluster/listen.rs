@@ -55,6 +55,8 @@ pub(super) fn serve(context: &Arc<NodeContext>, services: &Arc<Services>, multi:
         .http2_keepalive_interval(Some(Duration::from_secs(5)))
         .initial_stream_window_size(4 << 20)
         .initial_connection_window_size(16 << 20)
+        // Each frame costs a system call on both sides, and the default has only 16 KiB.
+        .max_frame_size(256 << 10)
         .add_routes(router.into());
     let node = context.clone();
     let incoming = match listener {
