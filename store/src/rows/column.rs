@@ -55,6 +55,12 @@ impl Blobs {
     }
 
     fn decode(r: &mut Reader<'_>, count: usize) -> Result<Self, Error> {
+        let (ends, len) = Self::decode_ends(r, count)?;
+        Ok(Self { bytes: r.take(len, "blobs")?.to_vec(), ends })
+    }
+
+    /// The end of each blob, and the bytes of all.
+    fn decode_ends(r: &mut Reader<'_>, count: usize) -> Result<(Vec<u32>, usize), Error> {
         if count > r.remaining() {
             return Err(Error::Truncated { what: "blob lengths", at: r.position() });
         }
@@ -65,7 +71,7 @@ impl Blobs {
             end = end.saturating_add(r.uvarint("blob length")?);
             ends.push(u32::try_from(end).map_err(|_| Error::Invalid { what: "blob length", at })?);
         }
-        Ok(Self { bytes: r.take(end as usize, "blobs")?.to_vec(), ends })
+        Ok((ends, end as usize))
     }
 }
 
@@ -224,6 +230,20 @@ impl Column {
         }
         column.check_blobs(value_type)?;
         Ok(column)
+    }
+
+    /// The same for lines. Plain ones stay in the buffer, which saves a second one.
+    pub(crate) fn decode_lines(mut bytes: Vec<u8>, count: usize) -> Result<Self, Error> {
+        let mut r = Reader::new(&bytes);
+        if r.u8("column encoding")? == encoding::BLOBS {
+            let (ends, len) = Blobs::decode_ends(&mut r, count)?;
+            if len == r.remaining() {
+                let start = r.position();
+                bytes.drain(..start);
+                return Ok(Self::Blobs(Blobs { bytes, ends }));
+            }
+        }
+        Self::decode(&bytes, count, ValueType::Bytes)
     }
 
     /// Checks that strings are UTF-8.
@@ -415,6 +435,19 @@ mod tests {
         let mut again = Vec::new();
         back.encode(&mut again);
         assert_eq!(again, bytes, "encoding is canonical");
+    }
+
+    #[test]
+    fn lines_are_decoded_like_other_blobs() {
+        let mut all = Blobs::default();
+        ["one", "", "three"].iter().for_each(|line| all.push(line.as_bytes()));
+        let mut bytes = Vec::new();
+        encode_plain(&all, &mut bytes);
+        bytes.push(0);
+        for len in 0..=bytes.len() {
+            let found = Column::decode_lines(bytes[..len].to_vec(), 3);
+            assert_eq!(format!("{found:?}"), format!("{:?}", Column::decode(&bytes[..len], 3, ValueType::Bytes)));
+        }
     }
 
     proptest! {

@@ -5,6 +5,8 @@ use super::filter::value_hash;
 
 /// A text of up to this length is its own key, so it needs no call to hash or compare it.
 const SHORT_BYTES: usize = 8;
+/// A column uses the table of the one before if that is at most so many times too large.
+const SPARE_FACTOR_MAX: usize = 128;
 
 /// The place of a text in a buffer.
 #[derive(Clone, Copy, Debug, Default)]
@@ -43,6 +45,7 @@ pub(super) struct Distinct {
     keys: Vec<u64>,
     /// Each value with its key.
     keyed: Vec<(Span, u64)>,
+    table: HashTable<u32>,
 }
 
 impl Distinct {
@@ -64,12 +67,16 @@ impl Distinct {
     }
 
     fn number(&mut self, buffer: &[u8], bytes_max: usize) -> bool {
-        let Self { texts, numbers, keys, keyed: all } = self;
+        let Self { texts, numbers, keys, keyed: all, table } = self;
         texts.clear();
         numbers.clear();
         keys.clear();
         // Clearing a large table for each short column would take quadratic time.
-        let mut table: HashTable<u32> = HashTable::with_capacity(all.len());
+        if (all.len()..=SPARE_FACTOR_MAX * all.len()).contains(&table.capacity()) {
+            table.clear();
+        } else {
+            *table = HashTable::with_capacity(all.len());
+        }
         numbers.resize(all.len(), 0);
         let mut bytes = 0usize;
         // Key, length and number of the value before. The parts of a time seldom change.

@@ -97,6 +97,8 @@ impl Region {
 /// Appends regions to a buffer.
 pub(crate) struct RegionWriter {
     zstd: Option<zstd::bulk::Compressor<'static>>,
+    /// The latest frame.
+    packed: Vec<u8>,
     pub(crate) out: Vec<u8>,
 }
 
@@ -109,7 +111,7 @@ impl std::fmt::Debug for RegionWriter {
 impl RegionWriter {
     /// Compresses with zstd at `level`; stores raw should the compressor not start.
     pub(crate) fn new(level: i32) -> Self {
-        Self { zstd: zstd::bulk::Compressor::new(level).ok(), out: Vec::new() }
+        Self { zstd: zstd::bulk::Compressor::new(level).ok(), packed: Vec::new(), out: Vec::new() }
     }
 
     /// Changes the level for later regions.
@@ -129,30 +131,82 @@ impl RegionWriter {
 
     /// Appends `raw`, compressed when that makes it smaller.
     pub(crate) fn put(&mut self, raw: &[u8]) -> Region {
-        match self.zstd.as_mut().filter(|_| raw.len() > 32).and_then(|z| z.compress(raw).ok()) {
-            Some(packed) if packed.len() < raw.len() => self.append(&packed, raw.len(), Codec::Zstd),
-            _ => self.put_raw(raw),
+        let start = self.out.len();
+        if raw.len() > 32 && self.push_frame(raw) && self.out.len() - start < raw.len() {
+            return self.region_from(start, raw.len(), Codec::Zstd);
         }
+        self.out.truncate(start);
+        self.put_raw(raw)
     }
 
     /// Appends the parts as one region. Each is a frame of its own, with codes that fit its bytes.
     pub(crate) fn put_parts(&mut self, parts: &[Vec<u8>]) -> Region {
-        let raw_len = parts.iter().map(Vec::len).sum();
-        let frames = parts.iter().filter(|part| !part.is_empty()).map(|part| self.zstd.as_mut()?.compress(part).ok());
-        match frames.collect::<Option<Vec<_>>>().map(|frames| frames.concat()) {
-            Some(packed) if packed.len() < raw_len => self.append(&packed, raw_len, Codec::Zstd),
-            _ => self.put_raw(&parts.concat()),
+        let start = self.out.len();
+        let raw_len: usize = parts.iter().map(Vec::len).sum();
+        if parts.iter().all(|part| part.is_empty() || self.push_frame(part)) && self.out.len() - start < raw_len {
+            return self.region_from(start, raw_len, Codec::Zstd);
         }
+        self.out.truncate(start);
+        self.put_raw(&parts.concat())
     }
 
     /// Appends `raw` as it is.
     pub(crate) fn put_raw(&mut self, raw: &[u8]) -> Region {
-        self.append(raw, raw.len(), Codec::Raw)
+        let start = self.out.len();
+        self.out.extend_from_slice(raw);
+        self.region_from(start, raw.len(), Codec::Raw)
     }
 
-    fn append(&mut self, stored: &[u8], raw_len: usize, codec: Codec) -> Region {
-        let at = self.out.len() as u64;
-        self.out.extend_from_slice(stored);
-        Region { at, len: stored.len() as u32, raw_len: raw_len as u32, codec, crc: crc32fast::hash(stored) }
+    /// Appends one zstd frame. Returns `false` if the compressor fails.
+    fn push_frame(&mut self, raw: &[u8]) -> bool {
+        let Some(compressor) = &mut self.zstd else { return false };
+        let bound = zstd::zstd_safe::compress_bound(raw.len());
+        if self.packed.capacity() < bound {
+            self.packed = Vec::with_capacity(bound);
+        }
+        self.packed.clear();
+        if compressor.compress_to_buffer(raw, &mut self.packed).is_err() {
+            return false;
+        }
+        self.out.extend_from_slice(&self.packed);
+        true
+    }
+
+    /// The region from `start` to the end of the buffer.
+    fn region_from(&self, start: usize, raw_len: usize, codec: Codec) -> Region {
+        let stored = &self.out[start..];
+        Region {
+            at: start as u64,
+            len: stored.len() as u32,
+            raw_len: raw_len as u32,
+            codec,
+            crc: crc32fast::hash(stored),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    #[test]
+    fn a_frame_that_does_not_pay_leaves_no_bytes() {
+        let noise: Vec<u8> = (0..=u8::MAX).collect();
+        let text = vec![b'a'; 1000];
+        let mut writer = RegionWriter::new(1);
+        let cases = [
+            (writer.put(&text), Codec::Zstd, text.clone()),
+            (writer.put(&noise), Codec::Raw, noise.clone()),
+            (writer.put_parts(&[noise.clone(), Vec::new()]), Codec::Raw, noise.clone()),
+            (writer.put_parts(&[text.clone(), noise.clone()]), Codec::Zstd, [text, noise].concat()),
+        ];
+        let file = Bytes::from(writer.out);
+        let mut end = 0u64;
+        for (region, codec, raw) in cases {
+            assert_eq!((region.at, region.codec, region.read(&file, 0, "test").unwrap()), (end, codec, raw));
+            end += u64::from(region.len);
+        }
     }
 }

@@ -64,6 +64,8 @@ pub(crate) struct GranuleBuilder {
     stream_ids: Vec<u32>,
     ids: Option<([u8; 16], [u8; 16])>,
     body: Blobs,
+    /// Buffer for the encoded column of plain lines.
+    plain: Vec<u8>,
     columns: Vec<ColumnBuild>,
     column_table: HashTable<u32>,
     shape_ids: Vec<u32>,
@@ -99,6 +101,7 @@ impl GranuleBuilder {
             stream_ids: Vec::new(),
             ids: None,
             body: Blobs::default(),
+            plain: Vec::new(),
             columns: Vec::new(),
             column_table: HashTable::new(),
             shape_ids: Vec::new(),
@@ -239,9 +242,9 @@ impl GranuleBuilder {
             self.writer.put(&raw)
         });
         let (body, tokens, of_lines) = if self.is_plain {
-            let mut raw = Vec::new();
-            encode_plain(&self.body, &mut raw);
-            (self.writer.put(&raw), None, None)
+            self.plain.clear();
+            encode_plain(&self.body, &mut self.plain);
+            (self.writer.put(&self.plain), None, None)
         } else if self.signal == Signal::Logs && self.version >= Version::Second {
             let (body, regions) = self.put_lines();
             (body, None, Some(regions))
@@ -364,7 +367,7 @@ fn encode_times(times: &[i64]) -> Vec<u8> {
         times.windows(2).map(delta).fold(0u64, |g, d| if g == 1 { g } else { gcd(g, d.unsigned_abs()) }).max(1);
     // A divisor beyond i64 is a lone difference of 2^63, which no i64 division can express.
     let divisor = i64::try_from(divisor).unwrap_or(1);
-    let mut out = Vec::with_capacity(times.len() + 16);
+    let mut out = Vec::with_capacity(5 * times.len() + 16);
     put_ivarint(&mut out, times.first().copied().unwrap_or_default());
     put_uvarint(&mut out, divisor as u64);
     times.windows(2).for_each(|pair| put_ivarint(&mut out, delta(pair) / divisor));

@@ -155,7 +155,7 @@ impl OpenGranule {
         let Some(templates) = self.granule.templates(&self.reading)? else {
             self.hold(region.raw_len as usize + self.len() * size_of::<u32>())?;
             let raw = self.read(region, "bodies")?;
-            return Column::decode(&raw, self.len(), ValueType::Bytes).map_err(decoding("bodies"));
+            return Column::decode_lines(raw, self.len()).map_err(decoding("bodies"));
         };
         self.rebuild(&templates, None).map(Column::Blobs)
     }

@@ -12,6 +12,8 @@ use crate::rows::region::{Region, RegionWriter};
 
 /// Columns have few long repeats, so a higher level gains little.
 const ZSTD_LEVEL_MAX: i32 = 1;
+/// Few lines have more than one variable in so many bytes.
+const BYTES_PER_VARIABLE: usize = 9;
 /// The list of variables grows by at least so many places.
 const VARIABLES_STEP: usize = 1024;
 
@@ -28,6 +30,8 @@ impl<'a> SplitLines<'a> {
     pub(crate) fn new(lines: &'a Blobs) -> Option<Self> {
         let mut own = Self { bytes: &lines.bytes, templates: Templates::default(), variables: Vec::new() };
         let (mut numbers, mut columns) = (HashTable::new(), HashMap::new());
+        own.variables.reserve(lines.bytes.len() / BYTES_PER_VARIABLE + VARIABLES_STEP);
+        own.templates.lines.reserve(lines.len());
         let mut buffer: Vec<u8> = Vec::new();
         let (mut start, mut variable_count) = (0usize, 0usize);
         for line in lines.iter() {

@@ -148,6 +148,7 @@ pub(super) fn read_columns(
     let mut texts = buffer.len()..buffer.len() + lengths[1];
     buffer.extend_from_slice(parts.texts.take(lengths[1], "variables")?);
     let mut spans = Vec::with_capacity(starts.last().copied().unwrap_or_default());
+    let mut distinct: Vec<Span> = Vec::new();
     for (column, &is_needed) in are_needed.iter().enumerate() {
         let len = starts[column + 1] - starts[column];
         let at = parts.descriptions.position();
@@ -181,7 +182,9 @@ pub(super) fn read_columns(
         if has_dictionary && !is_needed {
             parts.numbers.take(len * shifts(count).count(), "numbers")?;
         } else if has_dictionary {
-            let distinct = spans.split_off(first);
+            distinct.clear();
+            distinct.extend_from_slice(&spans[first..]);
+            spans.truncate(first);
             spans.extend(read_numbers(&mut parts.numbers, len, count)?.iter().map(|number| distinct[*number as usize]));
         }
     }
