@@ -137,6 +137,12 @@ impl Templates {
         let mut ends = vec![0u32; self.lines.len()];
         let longest = (0..self.count()).map(|number| self.columns_of(number).len()).max().unwrap_or(0);
         let mut pairs = vec![[Span::default(); 2]; PAIRS_PER_COPY + longest];
+        // A line that is left out must move only the needed columns on. Templates share their first columns.
+        let needed_of = |number: u32| {
+            let columns = self.columns_of(number);
+            &columns[..columns.iter().rposition(|column| are_needed[*column as usize]).map_or(0, |at| at + 1)]
+        };
+        let to_move: Vec<&[u32]> = (0..self.count()).map(needed_of).collect();
         let (mut used, mut end) = (0usize, 0usize);
         for (row, &number) in self.lines.iter().enumerate() {
             if wanted.contains(row as u32) {
@@ -150,7 +156,7 @@ impl Templates {
                     return Err(Error::Invalid { what: "bytes of lines", at: bytes.len() });
                 }
             } else {
-                self.columns_of(number).iter().for_each(|column| next[*column as usize] += 1);
+                to_move[number as usize].iter().for_each(|column| next[*column as usize] += 1);
             }
             ends[row] = end as u32;
             if used >= PAIRS_PER_COPY || row + 1 == self.lines.len() {
