@@ -9,6 +9,8 @@ const PROBES: usize = 6;
 const WORD_PROBES: usize = 12;
 /// Bits of a filter for three probes. Less than half of the bits are then set.
 const BITS_PER_THREE_PROBES: usize = 5;
+/// Keys whose bits are computed before they are set. In one loop, each key would wait for the stores of the one before.
+const KEYS_PER_STEP: usize = 64;
 
 /// Collects the keys of a granule's lines.
 #[derive(Debug, Default)]
@@ -30,10 +32,16 @@ impl WordKeys {
     pub(crate) fn take_slices(&mut self) -> Vec<u8> {
         let bits = distinct_probes(&self.0.all) * BITS_PER_THREE_PROBES / 3;
         let width = bits.div_ceil(8 * SLICES).max(1);
-        let mut slices = vec![0; width * SLICES];
-        for &key in &self.0.all {
-            let slice = &mut slices[slice_of(key) * width..][..width];
-            probes(key, width).for_each(|bit| slice[bit / 8] |= 1 << (bit % 8));
+        let mut slices = vec![0u8; width * SLICES];
+        let mut places = [0usize; KEYS_PER_STEP * WORD_PROBES];
+        for keys in self.0.all.chunks(KEYS_PER_STEP) {
+            let mut len = 0usize;
+            for &key in keys {
+                let first = slice_of(key) * width * 8;
+                probes(key, width).zip(&mut places[len..]).for_each(|(bit, place)| *place = first + bit);
+                len += probe_count(key);
+            }
+            places[..len].iter().for_each(|&bit| slices[bit / 8] |= 1 << (bit % 8));
         }
         self.0.clear();
         slices
