@@ -1,6 +1,7 @@
 //! The messages of a PromQL fragment: what is asked of every shard, and the frames that come back.
 //!
 //! Version 1. A node refuses a request of another version by number. Field numbers are for ever.
+use bytes::Bytes;
 use trine_store::index::{MatchOp, Matcher};
 
 use super::ast::AggregateOp;
@@ -253,8 +254,8 @@ pub struct Frame {
     pub vectors: Vec<VectorMessage>,
     #[prost(message, repeated, tag = "6")]
     pub non_counters: Vec<NonCounter>,
-    #[prost(bytes = "vec", repeated, tag = "7")]
-    pub label_sets: Vec<Vec<u8>>,
+    #[prost(bytes = "bytes", repeated, tag = "7")]
+    pub label_sets: Vec<Bytes>,
     #[prost(string, repeated, tag = "8")]
     pub texts: Vec<String>,
     #[prost(message, repeated, tag = "9")]

@@ -78,7 +78,7 @@ pub(super) fn label(frame: Bytes, texts: Texts, tenant: &str) -> Result<Bytes> {
         records.labels = with_tenant(&records.labels, tenant)?;
     }
     for labels in &mut frame.label_sets {
-        *labels = with_tenant(labels, tenant)?;
+        *labels = with_tenant(&labels[..], tenant)?.into();
     }
     Ok(frame.encode_to_vec().into())
 }

@@ -1,7 +1,7 @@
 //! Collects a shard's results into frames of a bounded size.
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use hashbrown::HashSet;
 use prost::Message;
 use trine_store::model::Labels;
@@ -27,11 +27,15 @@ const NON_COUNTERS_MAX: usize = 100;
 const NOTES_MAX: usize = 500;
 /// Bytes of histograms in one message.
 const HISTOGRAMS_BYTES: u64 = 128 << 10;
+/// Bytes of label sets that share one allocation.
+const LABEL_ROOM_BYTES: usize = 16 << 10;
 
 pub(super) struct Frames<'a, 's> {
     frame: Frame,
     /// About the encoded size of `frame`.
     bytes: usize,
+    /// Room for the next label sets.
+    label_room: BytesMut,
     left: &'a Left,
     non_counters: HashSet<(u32, String)>,
     /// How often by selector, kind and metric; sent at the end.
@@ -42,7 +46,8 @@ pub(super) struct Frames<'a, 's> {
 impl<'a, 's> Frames<'a, 's> {
     pub(super) fn new(left: &'a Left, sink: &'a mut Sink<'s>) -> Self {
         let frame = Frame { version: VERSION, ..Frame::default() };
-        Self { frame, bytes: 0, left, non_counters: HashSet::new(), notes: BTreeMap::new(), sink }
+        let label_room = BytesMut::new();
+        Self { frame, bytes: 0, label_room, left, non_counters: HashSet::new(), notes: BTreeMap::new(), sink }
     }
 
     /// What follows is from this shard.
@@ -199,8 +204,13 @@ impl<'a, 's> Frames<'a, 's> {
     }
 
     pub(super) fn label_set(&mut self, labels: &Labels) -> Result<()> {
-        self.frame.label_sets.push(labels.as_bytes().to_vec());
-        self.grew(labels.as_bytes().len())
+        let encoded = labels.as_bytes();
+        if self.label_room.capacity() < encoded.len() {
+            self.label_room = BytesMut::with_capacity(encoded.len().max(LABEL_ROOM_BYTES));
+        }
+        self.label_room.extend_from_slice(encoded);
+        self.frame.label_sets.push(self.label_room.split().freeze());
+        self.grew(encoded.len())
     }
 
     pub(super) fn text(&mut self, text: String) -> Result<()> {

@@ -21,6 +21,8 @@ use crate::tsdb::{Block, Error, Result};
 
 /// Pages that a selection keeps a block: neighbours in label order share them.
 const PAGES_KEPT: usize = 16;
+/// Series for which a listing makes room before they are charged.
+const PARTS_RESERVED_MAX: u64 = 256;
 
 /// One tenant's section of a block, and the pages that were read from it last.
 #[derive(Debug)]
@@ -86,6 +88,7 @@ impl BlockSource {
         held: &mut Charge,
     ) -> Result<()> {
         let mut buffer = Vec::new();
+        found.reserve(ids.len().min(PARTS_RESERVED_MAX) as usize);
         self.index.series(ids, &mut |series| {
             if !batch.has(series.slot()) || self.foreign.contains(series.id) {
                 return Ok(());
