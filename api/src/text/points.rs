@@ -1,4 +1,4 @@
-//! The points of a series as JSON. They are most of an answer, so the usual numbers are written as bytes, eight digits at a time.
+//! The points of a series as JSON. They are most of an answer, so usual numbers are written eight digits at a time.
 //!
 //! The text is always that of [`push_seconds`] and [`push_float`].
 use super::number::{push_float, push_seconds, thousandths};
@@ -45,7 +45,7 @@ fn put_float(out: &mut Vec<u8>, value: f64, unusual: &mut String) {
     if let Some(count) = thousandths(value) {
         return put_thousandths(out, count.unsigned_abs(), true);
     }
-    // serde_json is several times faster than `write!`, and has no exponent in this range. The two round differently only
+    // serde_json is much faster than `write!`, and has no exponent in this range. The two round differently only
     // midway between two shortest decimals, where no value with more than 24 binary places lies.
     let shifted = value * f64::from(1_u32 << 24);
     if (1e-4..1e9).contains(&value.abs()) && shifted as i64 as f64 != shifted {
@@ -76,7 +76,7 @@ fn put_thousandths(out: &mut Vec<u8>, count: u64, is_short: bool) {
     }
 }
 
-/// The eight digits of a number below 10^8, the first one in the lowest byte. Each multiplication divides several parts at once.
+/// The eight digits of a number below 10^8, the first one in the lowest byte. One multiplication divides all parts.
 fn digits(number: u64) -> u64 {
     let fours = (number / 10_000) | ((number % 10_000) << 32);
     let hundreds = ((fours * 10_486) >> 20) & 0x0000_007f_0000_007f;

@@ -1,5 +1,5 @@
-//! The series that recent selectors have matched in a block. Dashboards and rules repeat their selectors, and a block never
-//! changes. Times, deletions and splits play no part here: readers apply them afterwards.
+//! The series that recent selectors have matched in a block. Dashboards and rules repeat their selectors, and a block
+//! never changes. Times, deletions and splits play no part here: readers apply them afterwards.
 use std::sync::Arc;
 
 use roaring::RoaringBitmap;

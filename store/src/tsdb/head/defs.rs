@@ -11,8 +11,8 @@ use crate::index::{LabelIndex, MatchOp, Matcher, SeeValue, matches_labels, selec
 use crate::model::{Labels, Slot};
 use crate::tsdb::estimate::{Estimate, INDEX_EFFORT, Probe, common_max};
 
-/// Memory of a series without an index besides its labels: its place in the list, the allocation of its labels, and its key
-/// in `by_name`. A query makes the keys, so they are charged ahead.
+/// Memory of a series without an index besides its labels: its place in the list, the allocation of its labels, and
+/// its key in `by_name`. A query makes the keys, so they are charged ahead.
 const PLAIN_BYTES: usize = 64 + size_of::<u64>();
 const METRIC_NAME: &str = "__name__";
 

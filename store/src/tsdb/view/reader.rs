@@ -99,7 +99,7 @@ impl FloatReader {
 
 /// Whether each time is greater than the one before.
 pub(super) fn rises(times_ms: &[i64]) -> bool {
-    // The sign stays while times rise and are not negative. Unlike comparisons, this becomes vector instructions on any CPU.
+    // The sign stays while times rise and are not negative. Unlike comparisons, this becomes vector instructions.
     let pairs = times_ms.iter().zip(times_ms.get(1..).unwrap_or_default());
     let signs = pairs.fold(-1_i64, |signs, (a, b)| signs & a.wrapping_sub(*b) & !(a | b));
     signs < 0 || times_ms.is_sorted_by(|a, b| a < b)
