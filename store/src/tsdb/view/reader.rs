@@ -61,7 +61,7 @@ impl FloatReader {
         let first = decode(times_ms)?;
         let column = &times_ms[from..];
         // What does not rise is taken whole here, and cut once it is in order.
-        let range = match rises(column) || column.is_sorted() {
+        let range = match column.is_sorted() {
             true => column.partition_point(|t| *t < min_ms)..column.partition_point(|t| *t <= max_ms),
             false => 0..column.len(),
         };
@@ -93,28 +93,6 @@ impl FloatReader {
         // Without room in the account it is decoded again.
         if self.held.add(bytes).is_ok() {
             self.times.insert(key, TimesColumn { times_ms: Arc::from(times_ms), skipped });
-        }
-    }
-}
-
-/// Whether each time is greater than the one before.
-pub(super) fn rises(times_ms: &[i64]) -> bool {
-    // The sign stays while times rise and are not negative. Unlike comparisons, this becomes vector instructions.
-    let pairs = times_ms.iter().zip(times_ms.get(1..).unwrap_or_default());
-    let signs = pairs.fold(-1_i64, |signs, (a, b)| signs & a.wrapping_sub(*b) & !(a | b));
-    signs < 0 || times_ms.is_sorted_by(|a, b| a < b)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rising_times_are_told_from_others_at_any_distance() {
-        let times = [i64::MIN, -2, -1, 0, 1, 2, i64::MAX];
-        assert!(rises(&[]) && rises(&times) && !rises(&[1, 2, 2, 3]));
-        for (a, b) in times.into_iter().flat_map(|a| times.map(|b| (a, b))) {
-            assert_eq!(rises(&[a, b]), a < b, "{a} {b}");
         }
     }
 }

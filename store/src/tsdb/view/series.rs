@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 use super::from_block::BlockSource;
 use super::from_head::HeadSource;
 use super::presence::Presence;
-use super::reader::{FloatReader, rises};
+use super::reader::FloatReader;
 use crate::memory::Charge;
 use crate::model::Labels;
 use crate::part::SampleKind;
@@ -127,7 +127,7 @@ impl Series {
                 }
             }
         }
-        if !rises(times_ms) {
+        if !times_ms.is_sorted_by(|a, b| a < b) {
             settle_floats(times_ms, values);
             trim(times_ms, values, min_ms, max_ms);
         }
