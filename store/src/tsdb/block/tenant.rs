@@ -162,8 +162,10 @@ impl TenantIndex {
     /// Calls `see` with every value of the label `name`.
     pub(in crate::tsdb) fn label_values(&self, name: &str, see: &mut SeeValue<'_>) -> Result<()> {
         for (value, ids) in self.postings_of(name)?.as_deref().into_iter().flatten() {
-            // Most callers need no ids, so their iterator is made on demand.
-            see(self.symbol(*value)?, &mut std::iter::once(ids).flatten());
+            // Most callers need one id at most, so the bitmap's iterator is made on demand.
+            let first = std::iter::once(ids).filter_map(RoaringBitmap::min);
+            let others = std::iter::once(ids).flat_map(|ids| ids.iter().skip(1));
+            see(self.symbol(*value)?, &mut first.chain(others));
         }
         Ok(())
     }

@@ -206,7 +206,7 @@ impl Index<'_> {
     ) -> Result<bool> {
         // Most series are present, so one series of each value decides most texts.
         for ids_max in [1, usize::MAX] {
-            let mut asked = Vec::new();
+            let mut asked: Vec<u32> = Vec::new();
             self.for_each_missing(wanted, texts, |ids| {
                 asked.extend(ids.take(ids_max));
                 false
@@ -215,7 +215,8 @@ impl Index<'_> {
                 return Ok(true);
             }
             asked.sort_unstable();
-            let asked: RoaringBitmap = asked.into_iter().collect();
+            asked.dedup();
+            let asked = RoaringBitmap::from_sorted_iter(asked).expect("the ids are sorted and distinct");
             let found = present(&asked)?;
             if found.len() == asked.len() {
                 return self.add_all(wanted, texts).map(|()| true);
