@@ -20,8 +20,10 @@ pub(super) struct Measured {
     pub(super) target: String,
     pub(super) nodes: usize,
     pub(super) sent: Sent,
-    /// Elections while the load ran. `None` where there are none to count.
+    /// Elections while the load ran, without planned moves. `None` where there are none to count.
     pub(super) elections: Option<u64>,
+    /// Leaders that moved for balance while the load ran.
+    pub(super) leader_moves: Option<u64>,
     /// Syncs of the write-ahead log while the load ran, on the Trine node with the most.
     pub(super) syncs: Option<f64>,
     /// Bytes that compactions wrote until the servers were idle, on the Trine node with the most.
@@ -158,7 +160,8 @@ pub(super) async fn measure(
         target: target.name.clone(),
         nodes: target.data_dirs.len().max(1),
         sent,
-        elections: terms_before.zip(terms_after).map(|(before, after)| after.saturating_sub(before)),
+        elections: terms_before.zip(terms_after).map(|(before, after)| after.elections_since(before)),
+        leader_moves: terms_before.zip(terms_after).map(|(before, after)| after.moves_since(before)),
         syncs,
         compacted_bytes,
         cpu,

@@ -110,6 +110,7 @@ impl Report {
                 format!("{} / {}", m.sent.retries_busy, m.sent.retries_transport)
             }),
             row("elections".into(), &|m| m.elections.map_or("-".into(), |e| e.to_string())),
+            row("planned moves of leaders".into(), &|m| m.leader_moves.map_or("-".into(), |n| n.to_string())),
         ];
         let per = |v: Option<f64>, digits: usize| v.map_or("-".to_owned(), |v| format!("{v:.digits$}"));
         rows.push(row("log syncs/s, busiest node".into(), &|m| per(m.syncs.map(|syncs| syncs / m.sent.seconds), 0)));
@@ -234,6 +235,7 @@ mod tests {
             nodes: 3,
             sent: Sent { seconds: 2.0, facts: 4_000_000, raw_bytes: 800_000_000, ..Sent::default() },
             elections: Some(0),
+            leader_moves: Some(2),
             syncs: Some(914.0),
             compacted_bytes: Some(23_400_000.0),
             cpu: Some(Cpu { acknowledged_s: 3.0, sealed_s: 6.0 }),

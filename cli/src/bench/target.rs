@@ -39,6 +39,26 @@ pub(super) struct Target {
     pub(super) sign_in: SignIn,
 }
 
+/// Counts of a cluster's changes of leaders.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Terms {
+    /// Sum of the terms of all shards.
+    sum: u64,
+    /// Leaders that the known nodes have handed over for balance. Each move takes one term.
+    moves: u64,
+}
+
+impl Terms {
+    pub(super) fn moves_since(self, before: Self) -> u64 {
+        self.moves.saturating_sub(before.moves)
+    }
+
+    /// Counts the new terms that no planned move explains.
+    pub(super) fn elections_since(self, before: Self) -> u64 {
+        self.sum.saturating_sub(before.sum + self.moves_since(before))
+    }
+}
+
 /// A flush writes and syncs blocks on every node.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long a cluster may take until it has leaders and holds no elections.
@@ -85,8 +105,8 @@ impl Target {
         reply.error_for_status().map_err(failed)?.json().await.map_err(failed)
     }
 
-    /// Sum of the terms of all shards: rises with every election. `None` where there are none to count.
-    pub(super) async fn terms(&self, client: &reqwest::Client) -> Result<Option<u64>, Error> {
+    /// Reads the counts once every shard has a leader. `None` where there are none to count.
+    pub(super) async fn terms(&self, client: &reqwest::Client) -> Result<Option<Terms>, Error> {
         if self.kind != Kind::Trine {
             return Ok(None);
         }
@@ -95,7 +115,9 @@ impl Target {
             // A shard whose leader the node does not know counts as none: ask again.
             let shards = self.shards(client).await?;
             if !shards.is_empty() && shards.iter().all(|s| s.leader.is_some()) {
-                return Ok(Some(shards.iter().map(|s| s.term).sum()));
+                // Read after the terms, because a node counts a move before its term begins.
+                let moves: f64 = self.trine_metric(client, "trine_raft_leader_moves_total").await.iter().sum();
+                return Ok(Some(Terms { sum: shards.iter().map(|s| s.term).sum(), moves: moves as u64 }));
             }
             if Instant::now() > deadline {
                 return Err(Error::Bench(format!("some shards at {} have no leader", self.bases[0])));
@@ -305,6 +327,15 @@ fn tree_bytes(path: &Path) -> Result<u64, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_planned_move_is_no_election() {
+        let elections = |sum, moves| Terms { sum, moves }.elections_since(Terms { sum: 30, moves: 10 });
+        assert_eq!(elections(32, 12), 0);
+        assert_eq!(elections(32, 11), 1, "an election, and the move back");
+        assert_eq!(elections(30, 11), 0, "a move that has just begun");
+        assert_eq!(elections(32, 0), 2, "nodes that have restarted");
+    }
 
     #[test]
     fn endpoints() {

@@ -49,7 +49,8 @@ impl<'a> Run<'a> {
         let terms = server.terms(client).await?;
         let (began, cpu_before) = (Instant::now(), cpu_seconds(pids)?);
         let peak_memory_bytes = self.scrape().await?;
-        let has_elected = server.terms(client).await? != terms;
+        let has_elected =
+            server.terms(client).await?.zip(terms).is_some_and(|(now, then)| now.elections_since(then) > 0);
 
         // No work may hide behind the last scrape, so the stale markers and the blocks count, too.
         write_targets(&self.dir, &[])?;
