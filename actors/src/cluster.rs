@@ -373,6 +373,11 @@ impl Cluster {
         self.services.reconciler.replaced()
     }
 
+    /// Leaders that this node has begun to hand over for balance, since the process started.
+    pub fn leader_moves(&self) -> u64 {
+        self.services.reconciler.leader_moves()
+    }
+
     /// Counts of what new replicas on this node have fetched since the process started.
     pub fn fetched(&self) -> crate::shard::FetchCounts {
         self.context.fetches.counts()

@@ -74,6 +74,8 @@ pub(crate) struct Reconciler {
     opening: BTreeMap<u32, Opening>,
     arriving: JoinSet<Result<Replica, Error>>,
     led_since: BTreeMap<u32, Instant>,
+    /// The term in which each shard was last handed over for balance, so that a second try is not counted.
+    moved_in: BTreeMap<u32, u64>,
     /// Membership changes in progress, one a group: they wait for learners, and the rounds must not.
     changing: BTreeMap<u32, JoinHandle<()>>,
     /// Entries that raise a shard's feature level, on their way.
@@ -112,6 +114,7 @@ impl Reconciler {
             opening: BTreeMap::new(),
             arriving: JoinSet::new(),
             led_since: BTreeMap::new(),
+            moved_in: BTreeMap::new(),
             changing: BTreeMap::new(),
             raising: BTreeMap::new(),
             damaged: BTreeMap::new(),
@@ -362,6 +365,10 @@ impl Reconciler {
                 continue;
             }
             moved += 1;
+            let term = replica.handle.group.term();
+            if self.moved_in.insert(*shard, term) != Some(term) {
+                self.counts.count_leader_move();
+            }
             debug!(shard, target, "moving a leader for balance");
             replica.handle.group.transfer_leader(ReplicaId(to.replica));
         }

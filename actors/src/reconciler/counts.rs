@@ -11,6 +11,8 @@ pub(crate) struct Counts {
     panic: AtomicU64,
     /// Replicas whose replacement this node has brought to its end.
     replaced: AtomicU64,
+    /// Leaders that this node has begun to hand over for balance.
+    leader_moves: AtomicU64,
 }
 
 impl Counts {
@@ -24,6 +26,14 @@ impl Counts {
 
     pub(super) fn count_replaced(&self) {
         self.replaced.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn count_leader_move(&self) {
+        self.leader_moves.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn leader_moves(&self) -> u64 {
+        self.leader_moves.load(Ordering::Relaxed)
     }
 
     /// Replicas that stopped by themselves and were opened again, by reason.

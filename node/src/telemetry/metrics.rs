@@ -301,6 +301,11 @@ const METRICS: &[Metric<Snapshot>] = &[
     Metric::gauge("trine_raft_leaders", "Shards that this node leads.", |s| {
         s.shards().filter(|replica| replica.leads).count() as f64
     }),
+    Metric::counter(
+        "trine_raft_leader_moves_total",
+        "Leaders that this node has begun to hand over for balance. Each move raises the term of its shard.",
+        |s| s.cluster.leader_moves() as f64,
+    ),
     Metric::gauge("trine_raft_replicas", "Shards with a replica on this node.", |s| s.shards().count() as f64),
     Metric::counter(
         "trine_raft_terms_total",
