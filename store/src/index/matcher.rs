@@ -64,7 +64,7 @@ impl Matcher {
         Ok(Self { name, op, value, pattern })
     }
 
-    /// `name =~ "value|value|…"`, of values that are meant literally.
+    /// `name =~ "value|value|…"`, of values that are meant literally. There must be at least one.
     pub fn any_of<'v>(name: impl Into<String>, values: impl IntoIterator<Item = &'v str>) -> Self {
         let mut literals: Vec<String> = values.into_iter().map(str::to_owned).collect();
         literals.sort_unstable();

@@ -131,7 +131,7 @@ impl<'a, 's> Frames<'a, 's> {
             }
             let columns: Vec<Vec<u8>> = step_columns.iter().map(|c| columns::encode_steps(&c[first..end])).collect();
             let labels = labels.as_bytes().to_vec();
-            let bytes = labels.len() + columns.iter().map(Vec::len).sum::<usize>() + histogram_bytes as usize;
+            let bytes = labels.len() + columns.iter().map(Vec::capacity).sum::<usize>() + histogram_bytes as usize;
             self.frame.vectors.push(VectorMessage {
                 select,
                 labels,

@@ -19,7 +19,7 @@ use crate::rows::words::WordKeys;
 /// A scan of one shard indexes about this many bytes, so that the first query of a large head does not take long.
 const INDEXED_BYTES_MAX: u64 = 16 << 20;
 /// Memory for each byte of the lines while an index is built.
-const BUILD_FACTOR: u64 = 8;
+const BUILD_FACTOR: u64 = 16;
 
 /// The indexes that line filters ask.
 pub(super) struct Words {
