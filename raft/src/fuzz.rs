@@ -87,7 +87,7 @@ fn messages(bytes: &[u8]) {
         drop(server::snapshot(message));
     }
     if let Ok(message) = proto::PulseRequest::decode(bytes) {
-        drop(pulse::sleepers(&message).map(Iterator::last));
+        drop(pulse::Receiver::default().receive(&Default::default(), &message));
     }
     if let Ok(message) = proto::ConfirmRequest::decode(bytes) {
         drop(crate::attest::Attester::default().answer(&Default::default(), &message));

@@ -3,11 +3,13 @@
 //! At each beat, the node sends each peer one pulse, which names the sleeping groups that the node leads. Its other leaders send
 //! their heartbeats in the same moment, so these share a message, too. openraft's own timer runs only on a replica that misses
 //! its leader.
+//!
+//! A pulse names a list that has not changed by its hash. So the pulses of an idle node have one size for any number of groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -23,8 +25,11 @@ use crate::trunk::Client;
 use crate::type_config::{Moment, RaftMetrics};
 use crate::wire::{Malformed, VERSION, missing, proto};
 
+/// Rows of all lists that a node keeps. They take 2 MiB.
+const KEPT_ROWS_MAX: usize = 1 << 16;
+
 /// A follower of a sleeping group, with the term and the index of the last entry.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct Sleeper {
     group: GroupId,
     replica: u64,
@@ -32,10 +37,20 @@ pub(crate) struct Sleeper {
     index: u64,
 }
 
+/// The sleepers of one peer at one beat.
+struct List {
+    sleepers: Vec<Sleeper>,
+    hash: u64,
+    /// Hash of the list that the peer keeps, or 0.
+    kept: Arc<AtomicU64>,
+}
+
 /// Runs until the runtime ends.
 pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, connections: Arc<Connections>) {
     let mut beats = tokio::time::interval(config.heartbeat);
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let hasher = RandomState::new();
+    let mut kept: BTreeMap<NodeId, Arc<AtomicU64>> = BTreeMap::new();
     loop {
         beats.tick().await;
         let (now, shares) = (Moment::now(), connections.are_shared());
@@ -43,8 +58,10 @@ pub(crate) async fn run(config: Arc<MultiConfig>, registry: Arc<Registry>, conne
         for (group, opened) in registry.all() {
             beat(&registry, (group, &opened), now, shares.then_some(&mut sleepers));
         }
+        kept.retain(|node, _| sleepers.contains_key(node));
         for (node, sleepers) in sleepers {
-            tokio::spawn(send(config.clone(), registry.clone(), connections.clone(), node, sleepers));
+            let list = List { hash: hasher.hash_one(&sleepers), sleepers, kept: kept.entry(node).or_default().clone() };
+            tokio::spawn(send(config.clone(), registry.clone(), connections.clone(), node, list));
         }
     }
 }
@@ -97,10 +114,12 @@ async fn send(
     registry: Arc<Registry>,
     connections: Arc<Connections>,
     node: NodeId,
-    sleepers: Vec<Sleeper>,
+    List { sleepers, hash, kept }: List,
 ) {
     let Some(channel) = connections.channel(node, Lane::Control) else { return };
-    let column = |field: fn(&Sleeper) -> u64| sleepers.iter().map(field).collect();
+    let is_repeat = kept.load(Ordering::Relaxed) == hash;
+    let rows = if is_repeat { &[] } else { &sleepers[..] };
+    let column = |field: fn(&Sleeper) -> u64| rows.iter().map(field).collect();
     let request = proto::PulseRequest {
         version: VERSION,
         cluster: config.cluster.clone(),
@@ -110,13 +129,19 @@ async fn send(
         replicas: column(|sleeper| sleeper.replica),
         terms: column(|sleeper| sleeper.term),
         indexes: column(|sleeper| sleeper.index),
+        list: hash,
     };
     let sent = Moment::now();
     // Without an answer, the next beat wakes the groups.
     let Ok(Ok(reply)) = tokio::time::timeout(config.election_min, Client::new(channel).pulse(request)).await else {
         return;
     };
-    for (sleeper, _) in sleepers.iter().zip(reply.into_inner().accepted).filter(|(_, accepted)| *accepted) {
+    let proto::PulseReply { refused, has_list } = reply.into_inner();
+    kept.store(if has_list { hash } else { 0 }, Ordering::Relaxed);
+    if is_repeat && !has_list {
+        return;
+    }
+    for (sleeper, _) in sleepers.iter().zip(0..).filter(|(_, row)| refused.binary_search(row).is_err()) {
         let Some(opened) = registry.get(sleeper.group) else { continue };
         opened.with_pulses(|metrics, pulses| {
             if metrics.state.is_leader() && metrics.vote.leader_id.term == sleeper.term {
@@ -126,36 +151,61 @@ async fn send(
     }
 }
 
-/// The rows of a pulse.
-pub(crate) fn sleepers(pulse: &proto::PulseRequest) -> Result<impl Iterator<Item = Sleeper>, Malformed> {
-    let proto::PulseRequest { groups, replicas, terms, indexes, .. } = pulse;
-    if [replicas, terms, indexes].iter().any(|column| column.len() != groups.len()) {
-        return Err(missing("a value in a column of the pulse"));
+/// Receives pulses, and keeps the last list of each sender with its hash.
+#[derive(Default)]
+pub(crate) struct Receiver(Mutex<HashMap<u64, Kept>>);
+
+type Kept = (u64, Arc<[Sleeper]>);
+
+impl Receiver {
+    /// Lets each named replica sleep that follows the sender and has applied its log.
+    pub(crate) fn receive(
+        &self,
+        registry: &Registry,
+        pulse: &proto::PulseRequest,
+    ) -> Result<proto::PulseReply, Malformed> {
+        let Some(list) = self.list(pulse)? else { return Ok(proto::PulseReply::default()) };
+        let (now, random) = (Moment::now(), RandomState::new());
+        let refused = list.iter().zip(0..).filter(|(row, _)| !accept(registry, pulse.sender, **row, now, &random));
+        Ok(proto::PulseReply { refused: refused.map(|(_, row)| row).collect(), has_list: list.len() <= KEPT_ROWS_MAX })
     }
-    let row = |n: usize| Sleeper { group: GroupId(groups[n]), replica: replicas[n], term: terms[n], index: indexes[n] };
-    Ok((0..groups.len()).map(row))
+
+    /// The rows of a pulse. `None` if it repeats a list that is not kept.
+    fn list(&self, pulse: &proto::PulseRequest) -> Result<Option<Arc<[Sleeper]>>, Malformed> {
+        let proto::PulseRequest { groups, replicas, terms, indexes, .. } = pulse;
+        if [replicas, terms, indexes].iter().any(|column| column.len() != groups.len()) {
+            return Err(missing("a value in a column of the pulse"));
+        }
+        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if groups.is_empty() {
+            return Ok(kept.get(&pulse.sender).filter(|(hash, _)| *hash == pulse.list).map(|(_, list)| list.clone()));
+        }
+        let row =
+            |n: usize| Sleeper { group: GroupId(groups[n]), replica: replicas[n], term: terms[n], index: indexes[n] };
+        let list: Arc<[Sleeper]> = (0..groups.len()).map(row).collect();
+        kept.insert(pulse.sender, (pulse.list, list.clone()));
+        // Only the lists of nodes that have left add up. The others send theirs again.
+        if kept.values().map(|(_, list)| list.len()).sum::<usize>() > KEPT_ROWS_MAX {
+            kept.retain(|sender, (_, list)| *sender == pulse.sender && list.len() <= KEPT_ROWS_MAX);
+        }
+        Ok(Some(list))
+    }
 }
 
-/// Lets each named replica sleep that follows the sender and has applied its log. Returns one answer for each.
-pub(crate) fn receive(registry: &Registry, pulse: &proto::PulseRequest) -> Result<Vec<bool>, Malformed> {
-    let (now, random) = (Moment::now(), RandomState::new());
-    let accept = |sleeper: Sleeper| {
-        let Some(opened) = registry.get(sleeper.group) else { return false };
-        if opened.status.borrow().stopped.is_some() {
-            return false;
+fn accept(registry: &Registry, sender: u64, sleeper: Sleeper, now: Moment, random: &RandomState) -> bool {
+    let Some(opened) = registry.get(sleeper.group) else { return false };
+    if opened.status.borrow().stopped.is_some() {
+        return false;
+    }
+    let timeout = election_timeout(&opened.config, random.hash_one(sleeper.group));
+    opened.with_pulses(|metrics, pulses| {
+        let is_accepted =
+            follows(metrics, sender, sleeper) && opened.progress.is_still(&metrics.vote) && pulses.hear(now, timeout);
+        if is_accepted {
+            opened.progress.heard(&metrics.vote, metrics.last_applied);
         }
-        let timeout = election_timeout(&opened.config, random.hash_one(sleeper.group));
-        opened.with_pulses(|metrics, pulses| {
-            let is_accepted = follows(metrics, pulse.sender, sleeper)
-                && opened.progress.is_still(&metrics.vote)
-                && pulses.hear(now, timeout);
-            if is_accepted {
-                opened.progress.heard(&metrics.vote, metrics.last_applied);
-            }
-            is_accepted
-        })
-    };
-    Ok(sleepers(pulse)?.map(accept).collect())
+        is_accepted
+    })
 }
 
 fn follows(metrics: &RaftMetrics, sender: u64, sleeper: Sleeper) -> bool {
@@ -171,4 +221,32 @@ fn follows(metrics: &RaftMetrics, sender: u64, sleeper: Sleeper) -> bool {
 fn election_timeout(config: &MultiConfig, random: u64) -> Duration {
     let drawn = (config.election_max - config.election_min) / 1024 * (random % 1024) as u32;
     config.election_max + config.election_min + drawn - config.heartbeat
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_receiver_keeps_the_last_list_of_each_sender_within_its_bound() {
+        let (receiver, registry) = (Receiver::default(), Registry::default());
+        let has_list = |sender, list, rows| {
+            let column = || vec![1; rows];
+            let pulse = proto::PulseRequest {
+                sender,
+                list,
+                groups: column(),
+                replicas: column(),
+                terms: column(),
+                indexes: column(),
+                ..Default::default()
+            };
+            receiver.receive(&registry, &pulse).unwrap().has_list
+        };
+        assert!(has_list(1, 7, 2) && has_list(1, 8, 2) && has_list(2, 9, 2));
+        assert_eq!([has_list(1, 7, 0), has_list(1, 8, 0), has_list(2, 8, 0)], [false, true, false]);
+        assert!(has_list(2, 10, KEPT_ROWS_MAX));
+        assert_eq!([has_list(1, 8, 0), has_list(2, 10, 0)], [false, true]);
+        assert!(!has_list(2, 11, KEPT_ROWS_MAX + 1) && !has_list(2, 11, 0));
+    }
 }

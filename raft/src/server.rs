@@ -44,9 +44,14 @@ const REPLIES_WAITING_MAX: usize = 64;
 pub type RaftServer = raft_server::RaftServer<Service>;
 
 pub(crate) fn service(config: &MultiConfig, registry: Arc<Registry>, handle: Handle) -> RaftServer {
-    let admit = config.admit.clone();
-    let attester = Attester::default();
-    let local = Arc::new(Local { cluster: config.cluster.clone(), node: config.node, registry, admit, attester });
+    let local = Arc::new(Local {
+        cluster: config.cluster.clone(),
+        node: config.node,
+        registry,
+        admit: config.admit.clone(),
+        attester: Attester::default(),
+        pulses: pulse::Receiver::default(),
+    });
     raft_server::RaftServer::new(Service { local, handle })
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
@@ -65,6 +70,7 @@ struct Local {
     registry: Arc<Registry>,
     admit: Admit,
     attester: Attester,
+    pulses: pulse::Receiver,
 }
 
 /// This node takes no entries now.
@@ -148,8 +154,7 @@ impl raft_server::Raft for Service {
     async fn pulse(&self, request: Request<proto::PulseRequest>) -> Result<Response<proto::PulseReply>, Status> {
         let message = request.get_ref();
         self.local.check_node(message.version, &message.cluster, message.node)?;
-        let accepted = pulse::receive(&self.local.registry, message).map_err(|error| invalid(&error))?;
-        Ok(Response::new(proto::PulseReply { accepted }))
+        self.local.pulses.receive(&self.local.registry, message).map(Response::new).map_err(|error| invalid(&error))
     }
 
     async fn heartbeat(&self, request: Request<proto::AppendRequest>) -> Result<Response<proto::AppendReply>, Status> {

@@ -104,15 +104,19 @@ async fn a_pulse_counts_only_for_a_follower_that_has_the_senders_log() {
         replicas: column(replica(GROUP, follower.id).0, 2),
         terms: column(last.term, 3),
         indexes: column(last.index, 4),
+        list: 7,
     };
+    let (cluster, node) = (right.cluster.clone(), right.node);
+    let repeat = proto::PulseRequest { version: VERSION, cluster, node, sender: 9, list: 7, ..Default::default() };
     for (pulse, expected) in [
-        (right.clone(), Ok(vec![true, false, false, false, false])),
-        (proto::PulseRequest { sender: 9, ..right.clone() }, Ok(vec![false; 5])),
+        (right.clone(), Ok(vec![1, 2, 3, 4])),
+        (proto::PulseRequest { sender: 9, ..right.clone() }, Ok(vec![0, 1, 2, 3, 4])),
+        (repeat, Ok(vec![0, 1, 2, 3, 4])),
         (proto::PulseRequest { node: 9, ..right.clone() }, Err(Code::PermissionDenied)),
         (proto::PulseRequest { terms: Vec::new(), ..right }, Err(Code::InvalidArgument)),
     ] {
         let reply = soon(client(follower).pulse(pulse)).await;
-        assert_eq!(reply.map(|reply| reply.into_inner().accepted).map_err(|status| status.code()), expected);
+        assert_eq!(reply.map(|reply| reply.into_inner().refused).map_err(|status| status.code()), expected);
     }
 }
 

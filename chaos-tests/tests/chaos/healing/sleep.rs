@@ -25,18 +25,21 @@ fn terms_and_entries(nodes: &Nodes) -> (u64, u64) {
 }
 
 #[test]
-fn packets_of_an_idle_cluster_do_not_grow_with_its_shards() {
+fn packets_and_bytes_of_an_idle_cluster_do_not_grow_with_its_shards() {
     let [few, many] = [3, 30].map(|shards| {
         run(async move {
             let nodes = sleeping(shards).await;
-            let (packets, before) = (nodes.network.packets(), terms_and_entries(&nodes));
+            let (packets, bytes) = (nodes.network.packets(), nodes.network.bytes());
+            let before = terms_and_entries(&nodes);
             sleep(QUIET * 2).await;
             assert_eq!(terms_and_entries(&nodes), before);
             assert!(nodes.nodes.iter().all(|node| node.ready().is_ok()));
-            nodes.network.packets() - packets
+            (nodes.network.packets() - packets, nodes.network.bytes() - bytes)
         })
     });
-    assert!(few > 0 && many <= few * 11 / 10, "{few} packets with 3 shards, {many} with 30");
+    for (unit, few, many) in [("packets", few.0, many.0), ("bytes", few.1, many.1)] {
+        assert!(few > 0 && many <= few * 11 / 10, "{few} {unit} with 3 shards, {many} with 30");
+    }
 }
 
 #[test]

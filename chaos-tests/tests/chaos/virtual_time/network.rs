@@ -48,8 +48,9 @@ pub(crate) struct Network {
 struct State {
     rng: StdRng,
     quality: Quality,
-    /// Packets of all connections so far.
+    /// Packets of all connections so far, and their bytes.
     packets: u64,
+    bytes: u64,
     /// Pairs of sender and receiver between which no packet passes.
     cuts: BTreeSet<(IpAddr, IpAddr)>,
     listeners: BTreeMap<SocketAddr, mpsc::Sender<io::Result<Wire>>>,
@@ -62,6 +63,7 @@ impl Network {
             rng: StdRng::seed_from_u64(seed),
             quality: Quality::GOOD,
             packets: 0,
+            bytes: 0,
             cuts: BTreeSet::new(),
             listeners: BTreeMap::new(),
             sockets: BTreeMap::new(),
@@ -80,6 +82,10 @@ impl Network {
 
     pub(crate) fn packets(&self) -> u64 {
         self.state().packets
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.state().bytes
     }
 
     /// Ends all faults.
@@ -125,6 +131,7 @@ impl Network {
         loop {
             packet.clear();
             source.read_buf(&mut packet).await?;
+            self.state().bytes += packet.len() as u64;
             self.cross(from, to).await;
             if packet.is_empty() {
                 return sink.shutdown().await;
