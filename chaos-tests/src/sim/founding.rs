@@ -101,8 +101,25 @@ impl World {
         }
         self.sides.fill(0);
         self.trace.note("heal", "all");
-        let until = self.now + SETTLE_TICKS;
-        while self.now < until {
+        if self.settle()? {
+            return Ok(());
+        }
+        // Such a node needs an operator, by design. If it is the only seed, new nodes wait for it, too.
+        let waiting: Vec<usize> = (0..self.nodes.len()).filter(|name| self.waits_for_the_dead(*name)).collect();
+        for name in &waiting {
+            self.trace.note("operator", format!("n{name} waits for a cluster that is on no disk any more"));
+            self.lose(*name, false);
+        }
+        if !waiting.is_empty() && self.settle()? {
+            return Ok(());
+        }
+        let clusters: Vec<&str> = self.nodes.iter().map(|n| n.cluster.as_str()).collect();
+        Violation::found("healed nodes become one cluster", format!("clusters of the nodes: {clusters:?}"))
+    }
+
+    /// Starts all nodes, and goes on without faults. Returns whether they become one cluster in time.
+    fn settle(&mut self) -> Result<bool, Violation> {
+        for ticks in 1..=SETTLE_TICKS {
             for name in 0..self.nodes.len() {
                 if !self.nodes[name].up && self.nodes[name].down_until <= self.now {
                     self.start(name);
@@ -110,28 +127,22 @@ impl World {
             }
             self.tick(false)?;
             if self.is_one() {
-                self.trace.note("one cluster", format!("after {} ticks", self.now - ticks));
-                return Ok(());
+                self.trace.note("one cluster", format!("after {ticks} ticks"));
+                return Ok(true);
             }
         }
-        if self.waits_for_the_dead() {
-            self.trace.note("waits", "for a cluster that is on no disk any more");
-            return Ok(());
-        }
-        let clusters: Vec<&str> = self.nodes.iter().map(|n| n.cluster.as_str()).collect();
-        Violation::found("healed nodes become one cluster", format!("clusters of the nodes: {clusters:?}"))
+        Ok(false)
     }
 
     fn is_one(&self) -> bool {
         self.nodes.iter().all(|n| n.up && !n.cluster.is_empty() && n.cluster == self.nodes[0].cluster)
     }
 
-    /// Somebody only joins what nobody has: that needs an operator, by design.
-    fn waits_for_the_dead(&self) -> bool {
-        let exists = |cluster: &str| self.nodes.iter().any(|n| n.cluster == cluster);
-        let waits = |n: &Node| !n.rejoin.is_empty() && (!exists(&n.rejoin) || n.rejoin == ANY_CLUSTER);
-        self.nodes.iter().all(|n| !n.cluster.is_empty() || waits(n) || self.nodes.iter().all(|n| n.cluster.is_empty()))
-            && self.nodes.iter().any(waits)
+    /// Whether a node only joins a cluster that no node has.
+    fn waits_for_the_dead(&self, name: usize) -> bool {
+        let rejoin = &self.nodes[name].rejoin;
+        let is_wanted = |cluster: &str| cluster == rejoin || (rejoin == ANY_CLUSTER && !cluster.is_empty());
+        !rejoin.is_empty() && !self.nodes.iter().any(|node| is_wanted(&node.cluster))
     }
 
     fn tick(&mut self, faults: bool) -> Result<(), Violation> {

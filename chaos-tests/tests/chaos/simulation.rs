@@ -5,7 +5,7 @@ use trine_chaos_tests::sim::Subject;
 use trine_chaos_tests::sim::sweep::{Sweep, sweep, table};
 
 /// Seeds that found a bug.
-const FOUND: &[(Subject, u64)] = &[(Subject::Placement, 2020)];
+const FOUND: &[(Subject, u64)] = &[(Subject::Placement, 2020), (Subject::Founding, 2_524_227_843)];
 
 fn holds(subject: Subject, first: u64, offsets: Range<u64>) {
     let (first, seeds) = (first.wrapping_add(offsets.start), offsets.end - offsets.start);
