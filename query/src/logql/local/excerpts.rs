@@ -2,6 +2,7 @@
 //!
 //! An *excerpt* is a line without the fields that a parser does not need. The parser reads it as it would read the
 //! line, so columns cannot change an answer. Lines with equal excerpts form a group, and the pipeline runs once for each.
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -39,8 +40,9 @@ impl Excerpts {
         let mut name = String::new();
         let needs: Vec<Need> = fields.keys.iter().map(|key| parser.need(key, &mut name)).collect();
         let is_ready = |key: u8| needs[usize::from(key)] == Need::Value && fields.keys[usize::from(key)].has_column();
-        let mut is_covered = [false; 256];
-        mask.iter().for_each(|position| is_covered[usize::from(fields.lines[position as usize])] = true);
+        let mut is_used = [false; 256];
+        mask.iter().for_each(|position| is_used[usize::from(fields.lines[position as usize])] = true);
+        let mut is_covered = is_used;
         is_covered[0] = false;
 
         let (mut keys, mut forms, mut form_of_shape) = (Vec::new(), Vec::new(), [0; 256]);
@@ -60,7 +62,9 @@ impl Excerpts {
             keys.into_iter().map(|key| Ok((key, chunk.field_values(&fields, key)?))).collect::<Result<_>>()?;
         chunk.columns().hold(fields.lines.len() * GROUPING_BYTES_PER_LINE)?;
         let mut covered = mask.clone();
-        covered.retain(|position| is_covered[usize::from(fields.lines[position as usize])]);
+        if is_covered != is_used {
+            covered.retain(|position| is_covered[usize::from(fields.lines[position as usize])]);
+        }
         Ok(Some(Self { syntax: parser.syntax, fields, columns, form_of_shape, forms, covered }))
     }
 
@@ -89,6 +93,15 @@ impl Excerpts {
             }
         }
         groups
+    }
+
+    /// The ids of [`Self::split`] without classes, and a number above them. One column needs no pass over the lines.
+    pub(super) fn ids(&self, groups: Groups) -> (Cow<'_, [u32]>, u32) {
+        if let ([(_, values)], [_], 1) = (&self.columns[..], &self.forms[..], groups.count) {
+            return (Cow::Borrowed(values.ids()), values.count());
+        }
+        let Groups { ids, count } = self.split(groups, None);
+        (Cow::Owned(ids), count)
     }
 
     /// Writes the excerpt of a covered line.
@@ -146,7 +159,7 @@ fn split(groups: &mut Groups, lines: &Mask, count: u32, id_at: impl Fn(usize) ->
     let mut array = vec![u32::MAX; if pairs <= PAIRS_MAX { pairs } else { 0 }];
     let mut map: HashMap<usize, u32> = HashMap::new();
     let mut next = 0;
-    for position in lines.iter().map(|position| position as usize) {
+    lines.iter().map(|position| position as usize).for_each(|position| {
         let pair = groups.ids[position] as usize * count as usize + id_at(position) as usize;
         let number = array.get_mut(pair).unwrap_or_else(|| map.entry(pair).or_insert(u32::MAX));
         if *number == u32::MAX {
@@ -154,6 +167,6 @@ fn split(groups: &mut Groups, lines: &Mask, count: u32, id_at: impl Fn(usize) ->
             next += 1;
         }
         groups.ids[position] = *number;
-    }
+    });
     groups.count = next;
 }

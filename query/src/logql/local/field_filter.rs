@@ -16,18 +16,19 @@ pub(super) fn narrow(filter: &Pipeline, chunk: &LogChunk<'_>, mask: &mut Mask) -
     let Some(excerpts) = Excerpts::of(chunk, parser, mask)? else { return Ok(None) };
     let metadata = Metadata::of(chunk, filter.wanted());
     let Some(groups) = metadata.groups(chunk)? else { return Ok(None) };
-    let groups = excerpts.split(groups, None);
+    let (ids, count) = excerpts.ids(groups);
 
     let mut labels = EntryLabels::new(chunk.columns().memory());
     let mut excerpt = String::new();
     let mut passed = Mask::none(chunk.columns().rows());
     // For each group: the stretch for which it was evaluated last, and the verdict.
-    let mut known = vec![(usize::MAX, false); groups.count as usize];
+    let mut known = vec![(usize::MAX, false); count as usize];
     for (at, stretch) in chunk.stretches().iter().enumerate() {
         let Some(stream) = chunk.stream(stretch).labels() else { continue };
         labels.begin_stream(stream);
-        for position in excerpts.covered.iter_in(stretch.positions.clone()) {
-            let known = &mut known[groups.ids[position as usize] as usize];
+        // A `for` loop would ask the mask for each line with a call.
+        excerpts.covered.iter_in(stretch.positions.clone()).try_for_each(|position| -> Result<()> {
+            let known = &mut known[ids[position as usize] as usize];
             if known.0 != at {
                 metadata.begin_entry(chunk, position, &mut labels)?;
                 let mut line = Cow::Borrowed(excerpts.write(position, &mut excerpt));
@@ -36,7 +37,8 @@ pub(super) fn narrow(filter: &Pipeline, chunk: &LogChunk<'_>, mask: &mut Mask) -
             if known.1 {
                 passed.insert(position);
             }
-        }
+            Ok(())
+        })?;
     }
     mask.subtract(&excerpts.covered);
     mask.add(&passed);
