@@ -66,8 +66,12 @@ impl Cluster {
     }
 }
 
-/// Waits until a replica has applied the entry at `index`, and has written its seals.
+/// Waits until a voter has applied the entry at `index`, and has written its seals.
 async fn until_sealed(handle: &ShardHandle, index: Option<u64>) {
+    // A new replica may copy its blocks for hours.
+    if !handle.group.status().voters.contains_key(&handle.group.replica()) {
+        return;
+    }
     // A replica that stops meanwhile has left this node, or is linked as it is.
     let is_done = |status: &GroupStatus| status.applied.map(|at| at.index) >= index || status.stopped.is_some();
     let mut status = handle.group.watch();

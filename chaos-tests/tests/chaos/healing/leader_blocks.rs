@@ -8,7 +8,7 @@ use trine_store::part::RowsPartBuilder;
 use trine_store::shard::{BLOCKS_DIR, read_manifest};
 
 use crate::healing::cluster::{Nodes, PATIENCE, TENANT, TIME_MS, until};
-use crate::virtual_time;
+use crate::virtual_time::{self, Process};
 
 /// Starts three nodes, of which each leads one shard.
 async fn start(change: fn(&mut ClusterConfig), bug: Option<&str>) -> Nodes {
@@ -143,6 +143,25 @@ fn a_snapshot_waits_for_a_follower_whose_apply_stalls() {
         let nodes = start(no_merges, Some("stall-apply")).await;
         write_line(&nodes.nodes[1], 0).await;
         assert_eq!(blocks_in_snapshot(&nodes, 0).await, 1);
+        nodes.stop().await;
+    });
+}
+
+#[test]
+fn a_snapshot_does_not_wait_for_the_copy_of_a_new_replica() {
+    virtual_time::run(async {
+        let mut nodes = start(slow_transfers, None).await;
+        // A seal purges the log of the one before, so a new replica must copy blocks.
+        for n in 0..3 {
+            seal_line(&nodes, n).await;
+        }
+        nodes.nodes.remove(2).stop().await;
+        std::fs::remove_dir_all(nodes.configs[2].data_dir.join("shards")).unwrap();
+        nodes.nodes.push(Process::start(&nodes.network, &nodes.configs[2], None).await);
+        let is_copying = || nodes.nodes[2].own_status().replicas.iter().any(|replica| replica.fetch_bytes > 0);
+        until("the copy has begun", || async { is_copying() }).await;
+        assert_eq!(blocks_in_snapshot(&nodes, 2).await, 0);
+        assert!(is_copying());
         nodes.stop().await;
     });
 }
