@@ -50,6 +50,13 @@ export function exploreTests(shop: Shop): void {
       await looksRight(page, 'pod');
     }));
 
+  it('fits a range with two dates into a narrow window', () =>
+    visit(shop.base, async (page) => {
+      await page.goto('ui/logs?tenant=demo&from=2026-01-01T12:00:00Z&to=2026-01-02T12:00:00Z');
+      await page.locator('#range', { hasText: / to 2026-/ }).waitFor();
+      await looksRight(page, 'range');
+    }));
+
   it("opens an alert's link with its expression", async () => {
     const { generatorURL } = await until('an alert', () =>
       shop.alerts.find(({ labels }) => labels.alertname === 'TargetDown'),
