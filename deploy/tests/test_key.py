@@ -24,11 +24,12 @@ class Node:
         self.variables: dict[str, str] = {}
         self.process: subprocess.Popen[bytes] | None = None
 
-    def start(self, variables: dict[str, str]) -> None:
+    def start(self, variables: dict[str, str], expect: int = 3) -> None:
         self.kill()
         self.variables = {name: value.replace("/var/lib/trine", str(self.volume)) for name, value in variables.items()}
         flags = [f"--{name}={self.host}:{port}" for name, port in [("http", 9090), ("rpc", 7070), ("gossip", 7071)]]
-        flags += [f"--node-name={self.name}", f"--data-dir={self.volume}", "--join=10.77.1.1:7071", "--bootstrap-expect=3"]
+        flags += [f"--node-name={self.name}", f"--data-dir={self.volume}", "--join=10.77.1.1:7071"]
+        flags += [f"--bootstrap-expect={expect}"]
         with self.log.open("w") as log:
             command = [TRINE, "node", *flags, *LISTENERS_OFF, "--set=cluster.shards=1"]
             self.process = subprocess.Popen(command, env=self.variables, stdout=log, stderr=log)
@@ -124,7 +125,8 @@ class Key(unittest.TestCase):
     def test_a_cluster_without_a_key_gets_none(self) -> None:
         first, second, third, added = self.nodes
         self.namespace.upgrade({}, chart=released("helm"))
-        first.start(self.variables())
+        # No cluster is founded before the last step, which would remove most of its voters.
+        first.start(self.variables(), expect=4)
         self.assertIsNone(first.key())
         eventually(lambda: self.namespace.get("pod/trine-0"))
 
@@ -135,7 +137,7 @@ class Key(unittest.TestCase):
             node.start(variables)
         self.assertEqual([added.key(), third.key(), list(self.entries())], [None, None, ["no-key"]])
         self.assertIn("no key: set", self.namespace.notes({"replicaCount": 4}))
-        first.start(variables | {"KUBERNETES_SERVICE_PORT": "1"})
+        first.start(variables | {"KUBERNETES_SERVICE_PORT": "1"}, expect=4)
         self.assertIsNone(first.key())
 
         # Only one volume is left, and its pod starts last.
