@@ -17,7 +17,11 @@ pub(crate) use client::{MESSAGE_BYTES_MAX, answer, listed};
 mod tests {
     use prost::Message;
 
-    use super::proto::{AwaitedBlocks, FlushReply, ListBlocksReply, ListBlocksRequest, ReadBlockRequest};
+    use super::proto::*;
+
+    fn hex(message: &impl Message) -> String {
+        message.encode_to_vec().iter().map(|byte| format!("{byte:02x}")).collect()
+    }
 
     /// The fields of `docs/formats/new-blocks.md`.
     #[test]
@@ -25,13 +29,17 @@ mod tests {
         let awaited = AwaitedBlocks { index: 300, is_compaction: true, files: vec!["a".into()], waits: true };
         let list = ListBlocksRequest { shard: 7, awaited: Some(awaited), ..Default::default() };
         let flushed = FlushReply { shards_sealed: vec![7], errors: Vec::new(), indexes: vec![300] };
-        for (bytes, expected) in [
-            (list.encode_to_vec(), "1007220a08ac0210011a01612001"),
-            (ListBlocksReply { is_coming: true, ..Default::default() }.encode_to_vec(), "4001"),
-            (ReadBlockRequest { is_new: true, ..Default::default() }.encode_to_vec(), "2801"),
-            (flushed.encode_to_vec(), "0a01071a02ac02"),
-        ] {
-            assert_eq!(bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), expected);
-        }
+        assert_eq!(hex(&list), "1007220a08ac0210011a01612001");
+        assert_eq!(hex(&ListBlocksReply { is_coming: true, ..Default::default() }), "4001");
+        assert_eq!(hex(&ReadBlockRequest { is_new: true, ..Default::default() }), "2801");
+        assert_eq!(hex(&flushed), "0a01071a02ac02");
+    }
+
+    #[test]
+    fn the_messages_of_shared_writes_and_of_reads_from_followers_are_fixed() {
+        assert_eq!(hex(&SubmitManyRequest { requests: vec![SubmitRequest::default()] }), "0a00");
+        assert_eq!(hex(&SubmitManyReply { index: 2, results: vec![PartResult::default()] }), "08021200");
+        let fragment = FragmentRequest { any_replica: true, points: vec![300], ..Default::default() };
+        assert_eq!(hex(&fragment), "48015202ac02");
     }
 }

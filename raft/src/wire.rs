@@ -124,3 +124,40 @@ pub(crate) fn entry(message: proto::Entry) -> Result<own::Entry, Malformed> {
     };
     Ok(own::Entry { log_id, payload })
 }
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::proto::*;
+
+    #[test]
+    fn the_messages_of_level_3_are_fixed() {
+        let pulse = PulseRequest {
+            version: 1,
+            cluster: "c".into(),
+            node: 2,
+            sender: 3,
+            groups: vec![4],
+            replicas: vec![5],
+            terms: vec![6],
+            indexes: vec![300],
+            list: 9,
+        };
+        let append = GroupAppend { id: 3, group: 4, replica: 5, request: Some(AppendRequest::default()) };
+        let appends = AppendBatch { version: 1, cluster: "c".into(), node: 2, appends: vec![append] };
+        let reply = GroupReply { id: 3, reply: Some(AppendReply::default()), refusal: "r".into() };
+        let question = Question { membership: Some(Position::default()), ..Default::default() };
+        let confirm = ConfirmRequest { questions: vec![question], list: vec![1].into(), ..Default::default() };
+        for (bytes, expected) in [
+            (pulse.encode_to_vec(), "0801120163180220032a01043201053a01064202ac02490900000000000000"),
+            (PulseReply { refused: vec![1], has_list: true }.encode_to_vec(), "1201011801"),
+            (appends.encode_to_vec(), "0801120163180222080803100418052200"),
+            (ReplyBatch { replies: vec![reply] }.encode_to_vec(), "0a07080312001a0172"),
+            (confirm.encode_to_vec(), "220222002a0101"),
+            (ConfirmReply { still: vec![true], points: vec![300] }.encode_to_vec(), "0a01011202ac02"),
+        ] {
+            assert_eq!(bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), expected);
+        }
+    }
+}
