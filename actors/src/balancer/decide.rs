@@ -34,7 +34,7 @@ pub fn decide(situation: &Situation<'_>, able: &BTreeSet<u64>) -> Decision {
     let next = next_moves(&situation, &plan);
     let mut commands: Vec<Command> = next.iter().filter_map(|next| command_of(meta, next, now_ms)).collect();
     let is_moving = meta.shards.values().any(|record| !record.leaving.is_empty());
-    let is_busy = is_moving || !plan.moves.is_empty();
+    let is_busy = is_moving || !plan.moves.is_empty() || awaits_voters(&situation);
     if meta.level > Level::FIRST {
         commands.extend(ended(&situation, &plan));
         commands.extend(automatic::begin(&situation));
@@ -42,6 +42,15 @@ pub fn decide(situation: &Situation<'_>, able: &BTreeSet<u64>) -> Decision {
         commands.extend(leaders(&situation, able));
     }
     Decision { commands, is_busy }
+}
+
+/// Whether new replicas have yet to get their votes. The metadata does not show that, so the nodes must be asked again soon.
+fn awaits_voters(situation: &Situation<'_>) -> bool {
+    situation.meta.shards.iter().any(|(shard, record)| {
+        let voters = situation.shards.get(shard).map_or(0, |facts| facts.voters.len());
+        // The number of voters is odd, so one replica may stay without a vote.
+        voters > 0 && voters + 1 < record.replicas.len()
+    })
 }
 
 pub(super) fn runs(meta: &MetaState, is: impl Fn(&Operation) -> bool) -> bool {

@@ -125,6 +125,17 @@ fn one_and_two_nodes_have_one_replica_and_three_have_three() {
 }
 
 #[test]
+fn the_balancer_is_busy_until_new_replicas_vote() {
+    let mut world = World::new(&["", "", ""], 1, 0);
+    world.settle();
+    for (count, is_busy) in [(0, false), (1, true), (3, false)] {
+        let voters = world.meta.shards[&0].replicas.iter().take(count).map(|held| held.replica).collect();
+        world.shards.insert(0, ShardFacts { voters, ..ShardFacts::default() });
+        assert_eq!(decide(&world.situation(), &BTreeSet::new()).is_busy, is_busy, "{count} voters");
+    }
+}
+
+#[test]
 fn a_node_more_gets_its_share_and_a_small_difference_moves_nothing() {
     let mut world = World::new(&["", "", ""], 16, GIB);
     world.settle();
