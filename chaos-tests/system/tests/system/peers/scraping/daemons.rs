@@ -83,6 +83,8 @@ async fn consul_gives_targets_and_both_daemons_give_alertmanagers() {
         ensure(is_listed(&first) && is_listed(&second), active)
     })
     .await;
+    // The series may be from an earlier owner. A target that goes during a change of owner gets no stale markers.
+    until_up(node, 1).await;
     consul.deregister("shop");
     until_series(node, "orders_total", 0).await;
 }
