@@ -48,8 +48,7 @@ pub fn decide(situation: &Situation<'_>, able: &BTreeSet<u64>) -> Decision {
 fn awaits_voters(situation: &Situation<'_>) -> bool {
     situation.meta.shards.iter().any(|(shard, record)| {
         let voters = situation.shards.get(shard).map_or(0, |facts| facts.voters.len());
-        // The number of voters is odd, so one replica may stay without a vote.
-        voters > 0 && voters + 1 < record.replicas.len()
+        voters > 0 && record.lacks_voters(voters)
     })
 }
 

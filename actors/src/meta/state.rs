@@ -65,6 +65,11 @@ pub struct ShardRecord {
 }
 
 impl ShardRecord {
+    /// Whether so many voters are too few. Their number is odd, so one replica may stay without a vote.
+    pub(crate) fn lacks_voters(&self, voters: usize) -> bool {
+        voters + 1 < self.replicas.len()
+    }
+
     /// The replica that is to be on a node.
     pub fn on_node(&self, node: u64) -> Option<ReplicaRecord> {
         self.replicas.iter().copied().find(|r| r.node == node)

@@ -103,7 +103,7 @@ async fn carry_out(context: Arc<NodeContext>, shard: u32, split: Split, turns: A
 fn is_ready(context: &NodeContext, handle: &ShardHandle) -> bool {
     let (meta, group) = (context.meta(), view_of(&handle.group));
     let is_settled = meta.shards.get(&handle.shard).is_some_and(|record| {
-        record.leaving.is_empty() && group.is_settled() && group.voters.len() + 1 >= record.replicas.len()
+        record.leaving.is_empty() && group.is_settled() && !record.lacks_voters(group.voters.len())
     });
     is_settled && handle.observed().level() >= Level::SECOND && !context.disk.is_full()
 }
