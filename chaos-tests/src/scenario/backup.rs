@@ -63,9 +63,12 @@ pub async fn backup(settings: Settings) -> Result<Report> {
         cuts = vec![cuts.swap_remove(load.rng.random_range(0..cuts.len()))];
     }
     let mut victim = home;
-    for _ in 0..settings.pick(1, 10) {
+    for kills_left in (0..settings.pick(1, 10)).rev() {
         victim = leader_besides(load.cluster, home).await?;
-        directory.keep_private(load.cluster, victim);
+        // An error names one node, so only the last victim gets a directory of its own.
+        if kills_left == 0 {
+            directory.keep_private(load.cluster, victim);
+        }
         cuts.push(load.back_up_and_kill(victim).await?);
     }
     report.note_ms("longest pause of a writer, with kills", load.writers.times.take().longest_gap);
