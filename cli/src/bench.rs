@@ -26,7 +26,6 @@ mod wire;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use indicatif::ProgressBar;
 use serde_json::json;
 
 use self::flags::{BenchFlags, BenchKind, BenchSignal, BenchTarget, BenchTraces, Switch};
@@ -99,14 +98,18 @@ fn check(flags: &BenchFlags) -> Result<(), Error> {
     if target.connections == 0 {
         return bad("--connections must be at least 1");
     }
-    Ok(())
+    match &flags.signal {
+        BenchSignal::Metrics(m) if m.samples == 0 => bad("--samples must be at least 1"),
+        BenchSignal::Logs(l) if l.lines == 0 => bad("--lines must be at least 1"),
+        BenchSignal::Traces(t) if t.spans == 0 => bad("--spans must be at least 1"),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the load, and the recent spans of `--history` or the fresh lines of `--queries`.
 fn generate(flags: &BenchFlags) -> Result<(Load, Option<Load>), Error> {
     let t = flags.target();
-    let spinner = ProgressBar::new_spinner().with_message("encoding requests");
-    spinner.enable_steady_tick(Duration::from_millis(100));
+    let spinner = out::spinner("encoding requests");
     let (seed, connections) = (t.seed, t.connections);
     let end_ns = t.end_ms.map_or_else(now_ns, |ms| ms.saturating_mul(1_000_000));
     let span_ns = i64::try_from(t.span_s).unwrap_or(i64::MAX).saturating_mul(1_000_000_000);
@@ -367,7 +370,35 @@ const REMOVE_PAUSE: Duration = Duration::from_millis(20);
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(subcommand)]
+        signal: BenchSignal,
+    }
+
+    fn flags(line: &str) -> BenchFlags {
+        BenchFlags { signal: Line::parse_from(line.split(' ')).signal }
+    }
+
+    #[test]
+    fn an_empty_load_is_refused() {
+        for (signal, flag) in [("metrics", "--samples"), ("logs", "--lines"), ("traces", "--spans")] {
+            let checked = |count| check(&flags(&format!("bench {signal} --local 1 {flag} {count}")));
+            assert!(checked(0).unwrap_err().to_string().contains(flag));
+            checked(1).unwrap();
+        }
+    }
+
+    #[test]
+    fn the_size_of_a_request_may_have_a_unit() {
+        for size in ["1KiB", "1024"] {
+            assert_eq!(flags(&format!("bench logs --request-bytes {size}")).logs().unwrap().request_bytes, 1024);
+        }
+    }
 
     #[test]
     fn only_a_directory_of_its_own_is_removed() {

@@ -1,8 +1,9 @@
 //! Standard output of the commands. Its reader may close it early, as in `trine admin ledger | head`.
 use std::fmt::Display;
 use std::io::{ErrorKind, Write, stderr, stdout};
+use std::time::Duration;
 
-use indicatif::ProgressStyle;
+use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
 use crate::error::{Error, io};
@@ -38,6 +39,13 @@ pub fn note(text: impl Display) -> Result<(), Error> {
 /// The look of a progress bar, from a template of `indicatif`.
 pub(crate) fn bar_style(template: &str) -> ProgressStyle {
     ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar())
+}
+
+/// Shows work of unknown length on a terminal, until the result is dropped.
+pub(crate) fn spinner(work: &'static str) -> ProgressBar {
+    let spinner = ProgressBar::new_spinner().with_style(bar_style("{spinner} {msg} {elapsed}")).with_message(work);
+    spinner.enable_steady_tick(Duration::from_millis(100));
+    spinner
 }
 
 fn put(out: &mut impl Write, text: impl Display) -> Result<(), Error> {

@@ -2,7 +2,6 @@
 use std::time::Duration;
 
 use clap::Args;
-use indicatif::ProgressBar;
 use trine_protocol::admin::{AdminCluster, AdminNode, AdminOperations, AdminShard, FlushReport, RemovedNode};
 use trine_protocol::text::columns::{listed, printable};
 use trine_store::level::is_first_release;
@@ -133,9 +132,7 @@ fn state_of(node: &AdminNode) -> &'static str {
 }
 
 pub(super) async fn flush(client: &Client) -> Result<(), Error> {
-    let spinner =
-        ProgressBar::new_spinner().with_style(out::bar_style("{spinner} writing data in memory to blocks {elapsed}"));
-    spinner.enable_steady_tick(Duration::from_millis(100));
+    let spinner = out::spinner("writing data in memory to blocks");
     let request = client.post("/admin/v1/flush").timeout(Duration::from_secs(120));
     let report: Result<FlushReport, Error> = client.call(request).await;
     spinner.finish_and_clear();

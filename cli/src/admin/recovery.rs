@@ -3,7 +3,6 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
-use indicatif::ProgressBar;
 use trine_protocol::admin::{AdminLostShard, AdminRecovery, AdminSurvivor, RecoveryRequest};
 use trine_protocol::text::columns::{listed, printable};
 
@@ -73,8 +72,7 @@ pub(super) async fn run(client: &Client, flags: RecoverShardFlags) -> Result<(),
 }
 
 async fn recover(client: &Client, request: &RecoveryRequest) -> Result<AdminRecovery, Error> {
-    let spinner = ProgressBar::new_spinner().with_message("waiting for the shards to have leaders");
-    spinner.enable_steady_tick(Duration::from_millis(100));
+    let spinner = out::spinner("waiting for the shards to have leaders");
     let post = client.post("/admin/v1/recovery").timeout(PATIENCE);
     let recovery = client.call(post.json(request)).await;
     spinner.finish_and_clear();

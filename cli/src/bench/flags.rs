@@ -2,6 +2,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use trine_protocol::text::size;
 
 use crate::bench::scale::BenchScale;
 use crate::bench::scraping::BenchScraping;
@@ -128,7 +129,7 @@ pub(crate) struct BenchMetrics {
     /// Time between two samples of a series, in seconds.
     #[arg(long, default_value_t = 15)]
     pub(crate) interval_s: u32,
-    /// Total number of samples.
+    /// Total number of samples, rounded up so that all series have the same number.
     #[arg(long, default_value_t = 10_000_000)]
     pub(crate) samples: u64,
     /// Number of samples in each request.
@@ -149,8 +150,8 @@ pub(crate) struct BenchLogs {
     /// Number of log streams.
     #[arg(long, default_value_t = 200)]
     pub(crate) streams: u32,
-    /// Size of the log lines in each request, in bytes.
-    #[arg(long, default_value_t = 1 << 20)]
+    /// Size of the log lines in each request, in bytes or with a unit such as KiB.
+    #[arg(long, default_value_t = 1 << 20, value_parser = size::parse)]
     pub(crate) request_bytes: u64,
     /// Number of times to run each query of the query benchmark after the writes. 0 runs none. The queries run over the
     /// sealed lines, and then over a twentieth more that are not sealed. The delay of a tail is measured, too.
@@ -171,7 +172,7 @@ pub(crate) struct BenchTraces {
     /// Total number of spans.
     #[arg(long, default_value_t = 1_000_000)]
     pub(crate) spans: u64,
-    /// Number of spans in each request.
+    /// Number of spans in each request, rounded up to whole traces.
     #[arg(long, default_value_t = 2_000)]
     pub(crate) spans_per_request: u64,
     /// Number of times to run each query of the query benchmark after the writes. 0 runs none.

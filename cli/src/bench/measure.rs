@@ -124,6 +124,7 @@ pub(super) async fn measure(
     target: &Target,
     asked: Option<Asked>,
 ) -> Result<Measured, Error> {
+    let spinner = out::spinner("waiting until the servers are idle");
     target.settle(client).await?;
     let pids = target.pids.as_slice();
     let watched = !pids.is_empty();
@@ -133,10 +134,12 @@ pub(super) async fn measure(
     let syncs_before = target.trine_metric(client, SYNCS).await;
     let compacted_before = target.trine_metric(client, COMPACTED_BYTES).await;
     let cpu_before = cpu_seconds(pids)?;
+    spinner.finish_and_clear();
     let bar = progress(load, &target.name);
     let sent = send(load, (&target.urls, &target.sign_in), &bar).await?;
     bar.finish_and_clear();
     let acknowledged_s = cpu_seconds(pids)? - cpu_before;
+    let spinner = out::spinner("waiting until the data is sealed and compacted");
     let syncs = max_increase(&syncs_before, &target.trine_metric(client, SYNCS).await);
     let terms_after = target.terms(client).await?;
     if target.kind != Kind::Other {
@@ -150,6 +153,7 @@ pub(super) async fn measure(
     let rest_after = sealed_bytes(client, target).await?;
     let directory_bytes = target.directory_bytes()?;
     let peak_memory_bytes = peak_memory_bytes(pids)?;
+    spinner.finish_and_clear();
     let queries = match asked {
         // A collector takes spans and answers no queries.
         Some(Asked { signal: Signal::Traces, .. }) if target.kind == Kind::Other => Vec::new(),

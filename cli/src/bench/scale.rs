@@ -271,12 +271,11 @@ async fn wait_for_seals(target: &Target) -> Result<(), Error> {
 }
 
 async fn wait_for_compactions(client: &Client) -> Result<(), Error> {
-    let spinner = ProgressBar::new_spinner().with_message("waiting for compactions");
+    let spinner = out::spinner("waiting for compactions");
     let (mut last, mut since) = (-1.0, Instant::now());
     let mut ticks = tokio::time::interval(Duration::from_millis(500));
     while since.elapsed() < COMPACTIONS_QUIET {
         ticks.tick().await;
-        spinner.tick();
         let done = client.metric("trine_store_compactions_total").await?;
         if done != last || client.metric("trine_store_compactions_pending").await? > 0.0 {
             (last, since) = (done, Instant::now());
