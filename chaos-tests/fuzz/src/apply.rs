@@ -11,7 +11,7 @@ use trine_store::level::Level;
 use trine_store::part::PartRef;
 use trine_store::rows;
 use trine_store::shard::{
-    Applied, LogPosition, OpenBlocks, PartOutcome, ProposerTable, SealJob, ShardState, ShardView,
+    Applied, LogPosition, OpenBlocks, PartOutcome, ProposerTable, SealJob, ShardConfig, ShardState, ShardView,
 };
 use trine_store::tsdb;
 
@@ -29,7 +29,13 @@ pub(crate) struct Log {
 
 impl Default for Log {
     fn default() -> Self {
-        Self { state: ShardState::new(0, Default::default(), None), table: ProposerTable::new(1), index: 0 }
+        // Every tail is full, so `compress` always has work.
+        let rows = rows::HeadConfig { tail_batches_max: 1, ..rows::HeadConfig::default() };
+        Self {
+            state: ShardState::new(0, ShardConfig { rows, ..ShardConfig::default() }, None),
+            table: ProposerTable::new(1),
+            index: 0,
+        }
     }
 }
 
@@ -99,6 +105,19 @@ impl Log {
         self.state.apply(LogPosition { term: 1, leader: 1, index: self.index }, entry)
     }
 
+    pub(crate) fn raise(&mut self, level: Level) {
+        self.apply(&encode_raise(level)).expect("an entry that was just built");
+    }
+
+    /// Turns the fresh lines and spans into runs.
+    pub(crate) fn compress(&mut self) {
+        for head in [&mut self.state.logs, &mut self.state.traces] {
+            if let Some(job) = head.freeze_job() {
+                head.install(job.run().expect("a tail is compressed"));
+            }
+        }
+    }
+
     /// What readers see.
     pub(crate) fn view(&mut self) -> ShardView {
         self.state.view()
@@ -130,6 +149,9 @@ fn written(job: &SealJob) -> OpenBlocks {
         let block = rows::Block::open(Arc::new(Bytes::from(std::mem::take(&mut file)))).expect("its row block opens");
         let block = Arc::new(block);
         rows::verify(&block).expect("a row block is what its digest says");
+        if block.summary().facts > 0 {
+            trine_store::fuzz::check_as_follower(head, &block);
+        }
         to.push(block);
     }
     blocks
@@ -137,9 +159,16 @@ fn written(job: &SealJob) -> OpenBlocks {
 
 /// A part from another node.
 fn part(bytes: &[u8]) {
-    let mut log = Log::counting();
-    if log.write(bytes).is_ok() {
+    for level in [Level::SECOND, Level::THIRD] {
+        let mut log = Log::counting();
+        log.raise(level);
+        if log.write(bytes).is_err() {
+            return;
+        }
         drop(log.view());
+        if level == Level::THIRD {
+            log.compress();
+        }
         log.write(bytes).expect("a part is taken again");
         log.seal();
     }

@@ -12,11 +12,12 @@ use trine_query::run_fragment;
 use trine_query::scatter::{QueryContext, Scatter};
 use trine_query::traceql::{self, Around, SearchQuery, SearchRequest, TagScope, TraceFilter};
 
+use crate::apply::Log;
 use crate::cluster::{Here, QUERY_BYTES_MAX, Said};
 use crate::sample::{self, NOW_S, TENANT};
 use crate::split::{frames, texts};
 
-pub(crate) const TARGETS: [crate::Decoder; 10] = [
+pub(crate) const TARGETS: [crate::Decoder; 11] = [
     ("promql_ask", |bytes| ask(Language::PromQl, bytes)),
     ("logql_ask", |bytes| ask(Language::LogQl, bytes)),
     ("traceql_ask", |bytes| ask(Language::TraceQl, bytes)),
@@ -26,6 +27,7 @@ pub(crate) const TARGETS: [crate::Decoder; 10] = [
     ("promql_eval", |bytes| texts(bytes, |[query, _]| promql_eval(&here(), query))),
     ("logql_eval", |bytes| texts(bytes, |[query, _]| logql_eval(&here(), query))),
     ("log_line", |bytes| texts(bytes, |[line, query]| log_line(line, query))),
+    ("log_forms", |bytes| texts(bytes, |[lines, stages]| log_forms(lines, stages))),
     ("traceql_eval", |bytes| texts(bytes, |[query, tag]| traceql_eval(&here(), query, tag))),
 ];
 
@@ -112,11 +114,36 @@ fn log_line(line: &str, query: &str) {
         r#"sum by (level) (sum_over_time({app=~".+"} | logfmt | json | unwrap duration(d) | __error__="" [1h]))"#,
         r#"quantile_over_time(0.5, {app=~".+"} | json | unwrap bytes(size) [1h]) by (app)"#,
     ];
-    let scatter: Arc<dyn Scatter> = Arc::new(Here(sample::with_line(line)));
+    let scatter: Arc<dyn Scatter> = Arc::new(Here(Arc::new(sample::with_lines([line]).view())));
     let queries: &[&str] = if query.is_empty() { &QUERIES } else { &[query] };
     for query in queries {
         drop(block_on(logql::query_range(&scatter, &context(), &log_query(query, Direction::Backward))));
     }
+}
+
+/// Lines give the same answers from the tail, from a run and from a block. Only the last two use word filters and fields.
+fn log_forms(lines: &str, stages: &str) {
+    let select = format!(r#"{{app="a"}} {stages}"#);
+    // A template may read the clock.
+    if stages.contains("_format") || logql::parse(&select).is_err() {
+        return;
+    }
+    let count = format!("count_over_time({select} [2m])");
+    let queries = [format!("sum({count})"), format!("sum by (a, level) ({count})"), select];
+    let answers = |log: &mut Log| {
+        let scatter: Arc<dyn Scatter> = Arc::new(Here(Arc::new(log.view())));
+        queries.each_ref().map(|query| {
+            let answer = block_on(logql::query_range(&scatter, &context(), &log_query(query, Direction::Forward)));
+            answer.ok().map(|answer| answer.value)
+        })
+    };
+    let mut log = sample::with_lines(lines.split('\n').take(64));
+    let of_tail = answers(&mut log);
+    log.compress();
+    assert_eq!(answers(&mut log), of_tail, "a run");
+    assert_eq!(answers(&mut log), of_tail, "a run that a query has indexed");
+    log.seal();
+    assert_eq!(answers(&mut log), of_tail, "a block");
 }
 
 fn search_of(query: SearchQuery) -> SearchRequest {

@@ -86,12 +86,12 @@ pub fn chosen(names: &[String]) -> io::Result<Vec<Target>> {
     Ok(all.into_iter().filter(|t| names.is_empty() || names.iter().any(|n| n == t.name)).collect())
 }
 
-/// Builds the binary, with coverage in this workspace's crates only.
+/// Builds the binary, with coverage in this workspace's crates only. It shares all other crates with the tests.
 pub fn build(places: &Places) -> io::Result<()> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let wrapper = places.workspace.join("chaos-tests/fuzz/rustc-coverage").canonicalize()?;
     let status = Command::new(cargo)
-        .args(["build", "--locked", "--profile", "fuzzing", "-p", "trine-fuzz"])
+        .args(["build", "--locked", "-p", "trine-fuzz", "-p", "trine-features"])
         .args(["--features", "libfuzzer", "--bin", "fuzz-target"])
         .env("RUSTC_WORKSPACE_WRAPPER", wrapper)
         .current_dir(&places.workspace)
@@ -101,8 +101,7 @@ pub fn build(places: &Places) -> io::Result<()> {
     }
     std::fs::create_dir_all(&places.state)?;
     // A running process keeps the binary it was started from.
-    let (built, new) =
-        (target_dir(&places.workspace).join("fuzzing/fuzz-target"), places.state.join("fuzz-target.new"));
+    let (built, new) = (target_dir(&places.workspace).join("debug/fuzz-target"), places.state.join("fuzz-target.new"));
     std::fs::copy(built, &new)?;
     std::fs::rename(new, places.binary())
 }

@@ -1,4 +1,6 @@
-//! A small shard of all three signals, written through the surfaces: the older half in blocks, the newer in heads.
+//! A small shard of all three signals, written through the surfaces.
+//!
+//! Its four quarters of an hour are in blocks of level 1, in blocks of level 3, in runs, and in the tails.
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
@@ -6,6 +8,7 @@ use http::{Request, StatusCode};
 use http_body_util::Full;
 use trine_api::request::tenant::TENANT_DEFAULT;
 use trine_store::codec::{put_bytes, put_uvarint};
+use trine_store::level::Level;
 use trine_store::model::Signal;
 use trine_store::model::signal::key_hash;
 use trine_store::part::RowsPartBuilder;
@@ -28,22 +31,25 @@ pub(crate) fn view() -> Arc<ShardView> {
     VIEW.clone()
 }
 
-/// A shard with one log line.
-pub(crate) fn with_line(line: &str) -> Arc<ShardView> {
+/// A shard with these log lines in one stream, a nanosecond apart.
+pub(crate) fn with_lines<'l>(lines: impl IntoIterator<Item = &'l str>) -> Log {
     let mut part = RowsPartBuilder::new(Signal::Logs, TENANT);
     let key = crate::seeds::labels(&[("app", "a"), ("env", "prod")]);
     let stream = part.stream(key_hash(TENANT, &key), &key);
-    part.row(stream, (NOW_S - 60) * 1_000_000_000, line.as_bytes(), std::iter::empty());
+    for (line, time_ns) in lines.into_iter().zip((NOW_S - 60) * 1_000_000_000..) {
+        part.row(stream, time_ns, line.as_bytes(), std::iter::empty());
+    }
     let mut log = Log::default();
-    log.write(&part.finish()).expect("a part of one line");
-    Arc::new(log.view())
+    log.raise(Level::THIRD);
+    log.write(&part.finish()).expect("a part that was just built");
+    log
 }
 
 fn make() -> ShardView {
     let shard = Kept::default();
     let surfaces = Surfaces::over(shard.clone());
-    for half in 0..2 {
-        for (path, media, body) in writes(half) {
+    for quarter in 0..4 {
+        for (path, media, body) in writes(quarter) {
             let mut request = Request::post(path).header("content-type", media);
             if media == PROTOBUF {
                 request = request.header("content-encoding", "snappy");
@@ -52,9 +58,13 @@ fn make() -> ShardView {
             let (status, text) = surfaces.send(request).expect("an answer");
             assert!(status.is_success() || status == StatusCode::NO_CONTENT, "{path}: {status} {text:?}");
         }
-        if half == 0 {
-            shard.log().seal();
+        let mut log = shard.log();
+        match quarter {
+            0 | 1 => log.seal(),
+            2 => log.compress(),
+            _ => {}
         }
+        log.raise(Level::THIRD);
     }
     shard.log().view()
 }
@@ -63,12 +73,12 @@ const PROTOBUF: &str = "application/x-protobuf";
 const JSON: &str = "application/json";
 
 /// Path, media type and body of what is written.
-fn writes(half: i64) -> [(&'static str, &'static str, Vec<u8>); 3] {
-    let start_s = NOW_S - 1800 + half * 900;
+fn writes(quarter: i64) -> [(&'static str, &'static str, Vec<u8>); 3] {
+    let start_s = NOW_S - 3600 + quarter * 900;
     [
         ("/api/v1/write", PROTOBUF, snappy(&metrics(start_s))),
         ("/loki/api/v1/push", JSON, logs(start_s).into_bytes()),
-        ("/otlp/v1/traces", JSON, traces(start_s, half).into_bytes()),
+        ("/otlp/v1/traces", JSON, traces(start_s, quarter).into_bytes()),
     ]
 }
 
@@ -151,8 +161,8 @@ pub(crate) const LINES: [&str; 6] = [
 ];
 
 /// OTLP traces: three spans of two services, one with an event and a link.
-fn traces(start_s: i64, half: i64) -> String {
-    let id = if half == 0 { hex(&TRACE_ID) } else { "6c".repeat(16) };
+fn traces(start_s: i64, quarter: i64) -> String {
+    let id = hex(&[[0x3a; 16], TRACE_ID, [0x4d; 16], [0x6c; 16]][quarter as usize]);
     let span = |n: u8, parent: u8, name: &str, kind: u8, more: &str| {
         let (start, end) = (start_s + i64::from(n), start_s + i64::from(n) + 2);
         let parent = if parent == 0 { String::new() } else { format!("{parent:02x}").repeat(8) };
@@ -200,7 +210,7 @@ mod tests {
         assert!(view.metrics.blocks.iter().all(|b| b.summary().series == 9));
         assert!(view.logs.blocks.iter().all(|b| b.summary().facts == 12));
         assert!(view.traces.blocks.iter().all(|b| b.summary().facts == 3));
-        assert_eq!([view.metrics.blocks.len(), view.logs.blocks.len(), view.traces.blocks.len()], [1; 3]);
+        assert_eq!([view.metrics.blocks.len(), view.logs.blocks.len(), view.traces.blocks.len()], [2; 3]);
         let memory = QueryMemory::unbounded().account();
         assert!(!view.traces.trace(TENANT, &[0x6c; 16], &memory).unwrap().is_empty(), "a trace in the head");
     }

@@ -50,6 +50,7 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "logql" | "logql_eval" => texts(&LOGQL),
         "alert_template" => texts(&ALERT_TEMPLATES),
         "log_line" => [texts(&sample::LINES), lines_with_queries()].concat(),
+        "log_forms" => lines_with_stages(),
         "traceql" => texts(&TRACEQL),
         "traceql_eval" => TRACEQL.iter().map(|q| format!("{q}\0.http.method").into_bytes()).collect(),
         "traceql_field" => texts(&["resource.service.name", "name", "span:duration", r#"."quoted key""#, "1h30m"]),
@@ -242,6 +243,25 @@ fn lines_with_queries() -> Vec<Vec<u8>> {
     let stages = ["json", "logfmt --strict", "pattern \"<a> <_> <b>\"", "unpack", "line_format \"{{ .app }}\""];
     let queries = stages.iter().zip(&sample::LINES);
     queries.map(|(stage, line)| format!("{line}\0{{app=\"a\"}} | {stage}").into_bytes()).collect()
+}
+
+fn lines_with_stages() -> Vec<Vec<u8>> {
+    let json = r#"{"a":1,"level":"warn","b":{"c":"x y"}}"#;
+    let logfmt = r#"a=1 level=warn b_c="x y" d=5s"#;
+    let stages = [
+        r#"|= "warn" != "x z""#,
+        r#"|~ "(?i)LEVEL.+(warn|error)""#,
+        r#"|> "<_>level<_>""#,
+        r#"| json | level="warn""#,
+        r#"| json | a >= 1 or b_c =~ "x.*" | __error__="""#,
+        r#"| json a="b.c" | a != """#,
+        r#"| logfmt | level != "warn" | drop a"#,
+        "| logfmt --strict --keep-empty | d > 1s",
+        r#"| logfmt a="b_c", level | keep a"#,
+    ];
+    let varied = |line: &str| [line, line, &line.replace("warn", "error")].join("\n");
+    let all = [varied(json), varied(logfmt), sample::LINES.join("\n")];
+    all.iter().flat_map(|lines| stages.map(|stages| format!("{lines}\0{stages}").into_bytes())).collect()
 }
 
 fn exemplar_and_histogram() -> Vec<u8> {
