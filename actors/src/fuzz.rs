@@ -12,6 +12,7 @@ use trine_store::shard::{Conflict, PartOutcome};
 use crate::error::wire_text::{Reason, Refusal};
 use crate::host::healing::{self, Kind, Record, State};
 use crate::host::identity::Identity;
+use crate::host::level::{Level, announced};
 use crate::meta::{self, Command, Export, META_SHARD, MetaState, NodeRecord};
 use crate::placement::planner::{self, Goals, NodeFacts, Policy, Situation};
 use crate::rpc::proto;
@@ -51,13 +52,14 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
             all
         }
         "metadata_commands" => {
-            let commands = sample().into_iter().map(|c| meta::encode(&c));
-            vec![commands.flat_map(|c| [(c.len() as u16).to_le_bytes().to_vec(), c].concat()).collect()]
+            let framed = |bytes: Vec<u8>| [(bytes.len() as u16).to_le_bytes().to_vec(), bytes].concat();
+            logs().iter().map(|log| log.iter().map(meta::encode).flat_map(framed).collect()).collect()
         }
         "metadata_export" => {
-            let export = Export { position: Some((1, 2, 3)), membership: None, state: applied(&sample()) };
-            let bytes = meta::encode_export(&export);
-            vec![bytes[EXPORT_MAGIC.len()..bytes.len() - EXPORT_HASH_BYTES].to_vec()]
+            let exports =
+                logs().map(|log| Export { position: Some((1, 2, 3)), membership: None, state: applied(&log) });
+            let body = |bytes: Vec<u8>| bytes[EXPORT_MAGIC.len()..bytes.len() - EXPORT_HASH_BYTES].to_vec();
+            exports.iter().map(meta::encode_export).map(body).collect()
         }
         "shard_reply" => {
             let conflict = Conflict { series: 1, time_ms: 2, existing_bits: 3, new_bits: 4 };
@@ -142,10 +144,35 @@ fn relabelling(bytes: &[u8]) {
 fn node(id: u64) -> NodeRecord {
     let text = |what: &str| format!("{what}{id}");
     let (name, rpc, http) = (text("n"), text("127.0.0.1:1"), text("127.0.0.1:2"));
-    NodeRecord { id, name, rpc, http, zone: text("z"), version: text("0.1.") }
+    NodeRecord { id, name, rpc, http, zone: text("z"), version: announced(&text("0.3.")) }
 }
 
-/// One command of each kind.
+/// The sample at level 1, and at the newest level with an operation.
+fn logs() -> [Vec<Command>; 2] {
+    let first = vec![
+        Command::StartSettings { rows: Default::default() },
+        Command::BeginFounding,
+        Command::RaiseLevel { level: Level::NEWEST.number() },
+    ];
+    let last = vec![
+        Command::StartOperation(meta::NewOperation {
+            id: Some("o".to_owned()),
+            work: meta::Work::Rebalance,
+            is_automatic: false,
+            bytes_per_s: 1,
+            at_ms: 2,
+            generation: None,
+            beside: BTreeSet::new(),
+        }),
+        Command::SteerOperation { id: "o".to_owned(), steering: meta::Steering::Pause, at_ms: 3 },
+        Command::SetMaintenance { node: 9, until_ms: 4, beside: BTreeSet::new() },
+        Command::ConfigureNode { node: 1, options: meta::NodeOptions::default() },
+        Command::SetLeaders { leaders: [(0, 1)].into() },
+    ];
+    [sample(), [first, sample(), last].concat()]
+}
+
+/// Commands of many kinds. Level 1 refuses those of rules, tokens and deleted lines.
 fn sample() -> Vec<Command> {
     vec![
         Command::CreateCluster { cluster: "c".to_owned(), founder: node(1), meta_replica: 1, shards_count: 2 },
@@ -241,9 +268,18 @@ fn commands(mut bytes: &[u8]) {
             state.apply(command);
         }
     }
-    let again = meta::decode::<MetaState>("state", &meta::encode(&state));
-    assert_eq!(again.ok().as_ref(), Some(&state), "a state comes back");
     decide(&state);
+    check_round_trip(Export { state, ..Export::default() });
+}
+
+fn check_round_trip(mut export: Export) {
+    let bytes = meta::encode_export(&export);
+    let again = meta::decode_export(&bytes).expect("an export is read");
+    assert_eq!(meta::encode_export(&again), bytes, "an export keeps the fields of its level");
+    // A founding sets fields of later levels before it raises the level.
+    export.state.level = Level::NEWEST;
+    let again = meta::decode_export(&meta::encode_export(&export));
+    assert_eq!(again.ok(), Some(export), "an export of the newest level keeps all fields");
 }
 
 /// What a node makes of a state.
@@ -267,9 +303,8 @@ const EXPORT_HASH_BYTES: usize = 32;
 fn export(bytes: &[u8]) {
     let file = [EXPORT_MAGIC.as_slice(), bytes, blake3::hash(bytes).as_bytes()].concat();
     if let Ok(export) = meta::decode_export(&file) {
-        let again = meta::decode_export(&meta::encode_export(&export));
-        assert_eq!(again.ok().as_ref(), Some(&export), "an export comes back");
         decide(&export.state);
+        check_round_trip(export);
     }
 }
 
