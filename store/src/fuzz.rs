@@ -23,7 +23,7 @@ pub const TARGETS: [Decoder; 5] = [
 pub fn check_as_follower(head: &rows::HeadView, block: &Arc<rows::Block>) {
     block.compare_with_head(head).expect("a follower takes the sealed block");
     let (signal, config, cutoffs) = (block.signal(), rows::HeadConfig::default(), Cutoffs::default());
-    // One input is copied. Two overlap, and are merged.
+    // With two inputs, every row is repeated.
     for inputs in [vec![block.clone()], vec![block.clone(); 2]] {
         let mut file = Vec::new();
         let (_, counts) =
