@@ -29,6 +29,7 @@ RIDDLES_MAX = {
     "raft": 10.4,
     "query": 7.5,
     "collect": 0,
+    "bucket": 0,
     "protocol": 0.2,
     "actors": 1.4,
     "api": 3.9,
@@ -37,7 +38,7 @@ RIDDLES_MAX = {
     "agent": 0,
     "chaos-tests": 9.9,
 }
-UNTYPED_MAX = {"collect": 0, "actors": 0, "agent": 0}
+UNTYPED_MAX = {"collect": 0, "bucket": 0, "actors": 0, "agent": 0}
 MODULES_MAX = 25
 RIDDLE = re.compile(r"(what|who|whose|whom|whoever|whatever|which|whichever|how|why|where|when|of|as)\b", re.IGNORECASE)
 

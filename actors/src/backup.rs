@@ -4,17 +4,21 @@
 //! their digests, so a later backup copies only blocks that are new. Behind each backup the directory also gets the
 //! shards' logs, which lets a restore go to any time up to which they are whole.
 //!
-//! Everything here blocks, and knows no cluster. The services are in `tasks`.
+//! Everything here blocks, and knows no cluster. A directory lies on a file system or in a bucket. The services are in
+//! `backup_jobs`.
 
 mod catalogue;
 mod copy;
 mod deletions;
 mod directory;
+mod disk;
 mod error;
 mod expire;
+mod files;
 pub(crate) mod fuzz;
 mod overview;
 mod point;
+mod probe;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -23,7 +27,7 @@ mod verify;
 
 pub use catalogue::{BackupSummary, Catalogue, Listing};
 pub(crate) use catalogue::{Mark, id_of};
-pub(crate) use copy::{Stored, copy_checked};
+pub(crate) use copy::Stored;
 pub(crate) use deletions::{BACKFILL_ID, draw_deletion_id};
 pub use deletions::{LaterDeletion, LaterDeletions};
 pub(crate) use directory::Directory;

@@ -556,6 +556,7 @@ pub(crate) mod tests {
             named: NamedSettings::default(),
             quarantine_keep_ms: 0,
             snapshots_keep_ms: 0,
+            object_store: None,
             own_tenant: "trine".into(),
             quarantine_bytes_max: 0,
             fetch_bytes_per_second: 0,

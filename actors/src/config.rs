@@ -60,6 +60,8 @@ pub struct ClusterConfig {
     pub quarantine_keep_ms: u64,
     /// Age at which snapshots of this node's blocks are removed, in ms; 0: never.
     pub snapshots_keep_ms: u64,
+    /// Access to buckets, if the operator has configured it.
+    pub object_store: Option<trine_bucket::Client>,
     /// Tenant of the nodes' own telemetry. A cluster with no other data counts as empty.
     pub own_tenant: String,
     /// Files of healed damage go earlier while the quarantine has more bytes than this.

@@ -23,7 +23,7 @@ use crate::{backup, balancer, gossip, rpc, scatter};
 pub type Decoder = (&'static str, fn(&[u8]));
 
 /// All of this crate.
-pub const TARGETS: [Decoder; 15] = [
+pub const TARGETS: [Decoder; 16] = [
     ("metadata", metadata),
     ("metadata_commands", commands),
     ("metadata_export", export),
@@ -39,6 +39,7 @@ pub const TARGETS: [Decoder; 15] = [
     ("discovery", trine_collect::discovery::fuzz),
     ("backup_catalogue", backup::fuzz::catalogue),
     ("backup_log", backup::fuzz::log),
+    ("bucket_texts", trine_bucket::fuzz::url_and_refusal),
 ];
 
 /// Good inputs of a target; none for one of another crate.
@@ -83,6 +84,7 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
         "healing_file" => vec![healing_seed()],
         "backup_catalogue" => vec![backup::fuzz::CATALOGUE.as_bytes().to_vec()],
         "backup_log" => vec![backup::fuzz::log_seed()],
+        "bucket_texts" => trine_bucket::fuzz::SEEDS.map(Vec::from).to_vec(),
         "exposition" => scraping::pages(),
         "discovery" => scraping::answers(),
         "prometheus_configuration" => {

@@ -107,6 +107,11 @@ impl HttpClient {
         self.transport.read_ahead_bytes = Some(bytes);
     }
 
+    /// Keeps up to `count` unused connections to each server, for a caller with many requests at a time.
+    pub fn keep_idle(&mut self, count: usize) {
+        self.transport.idle_max = count;
+    }
+
     /// Sends a request and reads the whole answer, whatever its status.
     ///
     /// Redirects are followed, unless they would turn a request with a body into one without. The answer to such a

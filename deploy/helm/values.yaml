@@ -52,6 +52,11 @@ settings: {}
 # Services, probes and the network policy follow the section `listen`.
 config: {}
 
+# The bucket itself is in config.object_store: see docs/operations/object-storage.md.
+objectStore:
+  # Secret with keys or certificates. The nodes see its entries in /etc/trine-object-store. A change restarts no pod.
+  existingSecret: ""
+
 # Scraping, rules and alerts. With rbac.create, the pods get the rights that these values need.
 prometheus:
   # A prometheus.yml, as text or as a map. A change restarts no pod.

@@ -44,6 +44,7 @@ LATER = {
     "image.registry",
     "persistence.enabled",
     "clusterKey.generate",
+    "objectStore",
     "prometheus",
     "podDisruptionBudget.minAvailable",
     "rbac.oldClusterRoles",

@@ -275,6 +275,7 @@ class Chart(unittest.TestCase):
             ({"config": {"limits": {"query_timeout": 1}}}, ["limits", "query_timeout", "not allowed"]),
             ({"config": {"listen": {"rpc": ""}}}, ["config.listen.rpc", "0.0.0.0:7070"]),
             ({"config": {"node": {"name": "a"}}}, ["config.node.name", "Remove the value"]),
+            ({"config": {"object_store": {"url": "s3://telemetry"}}}, ["config.object_store", "web-identity"]),
             ({"access": {"mode": "required"}}, ["access.mode", "access.existingSecret"]),
             (WITH_KEY | {"access": {"mode": "required"}, "serviceMonitor": {"enabled": True}}, ["serviceMonitor.existingSecret"]),
             (WITH_KEY | {"access": {"mode": "required"}, "agent": {"enabled": True}}, ["agent.existingSecret"]),
@@ -313,7 +314,8 @@ class Chart(unittest.TestCase):
         self.assertEqual(key, {"name": secret["metadata"][0]["name"], "key": next(iter(secret["data"]))})
 
     def test_the_values_in_the_manual_render(self) -> None:
-        pages = "".join((ROOT / "docs" / page).read_text() for page in ["start/kubernetes.md", "operations/helm.md"])
+        names = ["start/kubernetes.md", "operations/helm.md", "operations/object-storage.md"]
+        pages = "".join((ROOT / "docs" / page).read_text() for page in names)
         examples = re.findall(r"^```yaml\n(.*?)^```", pages, re.M | re.S)
         self.assertTrue(examples)
         for example in examples:

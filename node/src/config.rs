@@ -6,6 +6,7 @@ use figment::Figment;
 use figment::providers::{Env, Format, Serialized, Toml};
 use serde::{Deserialize, Serialize};
 use trine_actors::NamedSettings;
+use trine_bucket::ObjectStoreConfig;
 
 use self::flags::NodeFlags;
 use crate::address::listen_address;
@@ -38,6 +39,7 @@ pub(crate) struct Config {
     pub(crate) receiver_tenants: ReceiverTenants,
     pub(crate) cluster: ClusterSection,
     pub(crate) storage: StorageConfig,
+    pub(crate) object_store: ObjectStoreConfig,
     pub(crate) retention: RetentionConfig,
     pub(crate) compaction: CompactionConfig,
     pub(crate) scrub: ScrubConfig,
@@ -62,13 +64,16 @@ pub(crate) const UDP_LISTENERS: [&str; 4] =
     ["listen.gossip", "listen.syslog_udp", "listen.jaeger_compact", "listen.jaeger_binary"];
 
 /// Keys whose value is text even where it looks like a number: a key of digits, a node named `7`.
-const TEXT_KEYS: [&str; 16] = [
+const TEXT_KEYS: [&str; 19] = [
     "cluster.key",
     "cluster.second_key",
     "cluster.certificate_name",
     "node.name",
     "node.zone",
     "node.advertise",
+    "object_store.account",
+    "object_store.region",
+    "object_store.kms_key_id",
     "ha.cluster_label",
     "ha.replica_label",
     "prometheus.tenant",
@@ -247,6 +252,7 @@ mod tests {
             ("prometheus.rule_selector=\"a: b\"", ["`prometheus.rule_selector`", "write `all`"]),
             ("listen.rpc=\"\"", ["`listen.rpc`", "cannot be turned off"]),
             ("listen.loki=0.0.0.0:9090", ["`listen.loki`", "already used by listen.http"]),
+            ("object_store.url=s3://abc", ["`object_store.credentials`", "keys, web-identity, container"]),
             ("ha.renew_s=30", ["`ha.renew_s`", "30 must be less than ha.failover_s"]),
             ("otlp.translation_strategy=None", ["`otlp.translation_strategy`", "NoTranslation"]),
             ("node.memory_bytes=5", ["`node.memory_bytes`", "5 must be at least 128 MiB"]),

@@ -38,7 +38,9 @@ pub(crate) struct Captured {
 
 /// Starts logging to the terminal, and captures what [`ingest`] will keep.
 pub(crate) fn init(config: &TelemetryConfig) -> Result<Captured, Error> {
-    let filter = EnvFilter::try_new(&config.log)
+    // That library logs each retry, and its callers log the failure.
+    let quiet = if config.log.is_empty() || config.log.contains("object_store") { "" } else { ",object_store=off" };
+    let filter = EnvFilter::try_new(format!("{}{quiet}", config.log))
         .map_err(|e| Error::Config { key: "telemetry.log".into(), reason: format!(": {e}") })?;
     let terminal = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     let terminal =

@@ -3,13 +3,14 @@
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use trine_store::shard::ArchivedLog;
+use trine_store::shard::{ArchivedLog, BlockEntry};
 
-use super::copy::read_checked;
-use super::directory::{Directory, names, read_document, read_entries, write_document};
+use super::directory::Directory;
 use super::error::BackupError;
 use super::verify::Meter;
 use crate::host::level::Level;
+
+pub(super) const CATALOGUE: &str = "catalogue";
 
 /// One backup. Times are Unix ms.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -143,68 +144,94 @@ impl Listing {
 
 impl Directory {
     pub(super) fn catalogue(&self, backup: &str) -> PathBuf {
-        self.backups().join(backup).join("catalogue")
+        self.backups().join(backup).join(CATALOGUE)
     }
 
     pub(crate) fn list(&self) -> Result<Listing, BackupError> {
         let mut listing =
             Listing { directory: self.name(), cluster: self.cluster()?, backups: Vec::new(), unreadable: Vec::new() };
-        for id in names(&self.backups())? {
-            let path = self.catalogue(&id);
-            if !path.try_exists().map_err(BackupError::io("look for", &path))? {
-                continue;
-            }
-            match read_document::<Catalogue>(&path) {
-                Ok(backup) if backup.id == id => listing.backups.push(backup),
-                Ok(_) => listing.unreadable.push((id, BackupError::damaged(&path, "it is of another backup"))),
+        let ids = self.names(&self.backups())?;
+        let read = self.map(&ids, |id| BackupError::unless_outage(self.read_catalogue(id)))?;
+        for (id, read) in ids.into_iter().zip(read) {
+            match read {
+                Ok(backup) => listing.backups.extend(backup),
                 Err(error) => listing.unreadable.push((id, error)),
             }
         }
         Ok(listing)
     }
 
+    /// Up to `count` backups with sound catalogues, newest first. Reads no older catalogue.
+    pub(crate) fn newest(&self, count: usize) -> Result<Vec<Catalogue>, BackupError> {
+        let read = |id: &String| BackupError::unless_outage(self.read_catalogue(id)).map(|read| read.ok().flatten());
+        self.names(&self.backups())?.iter().rev().filter_map(|id| read(id).transpose()).take(count).collect()
+    }
+
+    /// Returns `None` for a backup that is not complete.
+    pub(super) fn read_catalogue(&self, id: &str) -> Result<Option<Catalogue>, BackupError> {
+        let path = self.catalogue(id);
+        match self.try_read_document::<Catalogue>(&path)? {
+            Some(backup) if backup.id != id => Err(BackupError::damaged(&path, "it is of another backup")),
+            backup => Ok(backup),
+        }
+    }
+
     /// Completes a backup whose manifests and metadata are there: adds the logs since the last one, and writes the catalogue.
     /// Also returns the blocks that it lacks.
     pub(crate) fn complete(&self, mut backup: Catalogue) -> Result<(Catalogue, Vec<BackupError>), BackupError> {
-        let (mut missing, damaged) = (Vec::new(), self.damaged_files());
-        let previous = self.list()?.backups.pop();
-        let mut logs = Some(Vec::new());
-        for mark in &backup.marks {
+        let previous = self.newest(1)?.pop();
+        let shards = self.map(&backup.marks, |mark| {
             let manifest = self.read_manifest(&backup.id, mark.shard)?;
-            // A shard may have risen before this node's metadata.
-            backup.level = backup.level.max(manifest.level.number());
-            for block in &manifest.blocks {
-                let path = self.block(block);
-                missing.extend(match damaged.contains(&path) {
-                    true => read_checked(&path, (block.crc, block.bytes), &Meter::new(0), &mut |_| Ok(())).err(),
-                    false => super::directory::open(&path).err(),
-                });
-                backup.bytes += block.bytes;
-            }
             let earlier = previous.iter().flat_map(|previous| &previous.marks).find(|other| other.shard == mark.shard);
             let from = earlier.map(|earlier| earlier.index).or_else(|| manifest.limits.share.as_ref()?.born_at());
             let cover = from.map(|from| self.cover(mark.shard, from + 1, mark.index + 1)).transpose()?.flatten();
+            Ok((manifest.level, manifest.blocks, cover))
+        })?;
+        let mut logs = Some(Vec::new());
+        let mut blocks = Vec::new();
+        for (level, of_shard, cover) in shards {
+            // A shard may have risen before this node's metadata.
+            backup.level = backup.level.max(level.number());
+            blocks.extend(of_shard);
             logs = logs.zip(cover).map(|(logs, cover)| [logs, cover].concat());
         }
+        backup.bytes += blocks.iter().map(|block| block.bytes).sum::<u64>();
+        let mut missing = self.missing_blocks(&blocks)?;
         // Level 2 cannot note that a backup is damaged.
         if backup.level < Level::THIRD.number() && !missing.is_empty() {
             return Err(missing.remove(0));
         }
         if let Some((previous, logs)) = previous.zip(logs) {
-            let bytes = |file: &LogFile| super::directory::open(&self.log(*file)).map(|(_, bytes)| bytes);
-            backup.log_bytes = logs.iter().map(bytes).sum::<Result<_, _>>()?;
+            let paths: Vec<PathBuf> = logs.iter().map(|file| self.log(*file)).collect();
+            backup.log_bytes = self.lengths(&paths)?.into_iter().sum::<Result<_, _>>()?;
             backup.tables = self.table_times()?;
             backup.tables.retain(|time_ms| (previous.time_ms..backup.time_ms).contains(time_ms));
             (backup.previous, backup.logs) = (Some(previous.id), logs);
         }
-        write_document(&self.catalogue(&backup.id), backup.level, &backup)?;
+        self.write_document(&self.catalogue(&backup.id), backup.level, &backup)?;
         Ok((backup, missing))
+    }
+
+    /// Reads only the blocks that were damaged at the last verification.
+    fn missing_blocks(&self, blocks: &[BlockEntry]) -> Result<Vec<BackupError>, BackupError> {
+        let damaged = self.damaged_files()?;
+        let paths: Vec<PathBuf> = blocks.iter().map(|block| self.block(block)).collect();
+        let mut missing = Vec::new();
+        for ((block, path), length) in blocks.iter().zip(&paths).zip(self.lengths(&paths)?) {
+            missing.extend(match damaged.contains(path) {
+                true => {
+                    BackupError::unless_outage(self.check_block(path, (block.crc, block.bytes), &Meter::new(0)))?.err()
+                }
+                false => length.err(),
+            });
+        }
+        Ok(missing)
     }
 
     pub(super) fn table_times(&self) -> Result<Vec<u64>, BackupError> {
         // Other names are those of files that are being written.
         let time = |name: String| name.strip_suffix(".state")?.parse().ok();
-        let mut times: Vec<u64> = names(&self.tables())?.into_iter().filter_map(time).collect();
+        let mut times: Vec<u64> = self.names(&self.tables())?.into_iter().filter_map(time).collect();
         times.sort_unstable();
         Ok(times)
     }
@@ -219,7 +246,7 @@ impl Directory {
             let (first, end) = name.strip_suffix(".log")?.split_once('-')?;
             Some(LogFile { shard, first: first.parse().ok()?, end: end.parse().ok()? })
         };
-        Ok(names(&self.logs().join(shard.to_string()))?.into_iter().filter_map(file).collect())
+        Ok(self.names(&self.logs().join(shard.to_string()))?.into_iter().filter_map(file).collect())
     }
 
     /// The index behind the last archived entry of a shard.
@@ -233,7 +260,8 @@ impl Directory {
             return Ok(end);
         }
         // No backup needs the log before the first mark. A shard that is newer than the newest backup needs all of its log.
-        let Some(newest) = self.list()?.backups.pop() else { return Ok(sealed + 1) };
+        self.cluster()?;
+        let Some(newest) = self.newest(1)?.pop() else { return Ok(sealed + 1) };
         Ok(newest.marks.iter().find(|mark| mark.shard == shard).map_or(0, |mark| mark.index + 1))
     }
 
@@ -256,12 +284,12 @@ impl Directory {
 
     pub(crate) fn write_log(&self, log: &ArchivedLog) -> Result<(), BackupError> {
         let path = self.log(LogFile { shard: log.shard, first: log.first_index, end: log.end_index() });
-        Self::write(&path, &log.encode().map_err(BackupError::io("compress", &path))?)
+        self.write(&path, &log.encode().map_err(BackupError::io("compress", &path))?)
     }
 
     pub(crate) fn read_log(&self, file: LogFile) -> Result<ArchivedLog, BackupError> {
         let path = self.log(file);
-        let log = read_entries(&path)?;
+        let log = self.read_entries(&path)?;
         let found = LogFile { shard: log.shard, first: log.first_index, end: log.end_index() };
         if found == file {
             Ok(log)

@@ -6,8 +6,10 @@ use std::path::Path;
 
 use trine_store::shard::BlockEntry;
 
-use super::directory::{Directory, names, open};
+use super::directory::Directory;
+use super::disk;
 use super::error::BackupError;
+use super::files::Opened;
 use super::verify::Meter;
 
 const CHUNK_BYTES: usize = 1 << 20;
@@ -25,9 +27,11 @@ pub(super) fn parse_name(name: &str) -> Option<((String, u128), (u32, u64))> {
 
 impl Stored {
     pub(crate) fn list(directory: &Directory) -> Result<Self, BackupError> {
-        let (blocks, damaged) = (directory.blocks(), directory.damaged_files());
-        let sound = names(&blocks)?.into_iter().filter(|name| !damaged.contains(&blocks.join(name)));
-        Ok(Self(sound.filter_map(|name| parse_name(&name)).collect()))
+        let (blocks, damaged) = (directory.blocks(), directory.damaged_files()?);
+        let sound = directory.entries(&blocks)?.into_iter().filter(|file| !damaged.contains(&blocks.join(&file.name)));
+        Ok(Self(
+            sound.filter_map(|file| parse_name(&file.name).filter(|(_, (_, bytes))| *bytes == file.bytes)).collect(),
+        ))
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -38,7 +42,8 @@ impl Stored {
     pub(crate) fn find(&self, directory: &Directory, entry: &BlockEntry) -> Option<BlockEntry> {
         let (crc, bytes) = *self.0.get(&(entry.signal.as_str().to_owned(), entry.digest))?;
         let stored = BlockEntry { crc, bytes, ..entry.clone() };
-        open(&directory.block(&stored)).is_ok_and(|(_, found)| found == bytes).then_some(stored)
+        // A file system may list a file that this node cannot open.
+        (directory.bucket().is_some() || directory.open(&directory.block(&stored)).is_ok()).then_some(stored)
     }
 
     pub(crate) fn add(&mut self, entry: &BlockEntry) {
@@ -46,23 +51,38 @@ impl Stored {
     }
 }
 
-/// Copies a block. The new file is durable and has the entry's checksum, or it does not exist.
-pub(crate) fn copy_checked(from: &Path, to: &Path, entry: &BlockEntry, meter: &Meter) -> Result<(), BackupError> {
-    Directory::write_with(to, |out| {
-        read_checked(from, (entry.crc, entry.bytes), meter, &mut |chunk| {
-            out.write_all(chunk).map_err(BackupError::io("write", to))
+impl Directory {
+    /// Copies a local block into the directory. The copy is durable and has the entry's checksum, or it does not exist.
+    pub(crate) fn store_block(&self, from: &Path, entry: &BlockEntry, meter: &Meter) -> Result<(), BackupError> {
+        let to = self.block(entry);
+        let (file, found) = disk::open(from)?.ok_or_else(|| BackupError::missing(from))?;
+        self.write_with(&to, |out| {
+            copy_checked((from, (Box::new(file), found)), (&to, out), (entry.crc, entry.bytes), meter)
         })
-    })
+    }
+
+    /// Copies a block into a local file, with the same promise.
+    pub(crate) fn fetch_block(&self, entry: &BlockEntry, to: &Path) -> Result<(), BackupError> {
+        let from = self.block(entry);
+        self.with_second_read(|| {
+            let opened = self.open(&from)?;
+            disk::write(to, |out| copy_checked((&from, opened), (to, out), (entry.crc, entry.bytes), &Meter::new(0)))
+        })
+    }
+
+    /// Reads a block, and compares it with a checksum and a length.
+    pub(super) fn check_block(&self, path: &Path, expected: (u32, u64), meter: &Meter) -> Result<(), BackupError> {
+        self.with_second_read(|| copy_checked((path, self.open(path)?), (path, &mut io::sink()), expected, meter))
+    }
 }
 
-/// Gives `sink` the bytes of a file, and fails at the end if they have another checksum or length.
-pub(super) fn read_checked(
-    path: &Path,
+/// Copies a file, and fails at the end if it has another checksum or length.
+fn copy_checked(
+    (path, (mut file, found)): (&Path, Opened),
+    (to, out): (&Path, &mut dyn Write),
     (crc, bytes): (u32, u64),
     meter: &Meter,
-    sink: &mut dyn FnMut(&[u8]) -> Result<(), BackupError>,
 ) -> Result<(), BackupError> {
-    let (mut file, found) = open(path)?;
     if found != bytes {
         return Err(BackupError::damaged(path, format!("it has {found} bytes instead of {bytes}")));
     }
@@ -76,7 +96,7 @@ pub(super) fn read_checked(
             Err(error) => return Err(BackupError::io("read", path)(error)),
         };
         hasher.update(read);
-        sink(read)?;
+        out.write_all(read).map_err(BackupError::io("write", to))?;
         meter.add(read.len() as u64)?;
     }
 }

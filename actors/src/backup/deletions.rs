@@ -13,7 +13,7 @@ use trine_store::model::Signal;
 use trine_store::shard::ArchivedLog;
 
 use super::catalogue::{Catalogue, time_text};
-use super::directory::{Directory, names, read_entries, read_export};
+use super::directory::Directory;
 use super::error::BackupError;
 use super::point::Point;
 use crate::host::level::Level;
@@ -26,6 +26,8 @@ const SKEW_MS: u64 = 600_000;
 /// Bytes of entries that are searched in an archive of level 2.
 const SEARCHED_BYTES_MAX: usize = 2 << 30;
 const WARNINGS_MAX: usize = 16;
+/// Files that are read side by side.
+const READ_AHEAD: usize = 16;
 /// Stands for the ids of all deletions.
 const ALL: &str = "all";
 /// The ids of a backfill's deletions differ from this one only in their lowest [`RANDOM_BITS`].
@@ -70,14 +72,19 @@ impl Directory {
         let (path, mut log) =
             (self.deletions().join(format!("{time_ms}-{shard}-{index}.log")), ArchivedLog::new(shard, index));
         log.push(entry);
-        Self::write(&path, &log.encode().map_err(BackupError::io("compress", &path))?)
+        self.write(&path, &log.encode().map_err(BackupError::io("compress", &path))?)
     }
 
     /// The copies that a restore of this time may need.
     pub(super) fn deletion_files(&self, at_ms: u64) -> Result<Vec<PathBuf>, BackupError> {
         let time = |name: &str| name.split_once('-')?.0.parse::<u64>().ok();
         let is_needed = |name: &String| time(name).is_some_and(|time_ms| time_ms >= at_ms.saturating_sub(SKEW_MS));
-        Ok(names(&self.deletions())?.into_iter().filter(is_needed).map(|name| self.deletions().join(name)).collect())
+        Ok(self
+            .names(&self.deletions())?
+            .into_iter()
+            .filter(is_needed)
+            .map(|name| self.deletions().join(name))
+            .collect())
     }
 }
 
@@ -141,8 +148,9 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    fn sound<T>(&mut self, read: Result<T, BackupError>) -> Option<T> {
-        read.inspect_err(|error| self.warnings.push(format!("later deletions may be missing, because {error}"))).ok()
+    fn sound<T>(&mut self, read: Result<T, BackupError>) -> Result<Option<T>, BackupError> {
+        let warn = |error: &BackupError| self.warnings.push(format!("later deletions may be missing, because {error}"));
+        Ok(BackupError::unless_outage(read)?.inspect_err(warn).ok())
     }
 
     /// The requests in all later tables, by id, without those that were cancelled.
@@ -153,11 +161,14 @@ impl Search<'_> {
         exports.extend(self.later.iter().map(|backup| (backup.time_ms, directory.metadata(&backup.id))));
         exports.sort_unstable();
         let mut requests = BTreeMap::<u64, LineDelete>::new();
-        for (_, path) in exports {
-            let Some(export) = self.sound(read_export(&path)) else { continue };
-            // A table forgets old requests that are processed. Any other one that is gone was cancelled.
-            requests.retain(|_, request| request.state == LineDeleteState::Processed);
-            requests.extend(export.state.line_deletes.requests().iter().map(|request| (request.id, request.clone())));
+        let read = |(_, path): &(u64, PathBuf)| Ok(directory.read_export(path).map(|export| export.state.line_deletes));
+        for some in exports.chunks(READ_AHEAD) {
+            for table in directory.map(some, read)? {
+                let Some(table) = self.sound(table)? else { continue };
+                // A table forgets old requests that are processed. Any other one that is gone was cancelled.
+                requests.retain(|_, request| request.state == LineDeleteState::Processed);
+                requests.extend(table.requests().iter().map(|request| (request.id, request.clone())));
+            }
         }
         requests.retain(|_, request| request.state != LineDeleteState::Cancelled);
         Ok(requests)
@@ -165,8 +176,11 @@ impl Search<'_> {
 
     fn series_in_logs(&mut self) -> Result<(), BackupError> {
         let Point { directory, base, at_ms, .. } = self.point;
-        for path in directory.deletion_files(*at_ms)? {
-            self.add_entries(read_entries(&path));
+        for some in directory.deletion_files(*at_ms)?.chunks(READ_AHEAD) {
+            directory
+                .map(some, |path| Ok(directory.read_entries(path)))?
+                .into_iter()
+                .try_for_each(|log| self.add_entries(log))?;
         }
         // Every shard gets every deletion, so one log is enough. The copies are whole behind the first backup of level 3.
         let has_copies = |backup: &Catalogue| backup.level >= Level::THIRD.number();
@@ -183,13 +197,13 @@ impl Search<'_> {
                 );
                 break;
             }
-            self.add_entries(directory.read_log(file).inspect(|log| bytes += log.raw_bytes()));
+            self.add_entries(directory.read_log(file).inspect(|log| bytes += log.raw_bytes()))?;
         }
         Ok(())
     }
 
-    fn add_entries(&mut self, read: Result<ArchivedLog, BackupError>) {
-        let Some(log) = self.sound(read) else { return };
+    fn add_entries(&mut self, read: Result<ArchivedLog, BackupError>) -> Result<(), BackupError> {
+        let Some(log) = self.sound(read)? else { return Ok(()) };
         let Point { base, at_ms, .. } = self.point;
         // The time of a backup gives its marks, whatever the entries' times are.
         let mark = base.marks.iter().find(|mark| mark.shard == log.shard && *at_ms == base.time_ms);
@@ -199,6 +213,7 @@ impl Search<'_> {
                 self.series.entry(delete.id).or_insert((time_ms, delete));
             }
         }
+        Ok(())
     }
 
     /// A backup behind a gap in the logs knows the deletions that no compaction has carried out yet.
@@ -211,7 +226,7 @@ impl Search<'_> {
             self.warnings
                 .push(format!("later deletions of series may be missing, because the logs have a gap before {time}"));
             for mark in &backup.marks {
-                let Some(manifest) = self.sound(directory.read_manifest(&backup.id, mark.shard)) else { continue };
+                let Some(manifest) = self.sound(directory.read_manifest(&backup.id, mark.shard))? else { continue };
                 for tombstone in manifest.limits.tombstones.iter().filter(|known| !earlier.contains(&known.delete.id)) {
                     self.series.entry(tombstone.delete.id).or_insert((backup.time_ms, tombstone.delete.clone()));
                 }

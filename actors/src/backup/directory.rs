@@ -1,4 +1,4 @@
-//! Names of the files in a backup directory, and durable writes into it.
+//! Names of the files in a backup directory, and the documents in it.
 //!
 //! ```text
 //! trine-backup                                   names the cluster
@@ -12,12 +12,12 @@
 //! ```
 //! A file has its name only once it is whole. A backup exists once it has its catalogue.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use trine_bucket::{Bucket, Client, Location};
 use trine_store::shard::{ArchivedLog, BlockEntry, Manifest};
 
 use super::error::BackupError;
@@ -25,12 +25,10 @@ use crate::host::level::Level;
 use crate::meta::{Export, decode_export};
 
 const MARKER: &str = "trine-backup";
-/// Begins the names of files that are being written.
-pub(super) const TEMPORARY: &str = ".new-";
 /// Begins the first line of marker and catalogues. The feature level follows.
 const HEAD: &str = "trine-backup level ";
-/// Largest file that is read whole. Manifests and metadata are far below it.
-const FILE_BYTES_MAX: u64 = 512 << 20;
+/// Folders in which the backups of clusters are looked for.
+const CLUSTERS_MAX: usize = 64;
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Marker {
@@ -38,15 +36,73 @@ struct Marker {
 }
 
 /// A directory that is, or is to become, a backup directory.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) struct Directory {
+    /// An absolute path or a URL. The paths of all files begin with it.
     root: PathBuf,
+    bucket: Option<Bucket>,
+}
+
+impl PartialEq for Directory {
+    fn eq(&self, other: &Self) -> bool {
+        self.root == other.root
+    }
 }
 
 impl Directory {
-    pub(crate) fn new(path: &str) -> Result<Self, BackupError> {
-        let root: PathBuf = Path::new(path).components().collect();
-        if root.is_absolute() { Ok(Self { root }) } else { Err(BackupError::Relative { directory: path.to_owned() }) }
+    /// Takes an absolute path, or a URL of the node's object store. Reads nothing.
+    pub(crate) fn new(name: &str, store: Option<&Client>) -> Result<Self, BackupError> {
+        let path = name.strip_prefix("file://").unwrap_or(name);
+        if path.starts_with('/') {
+            return Ok(Self { root: Path::new(path).components().collect(), bucket: None });
+        }
+        if !path.contains(':') {
+            return Err(BackupError::Relative { directory: name.to_owned() });
+        }
+        let location: Location = name.parse().map_err(BackupError::Url)?;
+        let root = PathBuf::from(location.to_string());
+        let store = store.ok_or_else(|| BackupError::NoObjectStore { directory: location.to_string() })?;
+        Ok(Self { bucket: Some(Bucket::new(store, location).map_err(BackupError::bucket("use", &root))?), root })
+    }
+
+    /// The directory that gets a cluster's backups. Clusters share the configured folder, so each has its own below it.
+    pub(crate) fn for_cluster(self, cluster: &str) -> Result<Self, BackupError> {
+        let is_home = self.bucket().is_some_and(|bucket| bucket.client().home().to_string() == self.name());
+        if is_home { self.child(cluster) } else { Ok(self) }
+    }
+
+    /// This directory, or the only one with backups directly below it in a bucket. A cluster's id is lost with its disks.
+    pub(crate) fn or_only_child(self) -> Result<Self, BackupError> {
+        if self.bucket.is_none() || self.owner()?.is_some() {
+            return Ok(self);
+        }
+        let mut folders = self.entries(&self.root)?;
+        folders.retain(|entry| entry.modified.is_none());
+        if folders.len() > CLUSTERS_MAX {
+            return Ok(self);
+        }
+        let children: Vec<Self> = folders.iter().filter_map(|folder| self.child(&folder.name).ok()).collect();
+        let newest = self.map(&children, |child| child.owner()?.map(|_| child.names(&child.backups())).transpose())?;
+        let mut found: Vec<_> =
+            children.into_iter().zip(newest).filter_map(|(child, newest)| Some((child, newest?.pop()?))).collect();
+        if found.len() > 1 {
+            let choices = found.iter().map(|(child, id)| format!("{} (newest backup {id})", child.name())).collect();
+            return Err(BackupError::SeveralClusters { directory: self.name(), choices });
+        }
+        Ok(found.pop().map_or(self, |(child, _)| child))
+    }
+
+    fn child(&self, name: &str) -> Result<Self, BackupError> {
+        Self::new(&format!("{}/{name}", self.name()), self.bucket().map(Bucket::client))
+    }
+
+    /// `None` on a file system.
+    pub(crate) fn bucket(&self) -> Option<&Bucket> {
+        self.bucket.as_ref()
+    }
+
+    pub(super) fn marker(&self) -> PathBuf {
+        self.root.join(MARKER)
     }
 
     pub(crate) fn root(&self) -> &Path {
@@ -100,17 +156,21 @@ impl Directory {
 
     /// The cluster whose backups these are.
     pub(crate) fn cluster(&self) -> Result<String, BackupError> {
-        let path = self.root.join(MARKER);
-        if !path.is_file() {
-            return Err(BackupError::NotABackup { directory: self.name() });
+        self.owner()?.ok_or_else(|| BackupError::NotABackup { directory: self.name() })
+    }
+
+    fn owner(&self) -> Result<Option<String>, BackupError> {
+        if self.bucket.is_none() && !self.marker().is_file() {
+            return Ok(None);
         }
-        Ok(read_document::<Marker>(&path)?.cluster)
+        Ok(self.try_read_document::<Marker>(&self.marker())?.map(|marker| marker.cluster))
     }
 
     /// Checks that the directory is missing, empty, or this cluster's. Returns whether it is this cluster's already.
     pub(crate) fn check_for(&self, cluster: &str) -> Result<bool, BackupError> {
         let is_foreign = |name: &String| name != "lost+found" && !name.starts_with('.');
-        if !self.root.is_file() && !names(&self.root)?.iter().any(is_foreign) {
+        let is_file = self.bucket.is_none() && self.root.is_file();
+        if !is_file && !self.names(&self.root)?.iter().any(is_foreign) {
             return Ok(false);
         }
         match self.cluster()? {
@@ -124,108 +184,44 @@ impl Directory {
         if self.check_for(cluster)? {
             return Ok(());
         }
-        write_document(&self.root.join(MARKER), level.number(), &Marker { cluster: cluster.to_owned() })
+        self.write_document(&self.marker(), level.number(), &Marker { cluster: cluster.to_owned() })
     }
 
-    /// Free bytes of the file system; `None` if it does not tell.
+    /// Free bytes of the file system; `None` if it does not tell, and for a bucket.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
+        let None = self.bucket else { return None };
         let stats = rustix::fs::statvfs(&self.root).ok().filter(|stats| stats.f_blocks > 0)?;
         Some(stats.f_bavail.saturating_mul(stats.f_frsize))
     }
 
-    /// Writes a whole file under a temporary name, and renames it. Durable on return.
-    pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), BackupError> {
-        Self::write_with(path, |file| file.write_all(bytes).map_err(BackupError::io("write", path)))
-    }
-
-    pub(super) fn write_with(
-        path: &Path,
-        fill: impl FnOnce(&mut File) -> Result<(), BackupError>,
-    ) -> Result<(), BackupError> {
-        let dir = path.parent().unwrap_or(Path::new("/"));
-        create_dir(dir)?;
-        let temporary = dir.join(format!("{TEMPORARY}{:016x}", rand::random::<u64>()));
-        let written =
-            File::create(&temporary).map_err(BackupError::io("create a file in", dir)).and_then(|mut file| {
-                fill(&mut file)?;
-                file.sync_all().and_then(|()| fs::rename(&temporary, path)).map_err(BackupError::io("write", path))
-            });
-        // The error of the write says more. A file that stays goes with the next expiry.
-        written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
-        sync(dir)
-    }
-
     pub(crate) fn read_manifest(&self, backup: &str, shard: u32) -> Result<Manifest, BackupError> {
         let path = self.manifest(backup, shard);
-        let manifest = Manifest::decode(&read(&path)?).map_err(|error| BackupError::damaged(&path, error))?;
+        let manifest =
+            self.read(&path, |bytes| Manifest::decode(bytes).map_err(|error| BackupError::damaged(&path, error)))?;
         if manifest.shard == shard { Ok(manifest) } else { Err(BackupError::damaged(&path, "it is of another shard")) }
     }
-}
 
-fn create_dir(dir: &Path) -> Result<(), BackupError> {
-    let Some(parent) = dir.parent().filter(|_| !dir.is_dir()) else { return Ok(()) };
-    create_dir(parent)?;
-    match fs::create_dir(dir) {
-        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(BackupError::io("create", dir)(error)),
-        _ => sync(parent),
+    pub(super) fn read_entries(&self, path: &Path) -> Result<ArchivedLog, BackupError> {
+        self.read(path, |bytes| ArchivedLog::decode(bytes).map_err(|error| BackupError::damaged(path, error)))
     }
-}
 
-fn sync(dir: &Path) -> Result<(), BackupError> {
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(BackupError::io("sync", dir))
-}
-
-/// Names in a directory, sorted; none if it does not exist.
-pub(super) fn names(dir: &Path) -> Result<Vec<String>, BackupError> {
-    let listing = match fs::read_dir(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        listing => listing.map_err(BackupError::io("list", dir))?,
-    };
-    let names = listing.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
-    let mut names: Vec<String> = names.collect::<io::Result<_>>().map_err(BackupError::io("list", dir))?;
-    names.sort_unstable();
-    Ok(names)
-}
-
-/// Opens a file that a backup needs. One that is missing is damage.
-pub(super) fn open(path: &Path) -> Result<(File, u64), BackupError> {
-    match File::open(path).and_then(|file| Ok((file.metadata()?.len(), file))) {
-        Ok((bytes, file)) => Ok((file, bytes)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Err(BackupError::damaged(path, "the file is missing")),
-        Err(error) => Err(BackupError::io("open", path)(error)),
+    pub(super) fn read_export(&self, path: &Path) -> Result<Export, BackupError> {
+        self.read(path, |bytes| decode_export(bytes).map_err(|error| BackupError::damaged(path, error)))
     }
-}
 
-pub(super) fn read(path: &Path) -> Result<Vec<u8>, BackupError> {
-    let (mut file, bytes) = open(path)?;
-    if bytes > FILE_BYTES_MAX {
-        return Err(BackupError::damaged(path, format!("it has {bytes} bytes")));
+    pub(super) fn try_read_document<T: DeserializeOwned>(&self, path: &Path) -> Result<Option<T>, BackupError> {
+        self.try_read(path, |bytes| decode_document(path, bytes))
     }
-    let mut content = Vec::new();
-    io::Read::read_to_end(&mut file, &mut content).map_err(BackupError::io("read", path))?;
-    Ok(content)
-}
 
-pub(super) fn read_entries(path: &Path) -> Result<ArchivedLog, BackupError> {
-    ArchivedLog::decode(&read(path)?).map_err(|error| BackupError::damaged(path, error))
-}
-
-pub(super) fn read_export(path: &Path) -> Result<Export, BackupError> {
-    decode_export(&read(path)?).map_err(|error| BackupError::damaged(path, error))
-}
-
-pub(super) fn write_document(path: &Path, level: u32, value: &impl Serialize) -> Result<(), BackupError> {
-    Directory::write(path, &encode_document(level, value).map_err(BackupError::io("write", path))?)
+    pub(super) fn write_document(&self, path: &Path, level: u32, value: &impl Serialize) -> Result<(), BackupError> {
+        self.write(path, &encode_document(level, value).map_err(BackupError::io("write", path))?)
+    }
 }
 
 /// Three lines: the level that a reader must know, JSON, and the crc32 of both.
 pub(super) fn encode_document(level: u32, value: &impl Serialize) -> io::Result<Vec<u8>> {
     let body = format!("{HEAD}{level}\n{}\n", serde_json::to_string(value)?);
     Ok(format!("{body}{:08x}\n", crc32fast::hash(body.as_bytes())).into_bytes())
-}
-
-pub(super) fn read_document<T: DeserializeOwned>(path: &Path) -> Result<T, BackupError> {
-    decode_document(path, &read(path)?)
 }
 
 pub(super) fn decode_document<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<T, BackupError> {

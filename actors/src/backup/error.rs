@@ -12,8 +12,23 @@ pub enum BackupError {
     NoDirectory,
     #[error("{directory:?} is not an absolute path; name the directory as the nodes see it, such as /mnt/backup")]
     Relative { directory: String },
+    #[error("{0}")]
+    Url(trine_bucket::UrlError),
     #[error(
-        "{directory} is not a backup directory; check the path and that the share is mounted. Only `trine backup create --to` takes an empty directory"
+        "{directory} needs the section [object_store] in the configuration of every node; see docs/operations/object-storage.md"
+    )]
+    NoObjectStore { directory: String },
+    #[error("finish the upgrade first: a bucket needs feature level 3; see `trine admin upgrade`")]
+    BucketAboveCluster,
+    #[error(
+        "{directory} lacks a file that another node has just written; give all nodes the same object_store.endpoint"
+    )]
+    OtherStore { directory: String },
+    #[error("{directory} has the backups of several clusters; name one with `--from`: {}", choices.join(", "))]
+    SeveralClusters { directory: String, choices: Vec<String> },
+    #[error(
+        "{directory} is not a backup directory; check the {}. Only `trine backup create --to` takes an empty directory",
+        if directory.starts_with('/') { "path and that the share is mounted" } else { "URL" }
     )]
     NotABackup { directory: String },
     #[error("{directory} has no backup yet; make one with `trine backup create`")]
@@ -59,6 +74,8 @@ pub enum BackupError {
     Interrupted { reason: String },
     #[error("cannot {what} {path}: {error}")]
     Io { what: &'static str, path: String, error: io::Error },
+    #[error("cannot {what} {path}: {error}")]
+    Bucket { what: &'static str, path: String, error: Box<trine_bucket::Error> },
 }
 
 /// Shortest interval of a schedule.
@@ -76,11 +93,32 @@ impl BackupError {
             Self::NoDirectory
                 | Self::Relative { .. }
                 | Self::NotABackup { .. }
+                | Self::Url(_)
+                | Self::NoObjectStore { .. }
+                | Self::SeveralClusters { .. }
                 | Self::UnknownBackup { .. }
                 | Self::OutsideTimes { .. }
                 | Self::UnknownDeletion { .. }
                 | Self::Interval
         )
+    }
+
+    /// Whether the directory as a whole cannot be used. That says nothing about a file, so it never counts as damage.
+    pub(crate) fn is_outage(&self) -> bool {
+        matches!(self, Self::Bucket { .. } | Self::NotABackup { .. } | Self::NoObjectStore { .. })
+    }
+
+    /// Fails at an outage. Leaves any other outcome to a caller that can go on without the file.
+    pub(super) fn unless_outage<T>(outcome: Result<T, Self>) -> Result<Result<T, Self>, Self> {
+        match outcome {
+            Err(error) if error.is_outage() => Err(error),
+            outcome => Ok(outcome),
+        }
+    }
+
+    /// Whether another try may work without the operator.
+    pub(crate) fn may_retry(&self) -> bool {
+        matches!(self, Self::Interrupted { .. }) || matches!(self, Self::Bucket { error, .. } if error.is_transient())
     }
 
     /// The file that is damaged, or cannot be read or written.
@@ -95,7 +133,18 @@ impl BackupError {
 
     pub(crate) fn io(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.display().to_string();
-        move |error| Self::Io { what, path, error }
+        move |error| match error.downcast() {
+            Ok(error) => Self::Bucket { what, path, error: Box::new(error) },
+            Err(error) => Self::Io { what, path, error },
+        }
+    }
+
+    pub(super) fn bucket(what: &'static str, path: &Path) -> impl FnOnce(trine_bucket::Error) -> Self {
+        move |error| Self::Bucket { what, path: path.display().to_string(), error: Box::new(error) }
+    }
+
+    pub(super) fn missing(path: &Path) -> Self {
+        Self::damaged(path, "the file is missing")
     }
 
     pub(crate) fn damaged(path: &Path, reason: impl ToString) -> Self {
@@ -106,7 +155,7 @@ impl BackupError {
         Self::Interrupted { reason: reason.to_string() }
     }
 
-    /// Names directory and node if the error is that of a full disk.
+    /// Names the node if the error may be its own.
     pub(crate) fn on_node(self, directory: &str, node: &str) -> Self {
         let is_full =
             |error: &io::Error| matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
@@ -114,7 +163,9 @@ impl BackupError {
             Self::Io { error, .. } if is_full(error) => {
                 Self::Full { directory: directory.to_owned(), node: node.to_owned(), missing_bytes: 0 }
             }
-            Self::Io { .. } => Self::Remote { reason: format!("node {node}: {self}") },
+            Self::Io { .. } | Self::Bucket { .. } | Self::NoObjectStore { .. } => {
+                Self::Remote { reason: format!("node {node}: {self}") }
+            }
             _ => self,
         }
     }

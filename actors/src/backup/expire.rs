@@ -1,12 +1,12 @@
 //! Removes backups that have expired, and the files that no backup needs any more.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::time::Duration;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
 
-use super::directory::{Directory, TEMPORARY, names};
+use super::catalogue::{CATALOGUE, Catalogue, Listing};
+use super::directory::Directory;
+use super::disk::TEMPORARY;
 use super::error::BackupError;
 use super::overview::Overview;
 
@@ -17,16 +17,39 @@ const TEMPORARY_KEEP: Duration = Duration::from_secs(3600);
 const PIN: &str = "restoring";
 const PIN_KEEP: Duration = Duration::from_secs(900);
 
+/// Expiry and verification read all manifests. A bucket with more of them gets both only at this interval.
+const MANIFESTS_MAX: usize = 256;
+const UPKEEP_EVERY_MS: u64 = 6 * 3_600_000;
+
 impl Directory {
+    /// Returns `None` unless expiry and the schedule's verification are due. Otherwise returns their min interval, in ms.
+    pub(crate) fn upkeep_due(&self) -> Result<Option<u64>, BackupError> {
+        if self.bucket().is_none() {
+            return Ok(Some(0));
+        }
+        Ok(match &self.newest(2)?[..] {
+            [newest, before] if self.names(&self.backups())?.len() * newest.marks.len() > MANIFESTS_MAX => {
+                (newest.time_ms / UPKEEP_EVERY_MS != before.time_ms / UPKEEP_EVERY_MS).then_some(UPKEEP_EVERY_MS)
+            }
+            _ => Some(0),
+        })
+    }
+
     /// Keeps a backup and all later ones from expiring for some minutes, because a restore reads them.
     pub(crate) fn pin(&self, backup: &str) -> Result<(), BackupError> {
         let path = self.backups().join(backup).join(PIN);
-        fs::write(&path, "A restore reads this backup.\n").map_err(BackupError::io("write", &path))
+        let text = b"A restore reads this backup.\n";
+        match self.bucket() {
+            Some(_) => self.write(&path, text),
+            // This makes no folder, so it fails while the share is not mounted.
+            None => std::fs::write(&path, text).map_err(BackupError::io("write", &path)),
+        }
     }
 
-    fn is_pinned(&self, backup: &str) -> bool {
-        let touched = modified(&self.backups().join(backup).join(PIN));
-        touched.is_some_and(|at| at.elapsed().unwrap_or_default() < PIN_KEEP)
+    /// Time at which a file of a backup was written.
+    fn written_at(&self, backup: &str, name: &str) -> Result<Option<SystemTime>, BackupError> {
+        let files = self.entries(&self.backups().join(backup))?;
+        Ok(files.iter().find(|file| file.name == name).and_then(|file| file.modified))
     }
 
     /// Removes the backups before `before_ms`, but never the newest one or the newest sound one. Returns their number.
@@ -38,62 +61,71 @@ impl Directory {
         let Overview { mut listing, backups, .. } = self.overview()?;
         let sound = backups.iter().rfind(|backup| !backup.is_damaged).map(|backup| &backup.id);
         let Some(newest) = listing.backups.last().cloned() else { return Ok(0) };
-        let pinned = listing.backups.iter().find(|backup| self.is_pinned(&backup.id));
-        let before_ms = pinned.map_or(before_ms, |pinned| pinned.time_ms.min(before_ms));
+        let old = &listing.backups[..listing.backups.partition_point(|backup| backup.time_ms < before_ms)];
+        let pins = self.map(old, |backup| self.written_at(&backup.id, PIN))?;
+        let pinned = pins.iter().position(|pin| pin.is_some_and(|at| at.elapsed().unwrap_or_default() < PIN_KEEP));
+        let before_ms = pinned.map_or(before_ms, |index| old[index].time_ms);
         let expired: Vec<_> = listing
             .backups
             .extract_if(.., |old| old.time_ms < before_ms && old.id != newest.id && Some(&old.id) != sound)
             .collect();
-        expired.iter().try_for_each(|old| remove(&self.catalogue(&old.id)))?;
+        expired.iter().try_for_each(|old| self.remove(&self.catalogue(&old.id)))?;
         if let Some((_, error)) = listing.unreadable.pop() {
             return Err(error);
         }
 
-        let mut needed = BTreeSet::new();
-        for backup in &listing.backups {
-            needed.insert(self.backups().join(&backup.id));
-            for mark in &backup.marks {
-                needed.extend(self.read_manifest(&backup.id, mark.shard)?.blocks.iter().map(|block| self.block(block)));
-            }
-            if listing.previous(backup).is_some() {
-                needed.extend(backup.logs.iter().map(|file| self.log(*file)));
-                needed.extend(backup.tables.iter().map(|time_ms| self.tables_at(*time_ms)));
-            }
-        }
-        needed.extend(self.deletion_files(listing.backups.first().map_or(0, |oldest| oldest.time_ms))?);
-        // The next backup needs what has come since the newest one.
-        let mut dirs = vec![self.backups(), self.blocks(), self.tables(), self.tails(), self.deletions()];
-        for mark in &newest.marks {
-            let later = self.log_files(mark.shard)?.into_iter().filter(|file| file.end > mark.index + 1);
-            needed.extend(later.map(|file| self.log(file)));
-            needed.insert(self.tail(mark.shard));
-            dirs.push(self.logs().join(mark.shard.to_string()));
-        }
-        needed.extend(self.table_times()?.into_iter().filter(|ms| *ms >= newest.time_ms).map(|ms| self.tables_at(ms)));
-
-        // Archivers go on meanwhile. Their files are listed above, or are newer than the newest backup's catalogue.
-        let cut = modified(&self.catalogue(&newest.id));
-        for dir in dirs {
-            for name in names(&dir)? {
-                let path = dir.join(&name);
-                let keep = if name.starts_with(TEMPORARY) { TEMPORARY_KEEP } else { Duration::ZERO };
-                let is_old = modified(&path).zip(cut).is_some_and(|(file, cut)| file + keep < cut);
-                if !needed.contains(&path) && (is_old || dir == self.backups()) {
-                    remove(&path)?;
-                }
-            }
-        }
+        // Archivers go on meanwhile. The old files are listed first, so the search for needed files sees each of them.
+        let mut unneeded = self.files_before(&newest)?;
+        self.spare_needed(&listing, &newest, &mut unneeded)?;
+        self.map(&Vec::from_iter(unneeded), |path| self.remove(path))?;
+        let mut folders = self.names(&self.backups())?;
+        folders.retain(|id| listing.backups.binary_search_by_key(&id, |backup| &backup.id).is_err());
+        self.map(&folders, |id| self.remove_folder(&self.backups().join(id)))?;
         Ok(expired.len())
     }
-}
 
-fn modified(path: &Path) -> Option<std::time::SystemTime> {
-    fs::metadata(path).and_then(|file| file.modified()).ok()
-}
+    /// The files outside of `backups/` that are older than a backup's catalogue.
+    fn files_before(&self, backup: &Catalogue) -> Result<BTreeSet<PathBuf>, BackupError> {
+        let cut = self.written_at(&backup.id, CATALOGUE)?;
+        let mut dirs = vec![self.blocks(), self.tables(), self.tails(), self.deletions()];
+        dirs.extend(backup.marks.iter().map(|mark| self.logs().join(mark.shard.to_string())));
+        let old = self.map(&dirs, |dir| {
+            let old = self.entries(dir)?.into_iter().filter(|file| {
+                let keep = if file.name.starts_with(TEMPORARY) { TEMPORARY_KEEP } else { Duration::ZERO };
+                file.modified.zip(cut).is_some_and(|(written, cut)| written + keep < cut)
+            });
+            Ok(Vec::from_iter(old.map(|file| dir.join(file.name))))
+        })?;
+        Ok(old.into_iter().flatten().collect())
+    }
 
-fn remove(path: &Path) -> Result<(), BackupError> {
-    match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(BackupError::io("remove", path)(error)),
-        _ => Ok(()),
+    /// Takes the files out of a set that the listed backups need, or the next one.
+    fn spare_needed(
+        &self,
+        listing: &Listing,
+        newest: &Catalogue,
+        files: &mut BTreeSet<PathBuf>,
+    ) -> Result<(), BackupError> {
+        let mut spare = |path: PathBuf| {
+            files.remove(&path);
+        };
+        for backup in &listing.backups {
+            let blocks = self.map(&backup.marks, |mark| Ok(self.read_manifest(&backup.id, mark.shard)?.blocks))?;
+            blocks.iter().flatten().for_each(|block| spare(self.block(block)));
+            if listing.previous(backup).is_some() {
+                backup.logs.iter().for_each(|file| spare(self.log(*file)));
+                backup.tables.iter().for_each(|time_ms| spare(self.tables_at(*time_ms)));
+            }
+        }
+        self.deletion_files(listing.backups.first().map_or(0, |oldest| oldest.time_ms))?
+            .into_iter()
+            .for_each(&mut spare);
+        // The next backup needs what has come since the newest one.
+        for (mark, logs) in newest.marks.iter().zip(self.map(&newest.marks, |mark| self.log_files(mark.shard))?) {
+            logs.into_iter().filter(|file| file.end > mark.index + 1).for_each(|file| spare(self.log(file)));
+            spare(self.tail(mark.shard));
+        }
+        self.table_times()?.into_iter().filter(|ms| *ms >= newest.time_ms).for_each(|ms| spare(self.tables_at(ms)));
+        Ok(())
     }
 }

@@ -20,11 +20,11 @@ pub struct Overview {
 
 impl Directory {
     pub(crate) fn overview(&self) -> Result<Overview, BackupError> {
-        let (listing, mut damaged) = (self.list()?, self.damaged_files());
+        let (listing, mut damaged) = (self.list()?, self.damaged_files()?);
         let (mut backups, mut is_last_damaged) = (listing.summaries(), false);
         for (summary, backup) in backups.iter_mut().zip(&listing.backups).filter(|_| !damaged.is_empty()) {
             let (mut cut, mut logs) = (Verification::new(self), Verification::new(self));
-            cut.add_cut(backup);
+            cut.add_cut(backup)?;
             logs.add_logs(&backup.logs, &backup.tables);
             if is_last_damaged || logs.has_any(&damaged) {
                 summary.restorable_from_ms = summary.time_ms;
@@ -34,7 +34,7 @@ impl Directory {
         }
         let mut archived_until_ms = None;
         if let Some(newest) = listing.backups.last().filter(|_| !is_last_damaged) {
-            match self.archive_behind(newest) {
+            match BackupError::unless_outage(self.archive_behind(newest))? {
                 Ok(archive) if archive.logs.iter().any(|file| damaged.contains(&self.log(*file))) => {}
                 Ok(archive) => archived_until_ms = Some(archive.until_ms).filter(|ms| *ms > newest.time_ms),
                 Err(error) => damaged.extend(error.file().map(ToOwned::to_owned)),

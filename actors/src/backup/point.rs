@@ -9,7 +9,7 @@ use trine_store::shard::{BlockEntry, Manifest, Replay, ReplayError, ShardConfig}
 use trine_store::slots::SlotRange;
 
 use super::catalogue::{Catalogue, Listing, time_text};
-use super::directory::{Directory, read_document, read_export};
+use super::directory::Directory;
 use super::error::BackupError;
 use super::tail::{Archive, Stretch};
 use super::verify::{Meter, Verification};
@@ -115,7 +115,8 @@ impl Point {
     /// then, if the time lies behind it. All replicas must begin with it, although the old cluster may have made another.
     pub(crate) fn resume(directory: Directory, at_ms: u64, behind: Option<&str>) -> Result<Self, BackupError> {
         let Some(backup) = behind else { return Self::find(&directory, Some(at_ms)) };
-        let base = read_document(&directory.catalogue(backup))?;
+        let base =
+            directory.read_catalogue(backup)?.ok_or_else(|| BackupError::missing(&directory.catalogue(backup)))?;
         Ok(Self { directory, base, logs: Logs::Behind(Archive::default()), at_ms })
     }
 
@@ -141,7 +142,7 @@ impl Point {
     /// each block that a shard will lack.
     fn check(&self, tables: &MetaState, allows_missing: bool) -> Result<Vec<String>, BackupError> {
         let mut verification = Verification::new(&self.directory);
-        verification.add_cut(&self.base);
+        verification.add_cut(&self.base)?;
         match &self.logs {
             Logs::None => {}
             Logs::Listed(next) => verification.add_logs(&next.logs, &next.tables),
@@ -157,7 +158,7 @@ impl Point {
             };
         }
         let mut missing = Vec::new();
-        let base = read_export(&self.directory.metadata(&self.base.id))?.state;
+        let base = self.directory.read_export(&self.directory.metadata(&self.base.id))?.state;
         for (first, shard) in tables.slots.iter().filter(|_| !damaged.is_empty()) {
             for block in &self.directory.read_manifest(&self.base.id, base.shard_of(Slot(*first)))?.blocks {
                 let Some(damage) = damaged.get(&self.directory.block(block)) else { continue };
@@ -169,18 +170,21 @@ impl Point {
 
     /// The metadata with the slots and tables of the time.
     fn tables(&self) -> Result<Export, BackupError> {
-        let base = read_export(&self.directory.metadata(&self.base.id))?;
+        let base = self.directory.read_export(&self.directory.metadata(&self.base.id))?;
         let (places, since, times) = match &self.logs {
             Logs::None => return Ok(base),
             Logs::Listed(next) => {
-                let MetaState { places, splits, .. } = read_export(&self.directory.metadata(&next.id))?.state;
+                let MetaState { places, splits, .. } =
+                    self.directory.read_export(&self.directory.metadata(&next.id))?.state;
                 (places, splits.done.into_iter().skip(base.state.splits.done.len()).collect(), next.tables.clone())
             }
             Logs::Behind(archive) => {
                 let mut times = self.directory.table_times()?;
                 times.retain(|time_ms| *time_ms >= self.base.time_ms);
-                let newest =
-                    times.last().map(|time_ms| read_export(&self.directory.tables_at(*time_ms))).transpose()?;
+                let newest = times
+                    .last()
+                    .map(|time_ms| self.directory.read_export(&self.directory.tables_at(*time_ms)))
+                    .transpose()?;
                 (newest.as_ref().unwrap_or(&base).state.places.clone(), archive.splits.clone(), times)
             }
         };
@@ -193,7 +197,7 @@ impl Point {
             }
         }
         let mut export = match times.iter().rfind(|time_ms| **time_ms <= self.at_ms) {
-            Some(time_ms) => read_export(&self.directory.tables_at(*time_ms))?,
+            Some(time_ms) => self.directory.read_export(&self.directory.tables_at(*time_ms))?,
             None => base,
         };
         // The later table of spread streams has the places of all restored lines.
@@ -204,7 +208,7 @@ impl Point {
     /// Brings the shard with these slots to the time. Blocks of the backup are listed and not copied; those that the logs
     /// make go into `dir`. Every node gets the same manifest.
     pub(crate) fn shard(&self, slots: SlotRange, dir: &Path, config: ShardConfig) -> Result<Manifest, BackupError> {
-        let base = read_export(&self.directory.metadata(&self.base.id))?.state;
+        let base = self.directory.read_export(&self.directory.metadata(&self.base.id))?.state;
         let shard = base.shard_of(Slot(slots.first));
         let manifest = self.directory.read_manifest(&self.base.id, shard)?;
         let mut walk =

@@ -3,7 +3,7 @@
 //! ```text
 //! tails/SHARD, from level 3 on:   document with the shard's splits, archived log
 //! ```
-//! A leader replaces its shard's tail every few seconds. A time can be restored once every shard's archive has a later
+//! A leader replaces its shard's tail again and again. A time can be restored once every shard's archive has a later
 //! entry. Each replica then stops at the same entry, even while the old cluster adds more.
 
 use std::io;
@@ -14,7 +14,7 @@ use trine_store::entry::Stamp;
 use trine_store::shard::ArchivedLog;
 
 use super::catalogue::{Catalogue, LogFile};
-use super::directory::{Directory, decode_document, encode_document, read};
+use super::directory::{Directory, decode_document, encode_document};
 use super::error::BackupError;
 use crate::host::level::Level;
 use crate::meta::DoneSplit;
@@ -80,15 +80,12 @@ impl Directory {
 
     pub(crate) fn write_tail(&self, tail: &Tail) -> Result<(), BackupError> {
         let path = self.tail(tail.log.shard);
-        Self::write(&path, &tail.encode().map_err(BackupError::io("compress", &path))?)
+        self.write(&path, &tail.encode().map_err(BackupError::io("compress", &path))?)
     }
 
     pub(super) fn read_tail(&self, shard: u32) -> Result<Option<Tail>, BackupError> {
         let path = self.tail(shard);
-        if !path.try_exists().map_err(BackupError::io("look for", &path))? {
-            return Ok(None);
-        }
-        let tail = Tail::decode(&path, &read(&path)?)?;
+        let Some(tail) = self.try_read(&path, |bytes| Tail::decode(&path, bytes))? else { return Ok(None) };
         if tail.log.shard == shard {
             Ok(Some(tail))
         } else {
@@ -109,16 +106,22 @@ impl Directory {
         let (mut archive, mut reached) = (Archive::default(), Vec::new());
         // Each shard with its first entry, and the time up to which a restore does not need its log.
         let mut left: Vec<_> = backup.marks.iter().map(|mark| (mark.shard, mark.index + 1, backup.time_ms)).collect();
-        while let Some((shard, first, unneeded_ms)) = left.pop() {
-            let Stretch { files, tail, splits } = self.stretch(shard, first)?;
-            let last = tail.map(Ok).or_else(|| files.last().map(|file| self.read_log(*file))).transpose()?;
-            let entries = last.iter().flat_map(ArchivedLog::entries).filter(|(index, _)| *index >= first);
-            let last_ms = entries.filter_map(|(_, entry)| Stamp::read(entry)).last().map_or(0, |stamp| stamp.time_ms);
-            reached.push(last_ms.saturating_sub(1).max(unneeded_ms));
-            archive.logs.extend(files);
-            for TailSplit { child, at, index, time_ms } in splits {
-                archive.splits.push(DoneSplit { shard, child, at, time_ms });
-                left.push((child, index + 1, time_ms.saturating_sub(1)));
+        while !left.is_empty() {
+            let stretches = self.map(&std::mem::take(&mut left), |&(shard, first, unneeded_ms)| {
+                let Stretch { files, tail, splits } = self.stretch(shard, first)?;
+                let last = tail.map(Ok).or_else(|| files.last().map(|file| self.read_log(*file))).transpose()?;
+                let entries = last.iter().flat_map(ArchivedLog::entries).filter(|(index, _)| *index >= first);
+                let last_ms =
+                    entries.filter_map(|(_, entry)| Stamp::read(entry)).last().map_or(0, |stamp| stamp.time_ms);
+                Ok((shard, files, splits, last_ms.saturating_sub(1).max(unneeded_ms)))
+            })?;
+            for (shard, files, splits, reached_ms) in stretches {
+                reached.push(reached_ms);
+                archive.logs.extend(files);
+                for TailSplit { child, at, index, time_ms } in splits {
+                    archive.splits.push(DoneSplit { shard, child, at, time_ms });
+                    left.push((child, index + 1, time_ms.saturating_sub(1)));
+                }
             }
         }
         archive.until_ms = reached.into_iter().min().unwrap_or(0).max(backup.time_ms);

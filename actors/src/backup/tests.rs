@@ -1,6 +1,7 @@
 //! A directory with small backups: its times, its expiry, and damage in each of its files.
 
 mod behind;
+mod bucket;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -37,13 +38,13 @@ fn back_up_at(level: Level, directory: &Directory, time_ms: u64, index: u64) {
             made_at,
             window_ms,
         };
-        Directory::write(&directory.block(&entry), &content).unwrap();
+        directory.write(&directory.block(&entry), &content).unwrap();
         entry
     };
     let (id, position) = (id_of(time_ms), LogPosition { index, ..LogPosition::default() });
     let manifest = Manifest { level, position, blocks: vec![block(0), block(index.into())], ..Manifest::default() };
-    Directory::write(&directory.manifest(&id, 0), &manifest.encode()).unwrap();
-    Directory::write(&directory.metadata(&id), &encode_export(&Export::default())).unwrap();
+    directory.write(&directory.manifest(&id, 0), &manifest.encode()).unwrap();
+    directory.write(&directory.metadata(&id), &encode_export(&Export::default())).unwrap();
     let marks = vec![Mark { shard: 0, index }];
     directory.complete(Catalogue { id, time_ms, level: 2, marks, ..Catalogue::default() }).unwrap();
 }
@@ -57,13 +58,17 @@ fn archive(directory: &Directory, indexes: std::ops::Range<u64>) {
 /// Backups at 1, 2 and 3 s. The log between the last two has a gap.
 fn three_backups() -> (tempfile::TempDir, Directory) {
     let root = tempfile::tempdir().unwrap();
-    let directory = Directory::new(root.path().to_str().unwrap()).unwrap();
-    directory.claim("c", Level::SECOND).unwrap();
-    back_up(&directory, 1_000, 10);
-    [9..15, 13..21, 25..35].into_iter().for_each(|indexes| archive(&directory, indexes));
-    back_up(&directory, 2_000, 20);
-    back_up(&directory, 3_000, 30);
+    let directory = Directory::new(root.path().to_str().unwrap(), None).unwrap();
+    fill(&directory);
     (root, directory)
+}
+
+fn fill(directory: &Directory) {
+    directory.claim("c", Level::SECOND).unwrap();
+    back_up(directory, 1_000, 10);
+    [9..15, 13..21, 25..35].into_iter().for_each(|indexes| archive(directory, indexes));
+    back_up(directory, 2_000, 20);
+    back_up(directory, 3_000, 30);
 }
 
 fn files(dir: &Path) -> Vec<PathBuf> {
@@ -93,7 +98,7 @@ fn only_times_with_whole_logs_can_be_restored() {
 #[test]
 fn the_archive_of_a_shard_goes_on_behind_its_files_or_its_mark() {
     let root = tempfile::tempdir().unwrap();
-    let directory = Directory::new(root.path().to_str().unwrap()).unwrap();
+    let directory = Directory::new(root.path().to_str().unwrap(), None).unwrap();
     directory.claim("c", Level::SECOND).unwrap();
     let first = |shard| directory.first_unarchived(shard, 99).unwrap();
     assert_eq!(first(0), 100);
@@ -137,7 +142,7 @@ fn expiry_keeps_the_newest_backup_its_blocks_and_the_log_behind_it() {
     assert_eq!(damage(&directory), [""; 0]);
     assert_eq!(files(&directory.blocks()).len(), 2);
     assert_eq!(directory.log_files(0).unwrap(), [LogFile { shard: 0, first: 25, end: 35 }]);
-    assert_eq!(directory::names(&directory.backups()).unwrap(), [id_of(3_000)]);
+    assert_eq!(directory.names(&directory.backups()).unwrap(), [id_of(3_000)]);
 }
 
 #[test]
@@ -174,7 +179,7 @@ fn shares_reach_every_file_and_a_damaged_block_is_not_reused_until_it_is_sound()
         share.keep_share(0.0, bytes_min).unwrap();
         share.run(&Meter::new(0), u64::MAX).unwrap();
         share.record(7).unwrap();
-        directory.damaged_files().len()
+        directory.damaged_files().unwrap().len()
     };
     let block = directory.read_manifest(&id_of(1_000), 0).unwrap().blocks.remove(1);
     let is_reused = || Stored::list(&directory).unwrap().find(&directory, &block).is_some();
@@ -196,7 +201,7 @@ fn the_result_of_verifications_keeps_its_bytes() {
     assert_eq!(directory.verified().unwrap(), Verified::default());
     let kept = "trine-backup level 3\n{\"time_ms\":7,\"last\":\"blocks/a\",\"damaged\":[\"blocks/b\"]}\n378aaf61\n";
     fs::write(root.path().join("verified"), kept).unwrap();
-    assert_eq!(directory.damaged_files(), [root.path().join("blocks/b")].into());
+    assert_eq!(directory.damaged_files().unwrap(), [root.path().join("blocks/b")].into());
     directory.note_damage(&[], |_| {}).unwrap();
     assert_eq!(fs::read_to_string(root.path().join("verified")).unwrap(), kept);
 }
@@ -211,5 +216,5 @@ fn a_backup_without_a_block_needs_level_3_and_spares_the_newest_sound_one() {
     let (_, missing) = directory.complete(Catalogue { level: 3, ..newest }).unwrap();
     directory.note_damage(&missing, |_| {}).unwrap();
     directory.expire(u64::MAX).unwrap();
-    assert_eq!(directory::names(&directory.backups()).unwrap(), [2_000, 3_000].map(id_of));
+    assert_eq!(directory.names(&directory.backups()).unwrap(), [2_000, 3_000].map(id_of));
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::directory::{Directory, read_document, write_document};
+use super::directory::Directory;
 use super::error::BackupError;
 use crate::host::level::Level;
 
@@ -36,15 +36,16 @@ pub struct BackupHealth {
 impl Directory {
     /// A result that is missing or damaged counts as none, and the next verification replaces it.
     pub(crate) fn verified(&self) -> Result<Verified, BackupError> {
-        match read_document(&self.root().join(FILE)) {
+        match self.try_read_document(&self.root().join(FILE)) {
             Err(BackupError::Damaged { .. }) => Ok(Verified::default()),
-            read => read,
+            read => read.map(Option::unwrap_or_default),
         }
     }
 
     /// Whole paths of the files that are known to be damaged.
-    pub(crate) fn damaged_files(&self) -> BTreeSet<PathBuf> {
-        self.verified().unwrap_or_default().damaged.iter().map(|file| self.root().join(file)).collect()
+    pub(crate) fn damaged_files(&self) -> Result<BTreeSet<PathBuf>, BackupError> {
+        let verified = BackupError::unless_outage(self.verified())?.unwrap_or_default();
+        Ok(verified.damaged.iter().map(|file| self.root().join(file)).collect())
     }
 
     /// Changes the result, and adds damage to it.
@@ -58,6 +59,6 @@ impl Directory {
         let room = DAMAGED_MAX.saturating_sub(verified.damaged.len());
         let files = damage.iter().filter_map(|error| error.file()?.strip_prefix(self.root()).ok());
         verified.damaged.extend(files.take(room).map(PathBuf::from));
-        write_document(&self.root().join(FILE), Level::THIRD.number(), &verified)
+        self.write_document(&self.root().join(FILE), Level::THIRD.number(), &verified)
     }
 }

@@ -6,12 +6,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use super::catalogue::{Catalogue, LogFile};
-use super::copy::{parse_name, read_checked};
-use super::directory::{Directory, names, open, read_entries, read_export};
+use super::copy::parse_name;
+use super::directory::Directory;
 use super::error::BackupError;
 
 /// Longest sleep at a time, so that work ends soon when it is cancelled.
 const NAP: Duration = Duration::from_millis(50);
+
+/// Bytes that a bucket sends in the time of one more request.
+const REQUEST_BYTES: u64 = 1 << 20;
 
 /// Progress, rate and end of work on a blocking thread.
 #[derive(Debug)]
@@ -86,7 +89,7 @@ impl<'d> Verification<'d> {
         let (mut all, listing) = (Self::new(directory), directory.list()?);
         let is_wanted = |id: &str| only.is_none_or(|only| only == id);
         for backup in listing.backups.iter().filter(|backup| is_wanted(&backup.id)) {
-            all.add_cut(backup);
+            all.add_cut(backup)?;
             if listing.previous(backup).is_some() {
                 all.add_logs(&backup.logs, &backup.tables);
             }
@@ -99,12 +102,16 @@ impl<'d> Verification<'d> {
         Ok(all)
     }
 
-    pub(super) fn add_cut(&mut self, backup: &Catalogue) {
+    pub(super) fn add_cut(&mut self, backup: &Catalogue) -> Result<(), BackupError> {
         self.files.insert(self.directory.metadata(&backup.id), Content::Export);
-        for mark in &backup.marks {
-            match self.directory.read_manifest(&backup.id, mark.shard) {
-                Ok(manifest) if manifest.position.index == mark.index => {
-                    for block in &manifest.blocks {
+        let manifests = self.directory.map(&backup.marks, |mark| {
+            let manifest = self.directory.read_manifest(&backup.id, mark.shard);
+            BackupError::unless_outage(manifest.map(|manifest| (manifest.position.index, manifest.blocks)))
+        })?;
+        for (mark, manifest) in backup.marks.iter().zip(manifests) {
+            match manifest {
+                Ok((index, blocks)) if index == mark.index => {
+                    for block in &blocks {
                         self.files
                             .insert(self.directory.block(block), Content::Block { crc: block.crc, bytes: block.bytes });
                     }
@@ -116,6 +123,7 @@ impl<'d> Verification<'d> {
                 Err(error) => self.damage.push(error),
             }
         }
+        Ok(())
     }
 
     /// Adds archived logs, and the tables of these times.
@@ -127,14 +135,14 @@ impl<'d> Verification<'d> {
     /// Adds the files that no catalogue names.
     fn add_unlisted(&mut self) -> Result<(), BackupError> {
         let (directory, blocks) = (self.directory, self.directory.blocks());
-        for name in names(&blocks)? {
+        for name in directory.names(&blocks)? {
             self.files
                 .extend(parse_name(&name).map(|(_, (crc, bytes))| (blocks.join(&name), Content::Block { crc, bytes })));
         }
-        for shard in names(&directory.logs())?.iter().filter_map(|name| name.parse().ok()) {
+        for shard in directory.names(&directory.logs())?.iter().filter_map(|name| name.parse().ok()) {
             self.add_logs(&directory.log_files(shard)?, &[]);
         }
-        for shard in names(&directory.tails())?.iter().filter_map(|name| name.parse().ok()) {
+        for shard in directory.names(&directory.tails())?.iter().filter_map(|name| name.parse().ok()) {
             self.files.insert(directory.tail(shard), Content::Tail { shard });
         }
         self.files.extend(directory.deletion_files(0)?.into_iter().map(|path| (path, Content::Deletion)));
@@ -148,8 +156,8 @@ impl<'d> Verification<'d> {
 
     /// Keeps the files that are known to be damaged, and the next ones in turn: a share of all bytes, or `bytes_min`.
     pub(crate) fn keep_share(&mut self, share: f64, bytes_min: u64) -> Result<(), BackupError> {
-        let (root, mut kept) = (self.directory.root(), self.directory.damaged_files());
-        let (last, mut files) = (root.join(self.directory.verified()?.last), self.lengths());
+        let (root, mut kept) = (self.directory.root(), self.directory.damaged_files()?);
+        let (last, mut files) = (root.join(self.directory.verified()?.last), self.lengths()?);
         let done_count = files.partition_point(|(path, ..)| *path <= last);
         files.rotate_left(done_count);
         let all: u64 = files.iter().map(|(.., bytes)| bytes).sum();
@@ -166,40 +174,53 @@ impl<'d> Verification<'d> {
         Ok(())
     }
 
-    fn lengths(&self) -> Vec<(PathBuf, Content, u64)> {
-        let length = |path: &Path, content| match content {
+    /// A block has the length in its name.
+    fn lengths(&self) -> Result<Vec<(PathBuf, Content, u64)>, BackupError> {
+        let others = self.files.iter().filter(|(_, content)| !matches!(content, Content::Block { .. }));
+        let mut found = self.directory.lengths(&Vec::from_iter(others.map(|(path, _)| path.clone())))?.into_iter();
+        let mut length = |content| match content {
             Content::Block { bytes, .. } => bytes,
-            _ => open(path).map_or(0, |(_, bytes)| bytes),
+            _ => found.next().and_then(Result::ok).unwrap_or(0),
         };
-        self.files.iter().map(|(path, content)| (path.clone(), *content, length(path, *content))).collect()
+        Ok(self.files.iter().map(|(path, content)| (path.clone(), *content, length(*content))).collect())
     }
 
-    /// Reads files until it has read `bytes_max`. Of the others, it reads only those that are known to be damaged or have a
-    /// wrong length. Fails only if it is cancelled.
+    /// Reads files of up to `bytes_max` in all. Of the others, it reads only those that are known to be damaged or have a
+    /// wrong length. Fails only if it is cancelled, or at an outage.
     pub(crate) fn run(&mut self, meter: &Meter, bytes_max: u64) -> Result<(), BackupError> {
-        let (mut files, known) = (self.lengths(), self.directory.damaged_files());
+        let directory = self.directory;
+        let (mut files, known) = (self.lengths()?, directory.damaged_files()?);
         // Blocks come last, because a restore can do without one.
         files.sort_by_key(|(_, content, _)| matches!(content, Content::Block { .. }));
         meter.bytes.store(files.iter().map(|(.., bytes)| bytes).sum(), Ordering::Relaxed);
-        for (path, content, bytes) in files {
-            let before = meter.bytes_done.load(Ordering::Relaxed);
-            let is_suspect = || known.contains(&path) || !open(&path).is_ok_and(|(_, found)| found == bytes);
-            if before.saturating_add(bytes) > bytes_max && !is_suspect() {
-                continue;
-            }
-            self.damage.extend(match content {
-                Content::Block { crc, bytes } => read_checked(&path, (crc, bytes), meter, &mut |_| Ok(())).err(),
-                Content::Log(file) => self.directory.read_log(file).err(),
-                // A leader may replace the file during the first read, which NFS reports as an error.
-                Content::Tail { shard } => {
-                    self.directory.read_tail(shard).or_else(|_| self.directory.read_tail(shard)).err()
-                }
-                Content::Deletion => read_entries(&path).err(),
-                Content::Export => read_export(&path).err(),
-            });
-            meter.add(if matches!(content, Content::Block { .. }) { 0 } else { bytes })?;
-        }
+        let cost_min = directory.bucket().map_or(0, |_| REQUEST_BYTES);
+        let mut left = bytes_max;
+        let (mut chosen, others): (Vec<_>, Vec<_>) = files.into_iter().partition(|(path, _, bytes)| {
+            left.checked_sub(cost_min.max(*bytes)).inspect(|rest| left = *rest).is_some() || known.contains(path)
+        });
+        let found = directory.lengths(&Vec::from_iter(others.iter().map(|(path, ..)| path.clone())))?;
+        chosen.extend(
+            others.into_iter().zip(found).filter_map(|(file, found)| (found.ok() != Some(file.2)).then_some(file)),
+        );
+        let damage = directory.map(&chosen, |(path, content, bytes)| {
+            let checked = BackupError::unless_outage(self.check(path, *content, meter))?;
+            meter.add(if matches!(content, Content::Block { .. }) { 0 } else { *bytes })?;
+            Ok(checked.err())
+        })?;
+        self.damage.extend(damage.into_iter().flatten());
         Ok(())
+    }
+
+    fn check(&self, path: &Path, content: Content, meter: &Meter) -> Result<(), BackupError> {
+        let directory = self.directory;
+        match content {
+            Content::Block { crc, bytes } => directory.check_block(path, (crc, bytes), meter),
+            Content::Log(file) => directory.read_log(file).map(drop),
+            // A leader may replace the file during the first read, which NFS reports as an error.
+            Content::Tail { shard } => directory.read_tail(shard).or_else(|_| directory.read_tail(shard)).map(drop),
+            Content::Deletion => directory.read_entries(path).map(drop),
+            Content::Export => directory.read_export(path).map(drop),
+        }
     }
 
     /// Writes the result of a run without a limit into the directory.

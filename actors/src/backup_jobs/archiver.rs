@@ -4,7 +4,7 @@
 //! but not for long: a directory that fails must not fill the node's disk. The next backup then finds a gap, and the
 //! times before it cannot be restored.
 //!
-//! From level 3 on it also writes each log's tail every few seconds. Before that it proposes an entry that changes nothing,
+//! From level 3 on it also writes each log's tail at an interval. Before that it proposes an entry that changes nothing,
 //! whose time proves that an idle shard's archive is whole.
 //!
 //! Followers wait too, until they see the entries in the directory, because any of them may be the next to archive.
@@ -39,6 +39,8 @@ const FILE_BYTES: usize = 8 << 20;
 const TAIL_BYTES: usize = 1 << 20;
 const TAIL_ENTRIES: u64 = 4096;
 const TAIL_EVERY: Duration = Duration::from_secs(5);
+/// Pause after a failure, and between two listings of a follower, in a bucket. Each request there costs money.
+const BUCKET_PAUSE: Duration = Duration::from_secs(5);
 /// Time limit for the entry that ends a tail.
 const ENTRY_PATIENCE: Duration = Duration::from_secs(2);
 /// Interval at which the result of the verifications is read. The end of an operation has it read at once.
@@ -52,6 +54,8 @@ struct Place {
     of: (Directory, u64, Option<u64>),
     /// Index of the first entry that the archive lacks.
     next: u64,
+    /// Time of a follower's last look into the directory.
+    looked_at: Option<Instant>,
 }
 
 pub(crate) struct Archiver {
@@ -77,31 +81,42 @@ impl Archiver {
                 seen = (news, Instant::now());
                 self.read_verified(&meta).await;
             }
-            let Some(directory) = meta.backups.archive(unix_ms()).and_then(|to| Directory::new(to).ok()) else {
+            let Some(directory) = meta.backups.archive(unix_ms()).map(|to| self.context.directory(to)) else {
                 self.context.work().backups.has_archive_failed = false;
                 continue;
             };
-            let mut done = self.round(&directory, &mut tables).await;
-            if tails_at.elapsed() >= TAIL_EVERY {
+            let store = directory.as_ref().ok().and_then(Directory::bucket).map(|bucket| bucket.client().clone());
+            let interval =
+                store.as_ref().map_or(TAIL_EVERY, |store| Duration::from_secs(store.config().archive_interval_s));
+            let are_tails_due =
+                tails_at.elapsed() >= interval || (store.is_some() && self.context.work().backups.has_archive_failed);
+            if are_tails_due {
                 tails_at = Instant::now();
-                if done.is_ok() {
-                    done = self.write_tails(&directory).await;
-                }
+            }
+            let done = async {
+                let directory = directory?;
+                self.round(&directory, &mut tables).await?;
+                if are_tails_due { self.write_tails(&directory).await } else { Ok(()) }
+            };
+            let done = done.await;
+            if are_tails_due {
                 self.context.work().backups.has_archive_failed = done.is_err();
             }
-            if let Err(error) = done
-                && warned.is_none_or(|at| at.elapsed() >= WARN_EVERY)
-            {
+            let Err(error) = done else { continue };
+            if warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
                 warned = Some(Instant::now());
                 warn!(%error, "the logs are not archived; times up to the next backup may not be restorable");
+            }
+            if store.is_some() {
+                tokio::time::sleep(BUCKET_PAUSE).await;
             }
         }
     }
 
     /// A directory that cannot be read keeps its last result.
     async fn read_verified(&self, meta: &MetaState) {
-        let to = meta.backups.plan.as_ref().map(|plan| plan.to.clone());
-        let read = |to: String| Directory::new(&to).and_then(|directory| directory.cluster().and(directory.verified()));
+        let to = meta.backups.plan.as_ref().map(|plan| self.context.directory(&plan.to));
+        let read = |to: Result<Directory, _>| to.and_then(|to| to.cluster().and_then(|_| to.verified()));
         if let Ok(verified) = blocking(move || to.map_or(Ok(Verified::default()), read)).await {
             let health = &mut self.context.work().backups;
             (health.verified_ms, health.damaged_files) = (verified.time_ms, verified.damaged.len());
@@ -118,6 +133,7 @@ impl Archiver {
             led.iter()
                 .map(|handle| tokio::time::timeout(ENTRY_PATIENCE, handle.propose(encode_raise(Level::THIRD), false))),
         );
+        let mut renewed_at = Instant::now();
         for (handle, end) in led.iter().zip(ends.await) {
             let Ok(Ok(through)) = end else { continue };
             let view = handle.view();
@@ -130,11 +146,17 @@ impl Archiver {
                 time_ms,
             };
             self.write(handle, directory, through, Some(own.iter().map(split).collect())).await?;
+            // The tails of all shards may take longer than a purge waits.
+            if renewed_at.elapsed() >= TAIL_EVERY {
+                self.archive_seals(directory).await?;
+                renewed_at = Instant::now();
+            }
         }
         Ok(())
     }
 
-    async fn round(&self, directory: &Directory, tables: &mut Option<Arc<MetaState>>) -> Result<(), BackupError> {
+    /// Archives or follows each log up to its last seal. That also keeps the rest of each log from the purge.
+    async fn archive_seals(&self, directory: &Directory) -> Result<(), BackupError> {
         for handle in self.context.handles().values() {
             let sealed = handle.observed().manifest.load().position.index;
             match handle.group.is_leader() {
@@ -142,6 +164,11 @@ impl Archiver {
                 false => self.follow(handle, directory, sealed).await?,
             }
         }
+        Ok(())
+    }
+
+    async fn round(&self, directory: &Directory, tables: &mut Option<Arc<MetaState>>) -> Result<(), BackupError> {
+        self.archive_seals(directory).await?;
         let meta = self.context.meta();
         if !self.context.meta.get().is_some_and(|meta| meta.group.is_leader()) {
             *tables = None;
@@ -149,7 +176,7 @@ impl Archiver {
             let (directory, state) = (directory.clone(), MetaState::clone(&meta));
             let export = move || encode_export(&Export { state, ..Export::default() });
             blocking(move || {
-                directory.cluster().and_then(|_| Directory::write(&directory.tables_at(unix_ms()), &export()))
+                directory.cluster().and_then(|_| directory.write(&directory.tables_at(unix_ms()), &export()))
             })
             .await?;
             *tables = Some(meta);
@@ -162,10 +189,14 @@ impl Archiver {
         // Without a term, so that this replica looks into the directory again once it leads.
         let (shard, of) = (handle.shard, (directory.clone(), handle.replica, None));
         let mut places = self.places.lock().await;
-        let known = places.get(&shard).filter(|place| place.of == of).map(|place| place.next);
+        let place = places.get(&shard).filter(|place| place.of == of);
+        let known = place.map(|place| place.next);
+        let mut looked_at = place.and_then(|place| place.looked_at);
+        let is_early = directory.bucket().and(looked_at).is_some_and(|at| at.elapsed() < BUCKET_PAUSE);
         let next = match known {
-            Some(next) if next > sealed => next,
+            Some(next) if next > sealed || is_early => next,
             _ => {
+                looked_at = Some(Instant::now());
                 let directory = directory.clone();
                 blocking(move || match known {
                     Some(known) => Ok(directory.log_end(shard)?.unwrap_or(0).max(known)),
@@ -177,7 +208,7 @@ impl Archiver {
         if next > sealed || known != Some(next) {
             handle.observed().unarchived.set(next);
         }
-        places.insert(shard, Place { of, next });
+        places.insert(shard, Place { of, next, looked_at });
         Ok(())
     }
 
@@ -228,7 +259,7 @@ impl Archiver {
                 .await?
             }
         };
-        places.insert(shard, Place { of, next });
+        places.insert(shard, Place { of, next, looked_at: None });
         handle.observed().unarchived.set(next);
         Ok(())
     }

@@ -22,9 +22,9 @@ const TRIES_MIN: u32 = 5;
 /// Pause after a try. Each one makes writes wait, so the pause grows to the second value.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
 
-/// Makes a backup. It begins again after a change of leaders, and keeps the blocks that were copied.
+/// Makes a backup. It begins again after a change of leaders or an outage of its bucket, and keeps the blocks that were copied.
 pub(super) async fn make(context: &NodeContext, operation: &str, to: &str) -> Result<Outcome, BackupError> {
-    let directory = Directory::new(to)?;
+    let directory = context.directory(to).map_err(|error| error.on_node(to, &context.config.node_name))?;
     // The verification comes first, so that this backup already replaces the damaged blocks.
     if let Some(plan) = context.meta().backups.plan.clone().filter(|plan| plan.to == to && plan.every_ms > 0) {
         for_backup(context, operation, &directory, Files::Share { every_ms: plan.every_ms }).await;
@@ -33,8 +33,8 @@ pub(super) async fn make(context: &NodeContext, operation: &str, to: &str) -> Re
     let (backup, missing) = loop {
         tries += 1;
         match try_once(context, operation, &directory).await {
-            Err(BackupError::Interrupted { reason }) if tries < TRIES_MIN || began.elapsed() < PATIENCE => {
-                info!(operation, reason, "the backup begins again");
+            Err(reason) if reason.may_retry() && (tries < TRIES_MIN || began.elapsed() < PATIENCE) => {
+                info!(operation, reason = reason.to_string(), "the backup begins again");
                 tokio::time::sleep((PAUSES.0 * tries).min(PAUSES.1)).await;
             }
             done => break done.map_err(|error| error.on_node(to, &context.config.node_name))?,
@@ -65,13 +65,13 @@ async fn try_once(
     directory: &Directory,
 ) -> Result<(Catalogue, Vec<BackupError>), BackupError> {
     // A directory without its marker is not mounted any more. A backup into the mount point would fill the node's disk.
-    let (listed, cluster) = (directory.clone(), context.cluster_id());
-    let listing = blocking(move || listed.list()).await?;
-    if listing.cluster != cluster {
-        return Err(BackupError::OtherCluster { directory: listing.directory, cluster: listing.cluster });
+    let listed = directory.clone();
+    let (cluster, newest) = blocking(move || Ok((listed.cluster()?, listed.newest(1)?))).await?;
+    if cluster != context.cluster_id() {
+        return Err(BackupError::OtherCluster { directory: directory.name(), cluster });
     }
     let Cut { marks, meta, time_ms } = cut(context).await?;
-    let time_ms = time_ms.max(listing.backups.last().map_or(0, |last| last.time_ms + 1));
+    let time_ms = time_ms.max(newest.first().map_or(0, |last| last.time_ms + 1));
     let id = id_of(time_ms);
     // The table of spread streams must be no older than the marks.
     let state = MetaState { places: context.meta().places.clone(), ..MetaState::clone(&meta) };
@@ -93,7 +93,7 @@ async fn try_once(
     let backup = Catalogue { id, time_ms, level, marks, copied_bytes, ..Catalogue::default() };
     let directory = directory.clone();
     blocking(move || {
-        Directory::write(&directory.metadata(&backup.id), &encode_export(&Export { state, ..Export::default() }))?;
+        directory.write(&directory.metadata(&backup.id), &encode_export(&Export { state, ..Export::default() }))?;
         let (backup, missing) = directory.complete(backup)?;
         if !missing.is_empty() {
             directory.note_damage(&missing, |_| {})?;
@@ -114,7 +114,7 @@ async fn expire(context: &NodeContext, directory: Directory, time_ms: u64) {
     // One node's clock may be far ahead, and backups that it removed would be gone.
     let now_ms = context.clocks.median_ms(meta.nodes_in_use()).unwrap_or(0).min(unix_ms()).min(time_ms);
     let before_ms = if keep_ms == 0 { 0 } else { now_ms.saturating_sub(keep_ms) };
-    match blocking(move || directory.expire(before_ms)).await {
+    match blocking(move || directory.upkeep_due()?.map_or(Ok(0), |_| directory.expire(before_ms))).await {
         Ok(0) => {}
         Ok(removed) => info!(to, removed, "removed backups that have expired"),
         Err(error) => warn!(to, %error, "files of older backups were not removed"),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 
 use super::blocking;
-use super::steps::{PROBE, Step, ask};
+use super::steps::{Step, ask};
 use crate::backup::{BackupError, CheckedPoint, Directory, LaterDeletions, Point, RestoreWish, Stored};
 use crate::balancer::{Known, policy_of};
 use crate::context::NodeContext;
@@ -17,13 +17,15 @@ use crate::meta::{MetaState, Outcome, Task, TaskKind, encode_export};
 use crate::rpc::proto;
 
 const PROBE_PATIENCE: Duration = Duration::from_secs(5);
+/// A node must have the time to find that its bucket does not answer.
+const BUCKET_PROBE_TIMEOUT: Duration = Duration::from_secs(90);
 /// Missing blocks that the plan of a restore names.
 const MISSING_MAX: usize = 1024;
 
 /// Request for a backup. Times are ms.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupWish {
-    /// `None`: the directory of the last backup.
+    /// `None`: the directory of the last backup, or else the configured bucket.
     pub to: Option<String>,
     /// Interval of further backups; 0 ends them, and `None` changes nothing.
     pub every_ms: Option<u64>,
@@ -31,10 +33,21 @@ pub struct BackupWish {
     pub keep_ms: Option<u64>,
 }
 
-/// The directory that is named, or that of the last backup or restore.
-pub(crate) fn directory_of(meta: &MetaState, named: Option<&str>) -> Result<Directory, BackupError> {
+/// The directory to read: the named one, or that of the last backup or restore.
+pub(crate) async fn directory_of(context: &NodeContext, named: Option<&str>) -> Result<Directory, BackupError> {
+    let meta = context.meta();
     let last = meta.backups.directory.as_deref().or(meta.restored.as_ref().map(|restored| &*restored.from));
-    Directory::new(named.or(last).ok_or(BackupError::NoDirectory)?)
+    let directory = allowed_directory(context, named.or(last))?;
+    blocking(move || directory.or_only_child()).await
+}
+
+fn allowed_directory(context: &NodeContext, name: Option<&str>) -> Result<Directory, BackupError> {
+    let name = name.ok_or(BackupError::NoDirectory)?;
+    // A node of 0.2.0 would take a URL in the metadata for a relative path.
+    if name.parse::<trine_bucket::Location>().is_ok() && context.meta().level < Level::THIRD {
+        return Err(BackupError::BucketAboveCluster);
+    }
+    context.directory(name)
 }
 
 /// Checks a backup, and makes its directory this cluster's unless it is a dry run. Also returns the bytes of all shards.
@@ -46,20 +59,24 @@ pub(crate) async fn plan_backup(
 ) -> Result<(TaskKind, u64), BackupError> {
     BackupError::check_interval(wish.every_ms)?;
     let meta = context.meta();
-    let directory =
-        Directory::new(wish.to.as_deref().or(meta.backups.directory.as_deref()).ok_or(BackupError::NoDirectory)?)?;
+    let last = meta.backups.directory.as_deref().filter(|_| wish.to.is_none());
+    let configured = context.config.object_store.as_ref().map(|store| store.home().to_string());
+    let mut directory = allowed_directory(context, wish.to.as_deref().or(last).or(configured.as_deref()))?;
+    if last.is_none() {
+        directory = directory.for_cluster(&meta.cluster)?;
+    }
     let (to, node, cluster) = (directory.name(), context.config.node_name.clone(), context.cluster_id());
     let replicas = known.statuses.values().flatten().flat_map(|status| &status.replicas);
     let bytes: u64 = replicas.filter(|held| held.leads).map(|held| held.blocks_bytes).sum();
 
-    let (looked_at, own, is_named) = (directory.clone(), cluster.clone(), wish.to.is_some());
+    let (looked_at, own, was_used) = (directory.clone(), cluster.clone(), last.is_some());
     let is_new = blocking(move || {
         // The directory of earlier backups is empty or missing while its share is not mounted.
-        if !is_named {
-            looked_at.list()?;
+        if was_used {
+            looked_at.cluster()?;
         }
         looked_at.check_for(&own)?;
-        let is_new = !looked_at.root().exists();
+        let is_new = looked_at.bucket().is_none() && !looked_at.root().exists();
         // Only the last folder: a missing parent is a typo, or a share that is not mounted.
         if is_new {
             fs::create_dir(looked_at.root()).map_err(BackupError::io("create", looked_at.root()))?;
@@ -71,8 +88,11 @@ pub(crate) async fn plan_backup(
     let (name, level) = (node.clone(), meta.level);
     let claimed = blocking(move || {
         let checked = shared.and_then(|()| {
-            let needed = bytes.saturating_sub(Stored::list(&directory)?.bytes());
-            match needed.saturating_sub(directory.free_bytes().unwrap_or(u64::MAX)) {
+            let missing_bytes = match directory.free_bytes() {
+                Some(free) => bytes.saturating_sub(Stored::list(&directory)?.bytes()).saturating_sub(free),
+                None => 0,
+            };
+            match missing_bytes {
                 0 if is_dry_run => Ok(()),
                 0 => directory.claim(&cluster, level),
                 missing_bytes => Err(BackupError::Full { directory: directory.name(), node: name, missing_bytes }),
@@ -90,22 +110,26 @@ pub(crate) async fn plan_backup(
 
 /// Checks that each node that answers sees a new file in the directory. One that is down leads no shard, and copies nothing.
 async fn check_shared(context: &NodeContext, directory: &Directory) -> Result<(), BackupError> {
-    let path = directory.root().join(format!("{PROBE}{:016x}", rand::random::<u64>()));
-    let (written, file) = (path.clone(), path.display().to_string());
-    blocking(move || Directory::write(&written, b"probe")).await?;
-    let refused = refusing_node(context, Step::Probe { file }).await;
-    blocking(move || fs::remove_file(&path).map_err(BackupError::io("remove", &path))).await?;
-    refused.map_or(Ok(()), |node| Err(BackupError::NotShared { directory: directory.name(), node }))
+    let (written, removed) = (directory.clone(), directory.clone());
+    let path = blocking(move || written.write_probe()).await?;
+    let answered = ask_all(context, directory, Step::Probe { file: path.display().to_string() }).await;
+    blocking(move || removed.remove(&path)).await.and(answered)
 }
 
-/// The first node that answers and refuses a step.
-async fn refusing_node(context: &NodeContext, step: Step) -> Option<String> {
+/// Fails with the first node that answers and refuses a step.
+async fn ask_all(context: &NodeContext, directory: &Directory, step: Step) -> Result<(), BackupError> {
     let (meta, live) = (context.meta(), context.live());
     let nodes: Vec<_> =
         meta.nodes.values().filter(|node| live.contains_key(&node.id) && !meta.is_drained(node.id)).collect();
-    let answers = join_all(nodes.iter().map(|node| ask(context, node.id, step.clone(), Some(PROBE_PATIENCE)))).await;
-    let refused = nodes.iter().zip(answers).find(|(_, answer)| matches!(answer, Err(BackupError::Remote { .. })));
-    refused.map(|(node, _)| node.name.clone())
+    let timeout = directory.bucket().map_or(PROBE_PATIENCE, |_| BUCKET_PROBE_TIMEOUT);
+    let answers = join_all(nodes.iter().map(|node| ask(context, node.id, step.clone(), Some(timeout)))).await;
+    match nodes.iter().zip(answers).find(|(_, answer)| matches!(answer, Err(BackupError::Remote { .. }))) {
+        Some((node, Err(error))) if directory.bucket().is_some() => {
+            Err(BackupError::Remote { reason: format!("node {}: {error}", node.name) })
+        }
+        Some((node, _)) => Err(BackupError::NotShared { directory: directory.name(), node: node.name.clone() }),
+        None => Ok(()),
+    }
 }
 
 pub(crate) async fn plan_verify(
@@ -113,7 +137,7 @@ pub(crate) async fn plan_verify(
     from: Option<&str>,
     backup: Option<String>,
 ) -> Result<TaskKind, BackupError> {
-    let directory = directory_of(&context.meta(), from)?;
+    let directory = directory_of(context, from).await?;
     blocking(move || {
         let listing = directory.list()?;
         if listing.backups.is_empty() && listing.unreadable.is_empty() {
@@ -139,7 +163,7 @@ pub(crate) async fn plan_restore(
     wish: &RestoreWish,
     books: &[(String, Result<proto::LedgerReply, PeerError>)],
 ) -> Result<PlannedRestore, BackupError> {
-    let (directory, meta) = (Directory::new(&wish.from)?, context.meta());
+    let (directory, meta) = (directory_of(context, Some(&wish.from)).await?, context.meta());
     for (node, reply) in books {
         let reply = reply.as_ref().map_err(|_| BackupError::Silent { node: node.clone() })?;
         // The nodes write their own telemetry from the first second on.
@@ -169,9 +193,7 @@ pub(crate) async fn plan_restore(
         // The export of a lower level lacks that field.
         tables.state.level = level;
     }
-    if let Some(node) = refusing_node(context, Step::Look { from: from.clone(), backup: backup.clone() }).await {
-        return Err(BackupError::NotShared { directory: from, node });
-    }
+    ask_all(context, &directory, Step::Look { from: from.clone(), backup: backup.clone() }).await?;
     let shards = tables.state.slots.len();
     let nodes = place(&meta, shards, policy_of(context, &meta).replication_factor);
     let kind = TaskKind::Restore { from, backup, at_ms: point.at_ms, shards: shards as u32 };

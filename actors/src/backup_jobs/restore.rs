@@ -7,7 +7,6 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::blocking;
-use crate::backup::Directory;
 use crate::balancer::status::statuses;
 use crate::context::NodeContext;
 use crate::meta::{Command, LineDeleteState, META_SHARD, Outcome};
@@ -27,8 +26,8 @@ pub(super) async fn watch(context: &Arc<NodeContext>, id: &str, (from, backup): 
     loop {
         if pinned.is_none_or(|at| at.elapsed() >= PIN_EVERY) {
             pinned = Some(Instant::now());
-            let (from, backup) = (from.to_owned(), backup.to_owned());
-            if let Err(error) = blocking(move || Directory::new(&from)?.pin(&backup)).await {
+            let (directory, backup) = (context.directory(from), backup.to_owned());
+            if let Err(error) = blocking(move || directory?.pin(&backup)).await {
                 debug!(%error, "the backup is not pinned; its directory may be read-only");
             }
         }

@@ -14,7 +14,7 @@ use super::blocking;
 use super::cut::HOLD_MAX;
 use super::heal::{heal, is_hopeless};
 use super::progress::Shown;
-use crate::backup::{BackupError, Directory, Mark, Stored, copy_checked};
+use crate::backup::{BackupError, Directory, Mark, Stored};
 use crate::context::NodeContext;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
@@ -32,7 +32,7 @@ const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Variants are added at the end only, because their number travels between nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Step {
-    /// Opens a file for writing that the driver has made. That proves that the node shares the directory and may write to it.
+    /// Looks for a file that the driver has made. That proves that the node shares the directory and may write to it.
     Probe { file: String },
     /// Holds acknowledgements back and proposes marks. Each shard comes with the end of its slots.
     Mark { hold: u64, shards: Vec<(u32, u16)> },
@@ -81,15 +81,19 @@ pub(super) async fn ask(
 /// Carries out an encoded step, and encodes the answer.
 pub(crate) async fn answer_step(context: &NodeContext, archiver: &Archiver, step: &[u8]) -> Vec<u8> {
     let done = match decode("step", step) {
-        Ok(Step::Probe { file }) => probe(file).await,
+        Ok(Step::Probe { file }) => probe(context, file).await,
         Ok(Step::Look { from, backup }) => {
-            blocking(move || Directory::new(&from)?.list()?.find(&backup).map(|_| Done::Nothing)).await
+            let directory = context.directory(&from);
+            blocking(move || directory?.list()?.find(&backup).map(|_| Done::Nothing)).await
         }
         Ok(Step::Mark { hold, shards }) => mark(context, hold, &shards).await,
         Ok(Step::Release { hold, shards }) => release(context, hold, &shards).await,
         Ok(Step::Copy { operation, to, backup, marks }) => {
             let copied = copy(context, archiver, (&operation, &to, backup), &marks).await;
-            copied.map_err(|error| error.on_node(&to, &context.config.node_name))
+            copied.or_else(|error| {
+                let may_retry = error.may_retry();
+                Ok(Done::Failed { may_retry, reason: error.on_node(&to, &context.config.node_name).to_string() })
+            })
         }
         Err(error) => Err(BackupError::Remote { reason: error.to_string() }),
     };
@@ -99,19 +103,10 @@ pub(crate) async fn answer_step(context: &NodeContext, archiver: &Archiver, step
     }))
 }
 
-/// Begins the names of probes. A node touches no other file for one.
-pub(super) const PROBE: &str = ".trine-probe-";
-
-async fn probe(file: String) -> Result<Done, BackupError> {
-    blocking(move || {
-        let path = std::path::Path::new(&file);
-        if !path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(PROBE)) {
-            return Err(BackupError::damaged(path, "it is no probe"));
-        }
-        std::fs::OpenOptions::new().append(true).open(path).map_err(BackupError::io("open", path))?;
-        Ok(Done::Nothing)
-    })
-    .await
+async fn probe(context: &NodeContext, file: String) -> Result<Done, BackupError> {
+    let (folder, name) = file.split_at(file.rfind('/').map_or(0, |slash| slash + 1));
+    let (directory, name) = (context.directory(folder)?, name.to_owned());
+    blocking(move || directory.answer_probe(&name).map(|()| Done::Nothing)).await
 }
 
 fn handle_of(context: &NodeContext, shard: u32) -> Result<ShardHandle, BackupError> {
@@ -155,9 +150,13 @@ async fn copy(
     (operation, to, backup): (&str, &str, String),
     marks: &[Mark],
 ) -> Result<Done, BackupError> {
-    let target = Directory::new(to)?;
+    let target = context.directory(to)?;
     let (checked, node) = (target.clone(), context.config.node_name.clone());
-    blocking(move || checked.cluster().map_err(|_| BackupError::NotShared { directory: checked.name(), node })).await?;
+    blocking(move || match checked.cluster() {
+        Err(_) if checked.bucket().is_none() => Err(BackupError::NotShared { directory: checked.name(), node }),
+        read => read,
+    })
+    .await?;
     let handles = marks.iter().map(|mark| handle_of(context, mark.shard)).collect::<Result<Vec<_>, _>>()?;
     let shown = Shown::new(context, operation);
     let work = async {
@@ -222,14 +221,14 @@ fn copy_shards(
                 continue;
             }
             let path = dir.join(BLOCKS_DIR).join(&block.file);
-            match copy_checked(&path, &target.block(block), block, meter) {
+            match target.store_block(&path, block, meter) {
                 Ok(()) => stored.add(block),
                 Err(error) if error.file() != Some(path.as_path()) => return Err(error),
                 Err(_) if is_hopeless(handle, &block.file) || unread.len() >= UNREAD_MAX => {}
                 Err(error) => unread.push(Unread { handle: handle.clone(), file: block.file.clone(), path, error }),
             }
         }
-        Directory::write(&target.manifest(backup, manifest.shard), &manifest.encode())?;
+        target.write(&target.manifest(backup, manifest.shard), &manifest.encode())?;
     }
     Ok(unread)
 }

@@ -34,7 +34,7 @@ pub(super) async fn on_request(
     from: &str,
     only: Option<String>,
 ) -> Result<Outcome, BackupError> {
-    verify(context, id, Directory::new(from)?, Files::Named(only)).await
+    verify(context, id, context.directory(from)?, Files::Named(only)).await
 }
 
 /// Verifies for a backup, which goes on whatever the result is.
@@ -55,8 +55,11 @@ async fn verify(context: &NodeContext, id: &str, directory: Directory, files: Fi
     blocking(move || {
         let (only, share) = match files {
             Files::Named(only) => (only, None),
-            Files::Share { every_ms } => (None, Some((every_ms as f64 / ROUND_MS as f64, SHARE_BYTES_MIN))),
-            Files::Damaged if directory.damaged_files().is_empty() => return Ok(Outcome::default()),
+            Files::Share { every_ms } => match directory.upkeep_due()? {
+                Some(min_ms) => (None, Some((every_ms.max(min_ms) as f64 / ROUND_MS as f64, SHARE_BYTES_MIN))),
+                None => return Ok(Outcome::default()),
+            },
+            Files::Damaged if directory.damaged_files()?.is_empty() => return Ok(Outcome::default()),
             Files::Damaged => (None, Some((0.0, 0))),
         };
         let mut verification = Verification::of(&directory, only.as_deref())?;

@@ -10,7 +10,7 @@ use crate::meta::Command;
 impl Cluster {
     /// The backups in a directory, or in that of the last backup or restore.
     pub async fn backups(&self, from: Option<&str>) -> Result<Overview, OperationError> {
-        let directory = directory_of(&self.context.meta(), from)?;
+        let directory = directory_of(&self.context, from).await?;
         Ok(blocking(move || directory.overview()).await?)
     }
 

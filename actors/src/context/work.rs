@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use super::NodeContext;
-use crate::backup::{BackupHealth, Meter};
+use crate::backup::{BackupError, BackupHealth, Directory, Meter};
 
 #[derive(Debug, Default)]
 pub(crate) struct OwnWork {
@@ -27,6 +27,11 @@ impl OwnWork {
 }
 
 impl NodeContext {
+    /// The backup directory with this path or URL.
+    pub(crate) fn directory(&self, name: &str) -> Result<Directory, BackupError> {
+        Directory::new(name, self.config.object_store.as_ref())
+    }
+
     pub(crate) fn work(&self) -> MutexGuard<'_, OwnWork> {
         self.work.lock().unwrap_or_else(PoisonError::into_inner)
     }

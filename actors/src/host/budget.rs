@@ -47,6 +47,8 @@ pub struct Shares {
     pub deltas: u64,
     /// Alerts and recorded series that rules keep from one evaluation to the next.
     pub rules: u64,
+    /// Buffers of the uploads to a bucket, and of the downloads from it.
+    pub transfers: u64,
 }
 
 impl Shares {
@@ -72,6 +74,7 @@ impl Shares {
             series_cache: (budget_bytes / 32).min(512 << 20),
             deltas: budget_bytes / 8,
             rules: (budget_bytes / 5).max(64 << 20),
+            transfers: budget_bytes / 32,
         }
     }
 }

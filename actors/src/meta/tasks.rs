@@ -21,7 +21,7 @@ pub struct Task {
     pub outcome: Outcome,
 }
 
-/// Directories are absolute paths that all nodes share. Times are Unix ms.
+/// Directories are absolute paths that all nodes share, or from level 3 on URLs of buckets. Times are Unix ms.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TaskKind {
     /// `every_ms` and `keep_ms` change the plan of backups, if they are given.

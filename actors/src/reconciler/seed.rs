@@ -118,7 +118,7 @@ impl Reconciler {
                 }
                 let behind = state.last_restore().and_then(|task| task.outcome.backup.clone()).map(|(id, _)| id);
                 Seed::Run(Box::new(move |context, work| {
-                    Directory::new(&restored.from)
+                    Directory::new(&restored.from, context.object_store.as_ref())
                         .and_then(|from| Point::resume(from, restored.at_ms, behind.as_deref()))
                         .and_then(|point| point.shard(SlotRange { first, end }, work, context.config.clone()))
                         .map_err(other)

@@ -18,7 +18,7 @@ use super::fetch::{BlockSource, Fetches};
 use super::handle::ShardHandle;
 use super::pool::Pool;
 use super::repair::{Lose, PutIn, SetHopeless};
-use crate::backup::{Directory, Meter, copy_checked};
+use crate::backup::{BackupError, Directory};
 use crate::error::chain;
 use crate::host::healing::{Found, Healing, Kind, Reason, State};
 use crate::meta::MetaState;
@@ -48,6 +48,7 @@ pub(super) struct Healer {
     pub(super) name: String,
     pub(super) node: NodeId,
     pub(super) source: Arc<dyn BlockSource>,
+    pub(super) object_store: Option<trine_bucket::Client>,
     pub(super) fetches: Arc<Fetches>,
     pub(super) pool: Pool,
     pub(super) healing: Healing,
@@ -139,8 +140,12 @@ impl Healer {
         let manifest = self.handle.observed().manifest.load_full();
         for file in manifest.blocks.iter().rev().map(|block| &block.file).filter(|file| lost.contains_key(*file)) {
             if let Some(entry) = self.entry(file) {
-                if self.is_unrestored(&lost[file].damage) && self.fetch_from_backup(&entry).await.is_ok() {
-                    continue;
+                if self.is_unrestored(&lost[file].damage) {
+                    let Err(errors) = self.fetch_from_backup(&entry).await else { continue };
+                    // The other blocks would fail in the same way, and none of them is damaged.
+                    if let Some(error) = errors.first().filter(|error| error.is_outage()) {
+                        return warn!(shard = self.handle.shard, %error, "the restore waits for its bucket");
+                    }
                 }
                 let digest = self.outvoted.get(file).copied().unwrap_or(entry.digest);
                 self.heal(&BlockEntry { digest, ..entry }).await;
@@ -201,7 +206,13 @@ impl Healer {
         }
         match self.fetch_from_backup(entry).await {
             Ok(from) => return Ok(from),
-            Err(failed) => reasons.extend(failed),
+            Err(errors) => {
+                // Later, the bucket of the restored backup may be gone for good.
+                let meta = self.meta.borrow().clone();
+                let is_restoring = meta.open_restore().is_some() || meta.is_unconfirmed();
+                hopeless &= !(is_restoring && errors.iter().any(BackupError::is_outage));
+                reasons.extend(errors.iter().map(ToString::to_string));
+            }
         }
         if reasons.is_empty() {
             reasons.push("the shard has no other replica".into());
@@ -215,21 +226,18 @@ impl Healer {
     }
 
     /// Copies a block from the backup that was restored, or from the cluster's own. Returns the directory, or the reasons.
-    async fn fetch_from_backup(&self, entry: &BlockEntry) -> Result<String, Vec<String>> {
+    async fn fetch_from_backup(&self, entry: &BlockEntry) -> Result<String, Vec<BackupError>> {
         let meta = self.meta.borrow().clone();
         let mut reasons = Vec::new();
         for from in meta.restored.iter().map(|restored| &restored.from).chain(&meta.backups.directory) {
-            let (directory, copy, expected) =
-                (Directory::new(from), self.dir.join(COPIES_DIR).join(&entry.file), entry.clone());
-            let to = copy.clone();
-            let copied = tokio::task::spawn_blocking(move || {
-                copy_checked(&directory?.block(&expected), &to, &expected, &Meter::new(0))
-            });
-            let put_in =
-                match copied.await.map_err(|e| e.to_string()).and_then(|copied| copied.map_err(|e| e.to_string())) {
-                    Ok(()) => self.put_in(entry.clone(), Some(copy)).await.map_err(|e| chain(&e)),
-                    failed => failed,
-                };
+            let directory = Directory::new(from, self.object_store.as_ref());
+            let copy = self.dir.join(COPIES_DIR).join(&entry.file);
+            let (expected, to) = (entry.clone(), copy.clone());
+            let copied = tokio::task::spawn_blocking(move || directory?.fetch_block(&expected, &to));
+            let put_in = match copied.await.map_err(BackupError::interrupted).flatten() {
+                Ok(()) => self.put_in(entry.clone(), Some(copy)).await.map_err(|e| BackupError::interrupted(chain(&e))),
+                failed => failed,
+            };
             match put_in {
                 Ok(()) => return Ok(format!("the backup in {from}")),
                 Err(reason) => reasons.push(reason),

@@ -17,11 +17,13 @@
 //! | a server that the product calls | [`Mock`] |
 //! | Kubernetes | [`ApiServer`] in a slice; [`ScriptedApi`] for answers that a real server cannot be made to give |
 //! | Docker, Consul | [`DockerMock`], [`ConsulMock`]. No test may use the daemons of the machine |
+//! | S3 in a unit test | [`BucketMock`] |
 //! | the variables of a run | [`binary`], [`seed`], [`skip`], [`judges_time`], [`target_dir`] |
 //!
 //! Nodes have 4 shards and no stop delay, unless a setting says otherwise. Each has its own address in 127.0.0.0/8, so
 //! never assume 127.0.0.1: a certificate names [`ClusterBuilder::ip`], or the cluster is [`ClusterBuilder::on_localhost`].
 mod address;
+mod bucket;
 mod cluster;
 mod consul;
 mod docker;
@@ -35,6 +37,7 @@ mod turn;
 mod until;
 
 pub use address::{Addresses, localhost_ports, own_address, own_ip, own_ports};
+pub use bucket::{BucketMock, BucketState};
 pub use cluster::{Cluster, ClusterBuilder, Node, SETTLE_TIMEOUT, is_settled};
 pub use consul::ConsulMock;
 pub use docker::DockerMock;

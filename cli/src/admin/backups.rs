@@ -11,7 +11,7 @@ use trine_protocol::text::columns::{listed, printable};
 
 use super::super::client::block_on;
 use super::super::out;
-use super::operations::{begin, carry_out, finish};
+use super::operations::{CHECKS_PATIENCE, begin, carry_out, finish};
 use super::outcome::time;
 use super::{Client, READY_PATIENCE};
 use crate::admin::operations::FollowFlags;
@@ -21,13 +21,15 @@ use crate::moment::{Moment, now_ms, seconds, utc};
 
 const EXAMPLES: &str = "Examples:
   trine backup create --to /mnt/backup --every 15m --keep 7d    back up now, and then every 15 minutes
+  trine backup create --to s3://telemetry/trine                 back up into a bucket
   trine backup list                                             backups, and the times that can be restored
   trine backup verify 2026-12-01T14:00Z                         read one backup back
   trine backup restore --from /mnt/backup --at 2026-12-01T14:05Z --dry-run
   trine backup confirm                                          let a restored cluster send alerts and accept its tokens
   trine backup stop                                             end the schedule
 
-A directory is an absolute path on the nodes, and all nodes must share it. See docs/operations/backups.md.";
+A directory is an absolute path on the nodes, and all nodes must share it. See docs/operations/backups.md.
+It may also be a URL with s3://, gs:// or az://. See docs/operations/object-storage.md.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -46,7 +48,7 @@ enum BackupCommand {
     /// Back up all shards while the cluster runs. Copies only the blocks that the directory lacks.
     #[command(after_help = EXAMPLES)]
     Create {
-        /// Directory that all nodes share [default: that of the last backup].
+        /// Shared directory, or URL of a bucket [default: that of the last backup, or object_store.url].
         #[arg(long, value_name = "DIR")]
         to: Option<String>,
         /// Repeat the backup at this interval, such as 15m. Each one also verifies a share of the directory.
@@ -60,7 +62,7 @@ enum BackupCommand {
     },
     /// List the backups in a directory, and draw the times that can be restored.
     List {
-        /// Backup directory [default: that of the last backup].
+        /// Backup directory or URL [default: that of the last backup].
         #[arg(long, value_name = "DIR")]
         from: Option<String>,
         /// Print the JSON document of the admin API.
@@ -72,7 +74,7 @@ enum BackupCommand {
     Verify {
         /// Id of a backup, or its time in UTC down to any unit [default: all].
         backup: Option<String>,
-        /// Backup directory [default: that of the last backup].
+        /// Backup directory or URL [default: that of the last backup].
         #[arg(long, value_name = "DIR")]
         from: Option<String>,
         #[command(flatten)]
@@ -81,7 +83,7 @@ enum BackupCommand {
     /// Fill an empty cluster of any size from a backup, and repeat later deletions. The cluster answers requests meanwhile.
     #[command(after_help = EXAMPLES)]
     Restore {
-        /// Backup directory that all nodes share.
+        /// Shared backup directory, or URL of a bucket.
         #[arg(long, value_name = "DIR")]
         from: String,
         /// Time to restore, such as 2026-12-01T14:05Z or -2h [default: the newest archived time].
@@ -128,8 +130,7 @@ pub fn run(flags: BackupFlags) -> Result<(), Error> {
                 create(&client, &request, follow).await
             }
             BackupCommand::List { from, json } => {
-                let from = from.as_deref().map(|from| ("from", from));
-                let backups: AdminBackups = client.get_with("/admin/v1/backups", from).await?;
+                let backups = fetch_list(&client, from.as_deref()).await?;
                 tell(&backups, json, &list::text(&backups))?;
                 match backups.problems.len() {
                     0 => Ok(()),
@@ -159,6 +160,12 @@ pub fn run(flags: BackupFlags) -> Result<(), Error> {
     })
 }
 
+/// The node reads all catalogues, and may have to wait for a bucket.
+async fn fetch_list(client: &Client, from: Option<&str>) -> Result<AdminBackups, Error> {
+    let request = client.request(Method::GET, "/admin/v1/backups").timeout(CHECKS_PATIENCE);
+    client.call(request.query(&Vec::from_iter(from.map(|from| ("from", from))))).await
+}
+
 fn request(kind: OperationKind, follow: FollowFlags) -> OperationRequest {
     OperationRequest { kind, dry_run: follow.dry_run, ..OperationRequest::default() }
 }
@@ -174,7 +181,7 @@ fn tell(document: &impl Serialize, json: bool, text: &str) -> Result<(), Error> 
 async fn create(client: &Client, request: &OperationRequest, follow: FollowFlags) -> Result<(), Error> {
     let operation = begin(client, request).await?;
     if (request.every.is_some() || request.keep.is_some()) && !follow.dry_run && !follow.json {
-        let backups: AdminBackups = client.get("/admin/v1/backups").await?;
+        let backups = fetch_list(client, None).await?;
         backups.schedule.iter().try_for_each(|schedule| out::line(list::schedule(schedule)))?;
     }
     finish(client, operation, follow).await.map(drop)

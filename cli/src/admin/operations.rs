@@ -17,7 +17,7 @@ use super::{Client, bytes, outcome, unless_interrupted};
 use crate::error::Error;
 
 /// Longest wait for an answer, for which nodes read a backup directory.
-const CHECKS_PATIENCE: Duration = Duration::from_secs(120);
+pub(super) const CHECKS_PATIENCE: Duration = Duration::from_secs(120);
 /// Interval between two looks at an operation.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Moves that are listed.

@@ -26,7 +26,7 @@ use crate::config::http::{ProxyConfig, TlsConfig};
 
 /// Time for which an unused connection stays open, as in Prometheus. Most scrape intervals are shorter.
 const IDLE: Duration = Duration::from_mins(5);
-/// Open connections to one server that nothing uses.
+/// Open connections to one server that nothing uses, by default.
 const IDLE_MAX: usize = 4;
 /// Headers of one answer, and their bytes. hyper has about the same bound in bytes for HTTP/1.
 const HEADERS_MAX: usize = 2000;
@@ -48,6 +48,7 @@ pub(super) struct Transport {
     offers_http2: bool,
     /// Bytes of an answer that are received ahead of its reader, if they are fewer than usual.
     pub(super) read_ahead_bytes: Option<u32>,
+    pub(super) idle_max: usize,
     proxies: Arc<Proxies>,
     resolver: Resolver,
     lanes: Lanes,
@@ -63,6 +64,7 @@ impl Transport {
             tls: Arc::new(tls),
             offers_http2,
             read_ahead_bytes: None,
+            idle_max: IDLE_MAX,
             proxies: Arc::new(Proxies::new(proxy)?),
             resolver: Resolver::new(),
             lanes: Lanes::default(),
@@ -145,6 +147,7 @@ impl Transport {
             TokioIo::new(Lenient::new(TokioIo::new(io), connected))
         };
         let mut builder = builder();
+        builder.pool_max_idle_per_host(self.idle_max);
         if let Some(bytes) = self.read_ahead_bytes {
             builder.http1_max_buf_size(bytes as usize).http2_initial_stream_window_size(2 * bytes);
         }
@@ -154,7 +157,7 @@ impl Transport {
 
 fn builder() -> legacy::Builder {
     let mut client = Client::builder(TokioExecutor::new());
-    client.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE).pool_max_idle_per_host(IDLE_MAX);
+    client.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE);
     // Small servers know the names of headers only as Go writes them, and Go forgives their own headers much.
     client
         .http1_title_case_headers(true)

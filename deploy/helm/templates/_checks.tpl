@@ -9,6 +9,13 @@
     {{- fail (printf "config.node.%s: each pod needs its own, so the chart sets it. Remove the value, and use fullnameOverride or clusterDomain." .) -}}
   {{- end -}}
 {{- end -}}
+{{- with .Values.config.object_store -}}
+  {{- if not (and .url .credentials) -}}
+    {{- fail "config.object_store: it needs url and credentials. Set credentials to keys, web-identity, container or metadata." -}}
+  {{- else if include "trine.hasOldImage" $ -}}
+    {{- fail "image.tag: Trine 0.2 does not know config.object_store. Use a later image, or remove the section." -}}
+  {{- end -}}
+{{- end -}}
 {{- if and .Values.nodeCertificate.existingSecret (not .Values.nodeCertificate.name) -}}
   {{- fail "nodeCertificate.name: it is empty. Set it to the DNS name in the certificate of nodeCertificate.existingSecret." -}}
 {{- end -}}

@@ -5,6 +5,9 @@
 {{- $config := include "trine.config" . | fromJson }}
 {{- $ports := include "trine.ports" . | fromYaml }}
 {{- $secrets := include "trine.secrets" . | fromYaml }}
+{{- with (.Values.objectStore | default dict).existingSecret }}
+{{- $_ := set $secrets "trine-object-store" (dict "secret" . "path" "/etc/trine-object-store") }}
+{{- end }}
 {{- $prometheus := include "trine.prometheus.files" . | fromJson }}
 {{- $scheme := include "trine.needsTls" . | empty | ternary "HTTP" "HTTPS" -}}
 apiVersion: apps/v1

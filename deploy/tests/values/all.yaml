@@ -11,6 +11,7 @@ retention: {metrics: forever, logs: 14d, traces: 36h}
 settings: {metrics.ingestion_rate: 5000000}
 config: {limits: {query_timeout_s: 60}}
 clusterKey: {existingSecret: keys, key: new, secondKey: old}
+objectStore: {existingSecret: bucket}
 nodeCertificate: {existingSecret: nodes, name: nodes.example}
 tls: {existingSecret: clients, caKey: authority.pem, serverName: trine.example}
 access: {mode: required, existingSecret: first-token, key: admin}

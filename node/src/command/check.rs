@@ -73,6 +73,7 @@ fn check_own(file: &Path, syntax_only: bool) -> Result<(), Error> {
         if !missing.is_empty() {
             return Err(failed(file, &missing));
         }
+        config.object_store.check_files().map_err(|error| refused(error.into()))?;
         config.own_tokens().map_err(refused)?;
         config.cluster.certificate().map_err(refused)?;
         tls::load(&config.tls, &Ends::default()).map_err(refused)?;

@@ -64,6 +64,7 @@ impl Config {
             }
         }
         self.operator()?;
+        self.object_store.check()?;
         if self.node.name.is_empty() || self.node.name.len() > 200 || self.node.name.contains(char::is_whitespace) {
             return bad("node.name", format!("{:?} must have 1 to 200 characters and no spaces", self.node.name));
         }

@@ -56,7 +56,7 @@ fn render(source: &str) -> Page {
     let mut page = Page::default();
     page.line(
         "# Configuration\n\n\
-         This page is generated from `node/src/config/sections.rs` by `.ci/fix`.\n\n\
+         This page is generated from `node/src/config/sections.rs` and `bucket/src/config.rs` by `.ci/fix`.\n\n\
          `trine node` reads its settings from four places: the defaults, a TOML file (`--config FILE` or `TRINE_CONFIG`), the\n\
          environment, and flags. A later place overrides an earlier one. The key `data_dir` of `[node]` is\n\
          `TRINE__NODE__DATA_DIR` in the environment and `--set node.data_dir=…` as a flag. Some keys also have a flag of their\n\
@@ -77,5 +77,6 @@ fn render(source: &str) -> Page {
 
 #[test]
 fn the_document_says_what_the_structs_say() {
-    render(concat!(include_str!("../config.rs"), include_str!("sections.rs"))).check("config.md");
+    let bucket = include_str!("../../../bucket/src/config.rs").replace("pub ", "pub(crate) ");
+    render(&[include_str!("../config.rs"), include_str!("sections.rs"), &bucket].concat()).check("config.md");
 }

@@ -12,6 +12,12 @@ use super::sections::{PrometheusSection, RetentionConfig};
 use super::{CompactionConfig, Config, address};
 use crate::error::{Error, io};
 
+impl From<trine_bucket::ConfigError> for Error {
+    fn from(error: trine_bucket::ConfigError) -> Self {
+        Self::Config { key: format!("object_store.{}", error.key), reason: format!(": {}", error.reason) }
+    }
+}
+
 impl CompactionConfig {
     fn policy(&self, memory_bytes: u64) -> CompactionPolicy {
         CompactionPolicy {
@@ -52,6 +58,16 @@ impl Config {
             return Err(bad("object", &format!("{object:?} must be NAMESPACE/NAME")));
         }
         Ok(Some(OperatorSource { selection, kubeconfig_file: self.kubeconfig_file() }))
+    }
+
+    fn object_store(&self) -> Result<Option<trine_bucket::Client>, Error> {
+        let variables =
+            std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        Ok(trine_bucket::Client::new(
+            &self.object_store,
+            variables.collect(),
+            Shares::of(self.node.memory_bytes).transfers,
+        )?)
     }
 
     fn kubeconfig_file(&self) -> Option<std::path::PathBuf> {
@@ -96,6 +112,7 @@ impl Config {
             wal_bytes_soft: self.storage.wal_bytes,
             disk_reserve_bytes: self.storage.disk_reserve_bytes,
             snapshots_keep_ms: self.storage.snapshots_keep_s.saturating_mul(1000),
+            object_store: self.object_store()?,
             own_tenant: trine_api::request::tenant::TENANT_OWN.into(),
             scrub_interval_ms: self.scrub.interval_s.saturating_mul(1000),
             scrub_bytes_per_second: self.scrub.bytes_per_second,

@@ -69,7 +69,7 @@ fn an_archive_of_level_2_gives_its_later_deletions_without_the_cancelled_ones() 
             let request = LineDelete { id, tenant, query, start_ns: 0, end_ns: 1, made_ms: time_ms, due_ms: 0, state };
             std::sync::Arc::make_mut(&mut export.state.line_deletes).adopt(request);
         }
-        Directory::write(&directory.tables_at(time_ms), &encode_export(&export)).unwrap();
+        directory.write(&directory.tables_at(time_ms), &encode_export(&export)).unwrap();
     }
     let repeat = |at_ms, skipped: &str| {
         let (point, mut tables) = (Point::find(&directory, Some(at_ms)).unwrap(), MetaState::default());
@@ -105,7 +105,7 @@ fn damage_behind_the_newest_backup_leads_to_that_backup_unless_a_time_is_named()
         directory.write_tail(&tail(0, 35, 4_000, &[])).unwrap();
         let file = LogFile { shard: 0, first: 25, end: 35 };
         let paths = [directory.tail(0), directory.log(file), directory.tables_at(3_500)];
-        Directory::write(&paths[kind], b"damage").unwrap();
+        directory.write(&paths[kind], b"damage").unwrap();
         let choose = |at_ms| Point::choose(&directory, &RestoreWish { at_ms, ..RestoreWish::default() }, Level::THIRD);
         let chosen = choose(None).unwrap();
         assert_eq!(chosen.point.at_ms, 3_000);

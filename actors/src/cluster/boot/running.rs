@@ -57,6 +57,7 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         device: Arc::new(WalDevice(log.wal.clone())),
         arbiters: arbiters.clone(),
         source: context.peers.clone(),
+        object_store: config.object_store.clone(),
         neighbours: neighbours(&context),
         budget: context.budget.clone(),
         pool: context.pool.clone(),

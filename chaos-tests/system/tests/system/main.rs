@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 mod agent_peers;
 mod backup;
+mod buckets;
 mod cli;
 mod differential;
 mod differential_logs;

@@ -1,8 +1,12 @@
-//! Metrics about backups, restores and recoveries.
+//! Metrics about backups, the object store, restores and recoveries.
 use trine_actors::Cluster;
-use trine_api::metrics::Metric;
+use trine_api::metrics::MetricKind::Counter;
+use trine_api::metrics::{Label, Metric, Reading};
+use trine_bucket::{Count, Operation};
 
-use super::{flag, seconds};
+use super::{flag, reading, seconds};
+
+const OPERATION: &[Label] = &[("operation", "read, write, list, delete, identity")];
 
 pub(super) const METRICS: &[Metric<Cluster>] = &[
     Metric::gauge(
@@ -33,6 +37,27 @@ pub(super) const METRICS: &[Metric<Cluster>] = &[
         "1 if this node cannot write its shards' logs into the backup directory, otherwise 0.",
         |cluster| flag(cluster.backup_health().has_archive_failed),
     ),
+    Metric::labelled(
+        Counter,
+        "trine_object_store_requests_total",
+        OPERATION,
+        "Requests to the object store and its identity service, with retries.",
+        |cluster| by_operation(cluster, |count| count.requests),
+    ),
+    Metric::labelled(
+        Counter,
+        "trine_object_store_failures_total",
+        OPERATION,
+        "Requests to the object store and its identity service that have failed. An absent object is no failure.",
+        |cluster| by_operation(cluster, |count| count.failures),
+    ),
+    Metric::labelled(
+        Counter,
+        "trine_object_store_bytes_total",
+        OPERATION,
+        "Bytes that successful requests have sent to the object store, or received from it.",
+        |cluster| by_operation(cluster, |count| count.bytes),
+    ),
     Metric::gauge(
         "trine_restore_unconfirmed",
         "1 while a restored cluster waits for `trine backup confirm` and sends no alerts, otherwise 0.",
@@ -44,3 +69,8 @@ pub(super) const METRICS: &[Metric<Cluster>] = &[
         |cluster| cluster.meta().aside.len() as f64,
     ),
 ];
+
+fn by_operation(cluster: &Cluster, value: fn(Count) -> u64) -> Vec<Reading> {
+    let Some(store) = &cluster.config().object_store else { return Vec::new() };
+    Operation::ALL.map(|operation| reading([operation.as_str()], value(store.count(operation)))).to_vec()
+}

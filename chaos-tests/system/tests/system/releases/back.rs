@@ -1,11 +1,12 @@
 //! The way back to release 0.2.0: it reads all that today's build writes until the upgrade is finalised, and nothing later.
 use serde_json::json;
 use trine_store::level::Level;
-use trine_test_kit::{Http, binary, now_ns, until};
+use trine_test_kit::{BucketMock, Cluster, Http, binary, now_ns, until};
 
 use super::TIMEOUT;
 use super::kept::{Kept, Nodes};
 use super::refused::write_sample;
+use crate::backup::trine;
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 const RULES: &str = "name: kept\nrules:\n- record: written:count\n  expr: count(written)\n";
@@ -64,6 +65,23 @@ pub(super) async fn check_all(nodes: &Nodes, token: &str, writes_count: usize) {
     assert_eq!(cluster["shards_count"], 5, "{cluster}");
     // A restored token counts a moment after the confirmation.
     until("the token", TIMEOUT, || async { http.post_form("/login", &[("token", token)]).await.success() }).await;
+}
+
+#[tokio::test]
+async fn a_bucket_gets_no_request_until_the_upgrade_is_finalised() {
+    let Some(kept) = Kept::of_second_release() else { return };
+    let store = BucketMock::start();
+    let node =
+        Cluster::builder(1).binary(kept.binary()).env("AWS_ACCESS_KEY_ID", "a").env("AWS_SECRET_ACCESS_KEY", "b");
+    let mut node = node.start().await;
+    node.command(0).binary = binary();
+    let endpoint = format!("object_store.endpoint={}", store.server.url);
+    node.set(&["object_store.url=s3://abc", "object_store.credentials=keys", &endpoint]);
+    node.restart(0).await;
+    for command in ["create --to", "verify --from", "restore --from"] {
+        trine(&node, &format!("backup {command} s3://abc"), 1, &["a bucket needs feature level 3"]).await;
+    }
+    assert!(store.server.requests().is_empty());
 }
 
 #[tokio::test]

@@ -1,0 +1,5 @@
+//! Real object stores: the client's contract, and backups through faults. `TRINE_STORE` chooses the store.
+mod backups;
+mod client;
+mod proxy;
+mod store;
