@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 use tempfile::TempDir;
 use trine_bucket::ObjectStoreConfig;
-use trine_test_kit::{Program, own_ports, target_dir, until_blocking};
+use trine_test_kit::{Program, localhost_ports, own_ip, target_dir, until_blocking};
 
 pub(super) const USER: &str = "tester";
 /// Base64, because Azure demands that.
@@ -62,8 +62,9 @@ impl Store {
     }
 
     fn new() -> Self {
-        let (ip, [port]) = own_ports();
-        let address = SocketAddr::from((ip, port));
+        // SeaweedFS names Unix sockets after its ports, so two stores with equal ports would mix their data.
+        let [port] = localhost_ports();
+        let address = SocketAddr::from((own_ip(), port));
         let mut store =
             Self { program: None, address, config: ObjectStoreConfig::default(), dir: tempfile::tempdir().unwrap() };
         store.config = ObjectStoreConfig {
@@ -97,6 +98,9 @@ impl Store {
              -s3 -s3.port={port} -s3.port.iceberg=0 -s3.config"
         );
         server.args(flags.split(' ')).arg(self.file("users.json", &users.to_string()));
+        let others =
+            "master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc s3.port.grpc";
+        server.args(others.split(' ').zip(localhost_ports::<7>()).map(|(flag, port)| format!("-{flag}={port}")));
         let create = self.create_bucket();
         self.run(server, create)
     }
