@@ -151,7 +151,7 @@ impl ObjectStoreConfig {
             matches!(uri.scheme_str(), Some("http" | "https")) && uri.host() != Some("") && has_valid_port
         };
         let is_endpoint = self.endpoint.parse().is_ok_and(is_server) && !self.endpoint.contains(['@', '?', '#']);
-        let example = "write a URL without keys, such as https://s3.example.com or http://minio:9000";
+        let example = "write scheme, host and perhaps a port, as in https://s3.example.com or http://minio:9000";
         require(self.endpoint.is_empty() || is_endpoint, "endpoint", example)?;
         require(self.region.is_empty() || is_label(&self.region), "region", "write a name such as eu-central-1")?;
         require(service != Service::Azure || is_label(&self.account), "account", "name the storage account")?;

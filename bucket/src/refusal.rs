@@ -69,6 +69,7 @@ impl Refusal {
             _ if self.is_transient() => "the server is overloaded or down, so try again later",
             _ if !self.is_store => "check that the role trusts this workload's identity",
             (_, "NoSuchBucket" | "ContainerNotFound") => "create the bucket, or correct its name",
+            (_, "NoSuchKey") => "take the bucket out of object_store.endpoint",
             (_, "InvalidAccessKeyId") => "check the access key id",
             (_, "SignatureDoesNotMatch") => "check the secret access key",
             (_, "RequestTimeTooSkewed") => "correct this node's clock",

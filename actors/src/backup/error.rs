@@ -10,7 +10,9 @@ use crate::host::level::Level;
 pub enum BackupError {
     #[error("name the backup directory with `--to` or `--from`, because this cluster has made no backup yet")]
     NoDirectory,
-    #[error("{directory:?} is not an absolute path; name the directory as the nodes see it, such as /mnt/backup")]
+    #[error(
+        "{directory:?} is not an absolute path; name the directory as the nodes see it, such as /mnt/backup or s3://telemetry/trine"
+    )]
     Relative { directory: String },
     #[error("{0}")]
     Url(trine_bucket::UrlError),
@@ -27,7 +29,7 @@ pub enum BackupError {
     #[error("{directory} has the backups of several clusters; name one with `--from`: {}", choices.join(", "))]
     SeveralClusters { directory: String, choices: Vec<String> },
     #[error(
-        "{directory} is not a backup directory; check the {}. Only `trine backup create --to` takes an empty directory",
+        "{directory} is not a backup directory; check the {}. A first backup needs an empty directory, and `trine backup create --to`",
         if directory.starts_with('/') { "path and that the share is mounted" } else { "URL" }
     )]
     NotABackup { directory: String },

@@ -27,6 +27,10 @@ impl Config {
                 Error::Config { key, .. } => remove(&mut table, places.get_ref(), key),
                 _ => None,
             };
+            // The keys of this section need each other, so a default would cause an error of its own.
+            if matches!(&error, Error::Config { key, .. } if key.starts_with("object_store.")) {
+                table.remove("object_store");
+            }
             // An error that outlasts its key comes from the environment.
             problems.retain(|(_, earlier)| *earlier != message);
             problems.push((offset.map(|offset| text[..offset].matches('\n').count() + 1), message));
