@@ -5,6 +5,7 @@
 
 mod archiver;
 mod backup;
+mod copy;
 mod cut;
 mod heal;
 mod progress;
@@ -22,7 +23,7 @@ use tracing::{debug, info, warn};
 
 pub(crate) use archiver::Archiver;
 pub use requests::BackupWish;
-pub(crate) use requests::{directory_of, plan_backup, plan_restore, plan_verify};
+pub(crate) use requests::{claim_tier, directory_of, plan_backup, plan_restore, plan_verify};
 pub(crate) use steps::answer_step;
 
 use crate::backup::BackupError;

@@ -29,6 +29,7 @@ mod settings;
 mod snapshots;
 mod stateful_set;
 mod tables;
+mod tier;
 mod upgrade;
 mod watches;
 
@@ -55,6 +56,7 @@ use crate::error::{Error, PeerError, WriteError};
 use crate::host::healing::Healing;
 use crate::ingest::limits::{OverRate, TenantLimits, Usage};
 use crate::ingest::spread::{NotSettled, SpreadView};
+use crate::integrity::ledger::Verify;
 use crate::meta::{self, MetaState};
 use crate::rpc::{answer, proto};
 
@@ -449,7 +451,7 @@ impl Cluster {
 
     /// Every node's books, by its name, after starting a verification where none runs if `verify`; without those of the
     /// replicas unless `books`. `Err` for a node that does not answer.
-    pub async fn ledger(&self, verify: bool, books: bool) -> Vec<(String, Result<proto::LedgerReply, PeerError>)> {
+    pub async fn ledger(&self, verify: Verify, books: bool) -> Vec<(String, Result<proto::LedgerReply, PeerError>)> {
         let ask = |node| async move {
             match node == self.node_id() {
                 true => Ok(self.ledger_here(verify, books).await),
@@ -459,9 +461,9 @@ impl Cluster {
         roll_call::by_name(self.ask_nodes(ask).await)
     }
 
-    async fn ledger_here(&self, verify: bool, books: bool) -> proto::LedgerReply {
-        if verify {
-            self.services.ledger.start();
+    async fn ledger_here(&self, verify: Verify, books: bool) -> proto::LedgerReply {
+        if verify != Verify::No {
+            self.services.ledger.start(verify == Verify::WithCold);
         }
         self.services.ledger.tell(books).await
     }
@@ -477,9 +479,10 @@ impl Cluster {
         manifests.values().map(|h| h.observed().manifest.load().ledger.imbalances().len()).sum()
     }
 
-    async fn ledger_there(&self, node: u64, verify: bool, books: bool) -> Result<proto::LedgerReply, PeerError> {
+    async fn ledger_there(&self, node: u64, verify: Verify, books: bool) -> Result<proto::LedgerReply, PeerError> {
         let mut client = self.context.peers.client(node)?;
-        let ask = client.ledger(proto::LedgerRequest { to: self.context.peers.to(node), verify, books });
+        let (verify, cold) = (verify != Verify::No, verify == Verify::WithCold);
+        let ask = client.ledger(proto::LedgerRequest { to: self.context.peers.to(node), verify, books, cold });
         answer(ADMIN_TIMEOUT, ask).await
     }
 
@@ -557,6 +560,8 @@ pub(crate) mod tests {
             quarantine_keep_ms: 0,
             snapshots_keep_ms: 0,
             object_store: None,
+            object_store_url: None,
+            enables_tier: false,
             own_tenant: "trine".into(),
             quarantine_bytes_max: 0,
             fetch_bytes_per_second: 0,

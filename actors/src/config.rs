@@ -62,6 +62,10 @@ pub struct ClusterConfig {
     pub snapshots_keep_ms: u64,
     /// Access to buckets, if the operator has configured it.
     pub object_store: Option<trine_bucket::Client>,
+    /// URL or path of the folder that `[object_store]` names.
+    pub object_store_url: Option<String>,
+    /// Whether a cluster that never had a tier enables it by itself.
+    pub enables_tier: bool,
     /// Tenant of the nodes' own telemetry. A cluster with no other data counts as empty.
     pub own_tenant: String,
     /// Files of healed damage go earlier while the quarantine has more bytes than this.

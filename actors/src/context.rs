@@ -34,6 +34,7 @@ use crate::host::level::{Level, speaks_tls};
 use crate::host::watchdog::Watchdog;
 use crate::meta::{MetaMachine, MetaState, NodeRecord};
 use crate::rpc::{Peers, proto};
+use crate::shard::cold::Cold;
 use crate::shard::{Fetches, Pool, SealCounts, ShardHandle};
 
 pub(crate) use commands::COMMAND_PATIENCE;
@@ -91,6 +92,7 @@ pub(crate) struct NodeContext {
     pub(crate) boot: Arc<BootProgress>,
     pub(crate) budget: Arc<Budget>,
     pub(crate) disk: Arc<DiskGuard>,
+    pub(crate) cold: Arc<Cold>,
     pub(crate) clocks: ClockSkew,
     pub(crate) presence: Presence,
     /// Settings that the files of the nodes agree on. They count while the cluster has no table of settings.
@@ -127,6 +129,8 @@ impl NodeContext {
     /// The context of a node that has not looked at its log or its cluster yet.
     pub(crate) fn new(config: ClusterConfig, identity: Identity, healing: Healing) -> Self {
         let book = Arc::new(PeerBook::new());
+        let budget = Arc::new(Budget::new(config.memory_budget_bytes));
+        let disk = Arc::new(DiskGuard::new(&config.data_dir, &config.node_name, config.disk_reserve_bytes));
         Self {
             identity: Mutex::new(identity),
             multi: OnceLock::new(),
@@ -141,8 +145,14 @@ impl NodeContext {
             leaders: LeaderHints::default(),
             slots: SlotTable::default(),
             boot: Arc::new(BootProgress::default()),
-            budget: Arc::new(Budget::new(config.memory_budget_bytes)),
-            disk: Arc::new(DiskGuard::new(&config.data_dir, &config.node_name, config.disk_reserve_bytes)),
+            cold: Arc::new(Cold::new(
+                config.object_store.clone(),
+                &config.data_dir,
+                disk.total_bytes(),
+                budget.shares.cold,
+            )),
+            budget,
+            disk,
             clocks: ClockSkew::new(config.future_ms_max),
             presence: Presence::default(),
             declared: ArcSwapOption::default(),

@@ -23,7 +23,7 @@ use crate::{backup, balancer, gossip, rpc, scatter};
 pub type Decoder = (&'static str, fn(&[u8]));
 
 /// All of this crate.
-pub const TARGETS: [Decoder; 16] = [
+pub const TARGETS: [Decoder; 17] = [
     ("metadata", metadata),
     ("metadata_commands", commands),
     ("metadata_export", export),
@@ -39,6 +39,7 @@ pub const TARGETS: [Decoder; 16] = [
     ("discovery", trine_collect::discovery::fuzz),
     ("backup_catalogue", backup::fuzz::catalogue),
     ("backup_log", backup::fuzz::log),
+    ("tier_steps", crate::tier::fuzz_step),
     ("bucket_texts", trine_bucket::fuzz::url_and_refusal),
 ];
 
@@ -85,6 +86,9 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
         "backup_catalogue" => vec![backup::fuzz::CATALOGUE.as_bytes().to_vec()],
         "backup_log" => vec![backup::fuzz::log_seed()],
         "bucket_texts" => trine_bucket::fuzz::SEEDS.map(Vec::from).to_vec(),
+        "tier_steps" => {
+            vec![meta::encode(&(0u32, crate::tier::NodeTier::default())), meta::encode(&(5u32, 1u32, vec!["a"]))]
+        }
         "exposition" => scraping::pages(),
         "discovery" => scraping::answers(),
         "prometheus_configuration" => {
@@ -170,6 +174,8 @@ fn logs() -> [Vec<Command>; 2] {
         Command::SetMaintenance { node: 9, until_ms: 4, beside: BTreeSet::new() },
         Command::ConfigureNode { node: 1, options: meta::NodeOptions::default() },
         Command::SetLeaders { leaders: [(0, 1)].into() },
+        Command::ChangeTier(meta::TierChange::Enable { folder: "/f".to_owned() }),
+        Command::ChangeTier(meta::TierChange::BeginSweep { round: 1, nonce: 2, at_ms: 3 }),
     ];
     [sample(), [first, sample(), last].concat()]
 }

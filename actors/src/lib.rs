@@ -5,6 +5,7 @@
 //!
 //! ```text
 //! cluster                                  boots the node, serves its peers
+//! tier                                     moves old blocks into a bucket, and deletes them there
 //! ruler scraper backup_jobs reconciler     run rules, scrapes and backups; follow the metadata
 //! ingest scatter                           carry writes and queries
 //! balancer retention integrity settings    move replicas; remove and check data; apply live settings
@@ -40,6 +41,7 @@ mod settings;
 pub mod shard;
 #[doc(hidden)]
 pub mod sim;
+pub mod tier;
 
 pub use balancer::majority::{MajorityLoss, Missing};
 pub use cluster::{Cluster, blocks};

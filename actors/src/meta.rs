@@ -22,6 +22,7 @@ mod spread;
 mod state;
 mod stops;
 mod tasks;
+mod tier;
 mod tokens;
 
 pub use backfill::Backfill;
@@ -51,6 +52,7 @@ pub use spread::{SpreadRecord, StreamPlaces};
 pub use state::{GoneNode, LeavingReplica, MetaState, NodeRecord, ReplicaRecord, ShardRecord};
 pub use stops::{StopPermit, Stops};
 pub use tasks::{Outcome, Task, TaskKind};
+pub use tier::{SweepOutcome, Tier, TierChange};
 pub use tokens::{Rotation, TokenRecord, TokenValue, Tokens};
 
 /// Shard number that stands for the metadata group in statuses.

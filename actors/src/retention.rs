@@ -14,7 +14,7 @@ use trine_store::shard::{BlockEntry, Manifest, cutoff_of_bytes};
 
 use crate::config::Retention;
 use crate::context::NodeContext;
-use crate::shard::{Room, unit_of};
+use crate::shard::{Room, ShardHandle, unit_of};
 
 /// Age in ms below which the size limits delete nothing, so that a limit that is too small does not remove new data.
 const LEAST_AGE_MS: i64 = 3_600_000;
@@ -73,7 +73,12 @@ pub(crate) async fn keep(context: Arc<NodeContext>, room: Arc<Room>) {
         let Some(now_ms) = context.clocks.median_ms(context.meta().nodes_in_use()) else { continue };
         let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
         let mut from_ms = [i64::MIN; Signal::ALL.len()];
-        if retention.is_by_size() {
+        // With a tier, the limits evict blocks instead.
+        if context.meta().tier.is_enabled
+            || context.cold.is_used() && context.handles().values().any(ShardHandle::has_cold_blocks)
+        {
+            room.set_block_bytes_max([u64::MAX; 3]);
+        } else if retention.is_by_size() {
             let manifests: Vec<Arc<Manifest>> =
                 context.handles().values().map(|h| h.observed().manifest.load_full()).collect();
             let blocks: Vec<&BlockEntry> = manifests.iter().flat_map(|m| &m.blocks).collect();
@@ -118,6 +123,7 @@ mod tests {
             digest: 0,
             made_at: 0,
             window_ms: 0,
+            cold: None,
         }
     }
 

@@ -1,5 +1,6 @@
 //! The way of a query: one fragment to each node that answers for some shards, frames back as they are made.
 mod accounts;
+mod cold;
 pub(crate) mod cover;
 mod damage;
 mod inline;
@@ -428,13 +429,13 @@ impl Out<'_> {
                     held_bytes += frame.len();
                     held.push(Ok(Item::Frame(frame)));
                 }
-                Ok(Reply::Done { shard, replica, position, incomplete: error, children }) => {
+                Ok(Reply::Done { shard, replica, position, incomplete: error, children, fetched }) => {
                     answer.children.extend(children);
                     if let Some(session) = self.session {
                         session.note(shard, position);
                     }
                     open.tick(shard);
-                    let account = ShardAnswer { shard, node: name.clone(), replica, position, error };
+                    let account = ShardAnswer { shard, node: name.clone(), replica, position, error, fetched };
                     if self.strict && account.error.is_some() {
                         self.send(Err(Error::ShardMissing(account.into()))).await;
                         answer.over = true;
@@ -524,7 +525,14 @@ mod tests {
     use super::*;
 
     fn done(shard: u32) -> Result<Reply> {
-        Ok(Reply::Done { shard, replica: 1, position: 1, incomplete: None, children: Vec::new() })
+        Ok(Reply::Done {
+            shard,
+            replica: 1,
+            position: 1,
+            incomplete: None,
+            children: Vec::new(),
+            fetched: Default::default(),
+        })
     }
 
     fn frame() -> Result<Reply> {

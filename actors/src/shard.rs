@@ -3,9 +3,11 @@
 mod actor;
 mod arbiters;
 mod awaited;
+pub(crate) mod cold;
 mod compactor;
 mod cutoffs;
 mod error;
+mod evicted;
 mod expiry;
 mod failure;
 mod fetch;

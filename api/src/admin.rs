@@ -20,6 +20,7 @@ mod rules;
 pub mod scrub;
 pub mod settings;
 pub mod spread;
+pub mod tier;
 pub mod upgrade;
 
 use std::sync::Arc;
@@ -36,6 +37,7 @@ use crate::state::Api;
 pub trait Admin:
     access::AccessAdmin
     + backups::BackupsAdmin
+    + tier::TierAdmin
     + cluster::ClusterAdmin
     + demotion::DemotionAdmin
     + healing::HealingAdmin
@@ -56,6 +58,7 @@ fn topics() -> Vec<(&'static str, Routes)> {
     vec![
         ("access", access::routes()),
         ("backups", backups::routes()),
+        ("tier", tier::routes()),
         ("blocks", blocks::routes()),
         ("cardinality", cardinality::routes()),
         ("cluster", cluster::routes()),

@@ -221,7 +221,9 @@ impl Scatter for Views {
             let error = (Some(view.shard) == self.missing).then(|| "down".to_owned());
             let (shard, node) = (view.shard, "n1".into());
             let answer = match error {
-                None => ShardAnswer { shard, node, replica: 5, position: view.position, error },
+                None => {
+                    ShardAnswer { shard, node, replica: 5, position: view.position, error, fetched: Default::default() }
+                }
                 Some(_) => ShardAnswer { shard, node, error, ..ShardAnswer::default() },
             };
             items.push(Ok(Item::ShardDone(answer)));

@@ -1,14 +1,16 @@
 //! The objects below one folder of a bucket.
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use bytes::Bytes;
 use object_store::ObjectStoreExt;
 use object_store::list::PaginatedListOptions;
 use object_store::path::Path;
 
 use crate::client::Client;
 use crate::connect::Store;
-use crate::download::Download;
+use crate::download::{Download, fetch_or_empty};
 use crate::error::Error;
 use crate::location::Location;
 use crate::upload::Upload;
@@ -51,11 +53,39 @@ impl Bucket {
 
     /// Begins to read an object. Returns `None` if the store says that it does not exist.
     pub fn open(&self, key: &str) -> Result<Option<Download>, Error> {
+        self.open_part(key, 0..u64::MAX)
+    }
+
+    /// Works like [`Self::open`] for a part of an object.
+    pub fn open_part(&self, key: &str, part: Range<u64>) -> Result<Option<Download>, Error> {
         let (store, path) = self.resolve(key)?;
-        match Download::begin(self.client.clone(), store, path) {
+        match Download::begin(self.client.clone(), store, path, part) {
             Err(error) if error.is_absent() => Ok(None),
             begun => begun.map(Some),
         }
+    }
+
+    /// Reads up to [`crate::ANSWER_BYTES_MAX`] with one request, and blocks no thread. Returns fewer bytes at the object's end.
+    pub async fn read(&self, key: String, range: Range<u64>) -> Result<Option<Bytes>, Error> {
+        let bucket = self.clone();
+        let read = self.client.run(async move {
+            let (store, path) = bucket.resolve(&key)?;
+            fetch_or_empty(&*store, &path, range).await
+        });
+        match read.await {
+            Err(error) if error.is_absent() => Ok(None),
+            read => read.map(|(_, bytes)| Some(bytes)),
+        }
+    }
+
+    /// Copies an object inside the store. Returns `false` if the two folders lie in different buckets.
+    pub fn copy(&self, (from, from_key): (&Self, &str), key: &str) -> Result<bool, Error> {
+        if from.location.bucket != self.location.bucket {
+            return Ok(false);
+        }
+        let (store, path) = self.resolve(key)?;
+        self.client.wait(store.copy(&from.resolve(from_key)?.1, &path))?;
+        Ok(true)
     }
 
     /// Begins to write an object. It replaces an older one once it is finished.

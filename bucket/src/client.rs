@@ -39,7 +39,7 @@ struct Shared {
 }
 
 impl Client {
-    /// Returns `None` for an empty section. Reads no key and sends no request, so a start never waits for the store.
+    /// Returns `None` for an empty section, and for a directory. Reads no key and sends no request, so a start never waits for the store.
     ///
     /// Transfers hold at most `memory_bytes`, but one of them always runs.
     pub fn new(
@@ -85,6 +85,11 @@ impl Client {
         self.0.connector.transport.count(operation)
     }
 
+    /// Whether the store has asked for fewer requests in the last seconds. Work that can wait should do so.
+    pub fn is_throttled(&self) -> bool {
+        self.0.connector.transport.open.is_throttled()
+    }
+
     /// Number of threads with which one job should work on many small objects.
     pub fn threads_count(&self) -> usize {
         (self.0.transfers_count * 4).min(16)
@@ -108,6 +113,16 @@ impl Client {
     /// Blocks until the work is done.
     pub(crate) fn wait<T>(&self, work: impl Future<Output = T>) -> T {
         self.0.handle.block_on(work)
+    }
+
+    /// Runs work on the client's threads. Dropping the future ends it.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = Result<T, Error>> + Send + 'static,
+    ) -> Result<T, Error> {
+        let mut task = tokio::task::JoinSet::new();
+        task.spawn_on(work, &self.0.handle);
+        task.join_next().await.expect("the set has a task").map_err(Error::unexpected)?
     }
 
     /// Waits for the right to hold [`TRANSFER_BYTES`]. A thread that asks twice may wait for ever.

@@ -6,14 +6,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::location::{Location, Service, UrlError, is_label};
 
-/// Access to S3 or a compatible store, GCS or Azure, for backups. All nodes need the same store. Files are read again when they
+/// Access to S3 or a compatible store, GCS or Azure, for backups and old blocks. All nodes need the same store. Files are read again when they
 /// change. See `docs/operations/object-storage.md`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ObjectStoreConfig {
     /// Bucket and folder, such as `s3://telemetry/trine`, `gs://telemetry` or `az://telemetry`. Each cluster uses a folder of its
-    /// own below it. Empty: no object store.
+    /// own below it. `file:///PATH` names a directory that all nodes share. Empty: no object store.
     pub url: String,
+    /// Run `trine admin tier enable` as soon as it works, unless the cluster has had a tier before.
+    pub enable_tier: bool,
     /// URL of the server, such as `http://minio:9000` [default: that of AWS, Google or Azure].
     pub endpoint: String,
     /// S3: region of the bucket [default: `AWS_REGION`, `AWS_DEFAULT_REGION` or `us-east-1`].
@@ -22,7 +24,7 @@ pub struct ObjectStoreConfig {
     pub virtual_hosted: bool,
     /// Azure: name of the storage account.
     pub account: String,
-    /// Source of the credentials: `keys`, `web-identity`, `container` or `metadata`. Required with `url`.
+    /// Source of the credentials: `keys`, `web-identity`, `container` or `metadata`. Required for a bucket.
     pub credentials: String,
     /// S3 with `keys`: file with the access key id [default: the variable `AWS_ACCESS_KEY_ID`].
     pub access_key_id_file: String,
@@ -51,6 +53,7 @@ impl Default for ObjectStoreConfig {
     fn default() -> Self {
         Self {
             url: String::new(),
+            enable_tier: false,
             endpoint: String::new(),
             region: String::new(),
             virtual_hosted: false,
@@ -126,10 +129,21 @@ impl ObjectStoreConfig {
         })
     }
 
-    /// Returns `None` if the section is empty.
+    /// The path, if the URL names a directory.
+    pub fn directory(&self) -> Option<&str> {
+        self.url.trim().strip_prefix("file://")
+    }
+
+    /// Returns `None` if the section names no bucket.
     pub(crate) fn parse(&self) -> Result<Option<(Location, Mode)>, ConfigError> {
         if *self == Self::default() {
             return Ok(None);
+        }
+        if let Some(path) = self.directory() {
+            require(path.starts_with('/'), "url", "write an absolute path, as in file:///mnt/trine")?;
+            let is_alone = *self == Self { url: self.url.clone(), enable_tier: self.enable_tier, ..Self::default() };
+            return require(is_alone, "url", "file:// takes only enable_tier; remove the other keys of the section")
+                .map(|()| None);
         }
         require(!self.url.is_empty(), "url", "name a bucket, such as s3://telemetry/trine, or remove the section")?;
         let home: Location =

@@ -1,4 +1,4 @@
-//! Reads an object from its start to its end, in ranges.
+//! Reads an object or a part of it, in ranges.
 use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::ops::Range;
@@ -27,24 +27,26 @@ pub struct Download {
     version: Version,
     /// Offset behind the fetched ranges.
     offset: u64,
+    end: u64,
     fetched: VecDeque<Bytes>,
     transfer: Option<OwnedSemaphorePermit>,
 }
 
 #[derive(Default, PartialEq, Eq)]
-struct Version {
+pub(crate) struct Version {
     bytes: u64,
     etag: Option<String>,
 }
 
 impl Download {
-    pub(crate) fn begin(client: Client, store: Arc<dyn Store>, path: Path) -> Result<Self, Error> {
-        let (version, first) = match client.wait(fetch(&*store, &path, 0..FIRST_BYTES)) {
-            // Only an empty object lacks its first byte.
-            Err(Error::Refused(refusal)) if refusal.status == StatusCode::RANGE_NOT_SATISFIABLE => Default::default(),
-            fetched => fetched?,
-        };
-        Ok(Self { client, store, path, version, offset: first.len() as u64, fetched: [first].into(), transfer: None })
+    pub(crate) fn begin(client: Client, store: Arc<dyn Store>, path: Path, part: Range<u64>) -> Result<Self, Error> {
+        let (version, first) = client.wait(fetch_or_empty(
+            &*store,
+            &path,
+            part.start..part.end.min(part.start.saturating_add(FIRST_BYTES)),
+        ))?;
+        let (offset, end) = (part.start + first.len() as u64, part.end.min(version.bytes));
+        Ok(Self { client, store, path, version, offset, end, fetched: [first].into(), transfer: None })
     }
 
     /// Length of the whole object.
@@ -57,7 +59,7 @@ impl Download {
         // It queues again each time, so that a large object holds up no other transfer.
         self.transfer = None;
         self.transfer = self.client.begin_transfer();
-        let end = self.version.bytes.min(self.offset + TRANSFER_BYTES as u64);
+        let end = self.end.min(self.offset + TRANSFER_BYTES as u64);
         let ranges = (self.offset..end).step_by(ANSWER_BYTES_MAX).map(|at| at..end.min(at + ANSWER_BYTES_MAX as u64));
         let fetched = self.client.wait(try_join_all(ranges.map(|range| fetch(&*self.store, &self.path, range))));
         let fetched = match fetched {
@@ -77,7 +79,7 @@ impl Download {
 
 impl Read for Download {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.fetched.is_empty() && self.offset < self.version.bytes {
+        if self.fetched.is_empty() && self.offset < self.end {
             self.fetch_more().map_err(io::Error::other)?;
         }
         let Some(range) = self.fetched.front_mut() else { return Ok(0) };
@@ -87,6 +89,18 @@ impl Read for Download {
             self.fetched.pop_front();
         }
         Ok(count)
+    }
+}
+
+/// An object that ends before the range counts as empty.
+pub(crate) async fn fetch_or_empty(
+    store: &dyn Store,
+    path: &Path,
+    range: Range<u64>,
+) -> Result<(Version, Bytes), Error> {
+    match fetch(store, path, range).await {
+        Err(Error::Refused(refusal)) if refusal.status == StatusCode::RANGE_NOT_SATISFIABLE => Ok(Default::default()),
+        fetched => fetched,
     }
 }
 

@@ -1,6 +1,6 @@
 //! The client of object stores: S3 and compatible ones, GCS and Azure.
 //!
-//! Start at [`Client`]. Calls block, so make them outside of async tasks. Nothing here knows the content of an object, and
+//! Start at [`Client`]. Most calls block, so make them outside of async tasks. Nothing here knows the content of an object, and
 //! no secret leaves this crate. Reasons: `docs/adr/0045-buckets-have-one-client.md`.
 mod bucket;
 mod client;
@@ -15,6 +15,7 @@ mod refusal;
 mod secrets;
 #[cfg(test)]
 mod tests;
+mod throttle;
 mod transport;
 mod upload;
 
@@ -26,5 +27,5 @@ pub use error::Error;
 pub use location::{Location, UrlError};
 pub use refusal::Refusal;
 pub use secrets::Variables;
-pub use transport::{Count, Operation};
+pub use transport::{ANSWER_BYTES_MAX, Count, Operation};
 pub use upload::Upload;

@@ -10,20 +10,19 @@ use http::header::RANGE;
 use http::{Method, Request, Response, Uri};
 use http_body_util::BodyExt;
 use object_store::client::{self, HttpConnector, HttpErrorKind, HttpRequest, HttpResponse, HttpService};
-use tokio::sync::Semaphore;
+
 use trine_collect::config::HttpClientConfig;
 use trine_collect::config::http::TlsConfig;
 use trine_collect::http::{HandshakeError, HttpClient, HttpError, HttpLimits};
 
 use crate::error::{Error, causes};
 use crate::refusal::Refusal;
+use crate::throttle::{OPEN_MAX, Throttle};
 
-/// Requests that a node has open at a time.
-const OPEN_MAX: usize = 64;
 /// Largest answer: a range, or a page of a listing.
-pub(crate) const ANSWER_BYTES_MAX: usize = 4 << 20;
+pub const ANSWER_BYTES_MAX: usize = 4 << 20;
 const TIME_PER_MIB: Duration = Duration::from_secs(2);
-/// Added time for the request that joins the parts of an upload.
+/// Added time for the request that joins the parts of an upload, or copies an object.
 const JOIN_TIME: Duration = Duration::from_secs(120);
 
 /// The kinds of requests, which stores bill differently.
@@ -79,13 +78,13 @@ pub(crate) fn network(ca_file: &str) -> Result<Exchange, HttpError> {
 pub(crate) struct Transport {
     exchange: Exchange,
     timeout: Duration,
-    open: Semaphore,
+    pub(crate) open: Throttle,
     counts: Mutex<[Count; Operation::ALL.len()]>,
 }
 
 impl Transport {
     pub(crate) fn new(exchange: Exchange, timeout: Duration) -> Self {
-        Self { exchange, timeout, open: Semaphore::new(OPEN_MAX), counts: Mutex::default() }
+        Self { exchange, timeout, open: Throttle::default(), counts: Mutex::default() }
     }
 
     pub(crate) fn count(&self, operation: Operation) -> Count {
@@ -97,12 +96,17 @@ impl Transport {
         let is_store = operation != Operation::Identity;
         let sent_bytes = request.body().len();
         let limits = HttpLimits { timeout: self.timeout + added_time(&request), answer_bytes_max: ANSWER_BYTES_MAX };
-        let _open = self.open.acquire().await;
+        let _open = self.open.enter().await;
         let outcome = match (self.exchange)(request, limits).await {
             Ok(answer) if is_success(operation, &answer) => Ok(answer),
             Ok(answer) => Err(Error::Refused(Refusal::new(server, is_store, &answer))),
             Err(error) => Err(failure(server, is_store, &error)),
         };
+        match &outcome {
+            Ok(_) => self.open.grow(),
+            Err(Error::Refused(refusal)) if matches!(refusal.status.as_u16(), 429 | 503) => self.open.halve(),
+            Err(_) => {}
+        }
         let count = &mut self.counts.lock().unwrap_or_else(PoisonError::into_inner)[operation as usize];
         count.requests += 1;
         match &outcome {
@@ -177,6 +181,7 @@ fn has_parameter(request: &Request<Bytes>, start: &str) -> bool {
 fn added_time(request: &Request<Bytes>) -> Duration {
     if (request.method() == Method::POST && has_parameter(request, "uploadId="))
         || has_parameter(request, "comp=blocklist")
+        || request.headers().keys().any(|name| name.as_str().ends_with("-copy-source"))
     {
         return JOIN_TIME;
     }

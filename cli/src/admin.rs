@@ -24,6 +24,7 @@ mod settings;
 mod split;
 mod spread;
 mod tenants;
+mod tier;
 mod upgrade;
 
 use std::fmt::Display;
@@ -74,6 +75,8 @@ enum AdminCommand {
     Tenants(tenants::TenantsFlags),
     /// Show the block files by shard, signal and time window, and the compactions that are still pending.
     Blocks(blocks::BlocksFlags),
+    /// Show, enable or disable the tier, which keeps old blocks in a bucket. See docs/operations/tier.md.
+    Tier(tier::TierFlags),
     /// Show the tenants, metrics, labels and label values with the most series, and those that grow.
     Cardinality(cardinality::CardinalityFlags),
     /// Show, add and end label demotions. A demoted label is removed from the incoming samples of a metric.
@@ -144,6 +147,7 @@ pub fn run(flags: AdminFlags, offline: &impl Offline) -> Result<(), Error> {
             AdminCommand::Memory(flags) => memory::run(&client, flags).await,
             AdminCommand::Tenants(flags) => tenants::run(&client, flags).await,
             AdminCommand::Blocks(flags) => blocks::run(&client, flags).await,
+            AdminCommand::Tier(flags) => tier::run(&client, flags).await,
             AdminCommand::Cardinality(flags) => cardinality::run(&client, flags).await,
             AdminCommand::Demotions(flags) => demotion::run(&client, flags).await,
             AdminCommand::Spread(flags) => spread::run(&client, flags).await,

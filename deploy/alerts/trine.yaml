@@ -205,6 +205,59 @@ groups:
         annotations:
           summary: "A restored cluster waits for `trine backup confirm`. It sends no alerts until then."
 
+      - alert: TrineTierHalted
+        expr: max by (job) (trine_tier_halted) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "The tier is halted, because another cluster with the same id uses the bucket."
+
+      - alert: TrineTierFailing
+        expr: trine_tier_failing == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has failed to read or write blocks in the bucket for 15 minutes."
+
+      - alert: TrineTierDiskFullSoon
+        # The value is the hours left at the rate of the last hour.
+        expr: |
+          clamp_min(trine_node_disk_free_bytes - trine_node_disk_reserve_bytes, 0)
+            / (-deriv(trine_node_disk_free_bytes[1h]) > 0) / 3600 < 24
+            and trine_tier_failing == 1
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the bucket, and its disk will reach the reserve in {{ $value | printf `%.1f` }} hours."
+
+      - alert: TrineTierObjectsMissing
+        expr: max by (job) (trine_tier_missing_objects) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The bucket lacks {{ $value }} of the objects that replicas need."
+
+      - alert: TrineTierSweepLate
+        # A failed sweep also sets the time. The offset gives a new tier a day for its first sweep.
+        expr: |
+          max by (job) (trine_tier_enabled) == 1 and max by (job) (trine_tier_enabled offset 1d) == 1
+            unless time() - max by (job) (max_over_time((trine_tier_sweep_time_seconds and trine_tier_sweep_failed == 0)[1d:5m])) < 86400
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No sweep of the bucket has succeeded for more than a day."
+
+      - alert: TrineTierBacklogStuck
+        expr: min_over_time(trine_tier_backlog_bytes[3h]) >= (trine_tier_backlog_bytes offset 3h > 0)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The upload backlog of {{ $labels.instance }} has not shrunk for three hours."
+
       - alert: TrineCertificateExpiresSoon
         expr: trine_certificate_expiry_time_seconds - time() < 14 * 86400
         for: 15m

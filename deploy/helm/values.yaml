@@ -53,6 +53,8 @@ settings: {}
 config: {}
 
 # The bucket itself is in config.object_store: see docs/operations/object-storage.md.
+# With `config.object_store.enable_tier: true`, old blocks move into the bucket: see docs/operations/tier.md.
+# The cluster enables the tier by itself once every node can use the bucket and the upgrade is finalised.
 objectStore:
   # Secret with keys or certificates. The nodes see its entries in /etc/trine-object-store. A change restarts no pod.
   existingSecret: ""

@@ -154,6 +154,12 @@ class Chart(unittest.TestCase):
         self.assertEqual((endpoint["scheme"], endpoint["tlsConfig"]["serverName"]), ("https", "trine.example"))
         self.assertEqual(endpoint["authorization"], {"credentials": {"name": "reader", "key": "token"}})
 
+    def test_the_config_enables_the_tier(self) -> None:
+        section = {"url": "s3://telemetry", "credentials": "web-identity", "enable_tier": True}
+        objects = render({"image": {"tag": "7"}, "config": {"object_store": section}})
+        written = tomllib.loads(named(objects, "ConfigMap", "trine-config")["data"]["trine.toml"])
+        self.assertEqual(written["object_store"], section)
+
     def test_text_stays_text(self) -> None:
         written = tomllib.loads(named(rendered("protected"), "ConfigMap", "trine-config")["data"]["trine.toml"])
         for section, keys in matrix()["protected"]["config"].items():

@@ -13,6 +13,7 @@ mod recovery;
 mod scrub;
 mod settings;
 mod spread;
+mod tier;
 mod upgrade;
 
 pub use access::*;
@@ -29,4 +30,5 @@ pub use recovery::*;
 pub use scrub::*;
 pub use settings::*;
 pub use spread::*;
+pub use tier::*;
 pub use upgrade::*;

@@ -13,6 +13,21 @@ pub struct ShardAnswer {
     pub position: u64,
     /// Why the shard, or a part of it, is missing from the answer.
     pub error: Option<String>,
+    /// A node reports the reads for all its shards with one of them.
+    pub fetched: Fetched,
+}
+
+/// Reads of cold blocks that the cache could not serve.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Fetched {
+    pub requests: u64,
+    pub bytes: u64,
+}
+
+impl Fetched {
+    fn plus(self, other: Self) -> Self {
+        Self { requests: self.requests.saturating_add(other.requests), bytes: self.bytes.saturating_add(other.bytes) }
+    }
 }
 
 impl ShardAnswer {
@@ -39,6 +54,8 @@ impl Completeness {
             return self.shards.push(answer);
         }
         let at = self.shards.partition_point(|s| s.shard < answer.shard);
+        let known = self.shards.get(at).filter(|s| s.shard == answer.shard);
+        let fetched = answer.fetched.plus(known.map(|s| s.fetched).unwrap_or_default());
         match self.shards.get_mut(at).filter(|s| s.shard == answer.shard) {
             None => self.shards.insert(at, answer),
             Some(known) if known.error.is_none() && answer.error.is_some() => *known = answer,
@@ -46,6 +63,7 @@ impl Completeness {
             Some(known) if answer.position < known.position => *known = answer,
             Some(_) => {}
         }
+        self.shards[at].fetched = fetched;
     }
 
     /// Adds what another fragment of the same query learnt.
@@ -57,6 +75,10 @@ impl Completeness {
         for answer in other.shards {
             self.add(answer);
         }
+    }
+
+    pub fn fetched(&self) -> Fetched {
+        self.shards.iter().map(|shard| shard.fetched).fold(Fetched::default(), Fetched::plus)
     }
 
     /// Shards whose answer is whole.
@@ -75,7 +97,14 @@ mod tests {
     use super::*;
 
     fn answer(shard: u32, position: u64, error: Option<&str>) -> ShardAnswer {
-        ShardAnswer { shard, node: "n".into(), replica: 1, position, error: error.map(str::to_owned) }
+        ShardAnswer {
+            shard,
+            node: "n".into(),
+            replica: 1,
+            position,
+            error: error.map(str::to_owned),
+            fetched: Default::default(),
+        }
     }
 
     #[test]

@@ -28,11 +28,11 @@ impl Helpers {
         for _ in 0..most {
             let Some(place) = self.take() else { return };
             let job = job.clone();
+            let reader = crate::cold::reader();
             let work = move || {
                 // All that the job holds is gone by the time its place is free.
                 let (place, job) = (place, job);
-                job();
-                drop(job);
+                crate::cold::with_reader(reader, job);
                 drop(place);
             };
             match tokio::runtime::Handle::try_current() {

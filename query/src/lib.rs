@@ -10,9 +10,11 @@
 //! scatter fragment run tenants     the way to the shards; answers of several tenants
 //! completeness memory stop         missing shards; accounts; early ends
 //! parallel helpers segments        threads of a fragment; cached answers over sealed data
+//! cold                             reads of blocks in a bucket
 //! go                               Go's templates, regular expressions, durations and YAML
 //! ```
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests may read clocks"))]
+pub mod cold;
 pub mod completeness;
 pub mod dotted;
 pub mod error;

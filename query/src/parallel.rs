@@ -8,6 +8,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use crate::cold::{self, Window, Windows};
 use crate::error::{Error, Result};
 use crate::fragment::FragmentLimits;
 use crate::stop::Stop;
@@ -24,6 +25,16 @@ pub(crate) trait Job: Send + Sync + 'static {
 
     fn begin(&self) -> Self::Partial;
 
+    /// Whether [`Self::take`] may break.
+    fn may_end_early(&self) -> bool {
+        false
+    }
+
+    /// Announces the reads of cold chunks.
+    fn announce(&self, _window: &mut Window) -> Result<()> {
+        Ok(())
+    }
+
     /// Works on one chunk. A break says that no later chunk is needed.
     fn take(&self, chunk: usize, partial: &mut Self::Partial) -> Result<ControlFlow<()>>;
 }
@@ -32,6 +43,7 @@ struct Shared<J: Job> {
     stop: Stop,
     /// The next chunk that no thread has taken.
     next: AtomicUsize,
+    windows: Mutex<Windows>,
     /// `None` once no more helpers are wanted, so that one that starts late holds no memory of the query.
     open: Mutex<Option<Open<J>>>,
 }
@@ -45,7 +57,8 @@ struct Open<J: Job> {
 /// Runs a job, and returns the partial result of each thread.
 pub(crate) fn run<J: Job>(job: &Arc<J>, limits: &FragmentLimits) -> Result<Vec<J::Partial>> {
     let open = Mutex::new(Some(Open { job: job.clone(), results: Vec::new() }));
-    let shared = Arc::new(Shared { stop: limits.stop.clone(), next: AtomicUsize::new(0), open });
+    let windows = Mutex::new(Windows::new(job.may_end_early()));
+    let shared = Arc::new(Shared { windows, stop: limits.stop.clone(), next: AtomicUsize::new(0), open });
     #[expect(clippy::disallowed_methods, reason = "a query gets helpers once it has taken a while")]
     let mut alone_since = Some(Instant::now());
     let own = shared.work(job, |left| {
@@ -65,10 +78,16 @@ impl<J: Job> Shared<J> {
     fn work(&self, job: &J, mut before_chunk: impl FnMut(usize)) -> Result<J::Partial> {
         let count = job.chunk_count();
         let mut partial = job.begin();
+        let reader = cold::reader();
         loop {
             let chunk = self.next.fetch_add(1, Ordering::Relaxed);
             let Some(left) = count.checked_sub(chunk + 1) else { return Ok(partial) };
             before_chunk(left);
+            if let Some(reader) = &reader {
+                let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+                // A chunk that cannot be announced fails again if the query needs it.
+                windows.advance(&**reader, chunk..count, |window| drop(job.announce(window)));
+            }
             let taken = self.stop.check().and_then(|()| job.take(chunk, &mut partial));
             if !matches!(taken, Ok(ControlFlow::Continue(()))) {
                 self.next.store(count, Ordering::Relaxed);

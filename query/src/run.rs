@@ -49,6 +49,7 @@ pub fn fragment_items(
                 replica: 1,
                 position: view.position,
                 error: None,
+                fetched: Default::default(),
             }))
         })),
         Err(error) => items.push(Err(error)),

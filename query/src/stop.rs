@@ -11,11 +11,17 @@ pub struct Stop {
     /// Monotonic instant from which on the work fails with [`Error::Timeout`].
     pub deadline: Instant,
     cancelled: Arc<AtomicBool>,
+    parent: Option<Arc<AtomicBool>>,
 }
 
 impl Stop {
     pub fn at(deadline: Instant) -> Self {
-        Self { deadline, cancelled: Arc::default() }
+        Self { deadline, cancelled: Arc::default(), parent: None }
+    }
+
+    /// Ends with this one, but cancelling it leaves this one alone.
+    pub fn child(&self) -> Self {
+        Self { parent: Some(self.cancelled.clone()), ..Self::at(self.deadline) }
     }
 
     /// From now on the work fails with [`Error::Canceled`].
@@ -27,7 +33,7 @@ impl Stop {
     /// [`Error::Canceled`].
     #[expect(clippy::disallowed_methods, reason = "the one place that compares the time with a query's deadline")]
     pub fn check(&self) -> Result<()> {
-        if self.cancelled.load(Ordering::Relaxed) {
+        if self.parent.iter().chain([&self.cancelled]).any(|flag| flag.load(Ordering::Relaxed)) {
             return Err(Error::Canceled);
         }
         if Instant::now() >= self.deadline { Err(Error::Timeout) } else { Ok(()) }
@@ -66,8 +72,11 @@ mod tests {
     #[test]
     fn ends_at_the_deadline_and_when_nobody_waits() {
         let stop = Stop::at(Instant::now() + Duration::from_secs(60));
+        stop.child().cancel();
+        let child = stop.child();
         assert!(stop.check().is_ok());
         drop(stop.clone().on_drop());
+        assert!(child.check().is_err());
         assert!(matches!(stop.check(), Err(Error::Canceled)));
         assert!(matches!(Stop::at(Instant::now()).check(), Err(Error::Timeout)));
     }

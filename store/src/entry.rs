@@ -30,6 +30,8 @@
 //!   child first(u16) end(u16) at(u16) spreads      a new shard takes the slots from `at` on
 //! kind 12, seal log lines or spans by themselves (from level 3 on):
 //!   signal(u8)
+//! kind 13, change the objects in the bucket (from level 3 on):
+//!   change                                         `docs/formats/tier.md`
 //!
 //! version(u8 = 2), from level 2 on: the same, followed by
 //!   time_ms(u64) splits(u16)                       the leader's time, and the splits that it had applied
@@ -41,6 +43,7 @@ use crate::generator::Command;
 use crate::level::Level;
 use crate::limits::{AgesChange, Cutoffs, DeleteSeries, LinesStep};
 use crate::model::{Signal, Spreads, TENANT_BYTES_MAX};
+use crate::objects::ObjectChange;
 use crate::part::{MetricsBody, PartRef, RowsBody};
 use crate::registers::RegisterChange;
 use crate::slots::Split;
@@ -152,6 +155,7 @@ pub enum Entry<'a> {
     Generator(Command),
     DeleteLines(LinesStep),
     AgeStreams(AgesChange),
+    Objects(ObjectChange),
     /// `spreads` has the places of all log entries before the split.
     Split {
         split: Split,
@@ -191,6 +195,7 @@ impl<'a> Entry<'a> {
                 Signal::Metrics => Err(Error::Invalid { what: "signal of a seal", at: 2 }),
                 signal => Ok(Self::SealRows(signal)),
             }),
+            13 => whole(&mut r, |r| ObjectChange::decode(r).map(Self::Objects)),
             other => Err(Error::Unknown { what: "entry kind", value: u64::from(other), at: 1 }),
         }
     }
@@ -335,6 +340,13 @@ pub fn encode_delete_lines(step: &LinesStep) -> Vec<u8> {
 /// Encodes a change of the retention of log streams. The shard must have level 2.
 pub fn encode_age_streams(change: &AgesChange) -> Vec<u8> {
     let mut out = vec![ENTRY_VERSION, 10];
+    change.encode(&mut out);
+    out
+}
+
+/// Encodes a change of the objects. The shard must have level 3.
+pub fn encode_objects(change: &ObjectChange) -> Vec<u8> {
+    let mut out = vec![ENTRY_VERSION, 13];
     change.encode(&mut out);
     out
 }

@@ -11,7 +11,8 @@ use crate::{rows, tsdb, wal};
 pub type Decoder = (&'static str, fn(&[u8]));
 
 /// All of this crate.
-pub const TARGETS: [Decoder; 5] = [
+pub const TARGETS: [Decoder; 6] = [
+    ("outline_table", |bytes| drop(crate::cold::decode_table(bytes))),
     ("metrics_columns", tsdb::decode_columns),
     ("metrics_tables", tsdb::decode_tables),
     ("rows_columns", rows::decode_columns),

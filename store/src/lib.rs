@@ -9,11 +9,13 @@
 //! limits generator registers    expired and deleted facts; counts of spans; small replicated values
 //! wal                           the one write-ahead log of a node
 //! model part entry codec        facts, and the forms in which they travel
+//! read_at cold objects          reads by range; blocks whose content lies in a bucket; their descriptions
 //! memory block_cache            accounts of queries; the cache of indexes
 //! ```
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests may read clocks"))]
 mod block_cache;
 pub mod codec;
+pub mod cold;
 pub mod entry;
 mod error_chain;
 mod facts;
@@ -28,6 +30,7 @@ pub mod level;
 pub mod limits;
 pub mod memory;
 pub mod model;
+pub mod objects;
 pub mod part;
 pub mod re2;
 pub mod read_at;

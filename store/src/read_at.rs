@@ -1,12 +1,21 @@
 //! Positioned reads, so that blocks are read by range and never mapped: a mapped page's SIGBUS would hide damage.
+
+mod ahead;
+mod waiting;
+
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 use bytes::Bytes;
 
 use crate::faults::{self, Operation};
-use crate::retry;
+use crate::{codec, retry};
+
+pub use ahead::ReadAhead;
+pub(crate) use waiting::may_wait;
+pub use waiting::without_waiting;
 
 /// What is wrong with a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +54,23 @@ impl DamageKind {
     }
 }
 
+/// The reason why a bucket gives no bytes now. It says nothing about the block, so it never counts as damage.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Unavailable(pub String);
+
+impl From<Unavailable> for io::Error {
+    fn from(reason: Unavailable) -> Self {
+        Self::other(reason)
+    }
+}
+
+/// Failure of a read with a checksum.
+pub(crate) enum ReadError {
+    Io(io::Error),
+    Checksum { found: u32 },
+}
+
 /// Something of known length that can be read at any offset, from any thread.
 pub trait ReadAt: Send + Sync + std::fmt::Debug {
     /// Total length in bytes.
@@ -62,6 +88,19 @@ pub trait ReadAt: Send + Sync + std::fmt::Debug {
         None
     }
 
+    /// Whether a read may need a request to a bucket.
+    fn is_cold(&self) -> bool {
+        false
+    }
+
+    /// Begins to fetch ranges that will be read soon. They come sorted by their start. A local file does nothing.
+    fn prefetch(&self, _ranges: &[Range<u64>]) {}
+
+    /// Drops cached bytes that have failed their checksum. Returns whether another read may give other bytes.
+    fn discard(&self, _range: Range<u64>) -> bool {
+        false
+    }
+
     /// Told by a reader that `section` at `offset` cannot be read or is not what was written. Nothing by default; a
     /// shard's block files tell their replica, which has them healed.
     fn report(&self, _offset: u64, _section: &'static str, _kind: DamageKind, _reason: &dyn std::fmt::Display) {}
@@ -77,6 +116,41 @@ pub trait ReadAt: Send + Sync + std::fmt::Debug {
         let mut buf = vec![0; len];
         self.read_exact_at(&mut buf, offset)?;
         Ok(buf)
+    }
+}
+
+impl dyn ReadAt + '_ {
+    /// Reads a section, and reports its damage.
+    pub(crate) fn read_checked(
+        &self,
+        offset: u64,
+        len: u32,
+        crc: u32,
+        section: &'static str,
+    ) -> Result<Vec<u8>, ReadError> {
+        let read = || {
+            let bytes = self.read_range(offset, len as usize).map_err(ReadError::Io)?;
+            let found = crc32fast::hash(&bytes);
+            if codec::crc_differs(found, crc) { Err(ReadError::Checksum { found }) } else { Ok(bytes) }
+        };
+        let discard = || self.discard(offset..offset + u64::from(len));
+        let outcome = match read() {
+            Err(ReadError::Checksum { .. }) if discard() => read(),
+            first => first,
+        };
+        outcome.inspect_err(|error| match error {
+            ReadError::Io(error) if error.get_ref().is_some_and(|cause| cause.is::<Unavailable>()) => {}
+            ReadError::Io(error) => self.report(offset, section, DamageKind::of_read(error), error),
+            ReadError::Checksum { found } => {
+                discard();
+                self.report(
+                    offset,
+                    section,
+                    DamageKind::Checksum,
+                    &format_args!("checksum {found:08x}, expected {crc:08x}"),
+                );
+            }
+        })
     }
 }
 
@@ -117,7 +191,7 @@ impl ReadAt for LocalFile {
 
 /// Reads from the kernel's page cache. Some file systems always refuse that.
 #[cfg(target_os = "linux")]
-fn read_cached(file: &File, offset: u64, len: usize) -> Option<Vec<u8>> {
+pub fn read_cached(file: &File, offset: u64, len: usize) -> Option<Vec<u8>> {
     let mut buf = vec![0; len];
     let flags = rustix::io::ReadWriteFlags::NOWAIT;
     let read = rustix::io::preadv2(file, &mut [io::IoSliceMut::new(&mut buf)], offset, flags).ok()?;
@@ -125,7 +199,7 @@ fn read_cached(file: &File, offset: u64, len: usize) -> Option<Vec<u8>> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn read_cached(_file: &File, _offset: u64, _len: usize) -> Option<Vec<u8>> {
+pub fn read_cached(_file: &File, _offset: u64, _len: usize) -> Option<Vec<u8>> {
     None
 }
 

@@ -23,8 +23,8 @@ mod tests;
 mod view;
 
 pub use archive::ArchivedLog;
-pub use blocks::{BlockOpener, OpenBlocks, entry_of};
-pub use check::{FileCheck, recount_block, verify_block};
+pub use blocks::{BlockOpener, ObjectSource, OpenBlocks, entry_of};
+pub use check::{FileCheck, recount_block, recount_file, verify_block};
 pub use child::{CHILDREN_DIR, Child, child_dir, link_blocks, remove_dir};
 pub use compaction::{CompactJob, Compacted, Compaction, MERGES_DIR, Swapped, adopt, descendants, forget_merges};
 pub use config::ShardConfig;
@@ -32,9 +32,9 @@ pub use damage::{BlockDamage, OnDamage};
 pub use dedup::DedupWindow;
 pub use files::{BLOCKS_DIR, FileError, MANIFEST_FILE, read_manifest, remove_strays, write_manifest};
 pub use ledger::{Books, Ledger};
-pub use manifest::{BlockEntry, LogPosition, Manifest, ManifestLimits};
+pub use manifest::{LogPosition, Manifest, ManifestLimits};
 pub use offer::Offer;
-pub use plan::{CompactionPolicy, Expiry, expiry, plan};
+pub use plan::{CompactionPolicy, Expiry, expiry, plan, unsettled};
 pub use proposer_table::ProposerTable;
 pub use replay::{Replay, ReplayError};
 pub use retention::cutoff_of_bytes;
@@ -43,3 +43,4 @@ pub use state::{Applied, ShardState};
 pub use view::ShardView;
 
 pub use crate::facts::{CompactRequest, CompactedFacts, Conflict, Expired, OverLimit, PartOutcome, SealedFacts, Seen};
+pub use crate::objects::BlockEntry;

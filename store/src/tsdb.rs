@@ -8,6 +8,7 @@ mod error;
 mod estimate;
 mod head;
 mod merge;
+mod rollup;
 #[cfg(test)]
 mod tests;
 mod times;
@@ -15,13 +16,14 @@ mod view;
 
 pub(crate) use block::decode_tables;
 pub use block::{
-    Block, BlockCache, BlockSizes, BlockSummary, compact, contents, recount, retain_tenants, seal, seal_counted,
-    seal_view, verify, without_waiting,
+    Block, BlockCache, BlockSizes, BlockSummary, compact, compact_with_rollups, contents, recount, retain_tenants,
+    seal, seal_counted, seal_view, verify, without_waiting,
 };
 pub(crate) use chunk::decode_columns;
 pub use error::{Error, Result};
 pub use estimate::{Estimate, Probe, SelectorKey};
 pub use head::{FreezeJob, Frozen, HeadConfig, HeadStats, HeadView, MetricsHead, SeriesRef};
+pub use rollup::{Gap, Summary, fits_rollups};
 pub use view::{
     CountSeries, FamilyMetadata, FloatReader, MetricsView, Presence, Series, SeriesSet, TextSet, ViewStats,
 };

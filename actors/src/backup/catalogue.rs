@@ -7,6 +7,7 @@ use trine_store::shard::{ArchivedLog, BlockEntry};
 
 use super::directory::Directory;
 use super::error::BackupError;
+use super::objects::stored_form;
 use super::verify::Meter;
 use crate::host::level::Level;
 
@@ -81,7 +82,7 @@ pub(crate) fn id_of(time_ms: u64) -> String {
     time_text(time_ms).replace(['-', ':'], "")
 }
 
-pub(super) fn time_text(time_ms: u64) -> String {
+pub(crate) fn time_text(time_ms: u64) -> String {
     let time = i64::try_from(time_ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     time.map_or_else(|| format!("{time_ms} ms"), |time| format!("{time:.3}"))
 }
@@ -195,7 +196,7 @@ impl Directory {
             blocks.extend(of_shard);
             logs = logs.zip(cover).map(|(logs, cover)| [logs, cover].concat());
         }
-        backup.bytes += blocks.iter().map(|block| block.bytes).sum::<u64>();
+        backup.bytes += blocks.iter().map(|block| block.whole().bytes).sum::<u64>();
         let mut missing = self.missing_blocks(&blocks)?;
         // Level 2 cannot note that a backup is damaged.
         if backup.level < Level::THIRD.number() && !missing.is_empty() {
@@ -219,9 +220,7 @@ impl Directory {
         let mut missing = Vec::new();
         for ((block, path), length) in blocks.iter().zip(&paths).zip(self.lengths(&paths)?) {
             missing.extend(match damaged.contains(path) {
-                true => {
-                    BackupError::unless_outage(self.check_block(path, (block.crc, block.bytes), &Meter::new(0)))?.err()
-                }
+                true => BackupError::unless_outage(self.check_block(path, stored_form(block), &Meter::new(0)))?.err(),
                 false => length.err(),
             });
         }

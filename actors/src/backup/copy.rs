@@ -41,7 +41,7 @@ impl Stored {
     /// The entry of the stored copy. Another replica may have encoded the same content in another way.
     pub(crate) fn find(&self, directory: &Directory, entry: &BlockEntry) -> Option<BlockEntry> {
         let (crc, bytes) = *self.0.get(&(entry.signal.as_str().to_owned(), entry.digest))?;
-        let stored = BlockEntry { crc, bytes, ..entry.clone() };
+        let stored = BlockEntry { crc, bytes, cold: None, ..entry.clone() };
         // A file system may list a file that this node cannot open.
         (directory.bucket().is_some() || directory.open(&directory.block(&stored)).is_ok()).then_some(stored)
     }
@@ -77,7 +77,7 @@ impl Directory {
 }
 
 /// Copies a file, and fails at the end if it has another checksum or length.
-fn copy_checked(
+pub(super) fn copy_checked(
     (path, (mut file, found)): (&Path, Opened),
     (to, out): (&Path, &mut dyn Write),
     (crc, bytes): (u32, u64),

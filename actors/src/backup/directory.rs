@@ -9,6 +9,7 @@
 //! deletions/TIME-SHARD-INDEX.log                 an entry that deletes series
 //! verified                                       the result of the verifications
 //! metadata/TIME.state                            the metadata after a change of its tables
+//! objects/ sweeps/ pins/ unused                  the tier: `docs/formats/tier.md`
 //! ```
 //! A file has its name only once it is whole. A backup exists once it has its catalogue.
 
@@ -66,18 +67,18 @@ impl Directory {
     }
 
     /// The directory that gets a cluster's backups. Clusters share the configured folder, so each has its own below it.
-    pub(crate) fn for_cluster(self, cluster: &str) -> Result<Self, BackupError> {
-        let is_home = self.bucket().is_some_and(|bucket| bucket.client().home().to_string() == self.name());
-        if is_home { self.child(cluster) } else { Ok(self) }
+    pub(crate) fn for_cluster(self, cluster: &str, home: Option<&Self>) -> Result<Self, BackupError> {
+        if home == Some(&self) { self.child(cluster) } else { Ok(self) }
     }
 
-    /// This directory, or the only one with backups directly below it in a bucket. A cluster's id is lost with its disks.
-    pub(crate) fn or_only_child(self) -> Result<Self, BackupError> {
-        if self.bucket.is_none() || self.owner()?.is_some() {
+    /// This directory, or the only one with backups directly below it in an object store. A cluster's id is lost with its
+    /// disks. The folder of the cluster `ignored` counts only if no other one has backups.
+    pub(crate) fn or_only_child(self, home: Option<&Self>, ignored: &str) -> Result<Self, BackupError> {
+        if (self.bucket.is_none() && home != Some(&self)) || self.owner()?.is_some() {
             return Ok(self);
         }
         let mut folders = self.entries(&self.root)?;
-        folders.retain(|entry| entry.modified.is_none());
+        folders.retain(|entry| self.bucket.is_none() || entry.modified.is_none());
         if folders.len() > CLUSTERS_MAX {
             return Ok(self);
         }
@@ -86,13 +87,16 @@ impl Directory {
         let mut found: Vec<_> =
             children.into_iter().zip(newest).filter_map(|(child, newest)| Some((child, newest?.pop()?))).collect();
         if found.len() > 1 {
+            found.retain(|(child, _)| !child.root.ends_with(ignored));
+        }
+        if found.len() > 1 {
             let choices = found.iter().map(|(child, id)| format!("{} (newest backup {id})", child.name())).collect();
             return Err(BackupError::SeveralClusters { directory: self.name(), choices });
         }
         Ok(found.pop().map_or(self, |(child, _)| child))
     }
 
-    fn child(&self, name: &str) -> Result<Self, BackupError> {
+    pub(crate) fn child(&self, name: &str) -> Result<Self, BackupError> {
         Self::new(&format!("{}/{name}", self.name()), self.bucket().map(Bucket::client))
     }
 
@@ -149,7 +153,11 @@ impl Directory {
         self.backups().join(backup).join(format!("shard-{shard:05}.manifest"))
     }
 
+    /// The copy of a block, or the object that the backup names.
     pub(crate) fn block(&self, entry: &BlockEntry) -> PathBuf {
+        if let Some(object) = &entry.cold {
+            return object.path().into();
+        }
         let BlockEntry { signal, digest, crc, bytes, .. } = entry;
         self.blocks().join(format!("{}-{digest:032x}-{crc:08x}-{bytes}.trnb", signal.as_str()))
     }
@@ -196,8 +204,9 @@ impl Directory {
 
     pub(crate) fn read_manifest(&self, backup: &str, shard: u32) -> Result<Manifest, BackupError> {
         let path = self.manifest(backup, shard);
-        let manifest =
+        let mut manifest =
             self.read(&path, |bytes| Manifest::decode(bytes).map_err(|error| BackupError::damaged(&path, error)))?;
+        self.locate_objects(&mut manifest);
         if manifest.shard == shard { Ok(manifest) } else { Err(BackupError::damaged(&path, "it is of another shard")) }
     }
 

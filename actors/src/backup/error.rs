@@ -68,6 +68,22 @@ pub enum BackupError {
     Interval,
     #[error("node {node} does not answer; start it, or remove it from the cluster")]
     Silent { node: String },
+    #[error(
+        "the tier needs the section [object_store] in the configuration of every node; see docs/operations/object-storage.md"
+    )]
+    NoTierStore,
+    #[error("node {node} lacks {} MiB for the blocks in the bucket; add disk space, raise retention.bytes or shorten the retention", missing_bytes.div_ceil(1 << 20))]
+    NoRoomForTier { node: String, missing_bytes: u64 },
+    #[error(
+        "another cluster with this id uses the bucket; stop one of the two, and run `trine admin tier resume --confirm-cluster ID` on the other"
+    )]
+    TierHalted,
+    #[error("this cluster has the id {cluster}; name that one with `--confirm-cluster`")]
+    NotThisCluster { cluster: String },
+    #[error("{directory} has no pin of cluster {cluster:?}; `trine admin tier` lists the pins")]
+    UnknownPin { directory: String, cluster: String },
+    #[error("{directory} is still in use: {reason}")]
+    InUse { directory: String, reason: String },
     /// The text comes from another node, which has named itself in it.
     #[error("{reason}")]
     Remote { reason: String },
@@ -102,6 +118,9 @@ impl BackupError {
                 | Self::OutsideTimes { .. }
                 | Self::UnknownDeletion { .. }
                 | Self::Interval
+                | Self::NoTierStore
+                | Self::NotThisCluster { .. }
+                | Self::UnknownPin { .. }
         )
     }
 
@@ -121,6 +140,17 @@ impl BackupError {
     /// Whether another try may work without the operator.
     pub(crate) fn may_retry(&self) -> bool {
         matches!(self, Self::Interrupted { .. }) || matches!(self, Self::Bucket { error, .. } if error.is_transient())
+    }
+
+    /// The text without the name of an object, for the clients of queries.
+    pub(crate) fn cause(&self) -> String {
+        match self {
+            Self::Bucket { error, .. } => error.to_string(),
+            Self::NotABackup { .. } => {
+                "the cluster's folder is missing; check the store's volume or the mount".to_owned()
+            }
+            other => other.to_string(),
+        }
     }
 
     /// The file that is damaged, or cannot be read or written.

@@ -21,6 +21,12 @@ const PIN_KEEP: Duration = Duration::from_secs(900);
 const MANIFESTS_MAX: usize = 256;
 const UPKEEP_EVERY_MS: u64 = 6 * 3_600_000;
 
+/// Whether a file is the rest of a write that a crash has ended.
+pub(super) fn is_abandoned(file: &trine_bucket::Entry) -> bool {
+    file.name.starts_with(TEMPORARY)
+        && file.modified.is_some_and(|at| at.elapsed().is_ok_and(|age| age > TEMPORARY_KEEP))
+}
+
 impl Directory {
     /// Returns `None` unless expiry and the schedule's verification are due. Otherwise returns their min interval, in ms.
     pub(crate) fn upkeep_due(&self) -> Result<Option<u64>, BackupError> {

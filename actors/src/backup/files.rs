@@ -4,7 +4,8 @@
 //! files through [`Directory::map`].
 
 use std::collections::BTreeSet;
-use std::io::{Read, Write};
+use std::io::{Read, Seek, SeekFrom, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -14,6 +15,7 @@ use trine_bucket::Entry;
 use super::directory::Directory;
 use super::disk;
 use super::error::BackupError;
+use super::objects::is_object;
 
 /// Largest file that is read whole. Manifests and metadata are far below it.
 const FILE_BYTES_MAX: u64 = 512 << 20;
@@ -41,14 +43,27 @@ impl Directory {
 
     /// Opens a file that a backup needs. One that is missing is damage.
     pub(super) fn open(&self, path: &Path) -> Result<Opened, BackupError> {
-        self.try_open(path)?.ok_or_else(|| BackupError::missing(path))
+        self.open_part(path, 0..u64::MAX)
     }
 
-    fn try_open(&self, path: &Path) -> Result<Option<Opened>, BackupError> {
+    /// The length is that of the part, as far as the file has it.
+    pub(super) fn open_part(&self, path: &Path, part: Range<u64>) -> Result<Opened, BackupError> {
+        self.holder(path)?.try_open(path, part)?.ok_or_else(|| BackupError::missing(path))
+    }
+
+    fn try_open(&self, path: &Path, part: Range<u64>) -> Result<Option<Opened>, BackupError> {
+        let length = |bytes: u64| bytes.min(part.end).saturating_sub(part.start);
         let Some(bucket) = self.bucket() else {
-            return Ok(disk::open(path)?.map(|(file, bytes)| (Box::new(file) as _, bytes)));
+            let Some((mut file, bytes)) = disk::open(path)? else {
+                // A share that is not mounted has lost no object.
+                return if is_object(path) { self.cluster().map(|_| None) } else { Ok(None) };
+            };
+            if part.start > 0 {
+                file.seek(SeekFrom::Start(part.start)).map_err(BackupError::io("read", path))?;
+            }
+            return Ok(Some((Box::new(file.take(part.end - part.start)), length(bytes))));
         };
-        let opened = bucket.open(&self.key(path)).map_err(|error| {
+        let opened = bucket.open_part(&self.key(path), part.clone()).map_err(|error| {
             // Such an object must not hold up all others, and no later backup may reuse it.
             match error.may_concern_one_object() && path != self.marker() && self.cluster().is_ok() {
                 true => BackupError::damaged(path, error),
@@ -57,7 +72,7 @@ impl Directory {
         });
         match opened? {
             Some(download) => {
-                let bytes = download.object_bytes();
+                let bytes = length(download.object_bytes());
                 Ok(Some((Box::new(download), bytes)))
             }
             None if path == self.marker() => Ok(None),
@@ -85,7 +100,7 @@ impl Directory {
     }
 
     fn content(&self, path: &Path) -> Result<Option<Vec<u8>>, BackupError> {
-        let Some((mut file, bytes)) = self.try_open(path)? else { return Ok(None) };
+        let Some((mut file, bytes)) = self.try_open(path, 0..u64::MAX)? else { return Ok(None) };
         if bytes > FILE_BYTES_MAX {
             return Err(BackupError::damaged(path, format!("it has {bytes} bytes")));
         }
@@ -122,7 +137,7 @@ impl Directory {
         // NFS may answer a listing from its cache, but not the opening of a file.
         let dirs: BTreeSet<&Path> = paths.iter().filter_map(|path| self.bucket().and(path.parent())).collect();
         let dirs = Vec::from_iter(dirs);
-        let listings = self.map(&dirs, |dir| self.entries(dir))?;
+        let listings = self.map(&dirs, |dir| self.holder(dir)?.entries(dir))?;
         let listed = |path: &Path| {
             let listing = &listings[dirs.binary_search(&path.parent()?).ok()?];
             let name = path.file_name()?.to_str()?;

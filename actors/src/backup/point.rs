@@ -5,12 +5,14 @@ use std::path::Path;
 
 use trine_store::entry::{Stamp, split_of};
 use trine_store::model::{Signal, Slot};
+use trine_store::objects::Objects;
 use trine_store::shard::{BlockEntry, Manifest, Replay, ReplayError, ShardConfig};
 use trine_store::slots::SlotRange;
 
 use super::catalogue::{Catalogue, Listing, time_text};
 use super::directory::Directory;
 use super::error::BackupError;
+use super::objects::is_object;
 use super::tail::{Archive, Stretch};
 use super::verify::{Meter, Verification};
 use crate::error::chain;
@@ -151,7 +153,7 @@ impl Point {
         verification.run(&Meter::new(0), CHECKED_BYTES_MAX)?;
         let mut damaged = BTreeMap::new();
         for damage in verification.damage {
-            match damage.file().filter(|path| path.starts_with(self.directory.blocks())) {
+            match damage.file().filter(|path| path.starts_with(self.directory.blocks()) || is_object(path)) {
                 Some(path) if allows_missing => damaged.insert(path.to_owned(), damage.to_string()),
                 Some(_) => return Err(BackupError::DamagedBlock { damage: Box::new(damage) }),
                 None => return Err(damage),
@@ -221,7 +223,9 @@ impl Point {
             ));
         }
         let index = walk.replay.index() + 1;
-        walk.replay.forget_children().and_then(|()| walk.replay.finish(index)).map_err(failed(dir))
+        let manifest = walk.replay.forget_children().and_then(|()| walk.replay.finish(index)).map_err(failed(dir))?;
+        // The pin covers only the objects of the backup itself, and the rounds were those of the old cluster.
+        Ok(Manifest { objects: Objects::from_blocks(&manifest.blocks).into(), ..manifest })
     }
 
     /// Applies one shard's log. Returns whether the walk goes on in the log of a new shard.

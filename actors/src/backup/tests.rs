@@ -37,6 +37,7 @@ fn back_up_at(level: Level, directory: &Directory, time_ms: u64, index: u64) {
             digest,
             made_at,
             window_ms,
+            cold: None,
         };
         directory.write(&directory.block(&entry), &content).unwrap();
         entry

@@ -9,7 +9,7 @@ use super::directory::Directory;
 use super::error::BackupError;
 use crate::host::level::Level;
 
-const FILE: &str = "verified";
+pub(super) const FILE: &str = "verified";
 /// Damaged files that are noted. Later verifications find the others again.
 const DAMAGED_MAX: usize = 1 << 16;
 

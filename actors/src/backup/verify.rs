@@ -9,6 +9,7 @@ use super::catalogue::{Catalogue, LogFile};
 use super::copy::parse_name;
 use super::directory::Directory;
 use super::error::BackupError;
+use super::objects::{is_object, stored_form};
 
 /// Longest sleep at a time, so that work ends soon when it is cancelled.
 const NAP: Duration = Duration::from_millis(50);
@@ -112,8 +113,8 @@ impl<'d> Verification<'d> {
             match manifest {
                 Ok((index, blocks)) if index == mark.index => {
                     for block in &blocks {
-                        self.files
-                            .insert(self.directory.block(block), Content::Block { crc: block.crc, bytes: block.bytes });
+                        let (crc, bytes) = stored_form(block);
+                        self.files.insert(self.directory.block(block), Content::Block { crc, bytes });
                     }
                 }
                 Ok(_) => {
@@ -158,6 +159,8 @@ impl<'d> Verification<'d> {
     pub(crate) fn keep_share(&mut self, share: f64, bytes_min: u64) -> Result<(), BackupError> {
         let (root, mut kept) = (self.directory.root(), self.directory.damaged_files()?);
         let (last, mut files) = (root.join(self.directory.verified()?.last), self.lengths()?);
+        // Scrubs and sweeps check the objects of the tier.
+        files.retain(|(path, ..)| !is_object(path));
         let done_count = files.partition_point(|(path, ..)| *path <= last);
         files.rotate_left(done_count);
         let all: u64 = files.iter().map(|(.., bytes)| bytes).sum();

@@ -13,7 +13,7 @@ use super::verify::{Files, for_backup};
 use crate::backup::{BackupError, Catalogue, Directory, id_of};
 use crate::context::NodeContext;
 use crate::host::clock::unix_ms;
-use crate::meta::{Export, MetaState, Outcome, TaskKind, encode_export};
+use crate::meta::{Command, Export, MetaState, Outcome, TaskKind, TierChange, encode_export};
 
 /// A backup fails after tries for so long. An election, a restart or a split is over long before.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -91,8 +91,10 @@ async fn try_once(
     // The level may have risen since the cut was asked for, and the archived tables with it.
     let level = context.meta().level.number();
     let backup = Catalogue { id, time_ms, level, marks, copied_bytes, ..Catalogue::default() };
+    check_round(context, meta.tier.round).await?;
+    let withdrawn = directory.clone();
     let directory = directory.clone();
-    blocking(move || {
+    let completed = blocking(move || {
         directory.write(&directory.metadata(&backup.id), &encode_export(&Export { state, ..Export::default() }))?;
         let (backup, missing) = directory.complete(backup)?;
         if !missing.is_empty() {
@@ -100,7 +102,27 @@ async fn try_once(
         }
         Ok((backup, missing))
     })
-    .await
+    .await?;
+    if let Err(error) = check_round(context, meta.tier.round).await {
+        return blocking(move || withdrawn.withdraw(&completed.0.id)).await.and(Err(error));
+    }
+    Ok(completed)
+}
+
+/// Fails if a sweep has begun since the cut, because it may delete objects that the backup names. Sweeps wait for a
+/// running backup, so this happens only to a leader that was paused.
+async fn check_round(context: &NodeContext, round: u64) -> Result<(), BackupError> {
+    if context.meta().tier.folder.is_none() {
+        return Ok(());
+    }
+    // This entry changes nothing. It proves that the metadata here is current.
+    let barrier = Command::ChangeTier(TierChange::CheckRecords { records: Vec::new() });
+    context.meta_propose(&barrier).await.map_err(BackupError::interrupted)?;
+    if context.meta().tier.round == round {
+        Ok(())
+    } else {
+        Err(BackupError::interrupted("a sweep has begun meanwhile"))
+    }
 }
 
 /// A failure costs only room, so the backup counts as done.

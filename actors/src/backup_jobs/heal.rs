@@ -24,6 +24,9 @@ pub(super) async fn heal(handle: &ShardHandle, file: &str, path: &Path) {
         while !is_hopeless(handle, file) {
             let Some(entry) = entry_of(&handle.observed().manifest.load(), file).cloned() else { return };
             if !handle.observed().lost.load().contains_key(file) {
+                if entry.cold.is_some() {
+                    return handle.complain(Complaint::unreadable(file, "a backup could not read it")).await;
+                }
                 let path = path.to_owned();
                 let checked = blocking(move || FileCheck::run(&path, &entry).map_err(BackupError::io("read", &path)));
                 let Ok(Err(damage)) = checked.await else { return };

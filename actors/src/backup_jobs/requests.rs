@@ -13,7 +13,7 @@ use crate::balancer::{Known, policy_of};
 use crate::context::NodeContext;
 use crate::error::PeerError;
 use crate::host::level::Level;
-use crate::meta::{MetaState, Outcome, Task, TaskKind, encode_export};
+use crate::meta::{MetaState, Outcome, Task, TaskKind, Tier, encode_export};
 use crate::rpc::proto;
 
 const PROBE_PATIENCE: Duration = Duration::from_secs(5);
@@ -38,7 +38,8 @@ pub(crate) async fn directory_of(context: &NodeContext, named: Option<&str>) -> 
     let meta = context.meta();
     let last = meta.backups.directory.as_deref().or(meta.restored.as_ref().map(|restored| &*restored.from));
     let directory = allowed_directory(context, named.or(last))?;
-    blocking(move || directory.or_only_child()).await
+    let home = context.home();
+    blocking(move || directory.or_only_child(home.as_ref(), &meta.cluster)).await
 }
 
 fn allowed_directory(context: &NodeContext, name: Option<&str>) -> Result<Directory, BackupError> {
@@ -60,10 +61,10 @@ pub(crate) async fn plan_backup(
     BackupError::check_interval(wish.every_ms)?;
     let meta = context.meta();
     let last = meta.backups.directory.as_deref().filter(|_| wish.to.is_none());
-    let configured = context.config.object_store.as_ref().map(|store| store.home().to_string());
+    let configured = &context.config.object_store_url;
     let mut directory = allowed_directory(context, wish.to.as_deref().or(last).or(configured.as_deref()))?;
     if last.is_none() {
-        directory = directory.for_cluster(&meta.cluster)?;
+        directory = directory.for_cluster(&meta.cluster, context.home().as_ref())?;
     }
     let (to, node, cluster) = (directory.name(), context.config.node_name.clone(), context.cluster_id());
     let replicas = known.statuses.values().flatten().flat_map(|status| &status.replicas);
@@ -106,6 +107,48 @@ pub(crate) async fn plan_backup(
     });
     claimed.await.map_err(|error| error.on_node(&to, &node))?;
     Ok((TaskKind::Backup { to, every_ms: wish.every_ms, keep_ms: wish.keep_ms }, bytes))
+}
+
+/// Has all nodes try the cluster's folder in the object store, and makes it the cluster's. Returns its name.
+pub(crate) async fn claim_tier(context: &NodeContext) -> Result<String, BackupError> {
+    let meta = context.meta();
+    if meta.level < Level::THIRD {
+        return Err(BackupError::BucketAboveCluster);
+    }
+    let home = context.home().ok_or(BackupError::NoTierStore)?;
+    let folder = home.child(&meta.cluster)?;
+    let claim = async {
+        let (checked, cluster, was_used) =
+            (folder.clone(), meta.cluster.clone(), meta.tier.folder == Some(folder.name()));
+        blocking(move || {
+            // A new marker in a store that lacks its volume would make every object count as lost.
+            if was_used {
+                checked.cluster()?;
+            }
+            if home.bucket().is_none() {
+                fs::read_dir(home.root()).map_err(BackupError::io("list", home.root()))?;
+            }
+            checked.check_for(&cluster)
+        })
+        .await?;
+        check_shared(context, &folder).await?;
+        let claimed = folder.clone();
+        blocking(move || claimed.claim(&meta.cluster, meta.level).map(|()| claimed.name())).await
+    };
+    claim.await.map_err(|error| error.on_node(&folder.name(), &context.config.node_name))
+}
+
+/// Pins the objects that a restore borrows. The new cluster gets a tier if the old one had one.
+async fn borrow_objects(
+    context: &NodeContext,
+    directory: Directory,
+    point: &Point,
+    old: &Tier,
+) -> Result<Tier, BackupError> {
+    let is_wanted = old.is_enabled && context.home().is_some() && !context.meta().tier.is_enabled;
+    let folder = if is_wanted { Some(claim_tier(context).await?) } else { None };
+    let (backup, cluster) = (point.base.clone(), context.cluster_id());
+    Ok(Tier { folder, pinned: blocking(move || directory.borrow(&backup, &cluster)).await?, ..Tier::default() })
 }
 
 /// Checks that each node that answers sees a new file in the directory. One that is down leads no shard, and copies nothing.
@@ -162,6 +205,7 @@ pub(crate) async fn plan_restore(
     context: &NodeContext,
     wish: &RestoreWish,
     books: &[(String, Result<proto::LedgerReply, PeerError>)],
+    is_dry_run: bool,
 ) -> Result<PlannedRestore, BackupError> {
     let (directory, meta) = (directory_of(context, Some(&wish.from)).await?, context.meta());
     for (node, reply) in books {
@@ -194,6 +238,11 @@ pub(crate) async fn plan_restore(
         tables.state.level = level;
     }
     ask_all(context, &directory, Step::Look { from: from.clone(), backup: backup.clone() }).await?;
+    let old = std::mem::take(&mut tables.state.tier);
+    if !is_dry_run && point.base.level >= Level::THIRD.number() {
+        tables.state.tier = borrow_objects(context, directory, &point, &old).await?;
+        tables.state.level = level;
+    }
     let shards = tables.state.slots.len();
     let nodes = place(&meta, shards, policy_of(context, &meta).replication_factor);
     let kind = TaskKind::Restore { from, backup, at_ms: point.at_ms, shards: shards as u32 };

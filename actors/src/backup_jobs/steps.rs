@@ -1,20 +1,19 @@
 //! The steps of a backup that the driver asks of each node, and their way between nodes.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
-use trine_store::shard::{BLOCKS_DIR, Manifest};
 
 use super::archiver::Archiver;
 use super::blocking;
+use super::copy::{Marked, copy_shards, name_objects};
 use super::cut::HOLD_MAX;
-use super::heal::{heal, is_hopeless};
+use super::heal::heal;
 use super::progress::Shown;
-use crate::backup::{BackupError, Directory, Mark, Stored};
+use crate::backup::{BackupError, Mark};
 use crate::context::NodeContext;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
@@ -165,13 +164,24 @@ async fn copy(
             let marked = handle.marked(mark.index, SEAL_PATIENCE).await;
             let manifest =
                 marked.map_err(|error| BackupError::interrupted(format!("shard {}: {error}", mark.shard)))?;
-            shards.push((handle.clone(), directory(&context.config.data_dir, handle.shard, handle.replica), manifest));
+            let mut manifest = Arc::unwrap_or_clone(manifest);
+            let names_objects = context.meta().tier.is_enabled && context.meta().tier.folder.as_deref() == Some(to);
+            if names_objects {
+                name_objects(&mut manifest);
+            }
+            shards.push(Marked {
+                handle: handle.clone(),
+                dir: directory(&context.config.data_dir, handle.shard, handle.replica),
+                manifest,
+                names_objects,
+            });
             if context.meta().backups.archive(unix_ms()) == Some(to) {
                 archiver.archive(handle, &target, mark.index).await?;
             }
         }
         let (target, meter) = (target.clone(), shown.meter());
-        let unread = blocking(move || copy_shards(&target, &backup, &shards, &meter)).await?;
+        let store = context.config.object_store.clone();
+        let unread = blocking(move || copy_shards((&target, store.as_ref()), &backup, shards, &meter)).await?;
         join_all(unread.iter().map(|block| heal(&block.handle, &block.file, &block.path))).await;
         // A healed block may be encoded in another way than the mark's manifest says, so the backup needs a new cut.
         match unread.first() {
@@ -189,46 +199,4 @@ async fn copy(
         copied = work => Ok(Done::Copied { bytes: copied? }),
         never = pin => never,
     }
-}
-
-/// Blocks that one try of a backup has healed on a node.
-const UNREAD_MAX: usize = 64;
-
-/// A block that is damaged or being healed, or whose replica has moved.
-struct Unread {
-    handle: ShardHandle,
-    file: String,
-    path: PathBuf,
-    error: BackupError,
-}
-
-/// Copies the blocks that the directory lacks, and then each manifest. Leaves out blocks that no replica has any more.
-fn copy_shards(
-    target: &Directory,
-    backup: &str,
-    shards: &[(ShardHandle, PathBuf, Arc<Manifest>)],
-    meter: &crate::backup::Meter,
-) -> Result<Vec<Unread>, BackupError> {
-    let (mut stored, mut unread) = (Stored::list(target)?, Vec::new());
-    let blocks = shards.iter().flat_map(|(.., manifest)| &manifest.blocks);
-    let missing = blocks.filter(|block| stored.find(target, block).is_none()).map(|block| block.bytes).sum();
-    meter.bytes.store(missing, Ordering::Relaxed);
-    for (handle, dir, manifest) in shards {
-        let mut manifest = Manifest::clone(manifest);
-        for block in &mut manifest.blocks {
-            if let Some(copy) = stored.find(target, block) {
-                *block = copy;
-                continue;
-            }
-            let path = dir.join(BLOCKS_DIR).join(&block.file);
-            match target.store_block(&path, block, meter) {
-                Ok(()) => stored.add(block),
-                Err(error) if error.file() != Some(path.as_path()) => return Err(error),
-                Err(_) if is_hopeless(handle, &block.file) || unread.len() >= UNREAD_MAX => {}
-                Err(error) => unread.push(Unread { handle: handle.clone(), file: block.file.clone(), path, error }),
-            }
-        }
-        target.write(&target.manifest(backup, manifest.shard), &manifest.encode())?;
-    }
-    Ok(unread)
 }

@@ -91,11 +91,14 @@ pub(super) async fn tell_new(handle: &ShardHandle, awaited: proto::AwaitedBlocks
 fn record(tombstones: &[Arc<Tombstone>], entry: &BlockEntry, section: Option<Section>) -> proto::BlockRecord {
     let BlockEntry { facts, series, min_time, max_time, .. } = *entry;
     let section = section.unwrap_or(Section { facts, series, min_time, max_time });
+    let mut object = Vec::new();
+    entry.cold.iter().for_each(|cold| cold.encode(&mut object));
     proto::BlockRecord {
+        object: object.into(),
         signal: u32::from(entry.signal as u8),
         file: entry.file.clone(),
-        bytes: entry.bytes,
-        crc: entry.crc,
+        bytes: entry.whole().bytes,
+        crc: entry.whole().crc,
         facts: section.facts,
         series: section.series,
         min_time: section.min_time,
@@ -137,7 +140,8 @@ pub(super) fn path(context: &NodeContext, request: &proto::ReadBlockRequest) -> 
     let (shard, file) = (request.shard, request.file.as_str());
     let handle = context.handles.load().get(&shard).cloned()?;
     let (manifest, retired) = (handle.observed().manifest.load_full(), handle.observed().retired.load());
-    let is_there = manifest.blocks.iter().any(|b| b.file == file) || retired.contains(file);
+    let is_there =
+        manifest.blocks.iter().any(|b| file.starts_with(&b.file) && b.local_file() == file) || retired.contains(file);
     if !is_there {
         return None;
     }

@@ -15,6 +15,7 @@ use crate::context::size;
 use crate::error::wire_text::Refusal;
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
+use crate::integrity::ledger::Verify;
 use crate::meta::{
     self, Command, MetaState, MoveState, NewOperation, NewRestore, NodeOptions, Operation, OperationState, Reply,
     ShardRecord, Steering, Task, TaskKind, Work, even_cuts,
@@ -355,8 +356,8 @@ impl Cluster {
             }
             Wish::Verify { from, backup } => plan_verify(&self.context, from.as_deref(), backup.clone()).await?.into(),
             Wish::Restore(wish) => {
-                let books = if is_repeated { Vec::new() } else { self.ledger(false, true).await };
-                let planned = plan_restore(&self.context, wish, &books).await?;
+                let books = if is_repeated { Vec::new() } else { self.ledger(Verify::No, true).await };
+                let planned = plan_restore(&self.context, wish, &books, is_dry_run || is_repeated).await?;
                 (bytes, restore, deletions) = (planned.bytes, Some((planned.tables, planned.nodes)), planned.deletions);
                 Work::Task(Box::new(planned.task))
             }

@@ -245,7 +245,7 @@ impl Node for NodeService {
         let request = request.into_inner();
         self.check(request.to.as_ref())?;
         if request.verify {
-            self.services.ledger.start();
+            self.services.ledger.start(request.cold);
         }
         Ok(Response::new(self.services.ledger.tell(request.books).await))
     }
@@ -297,6 +297,12 @@ impl Node for NodeService {
         self.check(request.to.as_ref())?;
         let done = crate::backup_jobs::answer_step(&self.context, &self.services.archiver, &request.step).await;
         Ok(Response::new(StepReply { done: done.into() }))
+    }
+
+    async fn tier(&self, request: Request<StepRequest>) -> Result<Response<StepReply>, Status> {
+        let request = request.into_inner();
+        self.check(request.to.as_ref())?;
+        Ok(Response::new(StepReply { done: self.services.tier.answer(&request.step).await.into() }))
     }
 
     async fn contribute(&self, request: Request<StepRequest>) -> Result<Response<StepReply>, Status> {

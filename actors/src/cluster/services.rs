@@ -19,6 +19,7 @@ use crate::ruler::Ruler;
 use crate::scatter::ClusterScatter;
 use crate::scraper::ClusterEnv;
 use crate::shard::{Expiry, HotStreams, Merges, NewBlocks, Room};
+use crate::tier::Keeper;
 
 pub(crate) struct Services {
     pub(super) router: Router,
@@ -41,6 +42,7 @@ pub(crate) struct Services {
     pub(super) generators: Arc<Generators>,
     pub(super) archiver: Arc<Archiver>,
     pub(super) salvage: Arc<Salvage>,
+    pub(super) tier: Arc<Keeper>,
 }
 
 impl Services {
@@ -80,6 +82,7 @@ impl Services {
         };
         Self {
             archiver: Arc::new(Archiver::new(context.clone())),
+            tier: Arc::new(Keeper::new(context.clone())),
             salvage: Arc::new(Salvage::new(context.clone(), router.clone(), ledger.clone())),
             scraper: Arc::new(Scraper::new(env, &config.ruler.tenant, context.budget.shares.scrape)),
             ruler: Arc::new(Ruler::new(

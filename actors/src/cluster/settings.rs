@@ -53,6 +53,10 @@ impl Cluster {
     /// Changes settings. A change that deletes data waits, and can be undone until it is in force.
     pub async fn change_settings(&self, change: SettingsChange) -> Result<TakenChange, SettingsError> {
         self.settings().await?;
+        if self.context.meta().level < Level::THIRD && Setting::TIER.iter().any(|name| change.values.contains_key(name))
+        {
+            return Err(unfinished(&self.context).await.into());
+        }
         let made_ms =
             self.context.clocks.median_ms(self.context.meta().nodes_in_use()).ok_or(SettingsError::NoClock)?;
         let (frees_bytes, not_counted) = self.estimate(&change).await;

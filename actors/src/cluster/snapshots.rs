@@ -125,7 +125,7 @@ fn link_blocks(from: &Path, to: &Path, manifest: &Manifest, is_there: impl Fn(&s
     }
     fs::create_dir_all(&blocks)?;
     for block in manifest.blocks.iter().filter(|block| is_there(&block.file)) {
-        fs::hard_link(from.join(BLOCKS_DIR).join(&block.file), blocks.join(&block.file))?;
+        fs::hard_link(from.join(BLOCKS_DIR).join(&*block.local_file()), blocks.join(&*block.local_file()))?;
     }
     fs::write(to.join(MANIFEST_FILE), manifest.encode())?;
     fs::File::open(&blocks)?.sync_all()?;
@@ -158,6 +158,7 @@ mod tests {
             digest: 0,
             made_at: 1,
             window_ms: 0,
+            cold: None,
         };
         let manifest = Manifest { blocks: vec![entry("a"), entry("lost"), entry("b")], ..Manifest::default() };
         link_blocks(&from, &to, &manifest, |_| true).unwrap_err();

@@ -32,6 +32,11 @@ impl NodeContext {
         Directory::new(name, self.config.object_store.as_ref())
     }
 
+    /// The folder that `[object_store]` names. Each cluster has its own below it.
+    pub(crate) fn home(&self) -> Option<Directory> {
+        self.directory(self.config.object_store_url.as_ref()?).ok()
+    }
+
     pub(crate) fn work(&self) -> MutexGuard<'_, OwnWork> {
         self.work.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -49,6 +49,8 @@ pub struct Shares {
     pub rules: u64,
     /// Buffers of the uploads to a bucket, and of the downloads from it.
     pub transfers: u64,
+    /// Answers to the reads of evicted blocks, and the index of their cache.
+    pub cold: u64,
 }
 
 impl Shares {
@@ -75,6 +77,7 @@ impl Shares {
             deltas: budget_bytes / 8,
             rules: (budget_bytes / 5).max(64 << 20),
             transfers: budget_bytes / 32,
+            cold: budget_bytes / 32,
         }
     }
 }

@@ -63,6 +63,13 @@ impl DiskGuard {
         self.total_bytes
     }
 
+    /// Used bytes of the file system, and all that this process could use, as `df` counts them. It may block.
+    pub(crate) fn usage(&self) -> Option<(u64, u64)> {
+        let stats = rustix::fs::statvfs(&self.dir).ok().filter(|stats| stats.f_blocks > 0)?;
+        let used = stats.f_blocks.saturating_sub(stats.f_bfree);
+        Some((used * stats.f_frsize, (used + stats.f_bavail) * stats.f_frsize))
+    }
+
     /// Looks at the file system.
     pub fn refresh(&self) {
         // A system that does not tell is taken for one with room.

@@ -88,7 +88,7 @@ async fn replica_books(handle: &ShardHandle, deadline: Instant) -> ReplicaBooks 
     };
     match cut {
         Ok(cut) => {
-            let shares = handle.has_shared_blocks();
+            let shares = handle.has_shared_blocks(|_| true);
             ReplicaBooks {
                 shares,
                 position: cut.view.position,
@@ -117,4 +117,13 @@ impl From<&BooksRow> for Books {
             *row;
         Self { applied, deduplicated, conflicting, sealed, folded, expired, deleted, moved, inherited }
     }
+}
+
+/// The verification that a request for the ledger starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verify {
+    No,
+    /// It trusts the footers of cold blocks.
+    Local,
+    WithCold,
 }

@@ -18,6 +18,9 @@ use crate::host::pace::Pace;
 use crate::rpc::proto::{ScrubFinding, ScrubReply};
 use crate::shard::{Complaint, ShardHandle, WorkError};
 
+/// Share of the objects that are read in a week. The store keeps its own checksums, and reads cost money.
+const OBJECTS_PER_WEEK: f64 = 0.01;
+const WEEK_MS: f64 = 7.0 * 24.0 * 3_600_000.0;
 /// Findings and errors kept of one scrub; the list of damage has all.
 const FINDINGS_MAX: usize = 256;
 /// Interval at which the node looks whether a scrub is due.
@@ -125,7 +128,19 @@ impl Scrubber {
                 state.bytes_done = state.bytes_done.max(pace.bytes);
             }
             self.compare(&handle).await;
+            self.choose_objects(&handle);
             self.state().shards_done += 1;
+        }
+    }
+
+    /// Has a leader verify a random share of its objects. The service `tier` reads them.
+    fn choose_objects(&self, handle: &ShardHandle) {
+        let weeks =
+            if self.progress().scheduled { self.context.config.scrub_interval_ms as f64 / WEEK_MS } else { 1.0 };
+        for object in handle.observed().objects.load().iter().filter(|_| handle.group.is_leader()) {
+            if rand::random::<f64>() < OBJECTS_PER_WEEK * weeks {
+                handle.observed().set_suspect(&object.path(), true);
+            }
         }
     }
 
@@ -161,7 +176,7 @@ impl Scrubber {
             return Ok(Err(lost.damage.clone()));
         }
         let dir = crate::shard::directory(&self.context.config.data_dir, handle.shard, handle.replica);
-        let (path, opened) = (dir.join(BLOCKS_DIR).join(&entry.file), entry.clone());
+        let (path, opened) = (dir.join(BLOCKS_DIR).join(&*entry.local_file()), entry.clone());
         let mut check = match self.context.pool.run(move || FileCheck::open(&path, &opened)).await?? {
             Ok(check) => check,
             Err(damage) => return Ok(is_current().then_some(damage).map_or(Ok(()), Err)),

@@ -15,6 +15,7 @@ use super::splits::DoneSplit;
 use super::state::NodeRecord;
 use super::stops::StopPermit;
 use super::tasks::Outcome;
+use super::tier::TierChange;
 use super::tokens::{Rotation, TokenRecord};
 use crate::error::wire_text::Refusal;
 
@@ -219,6 +220,7 @@ pub enum Command {
         id: String,
         blocks: Vec<String>,
     },
+    ChangeTier(TierChange),
 }
 
 /// Answer to a command.

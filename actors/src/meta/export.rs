@@ -28,6 +28,7 @@ use super::settings::SettingsTable;
 use super::splits::Splits;
 use super::state::MetaState;
 use super::stops::Stops;
+use super::tier::Tier;
 use super::tokens::Tokens;
 use crate::host::level::{Level, shut_first_release_out};
 
@@ -71,12 +72,16 @@ struct Third {
     restore_allows_missing: bool,
 }
 
-/// Decodes the parts of version 7. The last two may be missing.
-fn decode_parts(body: &[u8]) -> io::Result<(Export, Later, Last, Third)> {
-    decode("export", body)
-        .or_else(|_| decode("export", body).map(|(export, later, last)| (export, later, last, Third::default())))
-        .or_else(|_| decode("export", body).map(|(export, later)| (export, later, Last::default(), Third::default())))
-        .map_err(corrupt)
+/// Decodes the parts of version 7. The last three may be missing.
+fn decode_parts(body: &[u8]) -> io::Result<((Export, Later, Last, Third), Tier)> {
+    let without_tier = || {
+        decode("export", body)
+            .or_else(|_| decode("export", body).map(|(export, later, last)| (export, later, last, Third::default())))
+            .or_else(|_| {
+                decode("export", body).map(|(export, later)| (export, later, Last::default(), Third::default()))
+            })
+    };
+    decode("export", body).or_else(|_| without_tier().map(|parts| (parts, Tier::default()))).map_err(corrupt)
 }
 
 /// Content of the file besides magic, version and checksum.
@@ -103,7 +108,8 @@ pub(crate) fn decode_export(bytes: &[u8]) -> io::Result<Export> {
     match body.first() {
         Some(&VERSION) => decode("export", &enveloped(body)).map_err(corrupt),
         Some(&LEVELLED_VERSION) => {
-            let (mut export, later, last, third) = decode_parts(&enveloped(body))?;
+            let ((mut export, later, last, third), tier) = decode_parts(&enveloped(body))?;
+            export.state.tier = tier;
             export.state.stops = third.stops;
             export.state.is_founding = third.is_founding;
             export.state.restore_allows_missing = third.restore_allows_missing;
@@ -158,7 +164,9 @@ pub(crate) fn encode_export(export: &Export) -> Vec<u8> {
         let last = Last { backups, restored, splits, origins, aside };
         let MetaState { is_founding, restore_allows_missing, .. } = export.state;
         let third = Third { stops: export.state.stops.clone(), is_founding, restore_allows_missing };
-        body = if *level >= Level::THIRD && third != Third::default() {
+        body = if *level >= Level::THIRD && export.state.tier != Tier::default() {
+            encode(&(export, later, last, third, &export.state.tier))
+        } else if *level >= Level::THIRD && third != Third::default() {
             encode(&(export, later, last, third))
         } else if last != Last::default() {
             encode(&(export, later, last))
@@ -229,6 +237,7 @@ mod tests {
     use super::*;
     use crate::config::retention_periods::RetentionPeriods;
     use crate::error::wire_text::Refusal;
+    use crate::meta::TierChange;
     use crate::meta::{
         Claim, Command, DemotionRecord, DemotionTable, Elections, GoneNode, LeavingReplica, LineDelete,
         LineDeleteChange, LineDeleteState, MoveRecord, MoveState, NodeOptions, NodeRecord, Operation, OperationState,
@@ -389,6 +398,15 @@ mod tests {
         let bytes = encode_export(&export);
         // One permit (node, start, grant, end), one change, founding, missing blocks allowed.
         assert!(hex(&bytes[..bytes.len() - 32]).ends_with("0107040506010101"), "{}", hex(&bytes));
+        assert_eq!(decode_export(&bytes).unwrap(), export);
+
+        let changes =
+            [TierChange::Enable { folder: "s3://b/c".into() }, TierChange::BeginSweep { round: 1, nonce: 2, at_ms: 3 }];
+        changes.into_iter().for_each(|change| assert_eq!(export.state.apply(Command::ChangeTier(change)), Reply::Done));
+        let bytes = encode_export(&export);
+        // Folder, enabled, not halted, round, one record, its time, no outcome, no pin.
+        let tier = format!("0108{}0100010112{}030000", hex(b"s3://b/c"), hex(b"1-0000000000000002"));
+        assert!(hex(&bytes[..bytes.len() - 32]).ends_with(&tier), "{}", hex(&bytes));
         assert_eq!(decode_export(&bytes).unwrap(), export);
     }
 

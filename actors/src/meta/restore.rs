@@ -36,6 +36,7 @@ pub struct Restored {
 pub struct NewRestore {
     pub operation: NewOperation,
     /// An export of the metadata with the slots and tables of the restored time, and [`MetaState::restore_allows_missing`].
+    /// Its tier has the new cluster's folder and pins.
     pub tables: Vec<u8>,
     /// Nodes for the replicas of each shard, in the order of the slots.
     pub nodes: Vec<Vec<u64>>,
@@ -65,6 +66,10 @@ impl MetaState {
         let reply = self.start_operation(operation)?;
         if !is_repeated {
             self.restore_allows_missing = backup.restore_allows_missing;
+            self.tier.pinned.extend(backup.tier.pinned.iter().cloned());
+            if let Some(folder) = backup.tier.folder.clone() {
+                self.change_tier(super::TierChange::Enable { folder });
+            }
             self.replace_shards(&backup, &nodes);
             self.take_tables(backup, from, at_ms);
         }

@@ -17,6 +17,7 @@ use super::settings::SettingsTable;
 use super::splits::Splits;
 use super::spread::StreamPlaces;
 use super::stops::Stops;
+use super::tier::Tier;
 use super::tokens::Tokens;
 use crate::error::wire_text::Refusal;
 use crate::host::level::Level;
@@ -220,6 +221,8 @@ pub struct MetaState {
     /// Whether the last restore may go on without damaged blocks.
     #[serde(skip)]
     pub restore_allows_missing: bool,
+    #[serde(skip)]
+    pub tier: Tier,
 }
 
 impl MetaState {

@@ -160,13 +160,14 @@ async fn for_each_part<F: Future<Output = io::Result<()>>>(
 ) -> io::Result<()> {
     let device = WalDevice(context.wal().ok_or_else(|| io::Error::other("the log is not open"))?.clone());
     let data_dir = context.config.data_dir.clone();
+    let config = ShardConfig { objects: Some(context.cold.clone()), ..ShardConfig::default() };
     let (parts, read) = mpsc::channel(PARTS_AT_ONCE);
     let reading = tokio::task::spawn_blocking(move || {
         let work = data_dir.join(WORK_DIR).join(replica.to_string());
         let mut send =
             |part: Vec<u8>| parts.blocking_send(Bytes::from(part)).map_err(|_| io::Error::other("cancelled"));
         remove_dir(&work).map_err(other)?;
-        let done = read_parts(&data_dir, (replica, aside), &device, work.clone(), &mut send);
+        let done = read_parts(&data_dir, (replica, aside), (&device, config), work.clone(), &mut send);
         remove_dir(&work).map_err(other).and(done)
     });
     let write = &write;
@@ -189,7 +190,7 @@ async fn for_each_part<F: Future<Output = io::Result<()>>>(
 fn read_parts(
     data_dir: &Path,
     (replica, aside): (u64, Aside),
-    device: &WalDevice,
+    (device, config): (&WalDevice, ShardConfig),
     work: PathBuf,
     send: &mut dyn FnMut(Vec<u8>) -> io::Result<()>,
 ) -> io::Result<()> {
@@ -199,7 +200,7 @@ fn read_parts(
         let advice = format!("{} is missing; move it back from the quarantine if it is there", dir.display());
         return if device.0.streams().contains(&replica) { Err(io::Error::other(advice)) } else { Ok(()) };
     }
-    let config = ShardConfig::default();
+
     let replayed = replay(data_dir, (aside.shard, replica), (device, config.clone()), &work)?;
     let index = replayed.index() + 1;
     let mut manifest = replayed.finish(index).map_err(other)?;

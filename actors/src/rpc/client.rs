@@ -11,7 +11,9 @@ use futures::stream::BoxStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status};
 use trine_raft::{Address, Link, NodeId, PeerBook};
+use trine_store::codec::Reader;
 use trine_store::model::Signal;
+use trine_store::objects::Object;
 use trine_store::shard::BlockEntry;
 
 use super::proto::node_client::NodeClient;
@@ -142,10 +144,27 @@ pub(crate) fn listed(record: BlockRecord) -> io::Result<ListedBlock> {
     let invalid = |what| io::Error::new(io::ErrorKind::InvalidData, format!("{what} of a listed block"));
     let signal = u8::try_from(record.signal).ok().and_then(Signal::from_u8).ok_or_else(|| invalid("signal"))?;
     let digest = <[u8; 16]>::try_from(&*record.digest).map_err(|_| invalid("digest"))?;
+    if !record.object.is_empty() {
+        let object = Object::decode(&mut Reader::new(&record.object)).map_err(|_| invalid("object"))?;
+        return Ok(ListedBlock { entry: object.evicted(), damaged: record.damaged });
+    }
     let BlockRecord { file, bytes, crc, facts, series, min_time, max_time, damaged, made_at, window_ms, .. } = record;
     let digest = u128::from_le_bytes(digest);
     Ok(ListedBlock {
-        entry: BlockEntry { signal, file, bytes, crc, facts, series, min_time, max_time, digest, made_at, window_ms },
+        entry: BlockEntry {
+            signal,
+            file,
+            bytes,
+            crc,
+            facts,
+            series,
+            min_time,
+            max_time,
+            digest,
+            made_at,
+            window_ms,
+            cold: None,
+        },
         damaged,
     })
 }

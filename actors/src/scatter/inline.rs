@@ -55,13 +55,15 @@ pub(super) async fn run(cost: Cost, slot: Slot, work: Arc<Work>) -> Option<Ran> 
 
 /// Returns the outcome of [`attempt`], unless the fragment would hold up the thread.
 fn at_once(cost: Cost, work: &Work) -> Option<Option<Ran>> {
+    // Only a thread of the pool may wait for a bucket.
+    let has_cold = || work.2.iter().any(|view| view.metrics.blocks.iter().any(|block| block.is_cold()));
     if cost.may_sort_long() {
-        return None;
+        return has_cold().then_some(None);
     }
     match catch_unwind(AssertUnwindSafe(|| without_waiting(|| attempt(work, WORK_MAX)))) {
         // A runtime of one thread comes here only if the estimate saw no block. The pool takes over then.
         Ok(Some((Err(Error::Io(error)), _))) if error.kind() == ErrorKind::WouldBlock => {
-            (!cost.may_block()).then_some(None)
+            (!cost.may_block() || has_cold()).then_some(None)
         }
         Ok(ran) => Some(ran),
         Err(_) => Some(Some(panicked())),

@@ -11,10 +11,12 @@ use trine_query::{Error, Result, run_fragment};
 use trine_raft::Readers;
 use trine_store::shard::ShardView;
 
+use super::cold::{self, ColdPart};
 use super::damage::{Watch, without_lost};
 use super::inline::{self, Work};
 use super::{ClusterScatter, FRAMES_QUEUED, Reply, driven};
 use crate::host::clock::unix_ns;
+use crate::meta::Setting;
 use crate::shard::{PoolError, ShardHandle};
 
 /// Shards that a node is asked for.
@@ -78,8 +80,8 @@ impl ClusterScatter {
         let limits = limits.with_helpers(self.pool.helpers()).with_segments(self.segments.clone()).at(unix_ns());
         // A fragment that still waits for a thread never begins, one that runs ends at its next look.
         let _waiting = limits.stop.on_drop();
-        let closing = match self.execute(Arc::new((fragment, tenant, views, limits)), cost, &tx).await {
-            Ok(()) => done,
+        let closing = match self.execute(Arc::new((fragment, tenant, views, limits)), cost, &asked, &tx).await {
+            Ok(cold) => cold.add_to(done),
             Err(error) => match watch.explains(&error) {
                 Some(met) => vec![Ok(Reply::Damage { hopeless: met.hopeless, reason: met.reason })],
                 None => vec![Err(error)],
@@ -126,6 +128,7 @@ impl ClusterScatter {
                     position: view.position,
                     incomplete: None,
                     children,
+                    fetched: Default::default(),
                 }));
                 taken.views.push(view);
             } else {
@@ -138,7 +141,13 @@ impl ClusterScatter {
     }
 
     /// Runs a fragment on this thread or on the pool, and sends its frames.
-    async fn execute(&self, work: Arc<Work>, cost: Option<Cost>, tx: &mpsc::Sender<Replies>) -> Result<()> {
+    async fn execute(
+        &self,
+        work: Arc<Work>,
+        cost: Option<Cost>,
+        asked: &Asked,
+        tx: &mpsc::Sender<Replies>,
+    ) -> Result<ColdPart> {
         let tenant = work.1.clone();
         if let Some(cost) = cost.filter(|cost| inline::fits(*cost))
             && let Some(slot) = self.pool.free_slot(&tenant)
@@ -146,13 +155,23 @@ impl ClusterScatter {
         {
             ran?;
             let frames = frames.into_iter().map(Reply::Frame).map(Ok).collect();
-            return tx.send(frames).await.map_err(|_| Error::Canceled);
+            return tx.send(frames).await.map(|()| ColdPart::default()).map_err(|_| Error::Canceled);
         }
         let tx = tx.clone();
-        let job = move || {
+        let cold = self.context.cold.is_used().then(|| {
+            let outage = self.context.cold.outages().values().next().filter(|_| asked.accept_incomplete).cloned();
+            (self.pool.clone(), self.context.meta().setting(Setting::TierQueryBytes), outage)
+        });
+        let job = move |slot| {
             let mut sink = |frame: Bytes| tx.blocking_send(vec![Ok(Reply::Frame(frame))]).map_err(|_| Error::Canceled);
             let (fragment, tenant, views, limits) = &*work;
-            run_fragment(fragment, tenant, views, limits, &mut sink)
+            let Some((pool, bytes_max, outage)) = cold else {
+                return run_fragment(fragment, tenant, views, limits, &mut sink).map(|()| ColdPart::default());
+            };
+            let parking = pool.parking(slot);
+            let ran = cold::run(&work, parking.clone(), bytes_max, outage, &mut sink);
+            parking.end();
+            ran
         };
         self.pool.run(&tenant, job).await.map_err(|error| match error {
             PoolError::Full => {

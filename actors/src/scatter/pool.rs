@@ -4,13 +4,21 @@
 //! ago; within a tenant the first that came is the first. One tenant alone never has all slots, so that a query of
 //! another begins at once, whatever the first one has asked for; nor all places in the queue, so that none is refused
 //! for another.
+//!
+//! A fragment that waits for a bucket gives its slot up. Afterwards it takes turns with the new fragments of its tenant.
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::oneshot;
+use trine_query::Error;
 use trine_query::helpers::Helpers;
 
 use crate::shard::PoolError;
+use crate::shard::cold::Place;
+
+/// Fragments that may wait for a bucket. Each of them holds a thread.
+const PARKED_MAX: usize = 64;
+const PARKED_EACH_MAX: usize = PARKED_MAX - PARKED_MAX / 8;
 
 /// Runs fragments on blocking threads. Clones share the slots.
 #[derive(Clone, Debug)]
@@ -23,6 +31,7 @@ pub(crate) struct QueryPool {
 struct Queue {
     slots: usize,
     waiting_max: usize,
+
     state: Mutex<State>,
 }
 
@@ -34,6 +43,8 @@ struct State {
     /// Entries so far.
     came: u64,
     tenants: HashMap<Arc<str>, Tenant>,
+    /// The tenant of each parked fragment.
+    parked: Vec<Arc<str>>,
 }
 
 /// A tenant that has slots or waits for one.
@@ -41,10 +52,20 @@ struct State {
 struct Tenant {
     running: usize,
     waiting: VecDeque<oneshot::Sender<Slot>>,
+    /// Fragments that come back from a wait for a bucket.
+    resuming: VecDeque<oneshot::Sender<Slot>>,
+    /// Whether its last turn went to a new fragment.
+    has_begun_one: bool,
     /// Its last turn; 0 if it had none since it came.
     turn: u64,
     /// Number of its arrival, which rises from one to the next.
     came: u64,
+}
+
+impl Tenant {
+    fn waits(&self) -> bool {
+        !self.waiting.is_empty() || !self.resuming.is_empty()
+    }
 }
 
 /// A place to run; given on when it is dropped.
@@ -63,11 +84,70 @@ impl Drop for Slot {
     }
 }
 
+/// The slot of a fragment that may wait for a bucket. The fragment has it while none of its threads waits.
+#[derive(Debug)]
+pub(super) struct Parking {
+    queue: Arc<Queue>,
+    tenant: Arc<str>,
+    state: Mutex<Parked>,
+}
+
+#[derive(Debug, Default)]
+struct Parked {
+    slot: Option<Slot>,
+    threads: usize,
+
+    has_ended: bool,
+}
+
+impl Parking {
+    fn lock(&self) -> MutexGuard<'_, Parked> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Gives the slot up for good. Requests of the fragment may outlive it.
+    pub(super) fn end(&self) {
+        let mut state = self.lock();
+        state.has_ended = true;
+        state.slot = None;
+    }
+}
+
+impl Place for Parking {
+    fn park(&self, wait: &mut dyn FnMut()) -> Result<(), Error> {
+        let mut state = self.lock();
+        if state.threads == 0 {
+            self.queue.count_parked(&self.tenant)?;
+            state.slot = None;
+        }
+        state.threads += 1;
+        drop(state);
+        wait();
+        let mut state = self.lock();
+        state.threads -= 1;
+        if state.threads == 0 {
+            state.slot = if state.has_ended { None } else { self.queue.resume(&self.tenant) };
+            let parked = &mut self.queue.lock().parked;
+            parked.iter().position(|tenant| *tenant == self.tenant).map(|at| parked.swap_remove(at));
+        }
+        Ok(())
+    }
+}
+
 impl QueryPool {
     /// `slots` fragments run at a time and `waiting_max` may wait; `helpers` threads take shards over from them.
     pub(crate) fn new(slots: usize, waiting_max: usize, helpers: usize) -> Self {
         let queue = Queue { slots: slots.max(1), waiting_max, state: Mutex::default() };
         Self { queue: Arc::new(queue), helpers: Helpers::new(helpers) }
+    }
+
+    pub(super) fn parking(&self, slot: Slot) -> Arc<Parking> {
+        let tenant = slot.tenant.clone();
+        Arc::new(Parking {
+            queue: self.queue.clone(),
+            tenant,
+            state: Mutex::new(Parked { slot: Some(slot), ..Parked::default() }),
+        })
     }
 
     /// Threads that fragments share.
@@ -82,18 +162,15 @@ impl QueryPool {
 
     /// Runs `job` once it is the tenant's turn, and returns what it returns. Dropping the future gives up the place in
     /// the queue. Errors: [`PoolError::Full`], [`PoolError::Broken`].
-    pub(crate) async fn run<T: Send + 'static>(
+    pub(super) async fn run<T: Send + 'static>(
         &self,
         tenant: &Arc<str>,
-        job: impl FnOnce() -> T + Send + 'static,
+        job: impl FnOnce(Slot) -> T + Send + 'static,
     ) -> Result<T, PoolError> {
         let turn = self.queue.enter(tenant)?;
         let slot = turn.await.map_err(|e| PoolError::Broken(e.to_string()))?;
-        let joined = tokio::task::spawn_blocking(move || {
-            // Given on when the job ends, even if nobody waits for it any more.
-            let _slot = slot;
-            job()
-        });
+        // The job holds the slot, so that it stays taken even if the caller has gone.
+        let joined = tokio::task::spawn_blocking(move || job(slot));
         joined.await.map_err(|e| PoolError::Broken(e.to_string()))
     }
 }
@@ -131,6 +208,30 @@ impl Queue {
         Ok(turn)
     }
 
+    fn count_parked(&self, tenant: &Arc<str>) -> Result<(), Error> {
+        let parked = &mut self.lock().parked;
+        if parked.len() >= PARKED_MAX || parked.iter().filter(|other| *other == tenant).count() >= PARKED_EACH_MAX {
+            return Err(Error::Overloaded { reason: "too many queries wait for the bucket: try again later".into() });
+        }
+        parked.push(tenant.clone());
+        Ok(())
+    }
+
+    /// Blocks until a fragment that was parked has a slot again.
+    fn resume(self: &Arc<Self>, tenant: &Arc<str>) -> Option<Slot> {
+        let (sender, turn) = oneshot::channel();
+        let mut state = self.lock();
+        let turns = state.turns;
+        state
+            .tenants
+            .entry(tenant.clone())
+            .or_insert_with(|| Tenant { turn: turns, ..Tenant::default() })
+            .resuming
+            .push_back(sender);
+        self.give_turns(state);
+        turn.blocking_recv().ok()
+    }
+
     /// Gives slots that are free to those that are next.
     fn give_turns(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
         while state.running < self.slots {
@@ -156,7 +257,7 @@ impl Queue {
         state.running -= 1;
         if let Some(of_tenant) = state.tenants.get_mut(tenant) {
             of_tenant.running -= 1;
-            if of_tenant.running == 0 && of_tenant.waiting.is_empty() {
+            if of_tenant.running == 0 && !of_tenant.waits() {
                 state.tenants.remove(tenant);
             }
         }
@@ -167,17 +268,20 @@ impl Queue {
 impl State {
     /// Takes the one that is next out of its queue; a tenant may have up to `slots_each` slots.
     fn next(&mut self, slots_each: usize) -> Option<(Arc<str>, oneshot::Sender<Slot>)> {
-        let waits = |tenant: &Tenant| tenant.running < slots_each && !tenant.waiting.is_empty();
+        let waits = |tenant: &Tenant| tenant.running < slots_each && tenant.waits();
         let of_tenants = self.tenants.iter_mut().filter(|(_, tenant)| waits(tenant));
         let (name, tenant) = of_tenants.min_by_key(|(_, tenant)| (tenant.running, tenant.turn, tenant.came))?;
-        tenant.waiting.pop_front().map(|sender| (name.clone(), sender))
+        let resumes = !tenant.resuming.is_empty() && (tenant.has_begun_one || tenant.waiting.is_empty());
+        tenant.has_begun_one = !resumes;
+        let line = if resumes { &mut tenant.resuming } else { &mut tenant.waiting };
+        line.pop_front().map(|sender| (name.clone(), sender))
     }
 
     /// Takes out those who no longer wait.
     fn forget_gone(&mut self) {
         self.tenants.retain(|_, tenant| {
             tenant.waiting.retain(|sender| !sender.is_closed());
-            tenant.running > 0 || !tenant.waiting.is_empty()
+            tenant.running > 0 || tenant.waits()
         });
     }
 }
@@ -222,6 +326,19 @@ mod tests {
         drop(running);
         let next: Vec<Slot> = heavy[4..].iter_mut().filter_map(now).collect();
         assert_eq!(next.len(), 3);
+    }
+
+    #[test]
+    fn a_fragment_that_waits_for_the_bucket_holds_no_slot() {
+        fn park_all(pool: &QueryPool, parked: usize) -> usize {
+            let parking = pool.parking(pool.free_slot(&tenant("t")).expect("all others are parked"));
+            let mut deepest = parked;
+            let waited = parking.park(&mut || deepest = park_all(pool, parked + 1));
+            assert_eq!(waited.is_ok(), parked < PARKED_EACH_MAX);
+            assert!(pool.free_slot(&tenant("t")).is_none(), "it has its slot again");
+            deepest
+        }
+        assert_eq!(park_all(&QueryPool::new(1, 4, 0), 0), PARKED_EACH_MAX);
     }
 
     #[test]
@@ -282,20 +399,20 @@ mod tests {
         let (go, wait) = std::sync::mpsc::channel::<()>();
         let running = tokio::spawn({
             let pool = pool.clone();
-            async move { pool.run(&tenant("t"), move || wait.recv().is_ok()).await }
+            async move { pool.run(&tenant("t"), move |_slot| wait.recv().is_ok()).await }
         });
         while pool.queue.lock().running == 0 {
             tokio::task::yield_now().await;
         }
         {
             let other = tenant("other");
-            let mut waiting = std::pin::pin!(pool.run(&other, || ()));
+            let mut waiting = std::pin::pin!(pool.run(&other, drop));
             assert!(futures::poll!(waiting.as_mut()).is_pending());
-            assert!(matches!(pool.run(&tenant("t"), || ()).await, Err(PoolError::Full)));
+            assert!(matches!(pool.run(&tenant("t"), drop).await, Err(PoolError::Full)));
         }
         // The one that waited has given up: its place is free.
         let other = tenant("other");
-        let mut waiting = std::pin::pin!(pool.run(&other, || 7));
+        let mut waiting = std::pin::pin!(pool.run(&other, |_| 7));
         assert!(futures::poll!(waiting.as_mut()).is_pending());
         go.send(()).unwrap();
         assert!(running.await.unwrap().unwrap());

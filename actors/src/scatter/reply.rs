@@ -1,5 +1,6 @@
 //! Replies of a node to a fragment, and their form between nodes.
 use bytes::Bytes;
+use trine_query::completeness::Fetched;
 use trine_query::memory::Exceeded;
 use trine_query::{Error, Result};
 use trine_store::slots::SlotRange;
@@ -18,6 +19,7 @@ pub(crate) enum Reply {
         incomplete: Option<String>,
         /// Shards that have slots which this one had.
         children: Vec<(u32, SlotRange)>,
+        fetched: Fetched,
     },
     /// The fragment ended at a damaged block: nothing of this answer counts.
     Damage {
@@ -35,7 +37,16 @@ impl Reply {
         use fragment_reply::Item as I;
         match reply.item {
             Some(I::Frame(frame)) => Ok(Self::Frame(frame)),
-            Some(I::Done(proto::ShardDone { shard, replica, position, not_leader: None, incomplete, children })) => {
+            Some(I::Done(proto::ShardDone {
+                shard,
+                replica,
+                position,
+                not_leader: None,
+                incomplete,
+                children,
+                bucket_requests,
+                bucket_bytes,
+            })) => {
                 let child =
                     |new: &proto::NewShard| (new.shard, SlotRange { first: new.first as u16, end: new.end as u16 });
                 let children = children.iter().map(child).collect();
@@ -45,6 +56,7 @@ impl Reply {
                     position,
                     incomplete: (!incomplete.is_empty()).then_some(incomplete),
                     children,
+                    fetched: Fetched { requests: bucket_requests, bytes: bucket_bytes },
                 })
             }
             Some(I::Done(proto::ShardDone { shard, not_leader: Some(n), .. })) => {
@@ -60,7 +72,7 @@ impl Reply {
         use fragment_reply::Item as I;
         let item = match reply {
             Ok(Self::Frame(frame)) => I::Frame(frame),
-            Ok(Self::Done { shard, replica, position, incomplete, children }) => {
+            Ok(Self::Done { shard, replica, position, incomplete, children, fetched }) => {
                 let child = |(shard, slots): (u32, SlotRange)| proto::NewShard {
                     shard,
                     first: slots.first.into(),
@@ -68,7 +80,16 @@ impl Reply {
                 };
                 let children = children.into_iter().map(child).collect();
                 let incomplete = incomplete.unwrap_or_default();
-                I::Done(proto::ShardDone { shard, replica, position, not_leader: None, incomplete, children })
+                I::Done(proto::ShardDone {
+                    shard,
+                    replica,
+                    position,
+                    not_leader: None,
+                    incomplete,
+                    children,
+                    bucket_requests: fetched.requests,
+                    bucket_bytes: fetched.bytes,
+                })
             }
             Ok(Self::Damage { hopeless, reason }) => {
                 I::Error(proto::QueryError { kind: DAMAGE, message: reason, hopeless })

@@ -26,13 +26,13 @@ pub(crate) fn frees_bytes(context: &NodeContext, change: &SettingsChange) -> u64
 
 /// Part of a replica's bytes that goes with the copies beyond `copies_max`. Each copy counts for as much.
 fn of_surplus(handle: &ShardHandle, copies: usize, copies_max: usize) -> u64 {
-    let bytes: u64 = handle.observed().manifest.load().blocks.iter().map(|block| block.bytes).sum();
+    let bytes: u64 = handle.observed().manifest.load().blocks.iter().map(|block| block.whole().bytes).sum();
     bytes * copies.saturating_sub(copies_max) as u64 / copies.max(1) as u64
 }
 
 fn of_replica(handle: &ShardHandle, cutoffs: &[(Cutoffs, Cutoffs); Signal::ALL.len()]) -> u64 {
     let (manifest, view) = (handle.observed().manifest.load_full(), handle.view());
-    let bytes: BTreeMap<&str, u64> = manifest.blocks.iter().map(|block| (&*block.file, block.bytes)).collect();
+    let bytes: BTreeMap<&str, u64> = manifest.blocks.iter().map(|block| (&*block.file, block.whole().bytes)).collect();
     let of_block = |signal: Signal, file: &str, facts: BTreeMap<&str, u64>, times: Vec<(&str, i64, i64)>| {
         let (before, after) = &cutoffs[signal as usize - 1];
         let all = facts.values().sum::<u64>().max(1) as f64;

@@ -159,6 +159,9 @@ impl ShardActor {
     /// Publishes what the last change made visible, and the account of memory.
     pub(super) fn publish(&mut self) {
         self.observed.view.store(Arc::new(self.state.view()));
+        if !Arc::ptr_eq(&self.observed.objects.load(), self.state.objects()) {
+            self.observed.objects.store(self.state.objects().clone());
+        }
         let head = self.state.head_bytes();
         self.observed.head_bytes.store(head, Ordering::Relaxed);
         self.observed.time_ms.store(self.state.time_ms(), Ordering::Relaxed);
@@ -198,8 +201,10 @@ impl ShardActor {
         } else if let Some(job) = self.seals.pop_front() {
             self.start_seal(job.into(), ctx);
         } else if self.installs == 0
+            && self.removals == 0
             && let Some(repair) = self.repairs.pop_front()
         {
+            // It has waited for the removals, because it may bring back a file of the same name.
             self.start_repair(repair, ctx);
         } else if self.removals == 0 {
             for quiet in self.waiting.drain(..) {

@@ -36,7 +36,9 @@ impl Awaited {
         }
         let lost = observed.lost.load_full();
         let manifest = observed.manifest.load_full();
-        let is_served = |entry: &&BlockEntry| self.files.contains(&entry.file) && !lost.contains_key(&entry.file);
+        let is_served = |entry: &&BlockEntry| {
+            self.files.contains(&entry.file) && entry.cold.is_none() && !lost.contains_key(&entry.file)
+        };
         Some(manifest.blocks.iter().filter(is_served).cloned().collect())
     }
 

@@ -1,6 +1,6 @@
 //! The task beside a replica that, while it leads, moves the cut-offs of retention and plans compactions. The log carries
 //! what it decides.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,9 +13,10 @@ use tracing::{debug, warn};
 use trine_store::entry::{encode_age_streams, encode_compact, encode_expire};
 use trine_store::limits::Cutoffs;
 use trine_store::model::Signal;
-use trine_store::shard::{self, BlockEntry, CompactionPolicy, ShardView, expiry, plan};
+use trine_store::shard::{self, BlockEntry, CompactRequest, CompactionPolicy, ShardView, expiry, plan};
 
 use super::cutoffs::{cutoffs_of, needed};
+use super::evicted::{cold_inputs, is_worth_rewrite};
 use super::expiry::Expiry;
 use super::handle::{ShardHandle, SubmitError};
 use super::room::{Room, unit_of};
@@ -23,6 +24,7 @@ use super::stream_ages::{Searched, next_change};
 use crate::config::retention_periods::{RetentionPeriods, SignalAges};
 use crate::host::clock::unix_ms;
 use crate::host::level::Level;
+use crate::meta::MetaState;
 
 impl RetentionPeriods {
     /// The cut-offs of a signal at a time, in the signal's unit.
@@ -64,6 +66,7 @@ pub struct CompactorConfig {
     pub room: Arc<Room>,
     /// Between two looks at a shard.
     pub tick: Duration,
+    pub meta: watch::Receiver<Arc<MetaState>>,
 }
 
 /// Runs until `stop` changes.
@@ -77,7 +80,7 @@ pub(super) async fn compact(handle: ShardHandle, config: Arc<CompactorConfig>, m
         tokio::select! {
             _ = stop.changed() => return,
             _ = ticks.tick() => {}
-            () = tokio::time::sleep(SHARED_TICK), if handle.has_shared_blocks() => {}
+            () = tokio::time::sleep(SHARED_TICK), if handle.has_shared_blocks(|block| block.cold.is_none()) => {}
         }
         let is_leader = statuses.borrow_and_update().is_leader;
         if !is_leader || is_empty(&handle) {
@@ -145,7 +148,6 @@ async fn look(
     unexpired: &mut Unexpired,
 ) -> Result<(), SubmitError> {
     let view = handle.view();
-    let manifest = handle.observed().manifest.load_full();
     let agreed = config.expiry.agreed();
     let now_ms = agreed.as_ref().map_or_else(unix_ms, |(_, now_ms)| *now_ms);
     for signal in Signal::ALL {
@@ -175,10 +177,21 @@ async fn look(
     if !handle.observed().pending.load().is_empty() {
         return Ok(());
     }
+    plan_compactions(handle, config, searched, now_ms).await
+}
+
+async fn plan_compactions(
+    handle: &ShardHandle,
+    config: &CompactorConfig,
+    searched: &mut Searched,
+    now_ms: u64,
+) -> Result<(), SubmitError> {
+    let manifest = handle.observed().manifest.load_full();
     let view = handle.view();
     let with_expired_stream = searched.expired_block(&view, &config.expiry).await;
     let lost = handle.observed().lost.load_full();
     let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
+    let mut wanted = BTreeSet::new();
     for signal in Signal::ALL {
         let cutoffs = cutoffs_of(&view, signal);
         let times = tenant_times(&view, signal);
@@ -186,21 +199,35 @@ async fn look(
             let times = times.get(&*entry.file).filter(|_| !lost.contains_key(&entry.file))?;
             let now = now_ms.saturating_mul(unit_of(signal));
             match expiry(times.iter().map(|(tenant, min, max)| (*tenant, *min, *max)), &cutoffs, now) {
-                shard::Expiry::Kept if with_expired_stream.as_ref() == Some(&entry.file) => Some(shard::Expiry::Partly),
+                shard::Expiry::Wholly => Some(shard::Expiry::Wholly),
+                _ if with_expired_stream.as_ref() == Some(&entry.file) => Some(shard::Expiry::Partly),
+                shard::Expiry::Partly
+                    if entry.cold.is_some() && !is_worth_rewrite(&view, entry, times, &cutoffs, now) =>
+                {
+                    Some(shard::Expiry::Kept)
+                }
                 other => Some(other),
             }
         };
         let bytes_max = config.policy.bytes_max.min(config.room.block_bytes_max(signal));
-        let policy = CompactionPolicy { bytes_max, ..config.policy.clone() };
-        let Some(request) = plan(&policy, &manifest, signal, now_ms, &expiry_of) else { continue };
-        // A lost block comes back or its replica is replaced; until then there is nothing to merge it with.
-        if request.inputs.iter().any(|file| lost.contains_key(file)) {
-            continue;
+        let policy = CompactionPolicy { bytes_max, ..config.meta.borrow().compaction_policy(&config.policy, signal) };
+        let mut request = plan(&policy, &manifest, signal, now_ms, &expiry_of);
+        // The leader fetches cold inputs first, so that an outage of the bucket holds up no other compaction.
+        let cold = |request: &CompactRequest| cold_inputs(&view, request, &cutoffs);
+        if let Some(files) = request.as_ref().map(cold).filter(|files| !files.is_empty()) {
+            wanted.extend(files);
+            let of_local = |entry: &BlockEntry| expiry_of(entry).filter(|_| entry.cold.is_none());
+            request = plan(&policy, &manifest, signal, now_ms, &of_local).filter(|request| cold(request).is_empty());
         }
+        // A lost block comes back or its replica is replaced; until then there is nothing to merge it with.
+        let Some(request) = request.filter(|request| !request.inputs.iter().any(|file| lost.contains_key(file))) else {
+            continue;
+        };
         let (blocks, window_ms) = (request.inputs.len(), request.window_ms);
         handle.propose(encode_compact(&request), false).await?;
         debug!(shard = handle.shard, signal = signal.as_str(), blocks, window_ms, "compaction proposed");
     }
+    handle.observed().wanted.store(Arc::new(wanted));
     Ok(())
 }
 

@@ -19,7 +19,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 use tracing::{debug, info};
 use trine_raft::NodeId;
-use trine_store::shard::{BLOCKS_DIR, BlockEntry, Manifest};
+use trine_store::shard::{BLOCKS_DIR, BlockEntry, Manifest, entry_of};
 
 use super::awaited::Awaited;
 use super::load::Load;
@@ -121,6 +121,18 @@ impl Copying {
             self.sound().insert(key);
         }
         Ok(is_sound)
+    }
+
+    /// Keeps this replica's blocks that the source of a snapshot has evicted. One of them may be the last sound copy.
+    pub(super) async fn keep_whole(&self, dir: &Path, own: &Manifest, snapshot: &mut Manifest) {
+        for entry in snapshot.blocks.iter_mut().filter(|entry| entry.cold.is_some()) {
+            if let Some(whole) =
+                entry_of(own, &entry.file).filter(|own| own.cold.is_none() && own.digest == entry.digest)
+                && self.has(&dir.join(BLOCKS_DIR).join(&whole.file), whole).await.unwrap_or(false)
+            {
+                *entry = whole.clone();
+            }
+        }
     }
 
     /// Forgets the progress once the replica takes part.
@@ -275,7 +287,7 @@ impl Fetches {
     /// Waits for a turn to fetch the blocks of a manifest; not if little is missing, which takes no time.
     async fn slot(&self, shard: u32, dir: &Path, manifest: &Manifest) -> io::Result<Vec<SemaphorePermit<'_>>> {
         let dirs = [dir.join(BLOCKS_DIR), dir.join(INCOMING_DIR)];
-        let is_here = |entry: &&BlockEntry| dirs.iter().any(|dir| dir.join(&entry.file).exists());
+        let is_here = |entry: &&BlockEntry| dirs.iter().any(|dir| dir.join(&*entry.local_file()).exists());
         let missing: u64 = manifest.blocks.iter().filter(|entry| !is_here(entry)).map(|entry| entry.bytes).sum();
         if missing <= AT_ONCE_BYTES {
             return Ok(Vec::new());
@@ -357,9 +369,9 @@ impl Fetches {
         fs::create_dir_all(&own)?;
         let mut moved = 0;
         for entry in &manifest.blocks {
-            let path = dir.join(INCOMING_DIR).join(&entry.file);
+            let path = dir.join(INCOMING_DIR).join(&*entry.local_file());
             if path.exists() {
-                fs::rename(path, own.join(&entry.file))?;
+                fs::rename(path, own.join(&*entry.local_file()))?;
                 moved += 1;
             }
         }
@@ -373,8 +385,8 @@ impl Fetches {
         let (own, incoming) = (dir.join(BLOCKS_DIR), dir.join(INCOMING_DIR));
         fs::create_dir_all(&incoming)?;
         for entry in blocks {
-            let path = incoming.join(&entry.file);
-            if !copying.has(&own.join(&entry.file), entry).await? && !copying.has(&path, entry).await? {
+            let path = incoming.join(&*entry.local_file());
+            if !copying.has(&own.join(&*entry.local_file()), entry).await? && !copying.has(&path, entry).await? {
                 self.fetch_one(origin, &path, entry).await?;
                 copying.sound().insert((entry.file.clone(), entry.crc));
                 self.files.fetch_add(1, Ordering::Relaxed);
@@ -452,7 +464,8 @@ impl Fetches {
         }
         if len < entry.bytes {
             let opened =
-                tokio::time::timeout(CHUNK_PATIENCE, source.read_block(node, shard, &entry.file, len, is_new)).await;
+                tokio::time::timeout(CHUNK_PATIENCE, source.read_block(node, shard, &entry.local_file(), len, is_new))
+                    .await;
             let mut chunks = opened.map_err(|_| silent(node))??;
             while len < entry.bytes {
                 let chunk = tokio::time::timeout(CHUNK_PATIENCE, chunks.next()).await.map_err(|_| silent(node))?;

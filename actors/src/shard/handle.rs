@@ -10,7 +10,7 @@ use trine_raft::Group;
 use trine_store::entry::{SealReason, encode_register, encode_seal, encode_seal_rows};
 use trine_store::model::Signal;
 use trine_store::registers::{Register, RegisterChange, RegisterRefusal};
-use trine_store::shard::{PartOutcome, ShardView};
+use trine_store::shard::{BlockEntry, PartOutcome, ShardView};
 
 use super::actor::{Cut, LedgerCut, Observed, ShardActor, WhenQuiet};
 use super::error::WorkError;
@@ -209,11 +209,11 @@ impl ShardHandle {
         Ok(*cut)
     }
 
-    /// Whether blocks may still have facts that a split has given to another shard.
-    pub(crate) fn has_shared_blocks(&self) -> bool {
+    /// Whether some of the blocks that pass a test may still have facts that a split has given to another shard.
+    pub(crate) fn has_shared_blocks(&self, counts: impl Fn(&BlockEntry) -> bool) -> bool {
         let manifest = self.observed.manifest.load();
         let share = manifest.limits.share.as_ref();
-        share.is_some_and(|share| manifest.blocks.iter().any(|block| share.concerns(block.made_at)))
+        share.is_some_and(|share| manifest.blocks.iter().any(|block| share.concerns(block.made_at) && counts(block)))
     }
 
     /// Current view of readers.

@@ -1,12 +1,14 @@
 //! The task beside a replica that heals its blocks: it looks at what readers and scrubs complain of, moves damaged
-//! files to the quarantine ([`crate::host::healing`]), and fetches copies from other replicas.
+//! files to the quarantine ([`crate::host::healing`]), and fetches copies from other replicas, the bucket or a backup.
+
+mod objects;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Addr;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
 use trine_raft::NodeId;
 use trine_store::read_at::DamageKind;
@@ -17,7 +19,7 @@ use super::error::WorkError;
 use super::fetch::{BlockSource, Fetches};
 use super::handle::ShardHandle;
 use super::pool::Pool;
-use super::repair::{Lose, PutIn, SetHopeless};
+use super::repair::{Lose, SetHopeless};
 use crate::backup::{BackupError, Directory};
 use crate::error::chain;
 use crate::host::healing::{Found, Healing, Kind, Reason, State};
@@ -39,6 +41,14 @@ pub(crate) enum Complaint {
     Outvoted { file: String, digest: u128 },
 }
 
+impl Complaint {
+    /// Has the healer check a whole block, and its object if it is cold.
+    pub(crate) fn unreadable(file: &str, reason: impl ToString) -> Self {
+        let (file, reason) = (file.to_owned(), reason.to_string());
+        Self::Damage(BlockDamage { file, offset: 0, section: "file".into(), kind: DamageKind::Unreadable, reason })
+    }
+}
+
 /// The healer of one replica.
 pub(super) struct Healer {
     pub(super) handle: ShardHandle,
@@ -55,6 +65,7 @@ pub(super) struct Healer {
     pub(super) complaints: mpsc::Receiver<Complaint>,
     /// Digests that most replicas have, of blocks whose own content was outvoted.
     pub(super) outvoted: BTreeMap<String, u128>,
+    pub(super) damaged_objects: objects::DamagedObjects,
     pub(super) meta: watch::Receiver<Arc<MetaState>>,
 }
 
@@ -90,7 +101,7 @@ impl Healer {
     }
 
     fn path(&self, file: &str) -> PathBuf {
-        self.dir.join(BLOCKS_DIR).join(file)
+        self.dir.join(BLOCKS_DIR).join(&*self.entry(file).as_ref().map_or(file.into(), BlockEntry::local_file))
     }
 
     fn is_lost(&self, file: &str) -> bool {
@@ -104,9 +115,12 @@ impl Healer {
         let damage = match self.check(&entry).await {
             Ok(Err(_)) => met,
             Ok(Ok(())) => {
+                if let Some(damage) = self.check_object(&entry).await {
+                    return self.lose_object(&entry, damage).await;
+                }
                 warn!(shard, damage = %met, "a read found damage, but the block's file is intact");
                 // Opened anew, so that it can complain again.
-                if let Err(error) = self.put_in(entry, None).await {
+                if let Err(error) = self.handle.put_in(entry, None).await {
                     warn!(shard, file, reason = chain(&error), "the block could not be reopened");
                 }
                 return;
@@ -141,7 +155,11 @@ impl Healer {
         for file in manifest.blocks.iter().rev().map(|block| &block.file).filter(|file| lost.contains_key(*file)) {
             if let Some(entry) = self.entry(file) {
                 if self.is_unrestored(&lost[file].damage) {
-                    let Err(errors) = self.fetch_from_backup(&entry).await else { continue };
+                    let fetched = match &entry.cold {
+                        Some(object) => self.fetch_object(object, entry.clone()).await.map_err(|error| vec![error]),
+                        None => self.fetch_from_backup(&entry).await,
+                    };
+                    let Err(errors) = fetched else { continue };
                     // The other blocks would fail in the same way, and none of them is damaged.
                     if let Some(error) = errors.first().filter(|error| error.is_outage()) {
                         return warn!(shard = self.handle.shard, %error, "the restore waits for its bucket");
@@ -175,8 +193,10 @@ impl Healer {
     /// Puts a sound copy in; tells where it is from.
     async fn try_heal(&self, entry: &BlockEntry) -> Result<String, NotHealed> {
         // An operator may have put the file back.
-        if let Ok(Ok(())) = self.check(entry).await {
-            let put_in = self.put_in(entry.clone(), None).await;
+        if let Ok(Ok(())) = self.check(entry).await
+            && self.is_object_sound(entry).await
+        {
+            let put_in = self.handle.put_in(entry.clone(), None).await;
             put_in.map_err(|e| NotHealed { reason: chain(&e), hopeless: false })?;
             return Ok("the file itself".into());
         }
@@ -204,6 +224,14 @@ impl Healer {
                 }
             }
         }
+        match self.fetch_from_tier(entry).await {
+            Some(Ok(from)) => return Ok(from),
+            Some(Err(error)) => {
+                hopeless &= !error.is_outage();
+                reasons.push(error.to_string());
+            }
+            None => {}
+        }
         match self.fetch_from_backup(entry).await {
             Ok(from) => return Ok(from),
             Err(errors) => {
@@ -227,6 +255,7 @@ impl Healer {
 
     /// Copies a block from the backup that was restored, or from the cluster's own. Returns the directory, or the reasons.
     async fn fetch_from_backup(&self, entry: &BlockEntry) -> Result<String, Vec<BackupError>> {
+        let entry = entry.whole();
         let meta = self.meta.borrow().clone();
         let mut reasons = Vec::new();
         for from in meta.restored.iter().map(|restored| &restored.from).chain(&meta.backups.directory) {
@@ -235,7 +264,9 @@ impl Healer {
             let (expected, to) = (entry.clone(), copy.clone());
             let copied = tokio::task::spawn_blocking(move || directory?.fetch_block(&expected, &to));
             let put_in = match copied.await.map_err(BackupError::interrupted).flatten() {
-                Ok(()) => self.put_in(entry.clone(), Some(copy)).await.map_err(|e| BackupError::interrupted(chain(&e))),
+                Ok(()) => {
+                    self.handle.put_in(entry.clone(), Some(copy)).await.map_err(|e| BackupError::interrupted(chain(&e)))
+                }
                 failed => failed,
             };
             match put_in {
@@ -253,7 +284,7 @@ impl Healer {
         let listed = self.source.list_blocks(node, self.handle.shard).await.map_err(|e| later(e.to_string()))?;
         let there = listed.blocks.into_iter().find(|b| b.entry.file == file);
         let there = there.ok_or_else(|| never("it does not have the block".into()))?;
-        if there.damaged {
+        if there.damaged || self.damaged_objects.has(&there.entry) {
             return Err(never("its copy is damaged too".into()));
         }
         if let Some(digest) = digest.filter(|digest| there.entry.digest != *digest) {
@@ -263,21 +294,18 @@ impl Healer {
         let fetched = self.fetches.fetch_block(&*self.source, node, self.handle.shard, &copy, &theirs).await;
         fetched.map_err(|e| later(e.to_string()))?;
         let (verified, expected) = (copy.clone(), theirs.clone());
-        let sound = self.pool.run(move || verify_block(&verified, &expected)).await;
+        let sound = self
+            .pool
+            .run(move || if expected.cold.is_some() { Ok(()) } else { verify_block(&verified, &expected) })
+            .await;
         let sound = sound.map_err(|e| later(e.to_string()))?;
         sound.map_err(|e| never(format!("its copy does not verify: {e}")))?;
-        self.put_in(theirs, Some(copy)).await.map_err(|e| later(chain(&e)))
+        self.handle.put_in(theirs, Some(copy)).await.map_err(|e| later(chain(&e)))
     }
 
     async fn check(&self, entry: &BlockEntry) -> Result<Result<(), BlockDamage>, WorkError> {
-        let (path, entry) = (self.path(&entry.file), entry.clone());
+        let (path, entry) = (self.dir.join(BLOCKS_DIR).join(&*entry.local_file()), entry.clone());
         Ok(self.pool.run(move || FileCheck::run(&path, &entry)).await??)
-    }
-
-    async fn put_in(&self, entry: BlockEntry, from: Option<PathBuf>) -> Result<(), WorkError> {
-        let (done, outcome) = oneshot::channel();
-        self.addr.send(PutIn { entry, from, done }).await.map_err(|_| WorkError::Stopped)?;
-        outcome.await.map_err(|_| WorkError::Replaced)?
     }
 
     /// Writes down that a block is damaged and moves its file away, where an operator may look at it.

@@ -152,6 +152,7 @@ impl Machine for ShardMachine {
         // First, because a seal or a merge would write over the snapshot's block of the same name.
         let _installing = Install::begin(&self.addr).await.map_err(other)?;
         let (from, copying) = ((&*self.source, source), &self.observed.copying);
+        copying.keep_whole(&self.dir, &self.observed.manifest.load_full(), &mut manifest).await;
         self.fetches.fetch_blocks(from, self.shard, &self.dir, &manifest, copying).await?;
         let (dir, made, opener) = (self.dir.clone(), manifest.clone(), self.opener.clone());
         let blocks = self.pool.run(move || {

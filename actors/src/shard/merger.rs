@@ -11,11 +11,12 @@ use actix::{ActorFutureExt, AsyncContext, Context, Handler, Message, WrapFuture}
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tracing::{info, warn};
-use trine_store::shard::{BLOCKS_DIR, CompactJob, Compacted, Compaction, FileError, Manifest, Swapped, entry_of};
+use trine_store::shard::{BLOCKS_DIR, CompactJob, Compacted, Compaction, FileError, Manifest, Swapped};
 use trine_store::{rows, tsdb};
 
 use super::actor::ShardActor;
 use super::error::WorkError;
+use super::evicted::cold_inputs;
 use super::pool::Pool;
 use crate::error::chain;
 
@@ -206,7 +207,9 @@ impl ShardActor {
         self.publish_pending();
         let lost = self.observed.lost.load();
         let is_sound = |c: &&Compaction| c.request.inputs.iter().all(|file| !lost.contains_key(file));
-        let ready = self.state.pending().iter().filter(|c| c.is_ready(&manifest)).find(is_sound);
+        // The service `tier` fetches cold inputs, so that no merge waits for the bucket.
+        let is_local = |c: &&Compaction| cold_inputs(&self.observed.view.load(), &c.request, &c.cutoffs).is_empty();
+        let ready = self.state.pending().iter().filter(|c| c.is_ready(&manifest)).filter(is_local).find(is_sound);
         let Some(job) = ready.map(|c| CompactJob::new(c, &manifest, &self.config)) else { return };
         let cancelled = Arc::new(AtomicBool::new(false));
         self.merging = Some(Merging { cancelled: cancelled.clone() });
@@ -261,18 +264,7 @@ impl ShardActor {
 
     /// Takes over what a compaction has put on disk.
     pub(super) fn take_swapped(&mut self, swapped: &Swapped, ctx: &mut Context<Self>) {
-        if self.retired.is_empty() {
-            ctx.run_later(RETIRED_KEEP, Self::remove_retired);
-        }
-        let view = self.observed.view.load_full();
-        for file in &swapped.removed {
-            let metrics = view.metrics.blocks.iter().filter(|b| b.name() == file).map(Arc::downgrade).collect();
-            let rows = view.logs.blocks.iter().chain(&view.traces.blocks);
-            let rows = rows.filter(|b| b.name() == file).map(Arc::downgrade).collect();
-            self.retired.push(Retired { file: file.clone(), since: Instant::now(), metrics, rows });
-        }
-        drop(view);
-        self.publish_retired();
+        self.retire_others(&swapped.manifest, ctx);
         self.state.swapped(swapped);
         self.observed.manifest.store(Arc::new(swapped.manifest.clone()));
         if self.sealing_at.is_empty() {
@@ -283,8 +275,33 @@ impl ShardActor {
     }
 
     /// Keeps the retired files that a snapshot names, because its leader has not compacted them yet.
+    /// It retires no others, because the entries behind the snapshot may write them again.
     pub(super) fn keep_retired(&mut self, snapshot: &Manifest) {
-        self.retired.retain(|retired| entry_of(snapshot, &retired.file).is_none());
+        self.retired.retain(|retired| snapshot.blocks.iter().all(|entry| entry.local_file() != retired.file));
+        self.publish_retired();
+    }
+
+    /// Retires the files that the next manifest does not name.
+    pub(super) fn retire_others(&mut self, next: &Manifest, ctx: &mut Context<Self>) {
+        let named: BTreeSet<_> = next.blocks.iter().map(|entry| entry.local_file()).collect();
+        let has_timer = !self.retired.is_empty();
+        self.retired.retain(|retired| !named.contains(&*retired.file));
+        let view = self.observed.view.load_full();
+        for entry in self.observed.manifest.load().blocks.iter().filter(|entry| !named.contains(&entry.local_file())) {
+            let metrics = view.metrics.blocks.iter().filter(|b| b.name() == entry.file).map(Arc::downgrade).collect();
+            let rows = view.logs.blocks.iter().chain(&view.traces.blocks);
+            let rows = rows.filter(|b| b.name() == entry.file).map(Arc::downgrade).collect();
+            self.retired.push(Retired { file: entry.local_file().into(), since: Instant::now(), metrics, rows });
+        }
+        if !has_timer && !self.retired.is_empty() {
+            ctx.run_later(RETIRED_KEEP, Self::remove_retired);
+        }
+        self.publish_retired();
+    }
+
+    /// Keeps a retired file's name for a repair that is about to write it.
+    pub(super) fn unretire(&mut self, file: &str) {
+        self.retired.retain(|retired| retired.file != file);
         self.publish_retired();
     }
 
@@ -310,7 +327,8 @@ impl ShardActor {
         let paths: Vec<PathBuf> = gone.into_iter().map(|retired| blocks_dir.join(retired.file)).collect();
         self.removals += 1;
         let work = async move {
-            let removed = pool.run(move || paths.iter().try_for_each(std::fs::remove_file));
+            let removed =
+                pool.run(move || paths.iter().filter(|path| path.exists()).try_for_each(std::fs::remove_file));
             // What stays goes at the next start.
             if let Ok(Err(error)) = removed.await {
                 warn!(shard, %error, "a block that was compacted could not be removed");

@@ -1,4 +1,5 @@
 //! What the shard's actor does about damaged blocks: hides them from readers, and puts repaired ones in.
+//! An eviction and its reverse take the same way, because they also replace the file of one block.
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -111,6 +112,17 @@ impl ShardActor {
     }
 
     pub(super) fn start_repair(&mut self, Repair { entry, from, done }: Repair, ctx: &mut Context<Self>) {
+        // T1: only a live object may take the place of a sound file. The log may have dropped it since the caller looked.
+        let is_eviction = entry_of(&self.observed.manifest.load(), &entry.file)
+            .is_some_and(|own| own.cold != entry.cold)
+            && !self.observed.lost.load().contains_key(&entry.file);
+        let is_stale =
+            is_eviction && entry.cold.is_some() && entry.cold.as_ref() != self.state.objects().get(&entry.file);
+        if is_stale {
+            drop(done);
+            return self.start_writing(ctx);
+        }
+        self.unretire(&entry.local_file());
         self.writing = true;
         let (dir, before, pool) = (self.dir.clone(), self.observed.manifest.load_full(), self.pool.clone());
         let (addr, resets, opener) = (ctx.address(), self.resets, self.config.opener());
@@ -138,7 +150,7 @@ fn put_in(
     from: Option<&Path>,
     opener: &BlockOpener,
 ) -> Result<Written, FileError> {
-    let path = dir.join(BLOCKS_DIR).join(&entry.file);
+    let path = dir.join(BLOCKS_DIR).join(&*entry.local_file());
     let gone = || FileError::Mismatch { path: path.display().to_string(), reason: "the manifest dropped it".into() };
     let at = before.blocks.iter().position(|b| b.file == entry.file);
     if let (None, Some(from)) = (at, from) {
@@ -175,6 +187,7 @@ impl Handler<RepairDone> for ShardActor {
         self.writing = false;
         let result = msg.result.map(|written| match written {
             Written::Repaired(manifest, blocks) => {
+                self.retire_others(&manifest, ctx);
                 self.observed.manifest.store(manifest);
                 self.state.replace(&blocks);
                 self.change_lost(|lost| {

@@ -193,6 +193,7 @@ impl Replica {
             object_store: context.object_store.clone(),
             complaints,
             outvoted: BTreeMap::new(),
+            damaged_objects: Default::default(),
             meta: context.meta.clone(),
         };
         let healer = tokio::spawn(healer.run(stop_rx.clone()));

@@ -31,15 +31,22 @@ async fn ledger(Known(node): Known, Query(params): Query<LedgerParams>) -> Json<
 /// Shows the progress of each node's recount, or the result of the last one.
 #[utoipa::path(get, path = "/admin/v1/ledger/verify", params(LedgerParams), responses((status = 200, body = AdminVerification)))]
 async fn verification(Known(node): Known, Query(params): Query<LedgerParams>) -> Json<AdminVerification> {
-    let mut verification = node.api.accounts().verify_ledger(false).await;
+    let mut verification = node.api.accounts().verify_ledger(false, false).await;
     if let Some(tenant) = params.tenant {
         verification.retain(&tenant);
     }
     Json(verification)
 }
 
+#[derive(Debug, serde::Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct VerifyParams {
+    /// Also read the blocks in the bucket, and do not trust their footers.
+    cold: Option<bool>,
+}
+
 /// Starts a recount of all facts on every node where none is running. Answers at once with the progress.
-#[utoipa::path(post, path = "/admin/v1/ledger/verify", responses((status = 200, body = AdminVerification)))]
-async fn verify(Known(node): Known) -> Json<AdminVerification> {
-    Json(node.api.accounts().verify_ledger(true).await)
+#[utoipa::path(post, path = "/admin/v1/ledger/verify", params(VerifyParams), responses((status = 200, body = AdminVerification)))]
+async fn verify(Known(node): Known, Query(params): Query<VerifyParams>) -> Json<AdminVerification> {
+    Json(node.api.accounts().verify_ledger(true, params.cold.unwrap_or(false)).await)
 }

@@ -9,5 +9,6 @@ pub trait Accounts: Send + Sync + 'static {
     async fn ledger(&self) -> AdminLedger;
 
     /// Returns the progress of every node's recount. With `start`, first starts one on each node where none runs.
-    async fn verify_ledger(&self, start: bool) -> AdminVerification;
+    /// With `cold`, that one also reads the blocks in the bucket.
+    async fn verify_ledger(&self, start: bool, cold: bool) -> AdminVerification;
 }

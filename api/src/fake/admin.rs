@@ -3,11 +3,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use trine_protocol::admin::{
-    AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminHealing, AdminLedger,
-    AdminLedgerRow, AdminLimits, AdminLostShard, AdminNode, AdminOperation, AdminOperationState, AdminOperations,
-    AdminRecovery, AdminRestore, AdminScrub, AdminScrubNode, AdminSettings, AdminSettingsChange, AdminShard,
-    AdminSpread, AdminSpreads, AdminToken, AdminUpgrade, AdminVerification, FlushReport, OperationRequest,
-    RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
+    AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminForgotten, AdminHealing,
+    AdminLedger, AdminLedgerRow, AdminLimits, AdminLostShard, AdminNode, AdminOperation, AdminOperationState,
+    AdminOperations, AdminRecovery, AdminRestore, AdminScrub, AdminScrubNode, AdminSettings, AdminSettingsChange,
+    AdminShard, AdminSpread, AdminSpreads, AdminTier, AdminToken, AdminUpgrade, AdminVerification, FlushReport,
+    OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
 };
 use trine_store::index::Matcher;
 use trine_store::model::signal::key_hash;
@@ -26,6 +26,7 @@ use crate::admin::recovery::RecoveryAdmin;
 use crate::admin::scrub::ScrubAdmin;
 use crate::admin::settings::SettingsAdmin;
 use crate::admin::spread::SpreadAdmin;
+use crate::admin::tier::{TierAdmin, TierOrder};
 use crate::admin::upgrade::UpgradeAdmin;
 use crate::backend::{Accounts, Blocks, DeleteRequest, Deletions, NotChanged, WriteError};
 
@@ -183,7 +184,7 @@ impl Accounts for Cluster {
         AdminLedger { facts: vec![row("a"), row("b")], ..AdminLedger::default() }
     }
 
-    async fn verify_ledger(&self, start: bool) -> AdminVerification {
+    async fn verify_ledger(&self, start: bool, _cold: bool) -> AdminVerification {
         AdminVerification { balanced: (!start).then_some(true), ..AdminVerification::default() }
     }
 }
@@ -319,5 +320,20 @@ impl UpgradeAdmin for Cluster {
 
     async fn hold_upgrade(&self) -> Result<(), String> {
         Ok(())
+    }
+}
+
+#[async_trait]
+impl TierAdmin for Cluster {
+    async fn tier(&self, with_pins: bool) -> AdminTier {
+        AdminTier { pins: with_pins.then(Vec::new), ..AdminTier::default() }
+    }
+
+    async fn steer_tier(&self, _order: TierOrder) -> Result<(), NotChanged> {
+        Err(NotChanged::Invalid("the cluster has no object store".to_owned()))
+    }
+
+    async fn forget_folder(&self, folder: &str) -> Result<AdminForgotten, NotChanged> {
+        Err(NotChanged::Invalid(format!("{folder} is not a backup directory")))
     }
 }

@@ -10,6 +10,8 @@ use crate::text::number::push_digits;
 const COMPLETENESS: HeaderName = HeaderName::from_static("x-trine-completeness");
 /// A structured list (RFC 9651) of shards, each with who answered and up to which position.
 const SHARDS: HeaderName = HeaderName::from_static("x-trine-shards");
+/// Requests and bytes that the query has fetched from the bucket. It is absent without any.
+const BUCKET: HeaderName = HeaderName::from_static("x-trine-bucket");
 /// Longest value of [`SHARDS`]: nginx has 4 KiB for all headers of a reply.
 const SHARDS_BYTES_MAX: usize = 1 << 10;
 
@@ -26,7 +28,10 @@ pub(crate) fn is_strict(headers: &HeaderMap) -> bool {
 /// Adds how much of the answer is there, and from where.
 pub(crate) fn complete(mut response: Response, completeness: &Completeness) -> Response {
     let counts = format!("{}/{}", completeness.whole(), completeness.shards.len());
-    for (name, text) in [(COMPLETENESS, counts), (SHARDS, shards(completeness))] {
+    let fetched = completeness.fetched();
+    let bucket =
+        (fetched.requests > 0).then(|| (BUCKET, format!("requests={}, bytes={}", fetched.requests, fetched.bytes)));
+    for (name, text) in [(COMPLETENESS, counts), (SHARDS, shards(completeness))].into_iter().chain(bucket) {
         if let Ok(value) = HeaderValue::from_str(&text) {
             response.headers_mut().insert(name, value);
         }
@@ -90,7 +95,14 @@ mod tests {
 
     fn answer(shard: u32, replica: u64, error: Option<&str>) -> ShardAnswer {
         let position = if replica == 0 { 0 } else { 1_000 + u64::from(shard) };
-        ShardAnswer { shard, node: "node-1".into(), replica, position, error: error.map(str::to_owned) }
+        ShardAnswer {
+            shard,
+            node: "node-1".into(),
+            replica,
+            position,
+            error: error.map(str::to_owned),
+            fetched: Default::default(),
+        }
     }
 
     #[test]

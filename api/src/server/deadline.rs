@@ -18,8 +18,17 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// Time of admin calls whose work grows with the data, beside that of a query.
 const LONG_TIMEOUT: Duration = Duration::from_secs(600);
 /// Last segments of the paths of these calls.
-const LONG: [&str; 8] =
-    ["backups", "cardinality", "clean_tombstones", "demotions", "flush", "operations", "recovery", "snapshot"];
+const LONG: [&str; 9] = [
+    "backups",
+    "cardinality",
+    "clean_tombstones",
+    "demotions",
+    "enable",
+    "flush",
+    "operations",
+    "recovery",
+    "snapshot",
+];
 /// Assumed size of a body that announces no length, or a larger one.
 const BODY_BYTES_MAX: u64 = 64 << 20;
 

@@ -10,9 +10,12 @@ use trine_query::fragment::{Fragment, Language};
 use trine_query::scatter::{Item, QueryContext, Scatter};
 use trine_raft::fuzz as raft;
 use trine_store::codec::put_uvarint;
-use trine_store::entry::{SealReason, WriteEntryBuilder, encode_register, encode_seal, encode_seal_rows};
+use trine_store::entry::{
+    SealReason, WriteEntryBuilder, encode_objects, encode_register, encode_seal, encode_seal_rows,
+};
 use trine_store::level::Level;
 use trine_store::model::{AttrsBuilder, LabelsBuilder, Scope, Signal, Value, intrinsic};
+use trine_store::objects::{Object, ObjectChange, Objects};
 use trine_store::part::{MetricsPartBuilder, PartRef, RowsPartBuilder, SampleKind};
 use trine_store::registers::{RegisterChange, Registers};
 use trine_store::shard::{BlockEntry, LogPosition, Manifest, ProposerTable};
@@ -176,6 +179,7 @@ fn entries() -> Vec<Vec<u8>> {
     entries.push(encode_register(&register_change(0, b"v"), 4));
     entries.extend(crate::apply::Log::counting().add_up(&rows_part(Signal::Traces)));
     entries.extend([encode_seal(SealReason::HeadAge), encode_seal_rows(Signal::Logs)]);
+    entries.extend([ObjectChange::Stored(object()), ObjectChange::Round(1)].iter().map(encode_objects));
     entries
 }
 
@@ -196,7 +200,14 @@ fn manifests() -> Vec<Vec<u8>> {
     let mut log = crate::apply::Log::counting();
     log.add_up(&rows_part(Signal::Traces));
     let third = Manifest { level: Level::THIRD, ahead: [0, 5, 7], generator: log.generator(), ..manifest() };
-    vec![manifest().encode(), second.encode(), third.encode()]
+    let blocks = vec![object().evicted()];
+    let tiered = Manifest { level: Level::THIRD, objects: Objects::from_blocks(&blocks).into(), blocks, ..manifest() };
+    vec![manifest().encode(), second.encode(), third.encode(), tiered.encode()]
+}
+
+fn object() -> std::sync::Arc<Object> {
+    let block = manifest().blocks.remove(0);
+    Object { block, folder: "/f".to_owned(), shard: 1, round: 2, nonce: 3, outline_bytes: 4, outline_crc: 5 }.into()
 }
 
 fn manifest() -> Manifest {
@@ -213,6 +224,7 @@ fn manifest() -> Manifest {
         digest: 3,
         made_at: 3,
         window_ms: 0,
+        cold: None,
     };
     Manifest { position, membership: Some((position, vec![1, 2])), blocks: vec![block], ..Manifest::default() }
 }

@@ -79,6 +79,7 @@ fn most_targets_have_seeds() {
             "dedup_window",
             "metrics_columns",
             "metrics_tables",
+            "outline_table",
             "rows_columns",
             "rows_tables",
             "wal_records"

@@ -19,6 +19,9 @@ pub(super) struct LedgerFlags {
     /// First count all stored data again, on every replica. Fails if a count differs from the ledger.
     #[arg(long)]
     verify: bool,
+    /// With --verify: also read the blocks in the bucket, on every replica [default: trust their footers].
+    #[arg(long, requires = "verify")]
+    cold: bool,
     /// Show only the rows of this tenant.
     #[arg(long)]
     tenant: Option<String>,
@@ -28,9 +31,10 @@ pub(super) struct LedgerFlags {
 }
 
 /// Prints the books, of one tenant if named. `Err` when they were verified and do not balance, or could not be.
-pub(super) async fn run(client: &Client, LedgerFlags { verify, tenant, json }: LedgerFlags) -> Result<(), Error> {
+pub(super) async fn run(client: &Client, LedgerFlags { verify, cold, tenant, json }: LedgerFlags) -> Result<(), Error> {
     let then = "GET /admin/v1/ledger/verify shows their progress and results";
-    let verification = if verify { Some(super::unless_interrupted(verified(client, json), then).await?) } else { None };
+    let verification =
+        if verify { Some(super::unless_interrupted(verified(client, cold, json), then).await?) } else { None };
     let mut ledger: AdminLedger = client.get("/admin/v1/ledger").await?;
     if let Some(tenant) = &tenant {
         ledger.retain(tenant);
@@ -51,8 +55,9 @@ pub(super) async fn run(client: &Client, LedgerFlags { verify, tenant, json }: L
 }
 
 /// Counts all data on every node and follows the progress.
-async fn verified(client: &Client, quiet: bool) -> Result<AdminVerification, Error> {
-    follow(client, "/admin/v1/ledger/verify", true, quiet, progress).await
+async fn verified(client: &Client, cold: bool, quiet: bool) -> Result<AdminVerification, Error> {
+    let path = if cold { "/admin/v1/ledger/verify?cold=true" } else { "/admin/v1/ledger/verify" };
+    follow(client, path, true, quiet, progress).await
 }
 
 fn progress(verification: &AdminVerification) -> Vec<NodeProgress<'_>> {

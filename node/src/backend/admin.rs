@@ -13,6 +13,7 @@ mod recovery;
 mod scrub;
 mod settings;
 mod spread;
+mod tier;
 mod upgrade;
 
 use trine_actors::cluster::NodeView;

@@ -56,6 +56,9 @@ pub(crate) struct DevFlags {
     /// Send the metrics, logs and traces of a simulated shop to the tenant `demo`.
     #[arg(long)]
     pub(crate) demo: bool,
+    /// Move old blocks into the folder `bucket` of the data directory, as a cluster does with S3. See `trine admin tier`.
+    #[arg(long)]
+    pub(crate) tier: bool,
     /// Directory for the data of the nodes.
     #[arg(long, default_value = "data")]
     pub(crate) data_dir: PathBuf,
@@ -158,12 +161,26 @@ fn peer(flags: &DevFlags, node: u16, own: OwnPorts) -> Peer {
     }
 }
 
+/// Makes the folder that stands for a bucket.
+fn tier_settings(data_dir: &Path) -> Result<[String; 2], Error> {
+    let dir = data_dir.join("bucket");
+    let dir = std::fs::create_dir_all(&dir)
+        .and_then(|()| dir.canonicalize())
+        .map_err(io(format!("create {}", dir.display())))?;
+    let url = toml::Value::from(format!("file://{}", dir.display()));
+    Ok([format!("object_store.url={url}"), "object_store.enable_tier=true".to_owned()])
+}
+
 async fn dev(flags: &DevFlags) -> Result<(), Error> {
     // Before the first child: a signal that comes while it starts must not leave it behind.
     let mut stop = Stop::by_signals()?;
     let _lock = lock(&flags.data_dir)?;
     let own = own_ports(flags.port);
-    let all: Vec<Peer> = (0..flags.nodes).map(|n| peer(flags, n, own)).collect();
+    let mut all: Vec<Peer> = (0..flags.nodes).map(|n| peer(flags, n, own)).collect();
+    if flags.tier {
+        let settings = tier_settings(&flags.data_dir)?;
+        all.iter_mut().for_each(|peer| peer.set.extend(settings.clone()));
+    }
     free(flags).map_err(|(port, error)| port_taken(flags, port, &error))?;
     let nodes = if flags.nodes == 1 { "1 node".to_owned() } else { format!("{} nodes", flags.nodes) };
     // The nodes run on whether anybody reads this or not.
@@ -219,6 +236,7 @@ fn port_taken(flags: &DevFlags, port: u16, error: &std::io::Error) -> Error {
 fn command_line(flags: &DevFlags) -> String {
     let mut words = vec![format!("trine dev --port {}", flags.port)];
     words.extend(flags.demo.then(|| "--demo".to_owned()));
+    words.extend(flags.tier.then(|| "--tier".to_owned()));
     words.extend((flags.nodes != 3).then(|| format!("--nodes {}", flags.nodes)));
     words.extend(flags.memory_bytes.map(|bytes| format!("--memory-bytes {bytes}")));
     if flags.data_dir != Path::new("data") {
@@ -249,7 +267,7 @@ mod tests {
     use super::*;
 
     fn flags(port: u16, nodes: u16, data_dir: &Path) -> DevFlags {
-        DevFlags { data_dir: data_dir.to_owned(), port, nodes, memory_bytes: None, demo: false }
+        DevFlags { data_dir: data_dir.to_owned(), port, nodes, memory_bytes: None, demo: false, tier: false }
     }
 
     #[test]

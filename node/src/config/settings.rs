@@ -113,6 +113,8 @@ impl Config {
             disk_reserve_bytes: self.storage.disk_reserve_bytes,
             snapshots_keep_ms: self.storage.snapshots_keep_s.saturating_mul(1000),
             object_store: self.object_store()?,
+            object_store_url: Some(self.object_store.url.trim().to_owned()).filter(|url| !url.is_empty()),
+            enables_tier: self.object_store.enable_tier,
             own_tenant: trine_api::request::tenant::TENANT_OWN.into(),
             scrub_interval_ms: self.scrub.interval_s.saturating_mul(1000),
             scrub_bytes_per_second: self.scrub.bytes_per_second,

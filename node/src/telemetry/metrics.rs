@@ -7,6 +7,7 @@ mod expiry;
 mod generator;
 mod rules;
 mod scraping;
+mod tier;
 
 use std::collections::BTreeMap;
 
@@ -487,12 +488,14 @@ impl NodeMetrics {
 impl MetricsSource for NodeMetrics {
     fn families(&self) -> Vec<MetricFamily> {
         let snapshot = Snapshot::new(&self.cluster);
+        let tier = tier::State { cluster: self.cluster.meta().tier.clone(), node: self.cluster.tier_here() };
         let others = rules::METRICS
             .iter()
             .chain(scraping::METRICS)
             .chain(generator::METRICS)
             .chain(backups::METRICS)
             .map(|metric| metric.family(&self.cluster))
+            .chain(tier::METRICS.iter().map(|metric| metric.family(&tier)))
             .chain(expiry::METRICS.iter().map(|metric| metric.family(self)));
         METRICS.iter().map(|metric| metric.family(&snapshot)).chain(others).collect()
     }

@@ -10,6 +10,7 @@ pub mod native;
 pub mod over_time;
 pub mod range;
 pub mod rate;
+pub(super) mod rollup;
 pub mod slide;
 
 use trine_store::model::STALE_NAN_BITS;

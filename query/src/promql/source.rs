@@ -25,6 +25,8 @@ pub struct Wants {
     pub stats_only: bool,
     /// The series need not come in label order. Many of them then take less memory.
     pub any_order: bool,
+    /// Rollups are enough, if they have this summary of their gaps.
+    pub summary: Option<tsdb::Summary>,
 }
 
 /// The series of one tenant on one shard.
@@ -188,14 +190,17 @@ impl SeriesSource for StoreSource<'_> {
             let mut reader = FloatReader::new(memory);
             for series in selected.map_err(read_error)? {
                 // The columns keep the size of the longest series so far.
-                let bytes = series.samples_max().map_err(read_error)? * SAMPLE_BYTES;
-                decoded.set(bytes.max(decoded.bytes()))?;
+                let reserve = &mut |count: u64| Ok(decoded.set((count * SAMPLE_BYTES).max(decoded.bytes()))?);
                 samples.clear();
-                series.read(&mut reader, &mut samples.times_ms, &mut samples.values).map_err(read_error)?;
-                if native::HISTOGRAMS.iter().any(|kind| series.has(*kind)) {
+                let has_histograms = native::HISTOGRAMS.iter().any(|kind| series.has(*kind));
+                let has_starts = wants.starts && series.has(SampleKind::StartTimestamp);
+                let summary = wants.summary.filter(|_| !has_histograms && !has_starts);
+                let floats = (&mut samples.times_ms, &mut samples.values);
+                series.read_summarized(summary, &mut reader, floats, &mut samples.gaps, reserve).map_err(read_error)?;
+                if has_histograms {
                     native.histograms_into(&series, &mut samples)?;
                 }
-                if wants.starts && series.has(SampleKind::StartTimestamp) {
+                if has_starts {
                     native::starts_into(&series, &mut samples)?;
                 }
                 if !samples.is_empty() {

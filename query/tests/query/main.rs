@@ -5,5 +5,6 @@ mod logqltest;
 mod memory;
 mod promql_parser;
 mod promqltest;
+mod rollups;
 mod ruletest;
 mod segments;

@@ -19,7 +19,7 @@ use trine_store::part::{MetricsPartBuilder, PartRef};
 use trine_store::shard::ShardView;
 use trine_store::tsdb::{Block, HeadConfig, MetricsHead, MetricsView, seal};
 
-const TENANT: &str = "t";
+pub(crate) const TENANT: &str = "t";
 const MINUTE_MS: i64 = 60_000;
 /// Blocks end here, a head begins.
 const SEALED_MS: i64 = 400 * MINUTE_MS;
@@ -69,7 +69,7 @@ fn part(range: std::ops::Range<i64>) -> Vec<u8> {
     part.finish()
 }
 
-fn head(parts: &[Vec<u8>]) -> MetricsHead {
+pub(crate) fn head(parts: &[Vec<u8>]) -> MetricsHead {
     let (tenant, mut head) = (Arc::from(TENANT), MetricsHead::new(HeadConfig::default()));
     for (position, bytes) in (1..).zip(parts) {
         let part = PartRef::decode(bytes).unwrap();
@@ -108,12 +108,17 @@ impl Scatter for Node {
     }
 }
 
-fn node(metrics: MetricsView, segments: &SegmentCache) -> Arc<dyn Scatter> {
+pub(crate) fn node(metrics: MetricsView, segments: &SegmentCache) -> Arc<dyn Scatter> {
     let shard = Arc::new(ShardView { metrics, ..ShardView::default() });
     Arc::new(Node { shard, segments: segments.clone() })
 }
 
-fn ask(node: &Arc<dyn Scatter>, query: &str, (start_ms, end_ms, step_ms): (i64, i64, i64), no_cache: bool) -> Answer {
+pub(crate) fn ask(
+    node: &Arc<dyn Scatter>,
+    query: &str,
+    (start_ms, end_ms, step_ms): (i64, i64, i64),
+    no_cache: bool,
+) -> Answer {
     let deadline = Instant::now() + Duration::from_secs(120);
     let ctx =
         QueryContext { strict: true, no_cache, ..QueryContext::new(Arc::from(TENANT), deadline, Account::unbounded()) };

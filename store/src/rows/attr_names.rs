@@ -12,7 +12,7 @@ use super::presence::present;
 use super::reading::Reading;
 use super::row::AttrRef;
 use super::scan::{RowScan, overlaps};
-use super::spans::{SpanSource, stream_values};
+use super::spans::{PIECES_AHEAD, SpanSource, stream_values};
 use super::stream::StreamRef;
 use super::tail::TailBatch;
 use crate::memory::Charge;
@@ -79,8 +79,18 @@ pub(crate) fn attr_values(
             continue;
         }
         let mut seen = RoaringBitmap::new();
-        for (number, _) in source.outlines.iter().enumerate().filter(|(_, o)| overlaps(o.times(), range.0, range.1)) {
+        let from = |first: usize| {
+            (first..source.outlines.len()).filter(|at| overlaps(source.outlines[*at].times(), range.0, range.1))
+        };
+        let mut announced = 0;
+        for number in from(0) {
             let piece = source.piece(number)?;
+            if number >= announced
+                && matches!(&piece, ClosedPiece::Granule(granule) if granule.meta.columns.iter().any(|c| c.is(scope, key)))
+            {
+                source.read_ahead(from(number))?;
+                announced = number + PIECES_AHEAD;
+            }
             let new = streams_in(&piece, range, &seen, reading)?;
             let table = source.streams(new.iter())?;
             for stream in new.iter().filter_map(|stream| table.get(StreamRef(stream))) {

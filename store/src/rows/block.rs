@@ -149,6 +149,23 @@ impl Block {
         &self.name
     }
 
+    /// Whether its rows lie in a bucket.
+    pub fn is_cold(&self) -> bool {
+        self.file.is_cold()
+    }
+
+    /// The granules and word filters of each section. The tables behind them belong to the outline.
+    pub(crate) fn content_ranges(self: &Arc<Self>) -> Result<Vec<Range<u64>>> {
+        let mut ranges = Vec::new();
+        for (at, entry) in self.footer.sections.iter().enumerate() {
+            let section = Section::uncached(self, at);
+            let index = section.trace_pages()?.and_then(|pages| pages.first().map(|(_, region)| *region));
+            let first_table = index.or(section.stream_pages()?.in_file().next()).unwrap_or(entry.streams);
+            ranges.push(entry.at..first_table.range(entry.at).start);
+        }
+        Ok(ranges)
+    }
+
     /// Whether this is a place holder.
     pub fn is_lost(&self) -> bool {
         self.is_lost

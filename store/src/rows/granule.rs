@@ -6,6 +6,7 @@ mod meta;
 mod open;
 mod prune;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -23,7 +24,10 @@ use super::region::Region;
 use super::templates::Templates;
 use super::words::WordFilter;
 use crate::block_cache::BlockCache;
+use crate::read_at::ReadAhead;
 use crate::read_at::ReadAt;
+
+const GRANULES_AHEAD: usize = 256;
 
 /// A granule of one tenant with its directory entry; its regions lie in `file` from `base` on.
 #[derive(Debug)]
@@ -45,6 +49,8 @@ pub(crate) struct Granule {
     pub(crate) words: Option<WordFilter>,
     /// Only the granules of runs have this. Queries build the indexes of their lines.
     pub(crate) demand: Option<Demand>,
+    /// Its bytes in the file, if they lie in a bucket.
+    pub(crate) cold_extent: Option<Range<u64>>,
 }
 
 impl Granule {
@@ -57,7 +63,7 @@ impl Granule {
         let events = meta.derived.as_ref().and_then(|derived| derived.events.clone()).map(|(offset, events)| {
             ClosedPiece::Granule(Arc::new(Self::with_id(id + 1, *events, file.clone(), base.saturating_add(offset))))
         });
-        Self {
+        let granule = Self {
             end_ns: meta.end_ns(),
             meta,
             file,
@@ -68,7 +74,9 @@ impl Granule {
             events,
             words: None,
             demand: None,
-        }
+            cold_extent: None,
+        };
+        Self { cold_extent: granule.file.is_cold().then(|| granule.extent()), ..granule }
     }
 
     /// Estimate of the memory of its directory entry.
@@ -100,6 +108,27 @@ impl Granule {
     }
 
     pub(crate) fn read(&self, region: &Region, name: &'static str) -> Result<Vec<u8>> {
+        // One request for the whole granule costs less than two for its regions.
+        if let Some(extent) = &self.cold_extent {
+            self.file.prefetch(std::slice::from_ref(extent));
+        }
         region.read(&*self.file, self.base, name)
+    }
+
+    /// Begins to fetch the cold ones among some granules.
+    pub(crate) fn read_ahead<'g>(granules: impl Iterator<Item = &'g Arc<Self>>) {
+        let mut ahead = ReadAhead::default();
+        granules
+            .filter(|granule| granule.cold_extent.is_some())
+            .take(GRANULES_AHEAD)
+            .for_each(|granule| granule.announce(&mut ahead));
+        ahead.start();
+    }
+
+    /// Announces the read of the whole granule, if it is cold.
+    pub(crate) fn announce(&self, ahead: &mut ReadAhead) {
+        if let Some(extent) = &self.cold_extent {
+            ahead.add(&self.file, extent.clone());
+        }
     }
 }

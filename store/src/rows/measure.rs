@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use super::error::Result;
+use super::granule::Granule;
 use super::merge::LogMerge;
 use super::piece::{ClosedPiece, Piece, Source};
 use super::scan::{RowOrder, RowScan, overlaps};
@@ -61,6 +62,10 @@ impl MeasureStreams {
         drop(stretches);
         held.set(0)?;
         let sources = of_pieces(sources, &is_unclear);
+        Granule::read_ahead(sources.iter().flat_map(|source| source.pieces.iter()).filter_map(|piece| match piece {
+            ClosedPiece::Granule(granule) => Some(granule),
+            ClosedPiece::Tail(_) => None,
+        }));
         // In this order all lines of a stream follow each other.
         let lines = RowScan { order: RowOrder::Unordered, ..scan.clone() };
         let merge = if sources.is_empty() { None } else { Some(LogMerge::new(lines, sources)?) };

@@ -43,6 +43,11 @@ impl Needles {
         !self.words.is_empty()
     }
 
+    /// All keys that a word filter may be asked for.
+    pub(crate) fn word_keys(&self) -> impl Iterator<Item = u64> {
+        self.words.iter().flatten().flatten().copied()
+    }
+
     /// Asks a word filter only for the keys that the answer needs.
     pub(crate) fn may_be_in_words(&self, has_key: &dyn Fn(u64) -> Result<bool>) -> Result<bool> {
         let may_have = |keys: &Vec<u64>| all(keys, |key| has_key(*key));

@@ -49,12 +49,18 @@ pub(crate) fn present(scan: &RowScan, sources: &[Source]) -> Result<Vec<Arc<Stre
         }
     }
     let reading = Reading::new(memory, None);
+    // Another granule may have decided it.
+    let is_needed = |at: usize, granule: &Granule, is_present: &[bool]| {
+        let in_range = granule.meta.spans.iter().filter(|span| overlaps((span.min_ns, span.max_ns), min_ns, max_ns));
+        in_range
+            .map(|span| selection.number(at, span.stream))
+            .any(|number| number != NOT_SELECTED && !is_present[number as usize])
+    };
+    undecided.retain(|(at, granule)| is_needed(*at, granule, &is_present));
+    Granule::read_ahead(undecided.iter().map(|(_, granule)| *granule));
     for (at, granule) in undecided {
         let number = |stream: u32| Some(selection.number(at, stream)).filter(|number| *number != NOT_SELECTED);
-        let in_range = granule.meta.spans.iter().filter(|span| overlaps((span.min_ns, span.max_ns), min_ns, max_ns));
-        let mut streams = in_range.filter_map(|span| number(span.stream));
-        // Another granule may have decided it.
-        if streams.all(|number| is_present[number as usize]) {
+        if !is_needed(at, granule, &is_present) {
             continue;
         }
         let open = OpenGranule::open(granule.clone(), reading.clone())?;

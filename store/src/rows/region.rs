@@ -3,7 +3,7 @@ use std::cell::RefCell;
 
 use super::error::{Error, Result};
 use crate::codec::{self, Reader, put_uvarint};
-use crate::read_at::{DamageKind, ReadAt};
+use crate::read_at::{ReadAt, ReadError};
 
 /// Most raw bytes of one region; a bigger one is damage. Granules stay far below, tables of some million streams as well.
 pub(crate) const REGION_RAW_BYTES_MAX: u64 = 1 << 30;
@@ -64,17 +64,16 @@ impl Region {
     /// Reads and checks the stored bytes.
     pub(crate) fn read_stored(&self, file: &dyn ReadAt, base: u64, name: &'static str) -> Result<Vec<u8>> {
         let at = base.saturating_add(self.at);
-        let stored = file.read_range(at, self.len as usize).map_err(|source| {
-            file.report(at, name, DamageKind::of_read(&source), &source);
-            Error::Read { region: name, at, source }
-        })?;
-        let found = crc32fast::hash(&stored);
-        if codec::crc_differs(found, self.crc) {
-            let reason = format_args!("checksum {found:08x}, expected {:08x}", self.crc);
-            file.report(at, name, DamageKind::Checksum, &reason);
-            return Err(Error::Checksum { region: name, at });
-        }
-        Ok(stored)
+        file.read_checked(at, self.len, self.crc, name).map_err(|error| match error {
+            ReadError::Io(source) => Error::Read { region: name, at, source },
+            ReadError::Checksum { .. } => Error::Checksum { region: name, at },
+        })
+    }
+
+    /// Its place in the file.
+    pub(crate) fn range(&self, base: u64) -> std::ops::Range<u64> {
+        let at = base.saturating_add(self.at);
+        at..at.saturating_add(u64::from(self.len))
     }
 
     /// Reads, checks and decompresses the region.

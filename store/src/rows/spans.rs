@@ -27,7 +27,7 @@ pub(crate) use derived::{add_derived, decode_derived};
 pub use events::EventColumns;
 pub(crate) use index::{IndexEntry, encode_pages};
 pub use scan::TraceScan;
-pub(crate) use source::SpanSource;
+pub(crate) use source::{PIECES_AHEAD, SpanSource};
 pub(crate) use stream_values::stream_values;
 pub use table::{TraceEntry, TraceTable};
 pub use tree::{Parent, Place, SpanKey, Tree, link_parents};

@@ -3,8 +3,10 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::cold::ColdFile;
 use crate::model::Signal;
-use crate::read_at::{DamageKind, ReadAt};
+use crate::objects::Object;
+use crate::read_at::{DamageKind, LocalFile, ReadAt};
 use crate::shard::damage::{BlockDamage, BlockFile, OnDamage};
 use crate::shard::files::{BLOCKS_DIR, FileError, io_error};
 use crate::shard::{BlockEntry, Manifest};
@@ -47,11 +49,18 @@ impl OpenBlocks {
     }
 }
 
+/// Reads objects from their buckets.
+pub trait ObjectSource: Send + Sync + std::fmt::Debug {
+    /// Returns the block's part of an object. Sends no request.
+    fn open(self: Arc<Self>, object: &Arc<Object>) -> Arc<dyn ReadAt>;
+}
+
 /// Opens block files with what they share: the cache of their indexes, and whom they tell of damage.
 #[derive(Clone, Debug)]
 pub struct BlockOpener {
     pub cache: Arc<tsdb::BlockCache>,
     pub on_damage: OnDamage,
+    pub objects: Option<Arc<dyn ObjectSource>>,
 }
 
 impl BlockOpener {
@@ -81,14 +90,21 @@ impl BlockOpener {
     }
 
     fn open_one(&self, dir: &Path, entry: &BlockEntry, open: &mut OpenBlocks) -> Result<(), FileError> {
-        let path = dir.join(BLOCKS_DIR).join(&entry.file);
+        let path = dir.join(BLOCKS_DIR).join(&*entry.local_file());
         let shown = || path.display().to_string();
-        let file = BlockFile::open(&path, &entry.file, self.on_damage.clone()).map_err(io_error("open", &path))?;
+        let file = LocalFile::open(&path).map_err(io_error("open", &path))?;
         let len = file.len();
         if len != entry.bytes {
             return Err(FileError::Length { path: shown(), bytes: len, expected: entry.bytes });
         }
-        let file = Arc::new(file);
+        let file: Box<dyn ReadAt> = match &entry.cold {
+            None => Box::new(file),
+            Some(object) => {
+                let object = self.objects.clone().map(|source| source.open(object));
+                Box::new(ColdFile::open(Arc::new(file), object).map_err(io_error("open", &path))?)
+            }
+        };
+        let file = Arc::new(BlockFile::new(file, &entry.file, self.on_damage.clone()));
         let metrics_error = |source| FileError::Metrics { path: shown(), source };
         let rows_error = |source| FileError::Rows { path: shown(), source };
         let (found, is_signal) = match entry.signal {

@@ -9,7 +9,7 @@ use rustix::fs::{Advice, fadvise};
 
 use crate::faults::{self, Operation};
 use crate::model::Signal;
-use crate::read_at::{DamageKind, LocalFile};
+use crate::read_at::{DamageKind, LocalFile, ReadAt};
 use crate::shard::{BlockDamage, BlockEntry, SealedFacts};
 use crate::{retry, rows, tsdb};
 
@@ -105,7 +105,11 @@ pub fn verify_block(path: &Path, entry: &BlockEntry) -> io::Result<()> {
 
 /// As [`verify_block`]; the facts of each tenant, counted one by one.
 pub fn recount_block(path: &Path, entry: &BlockEntry) -> io::Result<Vec<SealedFacts>> {
-    let file = Arc::new(LocalFile::open(path)?);
+    recount_file(Arc::new(LocalFile::open(path)?), entry)
+}
+
+/// Works like [`recount_block`] on the bytes of a whole block, wherever they lie.
+pub fn recount_file(file: Arc<dyn ReadAt>, entry: &BlockEntry) -> io::Result<Vec<SealedFacts>> {
     let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
     let (digest, counts) = match entry.signal {
         Signal::Metrics => {

@@ -54,8 +54,8 @@ pub fn link_blocks(from: &Path, to: &Path, blocks: &[BlockEntry]) -> Result<(), 
     let blocks_dir = to.join(BLOCKS_DIR);
     fs::create_dir_all(&blocks_dir).map_err(io_error("create", &blocks_dir))?;
     for block in blocks {
-        let path = blocks_dir.join(&block.file);
-        match fs::hard_link(from.join(BLOCKS_DIR).join(&block.file), &path) {
+        let path = blocks_dir.join(&*block.local_file());
+        match fs::hard_link(from.join(BLOCKS_DIR).join(&*block.local_file()), &path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error("link", &path)(error)),
             _ => {}
         }

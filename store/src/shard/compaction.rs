@@ -12,6 +12,7 @@ use std::sync::Arc;
 use crate::codec::{Error, Reader, put_uvarint};
 use crate::facts::{CompactRequest, CompactedFacts};
 use crate::faults::{self, Operation};
+use crate::level::Level;
 use crate::limits::{Cutoffs, HiddenLines, Limits, LineTombstone, Tombstone};
 use crate::model::Signal;
 use crate::shard::blocks::{BlockOpener, OpenBlocks};
@@ -111,7 +112,7 @@ pub fn adopt(
     from: &Path,
     opener: &BlockOpener,
 ) -> Result<Swapped, FileError> {
-    let path = dir.join(BLOCKS_DIR).join(&output.file);
+    let path = dir.join(BLOCKS_DIR).join(&*output.local_file());
     let refused = |reason: &str| FileError::Mismatch { path: path.display().to_string(), reason: reason.into() };
     let (mut leaves, mut done) = (vec![output.file.clone()], Vec::new());
     for compaction in pending.iter().rev() {
@@ -133,10 +134,13 @@ pub fn adopt(
     let of_signal: Vec<BlockEntry> = manifest.blocks.iter().filter(|b| b.signal == output.signal).cloned().collect();
     manifest.ledger.recount_sealed(output.signal, &opener.open_sound(dir, &of_signal)?);
     let added = opener.open_sound(dir, std::slice::from_ref(output))?;
-    manifest.forget_tombstones();
+    manifest.forget_unneeded();
     write_manifest(dir, &manifest)?;
     Ok(Swapped { manifest, signal: output.signal, added, removed: leaves })
 }
+
+/// Merges of metrics write rollups from this window on.
+const ROLLUPS_WINDOW_MS: u64 = 24 * 3_600_000;
 
 /// A merge to be done on the pool: what it needs of a replica.
 #[derive(Debug)]
@@ -148,6 +152,7 @@ pub struct CompactJob {
     opener: BlockOpener,
     rows: rows::HeadConfig,
     line_tests: rows::CompileLineTest,
+    has_rollups: bool,
 }
 
 /// A merge that is done: its file waits to be put in.
@@ -188,6 +193,7 @@ impl CompactJob {
             opener: config.opener(),
             rows: config.rows.clone(),
             line_tests: config.line_tests,
+            has_rollups: manifest.level >= Level::THIRD && compaction.request.window_ms >= ROLLUPS_WINDOW_MS,
         }
     }
 
@@ -310,7 +316,8 @@ impl CompactJob {
         let CompactRequest { signal, window_ms, .. } = self.compaction.request;
         let (facts, series, times, digest, counts) = match signal {
             Signal::Metrics => {
-                let merged = tsdb::compact(&blocks.metrics, &self.limits, progress, &mut out);
+                let merged =
+                    tsdb::compact_with_rollups(&blocks.metrics, &self.limits, self.has_rollups, progress, &mut out);
                 let (s, counts) = merged.map_err(io_error("merge into", path))?;
                 (s.facts, s.series, (s.min_time, s.max_time), s.digest, counts)
             }
@@ -339,8 +346,20 @@ impl CompactJob {
             .map_err(io_error("sync", path))?;
         let (file, made_at) = (compaction.output(), compaction.index);
         let (min_time, max_time) = times;
-        let output =
-            BlockEntry { signal, file, bytes, crc, facts, series, min_time, max_time, digest, made_at, window_ms };
+        let output = BlockEntry {
+            signal,
+            file,
+            bytes,
+            crc,
+            facts,
+            series,
+            min_time,
+            max_time,
+            digest,
+            made_at,
+            window_ms,
+            cold: None,
+        };
         Ok(Compacted { compaction, inputs, output: Some(output), facts: counts })
     }
 }
@@ -365,7 +384,7 @@ impl Compacted {
         manifest.put(&removed, self.output.clone());
         manifest.pending.retain(|c| c.index != self.compaction.index);
         manifest.ledger.count_compacted(self.compaction.request.signal, &self.facts);
-        manifest.forget_tombstones();
+        manifest.forget_unneeded();
         write_manifest(dir, &manifest)?;
         Ok(Some(Swapped { manifest, signal: self.compaction.request.signal, added, removed }))
     }
@@ -382,8 +401,9 @@ impl Manifest {
         }
     }
 
-    /// Drops tombstones that concern no block any more.
-    pub(super) fn forget_tombstones(&mut self) {
+    /// Drops tombstones and objects that concern no block any more.
+    pub(super) fn forget_unneeded(&mut self) {
+        self.objects = self.live_objects(&self.objects);
         let mut pending = self.pending.clone();
         Compaction::settle(&mut pending, self);
         let Self { blocks, limits, .. } = self;

@@ -1,7 +1,7 @@
 //! Settings of a shard's engines.
 use std::sync::Arc;
 
-use crate::shard::{BlockOpener, OnDamage};
+use crate::shard::{BlockOpener, ObjectSource, OnDamage};
 use crate::{rows, tsdb};
 
 /// What a cache holds that nobody gave a size.
@@ -16,6 +16,8 @@ pub struct ShardConfig {
     pub block_cache: Arc<tsdb::BlockCache>,
     /// Told of damage that readers find in the shard's blocks.
     pub on_damage: OnDamage,
+    /// Reads the content of evicted blocks.
+    pub objects: Option<Arc<dyn ObjectSource>>,
     /// Reads the queries of requests to delete log lines.
     pub line_tests: rows::CompileLineTest,
 }
@@ -23,7 +25,11 @@ pub struct ShardConfig {
 impl ShardConfig {
     /// Opens the shard's blocks.
     pub fn opener(&self) -> BlockOpener {
-        BlockOpener { cache: self.block_cache.clone(), on_damage: self.on_damage.clone() }
+        BlockOpener {
+            cache: self.block_cache.clone(),
+            on_damage: self.on_damage.clone(),
+            objects: self.objects.clone(),
+        }
     }
 }
 
@@ -34,6 +40,7 @@ impl Default for ShardConfig {
             rows: rows::HeadConfig::default(),
             block_cache: Arc::new(tsdb::BlockCache::new(CACHE_BYTES)),
             on_damage: OnDamage::default(),
+            objects: None,
             line_tests: |_| Err(std::io::Error::other("the shard was opened without a query language")),
         }
     }

@@ -1,11 +1,11 @@
 //! Damage found in a block's file, and who is told.
 use std::fmt;
 use std::io;
-use std::path::Path;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::read_at::{DamageKind, LocalFile, ReadAt};
+use crate::read_at::{DamageKind, ReadAt};
 
 /// What is wrong with which place of which block file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -49,14 +49,14 @@ impl fmt::Debug for OnDamage {
 #[derive(Debug)]
 pub(super) struct BlockFile {
     name: String,
-    file: LocalFile,
+    file: Box<dyn ReadAt>,
     on_damage: OnDamage,
     told: AtomicBool,
 }
 
 impl BlockFile {
-    pub(super) fn open(path: &Path, name: &str, on_damage: OnDamage) -> io::Result<Self> {
-        Ok(Self { name: name.to_owned(), file: LocalFile::open(path)?, on_damage, told: AtomicBool::new(false) })
+    pub(super) fn new(file: Box<dyn ReadAt>, name: &str, on_damage: OnDamage) -> Self {
+        Self { name: name.to_owned(), file, on_damage, told: AtomicBool::new(false) }
     }
 }
 
@@ -71,6 +71,18 @@ impl ReadAt for BlockFile {
 
     fn read_ready(&self, offset: u64, len: usize) -> Option<Vec<u8>> {
         self.file.read_ready(offset, len)
+    }
+
+    fn is_cold(&self) -> bool {
+        self.file.is_cold()
+    }
+
+    fn prefetch(&self, ranges: &[Range<u64>]) {
+        self.file.prefetch(ranges);
+    }
+
+    fn discard(&self, range: Range<u64>) -> bool {
+        self.file.discard(range)
     }
 
     fn report(&self, offset: u64, section: &'static str, kind: DamageKind, reason: &dyn fmt::Display) {

@@ -99,11 +99,11 @@ pub fn remove_strays(dir: &Path, manifest: Option<&Manifest>) -> Result<usize, F
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(0),
         Err(e) => return Err(io_error("list", &blocks_dir)(e)),
     };
+    let names: hashbrown::HashSet<_> = manifest.iter().flat_map(|m| &m.blocks).map(|b| b.local_file()).collect();
     let mut removed = 0;
     for file in listing {
         let file = file.map_err(io_error("list", &blocks_dir))?;
-        let named = manifest.is_some_and(|m| m.blocks.iter().any(|b| *b.file == *file.file_name()));
-        if !named {
+        if !names.contains(&*file.file_name().to_string_lossy()) {
             fs::remove_file(file.path()).map_err(io_error("remove", &file.path()))?;
             removed += 1;
         }

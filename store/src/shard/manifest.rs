@@ -4,11 +4,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::codec::{Error, Reader, put_bytes, put_uvarint};
-use crate::facts::is_file_name;
 use crate::generator::{Generator, Saved};
 use crate::level::Level;
 use crate::limits::{Cutoffs, HiddenLines, Tombstone};
 use crate::model::Signal;
+use crate::objects::{BlockEntry, Object, Objects};
 use crate::registers::Registers;
 use crate::shard::dedup::DedupWindow;
 use crate::shard::{Compaction, Ledger};
@@ -19,6 +19,8 @@ const MAGIC: &[u8; 4] = b"TRNF";
 const VERSION: u8 = 3;
 /// Version from level 2 on. The feature level (uvarint) stands behind it, and registers and generator at the end.
 const LEVELLED_VERSION: u8 = 4;
+/// Version of shards with objects, from level 3 on. Each block has a tag, and the objects follow the blocks.
+const OBJECTS_VERSION: u8 = 5;
 /// Stands before the ledger.
 const LEDGER_TAG: u8 = 1;
 
@@ -28,28 +30,6 @@ pub struct LogPosition {
     pub term: u64,
     pub leader: u64,
     pub index: u64,
-}
-
-/// One block file of a shard.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BlockEntry {
-    pub signal: Signal,
-    /// Name in the replica's `blocks` directory; the same on every replica.
-    pub file: String,
-    pub bytes: u64,
-    /// crc32 of the whole file, to verify a fetched copy.
-    pub crc: u32,
-    pub facts: u64,
-    pub series: u64,
-    /// ms for metrics, ns for rows; both inclusive.
-    pub min_time: i64,
-    pub max_time: i64,
-    /// Of the canonical decoded content, so that it compares across encoders.
-    pub digest: u128,
-    /// Log index of the seal or compaction that made it.
-    pub made_at: u64,
-    /// Length in ms of the time windows that it was compacted for; 0 of a block that a seal made.
-    pub window_ms: u64,
 }
 
 /// Everything that a replica needs besides its log.
@@ -71,6 +51,8 @@ pub struct Manifest {
     pub membership: Option<(LogPosition, Vec<u8>)>,
     /// In seal order.
     pub blocks: Vec<BlockEntry>,
+    /// Objects at `position`, without those of blocks that are gone.
+    pub objects: Arc<Objects>,
     pub dedup: DedupWindow,
     pub limits: ManifestLimits,
     /// Compactions in the log up to `position` that are not carried out yet, in order.
@@ -160,14 +142,36 @@ impl Manifest {
         self.ahead.into_iter().fold(self.position.index, u64::max)
     }
 
+    /// The objects that a replica with this manifest reads, or may come to read. Most of them come twice.
+    pub fn named_objects(&self) -> impl Iterator<Item = &Arc<Object>> {
+        self.objects.iter().chain(self.blocks.iter().filter_map(|entry| entry.cold.as_ref()))
+    }
+
+    /// Returns objects without those whose blocks are gone for good.
+    pub(super) fn live_objects(&self, objects: &Arc<Objects>) -> Arc<Objects> {
+        if objects.iter().next().is_none() {
+            return objects.clone();
+        }
+        let coming: Vec<String> = self.pending.iter().map(Compaction::output).collect();
+        let files: hashbrown::HashSet<&String> = self.blocks.iter().map(|entry| &entry.file).chain(&coming).collect();
+        let is_live =
+            |object: &Object| object.block.made_at > self.position.index || files.contains(&object.block.file);
+        let mut live = objects.clone();
+        if !objects.iter().all(|object| is_live(object)) {
+            Arc::make_mut(&mut live).retain(is_live);
+        }
+        live
+    }
+
     /// Magic, version, fields, crc32 of everything before it.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(256 + 64 * self.blocks.len() + 24 * self.dedup.len());
+        let has_objects = self.objects.round > 0 || self.named_objects().next().is_some();
         out.extend_from_slice(MAGIC);
-        if self.level == Level::FIRST {
+        if self.level == Level::FIRST && !has_objects {
             out.push(VERSION);
         } else {
-            out.push(LEVELLED_VERSION);
+            out.push(if has_objects { OBJECTS_VERSION } else { LEVELLED_VERSION });
             put_uvarint(&mut out, u64::from(self.level.number()));
         }
         put_uvarint(&mut out, u64::from(self.shard));
@@ -187,17 +191,16 @@ impl Manifest {
         }
         put_uvarint(&mut out, self.blocks.len() as u64);
         for b in &self.blocks {
-            out.push(b.signal as u8);
-            put_bytes(&mut out, b.file.as_bytes());
-            out.extend_from_slice(&b.crc.to_le_bytes());
-            for v in [b.bytes, b.facts, b.series] {
-                put_uvarint(&mut out, v);
+            if has_objects {
+                out.push(u8::from(b.cold.is_some()));
             }
-            out.extend_from_slice(&b.min_time.to_le_bytes());
-            out.extend_from_slice(&b.max_time.to_le_bytes());
-            out.extend_from_slice(&b.digest.to_le_bytes());
-            put_uvarint(&mut out, b.made_at);
-            put_uvarint(&mut out, b.window_ms);
+            match &b.cold {
+                Some(object) => object.encode(&mut out),
+                None => b.encode(&mut out),
+            }
+        }
+        if has_objects {
+            self.objects.encode(&self.blocks, &mut out);
         }
         self.dedup.encode(self.level, &mut out);
         self.limits.encode(&mut out);
@@ -243,7 +246,7 @@ impl Manifest {
         let version = r.u8("manifest version")?;
         let level = match version {
             VERSION => Level::FIRST,
-            LEVELLED_VERSION => crate::entry::level(&mut r)?,
+            LEVELLED_VERSION | OBJECTS_VERSION => crate::entry::level(&mut r)?,
             other => return Err(Error::Unknown { what: "manifest version", value: u64::from(other), at: 4 }),
         };
         let at = r.position();
@@ -260,7 +263,13 @@ impl Manifest {
             _ => Some((position(&mut r)?, r.bytes("membership")?.to_vec())),
         };
         let n = r.count(42, "blocks count")?;
-        let blocks = (0..n).map(|_| block(&mut r)).collect::<Result<_, _>>()?;
+        let has_objects = version == OBJECTS_VERSION;
+        let mut block = || match has_objects && r.u8("block tag")? != 0 {
+            true => Ok(Object::decode(&mut r)?.evicted()),
+            false => BlockEntry::decode(&mut r),
+        };
+        let blocks: Vec<_> = (0..n).map(|_| block()).collect::<Result<_, _>>()?;
+        let objects = Arc::new(if has_objects { Objects::decode(&blocks, &mut r)? } else { Objects::default() });
         let dedup = DedupWindow::decode(level, &mut r)?;
         let mut limits = ManifestLimits::decode(&mut r)?;
         let n = r.count(14, "compactions count")?;
@@ -298,6 +307,7 @@ impl Manifest {
             ahead,
             membership,
             blocks,
+            objects,
             dedup,
             limits,
             pending,
@@ -308,29 +318,6 @@ impl Manifest {
     }
 }
 
-fn block(r: &mut Reader<'_>) -> Result<BlockEntry, Error> {
-    let signal = Signal::decode(r)?;
-    let at = r.position();
-    let file = r.str("block file")?.to_owned();
-    if !is_file_name(&file) {
-        return Err(Error::Invalid { what: "block file name", at });
-    }
-    let crc = r.u32("block crc")?;
-    Ok(BlockEntry {
-        signal,
-        file,
-        crc,
-        bytes: r.uvarint("block bytes")?,
-        facts: r.uvarint("block facts")?,
-        series: r.uvarint("block series")?,
-        min_time: r.u64("block min time")? as i64,
-        max_time: r.u64("block max time")? as i64,
-        digest: r.u128("block digest")?,
-        made_at: r.uvarint("block index")?,
-        window_ms: r.uvarint("block window")?,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
@@ -338,6 +325,7 @@ mod tests {
 
     use super::*;
     use crate::limits::{AgesChange, DeleteLines, DeleteSeries, LineTombstone, StreamAge};
+    use crate::objects::ObjectChange;
     use crate::registers::RegisterChange;
     use crate::shard::CompactRequest;
 
@@ -362,6 +350,7 @@ mod tests {
                 digest: 16,
                 made_at: 0,
                 window_ms: 0,
+                cold: None,
             }],
             dedup: DedupWindow::default(),
             limits: ManifestLimits::default(),
@@ -369,6 +358,7 @@ mod tests {
             ledger: ledger(),
             registers: Registers::default(),
             generator: Saved::default(),
+            objects: Default::default(),
         }
     }
 
@@ -444,6 +434,47 @@ mod tests {
         assert_eq!((back.level, back.ahead, back.last_seal()), (Level::THIRD, [0, 9, 7], 9));
     }
 
+    #[test]
+    fn objects_are_fixed_in_entries_and_in_version_5() {
+        let plain = Manifest { level: Level::THIRD, ..sample() };
+        let mut block = Vec::new();
+        plain.blocks[0].encode(&mut block);
+        let object = Arc::new(Object {
+            block: plain.blocks[0].clone(),
+            folder: "f".into(),
+            shard: 3,
+            round: 4,
+            nonce: 5,
+            outline_bytes: 6,
+            outline_crc: 7,
+        });
+        let stored = [block.clone(), bytes_of("01660304050607000000")].concat();
+        let mut objects = Objects::default();
+        for (change, bytes) in [
+            (ObjectChange::Stored(object.clone()), [&[13, 1], &stored[..]].concat()),
+            (ObjectChange::Dropped { nonce: 8 }, vec![13, 2, 8]),
+            (ObjectChange::Round(9), vec![13, 3, 9]),
+        ] {
+            assert!(crate::entry::encode_objects(&change).ends_with(&bytes), "{change:?}");
+            objects.apply(ObjectChange::decode(&mut Reader::new(&bytes[1..])).unwrap());
+        }
+        let before = plain.encode();
+        let at = before.windows(block.len()).position(|bytes| bytes == block).unwrap();
+        for (entry, middle) in [
+            (object.evicted(), [&[1], &stored[..], &[9, 1, 1]].concat()),
+            (object.block.clone(), [&[0], &block[..], &[9, 1, 0], &stored].concat()),
+        ] {
+            let manifest = Manifest { blocks: vec![entry], objects: Arc::new(objects.clone()), ..plain.clone() };
+            let bytes = manifest.encode();
+            assert_eq!(
+                bytes[4..bytes.len() - 4],
+                [&[5], &before[5..at], &middle, &before[at + block.len()..before.len() - 4]].concat()
+            );
+            let back = Manifest::decode(&bytes).unwrap();
+            assert_eq!((back.blocks, back.objects), (manifest.blocks, manifest.objects));
+        }
+    }
+
     /// The hidden lines of the shard, and those of each noted compaction, follow all else.
     #[test]
     fn hidden_lines_are_fixed() {
@@ -488,7 +519,7 @@ mod tests {
 
     #[test]
     fn other_versions_are_refused_by_name() {
-        for version in [0, 1, 2, 5] {
+        for version in [0, 1, 2, 6] {
             let mut bytes = full().encode();
             bytes.truncate(bytes.len() - 4);
             bytes[4] = version;

@@ -22,8 +22,20 @@ impl Offer {
         let rows::BlockSummary { bytes, facts, series, min_time, max_time, digest } = block.summary();
         let (min_time, max_time) = (min_time.unwrap_or(i64::MAX), max_time.unwrap_or(i64::MIN));
         let (signal, crc) = (block.signal(), self.entry.crc);
-        let found =
-            BlockEntry { signal, file, bytes, crc, facts, series, min_time, max_time, digest, made_at, window_ms };
+        let found = BlockEntry {
+            signal,
+            file,
+            bytes,
+            crc,
+            facts,
+            series,
+            min_time,
+            max_time,
+            digest,
+            made_at,
+            window_ms,
+            cold: None,
+        };
         if found != self.entry {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the block differs from its entry in the manifest"));
         }

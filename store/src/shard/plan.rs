@@ -4,8 +4,9 @@
 //! windows of the next length follow. Blocks that have expired go at once, and those with deleted log lines come next. Those
 //! with deleted samples, or of which most has expired, are rewritten when nothing else is to be done.
 //! Blocks from before a split are rewritten, too, so that each half keeps only its own facts.
+//! Cold blocks are never merged, and a split leaves them alone.
 //! Every step leaves fewer blocks, or less to leave out: it ends.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::limits::Cutoffs;
 use crate::model::Signal;
@@ -117,20 +118,21 @@ pub fn plan(
     expiry_of: &dyn Fn(&BlockEntry) -> Option<Expiry>,
 ) -> Option<CompactRequest> {
     let of_signal = manifest.blocks.iter().filter(|entry| entry.signal == signal);
-    let expired: Vec<&BlockEntry> = of_signal.clone().filter(|e| expiry_of(e) == Some(Expiry::Wholly)).collect();
+    let expired: Vec<&BlockEntry> = of_signal.filter(|e| expiry_of(e) == Some(Expiry::Wholly)).collect();
     if !expired.is_empty() {
         let window_ms = expired.iter().map(|entry| entry.window_ms).max().unwrap_or(0);
         return Some(request(signal, window_ms, expired.into_iter().take(CompactRequest::INPUTS_MAX)));
     }
-    let blocks: Vec<Planned<'_>> = of_signal
-        .map(|entry| Planned { entry, min_ms: ms(signal, entry.min_time), max_ms: ms(signal, entry.max_time) })
-        .collect();
+    let blocks = planned(manifest, signal);
     // Before merges, because these would fold a line that was sent again into its deleted copy.
     let has_lines = |entry: &&BlockEntry| manifest.limits.lines.tombstones.iter().any(|t| entry.has_lines_of(t));
     if let Some(entry) = blocks.iter().map(|b| b.entry).filter(has_lines).find(|entry| expiry_of(entry).is_some()) {
         return Some(request(signal, entry.window_ms, [entry].into_iter()));
     }
-    let merged = policy.windows_ms.iter().find_map(|window_ms| merge(policy, &blocks, *window_ms, now_ms));
+    let merged = policy
+        .windows_ms
+        .iter()
+        .find_map(|window_ms| Some((*window_ms, merges(policy, &blocks, *window_ms, now_ms).next()?)));
     let merged = merged.or_else(|| early(policy, &blocks, now_ms));
     if let Some((window_ms, run)) = merged {
         return Some(request(signal, window_ms, run.into_iter().map(|at| blocks[at].entry)));
@@ -141,8 +143,27 @@ pub fn plan(
     Some(request(signal, dirty.window_ms, [dirty].into_iter()))
 }
 
+/// Files of the local blocks that the next plans will merge or rewrite, so that their upload would be in vain.
+pub fn unsettled<'m>(policy: &CompactionPolicy, manifest: &'m Manifest, now_ms: i64) -> BTreeSet<&'m str> {
+    let has_lines = |entry: &BlockEntry| manifest.limits.lines.tombstones.iter().any(|t| entry.has_lines_of(t));
+    let dirty = manifest.blocks.iter().filter(|entry| has_hidden(manifest, entry) || has_lines(entry));
+    let mut files: BTreeSet<&str> = dirty.map(|entry| &*entry.file).collect();
+    for blocks in Signal::ALL.map(|signal| planned(manifest, signal)) {
+        let runs = policy.windows_ms.iter().flat_map(|window_ms| merges(policy, &blocks, *window_ms, now_ms));
+        files.extend(runs.flatten().map(|at| &*blocks[at].entry.file));
+    }
+    files
+}
+
+fn planned(manifest: &Manifest, signal: Signal) -> Vec<Planned<'_>> {
+    let of_signal = manifest.blocks.iter().filter(|entry| entry.signal == signal);
+    of_signal
+        .map(|entry| Planned { entry, min_ms: ms(signal, entry.min_time), max_ms: ms(signal, entry.max_time) })
+        .collect()
+}
+
 fn has_hidden(manifest: &Manifest, entry: &BlockEntry) -> bool {
-    manifest.limits.share.as_ref().is_some_and(|share| share.concerns(entry.made_at))
+    manifest.limits.share.as_ref().is_some_and(|share| entry.cold.is_none() && share.concerns(entry.made_at))
         || manifest.limits.tombstones.iter().any(|t| entry.is_concerned_by(t))
 }
 
@@ -150,27 +171,36 @@ fn request<'m>(signal: Signal, window_ms: u64, inputs: impl Iterator<Item = &'m 
     CompactRequest { signal, window_ms, inputs: inputs.map(|entry| entry.file.clone()).collect() }
 }
 
-/// A run of blocks of one window that is over and that is worth a merge; the oldest window first.
-fn merge(policy: &CompactionPolicy, blocks: &[Planned<'_>], window_ms: u64, now_ms: i64) -> Option<(u64, Vec<usize>)> {
-    let length = i64::try_from(window_ms.max(1)).ok()?;
+/// The runs of blocks that are worth a merge, each of one window that is over; the oldest window first.
+fn merges(
+    policy: &CompactionPolicy,
+    blocks: &[Planned<'_>],
+    window_ms: u64,
+    now_ms: i64,
+) -> impl Iterator<Item = Vec<usize>> {
+    let length = i64::try_from(window_ms.max(1)).unwrap_or(i64::MAX);
     let mut windows: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
-    for (at, block) in blocks.iter().enumerate().filter(|(_, b)| b.entry.window_ms <= window_ms) {
+    for (at, block) in
+        blocks.iter().enumerate().filter(|(_, b)| b.entry.cold.is_none() && b.entry.window_ms <= window_ms)
+    {
         windows.entry(block.max_ms.div_euclid(length)).or_default().push(at);
     }
-    let is_over = |window: i64| {
+    let is_over = move |window: i64| {
         let end_ms = i128::from(window + 1) * i128::from(length);
         i128::from(now_ms) >= end_ms + i128::from(policy.settle_ms)
     };
-    let over = windows.into_iter().filter(|(window, _)| is_over(*window));
-    let mut runs = over.flat_map(|(_, members)| runs(policy, blocks, &members));
-    runs.find(|run| is_worth(blocks, run, window_ms)).map(|run| (window_ms, run))
+    let over = windows.into_iter().filter(move |(window, _)| is_over(*window));
+    let runs = over.flat_map(|(_, members)| runs(policy, blocks, &members));
+    runs.filter(move |run| is_worth(blocks, run, window_ms))
 }
 
 /// A run of sealed blocks whose first window is not over, when there are many.
 fn early(policy: &CompactionPolicy, blocks: &[Planned<'_>], now_ms: i64) -> Option<(u64, Vec<usize>)> {
     let length = i64::try_from(*policy.windows_ms.first()?).ok()?.max(1);
     let current = now_ms.div_euclid(length);
-    let is_member = |b: &Planned<'_>| b.entry.window_ms == 0 && b.max_ms.div_euclid(length) >= current - 1;
+    let is_member = |b: &Planned<'_>| {
+        b.entry.cold.is_none() && b.entry.window_ms == 0 && b.max_ms.div_euclid(length) >= current - 1
+    };
     let members: Vec<usize> = (0..blocks.len()).filter(|at| is_member(&blocks[*at])).collect();
     let run = runs(policy, blocks, &members).into_iter().find(|run| run.len() >= policy.early_blocks.max(2))?;
     Some((EARLY_WINDOW_MS, run))
@@ -228,6 +258,7 @@ mod tests {
             digest: 0,
             made_at,
             window_ms,
+            cold: None,
         }
     }
 

@@ -10,6 +10,7 @@ use crate::faults::{self, Operation};
 use crate::generator::Generator;
 use crate::level::Level;
 use crate::model::Signal;
+use crate::objects::Objects;
 use crate::registers::Registers;
 use crate::shard::blocks::{BlockOpener, OpenBlocks};
 use crate::shard::child::Child;
@@ -35,6 +36,8 @@ pub struct SealJob {
     pub limits: ManifestLimits,
     /// Compactions up to `position` that were not carried out when the head was frozen.
     pub pending: Vec<Compaction>,
+    /// Objects at `position`.
+    pub objects: Arc<Objects>,
     /// Account of the facts up to `position`, as apply counted them.
     pub ledger: Ledger,
     /// Registers at `position`.
@@ -121,7 +124,7 @@ impl SealJob {
         let mut pending = std::mem::take(&mut manifest.pending);
         Compaction::settle(&mut pending, &manifest);
         manifest.pending = pending;
-        manifest.forget_tombstones();
+        manifest.forget_unneeded();
         sync_dir(&blocks_dir)?;
         let added = self.opener.open_sound(dir, &manifest.blocks[first_new..])?;
         // Before the manifest, because the split is never applied again after that.
@@ -152,6 +155,7 @@ impl SealJob {
             dedup: self.dedup.clone(),
             limits: self.limits.clone(),
             pending: self.pending.clone(),
+            objects: self.objects.clone(),
             ledger,
             registers: self.registers.clone(),
             generator: self.generator.save(),
@@ -211,8 +215,20 @@ impl SealJob {
         let Written { facts, series, min_time, max_time, digest, tenants } = written;
         let (bytes, crc) = (out.bytes, out.crc.finalize());
         let (made_at, window_ms) = (self.position.index, 0);
-        let entry =
-            BlockEntry { signal, file, bytes, crc, facts, series, min_time, max_time, digest, made_at, window_ms };
+        let entry = BlockEntry {
+            signal,
+            file,
+            bytes,
+            crc,
+            facts,
+            series,
+            min_time,
+            max_time,
+            digest,
+            made_at,
+            window_ms,
+            cold: None,
+        };
         Ok(Some((entry, tenants)))
     }
 }

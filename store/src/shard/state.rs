@@ -8,6 +8,7 @@ use crate::generator::Generator;
 use crate::level::Level;
 use crate::limits::{DeleteSeries, DeleteStep, HiddenLines, Limits, LineTombstone, LinesStep, Tombstone};
 use crate::model::{Signal, Slot, Spreads};
+use crate::objects::{ObjectChange, Objects};
 use crate::part::RowsBody;
 use crate::registers::{RegisterRefusal, Registers};
 use crate::rows::{self, RowsHead, RowsView, StreamRef};
@@ -52,6 +53,7 @@ pub struct ShardState {
     dedup: DedupWindow,
     limits: ManifestLimits,
     pending: Vec<Compaction>,
+    objects: Arc<Objects>,
     /// Log indexes of the sealing heads of metrics, oldest first.
     frozen: Vec<u64>,
     /// For each seal that is not on disk: the signal that it seals by itself, if any.
@@ -94,6 +96,7 @@ impl ShardState {
             dedup: manifest.dedup,
             limits: manifest.limits,
             pending: manifest.pending,
+            objects: manifest.objects,
             frozen: Vec::new(),
             sealing: VecDeque::new(),
             ahead: manifest.ahead,
@@ -228,6 +231,7 @@ impl ShardState {
                 self.limit_views();
                 Ok(Applied::Limited)
             }
+            Entry::Objects(change) => Ok(self.change_objects(change)),
             Entry::Generator(command) => {
                 if self.level >= Level::SECOND {
                     self.generator.apply(command);
@@ -235,6 +239,17 @@ impl ShardState {
                 Ok(Applied::Limited)
             }
         }
+    }
+
+    fn change_objects(&mut self, change: ObjectChange) -> Applied {
+        let is_round = matches!(change, ObjectChange::Round(_));
+        Arc::make_mut(&mut self.objects).apply(change);
+        if is_round { Applied::Sealed(Box::new(self.freeze(SealReason::Requested))) } else { Applied::Limited }
+    }
+
+    /// Objects at the position.
+    pub fn objects(&self) -> &Arc<Objects> {
+        &self.objects
     }
 
     fn splits_count(&self) -> u16 {
@@ -426,11 +441,12 @@ impl ShardState {
             Signal::Logs => swap(&mut self.logs_view.blocks, &added.logs, |b| is_removed(b.name())),
             Signal::Traces => swap(&mut self.traces_view.blocks, &added.traces, |b| is_removed(b.name())),
         }
-        self.forget_tombstones(manifest);
+        self.forget_unneeded(manifest);
     }
 
-    /// Forgets tombstones that a manifest on disk has forgotten.
-    pub fn forget_tombstones(&mut self, manifest: &Manifest) {
+    /// Forgets tombstones and objects that a manifest on disk has forgotten.
+    pub fn forget_unneeded(&mut self, manifest: &Manifest) {
+        self.objects = manifest.live_objects(&self.objects);
         // Those that it does not know yet concern heads.
         let known = &manifest.limits.tombstones;
         self.limits.tombstones.retain(|t| t.index > manifest.position.index || known.contains(t));

@@ -1,4 +1,7 @@
 //! What a reader sees of a shard: immutable, taken by `Arc`, never through the shard's mailbox.
+use std::collections::BTreeMap;
+
+use crate::model::Signal;
 use crate::rows::RowsView;
 use crate::slots::{Share, SlotRange};
 use crate::tsdb::MetricsView;
@@ -52,6 +55,28 @@ impl ShardView {
         let metrics = self.metrics.blocks.iter().filter(|b| b.is_lost()).map(|b| b.name());
         let rows = self.logs.blocks.iter().chain(&self.traces.blocks);
         metrics.chain(rows.filter(|b| b.is_lost()).map(|b| b.name())).collect()
+    }
+
+    /// The tenants of each cold block of a signal, with the first and last time of their facts, by block.
+    pub fn cold_times(&self, signal: Signal) -> BTreeMap<&str, Vec<(&str, i64, i64)>> {
+        let rows = match signal {
+            Signal::Metrics => {
+                let cold = self.metrics.blocks.iter().filter(|b| b.is_cold());
+                return cold.map(|b| (b.name(), b.tenant_times().collect())).collect();
+            }
+            Signal::Logs => &self.logs,
+            Signal::Traces => &self.traces,
+        };
+        rows.blocks.iter().filter(|b| b.is_cold()).map(|b| (b.name(), b.tenant_times().collect())).collect()
+    }
+
+    /// The view without its cold blocks.
+    pub fn without_cold(&self) -> Self {
+        let mut view = self.clone();
+        view.metrics.blocks.retain(|b| !b.is_cold());
+        view.logs.blocks.retain(|b| !b.is_cold());
+        view.traces.blocks.retain(|b| !b.is_cold());
+        view
     }
 
     /// The same without the blocks in quarantine, for an answer that says so.

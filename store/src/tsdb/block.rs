@@ -5,24 +5,25 @@ mod format;
 mod inspect;
 mod output;
 mod retain;
+mod rollups;
 mod seal;
 mod selected;
 mod sizes;
 mod tables;
 mod tenant;
-mod waiting;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 pub use crate::block_cache::BlockCache;
-pub use compact::{compact, recount, verify};
+pub use crate::read_at::without_waiting;
+pub use compact::{compact, compact_with_rollups, recount, verify};
 pub use inspect::contents;
 pub use retain::retain_tenants;
 pub use seal::{seal, seal_counted, seal_view};
 pub use sizes::BlockSizes;
 pub(super) use tables::{ChunkRef, Place};
-pub(super) use tenant::TenantIndex;
-pub use waiting::without_waiting;
+pub(super) use tenant::{PageKind, TenantIndex};
 
 use super::chunk::blobs::unpack;
 use super::{Error, FamilyMetadata, Result};
@@ -31,8 +32,8 @@ use roaring::RoaringBitmap;
 use crate::codec;
 use crate::limits::{DeleteSeries, Limits};
 use crate::model::{Slot, slot_of_key};
-use crate::read_at::{DamageKind, ReadAt};
-use format::{Extent, HEADER_LEN, MAGIC, TAIL_LEN, TenantEntry, VERSION, decode_footer};
+use crate::read_at::{ReadAt, ReadError, may_wait};
+use format::{Extent, HEADER_LEN, MAGIC, ROLLUPS_VERSION, TAIL_LEN, TenantEntry, VERSION, decode_footer};
 
 /// Decoded pieces that a block keeps when it has no cache to share.
 const OWN_CACHE_BYTES: usize = 4 << 20;
@@ -57,6 +58,7 @@ pub struct Block {
     file: Arc<dyn ReadAt>,
     cache: Arc<BlockCache>,
     cache_id: u64,
+    version: u8,
     /// By name.
     tenants: Vec<(Arc<str>, TenantEntry)>,
     summary: BlockSummary,
@@ -87,11 +89,11 @@ impl Block {
     /// Opens a block: reads and checks its header and footer. `name` appears in errors.
     pub fn open_with(file: Arc<dyn ReadAt>, name: &str, cache: Arc<BlockCache>) -> Result<Self> {
         let opening = Opening { file: &*file, name };
-        let entries = opening.footer()?;
+        let (version, entries) = opening.footer()?;
         let summary = summary_of(&entries, file.len());
         let tenants = entries.into_iter().map(|entry| (Arc::from(entry.tenant.as_str()), entry)).collect();
         let cache_id = BlockCache::register();
-        Ok(Self { name: name.to_owned(), file, cache, cache_id, tenants, summary, made_at: 0, lost: false })
+        Ok(Self { name: name.to_owned(), file, cache, cache_id, version, tenants, summary, made_at: 0, lost: false })
     }
 
     /// A place holder for a block whose file is damaged: reads that it concerns fail with [`Error::Lost`].
@@ -99,13 +101,43 @@ impl Block {
         let cache = Arc::new(BlockCache::new(0));
         let cache_id = BlockCache::register();
         let file = Arc::new(bytes::Bytes::new());
-        Self { name: name.to_owned(), file, cache, cache_id, tenants: Vec::new(), summary, made_at: 0, lost: true }
+        Self {
+            name: name.to_owned(),
+            file,
+            cache,
+            cache_id,
+            version: VERSION,
+            tenants: Vec::new(),
+            summary,
+            made_at: 0,
+            lost: true,
+        }
     }
 
     /// The same, made by the entry at this log index.
     pub fn made_at(mut self, index: u64) -> Self {
         self.made_at = index;
         self
+    }
+
+    /// Whether its samples lie in a bucket.
+    pub fn is_cold(&self) -> bool {
+        self.file.is_cold()
+    }
+
+    /// The pages of samples. Everything else belongs to the outline.
+    pub(crate) fn content_ranges(self: &Arc<Self>) -> Result<Vec<Range<u64>>> {
+        let mut ranges = Vec::new();
+        for (_, entry) in &self.tenants {
+            let index = TenantIndex::load(self, entry)?;
+            let directory = index.directory();
+            // Lookups of labels read times, so these stay local if they are few.
+            let times_bytes: u64 = directory.times_pages.iter().map(|page| u64::from(page.len)).sum();
+            let times = directory.times_pages.iter().filter(|_| times_bytes > entry.len / 200);
+            let pages = directory.value_pages.iter().chain(&directory.rollup_pages).chain(times);
+            ranges.extend(pages.map(|page| page.range(entry.start)));
+        }
+        Ok(ranges)
     }
 
     /// Whether this is a place holder.
@@ -242,7 +274,7 @@ impl Block {
         if extent.offset.checked_add(u64::from(extent.len)).is_none_or(|end| end > len) {
             return Err(Error::Damaged { block: self.name.clone(), section, reason: "it lies outside its tenant" });
         }
-        if !waiting::may_wait()
+        if !may_wait()
             && let Some(bytes) = self.file.read_ready(start.saturating_add(extent.offset), extent.len as usize)
             && crc32fast::hash(&bytes) == extent.crc
         {
@@ -254,7 +286,7 @@ impl Block {
 
     /// Fails within [`without_waiting`]. It stands before reads of the disk, and before work that no estimate counts.
     fn check_may_wait(&self, section: &'static str) -> Result<()> {
-        if waiting::may_wait() {
+        if may_wait() {
             return Ok(());
         }
         Err(Error::Read { block: self.name.clone(), section, source: std::io::ErrorKind::WouldBlock.into() })
@@ -290,33 +322,28 @@ impl Opening<'_> {
     }
 
     fn read(&self, offset: u64, len: usize, section: &'static str) -> Result<Vec<u8>> {
-        let read = self.file.read_range(offset, len);
-        read.map_err(|source| {
-            self.file.report(offset, section, DamageKind::of_read(&source), &source);
-            Error::Read { block: self.name.to_owned(), section, source }
-        })
+        self.file.read_range(offset, len).map_err(|source| Error::Read { block: self.name.to_owned(), section, source })
     }
 
     fn checked(&self, start: u64, extent: Extent, section: &'static str) -> Result<Vec<u8>> {
         let offset =
             start.checked_add(extent.offset).ok_or_else(|| self.damaged(section, "its offset is out of range"))?;
-        let bytes = self.read(offset, extent.len as usize, section)?;
-        let found = crc32fast::hash(&bytes);
-        if codec::crc_differs(found, extent.crc) {
-            let reason = format_args!("checksum {found:08x}, expected {:08x}", extent.crc);
-            self.file.report(offset, section, DamageKind::Checksum, &reason);
-            return Err(Error::Checksum { block: self.name.to_owned(), section, expected: extent.crc, found });
-        }
-        Ok(bytes)
+        self.file.read_checked(offset, extent.len, extent.crc, section).map_err(|error| match error {
+            ReadError::Io(source) => Error::Read { block: self.name.to_owned(), section, source },
+            ReadError::Checksum { found } => {
+                Error::Checksum { block: self.name.to_owned(), section, expected: extent.crc, found }
+            }
+        })
     }
 
-    fn footer(&self) -> Result<Vec<TenantEntry>> {
+    /// Also returns the version.
+    fn footer(&self) -> Result<(u8, Vec<TenantEntry>)> {
         let header = self.read(0, HEADER_LEN as usize, "header")?;
         if header[..4] != MAGIC {
             return Err(self.damaged("header", "the magic is missing"));
         }
-        if header[4] != VERSION {
-            return Err(Error::Version { block: self.name.to_owned(), found: header[4], expected: VERSION });
+        if ![VERSION, ROLLUPS_VERSION].contains(&header[4]) {
+            return Err(Error::Version { block: self.name.to_owned(), found: header[4], expected: ROLLUPS_VERSION });
         }
         if header[5..] != [0; 3] {
             return Err(self.damaged("header", "reserved bytes are set"));
@@ -331,7 +358,7 @@ impl Opening<'_> {
         if !entries.is_sorted_by(|a, b| a.tenant < b.tenant) {
             return Err(self.damaged("footer", "tenants are not in order"));
         }
-        Ok(entries)
+        Ok((header[4], entries))
     }
 
     fn tail(&self, at: u64) -> Result<Extent> {
@@ -359,6 +386,7 @@ impl Opening<'_> {
 
 /// Runs every decoder of a piece over bytes that no checksum vouches for.
 pub(crate) fn decode_tables(raw: &[u8]) {
+    super::rollup::decode_page(raw);
     let _unchecked = decode_footer(raw);
     let _unchecked = format::Directory::decode(raw);
     let _unchecked = tables::Symbols::decode(raw);

@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use proptest::prelude::*;
+use trine_store::cold::{ColdFile, write_outline};
 use trine_store::index::{MatchOp, Matcher};
 use trine_store::level::Level;
 use trine_store::memory::{Account, QueryMemory};
 use trine_store::model::signal::key_hash;
 use trine_store::model::{Attr, AttrsBuilder, Labels, Scope, Signal, Value, intrinsic};
 use trine_store::part::{PartRef, RowsPartBuilder};
+use trine_store::read_at::ReadAt;
 use trine_store::rows::{
     AttrCondition, AttrTest, Block, HeadConfig, Mask, Row, RowOrder, RowScan, RowsHead, RowsView, StreamSelector,
     compact, seal, verify,
@@ -112,9 +114,20 @@ impl Both {
             std::mem::replace(&mut self.head, RowsHead::new(self.signal, self.config.clone()).at(self.level)).view();
         let mut file = Vec::new();
         let summary = seal(&head, &mut file).unwrap();
-        let block = Block::open(Arc::new(Bytes::from(file))).unwrap();
+        let block = self.open(file);
         assert_eq!(block.summary(), summary);
         self.view.blocks.push(Arc::new(block));
+    }
+
+    /// About every second block is cold.
+    fn open(&self, file: Vec<u8>) -> Block {
+        let mut file: Arc<dyn ReadAt> = Arc::new(Bytes::from(file));
+        if file.len().is_multiple_of(2) {
+            let mut outline = Vec::new();
+            write_outline(self.signal, &file, &mut outline).unwrap();
+            file = Arc::new(ColdFile::open(Arc::new(Bytes::from(outline)), Some(file)).unwrap());
+        }
+        Block::open(file).unwrap()
     }
 
     fn raise(&mut self) {
@@ -126,7 +139,7 @@ impl Both {
         self.view.blocks.iter().for_each(|block| verify(block).unwrap());
         let mut file = Vec::new();
         compact(self.signal, &self.config, &self.view.blocks, &self.view.cutoffs, &mut |_| Ok(()), &mut file).unwrap();
-        self.view.blocks = vec![Arc::new(Block::open(Arc::new(Bytes::from(file))).unwrap())];
+        self.view.blocks = vec![Arc::new(self.open(file))];
         verify(&self.view.blocks[0]).unwrap();
     }
 

@@ -64,6 +64,7 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         fetches: context.fetches.clone(),
         config: ShardConfig {
             block_cache: context.budget.block_cache.clone(),
+            objects: Some(context.cold.clone()),
             line_tests: trine_query::logql::local::line_test,
             ..ShardConfig::default()
         },
@@ -76,6 +77,7 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
             expiry: services.expiry.clone(),
             room: services.room.clone(),
             tick: COMPACTOR_TICK,
+            meta: meta.state.clone(),
         }),
         head_age_max: Duration::from_millis(config.head_age_ms_max),
         seals: context.seals.clone(),
@@ -98,6 +100,7 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         tokio::spawn(crate::backup_jobs::run(context.clone())),
         tokio::spawn(crate::reconciler::split::run(context.clone())),
         tokio::spawn(services.archiver.clone().run()),
+        tokio::spawn(services.tier.clone().run()),
         tokio::spawn(snapshots::expire(context.clone())),
         tokio::spawn(services.clone().generate()),
         tokio::spawn(services.scraper.clone().run(services.ruler.configuration.subscribe())),

@@ -349,6 +349,8 @@ fn add_stored(
     signal: Signal,
     from_ms: i64,
 ) -> Result<(), Box<dyn std::error::Error>> {
+    // Writes never wait for a bucket.
+    let view = view.without_cold();
     let (memory, minute) = (Account::unbounded(), minute());
     match signal {
         Signal::Metrics => {

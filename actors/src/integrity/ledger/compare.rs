@@ -116,7 +116,10 @@ fn between(first: &Recount, node: &str, second: &Recount, found: &mut Vec<Imbala
         let rows = |r: &Recount| r.rows.iter().filter_map(|row| row.books.clone()).collect::<Vec<_>>();
         let (a, b) = (rows(first), rows(second));
         compare(&a.iter().collect::<Vec<_>>(), &b.iter().collect::<Vec<_>>());
-        readable(first, node, second, found);
+        // A footer counts hidden facts as readable, and each replica evicts by itself.
+        if first.unread_blocks == 0 && second.unread_blocks == 0 {
+            readable(first, node, second, found);
+        }
     } else if first.sealed_position == second.sealed_position {
         compare(&first.sealed_rows.iter().collect::<Vec<_>>(), &second.sealed_rows.iter().collect::<Vec<_>>());
     }

@@ -6,15 +6,15 @@ use std::time::Duration;
 use trine_store::memory::Account;
 use trine_store::model::Signal;
 use trine_store::shard::{
-    BLOCKS_DIR, BlockDamage, BlockEntry, Books, FileCheck, Ledger, SealedFacts, Seen, ShardView, entry_of,
-    recount_block,
+    BLOCKS_DIR, BlockDamage, BlockEntry, Books, FileCheck, Ledger, ObjectSource, SealedFacts, Seen, ShardView,
+    entry_of, recount_block, recount_file,
 };
 use trine_store::{rows, tsdb};
 
 use super::{NodeLedger, books_row, books_rows};
 use crate::host::pace::Pace;
 use crate::rpc::proto::{Recount, RecountRow};
-use crate::shard::{Complaint, LedgerCut, ShardHandle, WorkError};
+use crate::shard::{Complaint, LedgerCut, Pool, ShardHandle, WorkError};
 
 /// Rests between two steps are not shorter than this.
 const REST_MIN: Duration = Duration::from_millis(5);
@@ -41,19 +41,26 @@ pub(super) enum RecountError {
     Replica(#[from] WorkError),
 }
 
-/// Counts a replica.
+/// Counts a replica. Without `reads_cold`, it trusts the footers of cold blocks.
 pub(super) async fn recount(
     ledger: &NodeLedger,
     handle: &ShardHandle,
+    reads_cold: bool,
     pace: &mut Pace,
 ) -> Result<Recount, RecountError> {
-    let cut = handle.cut().await?;
+    let mut cut = handle.cut().await?;
+    let blocks_count = cut.manifest.blocks.len();
+    let unread = if reads_cold { Counts::new() } else { leave_out_cold(&mut cut) };
     let books = &cut.books;
     if let [lost, ..] = cut.view.lost()[..] {
         return Err(RecountError::Lost { file: lost.to_owned() });
     }
-    let in_blocks = count_blocks(ledger, handle, &cut, books, pace).await?;
+    let mut in_blocks = count_blocks(ledger, handle, &cut, books, pace).await?;
     let mut seen = count_views(ledger, &cut, books).await?;
+    for (key, facts) in unread {
+        *in_blocks.entry(key.clone()).or_default() += facts;
+        seen.entry(key).or_default().readable += facts;
+    }
     let keys = books.rows().map(|(tenant, signal, _)| (tenant.to_owned(), signal));
     let mut rows: Counts<RecountRow> = keys.map(|key| (key, RecountRow::default())).collect();
     seen.keys().for_each(|key| {
@@ -81,9 +88,36 @@ pub(super) async fn recount(
         position: cut.view.position,
         since: books.since,
         rows: rows.into_values().collect(),
+        unread_blocks: (blocks_count - cut.manifest.blocks.len()) as u64,
         sealed_position: cut.manifest.last_seal(),
         sealed_rows: books_rows(&cut.manifest.ledger),
     })
+}
+
+/// Takes the cold blocks out of a cut, and returns the facts that their footers name.
+fn leave_out_cold(cut: &mut LedgerCut) -> Counts<u64> {
+    let mut counts = Counts::new();
+    let mut add =
+        |signal, (tenant, facts)| *counts.entry((cut.books.name_of(tenant).to_owned(), signal)).or_default() += facts;
+    for block in cut.view.metrics.blocks.iter().filter(|block| block.is_cold()) {
+        block.tenant_facts().for_each(|row| add(Signal::Metrics, row));
+    }
+    for block in cut.view.logs.blocks.iter().chain(&cut.view.traces.blocks).filter(|block| block.is_cold()) {
+        block.tenant_facts().for_each(|row| add(block.signal(), row));
+    }
+    counts.retain(|_, facts| *facts > 0);
+    cut.view = Arc::new(cut.view.without_cold());
+    Arc::make_mut(&mut cut.manifest).blocks.retain(|entry| entry.cold.is_none());
+    counts
+}
+
+/// The pool for a count. Seals must not wait behind one that waits for the bucket.
+fn pool_of(ledger: &NodeLedger, cut: &LedgerCut) -> Pool {
+    if cut.manifest.blocks.iter().any(|entry| entry.cold.is_some()) {
+        Pool::new(1)
+    } else {
+        ledger.context.pool.clone()
+    }
 }
 
 /// Decodes every block of the cut's manifest from its file.
@@ -121,7 +155,7 @@ async fn count_block(
 ) -> Result<Vec<SealedFacts>, RecountError> {
     let failed = |source: WorkError| RecountError::Block { file: entry.file.clone(), source };
     let dir = crate::shard::directory(&ledger.context.config.data_dir, handle.shard, handle.replica);
-    let path = dir.join(BLOCKS_DIR).join(&entry.file);
+    let path = dir.join(BLOCKS_DIR).join(&*entry.local_file());
     let (opening, opened) = (path.clone(), entry.clone());
     let check = ledger.context.pool.run(move || FileCheck::open(&opening, &opened)).await;
     let check = check.map_err(|e| failed(e.into()))?.map_err(|e| failed(e.into()))?;
@@ -146,13 +180,17 @@ async fn count_block(
         return Err(damage.into());
     }
     let counting = entry.clone();
-    let counted = ledger.context.pool.run(move || recount_block(&path, &counting)).await;
+    let counted = match entry.cold.as_ref().map(|object| ledger.context.cold.clone().open(object)) {
+        Some(object) => Pool::new(1).run(move || recount_file(object, &counting)).await,
+        None => ledger.context.pool.run(move || recount_block(&path, &counting)).await,
+    };
     counted.map_err(|e| failed(e.into()))?.map_err(|e| failed(e.into()))
 }
 
 /// Counts what queries of each tenant would see in the cut. `shadowed` is with what its heads have left out so far.
 async fn count_views(ledger: &NodeLedger, cut: &LedgerCut, books: &Ledger) -> Result<Counts<Seen>, RecountError> {
     let view = &cut.view;
+    let pool = pool_of(ledger, cut);
     let account = ledger.context.budget.queries.account();
     let mut counts: Counts<Seen> = BTreeMap::new();
     let metrics = view.metrics.tenants().map_err(RecountError::Tenants)?;
@@ -162,12 +200,12 @@ async fn count_views(ledger: &NodeLedger, cut: &LedgerCut, books: &Ledger) -> Re
     for (tenant, signal) in tenants.chain(traces.iter().map(|t| (t.clone(), Signal::Traces))) {
         let failed =
             |source: WorkError| RecountError::Tenant { signal: signal.as_str(), tenant: tenant.clone(), source };
-        let mut count = begin(ledger, view, &tenant, signal, &account).await.map_err(failed)?;
+        let mut count = begin(&pool, view, &tenant, signal, &account).await.map_err(failed)?;
         let total = counts.entry((books.name_of(&tenant).to_owned(), signal)).or_default();
         total.shadowed += dropped(cut, &tenant, signal);
         loop {
             let began = tokio::time::Instant::now();
-            let stepped = ledger.context.pool.run(move || (count.step(), count)).await;
+            let stepped = pool.run(move || (count.step(), count)).await;
             let (step, stepped) = stepped.map_err(|e| failed(e.into()))?;
             count = stepped;
             let Some(seen) = step.map_err(failed)? else { break };
@@ -211,7 +249,7 @@ impl Count {
 }
 
 async fn begin(
-    ledger: &NodeLedger,
+    pool: &Pool,
     view: &ShardView,
     tenant: &Arc<str>,
     signal: Signal,
@@ -225,5 +263,5 @@ async fn begin(
             Signal::Traces => Count::Rows(view.traces.count(&tenant, &account)?),
         })
     };
-    ledger.context.pool.run(begin).await?
+    pool.run(begin).await?
 }

@@ -16,13 +16,13 @@ const ERRORS_MAX: usize = 256;
 
 impl NodeLedger {
     /// Starts a verification in the background; `false` when one is running.
-    pub(crate) fn start(self: &Arc<Self>) -> bool {
+    pub(crate) fn start(self: &Arc<Self>, reads_cold: bool) -> bool {
         if !self.verifications.begin(Verification::default()) {
             return false;
         }
         let ledger = self.clone();
         tokio::spawn(async move {
-            ledger.run().await;
+            ledger.run(reads_cold).await;
             let done = ledger.verifications.end();
             let unbalanced = imbalances_of(&ledger.context.config.node_name, &done);
             for imbalance in &unbalanced {
@@ -39,7 +39,7 @@ impl NodeLedger {
         true
     }
 
-    async fn run(&self) {
+    async fn run(&self, reads_cold: bool) {
         let (handles, unopened) = (self.context.handles(), self.unopened());
         {
             let mut state = self.verifications.update();
@@ -54,7 +54,7 @@ impl NodeLedger {
             if *self.context.stopping.borrow() {
                 return self.verifications.update().errors.push("the node is stopping".into());
             }
-            let counted = recount(self, handle, &mut pace).await;
+            let counted = recount(self, handle, reads_cold, &mut pace).await;
             let mut state = self.verifications.update();
             match counted {
                 Ok(recount) => state.recounts.push(recount),

@@ -89,6 +89,7 @@ mod tests {
             digest,
             made_at: 0,
             window_ms: 0,
+            cold: None,
         }
     }
 

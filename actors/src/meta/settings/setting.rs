@@ -152,6 +152,18 @@ pub enum Setting {
     SplitBytes,
     /// The same for the bytes a second that a shard takes.
     SplitLoad,
+    /// Age up to which samples stay on the disks, in ms. This and what follows are [`Setting::TIER`], of level 3.
+    TierLocalMetrics,
+    TierLocalLogs,
+    TierLocalTraces,
+    /// A disk that is fuller evicts younger blocks, in percent.
+    TierDisk,
+    /// Bytes that a query may read from the bucket on one node; 0: no limit.
+    TierQueryBytes,
+    /// Time between two sweeps, in ms.
+    TierSweepInterval,
+    /// Time between the sweep that notes an unused object and the one that deletes it, in ms.
+    TierDeleteDelay,
 }
 
 /// Values that a setting takes.
@@ -199,7 +211,7 @@ fn parse_hours(text: &str) -> Option<u64> {
 /// Refusal of a setting or its value, in words for the operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingError {
-    #[error("there is no setting {name:?}{}; the settings are {}, those below metrics_generator, and the limits that `trine admin limits show` lists", nearest_hint(name), Setting::ALL.map(Setting::name).join(", "))]
+    #[error("there is no setting {name:?}{}; the settings are {}, those below metrics_generator and tier, and the limits that `trine admin limits show` lists", nearest_hint(name), Setting::ALL.map(Setting::name).join(", "))]
     Unknown { name: String },
     #[error("name at least one setting, such as retention.logs=14d")]
     Nothing,
@@ -244,6 +256,17 @@ impl Setting {
     /// Retentions, in the order of [`trine_store::model::Signal::ALL`].
     pub const AGES: [Self; 3] = [Self::RetentionMetrics, Self::RetentionLogs, Self::RetentionTraces];
 
+    /// A table has these only after a change. The first three are in the order of the signals.
+    pub const TIER: [Self; 7] = [
+        Self::TierLocalMetrics,
+        Self::TierLocalLogs,
+        Self::TierLocalTraces,
+        Self::TierDisk,
+        Self::TierQueryBytes,
+        Self::TierSweepInterval,
+        Self::TierDeleteDelay,
+    ];
+
     /// Name, form, and value of a new cluster whose nodes say nothing about the setting.
     fn row(self) -> (&'static str, Form, u64) {
         match self {
@@ -264,6 +287,13 @@ impl Setting {
             Self::AccessMode => ("access.mode", Form::Word(&["off", "observe", "required"]), 0),
             Self::SplitBytes => ("split.bytes", Form::Size(64 << 20), 64 << 30),
             Self::SplitLoad => ("split.load", Form::Size(1 << 20), 32 << 20),
+            Self::TierLocalMetrics => ("tier.local.metrics", Form::Time(0, AGE_MS_MAX), 30 * DAY_MS),
+            Self::TierLocalLogs => ("tier.local.logs", Form::Time(0, AGE_MS_MAX), 3 * DAY_MS),
+            Self::TierLocalTraces => ("tier.local.traces", Form::Time(0, AGE_MS_MAX), 3 * DAY_MS),
+            Self::TierDisk => ("tier.disk", Form::Percent(20, 100), 80),
+            Self::TierQueryBytes => ("tier.max_bytes_per_query", Form::Size(1 << 20), 100 << 30),
+            Self::TierSweepInterval => ("tier.sweep_interval", Form::Time(1_000, 12 * HOUR_MS), 6 * HOUR_MS),
+            Self::TierDeleteDelay => ("tier.delete_delay", Form::Time(0, 30 * DAY_MS), DAY_MS),
             other => other.generator_row().or_else(|| other.logs_row()).unwrap_or_else(|| {
                 let (name, form) = other.limit_row();
                 (name, Form::Limit(form), 0)
@@ -286,13 +316,17 @@ impl Setting {
     }
 
     pub fn from_name(name: &str) -> Result<Self, SettingError> {
-        let known =
-            Self::ALL.into_iter().chain(Self::limits()).chain(Self::GENERATOR).find(|setting| setting.name() == name);
+        let known = Self::ALL
+            .into_iter()
+            .chain(Self::limits())
+            .chain(Self::GENERATOR)
+            .chain(Self::TIER)
+            .find(|setting| setting.name() == name);
         known.ok_or_else(|| SettingError::Unknown { name: name.to_owned() })
     }
 
     /// Value of a new cluster whose nodes say nothing about the setting.
-    pub(super) fn first_value(self) -> u64 {
+    pub(in crate::meta) fn first_value(self) -> u64 {
         self.row().2
     }
 

@@ -246,8 +246,14 @@ impl Scatter for Node {
         let world = self.world();
         let mut out: Vec<BoxStream<'static, trine_query::Result<Item>>> = Vec::new();
         for (shard, data) in world.shards.iter().enumerate() {
-            let mut answer =
-                ShardAnswer { shard: shard as u32, node: "n".into(), replica: 1, position: 1, error: None };
+            let mut answer = ShardAnswer {
+                shard: shard as u32,
+                node: "n".into(),
+                replica: 1,
+                position: 1,
+                error: None,
+                fetched: Default::default(),
+            };
             if world.missing[shard] {
                 answer.error = Some("no leader".to_owned());
                 if ctx.strict {

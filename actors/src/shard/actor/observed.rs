@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use arc_swap::ArcSwap;
 use tokio::sync::Notify;
 use trine_store::generator;
+use trine_store::objects::Objects;
 use trine_store::shard::{BlockDamage, Compaction, Manifest, ShardState, ShardView};
 
 use crate::host::level::Level;
@@ -52,6 +53,12 @@ pub struct Observed {
     pub generator: ArcSwap<generator::Status>,
     /// Time of the last applied entry, Unix ms; 0 if it is not known.
     pub time_ms: AtomicU64,
+    /// Objects at the last applied entry.
+    pub objects: ArcSwap<Objects>,
+    /// Paths of objects that the leader is to verify. This replica evicts no block to them.
+    pub suspects: ArcSwap<BTreeSet<String>>,
+    /// Blocks that this leader's next compactions need on its disk.
+    pub wanted: ArcSwap<BTreeSet<String>>,
     pub marks: Marks,
     pub unarchived: Unarchived,
 }
@@ -85,9 +92,20 @@ impl Observed {
             copying: Copying::default(),
             generator: ArcSwap::default(),
             time_ms: AtomicU64::new(state.time_ms()),
+            objects: ArcSwap::new(state.objects().clone()),
+            suspects: ArcSwap::default(),
+            wanted: ArcSwap::default(),
             marks: Marks::default(),
             unarchived: Unarchived::default(),
         }
+    }
+
+    /// Adds an object to the suspects, or removes it.
+    pub(crate) fn set_suspect(&self, path: &str, is_suspect: bool) {
+        self.suspects.rcu(|before| {
+            let others = before.iter().filter(|other| *other != path).cloned();
+            BTreeSet::from_iter(others.chain(is_suspect.then(|| path.to_owned())))
+        });
     }
 
     /// Feature level of the shard at the last applied entry.

@@ -88,7 +88,7 @@ impl Handler<SealDone> for ShardActor {
             Ok(sealed) => {
                 let Sealed { manifest, added } = *sealed;
                 self.state.sealed(added);
-                self.state.forget_tombstones(&manifest);
+                self.state.forget_unneeded(&manifest);
                 self.sealing_bytes.pop_front();
                 self.sealing_at.pop_front();
                 let (index, epoch) = (manifest.position.index, manifest.epoch);

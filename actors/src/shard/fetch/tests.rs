@@ -62,6 +62,7 @@ fn manifest(content: &[u8]) -> Manifest {
         digest: 0,
         made_at: 0,
         window_ms: 0,
+        cold: None,
     };
     Manifest { blocks: vec![block], ..Manifest::default() }
 }

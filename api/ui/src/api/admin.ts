@@ -71,6 +71,33 @@ export interface Healing {
   silent: string[];
 }
 
+export interface TierNode {
+  node: string;
+  reachable: boolean;
+  local_bytes: number;
+  cold_bytes: number;
+  stored_bytes: number;
+  backlog_bytes: number;
+  fetch_bytes: number;
+  cache_bytes: number;
+  cache_bytes_max: number;
+  problem: string | null;
+}
+
+export interface Sweep {
+  time_ms: number;
+  missing: number;
+  problem: string | null;
+}
+
+export interface Tier {
+  cluster: string;
+  state: 'off' | 'on' | 'disabled' | 'halted';
+  folder: string | null;
+  nodes: TierNode[];
+  last_sweep: Sweep | null;
+}
+
 export interface Operation {
   id: string | null;
   kind: string;

@@ -9,6 +9,7 @@ import { logsTests } from './logs';
 import { operateTests } from './operate';
 import { closeBrowser } from './support/browser';
 import { openShop, type Shop } from './support/shop';
+import { tierTests } from './tier';
 import { tracesTests } from './traces';
 
 function demoTests(): void {
@@ -17,7 +18,8 @@ function demoTests(): void {
   before(async () => void Object.assign(shop, await openShop()));
   after(() => shop.node.kill());
   // The last ones restart the node and make it ask for tokens.
-  for (const declare of [exploreTests, logsTests, tracesTests, operateTests, badInputTests, accessTests]) declare(shop);
+  for (const declare of [exploreTests, logsTests, tracesTests, operateTests, tierTests, badInputTests, accessTests])
+    declare(shop);
 }
 
 const SUITES: Record<string, () => void> = { 'first-minute': firstMinuteTests, demo: demoTests, cluster: clusterTests };

@@ -1,5 +1,6 @@
-//! Real object stores: the client's contract, and backups through faults. `TRINE_STORE` chooses the store.
+//! Real object stores: the client's contract, backups and the tier through faults. `TRINE_STORE` chooses the store.
 mod backups;
 mod client;
 mod proxy;
 mod store;
+mod tier;

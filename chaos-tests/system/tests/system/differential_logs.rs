@@ -30,6 +30,7 @@ use self::generate::{Generator, Question};
 use self::request::Request;
 use self::rules::{Verdict, judge};
 use self::sample::Sample;
+use crate::harness::cold;
 use crate::harness::{optional_program, setting};
 
 const QUESTIONS: usize = 1000;
@@ -126,7 +127,7 @@ async fn compare_with(program: &str) {
     let count = setting("TRINE_DIFFERENTIAL_QUESTIONS").unwrap_or(QUESTIONS);
     let start_ns = now_ns() / 60_000_000_000 * 60_000_000_000 - SPAN_NS - HOUR_NS / 12;
     println!("TRINE_DIFFERENTIAL_SEED={seed}, {count} questions about data from {start_ns} ns on");
-    let cluster = Cluster::three(&SETTINGS).await;
+    let cluster = cold::prepare(Cluster::three(&SETTINGS).await).await;
     cluster.settle().await;
     let (loki, _process) = peer::start(program, cluster.dir()).await;
     let mut rng = StdRng::seed_from_u64(seed);
@@ -141,6 +142,7 @@ async fn compare_with(program: &str) {
     for (n, question) in questions.iter().enumerate() {
         if n == count / 2 {
             cluster.flush().await;
+            cold::after_load(&cluster.http).await;
         }
         match verdict(question, node(&cluster, n), &loki).await {
             Err(error) => different.push((n, error)),
@@ -177,7 +179,7 @@ async fn compare_with(program: &str) {
 
 async fn replay() {
     let sample = Sample::read();
-    let cluster = Cluster::three(&SETTINGS).await;
+    let cluster = cold::prepare(Cluster::three(&SETTINGS).await).await;
     cluster.settle().await;
     push_all(&sample.batches, &cluster, None, &mut StdRng::seed_from_u64(1)).await;
     deletes::send(&sample.deletes, &cluster.http).await;
@@ -185,6 +187,7 @@ async fn replay() {
     for (n, (request, theirs)) in sample.questions.iter().enumerate() {
         if n == sample.questions.len() / 2 {
             cluster.flush().await;
+            cold::after_load(&cluster.http).await;
         }
         let ours = request.ask(node(&cluster, n)).await.unwrap();
         if let Some(how) = tally.count(judge(request, &ours, theirs), theirs) {

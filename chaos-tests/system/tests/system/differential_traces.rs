@@ -27,6 +27,7 @@ use self::questions::{Generator, Question};
 use self::rules::{Verdict, judge};
 use self::sample::Sample;
 use self::tempo::Tempo;
+use crate::harness::cold;
 use crate::harness::{optional_program, setting};
 
 const QUERIES: usize = 1000;
@@ -144,13 +145,14 @@ async fn run(kind: Kind) {
     let count = recorded.or_else(|| setting("TRINE_DIFFERENTIAL_QUESTIONS")).unwrap_or(QUERIES);
     println!("TRINE_DIFFERENTIAL_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
-    let cluster = Cluster::three(&SETTINGS).await;
+    let cluster = cold::prepare(Cluster::three(&SETTINGS).await).await;
     cluster.settle().await;
     let sample = match optional_program("TRINE_TEMPO", "new questions to a real Tempo") {
         Some(program) => record(&program, (&kind, count), &cluster, &mut rng).await,
         None => Sample::read(kind.name),
     };
     push(&cluster, &sample.requests, &mut rng).await;
+    cold::after_load(&cluster.http).await;
     compare(&cluster, &sample.asked, seed).await;
     if recorded.is_some() {
         sample.write(kind.name);

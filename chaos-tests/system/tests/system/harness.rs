@@ -1,5 +1,6 @@
 //! Helpers that the topics share and that the test kit lacks: the agent, Python, messages of OTLP, comparisons.
 mod agent;
+pub(crate) mod cold;
 mod compare;
 mod otlp;
 mod otlp_json;

@@ -6,10 +6,11 @@ use trine_conformance::logql::runner;
 use trine_test_kit::Cluster;
 
 use self::engine::HttpEngine;
+use crate::harness::cold;
 
 #[tokio::test]
 async fn over_a_cluster() {
-    let cluster = Cluster::three(&[]).await;
+    let cluster = cold::prepare(Cluster::three(&[]).await).await;
     cluster.settle().await;
     runner::run_all(&mut HttpEngine::new(&cluster)).await;
 }

@@ -7,13 +7,14 @@ use trine_conformance::promql::runner;
 use trine_test_kit::Cluster;
 
 use self::engine::HttpEngine;
+use crate::harness::cold;
 
 /// Settings that the scripts need: their samples are of 1970, and some have start timestamps.
 const SETTINGS: [&str; 2] = ["storage.retention_s=3153600000", "metrics.start_timestamps=true"];
 
 #[tokio::test]
 async fn over_a_cluster() {
-    let cluster = Cluster::three(&SETTINGS).await;
+    let cluster = cold::prepare(Cluster::three(&SETTINGS).await).await;
     cluster.settle().await;
     runner::run_all(&mut HttpEngine::new(&cluster)).await;
 }

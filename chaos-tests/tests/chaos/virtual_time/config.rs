@@ -44,6 +44,8 @@ pub(crate) fn configs(dir: &Path, count: usize, shards_count: u32) -> Vec<Cluste
         quarantine_keep_ms: 3_600_000,
         snapshots_keep_ms: 0,
         object_store: None,
+        object_store_url: Default::default(),
+        enables_tier: false,
         own_tenant: "trine".into(),
         quarantine_bytes_max: 1 << 30,
         fetch_bytes_per_second: 0,

@@ -1,7 +1,7 @@
 //! `/admin/v1/ledger`: the accounts of all nodes in the words of the admin API.
 use async_trait::async_trait;
 use trine_actors::PeerError;
-use trine_actors::integrity::ledger::{FactSums, Imbalance, Recounted, Summary, Verdict};
+use trine_actors::integrity::ledger::{FactSums, Imbalance, Recounted, Summary, Verdict, Verify};
 use trine_actors::rpc::proto::{BooksRow, IntakeRow, LedgerReply, Rejected, ReplicaBooks};
 use trine_api::backend::Accounts;
 use trine_protocol::admin::{
@@ -17,10 +17,15 @@ use crate::backend::ClusterBackend;
 #[async_trait]
 impl Accounts for ClusterBackend {
     async fn ledger(&self) -> AdminLedger {
-        ledger(Summary::new(self.cluster.ledger(false, true).await))
+        ledger(Summary::new(self.cluster.ledger(Verify::No, true).await))
     }
 
-    async fn verify_ledger(&self, start: bool) -> AdminVerification {
+    async fn verify_ledger(&self, start: bool, cold: bool) -> AdminVerification {
+        let start = match (start, cold) {
+            (false, _) => Verify::No,
+            (true, false) => Verify::Local,
+            (true, true) => Verify::WithCold,
+        };
         let verdict = Verdict::new(self.cluster.ledger(start, false).await);
         let (meta, nodes) = (self.cluster.meta(), self.cluster.nodes().await);
         let leads = |shard: &u32| replicas_of(&nodes, *shard).iter().any(|(_, replica)| replica.leads);

@@ -26,9 +26,11 @@ impl SettingsAdmin for ClusterBackend {
         let texts =
             |row: &Row| row.iter().map(|(setting, value)| text(*setting, Some(value))).collect::<BTreeMap<_, _>>();
         // The table names these only after a change.
-        let generator = Setting::GENERATOR.map(|setting| (setting.name().to_owned(), rows.text(None, setting)));
+        let tier = Setting::TIER.into_iter().filter(|_| self.cluster.meta().tier.folder.is_some());
+        let defaults =
+            tier.chain(Setting::GENERATOR).map(|setting| (setting.name().to_owned(), rows.text(None, setting)));
         Ok(AdminSettings {
-            cluster: generator.into_iter().chain(texts(&rows.cluster)).collect(),
+            cluster: defaults.chain(texts(&rows.cluster)).collect(),
             tenants: rows.tenants.iter().map(|(tenant, row)| (tenant.clone(), texts(row))).collect(),
             changes: changes.into_iter().map(|record| document(record, Vec::new())).collect(),
         })

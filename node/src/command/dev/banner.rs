@@ -60,7 +60,10 @@ mod tests {
     #[test]
     fn the_banner_has_one_address_and_names_the_open_ports() {
         let text = |port, own| {
-            banner(&DevFlags { data_dir: "data".into(), port, nodes: 3, memory_bytes: None, demo: false }, own)
+            banner(
+                &DevFlags { data_dir: "data".into(), port, nodes: 3, memory_bytes: None, demo: false, tier: false },
+                own,
+            )
         };
         let all = text(9090, [true; OWN_PORTS.len()]);
         assert!(all.starts_with("Healthy: 3 of 3 nodes ready\n") && all.matches("http://").count() == 1, "{all}");

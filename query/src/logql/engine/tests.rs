@@ -59,6 +59,7 @@ impl Nodes {
                     replica: 1,
                     position: 1,
                     error: None,
+                    fetched: Default::default(),
                 })));
                 shard += 1;
             }

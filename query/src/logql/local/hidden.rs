@@ -8,6 +8,7 @@ use trine_store::rows::{LogChunk, Mask, RowScan, StreamStats, Stretch};
 use trine_store::shard::ShardView;
 
 use super::deletion::Deletion;
+use crate::cold::{self, Windows};
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
 use crate::logql::pipeline::EntryLabels;
@@ -95,8 +96,16 @@ impl Hidden {
     ) -> Result<(Vec<StreamStats>, u64)> {
         let chunks = shard.logs.log_chunks(scan)?;
         let (mut streams, mut chunks_count) = (BTreeMap::new(), 0);
-        for at in 0..chunks.times().count() {
+        let (count, mut windows) = (chunks.times().count(), Windows::new(false));
+        for at in 0..count {
             self.limits.stop.check()?;
+            if let Some(reader) = cold::reader() {
+                windows.advance(&*reader, at..count, |window| {
+                    while let Some(at) = window.next_chunk() {
+                        drop(chunks.announce(at, &mut window.ahead));
+                    }
+                });
+            }
             let chunk = chunks.chunk(at)?;
             let mut mask = chunk.positions_in(i64::MIN, i64::MAX)?;
             chunk.drop_repeats(&mut mask)?;

@@ -92,6 +92,10 @@ struct Lane {
 impl ChunkJob for Search {
     type Partial = Lane;
 
+    fn selector(&self) -> Option<&Selector> {
+        Some(&self.selector)
+    }
+
     fn order(&self) -> Order {
         Order::ByTime(self.direction)
     }

@@ -17,6 +17,7 @@ use super::Job;
 use super::hidden::Hidden;
 use super::metadata::Metadata;
 use super::rounds::{self, ChunkJob, Order};
+use super::select::Selector;
 use crate::error::{Error, Result};
 use crate::fragment::FragmentLimits;
 use crate::logql::ast::Expr;
@@ -72,6 +73,10 @@ struct Lane {
 
 impl ChunkJob for Counting {
     type Partial = Lane;
+
+    fn selector(&self) -> Option<&Selector> {
+        Some(&self.sampling.selector)
+    }
 
     fn order(&self) -> Order {
         Order::Any

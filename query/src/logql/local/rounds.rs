@@ -1,11 +1,15 @@
 //! Reads the chunks of a node's shards in rounds, so that a query holds the tables of few blocks at a time (ADR 0034).
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use trine_store::read_at::ReadAhead;
 use trine_store::rows::{LogChunk, LogChunks, RowScan, Slice};
 use trine_store::shard::ShardView;
 
+use super::select::Selector;
+use crate::cold::Window;
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
 use crate::logql::answer::Direction;
@@ -17,6 +21,11 @@ pub(super) trait ChunkJob: Send + Sync + 'static {
     type Partial: Send;
 
     fn order(&self) -> Order;
+
+    /// Tells which cold chunks need not be fetched.
+    fn selector(&self) -> Option<&Selector> {
+        None
+    }
 
     fn begin(&self) -> Self::Partial;
 
@@ -121,6 +130,29 @@ impl<J: ChunkJob> parallel::Job for Round<J> {
 
     fn begin(&self) -> J::Partial {
         self.job.begin()
+    }
+
+    fn may_end_early(&self) -> bool {
+        matches!(self.job.order(), Order::ByTime(_))
+    }
+
+    fn announce(&self, window: &mut Window) -> Result<()> {
+        let needed = |at: usize| Some(self.chunks[at]).filter(|(times, ..)| !self.job.is_beyond(*times));
+        let selector = self.job.selector();
+        let needles = selector.map(Selector::label_needles).unwrap_or_default();
+        let mut groups = BTreeSet::new();
+        let mut filters = ReadAhead::default();
+        for (_, slice, at) in window.candidates().map_while(needed) {
+            self.listed[slice].1.announce_filter(at, &needles, &mut groups, &mut filters);
+        }
+        filters.start();
+        while let Some((_, slice, at)) = window.next_chunk().and_then(needed) {
+            let chunks = &self.listed[slice].1;
+            if chunks.is_cold(at) && !selector.map_or(Ok(false), |selector| selector.rules_out(&chunks.chunk(at)?))? {
+                chunks.announce(at, &mut window.ahead)?;
+            }
+        }
+        Ok(())
     }
 
     fn take(&self, at: usize, partial: &mut J::Partial) -> Result<ControlFlow<()>> {

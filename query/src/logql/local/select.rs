@@ -47,13 +47,33 @@ impl Selector {
         !self.filters.is_empty()
     }
 
+    /// The texts that [`Self::rules_out`] looks up in word filters.
+    pub(super) fn label_needles(&self) -> Vec<&Needles> {
+        self.required
+            .iter()
+            .filter(|(required, _)| required.may_be_parsed && required.is_verbatim())
+            .map(|(_, needles)| needles)
+            .collect()
+    }
+
+    /// Whether [`Self::narrow`] would remove all lines without reading one.
+    pub(super) fn rules_out(&self, chunk: &LogChunk<'_>) -> Result<bool> {
+        for (required, needles) in &self.required {
+            let is_stored = has_label(chunk, &required.name)
+                || chunk.metadata_columns().iter().any(|(key, _)| metadata_name(key) == required.name);
+            if !is_stored && (!required.may_be_parsed || required.is_verbatim() && !chunk.may_have(needles)?) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Removes lines that cannot pass. The pipeline may drop more.
     pub(super) fn narrow(&self, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<()> {
         let columns = if self.required.is_empty() { Vec::new() } else { chunk.metadata_columns() };
         let mut in_lines = Vec::new();
         for (required, needles) in &self.required {
-            let has_label = |stretch| chunk.stream(stretch).labels().is_some_and(|l| l.get(&required.name).is_some());
-            if mask.is_empty() || chunk.stretches().iter().any(has_label) {
+            if mask.is_empty() || has_label(chunk, &required.name) {
                 continue;
             }
             let mut keys = columns.iter().filter(|(key, _)| metadata_name(key) == required.name);
@@ -77,6 +97,13 @@ impl Selector {
         passed.iter().for_each(|passed| mask.add(passed));
         Ok(())
     }
+}
+
+fn has_label(chunk: &LogChunk<'_>, name: &str) -> bool {
+    chunk
+        .stretches()
+        .iter()
+        .any(|stretch| chunk.stream(stretch).labels().is_some_and(|labels| labels.get(name).is_some()))
 }
 
 /// A scan of the lines of some streams in a half-open range.

@@ -109,8 +109,13 @@ impl EdgesColumn {
         Self { divisor: divisor_of(range_ms, per_second), ..Self::default() }
     }
 
-    /// Replaces the windows. `times` has the times of each, as for [`Edges::of`].
-    pub fn fill<'t>(&mut self, times: impl Iterator<Item = &'t [i64]>, windows: &[(i64, i64)]) {
+    /// Replaces the windows. `times` has the times of each, as for [`Edges::of`]. `left_out` counts its other samples.
+    pub fn fill<'t>(
+        &mut self,
+        times: impl Iterator<Item = &'t [i64]>,
+        windows: &[(i64, i64)],
+        left_out: impl Iterator<Item = f64>,
+    ) {
         for column in [&mut self.sampled, &mut self.to_start, &mut self.to_end, &mut self.gaps, &mut self.factor] {
             column.resize(windows.len(), 0.0);
         }
@@ -119,6 +124,7 @@ impl EdgesColumn {
             let found = Distances::of(ts, *window);
             (*sampled, *start, *end, *gaps) = (found.sampled, found.start, found.end, found.gaps);
         }
+        self.gaps.iter_mut().zip(left_out).for_each(|(gaps, count)| *gaps += count);
         self.settle();
     }
 
@@ -159,7 +165,7 @@ mod tests {
             let windows: Vec<(i64, i64)> = windows.iter().map(|(_, start)| (*start, start + 200_000)).collect();
             let alone: Vec<_> = times.iter().zip(&windows).map(|(ts, window)| Edges::of(ts, *window, per_second)).collect();
             let mut column = EdgesColumn::new(200_000, per_second);
-            column.fill(times.iter().map(Vec::as_slice), &windows);
+            column.fill(times.iter().map(Vec::as_slice), &windows, std::iter::empty());
             prop_assert_eq!(column.iter().collect::<Vec<_>>(), alone);
         }
     }

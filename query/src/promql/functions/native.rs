@@ -93,6 +93,8 @@ pub struct Samples {
     pub histograms: Vec<Arc<Histogram>>,
     /// As long as `histograms` if start timestamps were asked for.
     pub histogram_starts_ms: Vec<i64>,
+    /// Floats that rollups leave out. Empty unless a summary was asked for.
+    pub gaps: Vec<trine_store::tsdb::Gap>,
 }
 
 impl Samples {
@@ -113,6 +115,7 @@ impl Samples {
         self.histogram_times_ms.clear();
         self.histograms.clear();
         self.histogram_starts_ms.clear();
+        self.gaps.clear();
     }
 
     /// Samples for limits and statistics.

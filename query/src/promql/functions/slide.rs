@@ -4,12 +4,16 @@
 //! them, is found once for all neighbours that have them.
 use std::ops::Range;
 
-use super::ABSENT;
+use trine_store::tsdb::Gap;
+
 use super::edges::EdgesColumn;
 use super::extended::{self, Extension};
 use super::extremes::Extremes;
+use super::native::Samples;
 use super::range::{RangeFn, Windows};
 use super::rate::Drops;
+use super::rollup::{fill_gaps, left_out};
+use super::{ABSENT, over_time};
 
 /// Evaluates one function over a grid of steps.
 #[derive(Clone, Debug)]
@@ -43,7 +47,7 @@ impl Slider {
     /// [`ABSENT`] where it has none. `params(step)` gives its parameters.
     pub fn eval_into<'p>(&mut self, ts: &[i64], vs: &[f64], params: impl Fn(usize) -> &'p [f64], out: &mut Vec<f64>) {
         if self.times_ms != ts || self.spans.is_empty() {
-            self.lay_over(ts);
+            self.lay_over(ts, &[]);
         }
         let Self { function, windows, spans, edges, .. } = self;
         let (function, extension) = (*function, windows.extension);
@@ -80,8 +84,35 @@ impl Slider {
         }
     }
 
+    /// As [`Self::eval_into`], for samples with gaps.
+    pub(in crate::promql) fn eval_rollup(&mut self, samples: &mut Samples, out: &mut Vec<f64>) {
+        let Samples { times_ms: ts, values: vs, gaps, .. } = samples;
+        if matches!(self.function, RangeFn::Min | RangeFn::Max | RangeFn::Sum | RangeFn::Avg) {
+            fill_gaps(ts, vs, gaps);
+        }
+        self.lay_over(ts, gaps);
+        if matches!(self.function, RangeFn::Count | RangeFn::Avg) {
+            out.extend(self.spans.iter().zip(left_out(gaps, &self.reaches)).map(|(span, left_out)| {
+                let vs = &vs[span.start as usize..span.end as usize];
+                let count = vs.len() as f64 + left_out;
+                match self.function {
+                    _ if vs.is_empty() => ABSENT,
+                    RangeFn::Count => count,
+                    _ => match over_time::sum(vs) {
+                        sum if sum.is_finite() => sum / count,
+                        _ => over_time::avg(vs) * (vs.len() as f64 / count),
+                    },
+                }
+            }));
+        } else {
+            self.eval_into(ts, vs, |_| &[], out);
+        }
+        // The next series may have the same times and other gaps.
+        self.spans.clear();
+    }
+
     /// Finds the windows in other times.
-    fn lay_over(&mut self, ts: &[i64]) {
+    fn lay_over(&mut self, ts: &[i64], gaps: &[Gap]) {
         self.times_ms.clear();
         self.times_ms.extend_from_slice(ts);
         self.spans.clear();
@@ -94,7 +125,7 @@ impl Slider {
         }));
         if extrapolates {
             let times = self.spans.iter().map(|span| &ts[span.start as usize..span.end as usize]);
-            self.edges.fill(times, &self.reaches);
+            self.edges.fill(times, &self.reaches, left_out(gaps, &self.reaches).take_while(|_| !gaps.is_empty()));
         }
     }
 }

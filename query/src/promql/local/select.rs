@@ -13,6 +13,7 @@ use crate::promql::fragment::{self, Request, Select};
 use crate::promql::functions::extended::Extension;
 use crate::promql::functions::native::{self, Column, Notes, Samples};
 use crate::promql::functions::range::{RangeFn, Windows};
+use crate::promql::functions::rollup::summary_for;
 use crate::promql::functions::slide::Slider;
 use crate::promql::histogram::HistogramColumn;
 use crate::promql::source::{SeriesSource, Wants};
@@ -78,7 +79,11 @@ pub(super) struct Merged(ShardDone);
 
 impl Selects {
     pub(super) fn decode(request: &Request) -> Result<Self> {
-        let all = request.selects.iter().map(Prepared::decode).collect::<Result<_>>()?;
+        let all = request
+            .selects
+            .iter()
+            .map(|select| Prepared::decode(select, request.count_steps))
+            .collect::<Result<_>>()?;
         Ok(Self { all, count_steps: request.count_steps })
     }
 
@@ -160,7 +165,7 @@ impl Merged {
 }
 
 impl Prepared {
-    fn decode(select: &Select) -> Result<Self> {
+    fn decode(select: &Select, counts_samples: bool) -> Result<Self> {
         let pushed = match &select.steps {
             Some(steps) => {
                 let (function, windows) = steps.decode()?;
@@ -169,12 +174,16 @@ impl Prepared {
             None => None,
         };
         let starts = pushed.as_ref().is_some_and(|p| p.function.uses_starts());
+        let summary = pushed
+            .as_ref()
+            .filter(|_| !counts_samples)
+            .and_then(|pushed| summary_for(pushed.function, &pushed.windows));
         let is_grouped = pushed.is_some() && select.group.is_some();
         Ok(Self {
             question: if is_grouped { segments::question(select) } else { Vec::new() },
             matchers: fragment::get_matchers(&select.matchers)?,
             range: (select.min_ms, select.max_ms),
-            wants: Wants { starts, stats_only: select.stats_only, any_order: is_grouped },
+            wants: Wants { starts, stats_only: select.stats_only, any_order: is_grouped, summary },
             pushed,
             group: select.group.clone(),
         })
@@ -330,7 +339,11 @@ impl<'p> Lane<'p> {
         held.set(bytes.max(held.bytes()))?;
         let mut values = std::mem::take(buffer);
         values.clear();
-        slider.eval_into(&samples.times_ms, &samples.values, |_| params, &mut values);
+        if samples.gaps.is_empty() {
+            slider.eval_into(&samples.times_ms, &samples.values, |_| params, &mut values);
+        } else {
+            slider.eval_rollup(samples, &mut values);
+        }
         Ok(Column { values, histograms: HistogramColumn::default() })
     }
 }

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use trine_store::rows::{Mask, RowScan, SpanChunk, SpanChunks};
 
 use super::Shards;
+use crate::cold::Window;
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
 use crate::memory::Charge;
@@ -59,6 +60,15 @@ impl Chunks {
     pub(super) fn can_skip(&self, at: usize) -> Result<bool> {
         let (_, shard, position) = self.order[at];
         Ok(self.shards[shard as usize].can_skip(position as usize)?)
+    }
+
+    /// Announces the reads of cold chunks that have a span from a time on.
+    pub(super) fn announce(&self, window: &mut Window, from_ns: i64) -> Result<()> {
+        while let Some(at) = window.next_chunk().filter(|at| self.order[*at].0 >= from_ns) {
+            let (_, shard, position) = self.order[at];
+            self.shards[shard as usize].announce(position as usize, &mut window.ahead)?;
+        }
+        Ok(())
     }
 
     /// A chunk with its shard. Reads no rows.

@@ -13,6 +13,7 @@ use trine_store::shard::ShardView;
 use super::Shards;
 use super::chunks::Chunks;
 use super::frames::Frames;
+use crate::cold::Window;
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
 use crate::memory::Charge;
@@ -92,6 +93,15 @@ impl Job for Search {
 
     fn begin(&self) -> SpanReader {
         SpanReader::new(&self.limits.memory)
+    }
+
+    fn may_end_early(&self) -> bool {
+        true
+    }
+
+    fn announce(&self, window: &mut Window) -> Result<()> {
+        let from_ns = self.newest().cutoff().0;
+        self.chunks.announce(window, from_ns)
     }
 
     fn take(&self, at: usize, reader: &mut SpanReader) -> Result<ControlFlow<()>> {

@@ -6,6 +6,7 @@ use trine_store::rows::{Mask, SpanChunk, SpanChunks, TraceId};
 
 use super::Shards;
 use super::chunks::Chunks;
+use crate::cold::Window;
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
 use crate::memory::Account;
@@ -98,6 +99,10 @@ struct Lane<V: Visitor> {
 
 impl<V: Visitor> Job for Visit<V> {
     type Partial = Lane<V>;
+
+    fn announce(&self, window: &mut Window) -> Result<()> {
+        self.chunks.announce(window, i64::MIN)
+    }
 
     fn chunk_count(&self) -> usize {
         self.chunks.len()

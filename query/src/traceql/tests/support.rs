@@ -52,6 +52,7 @@ impl Scatter for MemCluster {
                 node: format!("n{node}").into(),
                 position: 7,
                 error: (self.missing == Some(first + n as u32)).then(|| "gone".to_owned()),
+                fetched: Default::default(),
             };
             let answers: Vec<ShardAnswer> = (0..shards.len()).map(answer).collect();
             let there: Vec<Arc<ShardView>> =

@@ -103,8 +103,14 @@ impl Scatter for MemoryScatter {
                 Ok(())
             });
             items.extend(frames);
-            let answer =
-                ShardAnswer { shard: number as u32, node: "memory".into(), replica: 1, position: 1, error: None };
+            let answer = ShardAnswer {
+                shard: number as u32,
+                node: "memory".into(),
+                replica: 1,
+                position: 1,
+                error: None,
+                fetched: Default::default(),
+            };
             items.push(done.map(|()| ScatterItem::ShardDone(answer)));
         }
         stream::iter(items).boxed()

@@ -69,6 +69,10 @@ impl Section {
         self.block.made_at
     }
 
+    pub(crate) fn is_cold(&self) -> bool {
+        self.block.is_cold()
+    }
+
     pub(crate) fn memory(&self) -> &Account {
         &self.reading.memory
     }

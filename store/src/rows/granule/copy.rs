@@ -1,4 +1,6 @@
 //! Reads a sealed granule in its stored form, for a compaction that does not encode it again.
+use std::ops::Range;
+
 use super::{Granule, GranuleMeta};
 use crate::rows::error::{Result, decoding};
 use crate::rows::fields::Fields;
@@ -10,18 +12,22 @@ impl Granule {
         self.words.is_some() || self.meta.derived.is_some()
     }
 
+    /// The bytes of the file that hold its regions. The columns of fields lie before their table.
+    pub(crate) fn extent(&self) -> Range<u64> {
+        let of_lines = self.meta.of_lines.iter().flat_map(|regions| [regions.fields, regions.templates]).flatten();
+        let ends = row_regions(&self.meta)
+            .chain(derived_regions(&self.meta))
+            .chain(of_lines)
+            .map(|region| region.range(self.base).end);
+        self.base..ends.max().unwrap_or(self.base)
+    }
+
     /// The entry and the bytes, as the builder has returned them. `None` if the regions do not follow each other.
     ///
     /// Every region is checked, so that no damage gets into a new block.
     pub(crate) fn copy(&self) -> Result<Option<(GranuleMeta, Vec<u8>)>> {
         let mut meta = self.meta.clone();
-        let mut regions: Vec<Region> = row_regions(&meta).collect();
-        if let Some(derived) = &meta.derived {
-            regions.extend([derived.traces, derived.parents]);
-            if let Some((offset, events)) = &derived.events {
-                regions.extend(row_regions(events).map(|own| Region { at: offset.saturating_add(own.at), ..own }));
-            }
-        }
+        let mut regions: Vec<Region> = row_regions(&meta).chain(derived_regions(&meta)).collect();
         if let (Some(of_lines), Some(words)) = (&mut meta.of_lines, &self.words) {
             of_lines.word_slices = words.slices()?;
             regions.extend(of_lines.templates);
@@ -48,4 +54,13 @@ fn row_regions(meta: &GranuleMeta) -> impl Iterator<Item = Region> {
     let of_columns = meta.columns.iter().flat_map(|column| [Some(column.data), column.filter]);
     let own = [Some(meta.times), Some(meta.shapes), meta.stream_ids, Some(meta.body), meta.tokens];
     own.into_iter().chain(of_columns).flatten()
+}
+
+fn derived_regions(meta: &GranuleMeta) -> impl Iterator<Item = Region> {
+    meta.derived.iter().flat_map(|derived| {
+        let of_events = derived.events.iter().flat_map(|(offset, events)| {
+            row_regions(events).map(|own| Region { at: offset.saturating_add(own.at), ..own })
+        });
+        of_events.chain([derived.traces, derived.parents])
+    })
 }

@@ -1,4 +1,5 @@
 //! The chunks of log lines that a query reads in one shard.
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
@@ -6,9 +7,11 @@ use super::chunk::LogChunk;
 use super::repeats::Overlaps;
 use super::sorted::SortedTail;
 use crate::memory::Charge;
+use crate::read_at::ReadAhead;
+use crate::rows::Needles;
 use crate::rows::columns::Chunk;
 use crate::rows::error::Result;
-use crate::rows::granule::{StreamSpan, init};
+use crate::rows::granule::{Granule, StreamSpan, init};
 use crate::rows::piece::{ClosedPiece, Source};
 use crate::rows::reading::{Form, Reading};
 use crate::rows::scan::RowScan;
@@ -103,6 +106,36 @@ impl LogChunks {
         let chunk = Chunk::new(&listed.piece, &self.sources[listed.source].streams, &self.reading);
         let layout = init(&listed.layout, || self.sort(listed, &chunk))?;
         Ok(LogChunk { all: self, at, chunk, layout })
+    }
+
+    /// Announces the pages of a cold chunk's word filter, unless `groups` has them.
+    pub fn announce_filter(&self, at: usize, more: &[&Needles], groups: &mut BTreeSet<u64>, ahead: &mut ReadAhead) {
+        let words = self.cold_granule(at).and_then(|granule| granule.words.as_ref());
+        if let Some(words) = words.filter(|words| groups.insert(words.group())) {
+            words.announce(
+                self.scan.needles.word_keys().chain(more.iter().flat_map(|needles| needles.word_keys())),
+                ahead,
+            );
+        }
+    }
+
+    /// Announces a cold chunk, unless its word filter rules it out. May wait for that filter.
+    pub fn announce(&self, at: usize, ahead: &mut ReadAhead) -> Result<()> {
+        if let Some(granule) = self.cold_granule(at)
+            && (granule.words.is_none() || granule.may_have_needles(&self.scan.needles, &self.reading)?)
+        {
+            granule.announce(ahead);
+        }
+        Ok(())
+    }
+
+    pub fn is_cold(&self, at: usize) -> bool {
+        self.cold_granule(at).is_some()
+    }
+
+    fn cold_granule(&self, at: usize) -> Option<&Granule> {
+        let ClosedPiece::Granule(granule) = &self.listed[at].piece else { return None };
+        granule.cold_extent.is_some().then_some(granule)
     }
 
     pub fn stream(&self, stretch: &Stretch) -> &Arc<StreamInfo> {

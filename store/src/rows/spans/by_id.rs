@@ -86,7 +86,9 @@ pub(crate) fn lookup(
     let mut traces: BTreeMap<TraceId, Joining> = ids.iter().map(|id| (*id, Joining::default())).collect();
     let mut rank = 0;
     let mut take = |source: SpanSource, pieces: Option<BTreeSet<u32>>| -> Result<()> {
-        for at in pieces.map_or_else(|| candidates(&source, ids, reading), Ok)? {
+        let pieces = pieces.map_or_else(|| candidates(&source, ids, reading), Ok)?;
+        source.read_ahead(pieces.iter().map(|at| *at as usize))?;
+        for at in pieces {
             let piece = source.piece(at as usize)?.open(&source.streams(std::iter::empty())?, reading)?;
             let mut rows = Vec::new();
             for row in 0..piece.len() as u32 {

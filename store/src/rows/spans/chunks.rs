@@ -12,10 +12,12 @@ use super::chunk::SpanChunk;
 use super::index::trace_key;
 use super::join::Joining;
 use super::sieve;
-use super::source::SpanSource;
+use super::source::{PIECES_AHEAD, SpanSource};
 use super::splits::{Address, NEAR_ROWS, Splits};
 use crate::memory::Charge;
 use crate::model::{Scope, intrinsic, slot_of_trace};
+use crate::read_at::ReadAhead;
+use crate::read_at::without_waiting;
 use crate::rows::block::Section;
 use crate::rows::columns::{Chunk, Mask};
 use crate::rows::error::Result;
@@ -108,6 +110,24 @@ impl SpanChunks {
         self.open(self.chunks[at])
     }
 
+    /// Announces a cold chunk, unless the outline or the cache rules it out.
+    pub fn announce(&self, at: usize, ahead: &mut ReadAhead) -> Result<()> {
+        self.announce_piece(self.chunks[at], ahead)
+    }
+
+    fn announce_piece(&self, address: Address, ahead: &mut ReadAhead) -> Result<()> {
+        if !self.sources[address.source as usize].is_cold() {
+            return Ok(());
+        }
+        let chunk = self.open(address)?;
+        if let ClosedPiece::Granule(granule) = &chunk.closed
+            && without_waiting(|| chunk.may_satisfy(&self.scan.conditions)).unwrap_or(true)
+        {
+            granule.announce(ahead);
+        }
+        Ok(())
+    }
+
     /// Whether a trace may have spans that no [`Joiner`] finds, because they are far from the range.
     pub fn has_distant_spans(&self, id: &TraceId) -> Result<bool> {
         let ids = BTreeSet::from([*id]);
@@ -127,7 +147,9 @@ impl SpanChunks {
         // Sieves need the entries of all granules, so only a query that has read half of them in vain builds them.
         let at = chunk.address.source as usize;
         let count = self.ruled_out[at].fetch_add(1, Ordering::Relaxed) + 1;
-        if count == self.sources[at].outlines.len() / 2 && self.reading.cache.is_some() {
+        // A cold source would fetch its other granules one by one, so it waits until all of them are ruled out.
+        let part = if self.sources[at].is_cold() { 1 } else { 2 };
+        if count == self.sources[at].outlines.len() / part && self.reading.cache.is_some() {
             sieve::keep(&self.sources[at], &self.scan.conditions, &self.reading)?;
         }
         Ok(false)
@@ -190,14 +212,31 @@ impl SpanChunks {
     fn outside(&self, source: u32) -> Result<&[Address]> {
         let outside = init(&self.outside[source as usize], || {
             let mut outside = Vec::new();
-            for &address in &self.splits(source)?.pieces {
-                if !self.scan.overlaps(self.outline(address).extent()) && self.may_match(&self.open(address)?)? {
+            for address in self.linked_outside(source)? {
+                if self.may_match(&self.open(address)?)? {
                     outside.push(address);
                 }
             }
             Ok(outside)
         })?;
         Ok(outside)
+    }
+
+    /// The pieces outside of the range that may share a trace with a source's chunks. Begins to fetch the cold ones.
+    fn linked_outside(&self, source: u32) -> Result<Vec<Address>> {
+        let splits = self.splits(source)?;
+        let is_outside = |address: &Address| !self.scan.overlaps(self.outline(*address).extent());
+        let mut pieces = Vec::from_iter(splits.pieces.iter().copied().filter(is_outside));
+        if pieces.iter().any(|address| self.sources[address.source as usize].is_cold()) {
+            let keys =
+                self.chunks.iter().filter(|chunk| chunk.source == source).flat_map(|chunk| splits.keys_in(chunk.piece));
+            let linked: HashSet<Address> = keys.flat_map(|key| splits.pieces_of(key)).collect();
+            pieces.retain(|address| linked.contains(address));
+            let mut ahead = ReadAhead::default();
+            pieces.iter().take(PIECES_AHEAD).try_for_each(|address| self.announce_piece(*address, &mut ahead))?;
+            ahead.start();
+        }
+        Ok(pieces)
     }
 
     /// Removes the spans that repeat a span at a lower log position.

@@ -2,11 +2,15 @@
 use std::sync::Arc;
 
 use crate::memory::Charge;
+use crate::read_at::ReadAhead;
 use crate::rows::block::{Granules, Section};
 use crate::rows::error::{Error, Result};
 use crate::rows::piece::{ClosedPiece, Outline, Piece, Source};
 use crate::rows::reading::Reading;
 use crate::rows::stream_table::StreamTable;
+
+/// Pieces that [`SpanSource::read_ahead`] fetches.
+pub(crate) const PIECES_AHEAD: usize = 64;
 
 /// The pieces of one tenant, oldest first. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -59,6 +63,22 @@ impl SpanSource {
             Pieces::Loaded(source) => source.section.as_ref(),
             Pieces::Stored { section, .. } => Some(section),
         }
+    }
+
+    pub(crate) fn is_cold(&self) -> bool {
+        self.section().is_some_and(Section::is_cold)
+    }
+
+    /// Begins to fetch the first of some pieces, if they are cold.
+    pub(crate) fn read_ahead(&self, numbers: impl Iterator<Item = usize>) -> Result<()> {
+        let mut ahead = ReadAhead::default();
+        for number in numbers.take(if self.is_cold() { PIECES_AHEAD } else { 0 }) {
+            if let ClosedPiece::Granule(granule) = self.piece(number)? {
+                granule.announce(&mut ahead);
+            }
+        }
+        ahead.start();
+        Ok(())
     }
 
     /// The piece with a number. Reads no rows.

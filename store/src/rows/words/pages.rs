@@ -1,8 +1,10 @@
 //! Pages of the word filter. The granules of a section form groups, and each group has its own pages.
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use super::slices::{SLICES, may_contain, slice_of};
 use crate::codec::{self, Reader, put_uvarint};
+use crate::read_at::ReadAhead;
 use crate::read_at::ReadAt;
 use crate::rows::error::{Error, Result};
 use crate::rows::granule::init;
@@ -131,6 +133,18 @@ impl WordFilter {
         })?;
         let start = slice % slices_per_page * stride + self.offset as usize;
         Ok(may_contain(&page[start..][..self.width as usize], key))
+    }
+
+    /// Names the pages of its group.
+    pub(crate) fn group(&self) -> u64 {
+        self.pages.id
+    }
+
+    /// Announces the pages that have some keys.
+    pub(crate) fn announce(&self, keys: impl Iterator<Item = u64>, ahead: &mut ReadAhead) {
+        let Pages { file, base, regions, .. } = &*self.pages;
+        let numbers: BTreeSet<usize> = keys.map(|key| slice_of(key) / (SLICES / regions.len())).collect();
+        numbers.into_iter().for_each(|number| ahead.add(file, regions[number].range(*base)));
     }
 
     /// The granule's slices, one after the other. They are read singly, because a compaction cannot hold the pages of

@@ -82,6 +82,7 @@ impl ShardState {
             dedup: self.dedup.clone(),
             limits: self.limits.clone(),
             pending: self.pending.clone(),
+            objects: self.objects.clone(),
             ledger: self.ledger.clone(),
             registers: self.registers.clone(),
             generator: self.generator.clone(),

@@ -47,7 +47,7 @@ impl Driven {
         if let Applied::Sealed(job) = self.state.apply(position, entry).unwrap() {
             let Sealed { manifest, added } = job.run(self.dir.path(), &self.manifest).unwrap();
             self.state.sealed(added);
-            self.state.forget_tombstones(&manifest);
+            self.state.forget_unneeded(&manifest);
             self.manifest = manifest;
         }
     }

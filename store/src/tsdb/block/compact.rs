@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use super::format::TenantEntry;
+use super::format::{ROLLUPS_VERSION, TenantEntry, VERSION};
 use super::output::Output;
 use super::retain::copy_section;
 use super::seal::{Encoded, RECORD_KINDS, SectionWriter, SymbolIds};
@@ -18,6 +18,7 @@ use crate::model::Labels;
 use crate::part::SampleKind;
 use crate::tsdb::chunk::{CHUNK_SAMPLES_MAX, Scratch};
 use crate::tsdb::merge::{settle, settle_blobs};
+use crate::tsdb::rollup::Rollup;
 use crate::tsdb::view::{BlockSource, forget};
 use crate::tsdb::{FamilyMetadata, Result};
 
@@ -38,12 +39,25 @@ pub fn compact(
     progress: &mut Progress<'_>,
     out: &mut impl Write,
 ) -> io::Result<(BlockSummary, Vec<CompactedFacts>)> {
-    let mut out = Output::begin(out)?;
+    compact_with_rollups(blocks, limits, false, progress, out)
+}
+
+/// As [`compact`]. Rollups need feature level 3.
+pub fn compact_with_rollups(
+    blocks: &[Arc<Block>],
+    limits: &Limits,
+    has_rollups: bool,
+    progress: &mut Progress<'_>,
+    out: &mut impl Write,
+) -> io::Result<(BlockSummary, Vec<CompactedFacts>)> {
+    let version =
+        blocks.iter().map(|block| block.version).fold(if has_rollups { ROLLUPS_VERSION } else { VERSION }, u8::max);
+    let mut out = Output::begin(out, version)?;
     let tenants: BTreeSet<&Arc<str>> = blocks.iter().flat_map(|block| block.tenants()).collect();
     let (mut sections, mut counts) = (Vec::new(), Vec::new());
     for tenant in tenants {
         let mut facts = CompactedFacts::of(tenant);
-        sections.extend(section(blocks, limits, progress, &mut out, &mut facts)?);
+        sections.extend(section(blocks, limits, has_rollups, progress, &mut out, &mut facts)?);
         counts.push(facts);
     }
     Ok((out.end(&sections)?, counts))
@@ -57,15 +71,21 @@ pub fn verify(block: &Arc<Block>) -> io::Result<()> {
 /// Verifies a block, and counts the facts of each tenant. It is a merge of one block, so it holds one series at a time.
 pub fn recount(block: &Arc<Block>) -> io::Result<Vec<SealedFacts>> {
     let mut sink = io::sink();
-    let mut out = Output::begin(&mut sink)?;
+    let mut out = Output::begin(&mut sink, VERSION)?;
     let (mut sections, mut counts) = (Vec::new(), Vec::new());
     for tenant in block.tenants() {
         let source = BlockSource::select(block, tenant, &Limits::default()).map_err(io::Error::other)?;
         let Some(source) = source else { continue };
-        source.index.check_postings().map_err(io::Error::other)?;
+        source.index.check_postings().and_then(|()| source.index.check_rollups()).map_err(io::Error::other)?;
         let families = source.index.metadata().map_err(io::Error::other)?;
         let mut facts = CompactedFacts::of(tenant);
-        let merge = Merge { sources: &[source], cutoff_ms: i64::MIN, facts: &mut facts, progress: &mut |_| Ok(()) };
+        let merge = Merge {
+            sources: &[source],
+            cutoff_ms: i64::MIN,
+            rollup: None,
+            facts: &mut facts,
+            progress: &mut |_| Ok(()),
+        };
         sections.extend(merge.run(tenant, &families, SectionWriter::new(&mut out))?);
         counts.push(SealedFacts { tenant: tenant.clone(), facts: facts.facts, folded: facts.folded });
     }
@@ -79,6 +99,7 @@ pub fn recount(block: &Arc<Block>) -> io::Result<Vec<SealedFacts>> {
 fn section(
     blocks: &[Arc<Block>],
     limits: &Limits,
+    has_rollups: bool,
     progress: &mut Progress<'_>,
     out: &mut Output<'_, impl Write>,
     facts: &mut CompactedFacts,
@@ -101,6 +122,7 @@ fn section(
         [] => Ok(None),
         [(block, entry)]
             if entry.min_ms >= cutoff_ms
+                && (!has_rollups || block.version == ROLLUPS_VERSION || entry.facts == 0)
                 && !block.is_shared(limits)
                 && block.deleted(&tenant, limits).next().is_none() =>
         {
@@ -116,7 +138,7 @@ fn section(
             let sources =
                 kept.into_iter().filter_map(|(block, _)| BlockSource::select(block, &tenant, limits).transpose());
             let sources = sources.collect::<Result<Vec<_>>>().map_err(io::Error::other)?;
-            Merge { sources: &sources, cutoff_ms, facts, progress }.run(
+            Merge { sources: &sources, cutoff_ms, rollup: has_rollups.then(Rollup::default), facts, progress }.run(
                 &tenant,
                 &families.into_iter().collect::<Vec<_>>(),
                 SectionWriter::new(out),
@@ -161,6 +183,7 @@ struct Merge<'a, 'p> {
     /// In log order.
     sources: &'a [BlockSource],
     cutoff_ms: i64,
+    rollup: Option<Rollup>,
     facts: &'a mut CompactedFacts,
     progress: &'a mut Progress<'p>,
 }
@@ -253,6 +276,9 @@ impl Merge<'_, '_> {
         }
         out.begin(parts[0].labels());
         out.floats(&buffers.times_ms, &buffers.bits, &buffers.encoded, chunks)?;
+        if let Some(rollup) = &mut self.rollup {
+            out.rollup(rollup, &buffers.times_ms, &buffers.bits)?;
+        }
         records.iter().try_for_each(|(kind, records)| out.records(*kind, records, chunks))
     }
 

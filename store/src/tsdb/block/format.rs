@@ -17,6 +17,8 @@ use crate::codec::{Error, Reader, put_bytes, put_ivarint, put_uvarint};
 
 pub(super) const MAGIC: [u8; 4] = *b"TRNM";
 pub(super) const VERSION: u8 = 1;
+/// Version of blocks that may have rollups, from feature level 3 on.
+pub(super) const ROLLUPS_VERSION: u8 = 2;
 pub(super) const HEADER_LEN: u64 = 8;
 pub(super) const TAIL_LEN: u64 = 24;
 /// Series of one piece of the series table; and time columns of one piece of their table.
@@ -35,6 +37,12 @@ pub(super) struct Extent {
 
 impl Extent {
     const BYTES_MIN: usize = 6;
+
+    /// Its place in a file whose section begins at `start`.
+    pub(super) fn range(&self, start: u64) -> std::ops::Range<u64> {
+        let offset = start.saturating_add(self.offset);
+        offset..offset.saturating_add(u64::from(self.len))
+    }
 
     pub(super) fn put(&self, out: &mut Vec<u8>) {
         put_uvarint(out, self.offset);
@@ -132,11 +140,14 @@ pub(super) struct Directory {
     pub(super) times_pages: Vec<Extent>,
     /// Label names in order, with their postings.
     pub(super) names: Vec<(String, Extent)>,
+    pub(super) rollup_pages: Vec<Extent>,
+    /// The first series of each of them.
+    pub(super) rollup_series: Vec<u32>,
 }
 
 impl Directory {
     /// Symbols, metadata, `varint series`, `varint time columns`, four lists of extents (each `varint count` first), then
-    /// `varint names` and for each its text and extent.
+    /// `varint names` and for each its text and extent. The rest is the first series and the extent of each page of rollups.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         self.symbols.put(&mut out);
@@ -149,6 +160,10 @@ impl Directory {
         put_uvarint(&mut out, self.names.len() as u64);
         for (name, extent) in &self.names {
             put_bytes(&mut out, name.as_bytes());
+            extent.put(&mut out);
+        }
+        for (series, extent) in self.rollup_series.iter().zip(&self.rollup_pages) {
+            put_uvarint(&mut out, u64::from(*series));
             extent.put(&mut out);
         }
         out
@@ -165,7 +180,7 @@ impl Directory {
             times: Extent::read_all(&mut r, "time pieces")?,
             value_pages: Extent::read_all(&mut r, "value pages")?,
             times_pages: Extent::read_all(&mut r, "time pages")?,
-            names: Vec::new(),
+            ..Self::default()
         };
         let pieces_of = |rows: u32| (rows as usize).div_ceil(ROWS_PER_PIECE);
         if directory.series.len() != pieces_of(directory.series_count)
@@ -176,6 +191,10 @@ impl Directory {
         let names = r.count(1 + Extent::BYTES_MIN, "label names count")?;
         for _ in 0..names {
             directory.names.push((r.str("label name")?.to_owned(), Extent::read(&mut r)?));
+        }
+        while !r.is_empty() {
+            directory.rollup_series.push(r.uvarint_u32("first series of a page")?);
+            directory.rollup_pages.push(Extent::read(&mut r)?);
         }
         Ok(directory)
     }

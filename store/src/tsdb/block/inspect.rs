@@ -35,7 +35,7 @@ fn of_tenant(block: &Arc<Block>, tenant: &str, entry: &TenantEntry) -> Result<Te
         ("series table", sum(&directory.series)),
         ("time column table", sum(&directory.times)),
         ("postings", directory.names.iter().map(|(_, e)| u64::from(e.len)).sum()),
-        ("value pages", sum(&directory.value_pages)),
+        ("value pages", sum(&directory.value_pages) + sum(&directory.rollup_pages)),
         ("time pages", sum(&directory.times_pages)),
     ];
     for (name, extent) in &directory.names {

@@ -1,7 +1,7 @@
 //! The frame of a block file, and pieces with their checksums.
 use std::io::{self, Write};
 
-use super::format::{Extent, HEADER_LEN, MAGIC, TAIL_LEN, TenantEntry, VERSION, encode_footer};
+use super::format::{Extent, HEADER_LEN, MAGIC, TAIL_LEN, TenantEntry, encode_footer};
 use super::{BlockSummary, summary_of};
 use crate::tsdb::chunk::blobs::{self, pack};
 
@@ -15,11 +15,11 @@ pub(super) struct Output<'w, W> {
 
 impl<'w, W: Write> Output<'w, W> {
     /// Writes the header.
-    pub(super) fn begin(inner: &'w mut W) -> io::Result<Self> {
+    pub(super) fn begin(inner: &'w mut W, version: u8) -> io::Result<Self> {
         let mut out = Self { inner, at: 0, section_start: 0 };
         let mut header = [0; HEADER_LEN as usize];
         header[..4].copy_from_slice(&MAGIC);
-        header[4] = VERSION;
+        header[4] = version;
         out.put(&header)?;
         Ok(out)
     }

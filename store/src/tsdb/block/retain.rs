@@ -10,7 +10,7 @@ const COPY_BYTES: u64 = 1 << 20;
 
 /// Writes a block with the tenants that `keep` accepts: their sections are copied as they are, checksums with them.
 pub fn retain_tenants(block: &Block, keep: impl Fn(&str) -> bool, out: &mut impl Write) -> io::Result<BlockSummary> {
-    let mut out = Output::begin(out)?;
+    let mut out = Output::begin(out, block.version)?;
     let mut kept: Vec<TenantEntry> = Vec::new();
     for (_, entry) in block.tenants.iter().filter(|(tenant, _)| keep(tenant)) {
         kept.push(copy_section(block, entry, &mut |_| Ok(()), &mut out)?);

@@ -8,8 +8,9 @@ use roaring::RoaringBitmap;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::BlockSummary;
-use super::format::{Directory, Extent, PAGE_BYTES, ROWS_PER_PIECE, TenantEntry};
+use super::format::{Directory, Extent, PAGE_BYTES, ROWS_PER_PIECE, TenantEntry, VERSION};
 use super::output::Output;
+use super::rollups::RollupPages;
 use super::tables::{ChunkRef, Place, SeriesRows, Symbols, TimesRef, encode_metadata, encode_postings, encode_times};
 use crate::codec::{put_bytes, put_ivarint};
 use crate::facts::SealedFacts;
@@ -17,6 +18,7 @@ use crate::model::Labels;
 use crate::model::signal::{key_hash, slot_of_hash};
 use crate::part::SampleKind;
 use crate::tsdb::chunk::{CHUNK_SAMPLES_MAX, Scratch, blobs, floats, ints};
+use crate::tsdb::rollup::Rollup;
 use crate::tsdb::times::TimesTable;
 use crate::tsdb::{FamilyMetadata, HeadView, MetricsView, Series};
 
@@ -41,7 +43,7 @@ pub fn seal_view(view: &MetricsView, out: &mut impl Write) -> io::Result<BlockSu
 }
 
 fn write_view(view: &MetricsView, out: &mut impl Write) -> io::Result<(BlockSummary, Vec<SealedFacts>)> {
-    let mut out = Output::begin(out)?;
+    let mut out = Output::begin(out, VERSION)?;
     let (mut tenants, mut counts) = (Vec::new(), Vec::new());
     for tenant in view.tenants().map_err(io::Error::other)? {
         let (entry, dropped) = SectionWriter::new(&mut out).write(view, &tenant)?;
@@ -81,6 +83,7 @@ pub(super) struct SectionWriter<'o, 'w, W> {
     out: &'o mut Output<'w, W>,
     values: Pages,
     times: Pages,
+    rollups: RollupPages,
     table: TimesTable,
     columns: Vec<TimesRef>,
     scratch: Scratch,
@@ -105,6 +108,7 @@ impl<'o, 'w, W: Write> SectionWriter<'o, 'w, W> {
             out,
             values: Pages::default(),
             times: Pages::default(),
+            rollups: RollupPages::default(),
             table: TimesTable::new(),
             columns: Vec::new(),
             scratch: Scratch::default(),
@@ -176,6 +180,17 @@ impl<'o, 'w, W: Write> SectionWriter<'o, 'w, W> {
         self.encode_floats(&times_ms[from..], &bits[from..], chunks)
     }
 
+    /// Writes the rollup of the floats that were just written. It is no part of the digest.
+    pub(super) fn rollup(&mut self, rollup: &mut Rollup, times_ms: &[i64], bits: &[u64]) -> io::Result<()> {
+        if !rollup.select(times_ms, bits) {
+            return Ok(());
+        }
+        let times = self.intern(&rollup.times_ms);
+        let mut bytes = Vec::new();
+        rollup.encode(times, bits, &mut self.scratch, &mut bytes);
+        self.rollups.push(&bytes, &mut self.directory, self.out)
+    }
+
     fn encode_floats(&mut self, times_ms: &[i64], bits: &[u64], chunks: &mut Vec<ChunkRef>) -> io::Result<()> {
         for (times_ms, bits) in times_ms.chunks(CHUNK_SAMPLES_MAX).zip(bits.chunks(CHUNK_SAMPLES_MAX)) {
             let times = self.column(times_ms);
@@ -239,8 +254,12 @@ impl<'o, 'w, W: Write> SectionWriter<'o, 'w, W> {
 
     /// The time column of a chunk, written if it is new.
     fn column(&mut self, times_ms: &[i64]) -> u32 {
-        let (min_ms, max_ms) = (times_ms[0], times_ms[times_ms.len() - 1]);
         self.facts += times_ms.len() as u64;
+        self.intern(times_ms)
+    }
+
+    fn intern(&mut self, times_ms: &[i64]) -> u32 {
+        let (min_ms, max_ms) = (times_ms[0], times_ms[times_ms.len() - 1]);
         self.min_ms = self.min_ms.min(min_ms);
         self.max_ms = self.max_ms.max(max_ms);
         let (id, is_new) = self.table.intern(times_ms);
@@ -281,6 +300,7 @@ impl<'o, 'w, W: Write> SectionWriter<'o, 'w, W> {
         }
         self.values.close_if(1, self.out)?;
         self.times.close_if(1, self.out)?;
+        self.rollups.flush(&mut self.directory, self.out)?;
         self.index(symbols)?;
         let families = encode_metadata(families);
         self.digest_bytes(&families);

@@ -8,7 +8,7 @@ use crate::tsdb::Result;
 /// Bytes of a block file by what they are; together all of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlockSizes {
-    /// Float columns and records.
+    /// Float columns, records and rollups.
     pub values: u64,
     /// Time columns; series that were sampled together share one.
     pub times: u64,
@@ -32,7 +32,7 @@ impl Block {
         for (tenant, _) in &self.tenants {
             let Some(index) = self.tenant(tenant)? else { continue };
             let directory = index.directory();
-            sizes.values += sum(&directory.value_pages);
+            sizes.values += sum(&directory.value_pages) + sum(&directory.rollup_pages);
             sizes.times += sum(&directory.times_pages);
             sizes.series += sum(&directory.series);
             sizes.times_table += sum(&directory.times);

@@ -14,6 +14,7 @@ use super::tables::{
 use crate::codec;
 use crate::index::{Postings, SeeValue, postings_bytes};
 use crate::model::{Labels, Slot};
+use crate::read_at::ReadAhead;
 use crate::tsdb::{Error, FamilyMetadata, Result};
 
 /// A section with more series does not keep their labels in the cache, where they take four times the room of its table.
@@ -82,7 +83,7 @@ pub(super) type NamePostings = Vec<(u32, RoaringBitmap)>;
 
 fn directory_bytes(directory: &Directory) -> usize {
     let extents = directory.value_pages.len() + directory.times_pages.len() + directory.series.len();
-    (extents + directory.times.len()) * size_of::<Extent>() + directory.names.len() * 64
+    (extents + directory.times.len() + directory.rollup_pages.len()) * size_of::<Extent>() + directory.names.len() * 64
 }
 
 impl TenantIndex {
@@ -295,14 +296,58 @@ impl TenantIndex {
         })
     }
 
+    pub(in crate::tsdb) fn is_cold(&self) -> bool {
+        self.block.is_cold()
+    }
+
+    fn pages(&self, kind: PageKind) -> &[Extent] {
+        match kind {
+            PageKind::Values => &self.directory.value_pages,
+            PageKind::Times => &self.directory.times_pages,
+            PageKind::Rollups => &self.directory.rollup_pages,
+        }
+    }
+
+    /// The page that may have a series' rollup, and the series' distance from the page's first one.
+    pub(in crate::tsdb) fn rollup_page(&self, series: u32) -> Option<(u32, u32)> {
+        let firsts = &self.directory.rollup_series;
+        let page = firsts.partition_point(|first| *first <= series).checked_sub(1)?;
+        Some((page as u32, series.checked_sub(firsts[page])?))
+    }
+
+    pub(super) fn check_rollups(&self) -> Result<()> {
+        (0..self.directory.rollup_pages.len() as u32).try_for_each(|page| self.page(PageKind::Rollups, page).map(drop))
+    }
+
+    /// Announces the read of a page.
+    pub(in crate::tsdb) fn announce(&self, kind: PageKind, page: u32, ahead: &mut ReadAhead) {
+        if let Some(extent) = self.pages(kind).get(page as usize) {
+            ahead.add(&self.block.file, extent.range(self.start));
+        }
+    }
+
     /// Reads a page and checks it. Not cached here: see [`crate::tsdb::view`].
-    pub(in crate::tsdb) fn page(&self, of_times: bool, page: u32) -> Result<Vec<u8>> {
-        let (pages, section) = match of_times {
-            true => (&self.directory.times_pages, "time page"),
-            false => (&self.directory.value_pages, "value page"),
-        };
-        let extent = pages.get(page as usize).ok_or_else(|| self.damaged(section, "a page is missing"))?;
-        self.block.stored(self.start, self.len, *extent, section)
+    pub(in crate::tsdb) fn page(&self, kind: PageKind, page: u32) -> Result<Vec<u8>> {
+        let extent =
+            self.pages(kind).get(page as usize).ok_or_else(|| self.damaged(kind.name(), "a page is missing"))?;
+        self.block.stored(self.start, self.len, *extent, kind.name())
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::tsdb) enum PageKind {
+    Values,
+    Times,
+    Rollups,
+}
+
+impl PageKind {
+    pub(in crate::tsdb) fn name(self) -> &'static str {
+        match self {
+            Self::Values => "value page",
+            Self::Times => "time page",
+            Self::Rollups => "rollup page",
+        }
     }
 }
 

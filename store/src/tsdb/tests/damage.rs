@@ -89,7 +89,7 @@ fn another_version_is_refused_by_number() {
     let mut bytes = block();
     bytes[4] = 9;
     let error = read_all(bytes).unwrap_err().to_string();
-    assert_eq!(error, "metrics block test is of version 9, this release reads version 1");
+    assert_eq!(error, "metrics block test is of version 9, this release reads version 2");
 }
 
 #[test]

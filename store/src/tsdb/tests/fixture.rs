@@ -1,8 +1,10 @@
-//! The block of version 1 that is kept in the tree must be readable for ever.
+//! The blocks that are kept in the tree must be readable for ever.
 use std::path::PathBuf;
 
 use super::model::{Fact, World, seen};
 use super::*;
+use crate::cold::{ColdFile, write_outline};
+use crate::model::Signal;
 
 fn path() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/metrics-block-v1.trnm")
@@ -52,4 +54,48 @@ fn version_1_reads_back() {
         assert_eq!(seen(&view, tenant, 0, i64::MAX), seen(&world.view(), tenant, 0, i64::MAX));
     }
     assert_eq!(model::sealed(&view).blocks[0].summary().digest, DIGEST, "sealed anew");
+}
+
+/// The file is an object: a block of version 2, followed by its outline.
+#[test]
+fn rollups_and_outlines_read_back() {
+    let path = path().with_file_name("metrics-block-v2.object");
+    let mut world = World::default();
+    let sample = |n: i64| Fact::Float { series: 0, time_ms: n * 60_000, bits: ((n % 10) as f64).to_bits() };
+    world.part("a", &Vec::from_iter((1..=60).map(sample)));
+    if std::env::var_os("TRINE_WRITE_FIXTURES").is_some() {
+        let mut file = Vec::new();
+        compact_with_rollups(
+            &model::sealed(&world.view()).blocks,
+            &Default::default(),
+            true,
+            &mut |_| Ok(()),
+            &mut file,
+        )
+        .unwrap();
+        write_outline(Signal::Metrics, &(Arc::new(Bytes::from(file.clone())) as _), &mut file).unwrap();
+        std::fs::write(&path, file).unwrap();
+    }
+    let mut object = Bytes::from(std::fs::read(path).unwrap());
+    let outline = Arc::new(object.split_off(object.windows(4).position(|bytes| bytes == b"TRNO").unwrap()));
+    let view = |object| {
+        let block = Block::open(Arc::new(ColdFile::open(outline.clone(), object).unwrap())).unwrap();
+        MetricsView { blocks: vec![Arc::new(block)], ..MetricsView::default() }
+    };
+    let read = |view: &MetricsView, summary| {
+        let series = view.select("a", &[], 0, i64::MAX).unwrap().next().unwrap();
+        let (mut values, mut gaps) = (Vec::new(), Vec::new());
+        let reader = &mut FloatReader::new(&Account::unbounded());
+        series
+            .read_summarized(Some(summary), reader, (&mut Vec::new(), &mut values), &mut gaps, &mut |_| Ok(()))
+            .map(|()| (values, gaps))
+    };
+    assert!(matches!(read(&view(None), Summary::Sum), Err(Error::Read { section: "rollup page", .. })));
+    let whole = view(Some(Arc::new(object)));
+    world.model.check(&whole, (i64::MIN, i64::MAX));
+    for (summary, value) in [(Summary::Sum, 234.0), (Summary::Min, 0.0), (Summary::Max, 9.0)] {
+        let gap = Gap { after_ms: 60_000, before_ms: 55 * 60_000, count: 53, value };
+        assert_eq!(read(&whole, summary).unwrap(), (vec![1.0, 5.0, 6.0, 7.0, 8.0, 9.0, 0.0], vec![gap]));
+    }
+    assert_eq!(read(&whole, Summary::Rising).unwrap().0.len(), 60);
 }

@@ -15,12 +15,17 @@ use crate::limits::Limits;
 use crate::memory::Charge;
 use crate::model::Labels;
 use crate::part::SampleKind;
-use crate::tsdb::block::{ChunkRef, Place, TenantIndex};
+use crate::read_at::ReadAhead;
+use crate::tsdb::block::{ChunkRef, PageKind, Place, TenantIndex};
 use crate::tsdb::chunk::{Scratch, blobs, floats, ints};
+use crate::tsdb::rollup::{Gap, StoredRollup, Summary};
 use crate::tsdb::{Block, Error, Result};
 
 /// Pages that a selection keeps a block: neighbours in label order share them.
 const PAGES_KEPT: usize = 16;
+/// Pages of one kind that a selection fetches ahead of its reads in a cold block.
+const PAGES_AHEAD: usize = 128;
+const FALLBACK_PAGES_AHEAD: usize = 8;
 /// Series for which a listing makes room before they are charged.
 const PARTS_RESERVED_MAX: u64 = 256;
 
@@ -34,12 +39,23 @@ pub(in crate::tsdb) struct BlockSource {
     pub(in crate::tsdb) foreign: RoaringBitmap,
     /// The last used at the end.
     pages: Mutex<Vec<Page>>,
+    /// Only for a cold block: the pages of each kind that the listed series need and that are not announced.
+    unannounced: Option<Mutex<[RoaringBitmap; 3]>>,
+}
+
+/// The pages that a series is about to read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Need {
+    Samples,
+    Rollup,
+    /// Raw samples, while the next series probably read rollups.
+    Fallback,
 }
 
 /// A page in memory.
 #[derive(Debug)]
 struct Page {
-    of_times: bool,
+    kind: PageKind,
     number: u32,
     bytes: Arc<Vec<u8>>,
 }
@@ -54,7 +70,13 @@ impl BlockSource {
         if !foreign.is_empty() {
             deleted.push((foreign.clone(), i64::MIN, i64::MAX));
         }
-        Ok(Some(Self { index, deleted, foreign, pages: Mutex::default() }))
+        Ok(Some(Self {
+            unannounced: index.is_cold().then(Mutex::default),
+            index,
+            deleted,
+            foreign,
+            pages: Mutex::default(),
+        }))
     }
 
     /// Drops the symbols, which only a listing needs, and charges the rest. A selection keeps a source for each block.
@@ -99,6 +121,12 @@ impl BlockSource {
                 let is_deleted = self.deleted_of(series.id).any(|d| d.0 <= times.min_ms && d.1 >= times.max_ms);
                 if times.min_ms <= max_ms && times.max_ms >= min_ms && !is_deleted {
                     overlapping.push(*chunk);
+                    if let Some(pages) = self.unannounced.as_ref().filter(|_| kinds.contains(&chunk.kind)) {
+                        let [values, columns, rollups] = &mut *pages.lock().unwrap_or_else(PoisonError::into_inner);
+                        values.insert(chunk.place.page);
+                        columns.insert(times.place.page);
+                        rollups.extend(self.index.rollup_page(series.id).map(|(page, _)| page));
+                    }
                 }
             }
             if overlapping.iter().any(|chunk| kinds.contains(&chunk.kind)) {
@@ -109,6 +137,82 @@ impl BlockSource {
             }
             Ok(())
         })
+    }
+
+    /// Begins to fetch a series' pages from the bucket, with those of the next series.
+    pub(super) fn read_ahead(&self, series: u32, chunks: &[ChunkRef], need: Need) -> Result<()> {
+        let Some(unannounced) = &self.unannounced else { return Ok(()) };
+        let mut unannounced = unannounced.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ahead = ReadAhead::default();
+        let mut announce = |kind: PageKind, first: u32| {
+            let pages = &mut unannounced[kind as usize];
+            if pages.contains(first) {
+                let next: RoaringBitmap = pages
+                    .range(first..)
+                    .take(if need == Need::Fallback { FALLBACK_PAGES_AHEAD } else { PAGES_AHEAD })
+                    .collect();
+                next.iter().for_each(|page| self.index.announce(kind, page, &mut ahead));
+                *pages -= next;
+            }
+        };
+        let rollup = self.index.rollup_page(series).filter(|_| need == Need::Rollup);
+        for chunk in chunks {
+            // A rollup's times lie behind those of its chunks.
+            announce(PageKind::Times, self.index.times(chunk.times)?.place.page);
+            match rollup {
+                Some((page, _)) => announce(PageKind::Rollups, page),
+                None => announce(PageKind::Values, chunk.place.page),
+            }
+        }
+        ahead.start();
+        Ok(())
+    }
+
+    /// Appends a series' rollup in the range. Returns `false`, and appends nothing, if the query needs the raw samples.
+    pub(super) fn read_rollup(
+        &self,
+        (source, series): (usize, u32),
+        (range, summary): ((i64, i64), Summary),
+        reader: &mut FloatReader,
+        (times_ms, values): (&mut Vec<i64>, &mut Vec<f64>),
+        gaps: &mut Vec<Gap>,
+    ) -> Result<bool> {
+        let is_whole = self.deleted_of(series).next().is_none();
+        let Some((page, distance)) = self.index.rollup_page(series).filter(|_| is_whole) else { return Ok(false) };
+        let page = self.page(PageKind::Rollups, page)?;
+        let damaged = |error| self.error(PageKind::Rollups.name(), error);
+        let Some(rollup) = StoredRollup::find(&page, distance).map_err(damaged)?.filter(|rollup| rollup.has(summary))
+        else {
+            return Ok(false);
+        };
+        let from = times_ms.len();
+        let (count, positions) = self.read_times((source, rollup.times), range, reader, times_ms)?;
+        if !positions.is_empty() {
+            reader.values_into(rollup.values, count, positions.clone(), values).map_err(damaged)?;
+        }
+        let kept = (positions.start, &times_ms[from..], &values[from..]);
+        let fits = rollup.gaps_into(summary, kept, &mut reader.gaps, gaps).map_err(damaged)?;
+        if !fits {
+            times_ms.truncate(from);
+            values.truncate(from);
+        }
+        Ok(fits)
+    }
+
+    /// Appends a column's times in the range. Returns the column's length, and their positions in it.
+    fn read_times(
+        &self,
+        (source, column): (usize, u32),
+        range: (i64, i64),
+        reader: &mut FloatReader,
+        times_ms: &mut Vec<i64>,
+    ) -> Result<(usize, std::ops::Range<usize>)> {
+        let times = self.index.times(column)?;
+        let count = times.count as usize;
+        let positions = reader.times_into((source as u32, 0, column), range, times_ms, |out| {
+            self.with_bytes(PageKind::Times, times.place, |bytes| ints::decode_between(bytes, count, range, out))
+        })?;
+        Ok((count, positions))
     }
 
     /// The series among `ids` with records of any kind in the presence's range.
@@ -173,7 +277,7 @@ impl BlockSource {
         let from = times_ms.len();
         for chunk in chunks.iter().filter(|chunk| chunk.kind == SampleKind::Float) {
             let count = self.times_into(chunk, times_ms)?;
-            self.with_bytes(false, chunk.place, |bytes| floats::decode(bytes, count, scratch, bits))?;
+            self.with_bytes(PageKind::Values, chunk.place, |bytes| floats::decode(bytes, count, scratch, bits))?;
         }
         forget(times_ms, bits, from, self.deleted_of(series));
         Ok(())
@@ -191,7 +295,7 @@ impl BlockSource {
         let from = times_ms.len();
         for chunk in chunks.iter().filter(|chunk| chunk.kind == kind && kind != SampleKind::Float) {
             let count = self.times_into(chunk, times_ms)?;
-            self.with_bytes(false, chunk.place, |bytes| blobs::decode(bytes, count, payloads))?;
+            self.with_bytes(PageKind::Values, chunk.place, |bytes| blobs::decode(bytes, count, payloads))?;
         }
         forget(times_ms, payloads, from, self.deleted_of(series));
         Ok(())
@@ -209,24 +313,21 @@ impl BlockSource {
     ) -> Result<()> {
         let from = times_ms.len();
         for chunk in chunks.iter().filter(|chunk| chunk.kind == SampleKind::Float) {
-            let times = self.index.times(chunk.times)?;
-            let count = times.count as usize;
-            let key = (source as u32, 0, chunk.times);
-            let positions = reader.times_into(key, range, times_ms, |out| {
-                self.with_bytes(true, times.place, |bytes| ints::decode_between(bytes, count, range, out))
-            })?;
+            let (count, positions) = self.read_times((source, chunk.times), range, reader, times_ms)?;
             if positions.is_empty() {
                 continue;
             }
             let page = match &reader.page {
                 Some((of, number, page)) if (*of, *number) == (source, chunk.place.page) => page.clone(),
                 _ => {
-                    let page = self.page(false, chunk.place.page)?;
+                    let page = self.page(PageKind::Values, chunk.place.page)?;
                     reader.page = Some((source, chunk.place.page, page.clone()));
                     page
                 }
             };
-            self.decode_in(&page, false, chunk.place, |bytes| reader.values_into(bytes, count, positions, values))?;
+            self.decode_in(&page, PageKind::Values, chunk.place, |bytes| {
+                reader.values_into(bytes, count, positions, values)
+            })?;
         }
         forget(times_ms, values, from, self.deleted_of(series));
         Ok(())
@@ -235,13 +336,13 @@ impl BlockSource {
     fn times_into(&self, chunk: &ChunkRef, times_ms: &mut Vec<i64>) -> Result<usize> {
         let times = self.index.times(chunk.times)?;
         let count = times.count as usize;
-        self.with_bytes(true, times.place, |bytes| ints::decode(bytes, count, times_ms))?;
+        self.with_bytes(PageKind::Times, times.place, |bytes| ints::decode(bytes, count, times_ms))?;
         Ok(count)
     }
 
     /// Appends the bytes of a chunk's values as they are stored.
     pub(in crate::tsdb) fn stored_into(&self, chunk: &ChunkRef, out: &mut Vec<u8>) -> Result<()> {
-        self.with_bytes(false, chunk.place, |bytes| {
+        self.with_bytes(PageKind::Values, chunk.place, |bytes| {
             out.extend_from_slice(bytes);
             Ok(())
         })
@@ -249,21 +350,21 @@ impl BlockSource {
 
     fn with_bytes<T>(
         &self,
-        of_times: bool,
+        kind: PageKind,
         place: Place,
         decode: impl FnOnce(&[u8]) -> Result<T, codec::Error>,
     ) -> Result<T> {
-        self.decode_in(&self.page(of_times, place.page)?, of_times, place, decode)
+        self.decode_in(&self.page(kind, place.page)?, kind, place, decode)
     }
 
     fn decode_in<T>(
         &self,
         page: &[u8],
-        of_times: bool,
+        kind: PageKind,
         place: Place,
         decode: impl FnOnce(&[u8]) -> Result<T, codec::Error>,
     ) -> Result<T> {
-        let section = if of_times { "time page" } else { "value page" };
+        let section = kind.name();
         let from = place.start as usize;
         let bytes = from.checked_add(place.len as usize).and_then(|to| page.get(from..to));
         let decoded = match bytes {
@@ -277,18 +378,18 @@ impl BlockSource {
         self.index.decode_error(section, source)
     }
 
-    fn page(&self, of_times: bool, number: u32) -> Result<Arc<Vec<u8>>> {
+    fn page(&self, kind: PageKind, number: u32) -> Result<Arc<Vec<u8>>> {
         let mut pages = self.pages.lock().unwrap_or_else(PoisonError::into_inner);
-        let bytes = match pages.iter().position(|kept| (kept.of_times, kept.number) == (of_times, number)) {
+        let bytes = match pages.iter().position(|kept| (kept.kind, kept.number) == (kind, number)) {
             Some(at) => pages.remove(at).bytes,
             None => {
                 if pages.len() >= PAGES_KEPT {
                     pages.remove(0);
                 }
-                Arc::new(self.index.page(of_times, number)?)
+                Arc::new(self.index.page(kind, number)?)
             }
         };
-        pages.push(Page { of_times, number, bytes: bytes.clone() });
+        pages.push(Page { kind, number, bytes: bytes.clone() });
         Ok(bytes)
     }
 }

@@ -11,6 +11,7 @@ use crate::codec;
 use crate::memory::{Account, Charge};
 use crate::tsdb::Result;
 use crate::tsdb::chunk::{Scratch, floats};
+use crate::tsdb::rollup::GapBuffers;
 
 /// Decoded time columns that are kept at most, in bytes.
 const TIMES_BYTES_MAX: u64 = 4 << 20;
@@ -21,6 +22,7 @@ const COLUMN_BYTES: u64 = 64;
 #[derive(Debug)]
 pub struct FloatReader {
     scratch: Scratch,
+    pub(super) gaps: GapBuffers,
     times: HashMap<TimesKey, TimesColumn>,
     held: Charge,
     /// The page of values that was used last: (block's position in the selection, number, bytes).
@@ -41,7 +43,13 @@ struct TimesColumn {
 impl FloatReader {
     /// `memory` is charged for the time columns that are kept.
     pub fn new(memory: &Account) -> Self {
-        Self { scratch: Scratch::default(), times: HashMap::new(), held: memory.open(), page: None }
+        Self {
+            scratch: Scratch::default(),
+            gaps: GapBuffers::default(),
+            times: HashMap::new(),
+            held: memory.open(),
+            page: None,
+        }
     }
 
     /// Appends what a time column has in the range, and tells its positions. `decode` appends the column where it is not

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use super::from_block::BlockSource;
+use super::from_block::{BlockSource, Need};
 use super::from_head::HeadSource;
 use super::presence::Presence;
 use super::reader::FloatReader;
@@ -14,6 +14,7 @@ use crate::tsdb::Result;
 use crate::tsdb::block::ChunkRef;
 use crate::tsdb::chunk::Scratch;
 use crate::tsdb::merge::{settle, settle_blobs, settle_floats};
+use crate::tsdb::rollup::{Gap, Summary};
 
 /// What the series of one selection share.
 #[derive(Debug)]
@@ -112,22 +113,50 @@ impl Series {
 
     /// As [`Self::samples_into`], faster for many series: `reader` must have been used for this selection only.
     pub fn read(&self, reader: &mut FloatReader, times_ms: &mut Vec<i64>, values: &mut Vec<f64>) -> Result<()> {
+        self.read_summarized(None, reader, (times_ms, values), &mut Vec::new(), &mut |_| Ok(()))
+    }
+
+    /// As [`Self::read`]. With a summary it reads rollups where they serve, and replaces `gaps` by what they leave out.
+    /// `reserve` is told how many samples the columns come to hold.
+    pub fn read_summarized(
+        &self,
+        summary: Option<Summary>,
+        reader: &mut FloatReader,
+        (times_ms, values): (&mut Vec<i64>, &mut Vec<f64>),
+        gaps: &mut Vec<Gap>,
+        reserve: &mut impl FnMut(u64) -> Result<()>,
+    ) -> Result<()> {
         times_ms.clear();
         values.clear();
+        gaps.clear();
         let Sources { min_ms, max_ms, .. } = *self.sources;
         let range = (min_ms, max_ms);
+        self.read_ahead(if summary.is_some() { Need::Rollup } else { Need::Samples })?;
         for part in &self.parts {
             match part {
                 Part::Block { source, series, chunks } => {
                     let block = &self.sources.blocks[*source];
+                    if let Some(summary) = summary {
+                        if block.read_rollup((*source, *series), (range, summary), reader, (times_ms, values), gaps)? {
+                            reserve((times_ms.len() + 2 * gaps.len()) as u64)?;
+                            continue;
+                        }
+                        block.read_ahead(*series, chunks, Need::Fallback)?;
+                    }
+                    reserve(times_ms.len() as u64 + block.floats_count(chunks)?)?;
                     block.read_floats((*source, *series), chunks, range, reader, times_ms, values)?;
                 }
                 Part::Head { source, at } => {
+                    reserve(times_ms.len() as u64 + self.sources.heads[*source].floats_count(*at, range))?;
                     self.sources.heads[*source].read_floats((*source, *at), range, reader, times_ms, values)?;
                 }
             }
         }
         if !times_ms.is_sorted_by(|a, b| a < b) {
+            if are_entered(gaps, times_ms) {
+                return self.read_summarized(None, reader, (times_ms, values), gaps, reserve);
+            }
+            gaps.sort_unstable_by_key(|gap| gap.after_ms);
             settle_floats(times_ms, values);
             trim(times_ms, values, min_ms, max_ms);
         }
@@ -138,6 +167,7 @@ impl Series {
     pub fn bits_into(&self, times_ms: &mut Vec<i64>, bits: &mut Vec<u64>) -> Result<u64> {
         times_ms.clear();
         bits.clear();
+        self.read_ahead(Need::Samples)?;
         let mut scratch = Scratch::default();
         let Sources { min_ms, max_ms, .. } = *self.sources;
         for part in &self.parts {
@@ -158,6 +188,7 @@ impl Series {
     /// Replaces the contents of `out` by (time in ms, payload) of the records of `kind`, which is not float, by time.
     /// How many duplicates were left out of what was decoded.
     pub fn blobs_into(&self, kind: SampleKind, out: &mut Vec<(i64, Vec<u8>)>) -> Result<u64> {
+        self.read_ahead(Need::Samples)?;
         let (mut times_ms, mut payloads) = (Vec::new(), Vec::new());
         let Sources { min_ms, max_ms, .. } = *self.sources;
         for part in &self.parts {
@@ -177,6 +208,14 @@ impl Series {
         out.clear();
         out.extend(times_ms.into_iter().zip(payloads));
         Ok(dropped)
+    }
+
+    /// Asks all cold blocks before the first read waits for one of them.
+    fn read_ahead(&self, need: Need) -> Result<()> {
+        self.parts.iter().try_for_each(|part| match part {
+            Part::Block { source, series, chunks } => self.sources.blocks[*source].read_ahead(*series, chunks, need),
+            Part::Head { .. } => Ok(()),
+        })
     }
 
     /// Compressed pieces that the series' records in the range are in; the tail of a head counts as one.
@@ -223,6 +262,17 @@ impl Series {
         }
         Ok(false)
     }
+}
+
+/// Whether another part of the series has a sample in a gap, or at one of its ends.
+fn are_entered(gaps: &[Gap], times_ms: &[i64]) -> bool {
+    let mut sorted = if gaps.is_empty() { Vec::new() } else { times_ms.to_vec() };
+    sorted.sort();
+    gaps.iter().any(|gap| {
+        sorted
+            .get(sorted.partition_point(|time_ms| *time_ms < gap.after_ms) + 2)
+            .is_some_and(|time_ms| *time_ms <= gap.before_ms)
+    })
 }
 
 /// Cuts sorted columns to the range: chunks are decoded whole.

@@ -6,6 +6,7 @@ import { Badge, Card, Notice, Notices, Result, Stat, Text } from '../../parts/ba
 import { Table } from '../../parts/table';
 import { HealingCard } from './healing';
 import { isDown, lagOf, NodeCard } from './node-card';
+import { HaltedNotice, TierCard, useTier } from './tier';
 
 const EVERY_MS = 1000;
 
@@ -29,10 +30,12 @@ export function ClusterPage() {
   const nodes = useAdmin<ClusterNode[]>('nodes', EVERY_MS);
   const shards = useAdmin<Shard[]>('shards', EVERY_MS);
   const healing = useAdmin<Healing>('healing', 2 * EVERY_MS);
+  const tier = useTier();
   const all = shards.data ?? [];
   return (
     <>
       <LeaderlessNotice cluster={cluster} />
+      <HaltedNotice tier={tier} />
       <Notices tone="warn" texts={cluster?.warnings ?? []} />
       <Result of={nodes}>
         {(found) => (
@@ -85,6 +88,7 @@ export function ClusterPage() {
           </>
         )}
       </Result>
+      {tier && <TierCard tier={tier} />}
       <HealingCard healing={healing} />
       <Card title="Shards">
         <Result of={shards}>{(found) => <ShardTable shards={found} />}</Result>

@@ -11,16 +11,16 @@ use super::proxy::Proxy;
 use super::store::{SECRET, Store};
 use crate::backup::{STREAMS, document, files, lines, push, trine};
 
-const TIMEOUT: Duration = Duration::from_secs(120);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
 
-fn nodes(count: usize, config: &ObjectStoreConfig) -> ClusterBuilder {
+pub(super) fn nodes(count: usize, config: &ObjectStoreConfig) -> ClusterBuilder {
     let section = toml::Table::try_from(config).unwrap();
     section
         .iter()
         .fold(Cluster::builder(count), |nodes, (key, value)| nodes.settings(&[&format!("object_store.{key}={value}")]))
 }
 
-fn behind_a_proxy() -> (Store, Proxy) {
+pub(super) fn behind_a_proxy() -> (Store, Proxy) {
     let mut store = Store::start();
     let proxy = Proxy::start(store.address);
     store.config.endpoint =
@@ -28,7 +28,7 @@ fn behind_a_proxy() -> (Store, Proxy) {
     (store, proxy)
 }
 
-async fn shows(cluster: &Cluster, path: &str, text: &str) {
+pub(super) async fn shows(cluster: &Cluster, path: &str, text: &str) {
     until(text, TIMEOUT, || async {
         let page = cluster.http.get(path, &[]).await.text();
         if page.contains(text) { Ok(()) } else { Err(page) }
@@ -36,7 +36,7 @@ async fn shows(cluster: &Cluster, path: &str, text: &str) {
     .await;
 }
 
-async fn logs(cluster: &mut Cluster, text: &str) {
+pub(super) async fn logs(cluster: &mut Cluster, text: &str) {
     let mut has_text = || (0..cluster.nodes.len()).any(|n| cluster.program(n).log().contains(text));
     until(text, TIMEOUT, || std::future::ready(has_text().then_some(()).ok_or_else(String::new))).await;
 }
@@ -50,7 +50,7 @@ async fn through_an_outage(cluster: &mut Cluster, proxy: &Proxy, command: &str, 
     shows(cluster, &format!("/admin/v1/operations/{}", id.as_str().unwrap()), r#""state":"done""#).await;
 }
 
-async fn assert_nothing_was_healed(cluster: &Cluster) {
+pub(super) async fn assert_nothing_was_healed(cluster: &Cluster) {
     let healing = cluster.http.get("/admin/v1/healing", &[]).await.success().unwrap().text();
     assert!(!healing.contains(".trnb"), "{healing}");
 }

@@ -15,18 +15,27 @@ pub(super) struct Proxy {
 pub(super) struct Faults {
     /// Requests with this text in their path get 503.
     pub(super) outage: Option<&'static str>,
-    /// Number of such requests that pass before the outage begins.
+    /// Number of requests that pass before the outage or the trap.
     pub(super) spared_count: usize,
     /// Whether the first write of each object gets 503, and its first read is cut or has a flipped bit.
     pub(super) is_flaky: bool,
+    /// The next request for an object with this method gets no answer. `true`: the store has got it.
+    pub(super) trap: Option<(&'static str, bool)>,
     /// Methods and paths that have had their fault.
     pub(super) spoilt: BTreeSet<(String, String)>,
 }
 
 impl Faults {
     fn refuses(&mut self, path: &str) -> bool {
-        self.outage.is_some_and(|text| path.contains(text))
-            && self.spared_count.checked_sub(1).inspect(|rest| self.spared_count = *rest).is_none()
+        self.outage.is_some_and(|text| path.contains(text)) && !self.spares()
+    }
+
+    fn traps(&mut self, method: &str, has_arrived: bool) -> bool {
+        self.trap == Some((method, has_arrived)) && !self.spares() && self.trap.take().is_some()
+    }
+
+    fn spares(&mut self) -> bool {
+        self.spared_count.checked_sub(1).inspect(|rest| self.spared_count = *rest).is_some()
     }
 }
 
@@ -53,6 +62,10 @@ async fn forward(client: reqwest::Client, store: SocketAddr, faults: Arc<Mutex<F
         let mut faults = faults.lock().unwrap();
         (faults.is_flaky && faults.spoilt.insert((method.clone(), path.clone()))).then_some(faults.spoilt.len())
     };
+    let is_trapped = |has_arrived| path.contains("/objects/") && faults.lock().unwrap().traps(&method, has_arrived);
+    if is_trapped(false) {
+        std::future::pending::<()>().await;
+    }
     let is_down = faults.lock().unwrap().refuses(&path);
     if is_down || (method == "PUT" && next_fault().is_some()) {
         return reply(503, &[], "<Error><Code>SlowDown</Code></Error>");
@@ -60,6 +73,9 @@ async fn forward(client: reqwest::Client, store: SocketAddr, faults: Arc<Mutex<F
     let url = format!("http://{store}{path}?{query}");
     let sent = client.request(method.parse().unwrap(), url.trim_end_matches('?')).headers(headers).body(body).send();
     let answer = sent.await.unwrap();
+    if is_trapped(true) {
+        std::future::pending::<()>().await;
+    }
     let (status, headers) = (answer.status().as_u16(), answer.headers().clone());
     let mut bytes = answer.bytes().await.unwrap().to_vec();
     let middle = bytes.len() / 2;

@@ -7,6 +7,8 @@ use trine_conformance::logql::runner::{Answer, Engine, Refusal, Series};
 use trine_conformance::logql::script::{Entry, Pairs, When};
 use trine_test_kit::{Cluster, Http, now_ms};
 
+use crate::harness::cold;
+
 const HOUR_MS: i64 = 3_600_000;
 /// The last time that a script asks for, and time for the run itself.
 const SCRIPT_MS: i64 = HOUR_MS / 2;
@@ -124,6 +126,7 @@ impl Engine for HttpEngine {
         let headers = [("content-type", "application/json"), ("x-scope-orgid", tenant.as_str())];
         let reply = self.nodes[0].post("/loki/api/v1/push", &headers, body.into_bytes()).await;
         assert_eq!(reply.status, 204, "{}", reply.text());
+        cold::after_load(&self.nodes[0]).await;
     }
 
     async fn eval(&self, query: &str, when: When) -> Result<Answer, Refusal> {

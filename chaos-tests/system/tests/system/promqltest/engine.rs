@@ -9,6 +9,7 @@ use trine_store::model::Labels;
 use trine_test_kit::{Cluster, Http};
 
 use super::write;
+use crate::harness::cold;
 
 /// Every `clear` begins a tenant of its own, so that the nodes run on.
 pub(crate) struct HttpEngine {
@@ -46,6 +47,7 @@ impl Engine for HttpEngine {
         ];
         let reply = self.nodes[0].post("/api/v1/write", &headers, write::encode(series)).await;
         assert_eq!(reply.status, 204, "{}", reply.text());
+        cold::after_load(&self.nodes[0]).await;
     }
 
     async fn eval(&self, query: &str, when: When) -> Result<Answer, String> {

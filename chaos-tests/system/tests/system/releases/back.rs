@@ -76,11 +76,17 @@ async fn a_bucket_gets_no_request_until_the_upgrade_is_finalised() {
     let mut node = node.start().await;
     node.command(0).binary = binary();
     let endpoint = format!("object_store.endpoint={}", store.server.url);
-    node.set(&["object_store.url=s3://abc", "object_store.credentials=keys", &endpoint]);
+    node.set(&[
+        "object_store.url=s3://abc",
+        "object_store.credentials=keys",
+        "object_store.enable_tier=true",
+        &endpoint,
+    ]);
     node.restart(0).await;
     for command in ["create --to", "verify --from", "restore --from"] {
         trine(&node, &format!("backup {command} s3://abc"), 1, &["a bucket needs feature level 3"]).await;
     }
+    assert_eq!(node.http.post("/admin/v1/tier/enable", &[], Vec::new()).await.status, 409);
     assert!(store.server.requests().is_empty());
 }
 

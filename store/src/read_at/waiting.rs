@@ -9,14 +9,15 @@ thread_local! {
 
 /// Runs `read` with the indexes that are in the cache, and the pages that the kernel has in memory.
 ///
-/// Anything else fails with a [`crate::tsdb::Error::Read`] of the kind [`std::io::ErrorKind::WouldBlock`], which is no
+/// Anything else fails with a read error of the kind [`std::io::ErrorKind::WouldBlock`], which is no
 /// damage. The caller then repeats its work on a thread that may wait.
+/// Blocks of rows still read their disk, but never a bucket.
 pub fn without_waiting<T>(read: impl FnOnce() -> T) -> T {
     let _restore = Restore(MAY_WAIT.replace(false));
     read()
 }
 
-pub(super) fn may_wait() -> bool {
+pub(crate) fn may_wait() -> bool {
     MAY_WAIT.get()
 }
 

@@ -1,0 +1,117 @@
+//! One fragment's reads of the bucket: its limits, its counts, and its place in the pool.
+
+use std::any::Any;
+use std::io;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use tokio::sync::Semaphore;
+use trine_query::Error;
+use trine_query::cold::ColdReader;
+use trine_query::completeness::Fetched;
+use trine_query::stop::Stop;
+use trine_store::read_at::Unavailable;
+
+use super::lock;
+
+/// Requests of one fragment that are open or next in line.
+const OPEN_MAX: usize = 32;
+
+/// A fragment's right to run.
+pub(crate) trait Place: Send + Sync {
+    /// Lets other fragments run during `wait`. Fails if too many wait already.
+    fn park(&self, wait: &mut dyn FnMut()) -> Result<(), Error>;
+}
+
+/// The cause of a failed read. The engines pass on only its text.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    Outage(String),
+    Query(Error),
+}
+
+pub(crate) struct QueryReader {
+    /// Never 0, which stands for all other readers.
+    pub(super) id: u32,
+    pub(super) tenant: Arc<str>,
+    pub(super) stop: Stop,
+    pub(super) open: Arc<Semaphore>,
+    pub(super) place: Arc<dyn Place>,
+    /// 0: no limit.
+    bytes_max: u64,
+    fetched: Mutex<Fetched>,
+    demand: AtomicU64,
+    failure: Mutex<Option<Failure>>,
+}
+
+impl QueryReader {
+    pub(crate) fn new(tenant: Arc<str>, stop: Stop, bytes_max: u64, place: Arc<dyn Place>) -> Arc<Self> {
+        static NEXT: AtomicU32 = AtomicU32::new(1);
+        Arc::new(Self {
+            id: NEXT.fetch_add(1, Ordering::Relaxed).max(1),
+            tenant,
+            stop,
+            open: Arc::new(Semaphore::new(OPEN_MAX)),
+            place,
+            bytes_max,
+            fetched: Mutex::default(),
+            demand: AtomicU64::new(0),
+            failure: Mutex::default(),
+        })
+    }
+
+    /// The reader of this thread. Work in the background has none.
+    pub(super) fn current() -> Option<Arc<Self>> {
+        let reader: Arc<dyn Any + Send + Sync> = trine_query::cold::reader()?;
+        reader.downcast().ok()
+    }
+
+    pub(crate) fn fetched(&self) -> Fetched {
+        *lock(&self.fetched)
+    }
+
+    pub(crate) fn take_failure(&self) -> Option<Failure> {
+        lock(&self.failure).take()
+    }
+
+    pub(super) fn fail(reader: Option<&Self>, failure: Failure) -> io::Error {
+        let reason = match &failure {
+            Failure::Outage(reason) => reason.clone(),
+            Failure::Query(error) => error.to_string(),
+        };
+        if let Some(reader) = reader {
+            // Later failures follow from the first.
+            lock(&reader.failure).get_or_insert(failure);
+        }
+        Unavailable(reason).into()
+    }
+
+    pub(super) fn count_read(&self, is_miss: bool) {
+        if is_miss || self.demand() > 0 {
+            self.demand.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Counts a request, unless it is beyond the limit.
+    pub(super) fn admit(&self, bytes: u64) -> Result<(), Error> {
+        self.stop.check()?;
+        let mut fetched = lock(&self.fetched);
+        if self.bytes_max > 0 && fetched.bytes + bytes > self.bytes_max {
+            let mib = self.bytes_max >> 20;
+            return Err(Error::Limit {
+                message: format!(
+                    "the query reads more than {mib} MiB from the bucket; narrow its selector or time range, or raise tier.max_bytes_per_query"
+                ),
+            });
+        }
+        *fetched = Fetched { requests: fetched.requests + 1, bytes: fetched.bytes + bytes };
+        self.count_read(true);
+        Ok(())
+    }
+}
+
+impl ColdReader for QueryReader {
+    fn demand(&self) -> u64 {
+        self.demand.load(Ordering::Relaxed)
+    }
+}

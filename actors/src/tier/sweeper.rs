@@ -1,0 +1,189 @@
+//! Runs the sweeps on the metadata's leader, and connects them to the cluster and its bucket.
+
+use std::collections::BTreeSet;
+
+use tracing::{debug, info, warn};
+
+use super::steps::{Step, ask};
+use super::sweep::{Layout, Report, Result, ShardLayout, Sweep, World, nodes_of};
+use super::{Keeper, RETRY, TICK};
+use crate::backup::{BackupError, Notes};
+use crate::meta::{Command, MetaState, Setting, SweepOutcome, Tier, TierChange};
+
+/// Longest pause after a sweep that has failed or was cut off.
+const RETRY_MS: u64 = 30 * 60_000;
+
+impl Keeper {
+    pub(super) async fn keep_sweeping(&self) {
+        loop {
+            tokio::time::sleep(TICK).await;
+            let leads = self.context.meta.get().is_some_and(|meta| meta.group.leads());
+            let Some(sweep) =
+                self.now_ms().filter(|_| leads).and_then(|now_ms| due(&self.context.meta(), now_ms as u64))
+            else {
+                continue;
+            };
+            // An outage uses up no rounds, so the metadata still knows the last record afterwards.
+            let tried = self.in_folder(&sweep.folder, |directory, _| {
+                directory.cluster().and_then(|_| directory.remove(&directory.write_probe()?))
+            });
+            if let Err(error) = tried.await {
+                self.lock().outage = Some((tokio::time::Instant::now(), error.to_string()));
+                tokio::time::sleep(RETRY).await;
+                continue;
+            }
+            match sweep.run(&Live { keeper: self, folder: &sweep.folder }).await {
+                Ok(Some(SweepOutcome { round, problem: Some(problem), .. })) => {
+                    warn!(round, problem, "a sweep of the bucket has ended early")
+                }
+                Ok(Some(SweepOutcome { round, objects, deleted, missing, .. })) => {
+                    info!(round, objects, deleted, missing, "swept the bucket")
+                }
+                Ok(None) => {}
+                Err(error) => debug!(%error, "a sweep is not in the metadata, retrying"),
+            }
+        }
+    }
+}
+
+fn due(meta: &MetaState, now_ms: u64) -> Option<Sweep> {
+    let tier = &meta.tier;
+    let has_ended = tier.last_sweep.as_ref().is_some_and(|last| last.round == tier.round && last.problem.is_none());
+    let pause_ms = meta.setting(Setting::TierSweepInterval).min(if has_ended { u64::MAX } else { RETRY_MS });
+    let is_due = now_ms.abs_diff(tier.began_ms) >= pause_ms && !meta.is_backing_up() && meta.open_restore().is_none();
+    let folder = tier.folder.clone().filter(|_| is_due)?;
+    Some(Sweep {
+        folder,
+        round: tier.round.checked_add(1)?,
+        nonce: rand::random(),
+        now_ms,
+        delay_ms: meta.setting(Setting::TierDeleteDelay),
+    })
+}
+
+struct Live<'k> {
+    keeper: &'k Keeper,
+    folder: &'k str,
+}
+
+impl Live<'_> {
+    /// Tries the replicas in turn, because this node may not know the leader.
+    async fn ask_leader(&self, shard: u32, step: &Step) -> Result<()> {
+        let context = &self.keeper.context;
+        let mut nodes = Vec::from_iter(context.leader_of(shard, 0));
+        nodes.extend(context.meta().shards.get(&shard).into_iter().flat_map(|record| record.nodes()));
+        let mut asked = Err(BackupError::interrupted(format!("shard {shard} has no replica")));
+        for node in nodes {
+            if asked.is_err() {
+                asked = ask(context, node, step).await;
+            }
+        }
+        asked
+    }
+}
+
+impl World for Live<'_> {
+    async fn change(&self, change: TierChange) -> Result<Tier> {
+        let context = &self.keeper.context;
+        context.meta_propose(&Command::ChangeTier(change)).await.map_err(BackupError::interrupted)?;
+        Ok(context.meta().tier.clone())
+    }
+
+    fn layout(&self) -> Result<Layout> {
+        let context = &self.keeper.context;
+        let meta = context.meta();
+        if let Some(aside) = meta.aside.values().next() {
+            let (shard, node) = (aside.shard, context.node_name(aside.node));
+            return Err(BackupError::interrupted(format!(
+                "a former replica of shard {shard} on node {node} has yet to contribute its data"
+            )));
+        }
+        let mut layout = Layout::new();
+        for (_, shard) in &meta.slots {
+            let (record, slots) = meta
+                .shards
+                .get(shard)
+                .zip(meta.slots_of(*shard))
+                .ok_or_else(|| BackupError::interrupted(format!("shard {shard} has no replica")))?;
+            let leaving = record.leaving.iter().filter(|left| !left.lost).map(|left| (left.replica, left.node));
+            let replicas = record.replicas.iter().map(|held| (held.replica, held.node)).chain(leaving).collect();
+            layout.insert(
+                *shard,
+                ShardLayout { slots: (slots.first, slots.end), generation: record.generation, replicas },
+            );
+        }
+        let live = context.live();
+        match nodes_of(&layout).into_iter().find(|node| !live.contains_key(node)) {
+            Some(node) => Err(BackupError::Silent { node: context.node_name(node) }),
+            None => Ok(layout),
+        }
+    }
+
+    async fn write_record(&self, record: String) -> Result<()> {
+        self.keeper
+            .in_folder(self.folder, move |directory, _| {
+                directory.write(&directory.record_path(&record), b"A sweep has begun.\n")
+            })
+            .await
+    }
+
+    async fn records(&self) -> Result<Vec<String>> {
+        self.keeper.in_folder(self.folder, |directory, _| directory.records()).await
+    }
+
+    async fn remove_record(&self, record: String) -> Result<()> {
+        self.keeper.in_folder(self.folder, move |directory, _| directory.remove(&directory.record_path(&record))).await
+    }
+
+    async fn fence(&self, shard: u32, round: u64) -> Result<()> {
+        self.ask_leader(shard, &Step::Fence { shard, round }).await
+    }
+
+    async fn report(&self, shard: u32, (replica, node): (u64, u64), round: u64) -> Result<Report> {
+        ask(&self.keeper.context, node, &Step::Report { shard, replica, round }).await
+    }
+
+    async fn open_objects(&self, node: u64) -> Result<Vec<String>> {
+        ask(&self.keeper.context, node, &Step::Open).await
+    }
+
+    async fn objects_of_backups(&self) -> Result<BTreeSet<String>> {
+        self.keeper.in_folder(self.folder, |directory, _| directory.objects_of_backups()).await
+    }
+
+    async fn pinned_objects(&self) -> Result<BTreeSet<String>> {
+        self.keeper.in_folder(self.folder, |directory, _| directory.pinned_objects()).await
+    }
+
+    async fn list(&self) -> Result<Vec<(String, u64)>> {
+        self.keeper.in_folder(self.folder, |directory, _| directory.list_objects()).await
+    }
+
+    async fn doubt(&self, shard: u32, paths: Vec<String>) -> Result<()> {
+        self.ask_leader(shard, &Step::Doubt { shard, paths }).await
+    }
+
+    async fn notes(&self) -> Result<Notes> {
+        self.keeper.in_folder(self.folder, |directory, _| directory.notes()).await
+    }
+
+    async fn write_notes(&self, notes: Notes) -> Result<()> {
+        self.keeper.in_folder(self.folder, move |directory, _| directory.write_notes(&notes)).await
+    }
+
+    async fn delete(&self, keys: Vec<String>) -> Result<()> {
+        self.keeper.in_folder(self.folder, move |directory, _| directory.remove_objects(&keys)).await
+    }
+
+    async fn unpin(&self, folder: &str) -> Result<()> {
+        let cluster = self.keeper.context.cluster_id();
+        match self.keeper.in_folder(folder, move |directory, _| directory.remove(&directory.pin_path(&cluster))).await {
+            // The operator may have removed the old bucket.
+            Err(error) if !error.may_retry() => {
+                warn!(%error, "a pin that is no longer needed stays; remove it with `trine admin tier unpin`");
+                Ok(())
+            }
+            removed => removed,
+        }
+    }
+}

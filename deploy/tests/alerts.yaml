@@ -1,0 +1,97 @@
+# Tests of the alert rules. Run them with: promtool test rules alerts.yaml
+rule_files: [../alerts/trine.yaml]
+evaluation_interval: 5m
+tests:
+  - name: a halt and missing objects fire at once
+    interval: 5m
+    input_series:
+      - {series: 'trine_tier_halted{job="trine"}', values: 0 1}
+      - {series: 'trine_tier_missing_objects{job="trine"}', values: 0 2}
+    alert_rule_test:
+      - {alertname: TrineTierHalted, eval_time: 0m, exp_alerts: []}
+      - alertname: TrineTierHalted
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: trine}
+            exp_annotations: {summary: "The tier is halted, because another cluster with the same id uses the bucket."}
+      - {alertname: TrineTierObjectsMissing, eval_time: 0m, exp_alerts: []}
+      - alertname: TrineTierObjectsMissing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: trine}
+            exp_annotations: {summary: "The bucket lacks 2 of the objects that replicas need."}
+
+  - name: an outage is critical only if the disk fills
+    interval: 5m
+    input_series:
+      - {series: 'trine_tier_failing{instance="filling"}', values: 1+0x12}
+      - {series: 'trine_node_disk_free_bytes{instance="filling"}', values: 1300-10x12}
+      - {series: 'trine_node_disk_reserve_bytes{instance="filling"}', values: 100+0x12}
+      - {series: 'trine_tier_failing{instance="emptying"}', values: 1+0x12}
+      - {series: 'trine_node_disk_free_bytes{instance="emptying"}', values: 1300+10x12}
+      - {series: 'trine_node_disk_reserve_bytes{instance="emptying"}', values: 100+0x12}
+      - {series: 'trine_tier_failing{instance="healthy"}', values: 0+0x12}
+      - {series: 'trine_node_disk_free_bytes{instance="healthy"}', values: 1300-10x12}
+      - {series: 'trine_node_disk_reserve_bytes{instance="healthy"}', values: 100+0x12}
+    alert_rule_test:
+      - {alertname: TrineTierFailing, eval_time: 10m, exp_alerts: []}
+      - alertname: TrineTierFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: filling}
+            exp_annotations: {summary: "filling has failed to read or write blocks in the bucket for 15 minutes."}
+          - exp_labels: {severity: warning, instance: emptying}
+            exp_annotations: {summary: "emptying has failed to read or write blocks in the bucket for 15 minutes."}
+      - alertname: TrineTierDiskFullSoon
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: filling}
+            exp_annotations: {summary: "filling cannot use the bucket, and its disk will reach the reserve in 9.0 hours."}
+
+  - name: an enabled tier needs a successful sweep each day
+    interval: 5m
+    input_series:
+      - {series: 'trine_tier_enabled{job="healthy"}', values: 1+0x300}
+      - {series: 'trine_tier_sweep_time_seconds{job="healthy"}', values: 0+300x300}
+      - {series: 'trine_tier_sweep_failed{job="healthy"}', values: 0+0x300}
+      - {series: 'trine_tier_enabled{job="failing"}', values: 1+0x300}
+      - {series: 'trine_tier_sweep_time_seconds{job="failing"}', values: 0+300x300}
+      - {series: 'trine_tier_sweep_failed{job="failing"}', values: 0 1+0x299}
+      - {series: 'trine_tier_enabled{job="failing-briefly"}', values: 1+0x300}
+      - {series: 'trine_tier_sweep_time_seconds{job="failing-briefly"}', values: 0+300x300}
+      - {series: 'trine_tier_sweep_failed{job="failing-briefly"}', values: 0+0x200 1+0x99}
+      - {series: 'trine_tier_enabled{job="never"}', values: 1+0x300}
+      - {series: 'trine_tier_sweep_time_seconds{job="never"}', values: 0+0x300}
+      - {series: 'trine_tier_sweep_failed{job="never"}', values: 0+0x300}
+      - {series: 'trine_tier_enabled{job="new"}', values: 0+0x200 1+0x99}
+      - {series: 'trine_tier_sweep_time_seconds{job="new"}', values: 0+0x300}
+      - {series: 'trine_tier_sweep_failed{job="new"}', values: 0+0x300}
+      - {series: 'trine_tier_enabled{job="disabled"}', values: 1+0x200 0+0x99}
+      - {series: 'trine_tier_sweep_time_seconds{job="disabled"}', values: 0+0x300}
+      - {series: 'trine_tier_sweep_failed{job="disabled"}', values: 0+0x300}
+    alert_rule_test:
+      - {alertname: TrineTierSweepLate, eval_time: 23h, exp_alerts: []}
+      - alertname: TrineTierSweepLate
+        eval_time: 25h
+        exp_alerts:
+          - exp_labels: {severity: warning, job: failing}
+            exp_annotations: {summary: "No sweep of the bucket has succeeded for more than a day."}
+          - exp_labels: {severity: warning, job: never}
+            exp_annotations: {summary: "No sweep of the bucket has succeeded for more than a day."}
+
+  - name: a backlog must shrink
+    interval: 5m
+    input_series:
+      - {series: 'trine_tier_backlog_bytes{instance="stuck"}', values: 100+0x48}
+      - {series: 'trine_tier_backlog_bytes{instance="growing"}', values: 100+1x48}
+      - {series: 'trine_tier_backlog_bytes{instance="shrinking"}', values: 100-1x48}
+      - {series: 'trine_tier_backlog_bytes{instance="idle"}', values: 0+0x48}
+    alert_rule_test:
+      - {alertname: TrineTierBacklogStuck, eval_time: 2h, exp_alerts: []}
+      - alertname: TrineTierBacklogStuck
+        eval_time: 4h
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: stuck}
+            exp_annotations: {summary: "The upload backlog of stuck has not shrunk for three hours."}
+          - exp_labels: {severity: warning, instance: growing}
+            exp_annotations: {summary: "The upload backlog of growing has not shrunk for three hours."}

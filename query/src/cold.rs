@@ -1,0 +1,104 @@
+//! The reader on whose behalf a thread fetches cold blocks, and the chunks that are fetched ahead of it.
+//!
+//! The reader is a property of the thread, so the code between a query and its files does not pass it along.
+
+use std::any::Any;
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use trine_store::read_at::ReadAhead;
+
+/// Bounds of one window. Two windows may be ahead of the reader.
+const WINDOW_CHUNKS_MAX: usize = 256;
+const WINDOW_BYTES_MAX: u64 = 32 << 20;
+/// The first window of a query that may end early.
+const WINDOW_CHUNKS_MIN: usize = 4;
+/// Chunks that a window may rule out for each one that it fetches.
+const SKIPPED_MAX: usize = 32;
+
+thread_local! { static READER: RefCell<Option<Arc<dyn ColdReader>>> = const { RefCell::new(None) }; }
+
+/// One fragment's access to the bucket.
+pub trait ColdReader: Any + Send + Sync {
+    /// Counts the reads of objects, from the first one on that the cache could not serve.
+    fn demand(&self) -> u64;
+}
+
+/// Runs `work` on behalf of a reader. Helping threads inherit it.
+pub fn with_reader<T>(reader: Option<Arc<dyn ColdReader>>, work: impl FnOnce() -> T) -> T {
+    struct Restore(Option<Arc<dyn ColdReader>>);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            READER.set(self.0.take());
+        }
+    }
+    let _restore = Restore(READER.replace(reader));
+    work()
+}
+
+/// The reader of this thread.
+pub fn reader() -> Option<Arc<dyn ColdReader>> {
+    READER.with_borrow(Clone::clone)
+}
+
+/// The chunks of a job that are fetched together.
+#[derive(Debug)]
+pub(crate) struct Window {
+    chunks: std::ops::Range<usize>,
+    count: usize,
+    pub(crate) ahead: ReadAhead,
+}
+
+impl Window {
+    /// The chunks that may still become a part of it.
+    pub(crate) fn candidates(&self) -> std::ops::Range<usize> {
+        self.chunks.clone()
+    }
+
+    /// Returns the next chunk to announce, unless the window is full.
+    pub(crate) fn next_chunk(&mut self) -> Option<usize> {
+        let has_room = self.ahead.ranges_count() < self.count && self.ahead.bytes() < WINDOW_BYTES_MAX;
+        has_room.then(|| self.chunks.next())?
+    }
+}
+
+/// Decides on the windows of a job. A job that needs nothing from the bucket gets none.
+#[derive(Debug)]
+pub(crate) struct Windows {
+    count: usize,
+    /// End of the last window.
+    end: usize,
+    /// The next window is due at this chunk.
+    due: usize,
+    demand: u64,
+}
+
+impl Windows {
+    pub(crate) fn new(may_end_early: bool) -> Self {
+        Self { count: if may_end_early { WINDOW_CHUNKS_MIN } else { WINDOW_CHUNKS_MAX }, end: 0, due: 0, demand: 0 }
+    }
+
+    /// Has `fill` announce the next window, if it is due before the first of the chunks that are left.
+    pub(crate) fn advance(
+        &mut self,
+        reader: &dyn ColdReader,
+        left: std::ops::Range<usize>,
+        fill: impl FnOnce(&mut Window),
+    ) {
+        if left.start < self.due || reader.demand() == self.demand {
+            return;
+        }
+        let start = self.end.max(left.start);
+        let chunks = start..left.end.min(start + self.count * SKIPPED_MAX);
+        let mut window = Window { chunks, count: self.count, ahead: ReadAhead::default() };
+        fill(&mut window);
+        window.ahead.start();
+        let end = window.chunks.start;
+        *self = Self {
+            count: (4 * self.count).min(WINDOW_CHUNKS_MAX),
+            end,
+            due: start.midpoint(end),
+            demand: reader.demand(),
+        };
+    }
+}
