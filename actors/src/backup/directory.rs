@@ -73,7 +73,7 @@ impl Directory {
 
     /// This directory, or the only one with backups directly below it in an object store. A cluster's id is lost with its
     /// disks. The folder of the cluster `ignored` counts only if no other one has backups.
-    pub(crate) fn or_only_child(self, home: Option<&Self>, ignored: &str) -> Result<Self, BackupError> {
+    pub(crate) fn or_only_child(self, home: Option<&Self>, ignored: Option<&str>) -> Result<Self, BackupError> {
         if (self.bucket.is_none() && home != Some(&self)) || self.owner()?.is_some() {
             return Ok(self);
         }
@@ -86,7 +86,7 @@ impl Directory {
         let newest = self.map(&children, |child| child.owner()?.map(|_| child.names(&child.backups())).transpose())?;
         let mut found: Vec<_> =
             children.into_iter().zip(newest).filter_map(|(child, newest)| Some((child, newest?.pop()?))).collect();
-        if found.len() > 1 {
+        if let Some(ignored) = ignored.filter(|_| found.len() > 1) {
             found.retain(|(child, _)| !child.root.ends_with(ignored));
         }
         if found.len() > 1 {

@@ -39,7 +39,7 @@ pub(crate) async fn directory_of(context: &NodeContext, named: Option<&str>) -> 
     let last = meta.backups.directory.as_deref().or(meta.restored.as_ref().map(|restored| &*restored.from));
     let directory = allowed_directory(context, named.or(last))?;
     let home = context.home();
-    blocking(move || directory.or_only_child(home.as_ref(), &meta.cluster)).await
+    blocking(move || directory.or_only_child(home.as_ref(), None)).await
 }
 
 fn allowed_directory(context: &NodeContext, name: Option<&str>) -> Result<Directory, BackupError> {
@@ -207,7 +207,10 @@ pub(crate) async fn plan_restore(
     books: &[(String, Result<proto::LedgerReply, PeerError>)],
     is_dry_run: bool,
 ) -> Result<PlannedRestore, BackupError> {
-    let (directory, meta) = (directory_of(context, Some(&wish.from)).await?, context.meta());
+    // The new cluster's tier may have made backups already.
+    let (named, home, own) = (allowed_directory(context, Some(&wish.from))?, context.home(), context.cluster_id());
+    let directory = blocking(move || named.or_only_child(home.as_ref(), Some(&own))).await?;
+    let meta = context.meta();
     for (node, reply) in books {
         let reply = reply.as_ref().map_err(|_| BackupError::Silent { node: node.clone() })?;
         // The nodes write their own telemetry from the first second on.

@@ -122,7 +122,9 @@ impl ShardActor {
             drop(done);
             return self.start_writing(ctx);
         }
-        self.unretire(&entry.local_file());
+        if entry_of(&self.observed.manifest.load(), &entry.file).is_some() {
+            self.unretire(&entry.local_file());
+        }
         self.writing = true;
         let (dir, before, pool) = (self.dir.clone(), self.observed.manifest.load_full(), self.pool.clone());
         let (addr, resets, opener) = (ctx.address(), self.resets, self.config.opener());

@@ -32,7 +32,7 @@ use roaring::RoaringBitmap;
 use crate::codec;
 use crate::limits::{DeleteSeries, Limits};
 use crate::model::{Slot, slot_of_key};
-use crate::read_at::{ReadAt, ReadError, may_wait};
+use crate::read_at::{DamageKind, ReadAt, ReadError, may_wait};
 use format::{Extent, HEADER_LEN, MAGIC, ROLLUPS_VERSION, TAIL_LEN, TenantEntry, VERSION, decode_footer};
 
 /// Decoded pieces that a block keeps when it has no cache to share.
@@ -322,7 +322,11 @@ impl Opening<'_> {
     }
 
     fn read(&self, offset: u64, len: usize, section: &'static str) -> Result<Vec<u8>> {
-        self.file.read_range(offset, len).map_err(|source| Error::Read { block: self.name.to_owned(), section, source })
+        let read = self.file.read_range(offset, len);
+        read.map_err(|source| {
+            self.file.report(offset, section, DamageKind::of_read(&source), &source);
+            Error::Read { block: self.name.to_owned(), section, source }
+        })
     }
 
     fn checked(&self, start: u64, extent: Extent, section: &'static str) -> Result<Vec<u8>> {

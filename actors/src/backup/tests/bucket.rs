@@ -139,7 +139,7 @@ fn the_requests_of_a_backup_do_not_grow_with_the_older_ones() {
 fn clusters_share_the_configured_folder_and_a_reader_finds_the_only_one() {
     let store = BucketMock::start();
     let home = home(&store);
-    let found = || home.clone().or_only_child(None, "new").map(|found| found.name()).map_err(|error| error.to_string());
+    let found = || home.clone().or_only_child(None, None).map(|found| found.name()).map_err(|error| error.to_string());
     fill(&home.clone().for_cluster("a", Some(&home)).unwrap());
     assert_eq!(found().unwrap(), "s3://abc/own/a");
     fill(&home.clone().for_cluster("b", Some(&home)).unwrap());
