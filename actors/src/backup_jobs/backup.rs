@@ -91,7 +91,7 @@ async fn try_once(
     // The level may have risen since the cut was asked for, and the archived tables with it.
     let level = context.meta().level.number();
     let backup = Catalogue { id, time_ms, level, marks, copied_bytes, ..Catalogue::default() };
-    check_round(context, meta.tier.round).await?;
+    check_round(context, &directory.name(), meta.tier.round).await?;
     let withdrawn = directory.clone();
     let directory = directory.clone();
     let completed = blocking(move || {
@@ -103,21 +103,28 @@ async fn try_once(
         Ok((backup, missing))
     })
     .await?;
-    if let Err(error) = check_round(context, meta.tier.round).await {
+    if let Err(error) = check_round(context, &withdrawn.name(), meta.tier.round).await {
         return blocking(move || withdrawn.withdraw(&completed.0.id)).await.and(Err(error));
     }
     Ok(completed)
 }
 
 /// Fails if a sweep has begun since the cut, because it may delete objects that the backup names. Sweeps wait for a
-/// running backup, so this happens only to a leader that was paused.
-async fn check_round(context: &NodeContext, round: u64) -> Result<(), BackupError> {
+/// running backup, so this happens only to a leader that was paused, or with copied disks.
+async fn check_round(context: &NodeContext, to: &str, round: u64) -> Result<(), BackupError> {
     if context.meta().tier.folder.is_none() {
         return Ok(());
     }
-    // This entry changes nothing. It proves that the metadata here is current.
-    let barrier = Command::ChangeTier(TierChange::CheckRecords { records: Vec::new() });
+    // A cluster on copied disks may have begun a sweep, too.
+    let names_objects = context.meta().tier.folder.as_deref() == Some(to);
+    let folder = context.directory(to)?;
+    let records = if names_objects { blocking(move || folder.records()).await? } else { Vec::new() };
+    // This entry also proves that the metadata here is current.
+    let barrier = Command::ChangeTier(TierChange::CheckRecords { records });
     context.meta_propose(&barrier).await.map_err(BackupError::interrupted)?;
+    if names_objects && context.meta().tier.halted_by.is_some() {
+        return Err(BackupError::TierHalted);
+    }
     if context.meta().tier.round == round {
         Ok(())
     } else {

@@ -11,6 +11,7 @@ use trine_store::objects::{Object, ObjectChange};
 
 use super::model::{Cluster, DELAY_MS, Entry, Folder, Model, Shard, Without};
 use super::world::Sweeping;
+use crate::meta::TierChange;
 use crate::tier::sweep::Sweep;
 
 const SHARDS_MAX: usize = 2;
@@ -126,7 +127,10 @@ impl Task {
             .flat_map(|shard| Vec::from_iter(shard.leader().named().cloned()))
             .collect();
         pause_long().await;
-        if !self.has(Without::BackupsRound) || self.cluster().tier.round == round {
+        let records = self.folder().records.iter().cloned().collect();
+        self.cluster().tier.apply(TierChange::CheckRecords { records }, true);
+        let tier = self.cluster().tier.clone();
+        if !self.has(Without::BackupsRound) || (tier.round == round && tier.halted_by.is_none()) {
             self.folder().backups.insert(id, objects);
         }
         self.cluster().backup.take_if(|running| *running == id);
