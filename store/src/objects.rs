@@ -26,7 +26,7 @@ pub struct BlockEntry {
     /// ms for metrics, ns for rows; both inclusive.
     pub min_time: i64,
     pub max_time: i64,
-    /// Of the canonical decoded content, so that it compares across encoders.
+    /// Digest of the canonical decoded content, so that it compares across encoders.
     pub digest: u128,
     /// Log index of the seal or compaction that made it.
     pub made_at: u64,

@@ -84,7 +84,7 @@ impl Slider {
         }
     }
 
-    /// As [`Self::eval_into`], for samples with gaps.
+    /// Appends the result of every step over samples with gaps.
     pub(in crate::promql) fn eval_rollup(&mut self, samples: &mut Samples, out: &mut Vec<f64>) {
         let Samples { times_ms: ts, values: vs, gaps, .. } = samples;
         if matches!(self.function, RangeFn::Min | RangeFn::Max | RangeFn::Sum | RangeFn::Avg) {

@@ -42,7 +42,7 @@ pub fn compact(
     compact_with_rollups(blocks, limits, false, progress, out)
 }
 
-/// As [`compact`]. Rollups need feature level 3.
+/// Merges blocks like [`compact`], and may write rollups. These need feature level 3.
 pub fn compact_with_rollups(
     blocks: &[Arc<Block>],
     limits: &Limits,

@@ -116,7 +116,7 @@ impl Series {
         self.read_summarized(None, reader, (times_ms, values), &mut Vec::new(), &mut |_| Ok(()))
     }
 
-    /// As [`Self::read`]. With a summary it reads rollups where they serve, and replaces `gaps` by what they leave out.
+    /// Reads the floats. With a summary it reads rollups where they serve, and replaces `gaps` by what they leave out.
     /// `reserve` is told how many samples the columns come to hold.
     pub fn read_summarized(
         &self,
