@@ -100,6 +100,7 @@ impl Route {
     /// Whether a sound cluster refuses the request, because it would do harm or names something that is not there.
     pub(super) fn is_refused(&self) -> bool {
         self.ends(&["/remove", "/recovery", "/backups", "/demotions/restore", "/relabel_steps", "/scrape_pools/config"])
+            || self.ends(&["/tier/enable", "/tier/resume", "/tier/pins", "/tier/folders"])
     }
 
     fn is_grpc(&self) -> bool {
@@ -172,6 +173,9 @@ impl Route {
         let starts = |starts: &[&str]| starts.iter().any(|start| self.path.starts_with(start));
         let own: &[(&str, &str)] = match &*self.path {
             "/admin/v1/rules/backtest" => return vec![("start_unix_ms", (now_ms() - 60_000).to_string())],
+            "/admin/v1/tier/resume" => return vec![("confirm_cluster", "another".to_owned())],
+            "/admin/v1/tier/pins" => return vec![("cluster", "another".to_owned())],
+            "/admin/v1/tier/folders" => return vec![("folder", "another".to_owned())],
             _ if starts(&["/admin/"]) => return Vec::new(),
             "/loki/api/v1/query" => &[("query", r#"count_over_time({app="a"}[1h])"#)],
             "/loki/api/v1/index/shards" => &[("query", r#"{app="a"}"#), ("targetBytesPerShard", "1MB")],
