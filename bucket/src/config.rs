@@ -44,7 +44,7 @@ pub struct ObjectStoreConfig {
     pub customer_key_file: String,
     /// Timeout of a request, in seconds: 1 to 600. Each MiB of the request or its answer adds 2 s.
     pub timeout_s: u64,
-    /// Time between two writes of a shard's newest log entries into a bucket, in seconds: 1 to 3600. A restore may lack the data
+    /// Time between two writes of a node's newest log entries into a bucket, in seconds: 1 to 3600. A restore may lack the data
     /// of this time.
     pub archive_interval_s: u64,
 }

@@ -5,7 +5,7 @@
 //! backups/ID/{catalogue,metadata,shard-N.manifest}
 //! blocks/SIGNAL-DIGEST-CRC-BYTES.trnb
 //! log/SHARD/FIRST-END.log
-//! tails/SHARD                                    the newest entries of a log
+//! tails/SHARD, tails/node-ID                     the newest entries of logs
 //! deletions/TIME-SHARD-INDEX.log                 an entry that deletes series
 //! verified                                       the result of the verifications
 //! metadata/TIME.state                            the metadata after a change of its tables

@@ -13,6 +13,8 @@ use super::overview::Overview;
 /// Age from which on a temporary file belongs to no write.
 const TEMPORARY_KEEP: Duration = Duration::from_secs(3600);
 
+/// Age at which a tail counts as that of a former leader: twice the longest interval.
+const TAIL_KEEP: Duration = Duration::from_secs(2 * 3600);
 /// File by which a restore pins a backup, and the time for which that holds.
 const PIN: &str = "restoring";
 const PIN_KEEP: Duration = Duration::from_secs(900);
@@ -97,7 +99,13 @@ impl Directory {
         dirs.extend(backup.marks.iter().map(|mark| self.logs().join(mark.shard.to_string())));
         let old = self.map(&dirs, |dir| {
             let old = self.entries(dir)?.into_iter().filter(|file| {
-                let keep = if file.name.starts_with(TEMPORARY) { TEMPORARY_KEEP } else { Duration::ZERO };
+                let keep = if *dir == self.tails() {
+                    TAIL_KEEP
+                } else if file.name.starts_with(TEMPORARY) {
+                    TEMPORARY_KEEP
+                } else {
+                    Duration::ZERO
+                };
                 file.modified.zip(cut).is_some_and(|(written, cut)| written + keep < cut)
             });
             Ok(Vec::from_iter(old.map(|file| dir.join(file.name))))
@@ -129,7 +137,6 @@ impl Directory {
         // The next backup needs what has come since the newest one.
         for (mark, logs) in newest.marks.iter().zip(self.map(&newest.marks, |mark| self.log_files(mark.shard))?) {
             logs.into_iter().filter(|file| file.end > mark.index + 1).for_each(|file| spare(self.log(file)));
-            spare(self.tail(mark.shard));
         }
         self.table_times()?.into_iter().filter(|ms| *ms >= newest.time_ms).for_each(|ms| spare(self.tables_at(ms)));
         Ok(())

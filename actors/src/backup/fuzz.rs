@@ -7,6 +7,7 @@ use trine_store::shard::ArchivedLog;
 
 use super::catalogue::{Catalogue, Listing};
 use super::directory::decode_document;
+use super::node_tails::NodeTails;
 use super::pins::{Notes, Pin};
 use super::tail::Tail;
 use super::verified::Verified;
@@ -31,6 +32,8 @@ pub(crate) fn catalogue(bytes: &[u8]) {
 }
 
 pub(crate) fn log(bytes: &[u8]) {
+    let tails = [b"TRNT\x01", bytes].concat();
+    drop(NodeTails::decode(Path::new("tails"), &[&tails[..], &crc32fast::hash(&tails).to_le_bytes()].concat()));
     if let Ok(log) = ArchivedLog::decode(&[bytes, &crc32fast::hash(bytes).to_le_bytes()].concat()) {
         assert!(log.entries().all(|(index, _)| (log.first_index..log.end_index()).contains(&index)));
     }

@@ -235,7 +235,8 @@ impl Point {
             Logs::None => return Ok(false),
             Logs::Listed(next) => (next.logs.iter().copied().filter(|file| file.shard == shard).collect(), None),
             Logs::Behind(_) => {
-                let Stretch { files, tail, .. } = self.directory.stretch(shard, walk.replay.index() + 1)?;
+                let Stretch { files, tail, .. } =
+                    self.directory.stretch(shard, walk.replay.index() + 1, &self.directory.all_node_tails()?)?;
                 (files, tail)
             }
         };

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! tails/SHARD, from level 3 on:   document with the shard's splits, archived log
+//! tails/node-ID, in a bucket:     the tails of one leader's shards
 //! ```
 //! A leader replaces its shard's tail again and again. A time can be restored once every shard's archive has a later
 //! entry. Each replica then stops at the same entry, even while the old cluster adds more.
@@ -16,6 +17,7 @@ use trine_store::shard::ArchivedLog;
 use super::catalogue::{Catalogue, LogFile};
 use super::directory::{Directory, decode_document, encode_document};
 use super::error::BackupError;
+use super::node_tails::NodeTails;
 use crate::host::level::Level;
 use crate::meta::DoneSplit;
 
@@ -78,11 +80,6 @@ impl Directory {
         self.tails().join(shard.to_string())
     }
 
-    pub(crate) fn write_tail(&self, tail: &Tail) -> Result<(), BackupError> {
-        let path = self.tail(tail.log.shard);
-        self.write(&path, &tail.encode().map_err(BackupError::io("compress", &path))?)
-    }
-
     pub(super) fn read_tail(&self, shard: u32) -> Result<Option<Tail>, BackupError> {
         let path = self.tail(shard);
         let Some(tail) = self.try_read(&path, |bytes| Tail::decode(&path, bytes))? else { return Ok(None) };
@@ -94,9 +91,11 @@ impl Directory {
     }
 
     /// Files beyond the tail do not count, because they may have a split that it does not name.
-    pub(super) fn stretch(&self, shard: u32, first: u64) -> Result<Stretch, BackupError> {
+    pub(super) fn stretch(&self, shard: u32, first: u64, of_nodes: &NodeTails) -> Result<Stretch, BackupError> {
         // The tail is read first, because its leader has written it after the files.
-        let Some(Tail { mut splits, log }) = self.read_tail(shard)? else { return Ok(Stretch::default()) };
+        let Some(Tail { mut splits, log }) = self.furthest_tail(shard, of_nodes)? else {
+            return Ok(Stretch::default());
+        };
         let (files, is_whole) = self.chain(shard, first, log.first_index)?;
         splits.retain(|split| (first..log.end_index()).contains(&split.index));
         Ok(Stretch { files, tail: is_whole.then_some(log), splits })
@@ -106,9 +105,10 @@ impl Directory {
         let (mut archive, mut reached) = (Archive::default(), Vec::new());
         // Each shard with its first entry, and the time up to which a restore does not need its log.
         let mut left: Vec<_> = backup.marks.iter().map(|mark| (mark.shard, mark.index + 1, backup.time_ms)).collect();
+        let of_nodes = self.all_node_tails()?;
         while !left.is_empty() {
             let stretches = self.map(&std::mem::take(&mut left), |&(shard, first, unneeded_ms)| {
-                let Stretch { files, tail, splits } = self.stretch(shard, first)?;
+                let Stretch { files, tail, splits } = self.stretch(shard, first, &of_nodes)?;
                 let last = tail.map(Ok).or_else(|| files.last().map(|file| self.read_log(*file))).transpose()?;
                 let entries = last.iter().flat_map(ArchivedLog::entries).filter(|(index, _)| *index >= first);
                 let last_ms =

@@ -64,6 +64,7 @@ enum Content {
     Block { crc: u32, bytes: u64 },
     Log(LogFile),
     Tail { shard: u32 },
+    NodeTails,
     Deletion,
     Export,
 }
@@ -143,8 +144,10 @@ impl<'d> Verification<'d> {
         for shard in directory.names(&directory.logs())?.iter().filter_map(|name| name.parse().ok()) {
             self.add_logs(&directory.log_files(shard)?, &[]);
         }
-        for shard in directory.names(&directory.tails())?.iter().filter_map(|name| name.parse().ok()) {
-            self.files.insert(directory.tail(shard), Content::Tail { shard });
+        for name in directory.names(&directory.tails())? {
+            let of_node = name.starts_with(super::node_tails::PREFIX).then_some(Content::NodeTails);
+            let content = name.parse().ok().map(|shard| Content::Tail { shard }).or(of_node);
+            self.files.extend(content.map(|content| (directory.tails().join(name), content)));
         }
         self.files.extend(directory.deletion_files(0)?.into_iter().map(|path| (path, Content::Deletion)));
         self.add_logs(&[], &directory.table_times()?);
@@ -221,6 +224,7 @@ impl<'d> Verification<'d> {
             Content::Log(file) => directory.read_log(file).map(drop),
             // A leader may replace the file during the first read, which NFS reports as an error.
             Content::Tail { shard } => directory.read_tail(shard).or_else(|_| directory.read_tail(shard)).map(drop),
+            Content::NodeTails => directory.read_node_tails(path).map(drop),
             Content::Deletion => directory.read_entries(path).map(drop),
             Content::Export => directory.read_export(path).map(drop),
         }

@@ -24,7 +24,7 @@ use trine_store::shard::ArchivedLog;
 use trine_store::slots::{PastSplit, Share};
 
 use super::blocking;
-use crate::backup::{BackupError, Directory, Tail, TailSplit, Verified};
+use crate::backup::{BackupError, Directory, NodeTails, Tail, TailSplit, Verified};
 use crate::context::NodeContext;
 use crate::host::clock::unix_ms;
 use crate::host::device::WalDevice;
@@ -134,6 +134,7 @@ impl Archiver {
                 .map(|handle| tokio::time::timeout(ENTRY_PATIENCE, handle.propose(encode_raise(Level::THIRD), false))),
         );
         let mut renewed_at = Instant::now();
+        let mut tails = NodeTails::default();
         for (handle, end) in led.iter().zip(ends.await) {
             let Ok(Ok(through)) = end else { continue };
             let view = handle.view();
@@ -145,14 +146,18 @@ impl Archiver {
                 index,
                 time_ms,
             };
-            self.write(handle, directory, through, Some(own.iter().map(split).collect())).await?;
+            if let Some(tail) = self.write(handle, directory, through, Some(own.iter().map(split).collect())).await? {
+                let directory = directory.clone();
+                tails = blocking(move || tails.add(&directory, &tail).map(|()| tails)).await?;
+            }
             // The tails of all shards may take longer than a purge waits.
             if renewed_at.elapsed() >= TAIL_EVERY {
                 self.archive_seals(directory).await?;
                 renewed_at = Instant::now();
             }
         }
-        Ok(())
+        let (directory, node) = (directory.clone(), self.context.node_id());
+        blocking(move || directory.write_node_tails(node, &tails)).await
     }
 
     /// Archives or follows each log up to its last seal. That also keeps the rest of each log from the purge.
@@ -219,27 +224,27 @@ impl Archiver {
         directory: &Directory,
         through: u64,
     ) -> Result<(), BackupError> {
-        self.write(handle, directory, through, None).await
+        self.write(handle, directory, through, None).await.map(drop)
     }
 
-    /// With the shard's splits, the last entries become its tail.
+    /// With the shard's splits, it returns the last entries as its tail, which the caller writes.
     async fn write(
         &self,
         handle: &ShardHandle,
         directory: &Directory,
         through: u64,
         splits: Option<Vec<TailSplit>>,
-    ) -> Result<(), BackupError> {
+    ) -> Result<Option<Tail>, BackupError> {
         let level = self.context.meta().level.max(handle.observed().level());
-        let Some(wal) = self.context.wal() else { return Ok(()) };
+        let Some(wal) = self.context.wal() else { return Ok(None) };
         let (shard, replica, device) = (handle.shard, handle.replica, WalDevice(wal.clone()));
         let of = (directory.clone(), replica, Some(handle.group.term()));
         let mut places = self.places.lock().await;
         let known = places.get(&shard).filter(|place| place.of == of).map(|place| place.next);
-        let next = match known {
-            Some(next) if next > through => next,
+        let (next, tail) = match known {
+            Some(next) if next > through => (next, None),
             // A new leader finds its place at a seal.
-            None if splits.is_some() => return Ok(()),
+            None if splits.is_some() => return Ok(None),
             _ => {
                 let (directory, cluster) = (directory.clone(), self.context.cluster_id());
                 blocking(move || {
@@ -249,10 +254,12 @@ impl Archiver {
                     let next = known.map_or_else(|| directory.first_unarchived(shard, through), Ok)?;
                     let last = write_full(&directory, (&device, ReplicaId(replica), shard), next..through + 1, level)?;
                     match (last, splits) {
-                        (Some(log), Some(splits)) => write_tail(&directory, Tail { splits, log }),
-                        (None, Some(_)) => Ok(next),
+                        (Some(log), Some(splits)) => {
+                            shorten(&directory, Tail { splits, log }).map(|(next, tail)| (next, Some(tail)))
+                        }
+                        (None, Some(_)) => Ok((next, None)),
                         (last, None) => {
-                            last.map_or(Ok(()), |log| directory.write_log(&log)).map(|()| next.max(through + 1))
+                            last.map_or(Ok(()), |log| directory.write_log(&log)).map(|()| (next.max(through + 1), None))
                         }
                     }
                 })
@@ -261,7 +268,7 @@ impl Archiver {
         };
         places.insert(shard, Place { of, next, looked_at: None });
         handle.observed().unarchived.set(next);
-        Ok(())
+        Ok(tail)
     }
 }
 
@@ -292,16 +299,16 @@ fn write_full(
     Ok(open)
 }
 
-/// A large tail becomes a file, and keeps only its last entry. Returns the index of the first entry that the files lack.
-fn write_tail(directory: &Directory, tail: Tail) -> Result<u64, BackupError> {
+/// A large tail becomes a file, and keeps only its last entry. Also returns the index of the first entry that the files lack.
+fn shorten(directory: &Directory, tail: Tail) -> Result<(u64, Tail), BackupError> {
     let (first, end) = (tail.log.first_index, tail.log.end_index());
     if tail.log.raw_bytes() < TAIL_BYTES && end - first < TAIL_ENTRIES {
-        return directory.write_tail(&tail).map(|()| first);
+        return Ok((first, tail));
     }
     directory.write_log(&tail.log)?;
     let mut log = ArchivedLog::new(tail.log.shard, end - 1);
     log.push(tail.log.entries().last().map_or(&[][..], |(_, entry)| entry));
-    directory.write_tail(&Tail { log, ..tail }).map(|()| end)
+    Ok((end, Tail { log, ..tail }))
 }
 
 /// Whether a table differs that a restore brings back.

@@ -17,7 +17,7 @@ fn log(shard: u32, index: u64, time_ms: u64, mut entry: Vec<u8>) -> ArchivedLog 
     log
 }
 
-fn tail(shard: u32, index: u64, time_ms: u64, splits: &[TailSplit]) -> Tail {
+pub(super) fn tail(shard: u32, index: u64, time_ms: u64, splits: &[TailSplit]) -> Tail {
     Tail { splits: splits.to_vec(), log: log(shard, index, time_ms, encode_raise(Level::THIRD)) }
 }
 
@@ -25,7 +25,7 @@ fn tail(shard: u32, index: u64, time_ms: u64, splits: &[TailSplit]) -> Tail {
 fn the_newest_time_ends_at_a_gap_and_before_a_new_shard_without_a_log() {
     let (_root, directory) = three_backups();
     let newest = |tail: Tail| {
-        directory.write_tail(&tail).unwrap();
+        NodeTails::default().add(&directory, &tail).unwrap();
         Point::find(&directory, None).unwrap().at_ms
     };
     assert_eq!(newest(tail(0, 20, 2_000, &[])), 3_000, "a tail before the mark");
@@ -102,7 +102,7 @@ fn a_repeated_deletion_ends_at_its_time_and_that_of_a_backfill_is_left_out() {
 fn damage_behind_the_newest_backup_leads_to_that_backup_unless_a_time_is_named() {
     for kind in 0..3 {
         let (_root, directory) = three_backups();
-        directory.write_tail(&tail(0, 35, 4_000, &[])).unwrap();
+        NodeTails::default().add(&directory, &tail(0, 35, 4_000, &[])).unwrap();
         let file = LogFile { shard: 0, first: 25, end: 35 };
         let paths = [directory.tail(0), directory.log(file), directory.tables_at(3_500)];
         directory.write(&paths[kind], b"damage").unwrap();

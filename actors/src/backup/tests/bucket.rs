@@ -4,6 +4,7 @@ use trine_bucket::{Client, ObjectStoreConfig};
 use trine_test_kit::mock::reply;
 use trine_test_kit::{BucketMock, now_ms};
 
+use super::behind::tail;
 use super::*;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -157,4 +158,76 @@ fn a_bucket_has_the_same_files_as_a_directory() {
         Vec::from_iter(store.state().objects.iter().map(|(key, (bytes, _))| (key.clone(), bytes.to_vec()))),
         on_disk
     );
+}
+
+/// Writes the tails of some shards as a node. Each has one entry, whose time is a hundred times its index.
+fn write_tails(directory: &Directory, node: u64, shards: &[u32], index: u64) -> Result<(), BackupError> {
+    let mut tails = NodeTails::default();
+    shards.iter().try_for_each(|shard| tails.add(directory, &tail(*shard, index, 100 * index, &[])))?;
+    directory.write_node_tails(node, &tails)
+}
+
+#[test]
+fn a_node_writes_one_object_for_its_tails_and_a_change_of_leaders_loses_none() {
+    let (store, directory) = three_backups();
+    let newest_ms = || Point::find(&directory, None).unwrap().at_ms;
+    write_tails(&directory, 1, &[0, 1, 2], 32).unwrap();
+    assert_eq!(requests_of(&store, || write_tails(&directory, 1, &[0, 1, 2], 33).unwrap()), 2, "a read and a write");
+    assert_eq!(newest_ms(), 3_299);
+    fail_each_request(&store, || write_tails(&directory, 1, &[1, 2], 34));
+    assert_eq!(newest_ms(), 3_299, "the next leader has yet to write");
+    for (node, shards, index) in [(2, &[0][..], 35), (3, &[0], 34), (2, &[], 0), (3, &[], 0)] {
+        write_tails(&directory, node, shards, index).unwrap();
+        assert_eq!(newest_ms(), 3_499, "node 3 is a former leader");
+    }
+}
+
+#[test]
+fn the_tails_of_a_node_keep_their_bytes_and_the_next_write_mends_them() {
+    let (_store, directory) = three_backups();
+    let path = directory.tails().join("node-1");
+    let own = tail(0, 35, 3_500, &[]).encode().unwrap();
+    let mut kept = [b"TRNT\x01\x00\x24", &[own.len() as u8][..], &own].concat();
+    kept.extend(crc32fast::hash(&kept).to_le_bytes());
+    directory.write(&path, &kept[..kept.len() - 1]).unwrap();
+    let mut all = Verification::of(&directory, None).unwrap();
+    all.run(&Meter::new(0), u64::MAX).unwrap();
+    assert_eq!(Vec::from_iter(all.damage.iter().filter_map(BackupError::file)), [&path]);
+    write_tails(&directory, 1, &[0], 35).unwrap();
+    assert_eq!(directory.read(&path, |bytes| Ok(bytes.to_vec())).unwrap(), kept);
+}
+
+#[test]
+fn a_folder_is_forgotten_only_without_a_pin_after_a_quiet_week_and_its_neighbour_stays() {
+    let store = BucketMock::start();
+    store.state().now_s = now_ms() / 1000;
+    let [old, neighbour] = ["a", "ab"].map(|name| home(&store).child(name).unwrap());
+    fill(&neighbour);
+    let keys = || Vec::from_iter(store.state().objects.keys().cloned());
+    let kept = keys();
+    fill(&old);
+    old.write(&old.root().join("objects/0/1-logs-0-0"), b"block").unwrap();
+    write_tails(&old, 1, &[0], 35).unwrap();
+    assert!(old.forget().unwrap_err().to_string().contains("in the last week"));
+    old.write_pin("drill", Default::default()).unwrap();
+    store.state().objects.values_mut().for_each(|(_, time_s)| *time_s -= 8 * 24 * 3600);
+    assert!(old.forget().unwrap_err().to_string().contains("cluster drill has a pin"));
+    old.remove(&old.pin_path("drill")).unwrap();
+    old.forget().unwrap();
+    assert_eq!(keys(), kept);
+}
+
+#[test]
+fn pins_and_notes_of_level_3_stay_readable() {
+    let (_store, directory) = three_backups();
+    for (name, json) in
+        [("pins/new", r#"{"keys":["objects/0/a"]}"#), ("unused", r#"{"unused":{"b":{"round":1,"time_ms":2}}}"#)]
+    {
+        let body = format!("trine-backup level 3\n{json}\n");
+        let document = format!("{body}{:08x}\n", crc32fast::hash(body.as_bytes()));
+        directory.write(&directory.root().join(name), document.as_bytes()).unwrap();
+    }
+    assert_eq!(Vec::from_iter(directory.pinned_objects().unwrap()), ["s3://abc/own/objects/0/a"]);
+    let noted = directory.notes().unwrap().unused["b"];
+    assert_eq!((noted.round, noted.time_ms), (1, 2));
 }
