@@ -3,25 +3,34 @@
 //! The reader is a property of the thread, so the code between a query and its files does not pass it along.
 
 use std::any::Any;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use trine_store::read_at::ReadAhead;
 
 /// Bounds of one window. Two windows may be ahead of the reader.
 const WINDOW_CHUNKS_MAX: usize = 256;
-const WINDOW_BYTES_MAX: u64 = 32 << 20;
-/// The first window of a query that may end early.
-const WINDOW_CHUNKS_MIN: usize = 4;
+pub(crate) const WINDOW_BYTES_MAX: u64 = 32 << 20;
+/// The first window of a query that may end early: the newest chunk of each of the default shards.
+const WINDOW_CHUNKS_MIN: usize = 16;
 /// Chunks that a window may rule out for each one that it fetches.
 const SKIPPED_MAX: usize = 32;
 
-thread_local! { static READER: RefCell<Option<Arc<dyn ColdReader>>> = const { RefCell::new(None) }; }
+thread_local! {
+    static READER: RefCell<Option<Arc<dyn ColdReader>>> = const { RefCell::new(None) };
+    static ON_MISS: Cell<Option<Box<dyn FnOnce()>>> = const { Cell::new(None) };
+}
 
 /// One fragment's access to the bucket.
 pub trait ColdReader: Any + Send + Sync {
     /// Counts the reads of objects, from the first one on that the cache could not serve.
     fn demand(&self) -> u64;
+
+    /// Whether it needs the bucket while such fragments keep all cores busy. It then leaves the helpers to other queries.
+    fn is_crowded(&self) -> bool;
+
+    /// Runs `work` at a low priority. It must start no thread, because that would inherit the priority.
+    fn in_background(&self, work: &mut (dyn FnMut() + Send));
 }
 
 /// Runs `work` on behalf of a reader. Helping threads inherit it.
@@ -39,6 +48,25 @@ pub fn with_reader<T>(reader: Option<Arc<dyn ColdReader>>, work: impl FnOnce() -
 /// The reader of this thread.
 pub fn reader() -> Option<Arc<dyn ColdReader>> {
     READER.with_borrow(Clone::clone)
+}
+
+/// Runs `announce` before this thread first waits for the bucket, unless the guard is dropped by then.
+pub(crate) fn on_first_miss(announce: impl FnOnce() + 'static) -> impl Drop {
+    struct Guard;
+    impl Drop for Guard {
+        fn drop(&mut self) {
+            ON_MISS.set(None);
+        }
+    }
+    ON_MISS.set(reader().map(|_| Box::new(announce) as _));
+    Guard
+}
+
+/// Tells the job of this thread that a read is about to wait for the bucket.
+pub fn report_miss() {
+    if let Some(announce) = ON_MISS.take() {
+        announce();
+    }
 }
 
 /// The chunks of a job that are fetched together.

@@ -8,13 +8,15 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::cold::{self, Window, Windows};
+use crate::cold::{self, ColdReader, Window, Windows};
 use crate::error::{Error, Result};
 use crate::fragment::FragmentLimits;
 use crate::stop::Stop;
 
 /// Time for which one thread works before others help.
 const ALONE: Duration = Duration::from_micros(300);
+/// Chunks of a cold scan that share the start of a thread.
+const BACKGROUND_CHUNKS: usize = 64;
 
 /// Work on a list of chunks.
 pub(crate) trait Job: Send + Sync + 'static {
@@ -43,6 +45,8 @@ struct Shared<J: Job> {
     stop: Stop,
     /// The next chunk that no thread has taken.
     next: AtomicUsize,
+    /// The chunk at which a cold scan calls helpers: the first one, or a later one if they have left.
+    recall: AtomicUsize,
     windows: Mutex<Windows>,
     /// `None` once no more helpers are wanted, so that one that starts late holds no memory of the query.
     open: Mutex<Option<Open<J>>>,
@@ -58,11 +62,22 @@ struct Open<J: Job> {
 pub(crate) fn run<J: Job>(job: &Arc<J>, limits: &FragmentLimits) -> Result<Vec<J::Partial>> {
     let open = Mutex::new(Some(Open { job: job.clone(), results: Vec::new() }));
     let windows = Mutex::new(Windows::new(job.may_end_early()));
-    let shared = Arc::new(Shared { windows, stop: limits.stop.clone(), next: AtomicUsize::new(0), open });
+    let is_cold = cold::reader().is_some_and(|reader| reader.demand() > 0);
+    let shared = Arc::new(Shared {
+        windows,
+        stop: limits.stop.clone(),
+        next: AtomicUsize::new(0),
+        recall: AtomicUsize::new(if is_cold { 0 } else { usize::MAX }),
+        open,
+    });
     #[expect(clippy::disallowed_methods, reason = "a query gets helpers once it has taken a while")]
     let mut alone_since = Some(Instant::now());
-    let own = shared.work(job, |left| {
-        if alone_since.take_if(|since| since.elapsed() > ALONE).is_some() {
+    let early = (shared.clone(), job.clone());
+    let _early = cold::on_first_miss(move || early.0.announce_early(&early.1));
+    let own = shared.work(job, false, |left| {
+        let is_recalled = job.chunk_count() - left >= shared.recall.load(Ordering::Relaxed);
+        if is_recalled || alone_since.take_if(|since| since.elapsed() > ALONE).is_some() {
+            shared.recall.store(usize::MAX, Ordering::Relaxed);
             let shared = shared.clone();
             limits.helpers.run(left, move || shared.help());
         }
@@ -73,26 +88,64 @@ pub(crate) fn run<J: Job>(job: &Arc<J>, limits: &FragmentLimits) -> Result<Vec<J
     std::iter::once(own).chain(helped).collect()
 }
 
+fn goes_on(taken: &Result<ControlFlow<()>>) -> bool {
+    matches!(taken, Ok(ControlFlow::Continue(())))
+}
+
 impl<J: Job> Shared<J> {
-    /// Takes chunks until none is left. `before_chunk` gets the number of those after it.
-    fn work(&self, job: &J, mut before_chunk: impl FnMut(usize)) -> Result<J::Partial> {
-        let count = job.chunk_count();
+    /// Takes chunks until none is left. `between` gets the number of those after the next one.
+    fn work(&self, job: &J, is_helper: bool, mut between: impl FnMut(usize)) -> Result<J::Partial> {
         let mut partial = job.begin();
         let reader = cold::reader();
-        loop {
-            let chunk = self.next.fetch_add(1, Ordering::Relaxed);
-            let Some(left) = count.checked_sub(chunk + 1) else { return Ok(partial) };
-            before_chunk(left);
-            if let Some(reader) = &reader {
-                let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
-                // A chunk that cannot be announced fails again if the query needs it.
-                windows.advance(&**reader, chunk..count, |window| drop(job.announce(window)));
+        let mut take_next = || self.take_next(job, reader.as_deref(), is_helper, &mut partial);
+        let mut taken = Ok(ControlFlow::Continue(()));
+        while goes_on(&taken) {
+            between(job.chunk_count().saturating_sub(self.next.load(Ordering::Relaxed) + 1));
+            match reader.as_ref().filter(|reader| reader.demand() > 0) {
+                None => taken = take_next(),
+                Some(reader) => reader.in_background(&mut || {
+                    let end = (0..BACKGROUND_CHUNKS).map(|_| take_next()).find(|taken| !goes_on(taken));
+                    taken = end.unwrap_or(Ok(ControlFlow::Continue(())));
+                }),
             }
-            let taken = self.stop.check().and_then(|()| job.take(chunk, &mut partial));
-            if !matches!(taken, Ok(ControlFlow::Continue(()))) {
-                self.next.store(count, Ordering::Relaxed);
-                return taken.map(|_| partial);
-            }
+        }
+        taken.map(|_| partial)
+    }
+
+    fn take_next(
+        &self,
+        job: &J,
+        reader: Option<&dyn ColdReader>,
+        is_helper: bool,
+        partial: &mut J::Partial,
+    ) -> Result<ControlFlow<()>> {
+        if is_helper && reader.is_some_and(ColdReader::is_crowded) {
+            // The distance doubles, because each call adds partial results.
+            self.recall.store(2 * self.next.load(Ordering::Relaxed), Ordering::Relaxed);
+            return Ok(ControlFlow::Break(()));
+        }
+        let (chunk, count) = (self.next.fetch_add(1, Ordering::Relaxed), job.chunk_count());
+        if chunk >= count {
+            return Ok(ControlFlow::Break(()));
+        }
+        if let Some(reader) = reader {
+            let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+            // A chunk that cannot be announced fails again if the query needs it.
+            windows.advance(reader, chunk..count, |window| drop(job.announce(window)));
+        }
+        let taken = self.stop.check().and_then(|()| job.take(chunk, partial));
+        if !goes_on(&taken) {
+            self.next.store(count, Ordering::Relaxed);
+        }
+        taken
+    }
+
+    /// Announces the first window while the first chunk is on its way. This thread may be filling a window already.
+    fn announce_early(&self, job: &J) {
+        if let (Some(reader), Ok(mut windows)) = (cold::reader(), self.windows.try_lock()) {
+            let count = job.chunk_count();
+            let current = self.next.load(Ordering::Relaxed).min(count).saturating_sub(1);
+            windows.advance(&*reader, current..count, |window| drop(job.announce(window)));
         }
     }
 
@@ -102,7 +155,7 @@ impl<J: Job> Shared<J> {
             open.results.push(receiver);
             open.job.clone()
         });
-        if let Some(result) = job.map(|job| self.work(&job, |_| ())) {
+        if let Some(result) = job.map(|job| self.work(&job, true, |_| ())) {
             // The receiver is gone if another thread has failed.
             drop(sender.send(result));
         }

@@ -1,10 +1,11 @@
 //! Blocks whose content lies in a bucket. Only their outline is local. Bytes: `docs/formats/tier.md`.
 //!
 //! ```text
-//! magic "TRNO" version(u8 = 1) table_bytes(u32) table crc32(u32) piece*
-//! table: block_bytes count (gap length)*
+//! magic "TRNO" version(u8 = 1) table_bytes(u32) table crc32(u32) piece* note*
+//! table: block_bytes count (gap length)* (offset length crc32)*
 //! ```
 //! The pieces are copies of the block's header, footer and tables. They have their own checksums.
+//! A note has facts about the table at an offset, which would otherwise need the content.
 
 use std::io::{self, Write};
 use std::ops::Range;
@@ -21,11 +22,12 @@ const COPY_BYTES: usize = 1 << 20;
 
 /// Writes the outline of a block.
 pub fn write_outline(signal: Signal, block: &Arc<dyn ReadAt>, out: &mut dyn Write) -> io::Result<()> {
-    let mut content = match signal {
+    let (mut content, notes) = match signal {
         Signal::Metrics => tsdb::Block::open(block.clone())
-            .and_then(|block| Arc::new(block).content_ranges())
+            .map(Arc::new)
+            .and_then(|block| Ok((block.content_ranges()?, block.gap_notes()?)))
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?,
-        Signal::Logs | Signal::Traces => Arc::new(rows::Block::open(block.clone())?).content_ranges()?,
+        Signal::Logs | Signal::Traces => (Arc::new(rows::Block::open(block.clone())?).content_ranges()?, Vec::new()),
     };
     content.push(block.len()..block.len());
     content.sort_unstable_by_key(|range| range.start);
@@ -35,7 +37,7 @@ pub fn write_outline(signal: Signal, block: &Arc<dyn ReadAt>, out: &mut dyn Writ
         pieces.extend((end < range.start).then_some(end..range.start));
         end = end.max(range.end);
     }
-    let table = encode_table(block.len(), &pieces);
+    let table = encode_table(block.len(), &pieces, &notes);
     let (length, crc) = ((table.len() as u32).to_le_bytes(), crc32fast::hash(&table).to_le_bytes());
     out.write_all(&[&START[..], &length, &table, &crc].concat())?;
     for piece in pieces {
@@ -43,10 +45,10 @@ pub fn write_outline(signal: Signal, block: &Arc<dyn ReadAt>, out: &mut dyn Writ
             out.write_all(&block.read_range(offset, COPY_BYTES.min((piece.end - offset) as usize))?)?;
         }
     }
-    Ok(())
+    notes.iter().try_for_each(|(_, note)| out.write_all(note))
 }
 
-fn encode_table(block_bytes: u64, pieces: &[Range<u64>]) -> Vec<u8> {
+fn encode_table(block_bytes: u64, pieces: &[Range<u64>], notes: &[(u64, Vec<u8>)]) -> Vec<u8> {
     let mut table = Vec::new();
     put_uvarint(&mut table, block_bytes);
     put_uvarint(&mut table, pieces.len() as u64);
@@ -56,14 +58,29 @@ fn encode_table(block_bytes: u64, pieces: &[Range<u64>]) -> Vec<u8> {
         put_uvarint(&mut table, piece.end - piece.start);
         end = piece.end;
     }
+    for (subject, note) in notes {
+        put_uvarint(&mut table, *subject);
+        put_uvarint(&mut table, note.len() as u64);
+        table.extend(crc32fast::hash(note).to_le_bytes());
+    }
     table
 }
 
 /// Each piece's range in the block, and its offset in the outline.
 type Pieces = Vec<(Range<u64>, u64)>;
 
+/// A note's place in the outline.
+#[derive(Debug)]
+pub(crate) struct Note {
+    /// Offset in the block of the table that it describes.
+    subject: u64,
+    offset: u64,
+    len: u32,
+    crc: u32,
+}
+
 /// Also returns the length of the block.
-pub(crate) fn decode_table(table: &[u8]) -> Result<(u64, Pieces), codec::Error> {
+pub(crate) fn decode_table(table: &[u8]) -> Result<(u64, Pieces, Vec<Note>), codec::Error> {
     let mut r = Reader::new(table);
     let block_bytes = r.uvarint("block length")?;
     let mut pieces = Vec::new();
@@ -78,7 +95,13 @@ pub(crate) fn decode_table(table: &[u8]) -> Result<(u64, Pieces), codec::Error> 
         pieces.push((start..end, offset));
         offset += end - start;
     }
-    Ok((block_bytes, pieces))
+    let mut notes = Vec::new();
+    while !r.is_empty() {
+        let (subject, len) = (r.uvarint("subject of a note")?, r.uvarint_u32("note length")?);
+        notes.push(Note { subject, offset, len, crc: r.u32("note checksum")? });
+        offset = offset.saturating_add(u64::from(len));
+    }
+    Ok((block_bytes, pieces, notes))
 }
 
 /// A block's bytes: from its outline where that has them, and otherwise from its object.
@@ -89,6 +112,7 @@ pub struct ColdFile {
     object: Option<Arc<dyn ReadAt>>,
     block_bytes: u64,
     pieces: Pieces,
+    notes: Vec<Note>,
 }
 
 impl ColdFile {
@@ -106,8 +130,8 @@ impl ColdFile {
         if crc32fast::hash(table).to_le_bytes() != crc {
             return Err(invalid("the checksum of the outline's table does not match"));
         }
-        let (block_bytes, pieces) = decode_table(table).map_err(|error| invalid(&error.to_string()))?;
-        Ok(Self { outline, object, block_bytes, pieces })
+        let (block_bytes, pieces, notes) = decode_table(table).map_err(|error| invalid(&error.to_string()))?;
+        Ok(Self { outline, object, block_bytes, pieces, notes })
     }
 
     fn in_outline(&self, range: &Range<u64>) -> Option<u64> {
@@ -134,6 +158,11 @@ impl ReadAt for ColdFile {
             Some(offset) => self.outline.read_ready(offset, len),
             None => self.object.as_ref()?.read_ready(offset, len),
         }
+    }
+
+    fn note(&self, subject: u64) -> Option<Vec<u8>> {
+        let note = self.notes.iter().find(|note| note.subject == subject)?;
+        self.outline.read_range(note.offset, note.len as usize).ok().filter(|bytes| crc32fast::hash(bytes) == note.crc)
     }
 
     fn is_cold(&self) -> bool {

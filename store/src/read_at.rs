@@ -93,6 +93,11 @@ pub trait ReadAt: Send + Sync + std::fmt::Debug {
         false
     }
 
+    /// The note of a cold block's outline on the table at an offset. It only saves requests, so a damaged one counts as none.
+    fn note(&self, _subject: u64) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Begins to fetch ranges that will be read soon. They come sorted by their start. A local file does nothing.
     fn prefetch(&self, _ranges: &[Range<u64>]) {}
 

@@ -6,6 +6,7 @@
 //! for another.
 //!
 //! A fragment that waits for a bucket gives its slot up. Afterwards it takes turns with the new fragments of its tenant.
+//! Such fragments of one tenant hold at most half of the slots, so scans of cold data leave room for queries of local data.
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -54,6 +55,8 @@ struct Tenant {
     waiting: VecDeque<oneshot::Sender<Slot>>,
     /// Fragments that come back from a wait for a bucket.
     resuming: VecDeque<oneshot::Sender<Slot>>,
+    /// Those among the running ones that have come back.
+    resumed: usize,
     /// Whether its last turn went to a new fragment.
     has_begun_one: bool,
     /// Its last turn; 0 if it had none since it came.
@@ -74,12 +77,13 @@ pub(super) struct Slot {
     /// None once there is nothing to give on.
     queue: Option<Arc<Queue>>,
     tenant: Arc<str>,
+    is_resumed: bool,
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
         if let Some(queue) = self.queue.take() {
-            queue.leave(&self.tenant);
+            queue.leave(&self.tenant, self.is_resumed);
         }
     }
 }
@@ -114,6 +118,10 @@ impl Parking {
 }
 
 impl Place for Parking {
+    fn is_crowded(&self) -> bool {
+        self.queue.lock().tenants.values().any(|tenant| !tenant.resuming.is_empty())
+    }
+
     fn park(&self, wait: &mut dyn FnMut()) -> Result<(), Error> {
         let mut state = self.lock();
         if state.threads == 0 {
@@ -235,8 +243,10 @@ impl Queue {
     /// Gives slots that are free to those that are next.
     fn give_turns(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
         while state.running < self.slots {
-            let Some((tenant, sender)) = state.next(self.slots_each()) else { return };
-            let slot = Slot { queue: Some(self.clone()), tenant: tenant.clone() };
+            let Some((tenant, sender, is_resumed)) = state.next(self.slots_each(), self.slots.div_ceil(2)) else {
+                return;
+            };
+            let slot = Slot { queue: Some(self.clone()), tenant: tenant.clone(), is_resumed };
             if let Err(mut unused) = sender.send(slot) {
                 // Nobody waits there any more, and the slot was not counted.
                 unused.queue = None;
@@ -247,16 +257,18 @@ impl Queue {
             let turn = state.turns;
             if let Some(of_tenant) = state.tenants.get_mut(&tenant) {
                 of_tenant.running += 1;
+                of_tenant.resumed += usize::from(is_resumed);
                 of_tenant.turn = turn;
             }
         }
     }
 
-    fn leave(self: &Arc<Self>, tenant: &Arc<str>) {
+    fn leave(self: &Arc<Self>, tenant: &Arc<str>, is_resumed: bool) {
         let mut state = self.lock();
         state.running -= 1;
         if let Some(of_tenant) = state.tenants.get_mut(tenant) {
             of_tenant.running -= 1;
+            of_tenant.resumed -= usize::from(is_resumed);
             if of_tenant.running == 0 && !of_tenant.waits() {
                 state.tenants.remove(tenant);
             }
@@ -266,15 +278,16 @@ impl Queue {
 }
 
 impl State {
-    /// Takes the one that is next out of its queue; a tenant may have up to `slots_each` slots.
-    fn next(&mut self, slots_each: usize) -> Option<(Arc<str>, oneshot::Sender<Slot>)> {
-        let waits = |tenant: &Tenant| tenant.running < slots_each && tenant.waits();
+    /// Takes the next fragment out of its queue, within the limits of a tenant. Also returns whether it was parked.
+    fn next(&mut self, slots_each: usize, resumed_each: usize) -> Option<(Arc<str>, oneshot::Sender<Slot>, bool)> {
+        let may_resume = |tenant: &Tenant| !tenant.resuming.is_empty() && tenant.resumed < resumed_each;
+        let waits = |tenant: &Tenant| tenant.running < slots_each && (!tenant.waiting.is_empty() || may_resume(tenant));
         let of_tenants = self.tenants.iter_mut().filter(|(_, tenant)| waits(tenant));
         let (name, tenant) = of_tenants.min_by_key(|(_, tenant)| (tenant.running, tenant.turn, tenant.came))?;
-        let resumes = !tenant.resuming.is_empty() && (tenant.has_begun_one || tenant.waiting.is_empty());
+        let resumes = may_resume(tenant) && (tenant.has_begun_one || tenant.waiting.is_empty());
         tenant.has_begun_one = !resumes;
         let line = if resumes { &mut tenant.resuming } else { &mut tenant.waiting };
-        line.pop_front().map(|sender| (name.clone(), sender))
+        line.pop_front().map(|sender| (name.clone(), sender, resumes))
     }
 
     /// Takes out those who no longer wait.
@@ -339,6 +352,23 @@ mod tests {
             deepest
         }
         assert_eq!(park_all(&QueryPool::new(1, 4, 0), 0), PARKED_EACH_MAX);
+    }
+
+    #[test]
+    fn cold_scans_leave_a_slot_to_the_local_queries_of_their_tenant() {
+        let pool = QueryPool::new(4, 10, 0);
+        let scans = [(); 3].map(|()| pool.parking(pool.free_slot(&tenant("t")).unwrap()));
+        scans[..2].iter().for_each(|scan| scan.park(&mut || ()).unwrap());
+        std::thread::scope(|scope| {
+            let third = scope.spawn(|| scans[2].park(&mut || ()).unwrap());
+            while !scans[0].is_crowded() && !third.is_finished() {
+                std::thread::yield_now();
+            }
+            let local = pool.free_slot(&tenant("t"));
+            scans[0].end();
+            assert!(local.is_some());
+        });
+        assert!(!scans[1].is_crowded());
     }
 
     #[test]

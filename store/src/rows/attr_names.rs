@@ -125,7 +125,9 @@ fn streams_in(
                 !seen.contains(span.stream) && overlaps((span.min_ns, span.max_ns), range.0, range.1)
             };
             let new = || granule.meta.spans.iter().filter(is_new);
-            if new().all(|span| contains(range, span.min_ns) || contains(range, span.max_ns)) {
+            if granule.meta.has_no_gap_for(range)
+                || new().all(|span| contains(range, span.min_ns) || contains(range, span.max_ns))
+            {
                 return Ok(new().map(|span| span.stream).collect());
             }
             let open = OpenGranule::open(granule.clone(), reading.clone())?;

@@ -8,6 +8,7 @@ mod labels;
 mod seal;
 mod section;
 mod streams;
+mod stripe;
 #[cfg(test)]
 mod tests;
 mod verify;

@@ -109,7 +109,8 @@ impl Granule {
 
     pub(crate) fn read(&self, region: &Region, name: &'static str) -> Result<Vec<u8>> {
         // One request for the whole granule costs less than two for its regions.
-        if let Some(extent) = &self.cold_extent {
+        if let Some(extent) = self.cold_extent.as_ref().filter(|extent| extent.contains(&region.range(self.base).start))
+        {
             self.file.prefetch(std::slice::from_ref(extent));
         }
         region.read(&*self.file, self.base, name)

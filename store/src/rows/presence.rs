@@ -1,5 +1,4 @@
-//! Streams with rows in a time range: by the first and last time of their rows in each granule, and by all times where those
-//! do not tell.
+//! Streams with rows in a time range. A granule's times are read only if its entry does not tell.
 use std::sync::Arc;
 
 use super::error::Result;
@@ -21,15 +20,17 @@ pub(crate) fn present(scan: &RowScan, sources: &[Source]) -> Result<Vec<Arc<Stre
     let mut undecided: Vec<(usize, &Arc<Granule>)> = Vec::new();
     for (at, source) in sources.iter().enumerate() {
         for piece in source.pieces.iter().filter(|piece| overlaps(piece.times(), min_ns, max_ns)) {
+            let is_dense =
+                matches!(piece, ClosedPiece::Granule(granule) if granule.meta.has_no_gap_for((min_ns, max_ns)));
             let mut see = |stream: u32, times: (i64, i64)| {
                 let number = selection.number(at, stream);
                 let is_known = number == NOT_SELECTED || is_present[number as usize];
                 if is_known || !overlaps(times, min_ns, max_ns) {
                     return true;
                 }
-                let has_end = is_in_range(times.0) || is_in_range(times.1);
-                is_present[number as usize] = has_end;
-                has_end
+                let has_row = is_dense || is_in_range(times.0) || is_in_range(times.1);
+                is_present[number as usize] = has_row;
+                has_row
             };
             match piece {
                 ClosedPiece::Tail(batch) => (0..batch.len() as u32).for_each(|row| {

@@ -77,6 +77,10 @@ impl ReadAt for BlockFile {
         self.file.is_cold()
     }
 
+    fn note(&self, subject: u64) -> Option<Vec<u8>> {
+        self.file.note(subject)
+    }
+
     fn prefetch(&self, ranges: &[Range<u64>]) {
         self.file.prefetch(ranges);
     }

@@ -131,13 +131,22 @@ impl Block {
         for (_, entry) in &self.tenants {
             let index = TenantIndex::load(self, entry)?;
             let directory = index.directory();
-            // Lookups of labels read times, so these stay local if they are few.
+            // Every query reads times, so these stay local if they are few.
             let times_bytes: u64 = directory.times_pages.iter().map(|page| u64::from(page.len)).sum();
             let times = directory.times_pages.iter().filter(|_| times_bytes > entry.len / 200);
             let pages = directory.value_pages.iter().chain(&directory.rollup_pages).chain(times);
             ranges.extend(pages.map(|page| page.range(entry.start)));
         }
         Ok(ranges)
+    }
+
+    /// The outline's note on each piece of the tables of time columns, by the piece's offset.
+    pub(crate) fn gap_notes(self: &Arc<Self>) -> Result<Vec<(u64, Vec<u8>)>> {
+        let mut notes = Vec::new();
+        for (_, entry) in &self.tenants {
+            notes.extend(TenantIndex::load(self, entry)?.gap_notes()?);
+        }
+        Ok(notes)
     }
 
     /// Whether this is a place holder.

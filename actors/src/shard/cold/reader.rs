@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::Semaphore;
 use trine_query::Error;
-use trine_query::cold::ColdReader;
+use trine_query::cold::{self, ColdReader};
 use trine_query::completeness::Fetched;
 use trine_query::stop::Stop;
 use trine_store::read_at::Unavailable;
@@ -16,11 +16,18 @@ use super::lock;
 
 /// Requests of one fragment that are open or next in line.
 const OPEN_MAX: usize = 32;
+/// A scan of cold blocks gets a tenth of a core that it shares with a write or a local query.
+const BACKGROUND_NICE: i32 = 10;
 
 /// A fragment's right to run.
 pub(crate) trait Place: Send + Sync {
     /// Lets other fragments run during `wait`. Fails if too many wait already.
     fn park(&self, wait: &mut dyn FnMut()) -> Result<(), Error>;
+
+    /// Whether fragments have their bytes and wait for a turn.
+    fn is_crowded(&self) -> bool {
+        false
+    }
 }
 
 /// The cause of a failed read. The engines pass on only its text.
@@ -62,7 +69,7 @@ impl QueryReader {
 
     /// The reader of this thread. Work in the background has none.
     pub(super) fn current() -> Option<Arc<Self>> {
-        let reader: Arc<dyn Any + Send + Sync> = trine_query::cold::reader()?;
+        let reader: Arc<dyn Any + Send + Sync> = cold::reader()?;
         reader.downcast().ok()
     }
 
@@ -111,6 +118,30 @@ impl QueryReader {
 }
 
 impl ColdReader for QueryReader {
+    /// Uses a thread of its own, because only root can raise a priority again.
+    fn in_background(&self, work: &mut (dyn FnMut() + Send)) {
+        let (runtime, reader) = (tokio::runtime::Handle::try_current(), cold::reader());
+        let lowered = || {
+            let _runtime = runtime.as_ref().map(|runtime| runtime.enter());
+            // Other systems would slow the whole process.
+            if cfg!(target_os = "linux")
+                && let Err(error) = rustix::process::nice(BACKGROUND_NICE)
+            {
+                tracing::debug!(%error, "a scan of cold blocks keeps its priority");
+            }
+            cold::with_reader(reader, &mut *work);
+        };
+        let thread = std::thread::Builder::new().name("cold-scan".into());
+        match std::thread::scope(|scope| thread.spawn_scoped(scope, lowered).map(|thread| thread.join())) {
+            Ok(ended) => ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            Err(_) => work(),
+        }
+    }
+
+    fn is_crowded(&self) -> bool {
+        self.demand() > 0 && self.place.is_crowded()
+    }
+
     fn demand(&self) -> u64 {
         self.demand.load(Ordering::Relaxed)
     }

@@ -231,6 +231,7 @@ impl ReadAt for Remote {
             );
             reader.iter().for_each(|reader| reader.count_read(done < buf.len()));
             if done < buf.len() {
+                trine_query::cold::report_miss();
                 done += self.read_fetched(&mut buf[done..], offset + done as u64, reader.as_ref())?;
             }
         }

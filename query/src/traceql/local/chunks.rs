@@ -1,10 +1,12 @@
 //! The chunks of a node's shards that a fragment reads, newest first.
 use std::cmp::Reverse;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
+use trine_store::read_at::ReadAhead;
 use trine_store::rows::{Mask, RowScan, SpanChunk, SpanChunks};
 
 use super::Shards;
-use crate::cold::Window;
+use crate::cold::{WINDOW_BYTES_MAX, Window};
 use crate::error::Result;
 use crate::fragment::FragmentLimits;
 use crate::memory::Charge;
@@ -19,6 +21,8 @@ pub(super) struct Chunks {
     /// Latest start of a span, shard, and position in the shard, of each chunk.
     order: Vec<(i64, u32, u32)>,
     needed: Filter,
+    /// The filters of all chunks before this one are announced.
+    filtered: AtomicUsize,
     _held: Charge,
 }
 
@@ -44,7 +48,13 @@ impl Chunks {
             Some(filters) => Filter::Any(filters.into_iter().map(Some).map(Filter::compile).collect::<Result<_>>()?),
             None => Filter::compile(None)?,
         };
-        Ok(Self { _held: limits.memory.charge(size_of_val(&order[..]) as u64)?, shards, order, needed })
+        Ok(Self {
+            _held: limits.memory.charge(size_of_val(&order[..]) as u64)?,
+            shards,
+            order,
+            needed,
+            filtered: AtomicUsize::new(0),
+        })
     }
 
     pub(super) fn len(&self) -> usize {
@@ -64,6 +74,17 @@ impl Chunks {
 
     /// Announces the reads of cold chunks that have a span from a time on.
     pub(super) fn announce(&self, window: &mut Window, from_ns: i64) -> Result<()> {
+        let mut filters = ReadAhead::default();
+        let candidates = window.candidates();
+        for at in candidates.start.max(self.filtered.load(Ordering::Relaxed))..candidates.end {
+            let (latest_ns, shard, position) = self.order[at];
+            if latest_ns < from_ns || filters.bytes() >= WINDOW_BYTES_MAX {
+                break;
+            }
+            self.shards[shard as usize].announce_filters(position as usize, &mut filters)?;
+            self.filtered.store(at + 1, Ordering::Relaxed);
+        }
+        filters.start();
         while let Some(at) = window.next_chunk().filter(|at| self.order[*at].0 >= from_ns) {
             let (_, shard, position) = self.order[at];
             self.shards[shard as usize].announce(position as usize, &mut window.ahead)?;

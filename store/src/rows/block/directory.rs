@@ -76,8 +76,8 @@ pub(super) fn decode_entry(
     let mut meta = GranuleMeta::decode(r, streams_len)?;
     match form {
         (_, Version::First) => {}
-        (Signal::Traces, _) => meta.derived = Some(Derived::decode(r)?),
-        _ => meta.of_lines = Some(LineRegions::decode(r)?),
+        (Signal::Traces, _) => meta.derived = Some(Derived::decode(r, &mut meta.gap_ns_max)?),
+        _ => meta.of_lines = Some(LineRegions::decode(r, &mut meta.gap_ns_max)?),
     }
     Ok((base, meta))
 }

@@ -11,6 +11,7 @@ use super::directory::{DirectoryWriter, TracePages, encode_trace_pages};
 use super::footer::{Footer, SectionEntry, encode_header, encode_trailer};
 use super::labels::{LabelPage, cut_labels, encode_labels};
 use super::streams::{StreamPage, encode_streams};
+use super::stripe::Stripe;
 use super::{Block, BlockSummary};
 use crate::facts::{CompactedFacts, SealedFacts};
 use crate::index::LabelIndex;
@@ -155,6 +156,7 @@ impl<'a, W: Write> Sealer<'a, W> {
         let table = Arc::new(StreamTable::picked(streams.len() as u32, (0..).zip(streams.iter().cloned()).collect()));
         let mut traces = Vec::new();
         let mut words = PageWriter::default();
+        let mut stripe = Stripe::default();
         let digest = &mut self.digest;
         let (out, at) = (&mut self.out, &mut self.at);
         let dropped = write_granules(
@@ -166,20 +168,25 @@ impl<'a, W: Write> Sealer<'a, W> {
             &mut |mut meta, mut bytes| {
                 if has_traces {
                     let found = add_derived(&mut meta, &mut bytes, &table)?.traces;
-                    traces.extend(found.iter().map(|trace| IndexEntry::new(&trace.id, directory.granules.len())));
+                    let number = directory.granules.len() + stripe.granules_count();
+                    traces.extend(found.iter().map(|trace| IndexEntry::new(&trace.id, number)));
                 }
                 if let Some(regions) = &mut meta.of_lines {
                     words.add(std::mem::take(&mut regions.word_slices), &mut bytes, *at - section_at);
                 }
+                used.extend(meta.spans.iter().map(|span| span.stream));
+                match has_traces && version >= Version::Third {
+                    true => stripe.add(*at - section_at, meta, &mut bytes, &mut directory),
+                    false => directory.push(*at - section_at, &meta),
+                }
                 let failed = |at| move |source| Error::Read { region: "block file", at, source };
                 out.write_all(&bytes).map_err(failed(*at))?;
-                directory.push(*at - section_at, &meta);
-                used.extend(meta.spans.iter().map(|span| span.stream));
                 *at += bytes.len() as u64;
                 progress(bytes.len() as u64).map_err(failed(*at))
             },
         )?;
         self.digest.end_tenant();
+        self.write(&stripe.end(self.at - section_at, &mut directory))?;
         if directory.granules.is_empty() {
             return Ok((0, dropped));
         }

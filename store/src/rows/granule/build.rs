@@ -61,6 +61,7 @@ pub(crate) struct GranuleBuilder {
     times: Vec<i64>,
     spans: Vec<StreamSpan>,
     span_of: HashMap<u32, u32>,
+    gap_ns_max: u64,
     stream_ids: Vec<u32>,
     ids: Option<([u8; 16], [u8; 16])>,
     body: Blobs,
@@ -98,6 +99,7 @@ impl GranuleBuilder {
             times: Vec::new(),
             spans: Vec::new(),
             span_of: HashMap::new(),
+            gap_ns_max: 0,
             stream_ids: Vec::new(),
             ids: None,
             body: Blobs::default(),
@@ -155,6 +157,10 @@ impl GranuleBuilder {
             })
         };
         let span = &mut self.spans[at as usize];
+        if span.rows > 0 {
+            // A row between earlier ones can only shorten a gap.
+            self.gap_ns_max = self.gap_ns_max.max(time_ns.abs_diff(time_ns.max(span.min_ns).min(span.max_ns)));
+        }
         span.rows += 1;
         span.min_ns = span.min_ns.min(time_ns);
         span.max_ns = span.max_ns.max(time_ns);
@@ -272,9 +278,11 @@ impl GranuleBuilder {
             columns,
             derived: None,
             of_lines,
+            gap_ns_max: (self.version >= Version::Third).then_some(self.gap_ns_max),
         };
         self.times.clear();
         self.span_of.clear();
+        self.gap_ns_max = 0;
         self.stream_ids.clear();
         self.column_table.clear();
         self.shape_ids.clear();

@@ -12,17 +12,15 @@ impl Granule {
         self.words.is_some() || self.meta.derived.is_some()
     }
 
-    /// The bytes of the file that hold its regions. The columns of fields lie before their table.
+    /// The bytes of the file that hold its regions, without the filters in a stripe. The columns of fields lie before their table.
     pub(crate) fn extent(&self) -> Range<u64> {
         let of_lines = self.meta.of_lines.iter().flat_map(|regions| [regions.fields, regions.templates]).flatten();
-        let ends = row_regions(&self.meta)
-            .chain(derived_regions(&self.meta))
-            .chain(of_lines)
-            .map(|region| region.range(self.base).end);
-        self.base..ends.max().unwrap_or(self.base)
+        let end_of = |region: Region| region.range(self.base).end;
+        let end = derived_regions(&self.meta).map(end_of).max();
+        self.base..end.or_else(|| row_regions(&self.meta).chain(of_lines).map(end_of).max()).unwrap_or(self.base)
     }
 
-    /// The entry and the bytes, as the builder has returned them. `None` if the regions do not follow each other.
+    /// The entry and the bytes, with its filters from the stripe at the end. `None` if the regions do not follow each other.
     ///
     /// Every region is checked, so that no damage gets into a new block.
     pub(crate) fn copy(&self) -> Result<Option<(GranuleMeta, Vec<u8>)>> {
@@ -37,6 +35,9 @@ impl Granule {
                 regions.extend(fields.keys.iter().filter_map(|key| key.column).chain([table]));
             }
         }
+        let end = self.extent().end;
+        let is_in_stripe = |region: &Region| self.meta.derived.is_some() && region.range(self.base).end > end;
+        regions.retain(|region| !is_in_stripe(region));
         regions.sort_unstable_by_key(|region| (region.at, region.len));
         let mut bytes = Vec::new();
         for region in regions {
@@ -44,6 +45,13 @@ impl Granule {
                 return Ok(None);
             }
             bytes.extend(region.read_stored(&*self.file, self.base, "granule")?);
+        }
+        for filter in
+            meta.columns.iter_mut().filter_map(|column| column.filter.as_mut()).filter(|filter| is_in_stripe(filter))
+        {
+            let stored = filter.read_stored(&*self.file, self.base, "value filter")?;
+            filter.at = bytes.len() as u64;
+            bytes.extend(stored);
         }
         Ok(Some((meta, bytes)))
     }

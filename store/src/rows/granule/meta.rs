@@ -5,6 +5,9 @@ use crate::model::{Scope, ValueType, intrinsic};
 use crate::rows::piece::Outline;
 use crate::rows::region::Region;
 
+/// Flag in the last part of an entry: the longest gap follows.
+const HAS_GAP: u8 = 4;
+
 /// Rows of one stream in a granule. In a granule of logs they follow each other, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StreamSpan {
@@ -62,6 +65,8 @@ pub(crate) struct GranuleMeta {
     pub(crate) derived: Option<Derived>,
     /// Only log lines of version 2 have them.
     pub(crate) of_lines: Option<LineRegions>,
+    /// No stream pauses for longer between two of its rows. Only version 3 has it.
+    pub(crate) gap_ns_max: Option<u64>,
 }
 
 /// Regions that follow from log lines.
@@ -78,18 +83,15 @@ pub(crate) struct LineRegions {
 }
 
 impl LineRegions {
-    fn encode(&self, out: &mut Vec<u8>) {
-        out.push(u8::from(self.fields.is_some()) | u8::from(self.templates.is_some()) << 1);
+    fn encode(&self, gap_ns_max: Option<u64>, out: &mut Vec<u8>) {
+        encode_flags(u8::from(self.fields.is_some()) | u8::from(self.templates.is_some()) << 1, gap_ns_max, out);
         self.fields.iter().chain(&self.templates).for_each(|region| region.encode(out));
         put_uvarint(out, u64::from(self.field_bytes));
     }
 
     /// Reads the end of the entry of a granule of logs in version 2.
-    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
-        let (at, present) = (r.position(), r.u8("regions of lines")?);
-        if present > 3 {
-            return Err(Error::Unknown { what: "regions of lines", value: u64::from(present), at });
-        }
+    pub(crate) fn decode(r: &mut Reader<'_>, gap_ns_max: &mut Option<u64>) -> Result<Self, Error> {
+        let present = decode_flags(r, "regions of lines", gap_ns_max)?;
         let fields = (present & 1 != 0).then(|| Region::decode(r)).transpose()?;
         let templates = (present & 2 != 0).then(|| Region::decode(r)).transpose()?;
         Ok(Self { fields, templates, field_bytes: r.uvarint_u32("bytes of fields")?, word_slices: Vec::new() })
@@ -106,10 +108,10 @@ pub(crate) struct Derived {
 }
 
 impl Derived {
-    fn encode(&self, out: &mut Vec<u8>) {
+    fn encode(&self, gap_ns_max: Option<u64>, out: &mut Vec<u8>) {
         self.traces.encode(out);
         self.parents.encode(out);
-        out.push(u8::from(self.events.is_some()));
+        encode_flags(u8::from(self.events.is_some()), gap_ns_max, out);
         if let Some((offset, events)) = &self.events {
             put_uvarint(out, *offset);
             events.encode(out);
@@ -117,10 +119,10 @@ impl Derived {
     }
 
     /// Reads what follows a granule's entry in version 2.
-    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
+    pub(crate) fn decode(r: &mut Reader<'_>, gap_ns_max: &mut Option<u64>) -> Result<Self, Error> {
         let traces = Region::decode(r)?;
         let parents = Region::decode(r)?;
-        let events = match r.u8("presence of events")? {
+        let events = match decode_flags(r, "presence of events", gap_ns_max)? {
             0 => None,
             _ => Some((r.uvarint("offset of events")?, Box::new(GranuleMeta::decode(r, 1)?))),
         };
@@ -128,7 +130,27 @@ impl Derived {
     }
 }
 
+fn encode_flags(flags: u8, gap_ns_max: Option<u64>, out: &mut Vec<u8>) {
+    out.push(flags | gap_ns_max.map_or(0, |_| HAS_GAP));
+    gap_ns_max.into_iter().for_each(|gap_ns| put_uvarint(out, gap_ns));
+}
+
+/// Returns the flags besides [`HAS_GAP`].
+fn decode_flags(r: &mut Reader<'_>, what: &'static str, gap_ns_max: &mut Option<u64>) -> Result<u8, Error> {
+    let (at, flags) = (r.position(), r.u8(what)?);
+    if flags >= 2 * HAS_GAP {
+        return Err(Error::Unknown { what, value: u64::from(flags), at });
+    }
+    *gap_ns_max = (flags & HAS_GAP != 0).then(|| r.uvarint("longest gap")).transpose()?;
+    Ok(flags & !HAS_GAP)
+}
+
 impl GranuleMeta {
+    /// Whether each stream with rows on both sides of a half-open range also has one within.
+    pub(crate) fn has_no_gap_for(&self, (min_ns, max_ns): (i64, i64)) -> bool {
+        min_ns < max_ns && self.gap_ns_max.is_some_and(|gap_ns| gap_ns <= max_ns.abs_diff(min_ns))
+    }
+
     /// No span ends later. For log rows, this is the greatest time.
     pub(crate) fn end_ns(&self) -> i64 {
         let longest_ns = self.columns.iter().find_map(|column| match column.stats {
@@ -177,10 +199,10 @@ impl GranuleMeta {
             column.encode(out);
         }
         if let Some(derived) = &self.derived {
-            derived.encode(out);
+            derived.encode(self.gap_ns_max, out);
         }
         if let Some(regions) = &self.of_lines {
-            regions.encode(out);
+            regions.encode(self.gap_ns_max, out);
         }
     }
 
@@ -216,6 +238,7 @@ impl GranuleMeta {
             columns,
             derived: None,
             of_lines: None,
+            gap_ns_max: None,
         })
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::open::trace_id_column;
 use super::{ColumnMeta, ColumnStats, Granule};
 use crate::model::{Scope, Value, ValueType};
+use crate::read_at::ReadAhead;
 use crate::rows::error::Result;
 use crate::rows::filter::{may_contain, value_hash};
 use crate::rows::needles::Needles;
@@ -50,6 +51,26 @@ impl Granule {
         Ok(alternatives.is_empty())
     }
 
+    /// Whether it is cold, and its filters can be fetched without it.
+    pub(crate) fn has_cold_stripe(&self) -> bool {
+        let filter = self.meta.columns.iter().find_map(|column| column.filter);
+        self.cold_extent
+            .as_ref()
+            .zip(filter)
+            .is_some_and(|(extent, filter)| filter.range(self.base).start >= extent.end)
+    }
+
+    /// Announces the filters that [`Self::may_satisfy`] may read.
+    pub(crate) fn announce_filters(&self, alternatives: &[Vec<AttrCondition>], ahead: &mut ReadAhead) {
+        for condition in alternatives.iter().flatten().filter(|condition| matches!(condition.test, AttrTest::StrIn(_)))
+        {
+            let columns = self.meta.columns.iter().filter(|c| c.key == condition.key && wants(condition, c.scope));
+            columns
+                .filter_map(|column| column.filter)
+                .for_each(|filter| ahead.add(&self.file, filter.range(self.base)));
+        }
+    }
+
     /// Whether the granule may have a span of one of the traces.
     pub(crate) fn may_have_traces(&self, ids: &BTreeSet<[u8; 16]>, reading: &Reading) -> Result<bool> {
         let mut within = ids.range(self.meta.min_id..).take_while(|id| **id <= self.meta.max_id).peekable();
@@ -86,6 +107,9 @@ impl Granule {
             (AttrTest::Exists, _) => true,
             // An element may satisfy the test, and elements have no statistics.
             _ if column.value_type == ValueType::Array => true,
+            (AttrTest::StrIn(values), ColumnStats::Strs(min, max)) if values.contains(min) || values.contains(max) => {
+                true
+            }
             (AttrTest::StrIn(values), stats) if column.value_type == ValueType::Str => {
                 let in_range = |v: &&String| match stats {
                     ColumnStats::Strs(min, max) => min <= *v && *v <= max,

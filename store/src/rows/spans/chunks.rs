@@ -25,7 +25,7 @@ use crate::rows::granule::init;
 use crate::rows::piece::{ClosedPiece, Outline};
 use crate::rows::reading::{Form, Reading, fingerprint};
 use crate::rows::row::RowBatch;
-use crate::rows::scan::RowScan;
+use crate::rows::scan::{AttrTest, RowScan};
 
 /// Blocks that lie further from the range of a scan are not compared with its chunks.
 const REACH_NS: i64 = 12 * 3600 * 1_000_000_000;
@@ -110,7 +110,27 @@ impl SpanChunks {
         self.open(self.chunks[at])
     }
 
-    /// Announces a cold chunk, unless the outline or the cache rules it out.
+    /// Announces the filters of a cold chunk, if they lie in a stripe and the outline does not rule the chunk out.
+    pub fn announce_filters(&self, at: usize, ahead: &mut ReadAhead) -> Result<()> {
+        self.announce_filters_of(self.chunks[at], ahead)
+    }
+
+    fn announce_filters_of(&self, address: Address, ahead: &mut ReadAhead) -> Result<()> {
+        let conditions = &self.scan.conditions;
+        let has_texts = conditions.iter().flatten().any(|condition| matches!(condition.test, AttrTest::StrIn(_)));
+        if has_texts && self.sources[address.source as usize].is_cold() {
+            let chunk = self.open(address)?;
+            if let ClosedPiece::Granule(granule) = &chunk.closed
+                && granule.has_cold_stripe()
+                && without_waiting(|| chunk.may_satisfy(conditions)).is_err()
+            {
+                granule.announce_filters(conditions, ahead);
+            }
+        }
+        Ok(())
+    }
+
+    /// Announces a cold chunk, unless its statistics or filters rule it out. May wait for the filters of a stripe.
     pub fn announce(&self, at: usize, ahead: &mut ReadAhead) -> Result<()> {
         self.announce_piece(self.chunks[at], ahead)
     }
@@ -120,9 +140,11 @@ impl SpanChunks {
             return Ok(());
         }
         let chunk = self.open(address)?;
-        if let ClosedPiece::Granule(granule) = &chunk.closed
-            && without_waiting(|| chunk.may_satisfy(&self.scan.conditions)).unwrap_or(true)
-        {
+        let ClosedPiece::Granule(granule) = &chunk.closed else { return Ok(()) };
+        let may_satisfy = || chunk.may_satisfy(&self.scan.conditions);
+        let is_needed =
+            if granule.has_cold_stripe() { may_satisfy()? } else { without_waiting(may_satisfy).unwrap_or(true) };
+        if is_needed {
             granule.announce(ahead);
         }
         Ok(())
@@ -232,9 +254,11 @@ impl SpanChunks {
                 self.chunks.iter().filter(|chunk| chunk.source == source).flat_map(|chunk| splits.keys_in(chunk.piece));
             let linked: HashSet<Address> = keys.flat_map(|key| splits.pieces_of(key)).collect();
             pieces.retain(|address| linked.contains(address));
-            let mut ahead = ReadAhead::default();
-            pieces.iter().take(PIECES_AHEAD).try_for_each(|address| self.announce_piece(*address, &mut ahead))?;
-            ahead.start();
+            for announce in [Self::announce_filters_of, Self::announce_piece] {
+                let mut ahead = ReadAhead::default();
+                pieces.iter().take(PIECES_AHEAD).try_for_each(|address| announce(self, *address, &mut ahead))?;
+                ahead.start();
+            }
         }
         Ok(pieces)
     }

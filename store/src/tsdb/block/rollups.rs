@@ -7,7 +7,7 @@ use super::output::Output;
 use crate::codec::{put_bytes, put_uvarint};
 
 /// Pages that lie side by side, so that one request to a bucket reads them without raw samples.
-const PAGES_TOGETHER: usize = 256;
+pub(super) const PAGES_TOGETHER: usize = 256;
 
 /// The pages that are not written yet, each with its first series.
 #[derive(Debug, Default)]

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::BlockSummary;
 use super::format::{Directory, Extent, PAGE_BYTES, ROWS_PER_PIECE, TenantEntry, VERSION};
 use super::output::Output;
-use super::rollups::RollupPages;
+use super::rollups::{PAGES_TOGETHER, RollupPages};
 use super::tables::{ChunkRef, Place, SeriesRows, Symbols, TimesRef, encode_metadata, encode_postings, encode_times};
 use crate::codec::{put_bytes, put_ivarint};
 use crate::facts::SealedFacts;
@@ -59,21 +59,36 @@ fn write_view(view: &MetricsView, out: &mut impl Write) -> io::Result<(BlockSumm
 struct Pages {
     open: Vec<u8>,
     done: Vec<Extent>,
+    /// Full pages that wait, so that they come to lie side by side.
+    held: Vec<Vec<u8>>,
+    held_max: usize,
 }
 
 impl Pages {
     /// Where the bytes of `encode` came to lie.
     fn append(&mut self, encode: impl FnOnce(&mut Vec<u8>)) -> Place {
-        let (page, start) = (self.done.len() as u32, self.open.len());
+        let (page, start) = ((self.done.len() + self.held.len()) as u32, self.open.len());
         encode(&mut self.open);
         Place { page, start: start as u32, len: (self.open.len() - start) as u32 }
     }
 
-    fn close_if(&mut self, bytes_min: usize, out: &mut Output<'_, impl Write>) -> io::Result<()> {
-        if self.open.len() >= bytes_min {
-            self.done.push(out.stored(&self.open)?);
-            self.open.clear();
+    fn close_if_full(&mut self, out: &mut Output<'_, impl Write>) -> io::Result<()> {
+        if self.open.len() < PAGE_BYTES {
+            return Ok(());
         }
+        if self.held.len() < self.held_max {
+            self.held.push(std::mem::take(&mut self.open));
+            return Ok(());
+        }
+        self.flush(out)
+    }
+
+    fn flush(&mut self, out: &mut Output<'_, impl Write>) -> io::Result<()> {
+        for page in self.held.iter().chain([&self.open]).filter(|page| !page.is_empty()) {
+            self.done.push(out.stored(page)?);
+        }
+        self.held.clear();
+        self.open.clear();
         Ok(())
     }
 }
@@ -182,6 +197,8 @@ impl<'o, 'w, W: Write> SectionWriter<'o, 'w, W> {
 
     /// Writes the rollup of the floats that were just written. It is no part of the digest.
     pub(super) fn rollup(&mut self, rollup: &mut Rollup, times_ms: &[i64], bits: &[u64]) -> io::Result<()> {
+        // A query of rollups reads times, too, and should fetch no values around them.
+        self.times.held_max = PAGES_TOGETHER;
         if !rollup.select(times_ms, bits) {
             return Ok(());
         }
@@ -248,8 +265,8 @@ impl<'o, 'w, W: Write> SectionWriter<'o, 'w, W> {
     }
 
     fn close_pages(&mut self) -> io::Result<()> {
-        self.values.close_if(PAGE_BYTES, self.out)?;
-        self.times.close_if(PAGE_BYTES, self.out)
+        self.values.close_if_full(self.out)?;
+        self.times.close_if_full(self.out)
     }
 
     /// The time column of a chunk, written if it is new.
@@ -298,8 +315,8 @@ impl<'o, 'w, W: Write> SectionWriter<'o, 'w, W> {
         if self.rows.count > 0 {
             self.directory.series.push(self.out.piece(&self.rows.finish())?);
         }
-        self.values.close_if(1, self.out)?;
-        self.times.close_if(1, self.out)?;
+        self.values.flush(self.out)?;
+        self.times.flush(self.out)?;
         self.rollups.flush(&mut self.directory, self.out)?;
         self.index(symbols)?;
         let families = encode_metadata(families);

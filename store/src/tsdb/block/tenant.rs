@@ -15,6 +15,7 @@ use crate::codec;
 use crate::index::{Postings, SeeValue, postings_bytes};
 use crate::model::{Labels, Slot};
 use crate::read_at::ReadAhead;
+use crate::tsdb::chunk::ints;
 use crate::tsdb::{Error, FamilyMetadata, Result};
 
 /// A section with more series does not keep their labels in the cache, where they take four times the room of its table.
@@ -40,7 +41,7 @@ pub(in crate::tsdb) struct TenantIndex {
 #[derive(Debug)]
 pub(in crate::tsdb) struct TimesRow {
     pub(in crate::tsdb) column: TimesRef,
-    /// Longest distance between neighbouring times, once a lookup has decoded them; 0 if it is not known.
+    /// No neighbouring times lie further apart. It comes from an outline, or from a lookup that has decoded them. 0: unknown.
     pub(in crate::tsdb) gap_ms_max: AtomicU32,
 }
 
@@ -289,11 +290,41 @@ impl TenantIndex {
 
     fn times_piece(&self, extent: Extent) -> Result<Arc<Vec<TimesRow>>> {
         self.piece(extent, "time columns", |raw| {
-            let row = |column: TimesRef| TimesRow { column, gap_ms_max: AtomicU32::new(0) };
+            let mut gap_bits = self.block.file.note(extent.range(self.start).start).into_iter().flatten();
+            let row = |column: TimesRef| {
+                let gap_ms = gap_bits.next().and_then(|bits| 1u32.checked_shl(u32::from(bits)));
+                TimesRow { column, gap_ms_max: AtomicU32::new(gap_ms.unwrap_or(0)) }
+            };
             let columns: Vec<TimesRow> = decode_times(raw)?.into_iter().map(row).collect();
             let bytes = columns.len() * size_of::<TimesRow>();
             Ok((columns, bytes))
         })
+    }
+
+    /// For each piece of the table of time columns: its offset, and the bits of each column's longest gap in ms.
+    pub(super) fn gap_notes(&self) -> Result<Vec<(u64, Vec<u8>)>> {
+        let mut page = (None, Vec::new());
+        let mut times_ms = Vec::new();
+        let mut gap_bits = |row: &TimesRow| -> Result<u8> {
+            let TimesRef { count, place, .. } = row.column;
+            if page.0 != Some(place.page) {
+                page = (Some(place.page), self.page(PageKind::Times, place.page)?);
+            }
+            let bytes = page.1.get(place.start as usize..place.start as usize + place.len as usize).unwrap_or_default();
+            times_ms.clear();
+            ints::decode(bytes, count as usize, &mut times_ms)
+                .map_err(|error| self.decode_error("time page", error))?;
+            let gap_ms = times_ms.windows(2).map(|pair| pair[0].abs_diff(pair[1])).max().unwrap_or(0);
+            Ok((u64::BITS - gap_ms.leading_zeros()) as u8)
+        };
+        let mut notes = Vec::new();
+        for piece in &self.directory.times {
+            notes.push((
+                piece.range(self.start).start,
+                self.times_piece(*piece)?.iter().map(&mut gap_bits).collect::<Result<_>>()?,
+            ));
+        }
+        Ok(notes)
     }
 
     pub(in crate::tsdb) fn is_cold(&self) -> bool {

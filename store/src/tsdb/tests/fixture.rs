@@ -99,3 +99,32 @@ fn rollups_and_outlines_read_back() {
     }
     assert_eq!(read(&whole, Summary::Rising).unwrap().0.len(), 60);
 }
+
+#[test]
+fn an_outline_gives_the_labels_of_a_range_that_outlasts_all_gaps() {
+    let path = path().with_file_name("metrics-block-v1.trno");
+    let mut world = World::default();
+    world.part("a", &[0, 900, 1_000, 2_000, 2_700, 3_000].map(|time_ms| Fact::Float { series: 0, time_ms, bits: 0 }));
+    let (mut block, mut written) = (Vec::new(), Vec::new());
+    compact_with_rollups(&model::sealed(&world.view()).blocks, &Default::default(), false, &mut |_| Ok(()), &mut block)
+        .unwrap();
+    write_outline(Signal::Metrics, &(Arc::new(Bytes::from(block)) as _), &mut written).unwrap();
+    if std::env::var_os("TRINE_WRITE_FIXTURES").is_some() {
+        std::fs::write(&path, &written).unwrap();
+    }
+    let has_labels = |outline: &[u8], range| {
+        let block =
+            Block::open(Arc::new(ColdFile::open(Arc::new(Bytes::copy_from_slice(outline)), None).unwrap())).unwrap();
+        let view = MetricsView { blocks: vec![Arc::new(block)], ..MetricsView::default() };
+        let mut names = TextSet::new(&Account::unbounded());
+        view.label_names("a", &[], range, &Account::unbounded(), &mut names)
+            .ok()
+            .map(|()| !names.sorted().unwrap().0.is_empty())
+    };
+    for mut outline in [std::fs::read(path).unwrap(), written] {
+        assert_eq!(has_labels(&outline, (1_001, 2_025)), Some(true));
+        assert_eq!(has_labels(&outline, (1_001, 1_999)), None, "only the bucket can tell");
+        *outline.last_mut().unwrap() = 1;
+        assert_eq!(has_labels(&outline, (1_001, 1_999)), None, "a damaged note does not count");
+    }
+}

@@ -197,3 +197,31 @@ async fn a_cluster_on_copied_disks_halts_until_it_is_resumed() {
     evict_all(&cluster.http).await;
     has_pushes(&cluster, 1).await;
 }
+
+#[tokio::test]
+async fn a_cluster_goes_on_in_a_new_folder_after_the_loss_of_its_bucket() {
+    let (lost, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let mut cluster = on_a_directory(1, lost.path()).await;
+    push_cold(&cluster, &["first"]).await;
+    cluster.kill(0);
+    lost.close().unwrap();
+    cluster.set(&[&format!("object_store.url=file://{}", new.path().display())]);
+    cluster.start_missing().await;
+    enable(&cluster).await;
+    let began_ms = now_ms();
+    push(&cluster, "second").await;
+    assert!(objects_in(&evict_all(&cluster.http).await)[0].starts_with(&new));
+    let all = cluster.http.json(QUERY, &COUNT).await;
+    assert!(all["warnings"][0].is_string(), "{all}");
+    let recent = [("query", r#"{app="a1"}"#), ("start", &format!("{began_ms}000000"))];
+    assert!(
+        cluster
+            .http
+            .get_with("/loki/api/v1/query_range", &recent, &STRICT)
+            .await
+            .success()
+            .unwrap()
+            .text()
+            .contains("second")
+    );
+}
