@@ -131,6 +131,9 @@ fn headline(tier: &AdminTier) -> String {
             "The tier is off. `trine admin tier enable` moves old blocks into the bucket of [object_store].".to_owned()
         }
         AdminTierState::On => format!("The tier is on, in {folder}"),
+        AdminTierState::Disabled if tier.nodes.iter().all(|node| node.reachable && node.cold_blocks == 0) => format!(
+            "The tier is disabled, and all blocks are back. Keep [object_store] until sweeps have deleted the objects in {folder}"
+        ),
         AdminTierState::Disabled => {
             format!("The tier is disabled. Cold blocks come back, and then sweeps delete the objects in {folder}")
         }
@@ -171,8 +174,18 @@ fn facts(tier: &AdminTier) -> Vec<Vec<String>> {
         ),
         ("last sweep", tier.last_sweep.as_ref().map_or_else(|| "none yet".to_owned(), sweep)),
     ];
+    if tier.state == AdminTierState::On
+        && tier.nodes.iter().all(|node| node.stored_bytes == 0 && node.backlog_bytes == 0)
+    {
+        facts.push((
+            "uploads",
+            "none is due yet; a block waits for its last merge, and then for compaction.settle_s (default: 30 min)"
+                .to_owned(),
+        ));
+    }
     if !tier.borrows_from.is_empty() {
-        facts.push(("borrowed", format!("{} from {}", sum(|node| node.borrowed_bytes), tier.borrows_from.join(", "))));
+        let (bytes, folders) = (sum(|node| node.borrowed_bytes), tier.borrows_from.join(", "));
+        facts.push(("borrowed", format!("{bytes} from {folders}, pinned until no backup needs them")));
     }
     match &tier.pins {
         Some(pins) => facts.extend(pins.iter().map(|cluster| ("pinned by", cluster.clone()))),

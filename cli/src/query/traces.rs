@@ -96,7 +96,9 @@ fn is_trace_id(text: &str) -> bool {
 
 fn tell(answer: Answer) -> Result<Answer, Error> {
     if let Some(partial) = &answer.partial {
-        out::note(format_args!("warning: only {partial} shards answered, so the result is incomplete"))?;
+        out::note(format_args!(
+            "warning: only {partial} shards answered, so the result is incomplete; see `trine admin status` and `trine admin tier`"
+        ))?;
     }
     Ok(answer)
 }
