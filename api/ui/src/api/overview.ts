@@ -22,7 +22,15 @@ export interface Overview {
   require_tenant: boolean;
   own_tenant: string;
   default_tenant: string;
-  access: { required: boolean; token: string | null; admin: boolean; all_tenants: boolean; read: boolean };
+  access: {
+    required: boolean;
+    token: string | null;
+    admin: boolean;
+    all_tenants: boolean;
+    read: boolean;
+    /** Whether the user may change rules, silences and saved views. */
+    rules: boolean;
+  };
   tenants: TenantFacts[];
 }
 

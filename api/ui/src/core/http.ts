@@ -69,10 +69,14 @@ async function request<T>(url: string, init: RequestInit, note?: Ask['note']): P
   return body;
 }
 
-export function get<T>(ask: Partial<Ask>, path: string, params: Changes = {}, headers: HeadersInit = {}): Promise<T> {
+function headersOf({ tenant }: Partial<Ask>, headers: HeadersInit): Headers {
   const all = new Headers({ accept: 'application/json', ...headers });
-  if (ask.tenant) all.set('x-scope-orgid', ask.tenant);
-  return request(urlOf(path, params), { headers: all, signal: ask.signal }, ask.note);
+  if (tenant) all.set('x-scope-orgid', tenant);
+  return all;
+}
+
+export function get<T>(ask: Partial<Ask>, path: string, params: Changes = {}, headers: HeadersInit = {}): Promise<T> {
+  return request(urlOf(path, params), { headers: headersOf(ask, headers), signal: ask.signal }, ask.note);
 }
 
 /** Reads the field `data` of an answer of Prometheus or Loki. */
@@ -80,8 +84,16 @@ export async function getData<T>(ask: Ask, path: string, params: Changes = {}, h
   return (await get<{ data: T }>(ask, path, params, headers)).data;
 }
 
-/** Sends a document to the admin API. */
-export function send<T>(method: 'POST' | 'PATCH' | 'DELETE', path: string, document?: object): Promise<T> {
-  const headers = { 'content-type': 'application/json' };
-  return request(urlOf(path), { method, headers, body: document && JSON.stringify(document) });
+/** Sends a document as JSON, or a text as YAML. The admin API needs no tenant. */
+export function send<T>(
+  method: 'POST' | 'PUT' | 'PATCH' | 'DELETE',
+  path: string,
+  content?: object | string,
+  ask: Partial<Ask> = {},
+  params: Changes = {},
+): Promise<T> {
+  const isText = typeof content === 'string';
+  const headers = headersOf(ask, { 'content-type': isText ? 'application/yaml' : 'application/json' });
+  const body = isText ? content : JSON.stringify(content);
+  return request(urlOf(path, params), { method, headers, body, signal: ask.signal }, ask.note);
 }

@@ -133,6 +133,8 @@ export function Chips({ labels }: { labels: Labels }) {
   );
 }
 
+const mayScroll = (value: string): boolean => value.length > 100 || value.includes('\n');
+
 /** Names with their values, one pair in a row. */
 export function Pairs({
   labels,
@@ -151,7 +153,7 @@ export function Pairs({
             <Text value={name} />
           </dt>
           <dd>
-            <span>
+            <span tabIndex={mayScroll(value) ? 0 : undefined}>
               <Text value={value} max={65_536} />
             </span>
             {tools?.(name, value)}

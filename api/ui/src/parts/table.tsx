@@ -7,7 +7,7 @@ import { Empty } from './basics';
 export interface Column<T> {
   name: string;
   cell(row: T): ComponentChildren;
-  /** `number` aligns to the right. `wide` takes the spare room. `minor` is hidden on narrow screens. */
+  /** `number` aligns to the right. `wide` may break within words. `minor` is hidden on narrow screens. */
   look?: 'number' | 'wide' | 'minor' | 'number minor';
 }
 
@@ -25,7 +25,8 @@ export function Table<T>({ rows, columns, empty = 'None.', first = 100, keyOf }:
   const [shown, setShown] = useState(first);
   if (rows.length === 0) return <Empty>{empty}</Empty>;
   return (
-    <div class="table">
+    // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll a wide table
+    <div class="table" tabIndex={0}>
       <table>
         <thead>
           <tr>

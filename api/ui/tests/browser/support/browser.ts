@@ -1,7 +1,15 @@
 // Chromium for the tests. Each visit checks the page's safety: no other host, no error, no data run as script.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { type Browser, type BrowserContextOptions, chromium, type Locator, type Page } from 'playwright-core';
+import {
+  type Browser,
+  type BrowserContext,
+  type BrowserContextOptions,
+  chromium,
+  type Locator,
+  type Page,
+} from 'playwright-core';
+import { violations } from './axe';
 import { PATIENCE_MS, until } from './nodes';
 
 const FLAGS = [
@@ -15,6 +23,8 @@ const SCREENSHOTS = process.env.TRINE_SCREENSHOTS;
 const WIDE = { width: 1440, height: 900 };
 const NARROW = { width: 390, height: 800 };
 
+/** A visit fails at its end, so that one run reports the faults of all its views. */
+const faultsOfVisits = new WeakMap<BrowserContext, string[]>();
 let browser: Promise<Browser> | undefined;
 
 /** Starts the browser with a new profile, once for all tests. */
@@ -46,6 +56,7 @@ export async function visit(
   const context = await (await launched()).newContext({ baseURL: `${base}/`, viewport: WIDE, permissions, ...options });
   context.setDefaultTimeout(PATIENCE_MS);
   const faults: string[] = [];
+  faultsOfVisits.set(context, faults);
   const checkHost = (url: string) => {
     if (
       !url
@@ -68,16 +79,18 @@ export async function visit(
     faults.push(`console: ${message.text()} (${message.location().url})`);
   });
   const page = await context.newPage();
+  let found: string;
   try {
     await test(page);
-    assert.deepEqual(faults, []);
   } catch (error) {
     const shown = await page.locator('body').innerText({ timeout: 5000 }).catch(String);
     console.error(`${page.url()} shows:\n${shown.slice(0, 3000)}\n${faults.join('\n')}`);
     throw error;
   } finally {
+    found = faults.join('\n');
     await context.close();
   }
+  assert.ok(!found, found);
 }
 
 /** Waits until the text is visible in a page or a part of it. */
@@ -112,24 +125,35 @@ export async function seesCurve(place: Page | Locator, columnsLeast = 1): Promis
   await until('a curve', async () => (await place.locator('canvas').first().evaluate(coloredColumns)) >= columnsLeast);
 }
 
-async function assertFits(page: Page): Promise<void> {
-  const overflows = () =>
-    [...document.querySelectorAll('html, main, .side')].some((box) => box.scrollWidth > box.clientWidth + 1);
-  assert.equal(await page.evaluate(overflows), false, `${page.url()} is wider than the window`);
-}
+const overflows = () =>
+  [...document.querySelectorAll('html, main, .side')].some((box) => box.scrollWidth > box.clientWidth + 1);
 
-/** Checks that the page fits a wide and a narrow window, and takes the screenshots if they are wanted. */
+/** Paths below the UI's root that `looksRight` has checked. */
+export const checkedPaths = new Set<string>();
+
+/** The last look is the one that each test begins with. axe-core is slow, so it sees each size and scheme once. */
+const LOOKS = [
+  { size: 'narrow', viewport: NARROW, colorScheme: 'light', isChecked: false },
+  { size: 'narrow', viewport: NARROW, colorScheme: 'dark', isChecked: true },
+  { size: 'wide', viewport: WIDE, colorScheme: 'dark', isChecked: false },
+  { size: 'wide', viewport: WIDE, colorScheme: 'light', isChecked: true },
+] as const;
+
+/** Checks that the page fits a wide and a narrow window and meets WCAG 2.1 AA. Takes screenshots if they are wanted. */
 export async function looksRight(page: Page, name: string): Promise<void> {
   if (SCREENSHOTS) await until('all answers', async () => (await page.locator('.loading').count()) === 0);
-  for (const [size, viewport] of [
-    ['narrow', NARROW],
-    ['wide', WIDE],
-  ] as const) {
+  const faults: string[] = [];
+  for (const { size, viewport, colorScheme, isChecked } of LOOKS.filter((look) => SCREENSHOTS || look.isChecked)) {
+    const look = `${name}-${size}-${colorScheme}`;
     await page.setViewportSize(viewport);
-    await assertFits(page);
-    for (const colorScheme of SCREENSHOTS ? (['dark', 'light'] as const) : []) {
-      await page.emulateMedia({ colorScheme });
-      await page.screenshot({ path: join(SCREENSHOTS ?? '', `${name}-${size}-${colorScheme}.png`) });
-    }
+    await page.emulateMedia({ colorScheme });
+    if (SCREENSHOTS) await page.screenshot({ path: join(SCREENSHOTS, `${look}.png`) });
+    if (!isChecked) continue;
+    faults.push(...(await violations(page)).map((text) => `${look}: ${text}`));
+    if (await page.evaluate(overflows)) faults.push(`${look}: the page is wider than the window`);
   }
+  checkedPaths.add(await page.evaluate(() => location.pathname.slice(new URL(document.baseURI).pathname.length)));
+  const ofVisit = faultsOfVisits.get(page.context());
+  assert.ok(ofVisit, 'looksRight needs a page of visit()');
+  ofVisit.push(...faults);
 }
