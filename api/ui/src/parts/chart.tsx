@@ -1,12 +1,12 @@
 // A chart over time. Dragging over it sets the page's range.
-import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import uPlot from 'uplot';
+import { useMemo, useRef, useState } from 'preact/hooks';
+import type uPlot from 'uplot';
 import { counted, dateTime, inUnit, type Unit } from '../core/format';
 import type { Frame } from '../core/frame';
-import { textOf } from '../core/range';
-import { setRange, useView } from '../core/view';
+import { useView } from '../core/view';
 import { Empty, Text } from './basics';
 import { colorOf, dataOf, optionsOf, type Scene, type Shape } from './plot';
+import { beside, usePlot } from './use-plot';
 
 /** A point on the chart that is a link, such as an exemplar. */
 export interface Mark {
@@ -31,23 +31,19 @@ interface Props {
 interface Cursor {
   index: number;
   value: number;
-  leftPx: number;
+  leftPercent: number;
 }
 
 const TIP_ROWS = 8;
 
-function zoom(plot: uPlot): void {
-  const { left, width } = plot.select;
-  if (width === 0) return;
-  const startMs = Math.floor(plot.posToVal(left, 'x'));
-  setRange(textOf({ startMs, endMs: Math.max(startMs + 1000, Math.ceil(plot.posToVal(left + width, 'x'))) }));
-  plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
-}
-
 function cursorOf(plot: uPlot): Cursor | undefined {
   const { idx, left = -1, top = 0 } = plot.cursor;
   if (idx === null || idx === undefined || left < 0) return undefined;
-  return { index: idx, value: plot.posToVal(top, 'y'), leftPx: left + plot.over.offsetLeft };
+  return {
+    index: idx,
+    value: plot.posToVal(top, 'y'),
+    leftPercent: (100 * (left + plot.over.offsetLeft)) / plot.width,
+  };
 }
 
 export function Chart(props: Props) {
@@ -56,44 +52,17 @@ export function Chart(props: Props) {
 
 function Plot({ frame, label, unit = 'number', shape = 'lines', height = 180, marks = [], atMs }: Props) {
   const { utc } = useView();
-  const box = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot | undefined>(undefined);
   const [cursor, setCursor] = useState<Cursor>();
-  const [, setDrawings] = useState(0);
   const scene = useRef<Scene>({ frame, extraValues: [] });
   scene.current = { frame, extraValues: marks.map((mark) => mark.value) };
-  const data = useMemo(() => dataOf(frame, shape), [frame, shape]);
+  const data = useMemo(() => dataOf(frame, shape), [frame, shape, scene.current.extraValues.join()]);
   const colors = useMemo(() => frame.series.map(colorOf).join(), [frame]);
 
-  useLayoutEffect(() => {
-    const element = box.current;
-    if (!element) return;
-    const hooks = {
-      setSelect: [zoom],
-      setCursor: [(drawn: uPlot) => setCursor(cursorOf(drawn))],
-      draw: [() => setDrawings((drawings) => drawings + 1)],
-    };
-    const options = { ...optionsOf(() => scene.current, shape, unit, utc), hooks, width: element.clientWidth, height };
-    const made = new uPlot(options, data, element);
-    plot.current = made;
-    const observer = new ResizeObserver(() => {
-      if (element.clientWidth !== made.width) made.setSize({ width: element.clientWidth, height });
-    });
-    observer.observe(element);
-    return () => {
-      observer.disconnect();
-      made.destroy();
-    };
-  }, [colors, shape, unit, utc, height]);
-  useLayoutEffect(() => plot.current?.setData(data), [data, scene.current.extraValues.join()]);
-
-  const drawn = plot.current;
-  // In percent, so that marks stay inside a chart that has shrunk and is not drawn again yet.
-  const place = (value: number, scale: 'x' | 'y') => {
-    const sizePx = (scale === 'x' ? drawn?.width : height) || 1;
-    return `${(100 * (drawn?.valToPos(value, scale, true) ?? 0)) / uPlot.pxRatio / sizePx}%`;
-  };
-  const isInRange = (timeMs = 0) => drawn && timeMs >= frame.range.startMs && timeMs <= frame.range.endMs;
+  const hooks = { setCursor: [(plot: uPlot) => setCursor(cursorOf(plot))] };
+  const options = () => ({ ...optionsOf(() => scene.current, shape, unit, utc), hooks, height });
+  const { box, isDrawn, percent } = usePlot(options, [colors, shape, unit, utc, height], data);
+  const place = (value: number, scale: 'x' | 'y') => `${percent(value, scale)}%`;
+  const isInRange = (timeMs = 0) => isDrawn && timeMs >= frame.range.startMs && timeMs <= frame.range.endMs;
   return (
     <figure
       class="chart"
@@ -117,23 +86,21 @@ function Plot({ frame, label, unit = 'number', shape = 'lines', height = 180, ma
             <span class="unseen">{mark.label}</span>
           </a>
         ))}
-      {cursor && <Tip frame={frame} cursor={cursor} unit={unit} widthPx={drawn?.width ?? 0} />}
+      {cursor && <Tip frame={frame} cursor={cursor} unit={unit} />}
     </figure>
   );
 }
 
 /** Values at the cursor's time, of the series that are nearest to it. */
-function Tip({ frame, cursor, unit, widthPx }: { frame: Frame; cursor: Cursor; unit: Unit; widthPx: number }) {
+function Tip({ frame, cursor, unit }: { frame: Frame; cursor: Cursor; unit: Unit }) {
   const { utc } = useView();
   const rows = frame.series.flatMap((series, index) => {
     const value = series.values[cursor.index] ?? null;
     return value === null ? [] : [{ name: series.name, color: colorOf(series, index), value }];
   });
   rows.sort((a, b) => Math.abs(a.value - cursor.value) - Math.abs(b.value - cursor.value));
-  const side =
-    cursor.leftPx < widthPx / 2 ? { left: `${cursor.leftPx + 12}px` } : { right: `${widthPx - cursor.leftPx + 12}px` };
   return (
-    <div class="tip" style={side}>
+    <div class="tip" style={beside(cursor.leftPercent)}>
       <div class="dim">{dateTime(frame.timesMs[cursor.index] ?? 0, utc)}</div>
       {rows
         .slice(0, TIP_ROWS)

@@ -15,6 +15,7 @@ export interface Scene {
 
 const GRID = { stroke: 'rgba(133, 145, 161, 0.16)', width: 1 };
 const FONT = '11px system-ui, sans-serif';
+export const AXIS = { stroke: GREY, font: FONT, grid: GRID, ticks: { show: false } };
 /** More series than these get no areas, which would hide each other. */
 const FEW_SERIES = 3;
 /** More series than these get thin lines and no single points, which cost most of the time. */
@@ -66,6 +67,22 @@ function timeLabel(timeMs: number, stepMs: number, utc: boolean): string {
   return stepMs < 1000 ? text.slice(14, 21) : text.slice(11, stepMs < 60_000 ? 19 : 16);
 }
 
+export const timeAxis = (utc: boolean): uPlot.Axis => ({
+  ...AXIS,
+  size: 26,
+  space: 60,
+  values: (_, ticks, _axis, _space, stepMs) => ticks.map((tick) => timeLabel(tick, stepMs, utc)),
+});
+
+/** Options that all plots over time share. */
+export const timeOptions = (utc: boolean): Partial<uPlot.Options> => ({
+  ms: 1,
+  tzDate: utc ? (timeMs) => uPlot.tzDate(new Date(timeMs), 'Etc/UTC') : undefined,
+  padding: [8, 18, 0, 0],
+  legend: { show: false },
+  cursor: { y: false, points: { show: false }, drag: { x: true, y: false, setScale: false, dist: 8 } },
+});
+
 export function optionsOf(
   scene: () => Scene,
   shape: Shape,
@@ -73,7 +90,6 @@ export function optionsOf(
   utc: boolean,
 ): Omit<uPlot.Options, 'width' | 'height'> {
   const isBytes = unit === 'bytes' || unit === 'byteRate';
-  const axis = { stroke: GREY, font: FONT, grid: GRID, ticks: { show: false } };
   const valueRange = (_: uPlot, least: number | null, most: number | null): uPlot.Range.MinMax => {
     const low = Math.min(0, least ?? 0, ...scene().extraValues);
     const high = Math.max(0, most ?? 0, ...scene().extraValues);
@@ -85,22 +101,13 @@ export function optionsOf(
     return [range.startMs, shape === 'bars' ? (timesMs.at(-1) ?? range.endMs) : range.endMs];
   };
   return {
-    ms: 1,
-    tzDate: utc ? (timeMs) => uPlot.tzDate(new Date(timeMs), 'Etc/UTC') : undefined,
-    padding: [8, 18, 0, 0],
-    legend: { show: false },
-    cursor: { y: false, points: { show: false }, drag: { x: true, y: false, setScale: false, dist: 8 } },
+    ...timeOptions(utc),
     series: seriesOptions(scene().frame, shape),
     scales: { x: { range: timeRange }, y: { range: valueRange } },
     axes: [
+      timeAxis(utc),
       {
-        ...axis,
-        size: 26,
-        space: 60,
-        values: (_, ticks, _axis, _space, stepMs) => ticks.map((tick) => timeLabel(tick, stepMs, utc)),
-      },
-      {
-        ...axis,
+        ...AXIS,
         size: isBytes ? 72 : 54,
         space: 28,
         ...(isBytes && { incrs: BYTE_STEPS }),

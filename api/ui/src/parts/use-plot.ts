@@ -1,0 +1,48 @@
+// The life of a uPlot inside a component. Dragging over the plot sets the page's range.
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import uPlot from 'uplot';
+import { textOf } from '../core/range';
+import { setRange } from '../core/view';
+
+function zoom(plot: uPlot): void {
+  const { left, width } = plot.select;
+  if (width === 0) return;
+  const startMs = Math.floor(plot.posToVal(left, 'x'));
+  setRange(textOf({ startMs, endMs: Math.max(startMs + 1000, Math.ceil(plot.posToVal(left + width, 'x'))) }));
+  plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
+}
+
+/** Draws into the element that gets `box`. New `inputs` make a new plot, and new data only a new drawing. */
+export function usePlot(optionsOf: () => Omit<uPlot.Options, 'width'>, inputs: unknown[], data: uPlot.AlignedData) {
+  const box = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot | undefined>(undefined);
+  const [, setDrawings] = useState(0);
+  useLayoutEffect(() => {
+    const element = box.current;
+    if (!element) return;
+    const options = optionsOf();
+    const plugins = [{ hooks: { setSelect: zoom, draw: () => setDrawings((drawings) => drawings + 1) } }];
+    const made = new uPlot({ ...options, plugins, width: element.clientWidth }, data, element);
+    plot.current = made;
+    const observer = new ResizeObserver(() => {
+      if (element.clientWidth !== made.width) made.setSize({ width: element.clientWidth, height: options.height });
+    });
+    observer.observe(element);
+    return () => {
+      observer.disconnect();
+      made.destroy();
+    };
+  }, inputs);
+  useLayoutEffect(() => plot.current?.setData(data), [data]);
+
+  /** Places a value in percent, so that marks stay inside a plot that has shrunk and is not drawn again yet. */
+  const percent = (value: number, scale: 'x' | 'y') => {
+    const sizePx = (scale === 'x' ? plot.current?.width : plot.current?.height) || 1;
+    return (100 * (plot.current?.valToPos(value, scale, true) ?? 0)) / uPlot.pxRatio / sizePx;
+  };
+  return { box, isDrawn: plot.current !== undefined, percent };
+}
+
+/** Returns the style that puts a tooltip on the wider side of a place. */
+export const beside = (percent: number) =>
+  percent < 50 ? { left: `calc(${percent}% + 12px)` } : { right: `calc(${100 - percent}% + 12px)` };
