@@ -2,9 +2,11 @@
 import { type Frame, frameOf } from '../core/frame';
 import { type Ask, get } from '../core/http';
 import { type Labels, selectorOf } from '../core/quote';
-import { nsOfMs } from '../core/range';
+import { msOfNs, nsOfMs } from '../core/range';
+import type { Figure } from '../model/groups';
 import { attributesOf, type WirePair, type WireTrace } from '../model/otlp';
 import { type Trace, traceOf } from '../model/trace';
+import { piped } from '../model/traceql';
 
 export interface TraceHit {
   traceID: string;
@@ -13,6 +15,25 @@ export interface TraceHit {
   startTimeUnixNano?: string;
   durationMs?: number;
   serviceStats?: Record<string, { spanCount?: number; errorCount?: number }>;
+  spanSets?: { spans?: WireSpanHit[] }[];
+}
+
+interface WireSpanHit {
+  spanID?: string;
+  name?: string;
+  startTimeUnixNano?: string;
+  durationNanos?: string;
+  attributes?: WirePair[];
+}
+
+export interface SpanHit {
+  traceId: string;
+  id?: string;
+  name?: string;
+  startMs: number;
+  seconds: number;
+  /** Fields by their names without a scope. */
+  attributes: Labels;
 }
 
 /** Tempo's JSON leaves out values that are 0. */
@@ -22,16 +43,38 @@ interface WireSeries {
   samples?: { timestampMs: string; value?: number | string }[];
 }
 
+/** The node marks a longer answer as partial, and the page says so. */
+const SERIES_MAX = 10_000;
+
 const secondsParams = ({ range }: Ask) => ({
   start: String(Math.floor(range.startMs / 1000)),
   end: String(Math.ceil(range.endMs / 1000)),
 });
-const nsParams = ({ range }: Ask) => ({ start: nsOfMs(range.startMs), end: nsOfMs(range.endMs) });
+const metricsParams = ({ range }: Ask) => ({
+  start: nsOfMs(range.startMs),
+  end: nsOfMs(range.endMs),
+  maxSeries: String(SERIES_MAX),
+});
 
 export async function searchTraces(ask: Ask, query: string, limit: number): Promise<TraceHit[]> {
   const params = { ...secondsParams(ask), q: query, limit: String(limit), spss: '1' };
   const { traces } = await get<{ traces: TraceHit[] }>(ask, 'api/search', params);
   return traces.map((hit) => ({ ...hit, traceID: hit.traceID.padStart(32, '0') }));
+}
+
+/** Returns one matching span of each of the newest traces, with some fields. */
+export async function searchSpans(ask: Ask, query: string, fields: string[], limit: number): Promise<SpanHit[]> {
+  const hits = await searchTraces(ask, piped(query, `select(${fields.join(', ')})`), limit);
+  return hits.flatMap(({ traceID, spanSets }) =>
+    (spanSets?.[0]?.spans ?? []).map((span) => ({
+      traceId: traceID,
+      id: span.spanID,
+      name: span.name,
+      startMs: msOfNs(span.startTimeUnixNano ?? '0'),
+      seconds: Number(span.durationNanos ?? 0) / 1e9,
+      attributes: attributesOf(span.attributes),
+    })),
+  );
 }
 
 /** A trace that does not exist has no spans. */
@@ -40,7 +83,7 @@ export async function traceById(ask: Ask, id: string): Promise<Trace> {
 }
 
 export async function spanMetricsRange(ask: Ask, query: string, stepMs: number): Promise<Frame> {
-  const params = { ...nsParams(ask), q: query, step: `${stepMs}ms` };
+  const params = { ...metricsParams(ask), q: query, step: `${stepMs}ms` };
   const { series } = await get<{ series: WireSeries[] }>(ask, 'api/metrics/query_range', params);
   const all = series.map((one) => {
     const labels = attributesOf(one.labels);
@@ -51,8 +94,8 @@ export async function spanMetricsRange(ask: Ask, query: string, stepMs: number):
 }
 
 /** Returns one value for each series, over the whole range. */
-export async function spanMetrics(ask: Ask, query: string): Promise<{ labels: Labels; value: number }[]> {
-  const { series } = await get<{ series: WireSeries[] }>(ask, 'api/metrics/query', { ...nsParams(ask), q: query });
+export async function spanMetrics(ask: Ask, query: string): Promise<Figure[]> {
+  const { series } = await get<{ series: WireSeries[] }>(ask, 'api/metrics/query', { ...metricsParams(ask), q: query });
   return series.map((one) => ({ labels: attributesOf(one.labels), value: Number(one.value ?? 0) }));
 }
 

@@ -1,5 +1,5 @@
 // Queries that lead from one signal to another, made of the labels that the node has found to match.
-import { type Labels, labelName, quoted, regexOf } from '../core/quote';
+import { attribute, type Labels, labelName, quoted, regexOf } from '../core/quote';
 import { ALL_STREAMS } from './logql';
 
 export interface Label {
@@ -47,11 +47,14 @@ export function matcher({ label, prefixed }: Label, values: string[]): string {
 export const plainValue = (label: Label, value: string): string =>
   label.prefixed ? value.slice(value.lastIndexOf('/') + 1) : value;
 
+export const podAttribute = (links?: Links): string => links?.pod.span_attribute ?? 'k8s.pod.name';
+export const podField = (links?: Links): string => attribute('resource', podAttribute(links));
+
 export function originOfSpan(links: Links, resource: Labels): Origin {
   const value = (match: Match, usual: string) => resource[match.span_attribute ?? usual];
   return {
     service: value(links.service, 'service.name'),
-    pod: value(links.pod, 'k8s.pod.name'),
+    pod: resource[podAttribute(links)],
     namespace: value(links.namespace, 'k8s.namespace.name'),
   };
 }

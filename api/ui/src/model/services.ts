@@ -1,6 +1,6 @@
 // Rate, errors, p95 and log volume of each service, from the answers about spans and lines.
-import { added, type Frame, grouped, type Series, total } from '../core/frame';
-import type { Labels } from '../core/quote';
+import { added, type Frame, grouped, total } from '../core/frame';
+import { type Figure, isFailed, roundedDown, sumOf } from './groups';
 import { type Label, plainValue } from './links';
 import { SERVICE } from './traceql';
 
@@ -13,6 +13,7 @@ export interface Service {
   kind?: string;
   rates?: (number | null)[];
   errorRates?: (number | null)[];
+  requestsCount?: number;
   perSecond?: number;
   errorShare?: number;
   p95Seconds?: number;
@@ -23,16 +24,17 @@ export interface Service {
 export interface SpanFigures {
   /** Rates by service, kind and status. */
   rates: Frame;
-  stepMs: number;
-  /** p95 by service and kind. */
-  p95: { labels: Labels; value: number }[];
+  /** Counts over the range by service, kind and status. */
+  counts: Figure[];
+  /** p95 over the range by service and kind. */
+  p95: Figure[];
 }
 
 /** Requests are a service's server spans, or else its consumer spans, or else the kind that it has most of. */
-function requestKind(series: Series[]): string {
-  const totals = [...grouped(series, ({ labels }) => labels.kind ?? '')].map(([kind, group]) => ({
+function requestKind(counts: Figure[]): string {
+  const totals = [...grouped(counts, ({ labels }) => labels.kind ?? '')].map(([kind, group]) => ({
     kind,
-    sum: total(group.map(({ values }) => total(values))),
+    sum: sumOf(group),
   }));
   const kinds = totals.sort((a, b) => b.sum - a.sum).map(({ kind }) => kind);
   return ['server', 'consumer'].find((kind) => kinds.includes(kind)) ?? kinds[0] ?? '';
@@ -44,31 +46,37 @@ function finished(rates: (number | null)[], { timesMs, range }: Frame): (number 
   return (timesMs.at(-1) ?? 0) > range.endMs && total(before) > 0 ? [...before, null] : rates;
 }
 
-function ofSpans(name: string, series: Series[], { rates: frame, stepMs, p95 }: SpanFigures): Service {
-  const kind = requestKind(series);
-  const requests = series.filter(({ labels }) => labels.kind === kind);
-  const { length } = frame.timesMs;
-  const rates = added(requests, length);
-  const errorRates = added(
-    requests.filter(({ labels }) => labels.status === 'error'),
-    length,
-  );
+/** Returns the curve of a quantile. Steps without spans are gaps, and so are those with spans from outside the range. */
+export function quantileCurve({ series, timesMs, range }: Frame): (number | null)[] {
+  const isInside = (index: number) =>
+    (timesMs[index - 1] ?? 0) >= range.startMs && (timesMs[index] ?? 0) <= range.endMs;
+  return (series[0]?.values ?? []).map((value, index) => (value && isInside(index) ? roundedDown(value) : null));
+}
+
+function ofSpans(name: string, counts: Figure[], { rates: frame, p95 }: SpanFigures): Service {
+  const kind = requestKind(counts);
+  const isRequest = ({ labels }: Pick<Figure, 'labels'>) => labels[SERVICE] === name && labels.kind === kind;
+  const curves = frame.series.filter(isRequest);
+  const requests = counts.filter(isRequest);
+  const requestsCount = sumOf(requests);
+  const quantile = p95.find(isRequest);
   return {
     name,
     kind,
-    rates: finished(rates, frame),
-    errorRates,
-    perSecond: (total(rates) * stepMs) / (frame.range.endMs - frame.range.startMs),
-    errorShare: total(errorRates) / (total(rates) || 1),
-    p95Seconds: p95.find(({ labels }) => labels[SERVICE] === name && labels.kind === kind)?.value,
+    rates: finished(added(curves, frame.timesMs.length), frame),
+    errorRates: added(curves.filter(isFailed), frame.timesMs.length),
+    requestsCount,
+    perSecond: (requestsCount * 1000) / (frame.range.endMs - frame.range.startMs),
+    errorShare: sumOf(requests.filter(isFailed)) / (requestsCount || 1),
+    p95Seconds: quantile && roundedDown(quantile.value),
   };
 }
 
 /** Services with the largest share of errors come first. */
 export function servicesOf(spans: SpanFigures | undefined, volume: Frame | undefined, label: Label): Service[] {
   const services = new Map<string, Service>();
-  for (const [name, series] of grouped(spans?.rates.series ?? [], ({ labels }) => labels[SERVICE] ?? '')) {
-    if (spans) services.set(name, ofSpans(name, series, spans));
+  for (const [name, counts] of grouped(spans?.counts ?? [], ({ labels }) => labels[SERVICE] ?? '')) {
+    if (spans) services.set(name, ofSpans(name, counts, spans));
   }
   for (const [name, series] of grouped(volume?.series ?? [], ({ labels }) =>
     plainValue(label, labels[label.label] ?? ''),

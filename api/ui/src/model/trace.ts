@@ -155,3 +155,7 @@ export function unfolded(spans: Span[], folded: ReadonlySet<string>): Span[] {
 /** Returns the span that spends the most time on its own. */
 export const slowest = (spans: Span[]): Span | undefined =>
   spans.reduce<Span | undefined>((most, span) => (most && most.selfNs >= span.selfNs ? most : span), undefined);
+
+/** Returns the failed spans, the deepest first. An error travels up, so the deepest span is nearest to the cause. */
+export const failures = (spans: Span[]): Span[] =>
+  spans.filter((span) => span.failed).sort((a, b) => b.depth - a.depth || a.offsetNs - b.offsetNs);

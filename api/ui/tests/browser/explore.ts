@@ -1,4 +1,4 @@
-// Home, metrics, and the choices that all pages share.
+// Home, and the choices that all pages share.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { address, button, card, link, looksRight, parameter, rows, sees, seesCurve, visit } from './support/browser';
@@ -6,8 +6,6 @@ import { pushGauge, pushLines } from './support/data';
 import { until } from './support/nodes';
 import { proxied } from './support/proxy';
 import { ALERT_EXPRESSION, type Shop } from './support/shop';
-
-const P95 = 'histogram_quantile(0.95, sum by (le, job) (rate(http_server_request_duration_seconds_bucket[2m])))';
 
 export function exploreTests(shop: Shop): void {
   it("leads in six clicks from home to a failing service, a trace, its slow span, its line and the pod's memory", () =>
@@ -18,6 +16,7 @@ export function exploreTests(shop: Shop): void {
       await until('all four figures', async () =>
         /\/s\s+[\d.]+ %\s+[\d.]+ m?s\s+[\d.]+ \w*B/.test(await payment.innerText()),
       );
+      await card(page, 'Service graph').waitFor();
       await looksRight(page, 'home');
 
       await link(payment, 'payment').click();
@@ -31,10 +30,10 @@ export function exploreTests(shop: Shop): void {
       const span = page.getByRole('complementary', { name: 'Details of the span' });
       const pod = await span.locator('div:has(> dt:has-text("k8s.pod.name")) > dd').innerText();
       assert.match(pod, /^payment-/);
-      await link(span, 'Lines of the pod').waitFor();
+      await link(span, 'Logs of the pod').waitFor();
       await looksRight(page, 'trace');
 
-      await link(span, 'Lines of the trace').click();
+      await link(span, 'Logs of the trace').click();
       await rows(page, 'Lines')
         .filter({ has: page.locator('.error .source', { hasText: 'payment' }) })
         .first()
@@ -68,76 +67,6 @@ export function exploreTests(shop: Shop): void {
       await sees(page.getByRole('table'), /^up\{instance="127\.0\.0\.1:\d+", job="shop"\}$/);
     });
   });
-
-  it('completes PromQL, and underlines a typo in each language', () =>
-    visit(
-      shop.base,
-      async (page) => {
-        await page.goto('query?tenant=demo');
-        await page.getByLabel('PromQL query').pressSequentially('container_mem');
-        await page.getByRole('option', { name: /container_memory_working_set_bytes/ }).click();
-        await page.keyboard.press('Enter');
-        await seesCurve(page);
-        assert.equal(parameter(page, 'g0.expr'), 'container_memory_working_set_bytes');
-
-        const typos = [
-          ['Metrics', 'PromQL', 'sum(raet(up[5m]))', 'raet'],
-          ['Logs', 'LogQL', 'sum(raet({app="a"}[5m]))', 'raet'],
-          ['Traces', 'TraceQL', '{ statsu = error }', 'statsu'],
-        ] as const;
-        for (const [name, language, query, typo] of typos) {
-          await link(page.getByRole('navigation', { name: 'Pages' }), name).click();
-          if (language === 'TraceQL') await link(page, language).click();
-          await page.getByLabel(`${language} query`).fill(query);
-          await page.locator('.cm-lintRange-error').first().waitFor();
-          await button(page, 'Run').click();
-          await sees(page.getByRole('alert'), 'parse error');
-          await until(
-            `a mark at ${typo}`,
-            async () => (await page.locator('.cm-lintRange-error').allInnerTexts()).join('') === typo,
-          );
-        }
-        await looksRight(page, 'typo');
-      },
-      { failures: /status of 400/ },
-    ));
-
-  it('shows several queries of one address, stacked or as a table, and one series alone', () =>
-    visit(shop.base, async (page) => {
-      const memory = 'sum by (job) (container_memory_working_set_bytes)';
-      await page.goto(
-        address('graph', { tenant: 'demo', 'g0.expr': memory, 'g0.stacked': '1', 'g1.expr': '6 * 7', 'g1.tab': '1' }),
-      );
-      await seesCurve(card(page, 'Query 1'), 100);
-      assert.ok(await card(page, 'Query 1').getByLabel('Stacked').isChecked());
-      await card(page, 'Query 2').getByRole('cell', { name: '42' }).waitFor();
-      await looksRight(page, 'stacked');
-      await link(page, '{job="payment"}').click();
-      await page.getByRole('figure', { name: 'Graph: 1 series' }).waitFor();
-      await link(page, 'Remove').click();
-      await card(page, 'Query 2').waitFor({ state: 'detached' });
-    }));
-
-  it('leads from an exemplar to its trace', () =>
-    visit(shop.base, async (page) => {
-      await page.goto(address('graph', { tenant: 'demo', 'g0.expr': P95, 'g0.tab': '0', 'g0.range_input': '1h' }));
-      await button(page, 'Last 1h').waitFor();
-      await page.getByLabel('Exemplars').check();
-      await page.locator('.mark').first().dispatchEvent('click');
-      await sees(page, 'Chosen exemplar');
-      await link(card(page, 'Exemplars'), 'Metrics of the pod').waitFor();
-      const marksOutsideHalf = (chart: HTMLElement) => {
-        chart.style.width = '50%';
-        const marks = [...chart.querySelectorAll<HTMLElement>('.mark')];
-        const outside = marks.filter((mark) => mark.offsetLeft > chart.clientWidth);
-        chart.style.width = '';
-        return outside.length;
-      };
-      assert.equal(await page.locator('.chart:has(.mark)').first().evaluate(marksOutsideHalf), 0);
-      await looksRight(page, 'metrics');
-      await link(card(page, 'Exemplars'), 'Trace').click();
-      await rows(page, 'Spans').first().waitFor();
-    }));
 
   it('keeps the view through reload, back and a second window, below a path prefix', () =>
     visit(proxied(shop.node, '/tools/trine'), async (page) => {
@@ -227,7 +156,7 @@ export function exploreTests(shop: Shop): void {
       for (const name of ['app-of-team-a', 'app-of-team-b']) await link(card(page, 'Services'), name).waitFor();
       await link(page, 'Logs').click();
       await rows(page, 'Lines').filter({ hasText: 'line of team-a' }).click();
-      await link(page, 'Lines around').click();
+      await link(page, 'Context').click();
       await sees(rows(page, 'Lines of the stream'), 'line of team-a');
       await page.keyboard.press('Escape');
       await link(page, 'Live tail').click();

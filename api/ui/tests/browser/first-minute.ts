@@ -29,18 +29,26 @@ export function firstMinuteTests(): void {
 
       const tomorrow = [{ stream: { app: 'early' }, values: [[String(nsAgo(-86_400_000)), 'too early']] }];
       assert.equal((await post(node, 'default', 'loki/api/v1/push', { streams: tomorrow })).status, 400);
-      await sees(page, 'Data of the tenant default were refused.');
+      await page.getByText('Trine refused data for 1 other tenant').click();
+      await link(page.getByRole('group'), 'default').click();
+      await sees(page, 'Trine refused data for the tenant default.');
       await sees(page, '1 line: too far in future');
+      await page.goBack();
 
       await link(send, 'curl').click();
       await button(send, 'Copy').click();
       await button(send, 'Copied').waitFor();
       await run('sh', ['-c', await page.evaluate(() => navigator.clipboard.readText())]);
-      await sees(page, 'First data have arrived in the tenant default.');
-      await sees(card(page, 'Latest lines'), 'My first line');
+      await sees(page, 'First data has arrived in the tenant default.');
+      await sees(card(page, 'Latest logs'), 'My first line');
       // This service has a line and no span.
       await link(card(page, 'Services'), 'hello').waitFor();
       await looksRight(page, 'first-line');
+
+      await link(page, 'Home').click();
+      await send.waitFor({ state: 'detached' });
+      await link(page, 'Send data and addresses').click();
+      await sees(card(page, 'Addresses'), `${base}/api/v1/write`);
     });
   });
 }

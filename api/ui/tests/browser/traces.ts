@@ -1,12 +1,42 @@
 // The pages of traces.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { incidentTests } from './incident';
 import { address, button, card, link, looksRight, parameter, rows, sees, seesCurve, visit } from './support/browser';
 import { nsAgo, pushGauge, pushLargeTrace, pushLines, pushTrace } from './support/data';
+import { cellsOf, numberOf } from './support/figures';
 import { until } from './support/nodes';
 import type { Shop } from './support/shop';
 
 export function tracesTests(shop: Shop): void {
+  incidentTests(shop);
+
+  it('lists the traces of a cell of the heat map, and still searches a range that is too long for it', () =>
+    visit(
+      shop.base,
+      async (page) => {
+        await page.goto('ui/traces?tenant=demo');
+        await seesCurve(card(page, 'Span rate'), 100);
+        await seesCurve(card(page, 'Durations'), 100);
+        await card(page, 'Durations').getByRole('figure').press('ArrowUp');
+        await sees(card(page, 'Durations'), '2.15 s to 4.29 s');
+        await page.keyboard.press('Enter');
+        await page.reload();
+        await sees(page, 'Only traces with a span of 2.15 s to 4.29 s');
+        const durations = (await cellsOf(card(page, 'Traces'))).map((cells) => numberOf(cells.at(-1)));
+        assert.ok(durations.length > 0 && durations.length < 25 && Math.min(...durations) > 2.14, String(durations));
+        await looksRight(page, 'durations');
+        await link(page, 'Show all').click();
+        await sees(page, 'Newest 50 traces');
+
+        await page.goto('ui/traces?tenant=demo&from=now-2d&cell=x&show=groups&by=a,b');
+        for (const text of ['This search has no graphs', 'parameter “cell”', 'parameter “by”']) await sees(page, text);
+        await link(page, 'List').click();
+        await sees(page, 'Newest 50 traces');
+      },
+      { failures: /status of 400/ },
+    ));
+
   it('finds traces by form and by TraceQL, and draws the service graph', () =>
     visit(shop.base, async (page) => {
       const found = card(page, 'Traces').locator('tbody tr');
@@ -49,7 +79,7 @@ export function tracesTests(shop: Shop): void {
     await pushTrace(shop.node, 'old', id, { 'service.name': 'callee' }, [{ ...span, id: 2, parent: 1 }]);
     await visit(shop.base, async (page) => {
       await page.goto('ui/traces?tenant=old&tab=graph');
-      await sees(page, 'the graph shows the latest 1 trace');
+      await sees(page, 'the arrows come from the latest 1 trace');
       await page.getByRole('row', { name: 'caller callee 1 0 %' }).waitFor();
       await link(page, 'TraceQL').click();
       await page.getByLabel('TraceQL query').fill(id);
@@ -87,12 +117,12 @@ export function tracesTests(shop: Shop): void {
     await visit(shop.base, async (page) => {
       const lines = () => rows(page, 'Lines').locator('.text').allInnerTexts();
       await page.goto(address(`ui/trace/${id}`, { tenant: 'pods', span: '0000000000000001' }));
-      await link(page, 'Lines of the trace').click();
+      await link(page, 'Logs of the trace').click();
       await rows(page, 'Lines').click();
       assert.deepEqual(await lines(), [`sent traceID=${id}`]);
       await link(page, 'Trace').click();
       await rows(page, 'Spans').click();
-      await link(page, 'Lines of the pod').click();
+      await link(page, 'Logs of the pod').click();
       await rows(page, 'Lines').first().click();
       assert.deepEqual(await lines(), [`sent traceID=${id}`, 'queue is empty']);
       await link(page, 'Metrics of the service').click();

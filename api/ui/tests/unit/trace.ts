@@ -1,7 +1,7 @@
 // The tree of a trace.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { slowest, traceOf, unfolded } from '../../src/model/trace';
+import { failures, slowest, traceOf, unfolded } from '../../src/model/trace';
 
 const START_NS = 1_769_860_800_000_000_001n;
 const idOf = (id: number) => Buffer.from(id.toString(16).padStart(16, '0'), 'hex').toString('base64');
@@ -66,4 +66,22 @@ it('keeps and marks spans with a missing parent, reversed times, a repeated id o
 it('takes a trace that is 50,000 spans deep', () => {
   const { spans } = trace(Array.from({ length: 50_000 }, (_, index) => [index + 1, index, index, 60_000]));
   assert.equal(spans.at(-1)?.depth, 49_999);
+});
+
+it('lists failed spans from the deepest one up, and those of one depth by their starts', () => {
+  const { spans } = trace([
+    [1, 0, 0, 9],
+    [2, 1, 1, 9],
+    [3, 1, 2, 9],
+    [4, 2, 7, 8],
+    [5, 3, 3, 6],
+    [6, 5, 4, 5],
+  ]);
+  for (const span of spans) span.failed = span.name !== '6';
+  assert.equal(
+    failures(spans)
+      .map(({ name }) => name)
+      .join(),
+    '5,4,2,3,1',
+  );
 });

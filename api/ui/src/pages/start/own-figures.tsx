@@ -9,12 +9,12 @@ import { Card, Empty, Result } from '../../parts/basics';
 import { Chart, Legend } from '../../parts/chart';
 
 const POINTS = 300;
-const LENGTH_MS_LEAST = 1000;
+const LENGTH_MS_MIN = 1000;
 const FIGURES: [title: string, unit: Unit, query: (window: string) => string][] = [
   ['Memory', 'bytes', () => 'sum by (instance) (trine_node_memory_bytes)'],
   ['Requests', 'rate', (window) => `sum by (instance) (rate(trine_api_requests_total[${window}]))`],
   [
-    'Bytes written to the log',
+    'Writes to the write-ahead log',
     'byteRate',
     (window) => `sum by (instance) (rate(trine_store_wal_written_bytes_total[${window}]))`,
   ],
@@ -24,7 +24,7 @@ const FIGURES: [title: string, unit: Unit, query: (window: string) => string][] 
 /** Returns the range from the first sample on. A new cluster's curve would otherwise be a dot at the edge. */
 function sinceFirstSample({ range, timesMs, series }: Frame): Range {
   const firstMs = timesMs.find((_, index) => series.some(({ values }) => values[index] !== null)) ?? range.startMs;
-  return { ...range, startMs: Math.max(range.startMs, Math.min(firstMs, range.endMs - LENGTH_MS_LEAST)) };
+  return { ...range, startMs: Math.max(range.startMs, Math.min(firstMs, range.endMs - LENGTH_MS_MIN)) };
 }
 
 export function OwnFigures() {

@@ -7,7 +7,7 @@ import { curlCommand, prometheusConfig, sdkEnvironment } from '../../model/comma
 import { Card, Copyable, Pairs, Tabs, Text } from '../../parts/basics';
 
 const CURL = {
-  id: '',
+  id: 'curl',
   name: 'curl',
   text: curlCommand,
   help: 'Run this in a terminal to send one log line. The answer {"partialSuccess":{}} means that all was stored.',
@@ -54,7 +54,7 @@ export function SendData({ overview }: { overview: Overview }) {
         <p>{way.help}</p>
         <Copyable text={way.text({ base, tenant, needsToken })} />
         <p class="dim">
-          The data go to the tenant{' '}
+          The data goes to the tenant{' '}
           <strong>
             <Text value={tenant} />
           </strong>

@@ -1,31 +1,35 @@
-// One service: its curves, its failed and slow traces, and its latest lines.
+// One service: its curves, errors, operations, pods, calls, traces and latest logs.
 import type { ComponentChildren } from 'preact';
 import { useLinks } from '../../api/links';
-import { searchTraces, spanMetricsRange } from '../../api/traces';
+import { POINTS, serviceFigures } from '../../api/span-figures';
+import { spanMetrics, spanMetricsRange } from '../../api/traces';
 import { colorAt, RED } from '../../core/colors';
 import { inUnit, seconds, type Unit } from '../../core/format';
 import type { Frame } from '../../core/frame';
 import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
-import { quoted } from '../../core/quote';
+import { stepMsOf } from '../../core/range';
 import { useParam, useView } from '../../core/view';
 import { SERVICE_NAME, serviceLogsQuery } from '../../model/links';
-import { servicesOf } from '../../model/services';
-import { SERVICE } from '../../model/traceql';
+import { quantileCurve, servicesOf } from '../../model/services';
+import { narrowed, p95Query, piped, spansOf } from '../../model/traceql';
 import { Card, Empty, Notice, Notices, Result, Text } from '../../parts/basics';
 import { Chart } from '../../parts/chart';
 import { LatestLines } from '../logs/latest';
-import { TraceTable } from '../traces/trace-table';
-import { ErrorShare, loadSpanFigures } from './services';
+import { ErrorShare } from '../traces/group-table';
+import { Errors } from './service-errors';
+import { Calls, Operations, Pods } from './service-groups';
+import { FailedTraces, SlowTraces } from './service-traces';
 
-const TRACES = 8;
-
-async function loadFigures(ask: Ask, condition: string) {
-  const figures = await loadSpanFigures(ask, `{ ${condition} }`);
+async function loadFigures(ask: Ask, spans: string) {
+  const figures = await serviceFigures(ask, spans);
   const [service] = servicesOf(figures, undefined, SERVICE_NAME);
   if (!service) return null;
-  const requests = /^[a-z]+$/.test(service.kind ?? '') ? `${condition} && kind = ${service.kind}` : condition;
-  const p95 = await spanMetricsRange(ask, `{ ${requests} } | quantile_over_time(duration, 0.95)`, figures.stepMs);
+  const requests = /^[a-z]+$/.test(service.kind ?? '') ? narrowed(spans, `kind = ${service.kind}`) : spans;
+  const [p95, [max]] = await Promise.all([
+    spanMetricsRange(ask, p95Query(requests), stepMsOf(ask.range, POINTS)),
+    spanMetrics(ask, piped(requests, 'max_over_time(duration)')),
+  ]);
   const frame = (name: string, color: string, values: (number | null)[] = []): Frame => ({
     ...figures.rates,
     series: [{ name, labels: {}, values, color }],
@@ -39,12 +43,8 @@ async function loadFigures(ask: Ask, condition: string) {
       RED,
       service.errorRates?.map((rate) => rate ?? 0),
     ),
-    // A step without a span has no duration.
-    p95: frame(
-      'p95',
-      colorAt(3),
-      p95.series[0]?.values.map((value) => value || null),
-    ),
+    p95: frame('p95', colorAt(3), quantileCurve(p95)),
+    maxSeconds: max?.value ?? 0,
   };
 }
 
@@ -56,12 +56,9 @@ export function ServicePage() {
 function ServiceView({ name }: { name: string }) {
   const { link } = useView();
   const links = useLinks();
-  const condition = `${SERVICE} = ${quoted(name)}`;
-  const figures = useLoad([name], (ask) => loadFigures(ask, condition));
+  const figures = useLoad([name], (ask) => loadFigures(ask, spansOf(name)));
   const lines = links.data && serviceLogsQuery(links.data, name);
-  // The p95 is an estimate between two powers of two. Only the lower one surely has spans above it.
-  const p95Ns = Math.max(1, (figures.data?.service.p95Seconds ?? 0) * 1e9);
-  const slowMs = Math.floor(2 ** (Math.ceil(Math.log2(p95Ns)) - 1) / 1e6);
+  const scope = figures.data && { service: name, requests: figures.data.requests, links: links.data };
   return (
     <>
       <div class="heading">
@@ -73,7 +70,7 @@ function ServiceView({ name }: { name: string }) {
         </a>
         {lines && (
           <a class="button" href={link('ui/logs', { q: lines })}>
-            Lines
+            Logs
           </a>
         )}
         {links.data?.service.metrics[0] && (
@@ -89,11 +86,11 @@ function ServiceView({ name }: { name: string }) {
               <Curve title="Rate" frame={found.rates} unit="rate">
                 {inUnit(found.service.perSecond ?? 0, 'rate')}
               </Curve>
-              <Curve title="Errors" frame={found.errors} unit="rate">
+              <Curve title="Error rate" frame={found.errors} unit="rate">
                 <ErrorShare share={found.service.errorShare} />
               </Curve>
               <Curve title="p95" frame={found.p95} unit="seconds">
-                {seconds(found.service.p95Seconds ?? 0)}
+                {seconds(found.service.p95Seconds ?? 0)} <span class="dim">(max {seconds(found.maxSeconds)})</span>
               </Curve>
             </div>
           ) : (
@@ -101,11 +98,17 @@ function ServiceView({ name }: { name: string }) {
           )
         }
       </Result>
-      {figures.data && (
-        <div class="charts pair">
-          <Traces title="Failed traces" query={`{ ${condition} && status = error }`} />
-          <Traces title="Slow traces" query={`{ ${figures.data.requests} && duration >= ${slowMs}ms }`} />
-        </div>
+      {scope && (
+        <>
+          <Errors {...scope} />
+          <div class="service-cards">
+            <Operations {...scope} />
+            <Pods {...scope} />
+            <Calls {...scope} />
+            <FailedTraces {...scope} />
+            <SlowTraces {...scope} />
+          </div>
+        </>
       )}
       <Notices tone="bad" texts={[links.error?.message]} />
       {lines && <LatestLines query={lines} />}
@@ -127,16 +130,6 @@ function Curve({
   return (
     <Card title={title} tools={<strong>{children}</strong>}>
       <Chart frame={frame} label={title} unit={unit} height={130} />
-    </Card>
-  );
-}
-
-function Traces({ title, query }: { title: string; query: string }) {
-  const { link } = useView();
-  const hits = useLoad([query], (ask) => searchTraces(ask, query, TRACES));
-  return (
-    <Card title={title} tools={<a href={link('ui/traces', { q: query, tab: 'traceql' })}>All</a>}>
-      <Result of={hits}>{(found) => <TraceTable hits={found} brief />}</Result>
     </Card>
   );
 }

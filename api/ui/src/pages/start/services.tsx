@@ -1,8 +1,8 @@
-// The table of services, and curves of the busiest ones. Spans and lines give all figures, so no setting is needed.
+// The table of services, their graph and their curves. Spans and logs give all figures, so no setting is needed.
 import { useMemo } from 'preact/hooks';
 import { useLinks } from '../../api/links';
 import { volumeBy } from '../../api/logs';
-import { spanMetrics, spanMetricsRange } from '../../api/traces';
+import { POINTS, serviceFigures } from '../../api/span-figures';
 import { colorAt, GREY, RED } from '../../core/colors';
 import { bytes, inUnit, seconds, type Unit } from '../../core/format';
 import type { Frame } from '../../core/frame';
@@ -11,32 +11,15 @@ import { useLoad } from '../../core/load';
 import { stepMsOf } from '../../core/range';
 import { useView } from '../../core/view';
 import { SERVICE_NAME } from '../../model/links';
-import { FAILING_SHARE, type Service, type SpanFigures, servicesOf } from '../../model/services';
-import { SERVICE } from '../../model/traceql';
-import { Badge, Card, Notices, Text } from '../../parts/basics';
+import { type Service, servicesOf } from '../../model/services';
+import { Card, Notices, Text } from '../../parts/basics';
 import { Chart, Legend, Sparkline } from '../../parts/chart';
 import { Filter, useFilter } from '../../parts/forms';
 import { type Column, Table } from '../../parts/table';
+import { ErrorShare, NONE } from '../traces/group-table';
+import { GraphOfServices } from '../traces/service-graph';
 
-const POINTS = 60;
 const CURVES_MAX = 8;
-
-/** Loads the figures of the spans that a filter of TraceQL picks. */
-export async function loadSpanFigures(ask: Ask, filter: string): Promise<SpanFigures> {
-  const stepMs = stepMsOf(ask.range, POINTS);
-  const [rates, p95] = await Promise.all([
-    spanMetricsRange(ask, `${filter} | rate() by (${SERVICE}, kind, status)`, stepMs),
-    spanMetrics(ask, `${filter} | quantile_over_time(duration, 0.95) by (${SERVICE}, kind)`),
-  ]);
-  return { rates, stepMs, p95 };
-}
-
-export function ErrorShare({ share = 0 }: { share?: number }) {
-  if (share === 0) return <span class="dim">0 %</span>;
-  return <Badge tone={share >= FAILING_SHARE ? 'bad' : 'warn'}>{inUnit(share, 'share')}</Badge>;
-}
-
-const NONE = <span class="dim">–</span>;
 
 function columnsOf(hrefOf: (service: string) => string): Column<Service>[] {
   return [
@@ -96,7 +79,7 @@ export function Services({ hasSpans, hasLines }: { hasSpans: boolean; hasLines: 
   const { link } = useView();
   const matches = useFilter('find');
   const label = useLinks().data?.service.logs.find(({ stream }) => stream) ?? SERVICE_NAME;
-  const spans = useLoad([], (ask) => loadSpanFigures(ask, '{ }'), { skip: !hasSpans });
+  const spans = useLoad([], (ask) => serviceFigures(ask, '{ }'), { skip: !hasSpans });
   const loadVolume = (ask: Ask) => volumeBy(ask, label.label, `{${label.label}=~".+"}`, stepMsOf(ask.range, POINTS));
   const volume = useLoad([label.label], loadVolume, { skip: !hasLines });
   const services = useMemo(() => servicesOf(spans.data, volume.data, label), [spans.data, volume.data]);
@@ -112,15 +95,16 @@ export function Services({ hasSpans, hasLines }: { hasSpans: boolean; hasLines: 
           keyOf={({ name }) => name}
           columns={columnsOf((service) => link('ui/service', { service }))}
           first={20}
-          empty={isLoading ? 'Loading…' : 'No service has spans or lines in this range.'}
+          empty={isLoading ? 'Loading…' : 'No service has spans or logs in this range.'}
         />
       </Card>
+      {(spans.data || spans.error) && <GraphOfServices services={spans.data && services} />}
       <div class="charts pair">
         {spans.data && (
           <Curves title="Requests" unit="rate" grid={spans.data.rates} services={services} field="rates" />
         )}
         {spans.data && (
-          <Curves title="Errors" unit="rate" grid={spans.data.rates} services={services} field="errorRates" />
+          <Curves title="Error rate" unit="rate" grid={spans.data.rates} services={services} field="errorRates" />
         )}
         {!hasSpans && volume.data && (
           <Curves title="Log volume" unit="bytes" grid={volume.data} services={services} field="volumes" />
@@ -151,7 +135,7 @@ function Curves({ title, unit, grid, services, field }: CurvesProps) {
     return { ...grid, series: series.filter(({ values }) => values.some((value) => value)) };
   }, [grid, services]);
   return (
-    <Card title={title}>
+    <Card title={title} tools={services.length > CURVES_MAX && <span class="dim">first {CURVES_MAX} services</span>}>
       <Chart frame={frame} label={title} unit={unit} height={150} shape={field === 'rates' ? 'lines' : 'bars'} />
       <Legend frame={frame} />
     </Card>

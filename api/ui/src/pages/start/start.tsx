@@ -6,10 +6,11 @@ import { isUsers, tenantsWithData } from '../../core/tenants';
 import { useView } from '../../core/view';
 import { ALL_STREAMS } from '../../model/logql';
 import { Notice, Text } from '../../parts/basics';
+import { FiringAlerts } from '../alerts/firing';
 import { LatestLines } from '../logs/latest';
 import { MetricNames } from '../metrics/names';
 import { OwnFigures } from './own-figures';
-import { Refusals } from './refusals';
+import { OtherRefusals, Refusals } from './refusals';
 import { SendData } from './send-data';
 import { Services } from './services';
 
@@ -19,10 +20,12 @@ export function StartPage() {
 }
 
 function Start({ overview }: { overview: Overview }) {
-  const { tenant, link } = useView();
+  const { tenant, link, params } = useView();
   const chosen = overview.tenants.filter(({ name }) => tenant.split('|').includes(name));
   const has = (kind: 'samples' | 'lines' | 'spans') => chosen.some((facts) => facts[kind] > 0);
   const isOwn = tenant === overview.own_tenant;
+  const hasData = !isOwn && (has('samples') || has('lines') || has('spans'));
+  const showsSending = !hasData || params.has('send');
   const users = tenantsWithData(overview).filter((name) => isUsers(overview, name));
   // A node that starts knows no tenant yet, so only a ready one can tell old data from new ones.
   const [usersBefore, setUsersBefore] = useState(overview.ready ? users : undefined);
@@ -33,11 +36,11 @@ function Start({ overview }: { overview: Overview }) {
       {arrived && (
         <Notice tone="good">
           <strong>
-            First data have arrived in the tenant <Text value={arrived} />.
+            First data has arrived in the tenant <Text value={arrived} />.
           </strong>
           {arrived !== tenant && (
             <a class="spaced" href={here({ tenant: arrived })}>
-              Show them
+              Show it
             </a>
           )}
         </Notice>
@@ -46,22 +49,29 @@ function Start({ overview }: { overview: Overview }) {
         <Notice tone="info">
           <strong>These are the cluster's own figures.</strong>{' '}
           {users.length === 0
-            ? 'Send your first data, and this page notices them by itself.'
+            ? 'Send your first data. This page updates automatically.'
             : 'Choose another tenant to see your data.'}
         </Notice>
       )}
-      <Refusals tenants={overview.tenants} />
-      <div class="start">
+      <Refusals chosen={chosen} />
+      <div class="start-bar">
+        <OtherRefusals tenants={overview.tenants} />
+        {hasData && (
+          <a href={here({ send: showsSending ? '' : 'curl' })} aria-expanded={showsSending}>
+            <span aria-hidden="true">{showsSending ? '▾' : '▸'}</span> Send data and addresses
+          </a>
+        )}
+      </div>
+      <div class={hasData ? 'start has-data' : 'start'}>
         <div class="stack">
+          {overview.ready && <FiringAlerts />}
           {isOwn && <OwnFigures />}
           {!isOwn && (has('spans') || has('lines')) && <Services hasSpans={has('spans')} hasLines={has('lines')} />}
           {has('lines') && <LatestLines query={ALL_STREAMS} />}
           {!isOwn && has('samples') && <MetricNames hrefOf={(query) => link('graph', { 'g0.expr': query })} />}
-          {!isOwn && !has('samples') && !has('lines') && !has('spans') && (
-            <Notice tone="info">Waiting for data. This page notices them by itself.</Notice>
-          )}
+          {!isOwn && !hasData && <Notice tone="info">Waiting for data. This page updates automatically.</Notice>}
         </div>
-        <SendData overview={overview} />
+        {showsSending && <SendData overview={overview} />}
       </div>
     </>
   );

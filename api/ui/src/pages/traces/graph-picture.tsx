@@ -3,7 +3,7 @@ import { cut, inUnit, visible } from '../../core/format';
 import { total } from '../../core/frame';
 import { useView } from '../../core/view';
 import { type Edge, layOut, type Place } from '../../model/graph';
-import { FAILING_SHARE } from '../../model/services';
+import { FAILING_SHARE, type Service } from '../../model/services';
 
 interface Point {
   x: number;
@@ -16,7 +16,8 @@ const ROW_PX = 64;
 const MARGIN_PX = 44;
 const ARROW_PX = 7;
 
-export function Picture({ edges }: { edges: Edge[] }) {
+/** A box has the exact figures of its service. A peer without spans gets an estimate from its edges. */
+export function Picture({ edges, services }: { edges: Edge[]; services?: Service[] }) {
   const { places, routes } = layOut(edges);
   const reach = Math.max(...places.map((place) => place.row));
   const pointOf = ({ column, row }: Place): Point => ({
@@ -24,13 +25,13 @@ export function Picture({ edges }: { edges: Edge[] }) {
     y: (row + reach) * ROW_PX + ROW_PX / 2,
   });
   const width = Math.max(...places.map((place) => pointOf(place).x)) + BOX.width + MARGIN_PX;
-  const callsMost = Math.max(...edges.map((edge) => edge.calls));
+  const callsMax = Math.max(...edges.map((edge) => edge.calls));
   return (
     <div class="service-graph">
       <svg width={width} height={(2 * reach + 1) * ROW_PX}>
         <title>Calls between services</title>
         {[...routes].map(([edge, route], index) => (
-          <Arrow key={index} edge={edge} points={route.map(pointOf)} weight={edge.calls / callsMost} />
+          <Arrow key={index} edge={edge} points={route.map(pointOf)} weight={edge.calls / callsMax} />
         ))}
         {places.map(
           (place) =>
@@ -39,6 +40,7 @@ export function Picture({ edges }: { edges: Edge[] }) {
                 key={place.name}
                 name={place.name}
                 point={pointOf(place)}
+                services={services}
                 incoming={edges.filter((edge) => edge.server === place.name)}
               />
             ),
@@ -65,21 +67,32 @@ function Arrow({ edge, points, weight }: { edge: Edge; points: Point[]; weight: 
   );
 }
 
-function Box({ name, point: { x, y }, incoming }: { name: string; point: Point; incoming: Edge[] }) {
+interface BoxProps {
+  name: string;
+  point: Point;
+  incoming: Edge[];
+  services?: Service[];
+}
+
+function Box({ name, point: { x, y }, incoming, services }: BoxProps) {
   const { link } = useView();
-  const calls = total(incoming.map((edge) => edge.calls));
-  const share = total(incoming.map((edge) => edge.failed)) / (calls || 1);
-  return (
-    <a href={link('ui/service', { service: name })} class={`node ${share >= FAILING_SHARE ? 'failing' : ''}`}>
+  const service = services?.find((one) => one.name === name);
+  const calls = service?.requestsCount ?? total(incoming.map((edge) => edge.calls));
+  const share = service?.errorShare ?? total(incoming.map((edge) => edge.failed)) / (calls || 1);
+  const whole = Math.round(calls);
+  const figure = `${service?.requestsCount ? '' : '≈ '}${inUnit(whole, 'number')} ${whole === 1 ? 'call' : 'calls'}`;
+  const box = (
+    <g class={`node ${share >= FAILING_SHARE ? 'failing' : ''}`}>
       <title>{visible(cut(name, 300))}</title>
       <rect x={x} y={y - BOX.height / 2} width={BOX.width} height={BOX.height} rx="8" />
       <text x={x + 10} y={y - 4}>
         {cut(visible(name), 16)}
       </text>
       <text x={x + 10} y={y + 13} class="small">
-        {calls > 0 ? `${inUnit(Math.round(calls), 'number')} calls` : 'caller'}
+        {calls > 0 ? figure : 'caller'}
         {share > 0 && `, ${inUnit(share, 'share')} fail`}
       </text>
-    </a>
+    </g>
   );
+  return services && !service ? box : <a href={link('ui/service', { service: name })}>{box}</a>;
 }

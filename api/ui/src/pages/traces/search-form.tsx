@@ -1,24 +1,26 @@
 // The form of the search. It offers the services and span names of the range.
 import { tagValues } from '../../api/traces';
+import { visible } from '../../core/format';
 import { useLoad } from '../../core/load';
-import { quoted } from '../../core/quote';
 import { submit } from '../../core/view';
-import { FORM_FIELDS, SERVICE, type SearchForm } from '../../model/traceql';
+import { FORM_FIELDS, SERVICE, type SearchForm, spansOf } from '../../model/traceql';
 import { Field, onFields } from '../../parts/forms';
 
 const OFFERS_MAX = 500;
 
 export function SearchFields({ form }: { form: SearchForm }) {
   const services = useLoad([], (ask) => tagValues(ask, SERVICE), { everyMs: 0 }).data ?? [];
-  const ofService = form.service ? `{ ${SERVICE} = ${quoted(form.service)} }` : undefined;
+  const ofService = form.service ? spansOf(form.service) : undefined;
   const names = useLoad([ofService], (ask) => tagValues(ask, 'name', ofService), { everyMs: 0 }).data ?? [];
-  const search = onFields((field) => submit(Object.fromEntries(FORM_FIELDS.map((name) => [name, field(name)]))));
+  const search = onFields((field) =>
+    submit({ ...Object.fromEntries(FORM_FIELDS.map((name) => [name, field(name)])), cell: '' }),
+  );
   // The key gives a field its value from the address again, as after the back button.
   const select = (name: keyof SearchForm, values: string[]) => (
     <select key={form[name]} name={name} onChange={(event) => event.currentTarget.form?.requestSubmit()}>
       {[...new Set(['', form[name], ...values.slice(0, OFFERS_MAX)])].map((value) => (
         <option key={value} value={value} selected={value === form[name]}>
-          {value.slice(0, 80) || 'any'}
+          {visible(value.slice(0, 80)) || 'any'}
         </option>
       ))}
     </select>

@@ -9,6 +9,9 @@ import { Notices, Pairs, Text } from '../../parts/basics';
 import { RelatedLinks } from '../../parts/related';
 import { SidePanel } from '../../parts/side';
 
+/** Value of the parameter `span` for closed details. Without the parameter, a failed trace opens on its cause. */
+export const NO_SPAN = 'none';
+
 export function SpanDetails({
   trace,
   span,
@@ -35,7 +38,11 @@ export function SpanDetails({
     id: span.id,
   };
   return (
-    <SidePanel label="Details of the span" title={<Text value={span.name} max={200} />} closeHref={here({ span: '' })}>
+    <SidePanel
+      label="Details of the span"
+      title={<Text value={span.name} max={200} />}
+      closeHref={here({ span: NO_SPAN })}
+    >
       <Notices
         tone="bad"
         texts={[span.failed ? wire.status?.message || 'The span has the status error.' : undefined]}
@@ -44,7 +51,7 @@ export function SpanDetails({
       <div class="tools small">
         {linesHref && (
           <a class="button primary" href={linesHref}>
-            Lines of the trace
+            Logs of the trace
           </a>
         )}
         {links && <RelatedLinks links={links} origin={originOfSpan(links, span.resource)} range={range} />}

@@ -5,20 +5,12 @@ import { total } from '../../core/frame';
 import { compareNs, msOfNs } from '../../core/range';
 import { useView } from '../../core/view';
 import { Badge, Meter, Text } from '../../parts/basics';
-import { type Column, Table } from '../../parts/table';
+import { Table } from '../../parts/table';
 
 const sumOf = (hit: TraceHit, field: 'spanCount' | 'errorCount'): number =>
   total(Object.values(hit.serviceStats ?? {}).map((stats) => stats[field] ?? 0));
 
-export function TraceTable({
-  hits,
-  brief,
-  slowestFirst,
-}: {
-  hits: TraceHit[];
-  brief?: boolean;
-  slowestFirst?: boolean;
-}) {
+export function TraceTable({ hits, slowestFirst }: { hits: TraceHit[]; slowestFirst: boolean }) {
   const { link, utc } = useView();
   const longestMs = Math.max(1, ...hits.map((hit) => hit.durationMs ?? 0));
   const rows = [...hits].sort((a, b) =>
@@ -43,13 +35,9 @@ export function TraceTable({
   const duration = ({ durationMs = 0 }: TraceHit) => (
     <span class="figure">
       {durationMs > 0 ? seconds(durationMs / 1000) : '< 1 ms'}
-      {!brief && <Meter share={durationMs / longestMs} label="Share of the longest duration" />}
+      <Meter share={durationMs / longestMs} label="Share of the longest duration" />
     </span>
   );
-  const more: Column<TraceHit>[] = [
-    { name: 'Id', look: 'minor', cell: (hit) => <code class="dim nowrap">{hit.traceID.slice(-12)}</code> },
-    { name: 'Spans', look: 'number minor', cell: (hit) => sumOf(hit, 'spanCount') },
-  ];
   return (
     <Table
       rows={rows}
@@ -58,11 +46,12 @@ export function TraceTable({
       empty="No trace matches in this range."
       columns={[
         { name: 'Trace', look: 'wide', cell: name },
-        ...(brief ? [] : more),
+        { name: 'ID', look: 'minor', cell: (hit) => <code class="dim nowrap">{hit.traceID.slice(-12)}</code> },
+        { name: 'Spans', look: 'number minor', cell: (hit) => sumOf(hit, 'spanCount') },
         {
           name: 'Start',
           look: 'number minor',
-          cell: (hit) => dateTime(msOfNs(hit.startTimeUnixNano ?? '0'), utc).slice(brief ? 11 : 0),
+          cell: (hit) => dateTime(msOfNs(hit.startTimeUnixNano ?? '0'), utc),
         },
         { name: 'Duration', look: 'number', cell: duration },
       ]}

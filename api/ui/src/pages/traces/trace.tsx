@@ -7,11 +7,11 @@ import { counted, preciseTime, seconds } from '../../core/format';
 import { useLoad } from '../../core/load';
 import { useParam, useView } from '../../core/view';
 import { asTraceId, traceLogsQuery } from '../../model/links';
-import { slowest, type Trace } from '../../model/trace';
+import { failures, slowest, type Trace } from '../../model/trace';
 import { Notice, Notices, Result, Text } from '../../parts/basics';
 import { Filter } from '../../parts/forms';
 import { linesAt } from '../../parts/related';
-import { SpanDetails } from './span';
+import { NO_SPAN, SpanDetails } from './span';
 import { Waterfall } from './waterfall';
 
 export function TracePage() {
@@ -38,14 +38,17 @@ function TraceView({ trace }: { trace: Trace }) {
   const { link, utc } = useView();
   const links = useLinks(trace.range.startMs);
   const spanId = useParam('span');
-  const selected = useMemo(() => trace.spans.find((span) => span.id === spanId), [trace, spanId]);
   const { slow, failed, faulty } = useMemo(
     () => ({
       slow: slowest(trace.spans),
-      failed: trace.spans.filter((span) => span.failed),
+      failed: failures(trace.spans),
       faulty: trace.spans.filter((span) => span.faults.length > 0),
     }),
     [trace],
+  );
+  const selected = useMemo(
+    () => (spanId ? trace.spans.find((span) => span.id === spanId) : failed[0]),
+    [trace, spanId],
   );
   const root = trace.spans.find((span) => !span.parentId) ?? trace.spans[0];
   const linesHref =
@@ -70,7 +73,7 @@ function TraceView({ trace }: { trace: Trace }) {
           </p>
         </div>
         {failed.length > 0 && (
-          <a class="button bad" href={hrefOf(next(failed))}>
+          <a class="button bad" href={hrefOf(next(failed))} title="Next failed span, from the deepest one up">
             {counted(failed.length, 'error')}
           </a>
         )}
@@ -88,7 +91,9 @@ function TraceView({ trace }: { trace: Trace }) {
         tone="warn"
         texts={[
           trace.hasRoot ? undefined : 'This trace has no root span. It may still be on its way.',
-          spanId && !selected ? 'The trace does not have the span in the parameter “span”.' : undefined,
+          spanId && spanId !== NO_SPAN && !selected
+            ? 'The trace does not have the span in the parameter “span”.'
+            : undefined,
           links.error?.message,
         ]}
       />

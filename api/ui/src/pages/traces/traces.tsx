@@ -1,24 +1,25 @@
 // Search for traces by a form or by TraceQL, and the service graph.
 import { searchTraces, spanMetricsRange } from '../../api/traces';
 import { go, here } from '../../core/address';
-import { counted, messageOf } from '../../core/format';
+import { messageOf } from '../../core/format';
+import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { stepMsOf } from '../../core/range';
 import { submit, useView } from '../../core/view';
+import { cellCondition, parseCell } from '../../model/durations';
 import { asTraceId } from '../../model/links';
-import { FORM_FIELDS, isMetricsQuery, queryOfForm, type SearchForm } from '../../model/traceql';
+import { FORM_FIELDS, isMetricsQuery, narrowed, queryOfForm, type SearchForm } from '../../model/traceql';
 import { Card, Notices, Result, Tabs } from '../../parts/basics';
-import { Choice } from '../../parts/forms';
 import { QueryInput } from '../../parts/query';
 import { SeriesView } from '../metrics/series';
+import { Results } from './results';
 import { SearchFields } from './search-form';
 import { ServiceGraph } from './service-graph';
-import { TraceTable } from './trace-table';
 
 const LIMIT_DEFAULT = 50;
 const POINTS = 120;
 /** Shorter texts in hex may be numbers. */
-const ID_LENGTH_LEAST = 12;
+const ID_LENGTH_MIN = 12;
 
 function formQuery(form: SearchForm): { query: string; fault?: string } {
   try {
@@ -54,36 +55,25 @@ function Search({ query, form, fault }: { query: string; form?: SearchForm; faul
   const isLimit = Number.isInteger(askedLimit) && askedLimit > 0;
   const limit = isLimit ? askedLimit : LIMIT_DEFAULT;
   const givesNumbers = isMetricsQuery(query);
-  const hits = useLoad([query, limit], (ask) => searchTraces(ask, query, limit), { skip: !query || givesNumbers });
+  const cell = parseCell(params.get('cell') ?? '');
+  const search = (ask: Ask) =>
+    cell
+      ? searchTraces({ ...ask, range: cell }, narrowed(query, cellCondition(cell)), limit)
+      : searchTraces(ask, query, limit);
+  const hits = useLoad([query, limit, cell], search, { skip: !query || givesNumbers });
   const graph = useLoad([query], (ask) => spanMetricsRange(ask, query, stepMsOf(ask.range, POINTS)), {
     skip: !givesNumbers,
   });
   const run = (text: string) => {
-    const id = text.trim().length >= ID_LENGTH_LEAST && asTraceId(text.trim());
+    const id = text.trim().length >= ID_LENGTH_MIN && asTraceId(text.trim());
     if (id) go(link(`ui/trace/${id}`));
-    else submit({ q: text });
+    else submit({ q: text, cell: '' });
   };
-  const tools = (
-    <>
-      <Choice
-        parameter="sort"
-        label="Order"
-        options={[
-          ['', 'Newest first'],
-          ['slowest', 'Slowest first'],
-        ]}
-      />
-      <Choice
-        parameter="limit"
-        label="Most traces"
-        options={[
-          ['', 'Up to 50'],
-          ['200', 'Up to 200'],
-          ['1000', 'Up to 1,000'],
-        ]}
-      />
-    </>
-  );
+  const faults = [
+    fault,
+    isLimit ? undefined : 'The parameter “limit” must be a number above 0.',
+    params.has('cell') && !cell ? 'The parameter “cell” is no cell of the heat map. Click one.' : undefined,
+  ];
   return (
     <>
       <Card label="Query">
@@ -92,18 +82,12 @@ function Search({ query, form, fault }: { query: string; form?: SearchForm; faul
         ) : (
           <QueryInput language="TraceQL" query={query} answer={givesNumbers ? graph : hits} onRun={run} />
         )}
-        <Notices tone="bad" texts={[fault, isLimit ? undefined : 'The parameter “limit” must be a number above 0.']} />
+        <Notices tone="bad" texts={faults} />
         <Result of={graph} parameter="q">
           {(frame) => <SeriesView frame={frame} parameter="series" />}
         </Result>
       </Card>
-      <Result of={hits} parameter={form ? undefined : 'q'}>
-        {(found) => (
-          <Card label="Traces" title={counted(found.length, 'trace')} tools={tools}>
-            <TraceTable hits={found} slowestFirst={params.get('sort') === 'slowest'} />
-          </Card>
-        )}
-      </Result>
+      {query && !givesNumbers && <Results query={query} form={form} hits={hits} limit={limit} cell={cell} />}
     </>
   );
 }

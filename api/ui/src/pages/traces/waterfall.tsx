@@ -52,7 +52,7 @@ export function Waterfall({ trace, selected, slow }: { trace: Trace; selected?: 
   return (
     <div class="card list">
       <div class="span axis">
-        <span class="name">{zoomed ? <a href={here({ zoom: '' })}>Show the whole time</a> : 'Service and span'}</span>
+        <span class="name">{zoomed ? <a href={here({ zoom: '' })}>Reset zoom</a> : 'Service and span'}</span>
         <span class="track">
           {TICKS.map((tick) => (
             <span key={tick}>{seconds((window.offsetNs + tick * window.durationNs) / 1e9)}</span>
@@ -93,10 +93,12 @@ function SpanName({
       {span.children.length === 0 ? (
         <span class="fold" />
       ) : (
-        <button type="button" class="fold" tabIndex={-1} aria-label={isFolded ? 'Unfold' : 'Fold'} onClick={fold}>
+        // An option of a list must not contain a button. The keyboard folds with the arrow keys.
+        <span class="fold" aria-hidden="true" title={isFolded ? 'Expand' : 'Collapse'} onClick={fold}>
           {isFolded ? '▸' : '▾'}
-        </button>
+        </span>
       )}
+      {isFolded && <span class="unseen">collapsed</span>}
       {span.faults.length > 0 && (
         <span class="fault" role="img" aria-label={span.faults.join(' ')} title={span.faults.join(' ')}>
           !

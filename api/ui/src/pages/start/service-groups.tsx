@@ -1,0 +1,96 @@
+// A service's requests by operation and by pod, and its calls from and to others.
+import { spanGroups } from '../../api/span-figures';
+import type { Ask } from '../../core/http';
+import { useLoad } from '../../core/load';
+import { useView } from '../../core/view';
+import { type Group, worstFirst } from '../../model/groups';
+import { type Links, podField, podLogsQuery } from '../../model/links';
+import { callQueries, PEER_FIELDS, SERVICE } from '../../model/traceql';
+import { Card, Empty, Result } from '../../parts/basics';
+import { GroupTable } from '../traces/group-table';
+
+export function Operations({ requests }: { requests: string }) {
+  const loaded = useLoad([requests], (ask) => spanGroups(ask, requests, ['name']));
+  return (
+    <Card title="Operations">
+      <Result of={loaded}>
+        {(found) => <GroupTable {...found} titles={['Operation', 'Requests']} queryOf={() => requests} />}
+      </Result>
+    </Card>
+  );
+}
+
+export function PodLinks({ links, service, pod }: { links?: Links; service: string; pod?: string }) {
+  const { link } = useView();
+  if (!links || !pod) return null;
+  const logs = podLogsQuery(links, { service, pod });
+  return (
+    <span class="pod-links">
+      {logs && <a href={link('ui/logs', { q: logs })}>Logs</a>}
+      {links.pod.metrics.length > 0 && <a href={link('ui/metrics', { pod })}>Metrics</a>}
+    </span>
+  );
+}
+
+export function Pods({ service, requests, links }: { service: string; requests: string; links?: Links }) {
+  const field = podField(links);
+  const loaded = useLoad([requests, field], (ask) => spanGroups(ask, requests, [field]));
+  const podLinks = ({ labels }: Group) => <PodLinks links={links} service={service} pod={labels[field]} />;
+  return (
+    <Card title="Pods">
+      <Result of={loaded}>
+        {(found) =>
+          found.groups.some(({ labels }) => labels[field]) ? (
+            <GroupTable {...found} titles={['Pod', 'Requests']} queryOf={() => requests} moreLinks={podLinks} />
+          ) : (
+            <Empty>These spans name no pod. Give them the attribute {field}.</Empty>
+          )
+        }
+      </Result>
+    </Card>
+  );
+}
+
+async function loadCallees(ask: Ask, service: string) {
+  const { callees, peers } = callQueries(service);
+  const parts = await Promise.all([spanGroups(ask, callees, [SERVICE]), spanGroups(ask, peers, PEER_FIELDS)]);
+  return { groups: parts.flatMap(({ groups }) => groups).sort(worstFirst), isCut: parts.some(({ isCut }) => isCut) };
+}
+
+export function Calls({ service }: { service: string }) {
+  const { link } = useView();
+  const queries = callQueries(service);
+  const callers = useLoad([service], (ask) => spanGroups(ask, queries.callers, [SERVICE]));
+  const callees = useLoad([service], (ask) => loadCallees(ask, service));
+  const pageOf = ({ labels }: Group) => labels[SERVICE] && link('ui/service', { service: labels[SERVICE] });
+  return (
+    <>
+      <Card title="Callers">
+        <Result of={callers}>
+          {(found) => (
+            <GroupTable
+              {...found}
+              titles={['Service', 'Calls']}
+              queryOf={() => queries.callers}
+              pageOf={pageOf}
+              empty="No other service has called this one in this range."
+            />
+          )}
+        </Result>
+      </Card>
+      <Card title="Callees">
+        <Result of={callees}>
+          {(found) => (
+            <GroupTable
+              {...found}
+              titles={['Service or peer', 'Calls']}
+              queryOf={({ labels }) => (SERVICE in labels ? queries.callees : queries.peers)}
+              pageOf={pageOf}
+              empty="This service has made no call in this range."
+            />
+          )}
+        </Result>
+      </Card>
+    </>
+  );
+}
