@@ -60,6 +60,7 @@ impl Client {
         let transport = Arc::new(Transport::new(exchange()?, Duration::from_secs(config.timeout_s)));
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = runtime.worker_threads(2).thread_name("bucket").enable_all().build().map_err(not_started)?;
+        runtime.spawn_blocking(trine_collect::http::load_system_certificates);
         let transfers_count = (memory_bytes as usize / TRANSFER_BYTES).clamp(1, TRANSFERS_MAX);
         Ok(Some(Self(Arc::new(Shared {
             home,

@@ -2,6 +2,7 @@
 //!
 //! A request goes to the address of its URL, to the configured proxy, to the configured token server, or where a
 //! redirect leads. Credentials never follow a redirect to another host.
+mod cause;
 mod connect;
 mod credentials;
 mod file;
@@ -22,8 +23,9 @@ use http::{HeaderValue, Request, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 
 use super::config::HttpClientConfig;
+pub use cause::root_cause;
 use credentials::{Credentials, move_user_to_header};
-pub use tls::HandshakeError;
+pub use tls::{HandshakeError, load_system_certificates};
 use transport::Transport;
 
 /// Redirects that a request follows, as in Prometheus.
@@ -54,8 +56,8 @@ pub enum HttpError {
     TokenUrl,
     #[error("the header {0:?} has a name or a value that HTTP does not allow")]
     Header(String),
-    #[error("send the request")]
-    Request(#[from] hyper_util::client::legacy::Error),
+    #[error("{}", root_cause(.0))]
+    Request(hyper_util::client::legacy::Error),
     #[error("read the answer, of at most {bytes_max} bytes")]
     Answer { bytes_max: usize, source: Box<dyn std::error::Error + Send + Sync> },
     #[error("no complete answer within {0:?}")]

@@ -28,6 +28,11 @@ use verifier::Verifier;
 static SYSTEM_ROOTS: LazyLock<Arc<Roots>> =
     LazyLock::new(|| Arc::new(Roots::new(rustls_native_certs::load_native_certs().certs)));
 
+/// Reads the system's certificates now, which otherwise delays the first request. Blocks.
+pub fn load_system_certificates() {
+    LazyLock::force(&SYSTEM_ROOTS);
+}
+
 /// Certificates and key as PEM; empty where the settings have none.
 #[derive(Default, PartialEq, Eq)]
 pub(super) struct Material {

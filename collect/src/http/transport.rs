@@ -100,7 +100,7 @@ impl Transport {
         };
         let mut answer = answer.map_err(|error| match HandshakeError::find(&error) {
             Some(reason) => HttpError::Handshake(Box::new(reason)),
-            None => error.into(),
+            None => HttpError::Request(error),
         })?;
         if let Some(answered) = answer.extensions_mut().remove::<Answered>() {
             answered.0.store(true, Relaxed);

@@ -21,6 +21,8 @@ use crate::backup::{BackupError, Directory};
 const OPEN_MAX: usize = 56;
 /// Requests of one tenant that are open or next in line.
 const TENANT_OPEN_MAX: usize = 48;
+/// The same while scans wait for a core. More requests would only take CPU from local queries.
+const CROWDED_OPEN_MAX: usize = 8;
 /// At most one of so many requests is sent twice.
 const REPEATED_ONE_OF: u32 = 20;
 /// A request to a fast store is not repeated sooner than this.
@@ -66,7 +68,9 @@ impl Fetcher {
 
     /// Waits for a request's turn. Each queue lets only a few requests into the next one, so no query or tenant fills that.
     pub(super) async fn turn(&self, reader: Option<&QueryReader>, bytes: u64) -> Vec<OwnedSemaphorePermit> {
-        let own = reader.map(|reader| [(reader.open.clone(), 1), (self.of_tenant(&reader.tenant), 1)]);
+        let is_crowded = reader.is_some_and(|reader| reader.place.is_crowded());
+        let weight = if is_crowded { (TENANT_OPEN_MAX / CROWDED_OPEN_MAX) as u32 } else { 1 };
+        let own = reader.map(|reader| [(reader.open.clone(), 1), (self.of_tenant(&reader.tenant), weight)]);
         let mut permits = Vec::new();
         for (queue, count) in
             own.into_iter().flatten().chain([(self.open.clone(), 1), (self.memory.clone(), bytes as u32)])

@@ -47,8 +47,14 @@ impl Slider {
     /// [`ABSENT`] where it has none. `params(step)` gives its parameters.
     pub fn eval_into<'p>(&mut self, ts: &[i64], vs: &[f64], params: impl Fn(usize) -> &'p [f64], out: &mut Vec<f64>) {
         if self.times_ms != ts || self.spans.is_empty() {
+            ts.clone_into(&mut self.times_ms);
             self.lay_over(ts, &[]);
         }
+        self.eval_spans(ts, vs, params, out);
+    }
+
+    /// The spans must be those of `ts`.
+    fn eval_spans<'p>(&mut self, ts: &[i64], vs: &[f64], params: impl Fn(usize) -> &'p [f64], out: &mut Vec<f64>) {
         let Self { function, windows, spans, edges, .. } = self;
         let (function, extension) = (*function, windows.extension);
         let steps = spans.iter().map(|span| span.start as usize..span.end as usize);
@@ -105,7 +111,7 @@ impl Slider {
                 }
             }));
         } else {
-            self.eval_into(ts, vs, |_| &[], out);
+            self.eval_spans(ts, vs, |_| &[], out);
         }
         // The next series may have the same times and other gaps.
         self.spans.clear();
@@ -113,8 +119,6 @@ impl Slider {
 
     /// Finds the windows in other times.
     fn lay_over(&mut self, ts: &[i64], gaps: &[Gap]) {
-        self.times_ms.clear();
-        self.times_ms.extend_from_slice(ts);
         self.spans.clear();
         let extrapolates = matches!(self.function, RangeFn::Rate | RangeFn::Increase | RangeFn::Delta)
             && self.windows.extension == Extension::None;
