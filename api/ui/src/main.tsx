@@ -12,10 +12,10 @@ import { render } from 'preact';
 import { watchOverview } from './api/overview';
 import { followLinks } from './core/address';
 import { App } from './shell/app';
-import { isPage } from './shell/routes';
-import { restoreTheme } from './shell/theme';
+import { restorePreferences } from './shell/preferences';
+import { routeOf } from './shell/routes';
 
-restoreTheme();
-followLinks(isPage);
+restorePreferences();
+followLinks((path) => routeOf(path)?.title);
 watchOverview();
 render(<App />, document.body);

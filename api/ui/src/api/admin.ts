@@ -13,6 +13,12 @@ export interface Cluster {
   warnings: string[];
 }
 
+export interface MemoryShare {
+  name: string;
+  used_bytes: number;
+  max_bytes: number | null;
+}
+
 export interface ClusterNode {
   id: number;
   name: string;
@@ -23,6 +29,7 @@ export interface ClusterNode {
   ready: boolean;
   memory_bytes: number;
   memory_budget_bytes: number;
+  memory_shares: MemoryShare[];
   disk_used_bytes: number;
   disk_free_bytes: number;
   disk_full: boolean;
@@ -128,7 +135,6 @@ export interface TenantCardinality {
   tenant: string;
   series: number;
   growth: number;
-  offender: { metric: string; label: string; values: number; series: number } | null;
   metrics: { metric: string; series: number; growth: number; label: string; values: number }[];
   labels: { label: string; values: number; series: number }[];
   pairs: { label: string; value: string; series: number }[];
@@ -203,7 +209,56 @@ export interface Limit {
   tenant: string | null;
   name: string;
   value: string;
+  description: string;
+  /** The node's own bound, if the value is `off`. */
+  applies?: string | null;
   used?: number;
+}
+
+export interface Settings {
+  cluster: Record<string, string>;
+  tenants: Record<string, Record<string, string>>;
+  changes: SettingsChange[];
+}
+
+export interface SettingsChange {
+  id: number;
+  tenant: string | null;
+  settings: Record<string, string>;
+  before: Record<string, string>;
+  tenants?: Settings['tenants'];
+  state: 'waiting' | 'in_force' | 'undone';
+  in_force_unix_ms: number;
+  frees_bytes: number;
+  not_counted?: string[];
+}
+
+export interface Backup {
+  id: string;
+  time_ms: number;
+  bytes: number;
+  copied_bytes: number;
+  log_bytes: number;
+  restorable_from_ms: number;
+  damaged: boolean;
+}
+
+export interface Backups {
+  directory: string;
+  schedule: { to: string; every_ms: number; keep_ms: number } | null;
+  backups: Backup[];
+  problems: string[];
+  archived_until_ms: number | null;
+  damaged_files: string[];
+}
+
+export interface RunningQuery {
+  id: string;
+  node: string;
+  tenant: string;
+  language: 'promql' | 'logql' | 'traceql';
+  query: string;
+  running_ms: number;
 }
 
 export interface Token {

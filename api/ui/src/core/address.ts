@@ -45,8 +45,22 @@ export function go(url: string, replace = false): void {
 
 export const change = (changes: Changes, replace = false): void => go(here(changes), replace);
 
-/** Opens links to pages without loading the document again. */
-export function followLinks(isPage: (path: string) => boolean): void {
+let titleOf: (path: string) => string | undefined;
+
+/** Returns the page that an address leads to. Returns nothing for any other place, such as an API or another site. */
+export function pageAt(href: string): (Address & { title: string }) | undefined {
+  try {
+    const url = new URL(href, ROOT);
+    const title = url.href.startsWith(ROOT.href) && titleOf(pathOf(url));
+    return title ? { path: pathOf(url), params: url.searchParams, title } : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Opens links to pages without loading the document again. Only the paths of pages have a title. */
+export function followLinks(titles: typeof titleOf): void {
+  titleOf = titles;
   // The relative base would point elsewhere after a step to a deeper path.
   document.querySelector('base')?.setAttribute('href', ROOT.href);
   addEventListener('popstate', () => address.set(read()));
@@ -54,7 +68,7 @@ export function followLinks(isPage: (path: string) => boolean): void {
     if (event.defaultPrevented || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
     const anchor = event.target instanceof Element ? event.target.closest('a') : null;
     const href = anchor?.getAttribute('href');
-    if (!href?.startsWith(ROOT.href) || !isPage(pathOf(new URL(href)))) return;
+    if (!href?.startsWith(ROOT.href) || !pageAt(href)) return;
     event.preventDefault();
     go(href);
   });

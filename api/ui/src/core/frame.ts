@@ -8,6 +8,8 @@ export interface Series {
   /** One value for each time of the frame; null for a gap. */
   values: (number | null)[];
   color?: string;
+  /** Whether it is a dashed line without an area, such as a threshold. */
+  dashed?: boolean;
 }
 
 export interface Frame {

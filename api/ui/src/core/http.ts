@@ -52,7 +52,12 @@ async function errorOf(response: Response): Promise<HttpError> {
   return new HttpError(response.status, cut(message, ERROR_LENGTH_MAX));
 }
 
-async function request<T>(url: string, init: RequestInit, note?: Ask['note']): Promise<T> {
+interface Answer {
+  text: string;
+  headers: Headers;
+}
+
+async function request(url: string, init: RequestInit): Promise<Answer> {
   const response = await fetch(url, { cache: 'no-store', ...init }).catch(() => {
     throw new HttpError(0, 'The node does not answer.');
   });
@@ -60,10 +65,14 @@ async function request<T>(url: string, init: RequestInit, note?: Ask['note']): P
   const text = await response.text().catch(() => {
     throw new HttpError(0, 'The answer of the node broke off.');
   });
+  return { text, headers: response.headers };
+}
+
+function parsed<T>({ text, headers }: Answer, note: Ask['note']): T {
   const body: T & Envelope = JSON.parse(text || '{}');
   const partial = body.status === 'PARTIAL' && body.message ? [body.message] : [];
   note?.({
-    shards: missingShards(response.headers.get('x-trine-shards') ?? ''),
+    shards: missingShards(headers.get('x-trine-shards') ?? ''),
     warnings: [...(body.warnings ?? []), ...(body.infos ?? []), ...partial],
   });
   return body;
@@ -75,8 +84,13 @@ function headersOf({ tenant }: Partial<Ask>, headers: HeadersInit): Headers {
   return all;
 }
 
-export function get<T>(ask: Partial<Ask>, path: string, params: Changes = {}, headers: HeadersInit = {}): Promise<T> {
-  return request(urlOf(path, params), { headers: headersOf(ask, headers), signal: ask.signal }, ask.note);
+export async function get<T>(
+  ask: Partial<Ask>,
+  path: string,
+  params: Changes = {},
+  headers: HeadersInit = {},
+): Promise<T> {
+  return parsed(await request(urlOf(path, params), { headers: headersOf(ask, headers), signal: ask.signal }), ask.note);
 }
 
 /** Reads the field `data` of an answer of Prometheus or Loki. */
@@ -84,16 +98,25 @@ export async function getData<T>(ask: Ask, path: string, params: Changes = {}, h
   return (await get<{ data: T }>(ask, path, params, headers)).data;
 }
 
-/** Sends a document as JSON, or a text as YAML. The admin API needs no tenant. */
-export function send<T>(
-  method: 'POST' | 'PUT' | 'PATCH' | 'DELETE',
+/** An object is sent as JSON, and a text as YAML. The admin API needs no tenant. */
+type Sent = [
+  method: 'POST' | 'PATCH' | 'DELETE',
   path: string,
   content?: object | string,
-  ask: Partial<Ask> = {},
-  params: Changes = {},
-): Promise<T> {
+  ask?: Partial<Ask>,
+  params?: Changes,
+];
+
+function answerTo([method, path, content, ask = {}, params]: Sent): Promise<Answer> {
   const isText = typeof content === 'string';
   const headers = headersOf(ask, { 'content-type': isText ? 'application/yaml' : 'application/json' });
   const body = isText ? content : JSON.stringify(content);
-  return request(urlOf(path, params), { method, headers, body, signal: ask.signal }, ask.note);
+  return request(urlOf(path, params), { method, headers, body, signal: ask.signal });
 }
+
+export async function send<T>(...sent: Sent): Promise<T> {
+  const [, , , ask] = sent;
+  return parsed(await answerTo(sent), ask?.note);
+}
+
+export const sendForText = async (...sent: Sent): Promise<string> => (await answerTo(sent)).text;

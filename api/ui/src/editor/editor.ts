@@ -12,6 +12,7 @@ import { Prec } from '@codemirror/state';
 import { EditorView, highlightSpecialChars, keymap, placeholder } from '@codemirror/view';
 import { classHighlighter } from '@lezer/highlight';
 import type { Ask } from '../core/http';
+import { isSearch } from '../model/logql';
 import { errorMarks, setVerdict, syntaxErrors, type Verdict } from './errors';
 import { logql } from './logql';
 import { promql } from './promql';
@@ -28,13 +29,15 @@ export interface Editor {
 
 const EXAMPLES: Record<Language, string> = {
   PromQL: 'sum by (job) (rate(http_requests_total[5m]))',
-  LogQL: '{service_name="shop"} |= "timeout"',
+  LogQL: '{service_name="shop"} |= "timeout", or a text to find',
   TraceQL: '{ status = error && duration > 1s }, or the id of a trace',
 };
 
 function languageOf(language: Language, ask: () => Ask) {
   if (language === 'PromQL') return promql(ask);
-  return { support: language === 'LogQL' ? logql(ask) : traceql(ask), check: syntaxErrors };
+  if (language === 'TraceQL') return { support: traceql(ask), check: syntaxErrors };
+  const check = (view: EditorView) => (isSearch(view.state.doc.toString()) ? [] : syntaxErrors(view));
+  return { support: logql(ask), check };
 }
 
 export function createEditor(

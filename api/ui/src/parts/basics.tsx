@@ -1,6 +1,6 @@
 // Small parts that all pages use.
 import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { nowMs } from '../core/clock';
 import { ago, cut, dateTime, visible } from '../core/format';
 import { HttpError } from '../core/http';
@@ -188,25 +188,38 @@ export function Ago({ timeMs }: { timeMs: number | null | undefined }) {
   );
 }
 
-/** Text to copy. Without HTTPS the browser has no clipboard for scripts, so the button then selects the text. */
-export function Copyable({ text }: { text: string }) {
+/** Without HTTPS the browser has no clipboard for scripts, so the button then copies what `select` has selected. */
+export function CopyButton({ text, select }: { text: string; select(): void }) {
   const [copied, setCopied] = useState('');
-  const copy = async (event: Event) => {
-    const code = (event.currentTarget as HTMLElement).previousElementSibling;
+  const copy = async () => {
     try {
       await navigator.clipboard.writeText(text);
       setCopied(text);
     } catch {
-      if (code) getSelection()?.selectAllChildren(code);
+      select();
       if (document.execCommand('copy')) setCopied(text);
     }
   };
   return (
+    <button type="button" onClick={copy}>
+      {copied === text ? 'Copied' : 'Copy'}
+    </button>
+  );
+}
+
+export function Copyable({ text }: { text: string }) {
+  const code = useRef<HTMLPreElement>(null);
+  return (
     <div class="copyable">
-      <pre>{text}</pre>
-      <button type="button" onClick={copy}>
-        {copied === text ? 'Copied' : 'Copy'}
-      </button>
+      <pre ref={code}>{text}</pre>
+      <CopyButton text={text} select={() => code.current && getSelection()?.selectAllChildren(code.current)} />
     </div>
   );
 }
+
+/** A line drawing on a grid of 16 by 16. */
+export const Icon = ({ path }: { path: string }) => (
+  <svg class="icon" viewBox="0 0 16 16" aria-hidden="true">
+    <path d={path} />
+  </svg>
+);

@@ -82,6 +82,8 @@ export function Choice({
 /** A button for a step that cannot be taken back. It asks once more. */
 export function Confirm({ name, question, onConfirm }: { name: string; question: string; onConfirm: () => void }) {
   const [asking, setAsking] = useState(false);
+  const refusal = useRef<HTMLButtonElement>(null);
+  useLayoutEffect(() => refusal.current?.focus(), [asking]);
   if (!asking)
     return (
       <button type="button" onClick={() => setAsking(true)}>
@@ -98,7 +100,7 @@ export function Confirm({ name, question, onConfirm }: { name: string; question:
       <button type="button" class="danger" onClick={confirm}>
         Yes
       </button>
-      <button type="button" onClick={() => setAsking(false)}>
+      <button type="button" ref={refusal} onClick={() => setAsking(false)}>
         No
       </button>
     </span>

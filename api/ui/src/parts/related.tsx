@@ -22,7 +22,7 @@ export function RelatedLinks({ links, origin, range }: { links: Links; origin: O
     <>
       {podLines && (
         <a class="button" href={link('ui/logs', { q: podLines, ...linesAt(range) })}>
-          Lines of the pod
+          Logs of the pod
         </a>
       )}
       {pod && links.pod.metrics.length > 0 && (

@@ -65,8 +65,16 @@ export function More({ hidden, onClick }: { hidden: number; onClick: () => void 
 const PAGE = 30;
 
 /** Shows the first of many large items, and more on request. */
-export function Paged<T>({ items, children }: { items: T[]; children(item: T): ComponentChildren }) {
-  const [shown, setShown] = useState(PAGE);
+export function Paged<T>({
+  items,
+  first = PAGE,
+  children,
+}: {
+  items: T[];
+  first?: number;
+  children(item: T): ComponentChildren;
+}) {
+  const [shown, setShown] = useState(first);
   return (
     <>
       {items.slice(0, shown).map(children)}

@@ -42,9 +42,8 @@ function Frame({ overview, contactError }: { overview: Overview; contactError?: 
   useEffect(() => {
     document.title = `${route?.title ?? 'No such page'} · Trine`;
   }, [route]);
-  // In a narrow window, the whole document scrolls, and so does the menu.
+  // In a narrow window, the whole document scrolls.
   useEffect(() => {
-    document.querySelector('.menu [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
     scrollTo(0, 0);
   }, [shown.path]);
 
@@ -53,10 +52,12 @@ function Frame({ overview, contactError }: { overview: Overview; contactError?: 
       <div class="frame">
         <Menu overview={overview} route={route} />
         <TopBar overview={overview} route={route} />
-        <main key={shown.path}>
+        <main key={shown.path} class={route?.menu === 'Operate' ? 'operate' : undefined}>
           <NodeNotices overview={overview} contactError={contactError} />
           <Notices tone="bad" texts={faults} />
-          {allowed && route.uses.length > 0 && route.menu !== 'Alerting' && <TenantNotice overview={overview} />}
+          {allowed && route.uses.length > 0 && routeOf(route.below ?? route.path)?.menu !== 'Alerting' && (
+            <TenantNotice overview={overview} />
+          )}
           <PartialNotice />
           {!route && (
             <Notice tone="bad">

@@ -8,7 +8,7 @@ import type { View } from '../core/view';
 
 /** The cluster's own figures begin with its start, so a short range shows their curves sooner. */
 const RANGE_OWN = { from: 'now-5m', to: 'now' };
-const REFRESH_MS = { start: 10_000, own: 2000, least: 1000, most: 86_400_000 };
+const REFRESH_MS = { start: 10_000, own: 2000, min: 1000, max: 86_400_000 };
 
 export const isStart = (path: string): boolean => path === '' || path === 'ui';
 
@@ -33,7 +33,7 @@ export function viewOf({ path, params }: Address, tenant: string, isOwn: boolean
   let refreshMs = isStart(path) && refresh !== 'off' ? startRefreshMs : 0;
   if (refresh && refresh !== 'off') {
     const askedMs = parseDurationMs(refresh) ?? 0;
-    if (askedMs >= REFRESH_MS.least && askedMs <= REFRESH_MS.most) refreshMs = askedMs;
+    if (askedMs >= REFRESH_MS.min && askedMs <= REFRESH_MS.max) refreshMs = askedMs;
     else faults.push('The parameter “refresh” must be off, or a duration from 1s to 1d.');
   }
 

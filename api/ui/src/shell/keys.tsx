@@ -1,12 +1,12 @@
-// Keys that work on every page, and their list.
+// Shortcuts that work on every page, and their list.
 import { useEffect, useRef } from 'preact/hooks';
 import { change, go } from '../core/address';
 import { Store, useStore } from '../core/store';
 import { reload, useView, type View } from '../core/view';
 import { Dialog } from '../parts/dialog';
+import { switchShortcuts, switchTheme, wantsShortcuts } from './preferences';
 import { moveRange } from './range-control';
 import { ROUTES } from './routes';
-import { switchTheme } from './theme';
 
 export const showsKeys = new Store(false);
 
@@ -17,9 +17,9 @@ const KEYS: Record<string, [meaning: string, act: (view: View) => void]> = {
   ']': ['Later', ({ range }) => moveRange(range, 0.5, 0.5)],
   '-': ['Zoom out', ({ range }) => moveRange(range, -0.5, 0.5)],
   r: ['Refresh', reload],
-  u: ['UTC or local time', ({ utc }) => change({ tz: utc ? '' : 'utc' })],
-  d: ['Light or dark', switchTheme],
-  j: ['Go to the list of lines or spans', () => document.querySelector<HTMLElement>('[role=listbox]')?.focus()],
+  u: ['Switch between UTC and local time', ({ utc }) => change({ tz: utc ? '' : 'utc' })],
+  d: ['Switch the theme', switchTheme],
+  j: ['Go to the list of logs or spans', () => document.querySelector<HTMLElement>('[role=listbox]')?.focus()],
   '?': ['Show this list', () => showsKeys.set(true)],
 };
 
@@ -41,6 +41,7 @@ export function Keys() {
   useEffect(() => {
     let afterG = false;
     const press = (event: KeyboardEvent) => {
+      if (!wantsShortcuts()) return;
       // Many keyboards need AltGr for brackets, which Windows reports as Ctrl with Alt.
       if (event.defaultPrevented || event.metaKey || (event.ctrlKey && !event.altKey) || isTyping(event)) return;
       const route = afterG ? ROUTES.find(({ key }) => key === event.key) : undefined;
@@ -60,7 +61,11 @@ export function Keys() {
     ...OTHER_KEYS,
   ];
   return (
-    <Dialog title="Keys" onClose={() => showsKeys.set(false)}>
+    <Dialog title="Shortcuts" onClose={() => showsKeys.set(false)}>
+      <label class="check">
+        <input type="checkbox" defaultChecked={wantsShortcuts()} onChange={switchShortcuts} />
+        Use single-key shortcuts
+      </label>
       <ul class="keys">
         {rows.map(([key, meaning]) => (
           <li key={key}>

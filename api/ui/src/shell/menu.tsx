@@ -1,12 +1,13 @@
 // The menu of pages, with the version and the token below it.
 import { type Overview, signOut } from '../api/overview';
-import { urlOf } from '../core/address';
+import { change, urlOf } from '../core/address';
 import { grouped } from '../core/frame';
 import { useView } from '../core/view';
+import { FiringCount } from '../pages/alerts/firing';
 import { Text } from '../parts/basics';
 import { showsKeys } from './keys';
+import { switchTheme } from './preferences';
 import { isAllowed, ROUTES, type Route } from './routes';
-import { switchTheme } from './theme';
 
 export function Logo() {
   return (
@@ -19,7 +20,21 @@ export function Logo() {
   );
 }
 
-export function Menu({ overview, route }: { overview: Overview; route?: Route }) {
+export function ZoneButton({ look }: { look: 'minor' | 'phone' }) {
+  const { utc } = useView();
+  return (
+    <button
+      type="button"
+      class={look}
+      title="Switch between UTC and local time"
+      onClick={() => change({ tz: utc ? '' : 'utc' })}
+    >
+      {utc ? 'UTC' : 'Local time'}
+    </button>
+  );
+}
+
+export function Menu({ overview, route, onLeave }: { overview: Overview; route?: Route; onLeave?(): void }) {
   const { link } = useView();
   const entries = ROUTES.filter((entry) => entry.menu && isAllowed(entry, overview));
   const current = route?.below ?? route?.path;
@@ -33,18 +48,19 @@ export function Menu({ overview, route }: { overview: Overview; route?: Route })
         <div class="group" key={group}>
           <span>{group}</span>
           {pages.map(({ path, title }) => (
-            <a key={path} href={link(path)} aria-current={path === current ? 'page' : undefined}>
-              {title}
+            <a key={path} href={link(path)} onClick={onLeave} aria-current={path === current ? 'page' : undefined}>
+              {title} {path === 'alerts' && <FiringCount />}
             </a>
           ))}
         </div>
       ))}
       <div class="group last">
+        <ZoneButton look="phone" />
         <button type="button" onClick={switchTheme}>
-          Light or dark
+          Theme
         </button>
         <button type="button" onClick={() => showsKeys.set(true)}>
-          Keys
+          Shortcuts
         </button>
         {overview.access.token !== null && (
           <button type="button" onClick={signOut}>

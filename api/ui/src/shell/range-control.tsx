@@ -4,7 +4,7 @@ import { nowMs } from '../core/clock';
 import { dateTime } from '../core/format';
 import { parseTimeMs, type RangeText, rangeFault, resolve, textOf } from '../core/range';
 import { setRange, useView } from '../core/view';
-import { Notices } from '../parts/basics';
+import { Icon, Notices } from '../parts/basics';
 import { Dialog } from '../parts/dialog';
 import { Field, onFields } from '../parts/forms';
 
@@ -54,7 +54,8 @@ export function RangeControl() {
           ›
         </button>
         <button type="button" aria-label="Zoom out" title="Zoom out (-)" onClick={() => moveRange(range, -0.5, 0.5)}>
-          −
+          <Icon path="M7 2a5 5 0 1 0 0 10A5 5 0 0 0 7 2M10.7 10.7l3.8 3.8M4.8 7h4.4" />
+          <span class="minor">Zoom out</span>
         </button>
       </span>
       {choosing && <RangeDialog onClose={() => setChoosing(false)} />}

@@ -1,22 +1,31 @@
 // The pages with their addresses.
 import type { FunctionComponent } from 'preact';
 import type { Overview } from '../api/overview';
+import { AlertPage } from '../pages/alerts/alert';
+import { AlertsPage } from '../pages/alerts/alerts';
+import { RuleFormPage } from '../pages/alerts/rule-form';
+import { RulesPage } from '../pages/alerts/rules';
+import { SilencesPage } from '../pages/alerts/silences';
 import { LogsPage } from '../pages/logs/logs';
 import { MetricsPage } from '../pages/metrics/metrics';
 import { RelatedMetricsPage } from '../pages/metrics/related';
-import { AlertsPage } from '../pages/operate/alerts';
+import { BackupsPage } from '../pages/operate/backups';
 import { CardinalityPage } from '../pages/operate/cardinality';
 import { ClusterPage } from '../pages/operate/cluster';
 import { LedgerPage } from '../pages/operate/ledger';
 import { LimitsPage } from '../pages/operate/limits';
+import { MemoryPage } from '../pages/operate/memory';
+import { QueriesPage } from '../pages/operate/queries';
 import { RebalancePage } from '../pages/operate/rebalance';
-import { RulesPage } from '../pages/operate/rules';
+import { RetentionPage } from '../pages/operate/retention';
 import { TargetsPage } from '../pages/operate/targets';
 import { TokensPage } from '../pages/operate/tokens';
 import { ServicePage } from '../pages/start/service';
 import { StartPage } from '../pages/start/start';
 import { TracePage } from '../pages/traces/trace';
 import { TracesPage } from '../pages/traces/traces';
+import { OpenViewPage } from '../pages/views/open';
+import { ViewsPage } from '../pages/views/views';
 
 export interface Route {
   /** A `*` at the end stands for any text. */
@@ -32,9 +41,12 @@ export interface Route {
   below?: string;
   /** Key that opens the page after `g`. */
   key?: string;
+  /** Whether the page can be saved as a view. */
+  isView?: boolean;
 }
 
-const DATA: Pick<Route, 'uses' | 'needs'> = { uses: ['tenant', 'range'], needs: 'read' };
+const DATA: Pick<Route, 'uses' | 'needs' | 'isView'> = { uses: ['tenant', 'range'], needs: 'read', isView: true };
+const TENANT: Pick<Route, 'uses' | 'needs'> = { uses: ['tenant'], needs: 'read' };
 const ADMIN: Pick<Route, 'uses' | 'needs' | 'menu'> = { uses: [], needs: 'admin', menu: 'Operate' };
 
 export const ROUTES: Route[] = [
@@ -42,6 +54,8 @@ export const ROUTES: Route[] = [
   { ...DATA, path: 'graph', title: 'Metrics', page: MetricsPage, menu: 'Explore', key: 'm' },
   { ...DATA, path: 'ui/logs', title: 'Logs', page: LogsPage, menu: 'Explore', key: 'l' },
   { ...DATA, path: 'ui/traces', title: 'Traces', page: TracesPage, menu: 'Explore', key: 't' },
+  { ...TENANT, path: 'ui/views', title: 'Saved views', page: ViewsPage, menu: 'Explore', key: 'v' },
+  { ...TENANT, path: 'ui/view/*', title: 'Saved view', page: OpenViewPage, below: 'ui/views' },
   { ...DATA, path: 'ui', title: 'Home', page: StartPage, below: '' },
   { ...DATA, path: 'query', title: 'Metrics', page: MetricsPage, below: 'graph' },
   { ...DATA, path: 'ui/service', title: 'Service', page: ServicePage, below: '' },
@@ -49,9 +63,16 @@ export const ROUTES: Route[] = [
   { ...DATA, path: 'ui/trace/*', title: 'Trace', page: TracePage, uses: ['tenant'], below: 'ui/traces' },
   { path: 'alerts', title: 'Alerts', page: AlertsPage, uses: ['tenant'], needs: 'read', menu: 'Alerting', key: 'a' },
   { path: 'rules', title: 'Rules', page: RulesPage, uses: ['tenant'], needs: 'read', menu: 'Alerting', key: 'r' },
+  { ...TENANT, path: 'ui/silences', title: 'Silences', page: SilencesPage, menu: 'Alerting' },
+  { ...DATA, path: 'ui/alert', title: 'Alert', page: AlertPage, below: 'alerts' },
+  { ...DATA, path: 'ui/rule', title: 'Rule', page: RuleFormPage, below: 'rules', isView: false },
   { path: 'targets', title: 'Targets', page: TargetsPage, uses: [], needs: 'all_tenants', menu: 'Operate' },
   { ...ADMIN, path: 'ui/cluster', title: 'Cluster', page: ClusterPage, key: 'c' },
   { ...ADMIN, path: 'ui/rebalance', title: 'Rebalance', page: RebalancePage },
+  { ...ADMIN, path: 'ui/memory', title: 'Memory', page: MemoryPage },
+  { ...ADMIN, path: 'ui/queries', title: 'Queries', page: QueriesPage },
+  { ...ADMIN, path: 'ui/retention', title: 'Retention', page: RetentionPage },
+  { ...ADMIN, path: 'ui/backups', title: 'Backups', page: BackupsPage },
   { ...ADMIN, path: 'ui/cardinality', title: 'Cardinality', page: CardinalityPage, uses: ['tenant'] },
   { ...ADMIN, path: 'ui/ledger', title: 'Ledger', page: LedgerPage },
   { ...ADMIN, path: 'ui/limits', title: 'Limits', page: LimitsPage, uses: ['tenant'] },
@@ -60,8 +81,6 @@ export const ROUTES: Route[] = [
 
 export const routeOf = (path: string): Route | undefined =>
   ROUTES.find((route) => (route.path.endsWith('*') ? path.startsWith(route.path.slice(0, -1)) : route.path === path));
-
-export const isPage = (path: string): boolean => routeOf(path) !== undefined;
 
 export function isAllowed({ needs }: Route, { access }: Overview): boolean {
   if (!access.required) return true;

@@ -23,7 +23,7 @@ export function SignIn() {
         </button>
         <Notices tone="bad" texts={[action.error]} />
         <p class="dim">
-          An operator makes one with <code>trine admin token create</code>.
+          An operator creates one with <code>trine admin token create</code>.
         </p>
       </form>
     </main>

@@ -64,6 +64,11 @@ export function TenantDialog({ overview, onClose }: { overview: Overview; onClos
           </li>
         ))}
       </ul>
+      {names.length > LISTED_MAX && (
+        <p>
+          These are the first {LISTED_MAX} of {names.length} tenants. Type a name to find others.
+        </p>
+      )}
       {names.length === 0 && <Empty>No tenant with data has this name.</Empty>}
       <p class="dim">Click a name to see one tenant. Tick several to query them together.</p>
     </Dialog>

@@ -56,6 +56,9 @@ export function accessTests(shop: Shop): void {
         await link(page, 'Live tail').click();
         await sees(page, 'Connected');
         assert.equal(await link(page, 'Cluster').count(), 0);
+        await button(page, 'Save view').click();
+        await sees(page, 'Saving needs a token with the scope rules or write.');
+        await page.keyboard.press('Escape');
         await button(page, 'Tenant mine').click();
         assert.deepEqual(await page.locator('.tenants button').allInnerTexts(), ['demo', 'mine']);
         await page.getByLabel('Name of a tenant').fill('foreign');

@@ -1,28 +1,42 @@
 // All browser tests, one after the other. `.ci/browser` runs them.
 import { after, before, describe } from 'node:test';
 import { accessTests } from './access';
+import { alertsTests } from './alerts';
 import { badInputTests } from './bad-input';
 import { clusterTests } from './cluster';
 import { exploreTests } from './explore';
 import { firstMinuteTests } from './first-minute';
 import { logsTests } from './logs';
+import { metricsTests } from './metrics';
+import { onCallTests } from './on-call';
 import { operateTests } from './operate';
+import { servicesTests } from './services';
+import { shellTests } from './shell';
 import { closeBrowser } from './support/browser';
 import { openShop, type Shop } from './support/shop';
 import { tierTests } from './tier';
 import { tracesTests } from './traces';
+import { upkeepTests } from './upkeep';
+import { viewsTests } from './views';
 
 function demoTests(): void {
   // The tests are declared before the node runs, so they get an object that is filled later.
   const shop = {} as Shop;
   before(async () => void Object.assign(shop, await openShop()));
   after(() => shop.node.kill());
-  // The last ones restart the node and make it ask for tokens.
-  for (const declare of [exploreTests, logsTests, tracesTests, operateTests, tierTests, badInputTests, accessTests])
-    declare(shop);
+  const pages = [exploreTests, servicesTests, metricsTests, logsTests, tracesTests, alertsTests, viewsTests];
+  const operating = [operateTests, upkeepTests, tierTests];
+  // These check the routes that are left, restart the node, and make it ask for tokens.
+  const last = [shellTests, badInputTests, accessTests];
+  for (const declare of [...pages, ...operating, ...last]) declare(shop);
 }
 
-const SUITES: Record<string, () => void> = { 'first-minute': firstMinuteTests, demo: demoTests, cluster: clusterTests };
+const SUITES: Record<string, () => void> = {
+  'first-minute': firstMinuteTests,
+  demo: demoTests,
+  'on-call': onCallTests,
+  cluster: clusterTests,
+};
 
 describe('the web UI', () => {
   after(closeBrowser);

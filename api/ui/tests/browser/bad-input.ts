@@ -59,7 +59,7 @@ export function badInputTests(shop: Shop): void {
       await link(card(page, 'Services'), /^<img/).waitFor();
       await holds('odd-home');
       await link(card(page, 'Services'), /^<img/).click();
-      await sees(card(page, 'Latest lines'), '\\u202eevil \\x1b[31m\\x07');
+      await sees(card(page, 'Latest logs'), '\\u202eevil \\x07');
       await holds('odd-service');
 
       await page.goto('ui/logs?tenant=odd');

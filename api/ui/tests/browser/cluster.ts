@@ -1,13 +1,11 @@
 // Four nodes: the map, healing, rebalancing, and the death of one node and then of two.
 import assert from 'node:assert/strict';
-
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { after, before, it } from 'node:test';
 import type { Page } from 'playwright-core';
 import type { Cluster, Operation, Shard } from '../../src/api/admin';
 import { button, card, link, looksRight, sees, visit } from './support/browser';
 import { numbered, pushGauge, pushLines, pushTrace } from './support/data';
+import { filesIn, flipByte } from './support/files';
 import { type Node, PATIENCE_MS, startCluster, until } from './support/nodes';
 import { addressOf } from './support/proxy';
 
@@ -15,13 +13,6 @@ const SHARDS = 4;
 const TRACE_ID = 'f5'.repeat(16);
 
 export const nodeCard = (page: Page, node: Node) => page.getByRole('article', { name: `Node ${node.name}` });
-
-function filesIn(folder: string): string[] {
-  const entries = readdirSync(folder, { withFileTypes: true });
-  return entries.flatMap((entry) =>
-    entry.isDirectory() ? filesIn(join(folder, entry.name)) : [join(folder, entry.name)],
-  );
-}
 
 /** Gives each shard blocks. */
 async function fill(node: Node): Promise<void> {
@@ -53,10 +44,7 @@ async function damageBlock(node: Node): Promise<void> {
   );
   const isInUse = (file: string) => file.endsWith('.trnb') && folders.some((folder) => file.includes(folder));
   const path = await until('a block on disk', () => filesIn(node.folder).find(isInUse));
-  const bytes = readFileSync(path);
-  const middle = bytes.length >> 1;
-  bytes.writeUInt8(bytes.readUInt8(middle) ^ 0xff, middle);
-  writeFileSync(path, bytes);
+  flipByte(path);
 }
 
 /** Finds a drain with a receiver that neither serves the page nor leads the metadata. */
@@ -134,6 +122,7 @@ export function clusterTests(): void {
         );
         const missing = new RegExp(`shards? ${lost.join(', ')} (is|are) missing`, 'i');
         await sees(page, missing);
+        await sees(page, /^Replicas of a shard1 of 3$/);
         await looksRight(page, 'cluster-killed');
         for (const name of ['Rebalance', 'Cardinality', 'Ledger']) {
           await link(page, name).click();
@@ -167,6 +156,7 @@ export function clusterTests(): void {
         await link(page, 'Cluster').click();
         await sees(page, /^Nodes up4 of 4$/);
         await sees(page, /^Shards with a leader4 of 4$/);
+        await sees(page, /^Replicas of a shard3 of 3$/);
       },
       { failures: /status of 503/ },
     ));

@@ -1,7 +1,7 @@
 // Measures the speed marks and prints them as a table: `TRINE_MARKS=1 .ci/browser`. A missed mark does not fail.
 import type { Page } from 'playwright-core';
 import { nodeCard } from './cluster';
-import { address, card, closeBrowser, launched, sees, seesCurve, visit } from './support/browser';
+import { address, card, closeBrowser, launched, loadedBytes, sees, seesCurve, visit } from './support/browser';
 import { numbered, pushGauge, pushLargeTrace, pushLines } from './support/data';
 import { devNode, type Node, startCluster, startNode, until } from './support/nodes';
 
@@ -36,14 +36,7 @@ async function firstLoad(node: Node, what: string, path: string, selector: strin
   await visit(node.url, async (page) => {
     await page.goto(path);
     await page.locator(selector).first().waitFor();
-    const bytes = await page.evaluate(() => {
-      const entries = ['navigation', 'resource'].flatMap(
-        (type) => performance.getEntriesByType(type) as PerformanceResourceTiming[],
-      );
-      return entries
-        .filter((entry) => entry.initiatorType !== 'fetch')
-        .reduce((sum, entry) => sum + entry.encodedBodySize, 0);
-    });
+    const bytes = await loadedBytes(page);
     report(`first load of ${what}, compressed`, `${Math.round(bytes / 1000)} KB`, '400 KB');
   });
 }

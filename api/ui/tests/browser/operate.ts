@@ -5,22 +5,11 @@ import type { Demotion } from '../../src/api/admin';
 import { button, card, link, looksRight, sees, visit } from './support/browser';
 import { numbered, pushGauge, pushLines } from './support/data';
 import { until } from './support/nodes';
-import { ALERT_EXPRESSION, type Shop } from './support/shop';
+import type { Shop } from './support/shop';
 
 export function operateTests(shop: Shop): void {
-  it('shows alerts, rules and targets with their last errors', () =>
+  it('shows targets with their last errors', () =>
     visit(shop.base, async (page) => {
-      await page.goto('alerts');
-      await sees(card(page, 'Alert TargetDown'), /127\.0\.0\.1:\d+ is <b>down<\/b>/);
-      await sees(card(page, 'Alert NeverFires'), 'inactive');
-      await looksRight(page, 'alerts');
-
-      await page.goto('rules');
-      await sees(page.getByRole('row').filter({ hasText: 'shop:clash' }), 'same labelset');
-      await looksRight(page, 'rules');
-      await link(page, ALERT_EXPRESSION).click();
-      await sees(page.getByLabel('PromQL query'), ALERT_EXPRESSION);
-
       await page.goto('targets');
       const job = card(page, 'Job shop');
       await sees(job, '1 of 2 up');
@@ -34,12 +23,27 @@ export function operateTests(shop: Shop): void {
       await looksRight(page, 'targets-dropped');
     }));
 
+  it('warns of single replicas, and offers no step without an effect', () =>
+    visit(shop.base, async (page) => {
+      await page.goto('ui/cluster');
+      await sees(page, /^Replicas of a shard1 of 3$/);
+      await sees(page, '2 shards have fewer than 3 replicas. The loss of one disk loses data. Add 2 nodes.');
+
+      await page.goto('ui/rebalance?plan=rebalance');
+      await sees(page, 'No replica has to move.');
+      assert.equal(await button(page, 'Apply').count(), 0);
+
+      await page.goto('ui/cardinality?tenant=demo');
+      await sees(page.getByRole('row', { name: /^traces_spanmetrics_/ }), 'from traces');
+      assert.equal(await page.locator('a[href*="metric=traces_"]').count(), 0);
+    }));
+
   it('finds the label with too many values, and tries its demotion', async () => {
     const series = numbered('user', 400).map((user, index) => ({ user_id: user, region: `region-${index % 2}` }));
     await pushGauge(shop.node, 'crowded', 'cart_items', series);
     await visit(shop.base, async (page) => {
       await page.goto('ui/cardinality?tenant=crowded');
-      await sees(page, 'The label user_id of cart_items has the most values: 400');
+      await sees(page, 'The label user_id of cart_items has 400 values in 400 series');
       await looksRight(page, 'cardinality');
       await link(page, 'Preview the series without it').click();
       await sees(page.getByRole('dialog'), /^Series now400$/);
@@ -66,10 +70,13 @@ export function operateTests(shop: Shop): void {
         await page.goto('ui/ledger');
         await card(page, 'At the nodes').getByRole('row', { name: 'counted logs 37 37 0 0 0' }).waitFor();
         await button(page, 'Count again').click();
-        await sees(page, 'The books balance');
+        await sees(page, 'The counts match');
         await looksRight(page, 'ledger');
 
         await page.goto('ui/limits?tenant=counted');
+        await sees(page.getByRole('row', { name: /^logs.max_line_size / }), /^(256 ?Ki?B|262144).* node limit$/);
+        const entries = page.getByRole('row', { name: /^logs.max_entries_limit_per_query 5,?000/ });
+        await sees(entries, /lines/i);
         await button(page, 'Change logs.max_global_streams_per_user').click();
         await page.getByLabel('Value', { exact: true }).fill('many');
         await button(page, 'Save').click();

@@ -1,7 +1,11 @@
 // All unit tests. `.ci/ui` runs them.
+import './alerts';
 import './figures';
 import './links';
+import './logs';
+import './metrics';
 import './queries';
 import './range';
+import './spans';
 import './text';
 import './trace';

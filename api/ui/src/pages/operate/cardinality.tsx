@@ -10,6 +10,11 @@ import { DemotionDialog, Demotions } from './demotion';
 
 const ROWS = '20';
 
+/** Trine computes these metrics from spans, so a demotion has no effect on them. */
+const FROM_TRACES = /^traces_(spanmetrics_|service_graph_|overflow_|(host|target)_info$)/;
+
+const canDemote = ({ metric, values }: TenantCardinality['metrics'][number]): boolean =>
+  values > 1 && !FROM_TRACES.test(metric);
 const signed = (value: number): string => (value > 0 ? `+${count(value)}` : count(value));
 const demotionHref = (tenant: string, metric: string, label: string): string => here({ of: tenant, metric, label });
 
@@ -36,7 +41,8 @@ function TenantSeries({ tenant }: { tenant: string }) {
 }
 
 function Figures({ found }: { found: TenantCardinality }) {
-  const { tenant, series, offender } = found;
+  const { tenant, series } = found;
+  const [offender] = found.metrics.filter(canDemote).sort((a, b) => b.values - a.values);
   const share = (part: number) => (
     <span class="figure">
       {count(part)}
@@ -63,7 +69,8 @@ function Figures({ found }: { found: TenantCardinality }) {
           <code>
             <Text value={offender.metric} />
           </code>{' '}
-          has the most values: <strong>{count(offender.values)}</strong>, in {count(offender.series)} series.
+          has <strong>{count(offender.values)}</strong> values in {count(offender.series)} series, the most of any label
+          that you can demote here.
           <a class="spaced" href={demotionHref(tenant, offender.metric, offender.label)}>
             Preview the series without it
           </a>
@@ -101,14 +108,24 @@ function Figures({ found }: { found: TenantCardinality }) {
             {
               name: 'Demotion',
               cell: (row) =>
-                row.label && (
-                  <a class="nowrap" href={demotionHref(tenant, row.metric, row.label)}>
-                    Dry run
-                  </a>
+                FROM_TRACES.test(row.metric) ? (
+                  <span class="dim nowrap">from traces</span>
+                ) : (
+                  canDemote(row) && (
+                    <a class="nowrap" href={demotionHref(tenant, row.metric, row.label)}>
+                      Dry run
+                    </a>
+                  )
                 ),
             },
           ]}
         />
+        {found.metrics.some(({ metric }) => FROM_TRACES.test(metric)) && (
+          <p class="dim">
+            A demotion has no effect on metrics from traces. Give the label fewer values in the application, or remove
+            its dimension in the <code>metrics_generator</code> settings.
+          </p>
+        )}
       </Card>
       <div class="charts pair">
         <Card title="Labels">

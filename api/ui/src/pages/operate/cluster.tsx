@@ -1,6 +1,6 @@
 // The map of zones, nodes and shards.
 import { type Cluster, type ClusterNode, type Healing, type Shard, useAdmin } from '../../api/admin';
-import { bytes, count } from '../../core/format';
+import { bytes, count, counted } from '../../core/format';
 import { grouped, total } from '../../core/frame';
 import { Badge, Card, Notice, Notices, Result, Stat, Text } from '../../parts/basics';
 import { Table } from '../../parts/table';
@@ -40,6 +40,7 @@ export function ClusterPage() {
       <Result of={nodes}>
         {(found) => (
           <>
+            {cluster && <ReplicasNotice wanted={cluster.replicas} nodes={found} shards={all} />}
             <Summary cluster={cluster} nodes={found} shards={all} />
             <div class="zones">
               {[
@@ -97,10 +98,30 @@ export function ClusterPage() {
   );
 }
 
+const votersOf = (shard: Shard) => shard.replicas.filter(({ voter }) => voter);
+
+function ReplicasNotice({ wanted, nodes, shards }: { wanted: number; nodes: ClusterNode[]; shards: Shard[] }) {
+  const short = shards.map((shard) => votersOf(shard).length).filter((replicas) => replicas < wanted);
+  const lacking = wanted - nodes.filter((node) => !node.drained).length;
+  if (short.length === 0) return null;
+  return (
+    <Notice tone="warn">
+      <strong>
+        {counted(short.length, 'shard has', 'shards have')} fewer than {wanted} replicas.
+      </strong>{' '}
+      {short.includes(1) && 'The loss of one disk loses data. '}
+      {lacking > 0 ? `Add ${counted(lacking, 'node')}.` : 'The cluster adds replicas while enough nodes are up.'}
+    </Notice>
+  );
+}
+
 function Summary({ cluster, nodes, shards }: { cluster?: Cluster; nodes: ClusterNode[]; shards: Shard[] }) {
   const inUse = nodes.filter((node) => !node.drained);
   const up = inUse.filter((node) => !isDown(node, shards)).length;
   const led = cluster && cluster.shards_count - cluster.shards_without_leader.length;
+  const answering = Math.min(
+    ...shards.map((shard) => votersOf(shard).filter(({ matched }) => matched !== null).length),
+  );
   const versions = [...new Set(inUse.map((node) => node.version.split('+')[0]).filter((version) => version))];
   return (
     <div class="stats">
@@ -112,7 +133,11 @@ function Summary({ cluster, nodes, shards }: { cluster?: Cluster; nodes: Cluster
           {led} of {cluster.shards_count}
         </Stat>
       )}
-      {cluster && <Stat name="Replicas of a shard">{cluster.replicas}</Stat>}
+      {cluster && shards.length > 0 && (
+        <Stat name="Replicas of a shard" tone={answering < cluster.replicas ? 'warn' : 'good'}>
+          {answering} of {cluster.replicas}
+        </Stat>
+      )}
       <Stat name="Disk used">{bytes(total(nodes.map((node) => node.disk_used_bytes)))}</Stat>
       <Stat name="Version" tone={versions.length > 1 ? 'warn' : 'plain'}>
         <Text value={versions.join(', ')} max={40} />

@@ -12,6 +12,7 @@ import { ClusterNotice } from './cluster';
 type Figure = { [Name in keyof LedgerRow]: LedgerRow[Name] extends number ? Name : never }[keyof LedgerRow];
 
 const EVERY_MS = 5000;
+const LISTED_MAX = 20;
 const RECOUNT_MS = 2000;
 
 const NAMES: Column<LedgerRow>[] = [
@@ -56,7 +57,7 @@ const IN_SHARDS = [
   figure('Folded', 'folded'),
   figure('Expired', 'expired'),
   figure('Deleted', 'deleted'),
-  figure('Repeated', 'deduplicated'),
+  figure('Duplicates', 'deduplicated'),
   figure('Conflicting', 'conflicting'),
 ];
 
@@ -78,11 +79,11 @@ export function LedgerPage() {
             />
             <Card title="At the nodes" tools={<Filter parameter="search" label="Filter tenants" />}>
               <p class="dim">Since the start of each node. Received = acknowledged + rejected + unclear + in flight.</p>
-              <Table rows={rows} columns={AT_NODES} empty="No data have arrived yet." />
+              <Table rows={rows} columns={AT_NODES} empty="No data has arrived yet." />
             </Card>
             <Card title="In the shards">
-              <p class="dim">Since the first fact. Applied = in memory + sealed + folded + expired + deleted.</p>
-              <Table rows={rows} columns={IN_SHARDS} empty="No data are stored yet." />
+              <p class="dim">Since the first write. Applied = in memory + sealed + folded + expired + deleted.</p>
+              <Table rows={rows} columns={IN_SHARDS} empty="No data is stored yet." />
             </Card>
           </>
         )}
@@ -100,7 +101,7 @@ function Recount() {
   const tools = (
     <>
       {balanced !== null && (
-        <Badge tone={balanced ? 'good' : 'bad'}>{balanced ? 'The books balance' : 'The books do not balance'}</Badge>
+        <Badge tone={balanced ? 'good' : 'bad'}>{balanced ? 'The counts match' : 'The counts do not match'}</Badge>
       )}
       <button
         type="button"
@@ -113,7 +114,7 @@ function Recount() {
   );
   return (
     <Card title="Recount" tools={tools}>
-      <p class="dim">A recount reads all stored data on every replica, and compares them with the figures above.</p>
+      <p class="dim">A recount reads all stored data on every replica, and compares it with the figures above.</p>
       <Notices tone="bad" texts={[action.error]} />
       <Result of={loaded}>
         {({ nodes, imbalances }) => (
@@ -121,12 +122,17 @@ function Recount() {
             <Notices
               tone="bad"
               texts={imbalances
-                .slice(0, 20)
+                .slice(0, LISTED_MAX)
                 .map(
                   (row) =>
-                    `${row.node}, shard ${row.shard ?? '–'}, ${row.tenant} ${row.signal}: ${row.rule}. The books have ${count(row.books)}, the recount ${count(row.counted)}.`,
+                    `${row.node}, shard ${row.shard ?? '–'}, ${row.tenant} ${row.signal}: ${row.rule}. The ledger has ${count(row.books)}, the recount ${count(row.counted)}.`,
                 )}
             />
+            {imbalances.length > LISTED_MAX && (
+              <p>
+                These are the first {LISTED_MAX} of {count(imbalances.length)} differences.
+              </p>
+            )}
             <Table
               rows={nodes}
               columns={[
@@ -142,7 +148,7 @@ function Recount() {
                     </>
                   ),
                 },
-                { name: 'Facts counted', look: 'number', cell: (row) => count(row.facts_counted) },
+                { name: 'Samples, lines and spans', look: 'number', cell: (row) => count(row.facts_counted) },
                 {
                   name: 'Finished',
                   look: 'number',

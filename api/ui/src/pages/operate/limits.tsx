@@ -25,7 +25,7 @@ export function LimitsPage() {
           label="Limits to show"
           options={[
             ['', 'All limits'],
-            ['set', 'Limits that are on'],
+            ['set', 'Limits that apply'],
           ]}
         />
       </div>
@@ -34,6 +34,19 @@ export function LimitsPage() {
         .map((tenant) => (
           <TenantLimits key={tenant} tenant={tenant} />
         ))}
+    </>
+  );
+}
+
+const isOff = ({ value, applies }: Limit): boolean => value === 'off' && !applies;
+
+function Value({ limit }: { limit: Limit }) {
+  return (
+    <>
+      <span class={isOff(limit) ? 'dim' : 'strong limit'}>
+        <Text value={limit.applies ?? limit.value} max={1000} />
+      </span>{' '}
+      {limit.applies && <Badge tone="plain">node limit</Badge>}
     </>
   );
 }
@@ -68,7 +81,7 @@ function TenantLimits({ tenant }: { tenant: string }) {
       <Result of={loaded}>
         {({ limits }) => (
           <Table
-            rows={limits.filter(({ name, value }) => matches(name) && !(onlySet && value === 'off'))}
+            rows={limits.filter((limit) => matches(limit.name, limit.description) && !(onlySet && isOff(limit)))}
             empty="No limit matches."
             columns={[
               {
@@ -76,20 +89,14 @@ function TenantLimits({ tenant }: { tenant: string }) {
                 look: 'wide',
                 cell: (limit) => (
                   <>
-                    {limit.name} {limit.tenant !== null && <Badge tone="info">own value</Badge>}
+                    <span class="limit-name">{limit.name}</span>{' '}
+                    {limit.tenant !== null && <Badge tone="info">own value</Badge>}
                   </>
                 ),
               },
-              {
-                name: 'Value',
-                look: 'number',
-                cell: ({ value }) => (
-                  <span class={value === 'off' ? 'dim' : 'strong limit'}>
-                    <Text value={value} max={1000} />
-                  </span>
-                ),
-              },
-              { name: 'Use', look: 'number', cell: (limit) => <Use limit={limit} /> },
+              { name: 'Value', cell: (limit) => <Value limit={limit} /> },
+              { name: 'Usage', cell: (limit) => <Use limit={limit} /> },
+              { name: 'Description', look: 'minor', cell: (limit) => <span class="dim">{limit.description}</span> },
               {
                 name: 'Action',
                 look: 'number',
@@ -121,6 +128,7 @@ function LimitDialog({ tenant, limit, onClose }: { tenant: string; limit: Limit;
   });
   return (
     <Dialog title={limit.name} onClose={onClose}>
+      <p>{limit.description}</p>
       <form class="form" onSubmit={save}>
         <Field label="Value">
           <input name="value" defaultValue={limit.value} required />
@@ -128,7 +136,7 @@ function LimitDialog({ tenant, limit, onClose }: { tenant: string; limit: Limit;
         <Field label="For">
           <select name="tenant">
             <option value={tenant}>the tenant {tenant}</option>
-            <option value="">all tenants without an own value</option>
+            <option value="">all tenants without their own value</option>
           </select>
         </Field>
         <button type="submit" class="primary" disabled={action.busy}>
@@ -136,7 +144,8 @@ function LimitDialog({ tenant, limit, onClose }: { tenant: string; limit: Limit;
         </button>
       </form>
       <p class="dim">
-        The value <code>off</code> lifts the limit, and <code>default</code> removes the tenant's own value.
+        The value <code>off</code> leaves only the node's limit, if it has one, and <code>default</code> removes the
+        tenant's own value.
       </p>
       <Notices tone="bad" texts={[action.error]} />
     </Dialog>

@@ -42,11 +42,21 @@ function replicaState(shard: Shard, replica: Replica, healing?: Healing): string
   return lagOf(shard, replica) > LAGGING_ENTRIES ? 'lagging' : 'follower';
 }
 
-function Gauge({ name, used, all }: { name: string; used: number; all: number }) {
+interface Usage {
+  name: string;
+  used: number;
+  all: number;
+}
+
+export const Fill = ({ name, used, all }: Usage) => (
+  <Meter share={used / all} tone={used / all > FULL_SHARE ? 'bad' : 'info'} label={name} />
+);
+
+export function Gauge({ name, used, all }: Usage) {
   return (
     <div class="gauge">
       <span class="dim">{name}</span>
-      <Meter share={used / all} tone={used / all > FULL_SHARE ? 'bad' : 'info'} label={name} />
+      <Fill name={name} used={used} all={all} />
       <span>
         {bytes(used)} <span class="dim">of {bytes(all)}</span>
       </span>

@@ -154,7 +154,7 @@ function Job({ name, all, shown }: { name: string; all: Target[]; shown: Target[
             ),
           },
           { name: 'Samples', look: 'number', cell: (target) => count(target.lastScrapeSamples) },
-          { name: 'Took', look: 'number', cell: (target) => seconds(target.lastScrapeDuration) },
+          { name: 'Duration', look: 'number', cell: (target) => seconds(target.lastScrapeDuration) },
           {
             name: 'Last scrape',
             look: 'number minor',

@@ -35,7 +35,7 @@ export function TokensPage() {
     <span class="tools small nowrap">
       <Confirm
         name="Rotate"
-        question="The old value ends in a day."
+        question="The old value expires in a day."
         onConfirm={() => make(`${pathOf(token)}/rotate`, {})}
       />
       <Confirm

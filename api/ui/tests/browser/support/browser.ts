@@ -21,7 +21,7 @@ const FLAGS = [
 ];
 const SCREENSHOTS = process.env.TRINE_SCREENSHOTS;
 const WIDE = { width: 1440, height: 900 };
-const NARROW = { width: 390, height: 800 };
+export const NARROW = { width: 390, height: 800 };
 
 /** A visit fails at its end, so that one run reports the faults of all its views. */
 const faultsOfVisits = new WeakMap<BrowserContext, string[]>();
@@ -156,4 +156,16 @@ export async function looksRight(page: Page, name: string): Promise<void> {
   const ofVisit = faultsOfVisits.get(page.context());
   assert.ok(ofVisit, 'looksRight needs a page of visit()');
   ofVisit.push(...faults);
+}
+
+/** Returns the size of the document, its scripts and its styles, as they were sent. */
+export function loadedBytes(page: Page): Promise<number> {
+  return page.evaluate(() => {
+    const entries = ['navigation', 'resource'].flatMap(
+      (type) => performance.getEntriesByType(type) as PerformanceResourceTiming[],
+    );
+    return entries
+      .filter((entry) => entry.initiatorType !== 'fetch')
+      .reduce((sum, entry) => sum + entry.encodedBodySize, 0);
+  });
 }

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
 import { connect } from 'node:net';
 import { extname, join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { freePorts, type Node } from './nodes';
 
 const FOLDER = process.env.TRINE_UI_DIR;
@@ -17,7 +18,8 @@ function replaced(path: string, answer: IncomingMessage, response: ServerRespons
   const text = readFileSync(join(FOLDER, asset ?? 'index.html'), 'utf8');
   response.setHeader('content-type', TYPES[extname(asset ?? '')] ?? 'text/html');
   response.setHeader('content-security-policy', answer.headers['content-security-policy'] ?? '');
-  response.end(asset ? text : text.replace('<base href="./">', `<base href="${base}">`));
+  response.setHeader('content-encoding', 'gzip');
+  response.end(gzipSync(asset ? text : text.replace('<base href="./">', `<base href="${base}">`)));
   answer.resume();
   return true;
 }
