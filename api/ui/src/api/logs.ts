@@ -2,7 +2,7 @@
 import { type Frame, frameOf } from '../core/frame';
 import { type Ask, getData } from '../core/http';
 import type { Labels } from '../core/quote';
-import { compareNs, nsOfMs, stepMsOf } from '../core/range';
+import { addNs, compareNs, nsOfMs, stepMsOf } from '../core/range';
 import { type Line, lineOf } from '../model/line';
 import { pointsOf, type WireSeries } from './metrics';
 
@@ -39,9 +39,7 @@ export async function queryLines(ask: Ask, { query, limit, forward, startNs, end
   const headers = { 'x-loki-response-encoding-flags': 'categorize-labels' };
   const { result } = await getData<{ result: WireStream[] }>(ask, 'loki/api/v1/query_range', params, headers);
   const lines = result.flatMap(({ stream, values }) =>
-    values.map(([timeNs, text, more]) =>
-      lineOf(timeNs, text, stream, { ...more?.structuredMetadata, ...more?.parsed }),
-    ),
+    values.map(([timeNs, text, more]) => lineOf(timeNs, text, stream, more?.structuredMetadata ?? {}, more?.parsed)),
   );
   return lines.sort((a, b) => compareNs(a.timeNs, b.timeNs) * (forward ? 1 : -1));
 }
@@ -50,6 +48,19 @@ export async function queryLogMetrics(ask: Ask, query: string, stepMs = stepMsOf
   const params = { ...rangeParams(ask), query, step: String(stepMs / 1000) };
   const { result } = await getData<{ result: WireSeries[] }>(ask, 'loki/api/v1/query_range', params);
   return frameOf(result.map(pointsOf), ask.range, stepMs);
+}
+
+/** Runs a query that counts lines over the whole range. The largest count comes first. */
+export async function countLines(
+  ask: Ask,
+  queryOver: (rangeMs: number) => string,
+): Promise<{ labels: Labels; lines: number }[]> {
+  // A window includes its end but not its start, and a list of lines does the opposite.
+  const params = { query: queryOver(ask.range.endMs - ask.range.startMs), time: addNs(rangeParams(ask).end, -1) };
+  const { result } = await getData<{ result: WireSeries[] }>(ask, 'loki/api/v1/query', params);
+  return result
+    .map(({ metric, value }) => ({ labels: metric, lines: Number(value?.[1]) }))
+    .sort((a, b) => b.lines - a.lines);
 }
 
 /** Returns the bytes of lines in each step, by the values of one label. The index has them, so no line is read. */
@@ -75,8 +86,8 @@ export async function patterns(ask: Ask, selector: string, stepMs: number): Prom
   return (await getData<Pattern[] | null>(ask, 'loki/api/v1/patterns', params)) ?? [];
 }
 
-export async function streamLabels(ask: Ask): Promise<string[]> {
-  return (await getData<string[] | null>(ask, 'loki/api/v1/labels', rangeParams(ask))) ?? [];
+export async function streamLabels(ask: Ask, query?: string): Promise<string[]> {
+  return (await getData<string[] | null>(ask, 'loki/api/v1/labels', { ...rangeParams(ask), query })) ?? [];
 }
 
 export async function streamLabelValues(ask: Ask, label: string): Promise<string[]> {

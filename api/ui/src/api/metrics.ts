@@ -3,9 +3,14 @@ import { type Frame, frameOf, type Points } from '../core/frame';
 import { type Ask, getData } from '../core/http';
 import { type Labels, selectorOf } from '../core/quote';
 import { stepMsOf } from '../core/range';
+import type { CsvSeries } from '../model/csv';
+import type { Heat } from '../model/heat';
+import { boundOf, classicSlices, heatOfSlices, type Slice } from '../model/histogram';
+import { described, type Metadata, type Metric } from '../model/promql';
 
 type Sample = [timeS: number, value: string];
-type HistogramSample = [timeS: number, histogram: { count: string; sum: string }];
+type WireBucket = [openEnds: number, low: string, high: string, count: string];
+type HistogramSample = [timeS: number, histogram: { count: string; sum: string; buckets?: WireBucket[] }];
 
 /** A series of a matrix or a vector. Loki answers in the same form. */
 export interface WireSeries {
@@ -16,8 +21,7 @@ export interface WireSeries {
   histogram?: HistogramSample;
 }
 
-export interface Row {
-  labels: Labels;
+export interface Row extends CsvSeries {
   value: string;
 }
 
@@ -29,7 +33,9 @@ export interface Exemplar {
 }
 
 const POINTS = 240;
-const NAMES_MAX = 10_000;
+const HEAT_POINTS = 90;
+const NATIVE_MARK = ' (count)';
+export const NAMES_MAX = 10_000;
 
 export const rangeParams = ({ range }: Ask) => ({
   start: String(range.startMs / 1000),
@@ -40,8 +46,35 @@ export const rangeParams = ({ range }: Ask) => ({
 export function pointsOf(series: WireSeries): Points {
   const counts = (series.histograms ?? []).map(([timeS, histogram]): Sample => [timeS, histogram.count]);
   const samples = [...(series.values ?? (series.value ? [series.value] : [])), ...counts];
-  const name = selectorOf(series.metric) + (counts.length > 0 ? ' (count)' : '');
+  const name = selectorOf(series.metric) + (counts.length > 0 ? NATIVE_MARK : '');
   return { name, labels: series.metric, points: samples.map(([timeS, value]) => [timeS * 1000, Number(value)]) };
+}
+
+export const hasNativeHistograms = ({ series }: Frame): boolean =>
+  series.some(({ name }) => name.endsWith(NATIVE_MARK));
+
+async function matrixFrom(ask: Ask, query: string, firstMs: number, stepMs: number): Promise<WireSeries[]> {
+  const params = { ...rangeParams(ask), start: String(firstMs / 1000), query, step: String(stepMs / 1000) };
+  return (await getData<{ result: WireSeries[] }>(ask, 'api/v1/query_range', params)).result;
+}
+
+const nativeSlices = ([timeS, { buckets = [] }]: HistogramSample): Slice[] =>
+  buckets.map(([, low, high, count]) => ({
+    timeMs: timeS * 1000,
+    low: boundOf(low),
+    high: boundOf(high),
+    value: Number(count),
+  }));
+
+/** Adds up the buckets of all classic and native histograms in a query's answer. */
+export async function queryHeat(ask: Ask, query: string): Promise<Heat> {
+  const stepMs = stepMsOf(ask.range, HEAT_POINTS);
+  const series = await matrixFrom(ask, query, Math.floor(ask.range.startMs / stepMs) * stepMs, stepMs);
+  if (series.length > 0 && !series.some(({ metric, histograms }) => metric.le || histograms)) {
+    throw new Error('A heat map needs native histograms, or series with the label le. Choose the tab Graph.');
+  }
+  const native = series.flatMap(({ histograms = [] }) => histograms.flatMap(nativeSlices));
+  return heatOfSlices([...classicSlices(series.map(pointsOf)), ...native], ask.range, stepMs);
 }
 
 /**
@@ -50,10 +83,7 @@ export function pointsOf(series: WireSeries): Points {
  */
 export async function queryRange(ask: Ask, query: string, stepMs = stepMsOf(ask.range, POINTS)): Promise<Frame> {
   const { startMs, endMs } = ask.range;
-  const from = async (firstMs: number) => {
-    const params = { ...rangeParams(ask), start: String(firstMs / 1000), query, step: String(stepMs / 1000) };
-    return (await getData<{ result: WireSeries[] }>(ask, 'api/v1/query_range', params)).result.map(pointsOf);
-  };
+  const from = async (firstMs: number) => (await matrixFrom(ask, query, firstMs, stepMs)).map(pointsOf);
   const [steps, ends] = await Promise.all([from(Math.floor(startMs / stepMs) * stepMs), from(endMs)]);
   const lastStepMs = Math.ceil(endMs / stepMs) * stepMs;
   const byName = new Map(steps.map((series) => [series.name, series]));
@@ -71,7 +101,8 @@ export async function queryInstant(ask: Ask, query: string): Promise<Row[]> {
     { resultType: 'vector' | 'matrix'; result: WireSeries[] } | { resultType: 'scalar' | 'string'; result: Sample };
   const answer = await getData<Answer>(ask, 'api/v1/query', { query, time: rangeParams(ask).end });
   if (answer.resultType !== 'vector' && answer.resultType !== 'matrix') {
-    return [{ labels: {}, value: String(answer.result[1]) }];
+    const value = String(answer.result[1]);
+    return [{ labels: {}, value, samples: [[ask.range.endMs, value]] }];
   }
   const text = ([, value]: Sample | HistogramSample) =>
     typeof value === 'string' ? value : `count ${value.count}, sum ${value.sum}`;
@@ -79,7 +110,8 @@ export async function queryInstant(ask: Ask, query: string): Promise<Row[]> {
     const single = series.value ?? series.histogram;
     const many = [...(series.values ?? []), ...(series.histograms ?? [])];
     const value = single ? text(single) : many.map((sample) => `${text(sample)} @${sample[0]}`).join('\n');
-    return { labels: series.metric, value };
+    const samples = (single ? [single] : many).map((one): [number, string] => [Math.round(one[0] * 1000), text(one)]);
+    return { labels: series.metric, value, samples };
   });
 }
 
@@ -110,6 +142,9 @@ export async function labelNames(ask: Ask, selector?: string): Promise<string[]>
 
 export const metricNames = (ask: Ask, selector?: string): Promise<string[]> => labelValues(ask, '__name__', selector);
 
-export type Metadata = Record<string, { type: string; help: string }[]>;
-
 export const metadata = (ask: Ask): Promise<Metadata> => getData(ask, 'api/v1/metadata', { limit: String(NAMES_MAX) });
+
+export async function listMetrics(ask: Ask, selector?: string): Promise<{ metrics: Metric[]; isCut: boolean }> {
+  const [names, known] = await Promise.all([metricNames(ask, selector), metadata(ask)]);
+  return { metrics: described(names, known), isCut: names.length >= NAMES_MAX };
+}

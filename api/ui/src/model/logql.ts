@@ -1,5 +1,6 @@
 // Changes to the text of a LogQL query.
-import { masked, quoted } from '../core/quote';
+import { masked, quoted, regexOf } from '../core/quote';
+import { splitSelector, unquoted } from './selector';
 
 /** Selector of all streams. The node gives each stream this label. */
 export const ALL_STREAMS = '{service_name=~".+"}';
@@ -32,11 +33,67 @@ export function withFilter(
   return `${query.slice(0, end)}, ${matcher}${query.slice(end)}`;
 }
 
-/** Returns the query that counts the lines in each step by level. Lines that a parser cannot read count, too. */
-export function volumeQuery(query: string, stepMs: number): string {
-  const lines = withStage(query, '| drop __error__, __error_details__');
-  return `sum by (level, detected_level) (count_over_time(${lines} [${stepMs / 1000}s]))`;
+/** Adds a search for a text, whatever its case. */
+export const withSearch = (query: string, text: string): string =>
+  withStage(query, `|~ ${quoted(`(?i)${regexOf(text)}`)}`);
+
+/** Whether the user has typed a text to find. LogQL has a selector, or else begins with a function or is arithmetic. */
+export const isSearch = (input: string): boolean =>
+  !/\{|\bvector\s*\(|^(sum|avg|min|max|count|topk|\w*rate|\w+_over_time)\s*((by|without)\s*)?\(|^[\d.\s]+[+*][\d.\s+*]+$/.test(
+    input,
+  );
+
+export function queryOfInput(input: string): string {
+  const text = input.trim();
+  if (!text) return ALL_STREAMS;
+  return isSearch(text) ? withSearch(ALL_STREAMS, unquoted(text) ?? text) : text;
 }
+
+/** Lists the matchers and the simple filters of a query for lines, each with the query that lacks it. */
+export function filtersIn(query: string): { text: string; without: string }[] {
+  const { before = '', matchers = [], after = '' } = splitSelector(query) ?? {};
+  const all = ALL_STREAMS.slice(1, -1);
+  const inSelector = matchers
+    .filter((text) => text !== all)
+    .map((text) => {
+      const rest = matchers.filter((other) => other !== text);
+      // A selector needs a matcher that an empty value fails.
+      const needed = rest.some((other) => /^\w+\s*=~?\s*["`](?!(\.\*)?["`])/.test(other)) ? [] : [all];
+      return { text, without: `${before}{${[...needed, ...rest].join(', ')}}${after}` };
+    });
+  const stages = masked(query).matchAll(/(\|[=~>]|!>|\|\s*\w+\s*(=~?|![=~]))\s*" *"(?=\s*($|\||!>))/g);
+  const inPipeline = [...stages].map(({ index, 0: { length } }) => ({
+    text: query.slice(index, index + length).replace(/^\|\s+/, ''),
+    without: query.slice(0, index).replace(/ $/, '') + query.slice(index + length),
+  }));
+  return [...inSelector, ...inPipeline];
+}
+
+/** Returns one group that finds the query's searched texts. Users' own regular expressions could stall the page. */
+export function searchIn(query: string): RegExp | undefined {
+  const sources = filtersIn(query).flatMap(({ text }) => {
+    const value = unquoted(text.slice(2).trim()) ?? '';
+    if (text.startsWith('|=')) return regexOf(value) || [];
+    const source = value.replace(/^\(\?i\)/, '');
+    return source && text.startsWith('|~') && regexOf(source.replace(/\\(.)/g, '$1')) === source ? source : [];
+  });
+  return sources.length > 0 ? new RegExp(`(${sources.join('|')})`, 'i') : undefined;
+}
+
+/** A metric query fails at a line that its parser cannot read, unless the error is dropped. */
+const countable = (query: string): string => withStage(query, '| drop __error__, __error_details__');
+
+export const volumeQuery = (query: string, windowMs: number): string =>
+  `sum by (level, detected_level) (count_over_time(${countable(query)} [${windowMs}ms]))`;
+
+/** Returns the query that counts the lines of the most frequent values of a field that contain `part`. */
+export function valuesQuery(query: string, field: string, part: string, max: number, windowMs: number): string {
+  const filter = part && ` | ${field}=~${quoted(`(?is).*${regexOf(part)}.*`)}`;
+  return `topk(${max}, sum by (${field}) (count_over_time(${countable(query)}${filter} [${windowMs}ms])))`;
+}
+
+export const rateByQuery = (query: string, field: string): string =>
+  `topk(10, sum by (${field}) (rate(${countable(query)} [5m])))`;
 
 /** Names the parser that would find more fields in this line, unless the query has a parser. */
 export function parserFor(query: string, text: string): 'json' | 'logfmt' | undefined {

@@ -53,6 +53,7 @@ function seriesOptions(frame: Frame, shape: Shape): uPlot.Series[] {
         points: { show: false },
         paths: uPlot.paths.bars?.({ size: [0.85, 40], align: -1 }),
       };
+    if (series.dashed) return { stroke: color, width: 1.5, dash: [6, 4], points: { show: false } };
     const area = length <= FEW_SERIES ? `${color}14` : undefined;
     const points = { show: false, filter: length <= MANY_SERIES ? lonePoints : undefined, size: 5, fill: color };
     return { stroke: color, width: length <= MANY_SERIES ? 1.5 : 1, fill: shape === 'stacked' ? color : area, points };

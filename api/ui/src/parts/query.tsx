@@ -57,7 +57,7 @@ export function QueryInput({ language, query, answer, onRun, children }: Props) 
         <button type="button" class="primary" onClick={() => onRun(editor?.text() ?? query)}>
           Run
         </button>
-        {children}
+        {children && <div class="query-tools">{children}</div>}
       </div>
       {isMissing && <Notice tone="bad">The editor could not be loaded. Load the page again.</Notice>}
     </>

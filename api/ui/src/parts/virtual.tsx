@@ -1,6 +1,7 @@
 // A long list that draws only the rows in sight. The keyboard moves its selection.
 import type { ComponentChildren } from 'preact';
-import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useId } from 'preact/hooks';
+import { ROW_PX, useRows } from './use-rows';
 
 interface Props<T> {
   label: string;
@@ -17,9 +18,6 @@ interface Props<T> {
   onScroll?(atEnd: boolean): void;
 }
 
-const ROW_PX = 24;
-const SPARE_ROWS = 12;
-
 function movedTo(key: string, selected: number, length: number): number | undefined {
   const steps: Record<string, number> = { ArrowDown: 1, j: 1, ArrowUp: -1, k: -1, End: length, Home: -length };
   const step = steps[key];
@@ -28,27 +26,10 @@ function movedTo(key: string, selected: number, length: number): number | undefi
 
 export function VirtualList<T>({ label, items, row, selected, onSelect, onKey, follow, onScroll }: Props<T>) {
   const id = useId();
-  const box = useRef<HTMLDivElement>(null);
-  const [top, setTop] = useState(0);
-  const scrollTo = (element: HTMLElement, topPx: number) => {
-    element.scrollTop = topPx;
-    setTop(element.scrollTop);
-  };
-
-  useLayoutEffect(() => {
-    const element = box.current;
-    if (!element || selected < 0 || follow) return;
-    const abovePx = selected * ROW_PX - element.scrollTop;
-    if (abovePx < 0 || abovePx + ROW_PX > element.clientHeight)
-      scrollTo(element, selected * ROW_PX - element.clientHeight / 2);
-  }, [selected]);
-  useLayoutEffect(() => {
-    if (box.current && follow) scrollTo(box.current, items.length * ROW_PX);
-  }, [follow, items]);
-
-  const scrolled = ({ currentTarget }: Event) => {
+  const { box, first, end, padding, scrolled } = useRows(items.length, selected, follow ?? false);
+  const moved = ({ currentTarget }: Event) => {
     const { scrollTop, scrollHeight, clientHeight } = currentTarget as HTMLElement;
-    setTop(scrollTop);
+    scrolled();
     onScroll?.(scrollHeight - scrollTop - clientHeight < ROW_PX);
   };
   const pressed = (event: KeyboardEvent) => {
@@ -59,22 +40,19 @@ export function VirtualList<T>({ label, items, row, selected, onSelect, onKey, f
     onSelect(item, true);
   };
 
-  // The list is never higher than the window.
-  const rowsCount = Math.ceil(innerHeight / ROW_PX) + 2 * SPARE_ROWS;
-  const first = Math.max(0, Math.min(Math.floor(top / ROW_PX) - SPARE_ROWS, items.length - rowsCount));
   return (
     <div
       class="virtual"
       ref={box}
       role="listbox"
       aria-label={label}
-      aria-activedescendant={selected < 0 ? undefined : `${id}-${selected}`}
+      aria-activedescendant={selected < first || selected >= end ? undefined : `${id}-${selected}`}
       tabIndex={0}
-      onScroll={scrolled}
+      onScroll={moved}
       onKeyDown={pressed}
     >
-      <div style={{ height: `${items.length * ROW_PX}px`, paddingTop: `${first * ROW_PX}px` }}>
-        {items.slice(first, first + rowsCount).map((item, offset) => {
+      <div style={{ padding }}>
+        {items.slice(first, end).map((item, offset) => {
           const index = first + offset;
           return (
             // biome-ignore lint/a11y/useKeyWithClickEvents lint/a11y/useFocusableInteractive: the list has the focus and takes the keys

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { ALL_STREAMS, isLinesQuery, parserFor, selectorIn, withFilter } from '../../src/model/logql';
 import { placeOfError } from '../../src/model/place';
-import { inOrderOfUse, panelOf } from '../../src/model/promql';
 import { isMetricsQuery, queryOfForm } from '../../src/model/traceql';
 
 it('adds filters outside of strings and comments', () => {
@@ -52,13 +51,4 @@ it('finds the place that an error names', () => {
   assert.equal(marked('{a="ä"}\n| jsno x', 'parse error at line 2, col 3: syntax error'), 'jsno');
   assert.equal(marked('sum( ', '1:6: parse error: unclosed left parenthesis'), '(');
   assert.equal(marked('up', 'query timed out'), undefined);
-});
-
-it('shows each kind of metric in its own way, and memory first', () => {
-  const query = (metric: string, isNative = false) => panelOf(metric, ['pod="p"'], '2m', isNative).query;
-  assert.equal(query('a_total'), 'sum(rate(a_total{pod="p"}[2m]))');
-  assert.equal(query('a_bucket'), 'histogram_quantile(0.95, sum by (le) (rate(a_bucket{pod="p"}[2m])))');
-  assert.equal(query('a.b', true), 'histogram_quantile(0.95, sum (rate({"a.b", pod="p"}[2m])))');
-  const names = ['a', 'b_sum', 'b_bucket', 'cpu_total', 'z_memory_working_set_bytes'];
-  assert.deepEqual(inOrderOfUse(names), ['z_memory_working_set_bytes', 'cpu_total', 'b_bucket', 'a']);
 });

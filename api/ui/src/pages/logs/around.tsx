@@ -2,7 +2,6 @@
 import { useState } from 'preact/hooks';
 import { queryLines } from '../../api/logs';
 import { change } from '../../core/address';
-import { visible } from '../../core/format';
 import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { selectorOf } from '../../core/quote';
@@ -12,6 +11,7 @@ import { Chips, Result } from '../../parts/basics';
 import { Dialog } from '../../parts/dialog';
 import { VirtualList } from '../../parts/virtual';
 import { LineRow } from './row';
+import { FullLine } from './text';
 
 const LINES_EACH_SIDE = 100;
 const REACH_NS = 3600e9;
@@ -34,7 +34,7 @@ export function LinesAround({ line }: { line: Line }) {
     return index >= 0 ? index : lines.findIndex(({ timeNs }) => timeNs === line.timeNs);
   };
   return (
-    <Dialog title="Lines around" wide onClose={() => change({ around: '' })}>
+    <Dialog title="Context" wide onClose={() => change({ around: '' })}>
       <Chips labels={line.stream} />
       <Result of={loaded}>
         {(lines) => (
@@ -46,7 +46,7 @@ export function LinesAround({ line }: { line: Line }) {
               selected={indexIn(lines)}
               onSelect={({ id }) => setChosenId(id)}
             />
-            <pre class="full-line">{visible(lines[indexIn(lines)]?.text ?? '')}</pre>
+            <FullLine line={lines[indexIn(lines)] ?? line} />
           </>
         )}
       </Result>

@@ -1,16 +1,20 @@
 // One line in full, with its fields and its links.
 import { useLinks } from '../../api/links';
 import { here } from '../../core/address';
-import { cut, preciseTime, visible } from '../../core/format';
+import { preciseTime } from '../../core/format';
 import { msOfNs } from '../../core/range';
 import { useParam, useView } from '../../core/view';
 import { type Line, labelsOf } from '../../model/line';
 import { originOfLabels, traceIdIn } from '../../model/links';
 import { Notices, Pairs } from '../../parts/basics';
+import { FilterLinks } from '../../parts/filters';
 import { RelatedLinks } from '../../parts/related';
 import { SidePanel } from '../../parts/side';
 import { LinesAround } from './around';
-import { ExcludeLink, filterHref } from './fields';
+import { ColumnLink } from './columns';
+import { ParserLink } from './fields';
+import { FullLine } from './text';
+import { filterHref } from './values';
 
 export function LineDetails({ query, line }: { query: string; line: Line }) {
   const { link, utc } = useView();
@@ -24,15 +28,8 @@ export function LineDetails({ query, line }: { query: string; line: Line }) {
     const href = (keep: boolean) => filterHref(query, name, value, keep, Object.hasOwn(line.stream, name));
     return (
       <>
-        <a
-          class="button quiet"
-          href={href(true)}
-          title="Show only these lines"
-          aria-label={`Only ${name} ${cut(value, 60)}`}
-        >
-          =
-        </a>
-        <ExcludeLink href={href(false)} name={name} value={value} />
+        <FilterLinks name={name} value={value} hrefOf={href} />
+        <ColumnLink name={name} isShort />
       </>
     );
   };
@@ -42,7 +39,7 @@ export function LineDetails({ query, line }: { query: string; line: Line }) {
       title={preciseTime(timeMs, utc) + line.timeNs.slice(-6)}
       closeHref={here({ line: '', around: '' })}
     >
-      <pre class={`full-line ${line.level}`}>{visible(line.text)}</pre>
+      <FullLine line={line} />
       <div class="tools small">
         {traceId && (
           <a class="button primary" href={link(`ui/trace/${traceId}`, { span: labels.span_id })}>
@@ -50,7 +47,7 @@ export function LineDetails({ query, line }: { query: string; line: Line }) {
           </a>
         )}
         <a class="button" href={here({ around: '1' })}>
-          Lines around
+          Context
         </a>
         {links.data && (
           <RelatedLinks
@@ -59,6 +56,7 @@ export function LineDetails({ query, line }: { query: string; line: Line }) {
             range={{ startMs: timeMs, endMs: timeMs }}
           />
         )}
+        <ParserLink query={query} lines={[line]} />
       </div>
       <Notices tone="warn" texts={[links.error?.message]} />
       <Pairs labels={labels} tools={filters} />

@@ -1,46 +1,12 @@
 // The shown lines as a file.
-import { msOfNs } from '../../core/range';
-import { type Line, labelsOf } from '../../model/line';
-
-const timeOf = ({ timeNs }: Line): string =>
-  new Date(msOfNs(timeNs)).toISOString().replace('Z', `${timeNs.slice(-6).padStart(6, '0')}Z`);
-
-function save(name: string, rows: string[]): void {
-  const href = URL.createObjectURL(
-    new Blob(
-      rows.map((row) => `${row}\n`),
-      { type: 'application/octet-stream' },
-    ),
-  );
-  Object.assign(document.createElement('a'), { href, download: name }).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
-}
+import { exported, type Line, timeOf } from '../../model/line';
+import { Download } from '../../parts/download';
 
 export function Downloads({ lines }: { lines: Line[] }) {
-  const asText = () =>
-    save(
-      'lines.txt',
-      lines.map((line) => `${timeOf(line)} ${line.text}`),
-    );
-  const asJson = () =>
-    save(
-      'lines.jsonl',
-      lines.map((line) => JSON.stringify({ time_ns: line.timeNs, labels: labelsOf(line), line: line.text })),
-    );
-  return (
+  return lines.length === 0 ? null : (
     <span class="joined">
-      <button type="button" disabled={lines.length === 0} onClick={asText}>
-        Download
-      </button>
-      <button
-        type="button"
-        disabled={lines.length === 0}
-        aria-label="Download as JSON"
-        title="Download with labels, as JSON"
-        onClick={asJson}
-      >
-        JSON
-      </button>
+      <Download format="Text" file="lines.txt" rows={() => lines.map((line) => `${timeOf(line)} ${line.text}`)} />
+      <Download format="JSON" file="lines.jsonl" rows={() => exported(lines)} />
     </span>
   );
 }

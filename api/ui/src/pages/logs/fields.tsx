@@ -1,83 +1,73 @@
-// The fields of the shown lines with their most frequent values. A click on a value filters by it.
-import { useMemo } from 'preact/hooks';
+// The fields of a query's lines. Only the open ones are counted, because each count is a query.
+import { useMemo, useState } from 'preact/hooks';
+import { streamLabels } from '../../api/logs';
 import { here } from '../../core/address';
-import { cut } from '../../core/format';
-import { type Line, labelsOf } from '../../model/line';
-import { parserFor, withFilter, withStage } from '../../model/logql';
-import { Text } from '../../parts/basics';
+import { useLoad } from '../../core/load';
+import { useParam } from '../../core/view';
+import { fieldsOf, type Line, type LineField } from '../../model/line';
+import { parserFor, selectorIn, withStage } from '../../model/logql';
+import { Notices, Text } from '../../parts/basics';
+import { Paged } from '../../parts/table';
+import { ColumnLink } from './columns';
+import { AllValues, Values } from './values';
 
-interface FieldValues {
-  name: string;
-  isStream: boolean;
-  counts: Map<string, number>;
-}
-
-const FIELDS_MAX = 40;
 const VALUES_MAX = 6;
-const OPEN_MAX = 4;
-const FIRST = ['service_name', 'detected_level', 'level'];
+const OPEN_MAX = 3;
+const SAMPLED_LINES = 20;
 
-function fieldsOf(lines: Line[]): FieldValues[] {
-  const fields = new Map<string, FieldValues>();
-  for (const line of lines) {
-    for (const [name, value] of Object.entries(labelsOf(line))) {
-      const field = fields.get(name) ?? { name, isStream: true, counts: new Map() };
-      fields.set(name, field);
-      field.isStream &&= Object.hasOwn(line.stream, name);
-      field.counts.set(value, (field.counts.get(value) ?? 0) + 1);
-    }
-  }
-  const rank = ({ name, isStream }: FieldValues) =>
-    FIRST.includes(name) ? FIRST.indexOf(name) : FIRST.length + Number(!isStream);
-  return [...fields.values()].sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name)).slice(0, FIELDS_MAX);
+export function ParserLink({ query, lines }: { query: string; lines: Line[] }) {
+  const parser = lines
+    .slice(0, SAMPLED_LINES)
+    .map((line) => parserFor(query, line.text))
+    .find(Boolean);
+  return parser ? (
+    <a class="button" href={here({ q: withStage(query, `| ${parser}`) })}>
+      Find fields with {parser}
+    </a>
+  ) : null;
 }
 
-export const filterHref = (query: string, name: string, value: string, keep: boolean, isStream: boolean): string =>
-  here({ q: withFilter(query, name, value, { keep, isStream }), line: '' });
-
-export function ExcludeLink({ href, name, value }: { href: string; name: string; value: string }) {
+function Field({ query, field, startsOpen }: { query: string; field: LineField; startsOpen: boolean }) {
+  const [isOpen, setOpen] = useState(startsOpen);
   return (
-    <a class="button quiet" href={href} title="Leave out these lines" aria-label={`Without ${name} ${cut(value, 60)}`}>
-      ≠
-    </a>
+    <details open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>
+        <span class="clip">
+          <Text value={field.name} max={60} />
+        </span>
+      </summary>
+      {isOpen && <Values query={query} field={field} max={VALUES_MAX} />}
+      <a class="button quiet" href={here({ field: field.name })} aria-label={`All values of ${field.name}`}>
+        All values
+      </a>
+      <ColumnLink name={field.name} />
+    </details>
   );
 }
 
 export function Fields({ query, lines }: { query: string; lines: Line[] }) {
-  const fields = useMemo(() => fieldsOf(lines), [lines]);
-  const parser = lines
-    .slice(0, 20)
-    .map((line) => parserFor(query, line.text))
-    .find((name) => name);
+  const selector = selectorIn(query);
+  const labels = useLoad([selector], (ask) => streamLabels(ask, selector));
+  const fields = useMemo(() => fieldsOf(lines, labels.data ?? []), [lines, labels.data]);
+  const name = useParam('field');
+  const chosen = fields.find((field) => field.name === name) ?? { name, isStream: false };
+  const isName = /^[a-zA-Z_]\w*$/.test(name);
   return (
     <aside class="card fields" aria-label="Fields">
-      {parser && (
-        <a class="button" href={here({ q: withStage(query, `| ${parser}`) })}>
-          Find fields with {parser}
-        </a>
-      )}
-      {fields.map(({ name, isStream, counts }, index) => (
-        <details key={name} open={index < OPEN_MAX}>
-          <summary>
-            <span class="clip">
-              <Text value={name} max={60} />
-            </span>
-            <span class="dim">{counts.size}</span>
-          </summary>
-          {[...counts]
-            .sort((a, b) => b[1] - a[1])
-            .slice(0, VALUES_MAX)
-            .map(([value, count]) => (
-              <div key={value} class="value" style={{ '--share': `${(100 * count) / lines.length}%` }}>
-                <a class="clip" href={filterHref(query, name, value, true, isStream)}>
-                  <Text value={value || '(empty)'} max={60} />
-                </a>
-                <span class="dim">{count}</span>
-                <ExcludeLink href={filterHref(query, name, value, false, isStream)} name={name} value={value} />
-              </div>
-            ))}
-        </details>
-      ))}
+      <h2>
+        Fields <span class="dim">in the whole range</span>
+      </h2>
+      <Notices
+        tone="bad"
+        texts={[labels.error?.message, name && !isName ? 'The parameter “field” is not the name of a field.' : '']}
+      />
+      <ParserLink query={query} lines={lines} />
+      <Paged items={fields}>
+        {(field) => (
+          <Field key={field.name} query={query} field={field} startsOpen={fields.indexOf(field) < OPEN_MAX} />
+        )}
+      </Paged>
+      {isName && <AllValues query={query} field={chosen} />}
     </aside>
   );
 }

@@ -11,11 +11,11 @@ export function LatestLines({ query }: { query: string }) {
   const { link } = useView();
   const lines = useLoad([query], (ask) => queryLines(ask, { query, limit: LINES }));
   return (
-    <Card title="Latest lines" tools={<a href={link('ui/logs', { q: query })}>All</a>}>
+    <Card title="Latest logs" tools={<a href={link('ui/logs', { q: query })}>All</a>}>
       <Result of={lines}>
         {(found) =>
           found.length === 0 ? (
-            <Empty>No line in this range.</Empty>
+            <Empty>No logs in this range.</Empty>
           ) : (
             <div>
               {found.map((line, index) => (

@@ -7,8 +7,10 @@ import { useLoad } from '../../core/load';
 import { addNs } from '../../core/range';
 import { useParam } from '../../core/view';
 import type { Line } from '../../model/line';
+import { searchIn } from '../../model/logql';
 import { Empty, Notices } from '../../parts/basics';
 import { VirtualList } from '../../parts/virtual';
+import { ColumnTitles, useColumns } from './columns';
 import { LineDetails } from './details';
 import { Fields } from './fields';
 import { LineRow } from './row';
@@ -40,19 +42,22 @@ function useSelected(query: string, lines: Line[]): { index: number; line?: Line
 
 export function LineBrowser({ query, lines, empty = 'No line matches in this range.', follow, onScroll }: Props) {
   const selected = useSelected(query, lines);
+  const columns = useColumns(lines);
+  const search = useMemo(() => searchIn(query), [query]);
   return (
     <>
       <Notices tone="warn" texts={[selected.fault]} />
       <div class="split">
         {!selected.line && lines.length > 0 && <Fields query={query} lines={lines} />}
         <div class="card list">
+          {lines.length > 0 && <ColumnTitles columns={columns} />}
           {lines.length === 0 ? (
             <Empty>{empty}</Empty>
           ) : (
             <VirtualList
               label="Lines"
               items={lines}
-              row={(line) => <LineRow line={line} />}
+              row={(line) => <LineRow line={line} columns={columns} search={search} />}
               selected={selected.index}
               onSelect={(line, byKey) => change({ line: line.id }, byKey)}
               follow={follow}

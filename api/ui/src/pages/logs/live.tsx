@@ -10,6 +10,7 @@ import { nsOfMs } from '../../core/range';
 import { useParam, useView } from '../../core/view';
 import { type Line, lineOf } from '../../model/line';
 import { Badge, Notices } from '../../parts/basics';
+import { WrapChoice } from './columns';
 import { Downloads } from './download';
 import { LineBrowser } from './lines';
 
@@ -113,6 +114,7 @@ export function LiveLines({ query }: { query: string }) {
             Follow ({counted(live.receivedCount - held.current.receivedCount, 'new line')})
           </button>
         )}
+        <WrapChoice />
         <Downloads lines={held.current.lines} />
       </div>
       <Notices tone="warn" texts={[live.reason, live.droppedCount > 0 ? dropped : undefined]} />

@@ -5,32 +5,38 @@ import { nowMs } from '../../core/clock';
 import { counted } from '../../core/format';
 import { HttpError } from '../../core/http';
 import { useLoad } from '../../core/load';
-import { quoted } from '../../core/quote';
 import { msOfNs, resolve, textOf } from '../../core/range';
 import { submit, useParam, useView } from '../../core/view';
 import type { Line } from '../../model/line';
-import { ALL_STREAMS, isLinesQuery } from '../../model/logql';
+import { isLinesQuery, queryOfInput } from '../../model/logql';
+import { unitOfLogql } from '../../model/units';
 import { Card, Notices, Result, Tabs } from '../../parts/basics';
 import { Choice } from '../../parts/forms';
+import { QueryHistory } from '../../parts/history';
 import { QueryInput } from '../../parts/query';
+import { AlertOnQuery } from '../alerts/alert-on-query';
 import { SeriesView } from '../metrics/series';
+import { WrapChoice } from './columns';
 import { Downloads } from './download';
 import { LineBrowser } from './lines';
 import { LiveLines } from './live';
 import { Patterns } from './patterns';
+import { Search } from './search';
 import { Volume } from './volume';
 
 const LIMIT_DEFAULT = 1000;
 /** A node gives no more lines unless the limit logs.max_entries_limit_per_query is raised. */
 const LIMIT_MAX = 5000;
 const TABS = [
-  ['', 'Lines'],
+  ['', 'Logs'],
   ['patterns', 'Patterns'],
   ['live', 'Live tail'],
 ] as const;
 
+const withQuery = (q: string) => ({ q, line: '', around: '' });
+
 export function LogsPage() {
-  const query = useParam('q').trim() || ALL_STREAMS;
+  const query = queryOfInput(useParam('q'));
   const askedTab = useParam('tab');
   const tab = TABS.find(([id]) => id === askedTab)?.[0] ?? '';
   const forward = useParam('order') === 'oldest';
@@ -43,6 +49,7 @@ export function LogsPage() {
     skip: !givesLines,
   });
   const graph = useLoad([query], (ask) => queryLogMetrics(ask, query), { skip: givesLines });
+  const answer = givesLines ? lines : graph;
   const isRefused = lines.error instanceof HttpError && !lines.error.isPassing;
   return (
     <>
@@ -50,17 +57,16 @@ export function LogsPage() {
         <QueryInput
           language="LogQL"
           query={query}
-          answer={givesLines ? lines : graph}
-          onRun={(q) => submit({ q, line: '', around: '' })}
-        />
+          answer={answer}
+          onRun={(text) => submit(withQuery(queryOfInput(text)))}
+        >
+          <QueryHistory language="logql" answered={answer.data && query} hrefOf={(text) => here(withQuery(text))} />
+          <AlertOnQuery language="logql" query={query} />
+        </QueryInput>
         <Notices tone="bad" texts={[isLimit ? undefined : 'The parameter “limit” must be a number from 1 to 5,000.']} />
-        {!query.includes('{') && graph.error && (
-          <p>
-            <a href={here({ q: `${ALL_STREAMS} |= ${quoted(query)}` })}>Search all lines for this text</a>
-          </p>
-        )}
+        {givesLines && <Search query={query} />}
         <Result of={graph} parameter="q">
-          {(frame) => <SeriesView frame={frame} parameter="series" />}
+          {(frame) => <SeriesView frame={frame} parameter="series" unit={unitOfLogql(query)} />}
         </Result>
         {givesLines && !isRefused && <Volume query={query} />}
       </Card>
@@ -94,7 +100,7 @@ function LineTools({ lines, isFull, forward }: { lines: Line[]; isFull: boolean;
       <span class="dim">{counted(lines.length, 'line')}</span>
       {isFull && rest.endMs > rest.startMs && (
         <a class="button" href={here({ ...textOf(rest), line: '' })}>
-          {forward ? 'Newer lines' : 'Older lines'}
+          {forward ? 'Newer logs' : 'Older logs'}
         </a>
       )}
       <Choice
@@ -107,13 +113,14 @@ function LineTools({ lines, isFull, forward }: { lines: Line[]; isFull: boolean;
       />
       <Choice
         parameter="limit"
-        label="Most lines"
+        label="Max lines"
         options={[
           ['100', 'Up to 100'],
           ['', 'Up to 1,000'],
           ['5000', 'Up to 5,000'],
         ]}
       />
+      <WrapChoice />
       <Downloads lines={lines} />
     </>
   );

@@ -15,10 +15,10 @@ import { Table } from '../../parts/table';
 
 const POINTS = 40;
 /** Shortest step of the API. */
-const STEP_MS_LEAST = 10_000;
+const STEP_MS_MIN = 10_000;
 
 async function loadPatterns(ask: Ask, selector: string) {
-  const stepMs = Math.max(STEP_MS_LEAST, stepMsOf(ask.range, POINTS));
+  const stepMs = Math.max(STEP_MS_MIN, stepMsOf(ask.range, POINTS));
   const all = (await patterns(ask, selector, stepMs)).map(({ pattern, level, samples }) => ({
     name: pattern,
     labels: { level },
@@ -41,9 +41,9 @@ export function Patterns({ query }: { query: string }) {
   return (
     <Card label="Patterns">
       {selector !== query && (
-        <p class="dim">Patterns cover all lines of the selector. The query's filters do not count.</p>
+        <p class="dim">Patterns cover all lines of the selector. The query's filters do not apply.</p>
       )}
-      <p class="dim">A line counts for each pattern that matches it, and Hide hides it with any of them.</p>
+      <p class="dim">A line can match several patterns.</p>
       <Result of={loaded}>
         {(rows) => (
           <Table
@@ -51,7 +51,7 @@ export function Patterns({ query }: { query: string }) {
             empty="No pattern in this range."
             columns={[
               {
-                name: 'Lines',
+                name: 'Count',
                 look: 'number',
                 cell: (row) => (
                   <span class="figure">
@@ -84,7 +84,7 @@ export function Patterns({ query }: { query: string }) {
                 name: 'Filter',
                 cell: (row) => (
                   <a class="button quiet" href={href('!>', row.name)}>
-                    Hide
+                    Exclude
                   </a>
                 ),
               },

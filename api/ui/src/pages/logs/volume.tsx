@@ -1,8 +1,8 @@
 // The number of lines over time, by level.
-import { queryLogMetrics } from '../../api/logs';
+import { countLines, queryLogMetrics } from '../../api/logs';
 import { GREY, RED } from '../../core/colors';
 import { count } from '../../core/format';
-import { added, type Frame, grouped, type Series, total } from '../../core/frame';
+import { added, grouped, type Series, total } from '../../core/frame';
 import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { stepMsOf } from '../../core/range';
@@ -11,7 +11,7 @@ import { LEVELS, type Level, levelOf } from '../../model/line';
 import { volumeQuery } from '../../model/logql';
 import { Result } from '../../parts/basics';
 import { Chart, Swatch } from '../../parts/chart';
-import { filterHref } from './fields';
+import { filterHref } from './values';
 
 const BARS = 120;
 const LIVE_MS = 5000;
@@ -25,11 +25,15 @@ const COLORS: Record<Level, string> = {
   unknown: GREY,
 };
 
-async function loadVolume(ask: Ask, query: string): Promise<Frame> {
+async function loadVolume(ask: Ask, query: string) {
   const stepMs = stepMsOf(ask.range, BARS);
-  const frame = await queryLogMetrics(ask, volumeQuery(query, stepMs), stepMs);
+  // The first and the last bar reach beyond the range, so the totals have a query of their own.
+  const [frame, counts] = await Promise.all([
+    queryLogMetrics(ask, volumeQuery(query, stepMs), stepMs),
+    countLines(ask, (rangeMs) => volumeQuery(query, rangeMs)),
+  ]);
   const byLevel = grouped(frame.series, ({ labels }) => levelOf(labels));
-  const series = LEVELS.flatMap((level): Series[] => {
+  const series = LEVELS.flatMap((level) => {
     const group = byLevel.get(level);
     return group
       ? [
@@ -37,6 +41,7 @@ async function loadVolume(ask: Ask, query: string): Promise<Frame> {
             name: level,
             labels: group[0]?.labels ?? {},
             values: added(group, frame.timesMs.length),
+            lines: total(counts.filter(({ labels }) => levelOf(labels) === level).map(({ lines }) => lines)),
             color: COLORS[level],
           },
         ]
@@ -61,8 +66,8 @@ export function Volume({ query }: { query: string }) {
             <div class="legend">
               {frame.series.map((series) => (
                 <a key={series.name} href={hrefOf(series)}>
-                  <Swatch color={series.color ?? GREY} />
-                  {series.name} <strong>{count(total(series.values))}</strong>
+                  <Swatch color={series.color} />
+                  {series.name} <strong>{count(series.lines)}</strong>
                 </a>
               ))}
             </div>

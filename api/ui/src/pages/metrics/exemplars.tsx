@@ -3,10 +3,11 @@ import type { ComponentChildren } from 'preact';
 import { useLinks } from '../../api/links';
 import { type Exemplar, queryExemplars } from '../../api/metrics';
 import { here } from '../../core/address';
-import { dateTime, inUnit } from '../../core/format';
+import { dateTime, inUnit, type Unit } from '../../core/format';
 import { useLoad } from '../../core/load';
 import { useParam, useView } from '../../core/view';
 import { originOfLabels, traceIdIn } from '../../model/links';
+import { unitOfBounds } from '../../model/units';
 import { Chips, Result } from '../../parts/basics';
 import type { Mark } from '../../parts/chart';
 import { RelatedLinks } from '../../parts/related';
@@ -42,17 +43,21 @@ export function useExemplars(
     { skip: !isWanted },
   );
   if (!isWanted) return {};
+  const unit = unitOfBounds(query);
   const marks = loaded.data?.marked.map((exemplar) => ({
     timeMs: exemplar.timeMs,
     value: exemplar.value,
     href: here({ [parameter]: idOf(exemplar) }),
-    label: `Exemplar ${inUnit(exemplar.value, 'number')}`,
+    label: `Exemplar ${inUnit(exemplar.value, unit)}`,
     selected: idOf(exemplar) === chosenId,
   }));
-  return { marks, list: <Result of={loaded}>{({ all }) => <Exemplars all={all} chosenId={chosenId} />}</Result> };
+  return {
+    marks,
+    list: <Result of={loaded}>{({ all }) => <Exemplars all={all} unit={unit} chosenId={chosenId} />}</Result>,
+  };
 }
 
-function Exemplars({ all, chosenId }: { all: Exemplar[]; chosenId: string }) {
+function Exemplars({ all, chosenId, unit }: { unit: Unit; all: Exemplar[]; chosenId: string }) {
   const { link, utc } = useView();
   const links = useLinks().data;
   const chosen = all.find((exemplar) => idOf(exemplar) === chosenId);
@@ -86,7 +91,7 @@ function Exemplars({ all, chosenId }: { all: Exemplar[]; chosenId: string }) {
             name: chosen ? 'Chosen exemplar' : 'Largest exemplars',
             cell: ({ timeMs }) => <span class="nowrap">{dateTime(timeMs, utc)}</span>,
           },
-          { name: 'Value', look: 'number', cell: ({ value }) => inUnit(value, 'number') },
+          { name: 'Value', look: 'number', cell: ({ value }) => inUnit(value, unit) },
           { name: 'Labels', look: 'minor', cell: ({ labels }) => <Chips labels={labels} /> },
           { name: 'Links', look: 'wide', cell: related },
         ]}

@@ -2,11 +2,13 @@
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { here } from '../../core/address';
-import { counted, inUnit } from '../../core/format';
+import { counted, inUnit, type Unit } from '../../core/format';
 import type { Frame, Series } from '../../core/frame';
 import { useParam } from '../../core/view';
+import { csvRows } from '../../model/csv';
 import { Text } from '../../parts/basics';
 import { Chart, type Mark, Swatch } from '../../parts/chart';
+import { Download } from '../../parts/download';
 import { colorOf } from '../../parts/plot';
 import { Table } from '../../parts/table';
 
@@ -14,6 +16,9 @@ interface Props {
   frame: Frame;
   /** Parameter that names the series to show alone. */
   parameter: string;
+  unit?: Unit;
+  /** Returns the links that filter the query by a series. */
+  filters?(series: Series): ComponentChildren;
   stacked?: boolean;
   marks?: Mark[];
   children?: ComponentChildren;
@@ -21,12 +26,18 @@ interface Props {
 
 const SERIES_MAX = 2000;
 
-function figure({ values }: Series, pick: (known: number[]) => number | undefined): string {
+function figure({ values }: Series, unit: Unit, pick: (known: number[]) => number | undefined): string {
   const known = values.filter((value) => value !== null);
-  return known.length > 0 ? inUnit(pick(known) ?? 0, 'number') : '–';
+  return known.length > 0 ? inUnit(pick(known) ?? 0, unit) : '–';
 }
 
-export function SeriesView({ frame, parameter, stacked, marks, children }: Props) {
+function csvOf({ series, timesMs }: Frame): string[] {
+  const sampleAt = (value: number | null, index: number): [number, string][] =>
+    value === null ? [] : [[timesMs[index] ?? 0, String(value)]];
+  return csvRows(series.map(({ labels, values }) => ({ labels, samples: values.flatMap(sampleAt) })));
+}
+
+export function SeriesView({ frame, parameter, unit = 'number', filters, stacked, marks, children }: Props) {
   const alone = useParam(parameter);
   const all = useMemo(
     () => frame.series.map((series, index) => ({ ...series, color: colorOf(series, index) })),
@@ -43,13 +54,13 @@ export function SeriesView({ frame, parameter, stacked, marks, children }: Props
     >
       <Swatch color={series.color} />
       <code>
-        <Text value={series.name} max={400} />
+        <Text value={series.name === '{}' ? '(no labels)' : series.name} max={400} />
       </code>
     </a>
   );
   return (
     <>
-      <Chart frame={drawn} label="Graph" height={320} shape={stacked ? 'stacked' : 'lines'} marks={marks} />
+      <Chart frame={drawn} label="Graph" unit={unit} height={320} shape={stacked ? 'stacked' : 'lines'} marks={marks} />
       {all.length > SERIES_MAX && (
         <p class="dim">
           The graph has the first {counted(SERIES_MAX, 'series', 'series')}. Narrow the query to see others.
@@ -61,12 +72,34 @@ export function SeriesView({ frame, parameter, stacked, marks, children }: Props
           rows={all}
           first={30}
           columns={[
-            { name: counted(all.length, 'series', 'series'), look: 'wide', cell: name },
-            { name: 'Least', look: 'number minor', cell: (series) => figure(series, (known) => Math.min(...known)) },
-            { name: 'Most', look: 'number minor', cell: (series) => figure(series, (known) => Math.max(...known)) },
-            { name: 'Last', look: 'number', cell: (series) => figure(series, (known) => known.at(-1)) },
+            {
+              name: counted(all.length, 'series', 'series'),
+              look: 'wide',
+              cell: (series) => (
+                <span class="series">
+                  {name(series)}
+                  {filters?.(series)}
+                </span>
+              ),
+            },
+            {
+              name: 'Min',
+              look: 'number minor',
+              cell: (series) => figure(series, unit, (known) => Math.min(...known)),
+            },
+            {
+              name: 'Max',
+              look: 'number minor',
+              cell: (series) => figure(series, unit, (known) => Math.max(...known)),
+            },
+            { name: 'Last', look: 'number', cell: (series) => figure(series, unit, (known) => known.at(-1)) },
           ]}
         />
+      )}
+      {all.length > 0 && (
+        <div class="tools small">
+          <Download format="CSV" file="series.csv" rows={() => csvOf(frame)} />
+        </div>
       )}
     </>
   );

@@ -96,3 +96,24 @@ export function pushGauge(node: Node, tenant: string, name: string, series: Labe
 
 export const numbered = (prefix: string, length: number): string[] =>
   Array.from({ length }, (_, index) => `${prefix} ${index + 1}`);
+
+/** Sends a histogram of seconds, as a classic and a native one. Each second adds 3 to (1, 2] and 1 to (2, 4]. */
+export function pushHistograms(node: Node, tenant: string, classic: string, native: string): Promise<void> {
+  const nowNs = nsAgo(1000);
+  const points = (buckets: (counts: number[]) => object) => ({
+    aggregationTemporality: 2,
+    dataPoints: Array.from({ length: 80 }, (_, index) => ({
+      timeUnixNano: String(nowNs - BigInt((79 - index) * 30e9)),
+      count: 120 * index,
+      sum: 225 * index,
+      ...buckets([90 * index, 30 * index]),
+    })),
+  });
+  const histogram = points((counts) => ({ explicitBounds: [1, 2, 4], bucketCounts: [0, ...counts, 0] }));
+  const exponentialHistogram = points((bucketCounts) => ({ scale: 0, positive: { offset: 0, bucketCounts } }));
+  const metrics = [
+    { name: classic, description: 'Time of a job.', histogram },
+    { name: native, description: 'Time in the queue.', exponentialHistogram },
+  ];
+  return store(node, tenant, 'v1/metrics', { resourceMetrics: [{ scopeMetrics: [{ metrics }] }] });
+}

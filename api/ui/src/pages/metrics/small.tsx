@@ -1,0 +1,91 @@
+// A card with a small graph. Its query runs once the card comes into sight.
+import type { ComponentChildren } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { hasNativeHistograms, queryRange } from '../../api/metrics';
+import type { Ask } from '../../core/http';
+import { useLoad } from '../../core/load';
+import { stepMsOf } from '../../core/range';
+import { useParam } from '../../core/view';
+import { withShortNames } from '../../model/promql';
+import { isQuantile, queryOf, type Recipe } from '../../model/recipe';
+import { unitOfPromql } from '../../model/units';
+import { Badge, Card, Result, Text } from '../../parts/basics';
+import { Chart, Legend } from '../../parts/chart';
+
+interface Props {
+  title: string;
+  type?: string;
+  recipe: Recipe;
+  hrefOf(recipe: Recipe): string;
+  children?: ComponentChildren;
+}
+
+const POINTS = 120;
+const SERIES_MAX = 10;
+
+function useSeen() {
+  const box = useRef<HTMLDivElement>(null);
+  const [isSeen, setSeen] = useState(false);
+  useEffect(() => {
+    const observer = new IntersectionObserver((entries) => entries.some((one) => one.isIntersecting) && setSeen(true));
+    if (box.current) observer.observe(box.current);
+    return () => observer.disconnect();
+  }, []);
+  return { box, isSeen };
+}
+
+async function load(ask: Ask, asked: Recipe) {
+  const run = async (recipe: Recipe) => {
+    const query = recipe.by || recipe.show === 'raw' ? `topk(${SERIES_MAX}, ${queryOf(recipe)})` : queryOf(recipe);
+    return { recipe, frame: await queryRange(ask, query, stepMsOf(ask.range, POINTS)) };
+  };
+  const first = await run(asked);
+  // Without metadata, only its samples tell a native histogram from a gauge.
+  const { recipe, frame } = hasNativeHistograms(first.frame) ? await run({ ...asked, show: 'p95' }) : first;
+  return { recipe, frame: withShortNames(frame, recipe) };
+}
+
+export function SmallGraph({ title, type, recipe: asked, hrefOf, children }: Props) {
+  const { box, isSeen } = useSeen();
+  const atMs = Number(useParam('at')) || undefined;
+  const loaded = useLoad([asked], (ask) => load(ask, asked), { skip: !isSeen });
+  const recipe = loaded.data?.recipe ?? asked;
+  return (
+    <Card
+      label={title}
+      title={
+        <a href={hrefOf(recipe)}>
+          <Text value={title} max={120} />
+        </a>
+      }
+      tools={
+        type && (
+          <Badge tone="plain">
+            {isQuantile(recipe) ? 'histogram' : type}
+            {recipe.by && `, ${recipe.show}`}
+          </Badge>
+        )
+      }
+    >
+      {children}
+      <div class="small-graph" ref={box}>
+        <Result of={loaded}>
+          {({ frame }) => (
+            <>
+              <Chart frame={frame} label={title} unit={unitOfPromql(queryOf(recipe))} atMs={atMs} height={130} />
+              <Legend frame={frame} />
+              {frame.series.length >= SERIES_MAX && <p class="dim">The graph has the top {SERIES_MAX} at each time.</p>}
+            </>
+          )}
+        </Result>
+      </div>
+    </Card>
+  );
+}
+
+export const Help = ({ text }: { text: string }) =>
+  text ? (
+    <p class="dim metric-help">
+      <Text value={text} max={160} />
+    </p>
+  ) : null;

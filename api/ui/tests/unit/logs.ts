@@ -1,0 +1,82 @@
+// Log lines, and the queries of the page Logs.
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { piecesOf } from '../../src/model/ansi';
+import { treeOf } from '../../src/model/json';
+import { exported, fieldOf, fieldsOf, lineOf, startOf } from '../../src/model/line';
+import { ALL_STREAMS, filtersIn, isSearch, queryOfInput, searchIn, valuesQuery } from '../../src/model/logql';
+
+it('reads colour codes, never hides text, and keeps other escapes', () => {
+  const read = (line: string) =>
+    piecesOf(line)
+      .map(({ text, look }) => `${text}:${look}`)
+      .join();
+  assert.equal(read('\x1b[1;32ma\x1b[22mb\x1b[mc'), 'a:ansi-bold ansi-green,b:ansi-green,c:');
+  assert.equal(read('\x1b[38;5;196ma\x1b[38:2::0:0:255mb\x1b[93mc'), 'a:ansi-red,b:ansi-blue,c:ansi-yellow');
+  assert.equal(read('\x1b[8;48;5;31ma\x1b]0;b\x07\x1b[3'), 'a\x1b]0;b\x07\x1b[3:');
+});
+
+it('keeps the digits and the order of JSON, and leaves other lines as text', () => {
+  assert.deepEqual(treeOf('{"id": 9007199254740993, "1": ["]\\"", null]}'), {
+    kind: 'object',
+    entries: [
+      ['id', { kind: 'number', text: '9007199254740993' }],
+      [
+        '1',
+        {
+          kind: 'array',
+          entries: [
+            ['0', { kind: 'string', text: ']"' }],
+            ['1', { kind: 'keyword', text: 'null' }],
+          ],
+        },
+      ],
+    ],
+  });
+  assert.deepEqual(['12', '[INFO] a', '{"a":', '['.repeat(999) + ']'.repeat(999)].filter(treeOf), []);
+});
+
+it('takes plain text as a search, and LogQL as it is', () => {
+  assert.ok(['timeout', '502', 'rate limit', 'failed (code 7)', '10.0.0.1', '2026-01-31'].every(isSearch));
+  assert.deepEqual(['{a=', 'sum by (a) (', 'vector(1)', '1 + 1'].filter(isSearch), []);
+  assert.equal(queryOfInput(' a."b '), `${ALL_STREAMS} |~ "(?i)a\\\\.\\"b"`);
+  assert.equal(queryOfInput('"a b"'), queryOfInput('a b'));
+});
+
+it('marks searched texts, and runs no regular expression of the user', () => {
+  assert.deepEqual(searchIn(`${queryOfInput('a.b')} |= \`(\` |~ "(a+)+$" |= ""`), /(a\.b|\()/i);
+  assert.equal(searchIn('{a="|= `b`"}'), undefined);
+});
+
+it('removes one filter, and leaves a query that the node takes', () => {
+  const removals = (query: string) => filtersIn(query).map(({ without }) => without);
+  assert.deepEqual(removals('{a=",", b!="2"}'), ['{service_name=~".+", b!="2"}', '{a=","}']);
+  assert.deepEqual(removals(`${ALL_STREAMS} |= "x" | json | c="3"`), [
+    `${ALL_STREAMS} | json | c="3"`,
+    `${ALL_STREAMS} |= "x" | json`,
+  ]);
+  assert.deepEqual(removals(`${ALL_STREAMS} |= "x" or "y" | a="1" or b="2" | json c="d"`), []);
+});
+
+it('quotes the filter of values', () => {
+  assert.ok(valuesQuery('{a="1"}', 'pod', '".', 7, 1500).endsWith('| pod=~"(?is).*\\"\\\\..*" [1500ms])))'));
+});
+
+it('lists the fields of lines, and exports only the stored ones', () => {
+  const line = lineOf('1000000007', 'x', { z: '1' }, { pod: 'p' }, { a: '2', __error__: 'e' });
+  assert.deepEqual(
+    fieldsOf([line], ['y']).map(({ name, isStream }) => `${name} ${isStream}`),
+    ['pod false', 'y true', 'z true', 'a false'],
+  );
+  assert.deepEqual([fieldOf(line, 'a'), fieldOf(line, 'constructor')], ['2', '']);
+  assert.deepEqual(exported([line]), [
+    '{"timestamp":"1970-01-01T00:00:01.000000007Z","labels":{"z":"1"},"metadata":{"pod":"p"},"line":"x"}',
+  ]);
+});
+
+it('counts the characters that a list leaves out', () => {
+  assert.deepEqual(
+    ['a\r\n', 'a'.repeat(2005), 'a\n'.repeat(21)].map((line) => startOf(line).hiddenCount),
+    [0, 5, 2],
+  );
+});
