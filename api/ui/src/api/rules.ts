@@ -3,6 +3,8 @@ import { type Ask, getData } from '../core/http';
 import { type Loaded, useLoad } from '../core/load';
 import type { Labels } from '../core/quote';
 
+export type Signal = 'metrics' | 'logs';
+
 export interface Alert {
   labels: Labels;
   annotations: Labels;
@@ -18,6 +20,7 @@ export interface Rule {
   state?: string;
   duration?: number;
   labels: Labels;
+  annotations?: Labels;
   alerts?: Alert[] | null;
   health: 'ok' | 'err' | 'unknown';
   lastError?: string;
@@ -27,14 +30,31 @@ export interface Rule {
 
 export interface Group {
   tenant: string;
-  signal: 'metrics' | 'logs';
+  signal: Signal;
   name: string;
+  /** Path of a rule file, or a namespace. */
   file: string;
   interval: number;
   rules: Rule[];
 }
 
-const EVERY_MS = 5000;
+export interface GroupRule {
+  group: Group;
+  rule: Rule;
+}
+
+export const EVERY_MS = 5000;
+
+/** Whether the rules come from a file or a PrometheusRule, and not from the ruler API. */
+export const isFile = (namespace: string): boolean => /^(prometheusRule)?\//.test(namespace);
+export const isFiring = ({ state }: { state?: string }): boolean => state === 'firing';
+
+export const alertingRules = (groups: Group[] = []): GroupRule[] =>
+  groups.flatMap((group) => group.rules.filter(({ type }) => type === 'alerting').map((rule) => ({ group, rule })));
+
+/** Returns the firing and pending alerts of one tenant. */
+export const activeAlerts = async (ask: Ask): Promise<Alert[]> =>
+  (await getData<{ alerts: Alert[] }>(ask, 'api/v1/alerts')).alerts;
 
 /** The API takes one tenant, and names no rule's language. So each tenant and signal has a request of its own. */
 async function loadGroups(ask: Ask): Promise<Group[]> {
@@ -52,4 +72,4 @@ async function loadGroups(ask: Ask): Promise<Group[]> {
   return (await Promise.all(requests)).flat();
 }
 
-export const useRuleGroups = (): Loaded<Group[]> => useLoad([], loadGroups, { everyMs: EVERY_MS });
+export const useRuleGroups = (everyMs = EVERY_MS): Loaded<Group[]> => useLoad([], loadGroups, { everyMs });

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
+import { type Alertmanager, type Notification, startAlertmanager } from './alertmanager';
 import { freePorts, type Node, scratch, startNode, trine } from './nodes';
 import { addressOf } from './proxy';
 
@@ -10,8 +10,9 @@ export interface Shop {
   node: Node;
   /** Address for the browser. */
   base: string;
-  /** Alerts that the Alertmanager has received. */
-  alerts: { labels: Record<string, string>; generatorURL: string }[];
+  alertmanager: Alertmanager;
+  /** Alerts that the Alertmanager has sent to its webhook. */
+  alerts: Notification[];
 }
 
 export const ALERT_EXPRESSION = 'up{job="shop"} == 0';
@@ -36,13 +37,13 @@ const RULES = {
 };
 
 /** JSON is YAML, too. Only the first target answers, and relabelling drops the third one. */
-function writeConfig(port: number): string {
+function writeConfig(port: number, alertmanager: Alertmanager): string {
   const targets = [0, 1, 2].map((offset) => `127.0.0.1:${port + offset}`);
   const drop = { source_labels: ['__address__'], regex: targets[2], action: 'drop' };
   const config = {
     global: { scrape_interval: '2s', evaluation_interval: '2s' },
     rule_files: ['rules.yml'],
-    alerting: { alertmanagers: [{ static_configs: [{ targets: [targets[0]] }] }] },
+    alerting: { alertmanagers: [{ static_configs: [{ targets: [new URL(alertmanager.url).host] }] }] },
     scrape_configs: [{ job_name: 'shop', static_configs: [{ targets }], relabel_configs: [drop] }],
   };
   writeFileSync(join(scratch, 'rules.yml'), JSON.stringify(RULES));
@@ -51,16 +52,15 @@ function writeConfig(port: number): string {
 }
 
 export async function openShop(): Promise<Shop> {
-  const alerts: Shop['alerts'] = [];
+  const alertmanager = await startAlertmanager();
   const port = freePorts();
-  const mock = createServer(async (request, response) => {
-    if (request.method === 'POST') alerts.push(...JSON.parse(await text(request).catch(() => '[]')));
+  const target = createServer((_, response) => {
     response
       .writeHead(200, { 'content-type': 'text/plain; version=0.0.4', connection: 'close' })
       .end('orders_open 7\n');
   });
-  mock.listen(port, '127.0.0.1').unref();
-  const node = await startNode(['cluster.shards=2', `prometheus.config_file=${writeConfig(port)}`]);
+  target.listen(port, '127.0.0.1').unref();
+  const node = await startNode(['cluster.shards=2', `prometheus.config_file=${writeConfig(port, alertmanager)}`]);
   await trine('demo', '--url', node.url, '--once');
-  return { node, base: addressOf(node), alerts };
+  return { node, base: addressOf(node), alertmanager, alerts: alertmanager.notified };
 }

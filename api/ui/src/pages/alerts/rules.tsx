@@ -1,10 +1,13 @@
 // Groups of rules, with the last error of each rule.
-import { type Group, type Rule, useRuleGroups } from '../../api/rules';
+import { useAlerting } from '../../api/alerting';
+import { type Group, type GroupRule, isFile, type Rule, useRuleGroups } from '../../api/rules';
 import { seconds } from '../../core/format';
 import { useParam, useView } from '../../core/view';
 import { Ago, Badge, Card, Empty, Result, Text, type Tone } from '../../parts/basics';
 import { Choice, Filter, useFilter } from '../../parts/forms';
 import { Paged, Table } from '../../parts/table';
+import { DeliveryNotice, FROM_FILE, ReadOnlyHint, useReadOnlyReason } from './notices';
+import { ruleParams } from './rule-key';
 
 const HEALTH: Record<Rule['health'], [string, Tone]> = {
   ok: ['ok', 'good'],
@@ -13,7 +16,7 @@ const HEALTH: Record<Rule['health'], [string, Tone]> = {
 };
 
 /** The rule's expression as a link to its result, and its last error. */
-export function Expression({ group, rule }: { group: Group; rule: Rule }) {
+export function Expression({ group, rule }: GroupRule) {
   const { link } = useView();
   const { tenant } = group;
   const href =
@@ -38,24 +41,39 @@ export function Expression({ group, rule }: { group: Group; rule: Rule }) {
   );
 }
 
-export const NoRules = () => (
-  <Empty>
-    This tenant has no such rules. They come from <code>prometheus.config_file</code>, or from Grafana and{' '}
-    <code>mimirtool</code>.
-  </Empty>
-);
+export function EditLink(source: GroupRule) {
+  const { link } = useView();
+  if (useReadOnlyReason() || isFile(source.group.file)) return null;
+  return (
+    <a class="button" href={link('ui/rule', ruleParams(source))}>
+      Edit or delete
+    </a>
+  );
+}
+
+export function NoRules() {
+  const { link } = useView();
+  return (
+    <Empty>
+      This tenant has no such rules. Choose “Alert on this query” on <a href={link('graph')}>Metrics</a> or{' '}
+      <a href={link('ui/logs')}>Logs</a>, or run <code>trine rules load FILE</code>.
+    </Empty>
+  );
+}
 
 export function RulesPage() {
   const loaded = useRuleGroups();
+  const alerting = useAlerting();
   const matches = useFilter('search');
   const health = useParam('health');
   const isShown = (group: Group, rule: Rule) =>
     (!health || rule.health === health) && matches(group.name, rule.name, rule.query);
   const groups = (loaded.data ?? [])
-    .map((group) => ({ ...group, rules: group.rules.filter((rule) => isShown(group, rule)) }))
+    .map((group) => ({ group, rules: group.rules.filter((rule) => isShown(group, rule)) }))
     .filter(({ rules }) => rules.length > 0);
   return (
     <>
+      <DeliveryNotice of={alerting} />
       <div class="tools">
         <Filter parameter="search" label="Filter rules" />
         <Choice
@@ -66,17 +84,19 @@ export function RulesPage() {
             ['err', 'Rules with an error'],
           ]}
         />
+        <ReadOnlyHint />
       </div>
       <Result of={loaded}>
         {() =>
-          groups.length === 0 ? <NoRules /> : <Paged items={groups}>{(group) => <GroupCard group={group} />}</Paged>
+          groups.length === 0 ? <NoRules /> : <Paged items={groups}>{(shown) => <GroupCard {...shown} />}</Paged>
         }
       </Result>
     </>
   );
 }
 
-function GroupCard({ group }: { group: Group }) {
+function GroupCard({ group, rules }: { group: Group; rules: Rule[] }) {
+  const { link } = useView();
   const about = `${group.tenant} · ${group.file} · ${group.signal} · every ${seconds(group.interval)}`;
   return (
     <Card
@@ -88,8 +108,9 @@ function GroupCard({ group }: { group: Group }) {
         </span>
       }
     >
+      {isFile(group.file) && <p class="dim">{FROM_FILE}</p>}
       <Table
-        rows={group.rules}
+        rows={rules}
         columns={[
           { name: 'Health', cell: ({ health }) => <Badge tone={HEALTH[health][1]}>{HEALTH[health][0]}</Badge> },
           {
@@ -97,16 +118,25 @@ function GroupCard({ group }: { group: Group }) {
             look: 'wide',
             cell: (rule) => (
               <>
-                <strong>
-                  <Text value={rule.name} />
-                </strong>{' '}
-                <span class="dim">{rule.type}</span>
+                <div class="tools small">
+                  <strong>
+                    {rule.type === 'alerting' ? (
+                      <a href={link('ui/alert', ruleParams({ group, rule }))}>
+                        <Text value={rule.name} />
+                      </a>
+                    ) : (
+                      <Text value={rule.name} />
+                    )}
+                  </strong>
+                  <span class="dim">{rule.type}</span>
+                  <EditLink group={group} rule={rule} />
+                </div>
                 <Expression group={group} rule={rule} />
               </>
             ),
           },
           { name: 'Last run', look: 'number minor', cell: (rule) => <Ago timeMs={Date.parse(rule.lastEvaluation)} /> },
-          { name: 'Took', look: 'number minor', cell: (rule) => seconds(rule.evaluationTime) },
+          { name: 'Duration', look: 'number minor', cell: (rule) => seconds(rule.evaluationTime) },
         ]}
       />
     </Card>

@@ -1,0 +1,106 @@
+// An alerting rule with its firing and pending alerts.
+import { useState } from 'preact/hooks';
+import { type Alerting, labelsKey } from '../../api/alerting';
+import type { Alert, GroupRule } from '../../api/rules';
+import { inUnit, seconds, type Unit } from '../../core/format';
+import type { Labels } from '../../core/quote';
+import { useView } from '../../core/view';
+import { Ago, Card, Text } from '../../parts/basics';
+import { More } from '../../parts/table';
+import { AlertLabels, AlertState, Annotations, MutedBy, State } from './alert-parts';
+import { useReadOnlyReason } from './notices';
+import { unitOfRule } from './rule-graph';
+import { ruleParams } from './rule-key';
+import { EditLink, Expression } from './rules';
+import { SilenceDialog } from './silence-dialog';
+
+const ALERTS_FIRST = 10;
+const ALERTS_MORE = 100;
+
+export function RuleCard({ group, rule, alerting }: GroupRule & { alerting?: Alerting }) {
+  const { link, path } = useView();
+  const [silencing, setSilencing] = useState<Labels>();
+  const [shown, setShown] = useState(ALERTS_FIRST);
+  const maySilence = !useReadOnlyReason() && Boolean(alerting?.alertmanagers);
+  const alerts = rule.alerts ?? [];
+  const about = `${group.tenant} · ${group.name}${rule.duration ? ` · for ${seconds(rule.duration)}` : ''}`;
+  return (
+    <Card
+      label={`Alert ${rule.name}`}
+      title={
+        <>
+          <State state={rule.state} /> <Text value={rule.name} />
+        </>
+      }
+      tools={
+        <div class="tools small rule-tools">
+          <span class="dim">
+            <Text value={about} />
+          </span>
+          {path !== 'ui/alert' && (
+            <a class="button" href={link('ui/alert', ruleParams({ group, rule }))}>
+              Graph and history
+            </a>
+          )}
+          <EditLink group={group} rule={rule} />
+        </div>
+      }
+    >
+      <Expression group={group} rule={rule} />
+      {alerts.length > 0 && (
+        <ul class="alert-list">
+          {alerts.slice(0, shown).map((alert) => (
+            <AlertItem
+              key={labelsKey(alert.labels)}
+              alert={alert}
+              alerting={alerting}
+              unit={unitOfRule(group.signal, rule.query)}
+              onSilence={maySilence ? setSilencing : undefined}
+            />
+          ))}
+        </ul>
+      )}
+      {alerts.length === 0 && path === 'ui/alert' && <Annotations annotations={rule.annotations ?? {}} />}
+      <More hidden={alerts.length - shown} onClick={() => setShown(shown + ALERTS_MORE)} />
+      {silencing && <SilenceDialog labels={silencing} onClose={() => setSilencing(undefined)} />}
+    </Card>
+  );
+}
+
+function AlertItem({
+  alert,
+  unit,
+  alerting,
+  onSilence,
+}: {
+  alert: Alert;
+  unit: Unit;
+  alerting?: Alerting;
+  onSilence?(labels: Labels): void;
+}) {
+  const { link } = useView();
+  const isSilenced = Boolean(alerting?.mutingOf(alert.labels)?.silenced_by.length);
+  return (
+    <li>
+      <div class="tools small">
+        <AlertState alert={alert} alerting={alerting} />
+        <span class="dim">
+          started <Ago timeMs={Date.parse(alert.activeAt)} /> · value {inUnit(Number(alert.value), unit)}
+        </span>
+        {isSilenced && (
+          <a class="button" href={link('ui/silences')}>
+            Show silences
+          </a>
+        )}
+        {!isSilenced && onSilence && (
+          <button type="button" onClick={() => onSilence(alert.labels)}>
+            Silence
+          </button>
+        )}
+      </div>
+      <Annotations annotations={alert.annotations} />
+      <AlertLabels labels={alert.labels} />
+      <MutedBy alert={alert} alerting={alerting} />
+    </li>
+  );
+}

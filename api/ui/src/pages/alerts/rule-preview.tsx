@@ -1,0 +1,79 @@
+// The graph of a rule that is being written, and the alerts that it would have fired in the page's range.
+import { useEffect, useState } from 'preact/hooks';
+import { type Backtest, backtest } from '../../api/backtest';
+import type { StoredGroup } from '../../api/ruler';
+import type { Signal } from '../../api/rules';
+import { counted, dateTime, seconds } from '../../core/format';
+import { useLoad } from '../../core/load';
+import { useView } from '../../core/view';
+import { type Draft, faultOf, ruleOf } from '../../model/rule-draft';
+import { Card, Notices, Result } from '../../parts/basics';
+import { Table } from '../../parts/table';
+import { AlertLabels } from './alert-parts';
+import { RuleGraph } from './rule-graph';
+
+const TYPING_MS = 500;
+
+/** Follows a value after a pause in typing, because a node runs only two backtests at a time. */
+function useDebounced<T>(value: T): T {
+  const [settled, setSettled] = useState(value);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(value), TYPING_MS);
+    return () => clearTimeout(timer);
+  }, [JSON.stringify(value)]);
+  return settled;
+}
+
+export function RulePreview({ signal, draft: typed, group }: { signal: Signal; draft: Draft; group?: StoredGroup }) {
+  const { tenant } = useView();
+  // Names and annotations change no result, so typing them starts no backtest.
+  const draft = useDebounced<Draft>({ ...typed, name: 'preview', summary: '', runbook: '', annotations: [] });
+  const fault = faultOf(draft);
+  const tried = { ...group, name: 'preview', interval: draft.interval, rules: [ruleOf(draft)] };
+  const loaded = useLoad([tried], (ask) => backtest(ask, signal, tried), {
+    skip: !draft.isAlert || fault !== undefined,
+    everyMs: 0,
+  });
+  return (
+    <Card title="Preview">
+      <RuleGraph tenant={tenant} signal={signal} condition={draft} />
+      <Notices tone="info" texts={[fault]} />
+      <Result of={loaded}>{(result) => <Episodes {...result} />}</Result>
+    </Card>
+  );
+}
+
+function Episodes({ episodes, failures, error, endMs }: Backtest) {
+  const { utc } = useView();
+  const fired = episodes.flatMap(({ labels, fired_ms: firedMs, ended_ms: endedMs }) =>
+    firedMs === null ? [] : [{ labels: Object.fromEntries(labels), firedMs, endedMs }],
+  );
+  const pending = episodes.length - fired.length;
+  return (
+    <>
+      <Notices tone="bad" texts={[error && `${counted(failures, 'evaluation')} failed: ${error}`]} />
+      <p role="status">
+        <strong>
+          In this range, the rule would{' '}
+          {fired.length > 0 ? `have fired ${counted(fired.length, 'time')}` : 'not have fired'}.
+        </strong>
+        {pending > 0 && ` ${counted(pending, 'alert')} would only have been pending.`}
+      </p>
+      {fired.length > 0 && (
+        <Table
+          rows={fired.toReversed()}
+          first={8}
+          columns={[
+            { name: 'Fired', cell: ({ firedMs }) => dateTime(firedMs, utc) },
+            {
+              name: 'Duration',
+              cell: ({ firedMs, endedMs }) =>
+                `${seconds(Math.round(((endedMs ?? endMs) - firedMs) / 1000))}${endedMs ? '' : ', ongoing'}`,
+            },
+            { name: 'Labels', look: 'wide', cell: ({ labels }) => <AlertLabels labels={labels} /> },
+          ]}
+        />
+      )}
+    </>
+  );
+}
