@@ -1,6 +1,6 @@
 // Options and data for uPlot.
 import uPlot from 'uplot';
-import { colorAt, GREY } from '../core/colors';
+import { colorAt } from '../core/colors';
 import { inUnit, preciseTime, type Unit } from '../core/format';
 import type { Frame, Series } from '../core/frame';
 
@@ -15,7 +15,8 @@ export interface Scene {
 
 const GRID = { stroke: 'rgba(133, 145, 161, 0.16)', width: 1 };
 const FONT = '11px system-ui, sans-serif';
-export const AXIS = { stroke: GREY, font: FONT, grid: GRID, ticks: { show: false } };
+const textColor = () => getComputedStyle(document.documentElement).getPropertyValue('--dim');
+export const AXIS = { stroke: textColor, font: FONT, grid: GRID, ticks: { show: false } };
 /** More series than these get no areas, which would hide each other. */
 const FEW_SERIES = 3;
 /** More series than these get thin lines and no single points, which cost most of the time. */
@@ -79,7 +80,7 @@ export const timeAxis = (utc: boolean): uPlot.Axis => ({
 export const timeOptions = (utc: boolean): Partial<uPlot.Options> => ({
   ms: 1,
   tzDate: utc ? (timeMs) => uPlot.tzDate(new Date(timeMs), 'Etc/UTC') : undefined,
-  padding: [8, 18, 0, 0],
+  padding: [8, 26, 0, 0],
   legend: { show: false },
   cursor: { y: false, points: { show: false }, drag: { x: true, y: false, setScale: false, dist: 8 } },
 });

@@ -12,6 +12,18 @@ function zoom(plot: uPlot): void {
   plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
 }
 
+/** A canvas does not follow the style sheet. Returns the function that ends the subscription. */
+function onTheme(redraw: () => void): () => void {
+  const system = matchMedia('(prefers-color-scheme: dark)');
+  const chosen = new MutationObserver(redraw);
+  system.addEventListener('change', redraw);
+  chosen.observe(document.documentElement, { attributeFilter: ['data-theme'] });
+  return () => {
+    system.removeEventListener('change', redraw);
+    chosen.disconnect();
+  };
+}
+
 /** Draws into the element that gets `box`. New `inputs` make a new plot, and new data only a new drawing. */
 export function usePlot(optionsOf: () => Omit<uPlot.Options, 'width'>, inputs: unknown[], data: uPlot.AlignedData) {
   const box = useRef<HTMLDivElement>(null);
@@ -34,6 +46,7 @@ export function usePlot(optionsOf: () => Omit<uPlot.Options, 'width'>, inputs: u
     };
   }, inputs);
   useLayoutEffect(() => plot.current?.setData(data), [data]);
+  useLayoutEffect(() => onTheme(() => plot.current?.redraw(false)), []);
 
   /** Places a value in percent, so that marks stay inside a plot that has shrunk and is not drawn again yet. */
   const percent = (value: number, scale: 'x' | 'y') => {

@@ -32,6 +32,8 @@ export function logsTests(shop: Shop): void {
       await seesCurve(page);
       await rows(page, 'Lines').first().waitFor();
       await looksRight(page, 'logs');
+      const infos = await link(page.locator('.volume'), /^info/).locator('strong').innerText();
+      await sees(page.getByRole('complementary', { name: 'Fields' }), `info${infos}≠`);
       await link(page.locator('.volume'), /^error/).click();
       await until('only errors', async () => (await texts('.level')) === 'error');
       await link(page.getByRole('complementary', { name: 'Fields' }), 'payment').click();

@@ -17,6 +17,7 @@ import { QueryInput } from '../../parts/query';
 import { AlertOnQuery } from '../alerts/alert-on-query';
 import { SeriesView } from '../metrics/series';
 import { WrapChoice } from './columns';
+import { CountedRange, useFixedRange } from './counted';
 import { Downloads } from './download';
 import { LineBrowser } from './lines';
 import { LiveLines } from './live';
@@ -52,7 +53,7 @@ export function LogsPage() {
   const answer = givesLines ? lines : graph;
   const isRefused = lines.error instanceof HttpError && !lines.error.isPassing;
   return (
-    <>
+    <CountedRange.Provider value={useFixedRange(query)}>
       <Card label="Query">
         <QueryInput
           language="LogQL"
@@ -86,7 +87,7 @@ export function LogsPage() {
       )}
       {givesLines && !isRefused && tab === 'patterns' && <Patterns query={query} />}
       {givesLines && !isRefused && tab === 'live' && <LiveLines query={query} />}
-    </>
+    </CountedRange.Provider>
   );
 }
 

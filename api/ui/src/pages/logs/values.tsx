@@ -2,7 +2,6 @@
 import { countLines } from '../../api/logs';
 import { change, here } from '../../core/address';
 import { count, cut } from '../../core/format';
-import { useLoad } from '../../core/load';
 import { useParam } from '../../core/view';
 import type { LineField } from '../../model/line';
 import { rateByQuery, valuesQuery, withFilter } from '../../model/logql';
@@ -10,6 +9,7 @@ import { Empty, Result, Text } from '../../parts/basics';
 import { Dialog } from '../../parts/dialog';
 import { FilterLink } from '../../parts/filters';
 import { Filter } from '../../parts/forms';
+import { useCounts } from './counted';
 
 interface Props {
   query: string;
@@ -24,17 +24,17 @@ export const filterHref = (query: string, name: string, value: string, keep: boo
   here({ ...CLOSED, q: withFilter(query, name, value, { keep, isStream }) });
 
 export function Values({ query, field: { name, isStream }, max, part = '' }: Props & { max: number; part?: string }) {
-  const loaded = useLoad(
+  const loaded = useCounts(
     [query, name, part],
     (ask) => countLines(ask, (rangeMs) => valuesQuery(query, name, part, max + 1, rangeMs)),
-    useParam('tab') === 'live' ? { everyMs: LIVE_MS } : {},
+    LIVE_MS,
   );
   const row = (value: string, lines: number, linesMax: number) => {
     const hrefOf = (keep: boolean) => filterHref(query, name, value, keep, isStream);
     return (
       <div key={value} class="value" style={{ '--share': `${(100 * lines) / linesMax}%` }}>
-        <a class="clip" href={hrefOf(true)}>
-          <Text value={value || '(none)'} max={200} />
+        <a class="grow" href={hrefOf(true)}>
+          <Text value={value || '(none)'} max={120} />
         </a>
         <span class="dim">{count(lines)}</span>
         <FilterLink name={name} value={value} hrefOf={hrefOf} keep={false} />

@@ -4,13 +4,12 @@ import { GREY, RED } from '../../core/colors';
 import { count } from '../../core/format';
 import { added, grouped, type Series, total } from '../../core/frame';
 import type { Ask } from '../../core/http';
-import { useLoad } from '../../core/load';
 import { stepMsOf } from '../../core/range';
-import { useView } from '../../core/view';
 import { LEVELS, type Level, levelOf } from '../../model/line';
 import { volumeQuery } from '../../model/logql';
 import { Result } from '../../parts/basics';
 import { Chart, Swatch } from '../../parts/chart';
+import { useCounts } from './counted';
 import { filterHref } from './values';
 
 const BARS = 120;
@@ -51,8 +50,7 @@ async function loadVolume(ask: Ask, query: string) {
 }
 
 export function Volume({ query }: { query: string }) {
-  const isLive = useView().params.get('tab') === 'live';
-  const loaded = useLoad([query], (ask) => loadVolume(ask, query), isLive ? { everyMs: LIVE_MS } : {});
+  const loaded = useCounts([query], (ask) => loadVolume(ask, query), LIVE_MS);
   const hrefOf = ({ labels }: Series) => {
     const name = labels.detected_level ? 'detected_level' : 'level';
     return filterHref(query, name, labels[name] ?? '', true, false);

@@ -79,25 +79,29 @@ function FilterDialog({ recipe, labels, hrefOf, onClose }: Props & { onClose(): 
   );
 }
 
-export function Builder(props: Props & { isHistogram: boolean }) {
-  const { recipe, labels, hrefOf, isHistogram } = props;
+export function Builder(props: Props & { isHistogram: boolean; onlyFilters: boolean }) {
+  const { recipe, labels, hrefOf, isHistogram, onlyFilters } = props;
   const [isAdding, setAdding] = useState(false);
   const without = (matcher: string) =>
     hrefOf({ ...recipe, matchers: recipe.matchers.filter((one) => one !== matcher) });
   return (
     <div class="tools">
-      <Select
-        label="Function"
-        value={recipe.show}
-        options={isHistogram ? QUANTILES : AGGREGATES}
-        onChange={(show) => go(hrefOf({ ...recipe, show: show as Show }))}
-      />
-      <Select
-        label="Split by"
-        value={recipe.by}
-        options={['', ...labels]}
-        onChange={(by) => go(hrefOf(splitBy(recipe, by)))}
-      />
+      {!onlyFilters && (
+        <>
+          <Select
+            label="Function"
+            value={recipe.show}
+            options={isHistogram ? QUANTILES : AGGREGATES}
+            onChange={(show) => go(hrefOf({ ...recipe, show: show as Show }))}
+          />
+          <Select
+            label="Split by"
+            value={recipe.by}
+            options={['', ...labels]}
+            onChange={(by) => go(hrefOf(splitBy(recipe, by)))}
+          />
+        </>
+      )}
       <button type="button" disabled={labels.length === 0} onClick={() => setAdding(true)}>
         Add filter
       </button>

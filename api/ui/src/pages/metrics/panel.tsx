@@ -155,7 +155,7 @@ export function Panel({ prefix, isAlone }: { prefix: string; isAlone: boolean })
           )}
         </QueryInput>
         <Notices tone="bad" texts={[fault, answer.data && labels.error?.message]} />
-        {builder && <Builder {...builder} isHistogram={isHistogram} />}
+        {builder && <Builder {...builder} onlyFilters={form === 'heatmap'} isHistogram={isHistogram} />}
         {query && <FormChoice prefix={prefix} form={form} isHistogram={isHistogram} />}
         <Result of={answers.graph} parameter={parameter}>
           {(frame) => <Graph prefix={prefix} query={query} frame={frame} recipe={recipe} />}

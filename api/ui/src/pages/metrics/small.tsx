@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { hasNativeHistograms, queryRange } from '../../api/metrics';
+import { cut, visible } from '../../core/format';
 import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { stepMsOf } from '../../core/range';
@@ -55,7 +56,11 @@ export function SmallGraph({ title, type, recipe: asked, hrefOf, children }: Pro
       label={title}
       title={
         <a href={hrefOf(recipe)}>
-          <Text value={title} max={120} />
+          <bdi>
+            {visible(cut(title, 120))
+              .split(/(?<=_)/)
+              .map((word, index) => [word, <wbr key={index} />])}
+          </bdi>
         </a>
       }
       tools={
