@@ -64,6 +64,17 @@ export function incidentTests(shop: Shop): void {
       await sees(details.getByRole('alert'), ERROR);
     }));
 
+  it('opens the service graph on the failing service in a narrow window', () =>
+    visit(
+      shop.base,
+      async (page) => {
+        await page.goto('?tenant=demo');
+        const { x = -1, width = 0 } = (await page.locator('.node.failing', { hasText: 'payment' }).boundingBox()) ?? {};
+        assert.ok(x > 0 && x + width < 390, `the box begins at ${x}`);
+      },
+      { viewport: { width: 390, height: 800 } },
+    ));
+
   it('shows the whole text of a long exception, finds its trace, and says when it leaves out groups', async () => {
     const text = `<b>"C:\\jobs" (1) } //\n${numbered('  at frame', 200).join('\n')}\nCaused by: disk full`;
     await pushFailures(shop, 'stack', ['run'], text);

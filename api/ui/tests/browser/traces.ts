@@ -21,6 +21,7 @@ export function tracesTests(shop: Shop): void {
         await card(page, 'Durations').getByRole('figure').press('ArrowUp');
         await sees(card(page, 'Durations'), '2.15 s to 4.29 s');
         await page.keyboard.press('Enter');
+        await link(page, 'Show all').waitFor();
         await page.reload();
         await sees(page, 'Only traces with a span of 2.15 s to 4.29 s');
         const durations = (await cellsOf(card(page, 'Traces'))).map((cells) => numberOf(cells.at(-1)));
@@ -29,10 +30,12 @@ export function tracesTests(shop: Shop): void {
         await link(page, 'Show all').click();
         await sees(page, 'Newest 50 traces');
 
+        await shop.node.set({ 'traces.max_metrics_duration': '1d' });
         await page.goto('ui/traces?tenant=demo&from=now-2d&cell=x&show=groups&by=a,b');
         for (const text of ['This search has no graphs', 'parameter “cell”', 'parameter “by”']) await sees(page, text);
         await link(page, 'List').click();
         await sees(page, 'Newest 50 traces');
+        await shop.node.set({ 'traces.max_metrics_duration': 'off' });
       },
       { failures: /status of 400/ },
     ));

@@ -1,4 +1,5 @@
 // The picture of the service graph.
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { cut, inUnit, visible } from '../../core/format';
 import { total } from '../../core/frame';
 import { useView } from '../../core/view';
@@ -26,8 +27,10 @@ export function Picture({ edges, services }: { edges: Edge[]; services?: Service
   });
   const width = Math.max(...places.map((place) => pointOf(place).x)) + BOX.width + MARGIN_PX;
   const callsMax = Math.max(...edges.map((edge) => edge.calls));
+  const frame = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => showCause(frame.current), []);
   return (
-    <div class="service-graph">
+    <div class="service-graph" ref={frame}>
       <svg width={width} height={(2 * reach + 1) * ROW_PX}>
         <title>Calls between services</title>
         {[...routes].map(([edge, route], index) => (
@@ -48,6 +51,13 @@ export function Picture({ edges, services }: { edges: Edge[]; services?: Service
       </svg>
     </div>
   );
+}
+
+/** Scrolls a picture that is wider than its card to the last failing service, which is nearest to the cause. */
+function showCause(frame: HTMLElement | null): void {
+  const cause = [...(frame?.querySelectorAll('.node.failing') ?? [])].at(-1);
+  if (frame && cause)
+    frame.scrollLeft = cause.getBoundingClientRect().right - frame.getBoundingClientRect().right + MARGIN_PX;
 }
 
 /** Each point is the middle of the left side of a place. */

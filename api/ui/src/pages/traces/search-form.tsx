@@ -26,7 +26,7 @@ export function SearchFields({ form }: { form: SearchForm }) {
     </select>
   );
   const input = (name: keyof SearchForm, example: string) => (
-    <input key={form[name]} name={name} defaultValue={form[name]} placeholder={example} />
+    <input key={form[name]} name={name} defaultValue={form[name]} placeholder={`e.g. ${example}`} />
   );
   return (
     <form class="form" onSubmit={search}>

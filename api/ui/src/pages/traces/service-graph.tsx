@@ -95,7 +95,7 @@ export function GraphOfServices({ services }: { services?: Service[] }) {
 
 export function ServiceGraph() {
   const loaded = useLoad([], loadEdges);
-  // Spans cannot be counted over a long range. The picture then shows its estimates.
+  // A limit may refuse to count spans over a long range. The picture then shows its estimates.
   const services = useLoad([], async (ask) => servicesOf(await serviceFigures(ask, '{ }'), undefined, SERVICE_NAME));
   return (
     <Card label="Service graph">

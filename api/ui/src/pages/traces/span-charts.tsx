@@ -31,7 +31,7 @@ async function load(ask: Ask, query: string) {
 
 export function SpanCharts({ query, cell }: { query: string; cell?: Cell }) {
   const loaded = useLoad([query], (ask) => load(ask, query));
-  // The search itself may still work, because it allows a longer range.
+  // The search itself may still work, because its range has another limit.
   if (loaded.error) return <Notices tone="info" texts={[`This search has no graphs: ${loaded.error.message}`]} />;
   return (
     <div class="charts pair span-charts">
