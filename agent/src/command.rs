@@ -23,7 +23,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 pub use self::arguments::arguments;
 use self::flags::Command;
 pub use self::flags::Flags;
-use trine_protocol::text::columns::printable;
+use trine_protocol::text::terminal::{self, printable};
 
 use crate::config::{LogFormat, LogLevel, Plan, ServerConfig};
 use crate::error::Error;
@@ -125,7 +125,7 @@ fn raise_open_files() {
 }
 
 fn print(text: &str) -> Result<(), Error> {
-    io::stdout().lock().write_all(text.as_bytes()).map_err(output_error)
+    terminal::output().write_all(text.as_bytes()).map_err(output_error)
 }
 
 fn output_error(source: io::Error) -> Error {

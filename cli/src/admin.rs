@@ -11,6 +11,7 @@ mod cluster;
 mod demotion;
 mod follow;
 mod healing;
+mod help;
 mod ledger;
 mod limits;
 mod memory;
@@ -18,6 +19,7 @@ mod metadata;
 mod node_state;
 mod operations;
 mod outcome;
+mod queries;
 mod recovery;
 mod scrub;
 mod settings;
@@ -35,11 +37,13 @@ use clap::{Args, Subcommand};
 use trine_protocol::admin::SettingsRequest;
 
 use self::client::{Client, READY_PATIENCE};
+use crate::client::connection::NodeAddress;
 use crate::client::runtime;
-use crate::client::sign_in::SignIn;
 use crate::error::Error;
 use crate::stop::Stop;
 
+pub use cluster::StatusFlags;
+pub use help::with_groups;
 pub use limits::LimitsSystem;
 pub use metadata::RecoverMetadataFlags;
 pub(crate) use operations::backfill_details;
@@ -47,80 +51,93 @@ pub(crate) use trine_protocol::text::size::short as bytes;
 
 #[derive(Debug, Args)]
 pub struct AdminFlags {
-    /// Base URL of any node.
-    #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090", global = true)]
-    url: String,
     #[command(flatten)]
-    sign_in: SignIn,
+    node: NodeAddress,
     #[command(subcommand)]
     command: AdminCommand,
+}
+
+impl AdminFlags {
+    /// The flags that `trine status` stands for.
+    pub fn status(node: NodeAddress, flags: StatusFlags) -> Self {
+        Self { node, command: AdminCommand::Status(flags) }
+    }
+
+    /// The flags that `trine check cluster` stands for.
+    pub fn check(node: NodeAddress) -> Self {
+        Self { node, command: AdminCommand::Check }
+    }
 }
 
 #[derive(Debug, Subcommand)]
 enum AdminCommand {
     /// Show nodes, shards, leaders, lag and disk.
-    Status(cluster::StatusFlags),
-    /// Write all data in memory to block files now, and wait until the files are durable.
+    Status(StatusFlags),
+    /// List the running queries of all nodes, or stop one.
+    Queries(queries::QueriesFlags),
+    /// Write all data in memory to block files now. Waits until the files are durable.
     Flush,
-    /// Read all blocks on all nodes, compare the replicas, and repair damaged blocks. Fails unless all blocks could be checked
-    /// and are intact. The write-ahead log and the manifests are not part of this: a node checks them when it starts.
+    /// Check all blocks on all nodes, and repair damaged ones. Compares the replicas. Fails unless all blocks could be
+    /// checked and are intact. A node checks its write-ahead log and manifests when it starts.
     Scrub(scrub::ScrubFlags),
-    /// Show the damage that was found and the progress of its repair.
+    /// Show damage and the progress of its repair.
     Healing(healing::HealingFlags),
-    /// Show counts of samples, log lines and spans at each step: received, rejected, applied, sealed and readable.
+    /// Count samples, log lines and spans at each step. The steps are received, rejected, applied, sealed and readable.
     Ledger(ledger::LedgerFlags),
-    /// Show what the memory of each node is used for, beside its budget and its resident size.
+    /// Show each node's use of memory, budget and resident size.
     Memory(memory::MemoryFlags),
-    /// Show the tenants that have data, with the numbers of their samples, log lines and spans.
+    /// List the tenants with their samples, log lines and spans.
     Tenants(tenants::TenantsFlags),
-    /// Show the block files by shard, signal and time window, and the compactions that are still pending.
+    /// Show block files by time window, and pending compactions.
     Blocks(blocks::BlocksFlags),
-    /// Show, enable or disable the tier, which keeps old blocks in a bucket. See docs/operations/tier.md.
+    /// Show or control the tier that keeps old blocks in a bucket.
     Tier(tier::TierFlags),
-    /// Show the tenants, metrics, labels and label values with the most series, and those that grow.
+    /// Show which metrics and labels have the most series. Also shows those that grow.
     Cardinality(cardinality::CardinalityFlags),
     /// Show, add and end label demotions. A demoted label is removed from the incoming samples of a metric.
     Demotions(demotion::DemotionsFlags),
-    /// Show the log streams that are spread over several slots, or spread one.
+    /// Show or change the spread of log streams over slots.
     Spread(spread::SpreadFlags),
     /// Remove a dead node for good. The cluster creates its replicas again on other nodes.
     RemoveNode(cluster::RemoveNodeFlags),
-    /// Show or change the settings of the cluster and its tenants: retention and number of replicas. See
-    /// docs/operations/settings.md.
+    /// Show or change retention, replicas and other settings.
     Settings(settings::SettingsFlags),
-    /// Show, set and import limits per tenant: rates, series, labels, sizes of queries. See docs/operations/limits.md.
+    /// Show, set and import the limits of tenants.
     Limits(limits::LimitsFlags),
-    /// Make, list, rotate and revoke the tokens of clients. See docs/operations/access.md.
+    /// Create, list, rotate and revoke the tokens of clients.
     Token(access::TokenFlags),
-    /// Show whether requests need a token, and list those that were refused, or would be.
+    /// Show whether requests need a token. Lists those that were refused, or would be.
     Access(access::AccessFlags),
-    /// List weak points of all nodes: listeners without TLS, a missing or well-known cluster key, unused tokens.
+    /// Older form of `trine check cluster`.
+    #[command(hide = true)]
     Check,
     /// Show who changed what, and who was refused. The token needs the scope read for the tenant `trine`.
     Audit(audit::AuditFlags),
-    /// Let a node lead nothing, and give it no new replicas, for some time. Refused if a shard could lose its majority.
+    /// Put a node into maintenance. It leads nothing and gets no new replicas. Refused if a shard could lose its
+    /// majority.
     Maintenance(node_state::MaintenanceFlags),
-    /// Give each node its share of data, load and leaders, or steer an operation.
+    /// Balance data, load and leaders over the nodes.
     Rebalance(operations::RebalanceFlags),
     /// Move all replicas away from nodes. Stop the nodes afterwards.
     Drain(operations::DrainFlags),
     /// Divide a shard into several. No data is copied, and shards cannot be merged again.
     Split(split::SplitFlags),
-    /// List operations such as moves of replicas, splits and backups, or show one of them.
+    /// Show, pause or cancel moves, splits, backups and backfills.
     Operations(operations::OperationsFlags),
     /// Change the zone of a node, or its share of data.
     ConfigureNode(node_state::ConfigureNodeFlags),
     /// End the maintenance of a node, or use a drained node again.
     Activate(node_state::ActivateFlags),
-    /// Check whether a node can stop without costing a shard its majority. Fails if it cannot.
+    /// Check whether a node can stop safely. Fails if a shard would lose its majority.
     MayStop(node_state::MayStopFlags),
-    /// Show the release of each node and the cluster's feature level, or end an upgrade.
+    /// Show releases and the feature level, or end an upgrade.
     Upgrade(upgrade::UpgradeFlags),
-    /// Write the cluster's metadata to a checksummed file, from which `recover-metadata` can restore it.
+    /// Write the cluster's metadata to a checksummed file. `recover-metadata` can restore it from there.
     ExportMetadata(metadata::ExportMetadataFlags),
-    /// Restore the metadata group from one node's copy, after a majority of its voters is lost for good. Works offline.
+    /// Restore the metadata group from one node's copy, offline. Use it after a majority of its voters is lost for
+    /// good.
     RecoverMetadata(RecoverMetadataFlags),
-    /// Open a shard again after a majority of its replicas is lost for good. Its newest writes may be missing.
+    /// Open a shard that has lost its majority for good. Its newest writes may be missing.
     RecoverShard(recovery::RecoverShardFlags),
 }
 
@@ -136,10 +153,11 @@ pub trait Offline {
 pub fn run(flags: AdminFlags, offline: &impl Offline) -> Result<(), Error> {
     // The status of a node that is not ready is an answer, too.
     let patience = if matches!(flags.command, AdminCommand::Status(_)) { Duration::ZERO } else { READY_PATIENCE };
-    let client = Client::new(&flags.url, &flags.sign_in, patience)?;
+    let client = Client::new(&flags.node, patience)?;
     runtime()?.block_on(async {
         match flags.command {
             AdminCommand::Status(flags) => cluster::status(&client, flags).await,
+            AdminCommand::Queries(flags) => queries::run(&client, flags).await,
             AdminCommand::Flush => cluster::flush(&client).await,
             AdminCommand::Scrub(flags) => scrub::run(&client, flags).await,
             AdminCommand::Healing(flags) => healing::show(&client, flags).await,
@@ -172,6 +190,11 @@ pub fn run(flags: AdminFlags, offline: &impl Offline) -> Result<(), Error> {
             AdminCommand::RecoverShard(flags) => recovery::run(&client, flags).await,
         }
     })
+}
+
+/// A part of a size, as in `1.0 MiB of 2.0 MiB`. A total of 0 is unknown or says nothing.
+fn bytes_of(part: u64, total: u64) -> String {
+    if total == 0 { bytes(part) } else { format!("{} of {}", bytes(part), bytes(total)) }
 }
 
 /// Ends when the work does, or when the person at the terminal has seen enough: the nodes go on then, and `then` says how to

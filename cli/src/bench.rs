@@ -82,7 +82,7 @@ fn run_writes(flags: &BenchFlags) -> Result<(), Error> {
 
 fn check(flags: &BenchFlags) -> Result<(), Error> {
     let target = flags.target();
-    let bad = |text: &str| Err(Error::Bench(text.to_owned()));
+    let bad = |text: &str| Err(Error::Usage(text.to_owned()));
     if target.local.iter().any(|n| ![1, 3].contains(n)) {
         return bad("--local must be 1 or 3");
     }

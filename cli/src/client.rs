@@ -1,4 +1,5 @@
 //! Requests to one server, with errors that say what to do next.
+pub(crate) mod connection;
 pub(crate) mod sign_in;
 pub(crate) mod url;
 
@@ -12,7 +13,7 @@ use trine_protocol::text::columns::printable;
 
 use self::sign_in::SignIn;
 use self::url::{server_url, url_in};
-use crate::error::{Error, chain, io};
+use crate::error::{Error, io, root_cause};
 
 /// Characters of a server's error text that a message quotes.
 const QUOTED_CHARS_MAX: usize = 500;
@@ -151,7 +152,7 @@ impl Client {
 
     /// Text for a request that the node did not answer.
     pub(crate) fn unreachable(&self, error: &reqwest::Error) -> String {
-        format!("no answer from {}: {}; use --url to give a node's address", self.url, chain(error))
+        format!("no answer from {}: {}; use --url to give a node's address", self.url, root_cause(error))
     }
 
     /// The same client, whose queries fail unless every shard answers if `is_strict`.
@@ -161,7 +162,7 @@ impl Client {
 
     /// The same client for a tenant. `None` is the tenant of requests that name none.
     pub(crate) fn for_tenant(&self, tenant: Option<&str>) -> Self {
-        Self { tenant: tenant.map(str::to_owned), ..self.clone() }
+        Self { tenant: tenant.filter(|name| !name.is_empty()).map(str::to_owned), ..self.clone() }
     }
 
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
@@ -178,7 +179,7 @@ impl Client {
         let silent = |error: reqwest::Error| Failure::Silent {
             url: url.clone(),
             flag: self.flag,
-            cause: chain(&error.without_url()),
+            cause: root_cause(&error.without_url()),
         };
         let reply = request.send().await.map_err(silent)?;
         let status = reply.status();

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use clap::{Arg, Args, Command, ValueEnum};
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate, complete};
+use trine_protocol::text::terminal::is_obeyed;
 
 use self::names::{Kind, Source};
 use super::out;
@@ -16,11 +17,12 @@ use super::words::Words;
 use crate::error::Error;
 
 const COMPLETIONS_EXAMPLES: &str = "Examples:
-  source <(trine completions bash)      in ~/.bashrc
-  source <(trine completions zsh)       in ~/.zshrc, after compinit
-  trine completions fish | source       in ~/.config/fish/config.fish
+  source <(trine completions bash)  # in ~/.bashrc
+  source <(trine completions zsh)   # in ~/.zshrc, after compinit
+  trine completions fish | source   # in ~/.config/fish/config.fish
 
-Names of tenants, metrics and nodes come from the cluster that --url or TRINE_URL names, if it answers within a second.";
+Names of tenants, metrics and nodes come from the cluster that --url or TRINE_URL names, if it answers within a \
+second.";
 
 #[derive(Debug, Args)]
 #[command(after_help = COMPLETIONS_EXAMPLES)]
@@ -62,7 +64,7 @@ pub fn candidates(flags: &CandidatesFlags, trine: Command) -> Result<(), Error> 
     let here = std::env::current_dir().ok();
     let found = complete(&mut trine, arguments, typed.words.len() - 1, here.as_deref()).unwrap_or_default();
     let line = |candidate: &CompletionCandidate| {
-        let value = candidate.get_value().to_str().filter(|value| !value.contains(char::is_control))?;
+        let value = candidate.get_value().to_str().filter(|value| !value.contains(is_obeyed))?;
         Some(match (&flags.bash_word, candidate.get_help()) {
             (Some(word), _) => format!("{word}{}\n", typed.quote.escape(value.strip_prefix(typed.last())?)),
             (None, Some(help)) => format!("{value}\t{}\n", first_sentence(&help.to_string())),

@@ -4,6 +4,7 @@
 //! [`sender::Sender`] takes its data to a node.
 mod incident;
 mod map;
+mod metadata;
 mod meter;
 mod otlp;
 mod sender;
@@ -19,7 +20,8 @@ use self::sender::Sender;
 use self::shop::{SCRAPE_INTERVAL_MS, Shop};
 use super::client::{Failure, block_on};
 use super::out;
-use crate::client::sign_in::SignIn;
+use crate::client::sign_in::{CONNECTION, SignIn};
+use crate::client::url::with_scheme;
 use crate::error::Error;
 use crate::moment::now_ms;
 use crate::stop::Stop;
@@ -35,18 +37,18 @@ const BATCH_MS: i64 = 5 * 60_000;
 const PAUSE: Duration = Duration::from_secs(2);
 
 const EXAMPLES: &str = "Examples:
-  trine dev --demo                             a cluster on this machine, with the shop
-  trine demo --url http://trine:9090           the shop alone, for a cluster that runs
-  trine demo --tenant playground --once        only the last 30 minutes
+  trine demo --url http://trine:9090
+  trine demo --tenant playground --once
 
-The shop has six services in eight pods. Every seven minutes, a pod of the service `payment` leaks memory, gets slow,
-and fails. The first incident is under way at the start, and the alert `PaymentsFail` reports it.";
+The shop has six services in eight pods. Every seven minutes, a pod of the service `payment` leaks memory, gets \
+slow, and fails. The first incident is under way at the start, and the alert `PaymentsFail` reports it.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DemoFlags {
     /// Base URL of any node.
     #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090")]
+    #[arg(value_parser = with_scheme, help_heading = CONNECTION)]
     pub(crate) url: String,
     #[command(flatten)]
     pub(crate) sign_in: SignIn,

@@ -1,10 +1,14 @@
 //! Errors that end a command, worded for the person at the terminal.
+pub(crate) use trine_collect::http::root_cause;
 pub(crate) use trine_store::error_chain as chain;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{what}")]
     Io { what: String, source: std::io::Error },
+    /// The command line is wrong. The exit status is 2.
+    #[error("{0}")]
+    Usage(String),
     /// An admin call did not work; the text says what to do next.
     #[error("{0}")]
     Admin(String),

@@ -20,7 +20,6 @@ mod text;
 mod traces;
 mod wire;
 
-use std::io::{Write, stderr};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
@@ -32,9 +31,11 @@ use self::job::Job;
 use self::source::Source;
 use super::client::block_on;
 use super::transfer::Range;
-use crate::client::sign_in::SignIn;
-use crate::error::{Error, io};
+use crate::client::sign_in::{CONNECTION, SignIn};
+use crate::client::url::with_scheme;
+use crate::error::Error;
 use crate::moment::{Moment, now_ms};
+use crate::out;
 use crate::transfer::Resume;
 
 pub(crate) use self::directory::MARKER;
@@ -43,36 +44,41 @@ pub(crate) use self::directory::MARKER;
 const STANDARD_OUTPUT: &str = "-";
 
 const EXPORT_EXAMPLES: &str = "Examples:
-  trine export --signal all --tenant team-a --start -30d --output ./team-a
-  trine export --signal all --start -30d --to http://other-trine:9090
-  trine export --start -1d --to http://mimir:8080/api/v1/push --to-header 'X-Scope-OrgID: team-a'
-  trine export --start -1d --output day.om
-  trine export --match '{job=\"api\"}' --match up --start 2026-11-01 --end 2026-11-08 | gzip > week.om.gz
+  trine export --signal all --tenant team-a --since 30d --output ./team-a
+  trine export --signal all --since 30d --to http://other-trine:9090
+  trine export --since 1d --to http://mimir:8080/api/v1/push \\
+    --to-header 'X-Scope-OrgID: team-a'
+  trine export --since 1d --output day.om
+  trine export --match '{job=\"api\"}' --match up --start 2026-11-01 \\
+    --end 2026-11-08 | gzip > week.om.gz
   promtool tsdb create-blocks-from openmetrics day.om ./prometheus-data
-  trine export --signal logs --match '{app=\"shop\"} |= \"timeout\"' --start -1d --output shop.jsonl
-  trine export --signal logs --start -1h --to http://127.0.0.1:3100
-  trine export --signal traces --start -1h --output ./traces
-  trine export --signal traces --match '{ status = error }' --start -1d --to http://127.0.0.1:4318
+  trine export --signal logs --match '{app=\"shop\"} |= \"timeout\"' --since 1d \\
+    --output shop.jsonl
+  trine export --signal traces --match '{ status = error }' --since 1d \\
+    --to http://127.0.0.1:4318
 
-An interrupted export to files or to a receiver continues when you repeat the command.
+An interrupted export to files or to a receiver continues when you run the command again.
 
-In files, native histograms are written as classic ones: NAME_bucket, NAME_count and NAME_sum. Histograms with custom
-bounds lose nothing. Exponential histograms lose their schema, and each sample has the bounds of its own buckets. Exemplars are
-written where OpenMetrics 1.0 allows them: one per sample, on counters and on the buckets of native histograms.
+In files, native histograms are written as classic ones: NAME_bucket, NAME_count and NAME_sum. Histograms with \
+custom bounds lose nothing. Exponential histograms lose their schema, and each sample has the bounds of its own \
+buckets. Exemplars are written where OpenMetrics 1.0 allows them: one per sample, on counters and on the buckets of \
+native histograms.
 
-OpenMetrics 1.0 cannot express some data, such as stale markers, names with non-ASCII characters, and exemplars of classic
-histograms. The export leaves such data out and reports the counts on standard error. A receiver gets all of it.";
+OpenMetrics 1.0 cannot express some data, such as stale markers, names with non-ASCII characters, and exemplars of \
+classic histograms. The export leaves such data out and reports the counts on standard error. A receiver gets all of \
+it.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXPORT_EXAMPLES)]
 pub struct ExportFlags {
     /// Base URL of any node.
     #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090")]
+    #[arg(value_parser = with_scheme, help_heading = CONNECTION)]
     pub(crate) url: String,
     #[command(flatten)]
     pub(crate) sign_in: SignIn,
     /// Tenant to read from [default: the tenant of requests that name none].
-    #[arg(long)]
+    #[arg(long, env = "TRINE_TENANT", help_heading = CONNECTION)]
     pub(crate) tenant: Option<String>,
     /// Data to export.
     #[arg(long, value_enum, default_value = "metrics")]
@@ -81,7 +87,7 @@ pub struct ExportFlags {
     #[arg(long = "match", value_name = "SELECTOR")]
     pub(crate) selectors: Vec<String>,
     /// Time of the first sample, line or trace: an age such as `-1d`, an RFC 3339 time, a date, or Unix time in seconds.
-    #[arg(long, allow_hyphen_values = true)]
+    #[arg(long, visible_alias = "since", allow_hyphen_values = true)]
     pub(crate) start: Moment,
     /// Time of the last sample, line or trace [default: now].
     #[arg(long, allow_hyphen_values = true)]
@@ -111,7 +117,7 @@ pub fn run(flags: &ExportFlags) -> Result<(), Error> {
     let now = now_ms();
     let range = Range { start_ms: flags.start.resolve(now), end_ms: flags.end.unwrap_or(Moment::Ago(0)).resolve(now) };
     if range.end_ms < range.start_ms {
-        return Err(Error::Export("--end is before --start".into()));
+        return Err(Error::Usage("--end is before --start".into()));
     }
     let source = Source::new(&flags.url, flags.tenant.as_deref(), &flags.sign_in)?;
     let signals = signals(flags)?;
@@ -128,7 +134,7 @@ pub fn run(flags: &ExportFlags) -> Result<(), Error> {
         }
         Ok(())
     })?;
-    stderr().write_all(job.finish()?.as_bytes()).map_err(io("write to standard error"))
+    out::note(job.finish()?.trim_end())
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -141,7 +147,7 @@ enum Signal {
 /// The signals to export, each with its file or directory.
 fn signals(flags: &ExportFlags) -> Result<Vec<(Signal, PathBuf)>, Error> {
     let one = |signal| Ok(vec![(signal, flags.output.clone())]);
-    let wrong = |text: &str| Err(Error::Export(format!("--signal all {text}")));
+    let wrong = |text: &str| Err(Error::Usage(format!("--signal all {text}")));
     match (flags.signal, &flags.to) {
         (ExportSignal::Metrics, _) => one(Signal::Metrics),
         (ExportSignal::Logs, _) => one(Signal::Logs),
@@ -169,8 +175,8 @@ fn selectors(texts: &[String]) -> Result<Vec<Vec<Matcher>>, Error> {
 fn selector(text: &str) -> Result<Vec<Matcher>, Error> {
     match parse(text) {
         Ok(Expr::Vector(selector)) => Ok(selector.matchers),
-        Ok(_) => Err(Error::Export(format!("--match {text}: expected a selector such as up{{job=\"api\"}}"))),
-        Err(error) => Err(Error::Export(format!("--match {text}: {error}"))),
+        Ok(_) => Err(Error::Usage(format!("--match {text}: expected a selector such as up{{job=\"api\"}}"))),
+        Err(error) => Err(Error::Usage(format!("--match {text}: {error}"))),
     }
 }
 

@@ -18,12 +18,14 @@ use clap::{ArgGroup, Args};
 use trine_protocol::overview::Overview;
 use trine_protocol::tenant::{TENANT_DEFAULT, TENANT_OWN, check_name};
 use trine_protocol::text::columns::{listed, printable};
+use trine_protocol::text::plural::counted;
 
 use self::sources::{Connection, Tenant};
 use self::trial::Trial;
 use super::client::{Client, block_on};
 use super::out;
-use crate::client::sign_in::SignIn;
+use crate::client::sign_in::{CONNECTION, SignIn};
+use crate::client::url::with_scheme;
 use crate::error::Error;
 use crate::moment::Moment;
 
@@ -35,11 +37,13 @@ const TOKEN_VARIABLE: &str = "TRINE_TOKEN";
 
 const EXAMPLES: &str = "Examples:
   trine grafana --dir /etc/grafana/provisioning
-  trine grafana --configmaps --namespace monitoring --source-url http://trine.observability:9090 | kubectl apply -f -
-  trine grafana --grafana-url http://127.0.0.1:3000 --grafana-token-file token.txt
+  trine grafana --configmaps --namespace monitoring \\
+    --source-url http://trine.observability:9090 | kubectl apply -f -
+  trine grafana --grafana-url http://127.0.0.1:3000 \\
+    --grafana-token-file token.txt
 
-The command follows each link with the cluster's data, lists the results on standard error, and leaves out the links that
-find nothing. Run it again when a tenant sends new kinds of data. See docs/operations/grafana.md.";
+The command follows each link with the cluster's data, lists the results on standard error, and leaves out the links \
+that find nothing. Run it again when a tenant sends new kinds of data.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, group = ArgGroup::new("output").args(["dir", "configmaps", "grafana_url"]).required(true))]
@@ -58,6 +62,7 @@ pub struct GrafanaFlags {
     pub(crate) grafana_token_file: Option<PathBuf>,
     /// Base URL of any node.
     #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090")]
+    #[arg(value_parser = with_scheme, help_heading = CONNECTION)]
     pub(crate) url: String,
     #[command(flatten)]
     pub(crate) sign_in: SignIn,
@@ -68,7 +73,7 @@ pub struct GrafanaFlags {
     #[arg(long = "tenant", value_name = "TENANT")]
     pub(crate) tenants: Vec<String>,
     /// Start of the data with which the links are tried.
-    #[arg(long, allow_hyphen_values = true, default_value = "-1h")]
+    #[arg(long, visible_alias = "since", allow_hyphen_values = true, default_value = "-1h")]
     pub(crate) start: Moment,
     /// Environment variable of Grafana with a token for the cluster [default: TRINE_TOKEN if the cluster requires tokens].
     #[arg(long, value_name = "NAME", value_parser = variable, conflicts_with = "grafana_url")]
@@ -233,11 +238,11 @@ fn report(tenant: &str, outcomes: &[trial::Outcome]) -> String {
             (false, ..) => ("found", ways.join(", ")),
             (true, Some(refusal), _) => ("left out", refusal.to_string()),
             (true, None, 0) => ("left out", "the data has nothing to start from".to_owned()),
-            (true, None, tries) => ("left out", format!("no result in {tries} tries")),
+            (true, None, tries) => ("left out", format!("no result in {}", counted(tries, "tr[y|ies]"))),
         };
         vec![format!("  {}", outcome.name), result.to_owned(), detail]
     };
     let found = outcomes.iter().filter(|outcome| !outcome.found.is_empty()).count();
     let rows = listed(&outcomes.iter().map(row).collect::<Vec<_>>());
-    format!("Tenant {tenant}: {found} of {} links found\n{rows}", outcomes.len())
+    format!("Tenant {tenant}: {found} of {} found\n{rows}", counted(outcomes.len(), "link[s]"))
 }

@@ -2,6 +2,7 @@
 //!
 //! One reader for each [`kind`] of file hands its facts to the [`intake`]. The command reads everything twice. The first pass only
 //! looks at the times, so that data older than the [`retention`] is refused before anything is written. The second pass sends.
+mod array;
 mod block;
 mod file;
 mod input;
@@ -34,21 +35,25 @@ use self::upload::Upload;
 use super::out;
 use super::transfer::checkpoint::Checkpoint;
 use super::transfer::{Range, time_text};
-use crate::client::sign_in::SignIn;
+use crate::client::connection::note_tenant_of_environment;
+use crate::client::sign_in::{CONNECTION, SignIn};
+use crate::client::url::with_scheme;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms};
 use crate::transfer::Resume;
 
 const IMPORT_EXAMPLES: &str = "Examples:
-  trine import ./team-a --tenant team-a                 the files of `trine export --signal all`
-  trine import prometheus/snapshots/NAME --dry-run      show the contents of Prometheus' blocks
-  trine import prometheus/snapshots/NAME --start -30d   leave older samples out
+  trine import ./team-a --tenant team-a  # the files of an export
+  trine import prometheus/snapshots/NAME --dry-run
+  trine import prometheus/snapshots/NAME --since 30d
   trine import week.om.gz shop.jsonl --rate 20000
 
-The command reads OpenMetrics text, log lines in JSON, traces in OTLP's protobuf, and Prometheus' blocks. Files may be
-compressed with gzip or zstd. An interrupted import continues when you repeat the command. A repeated import adds nothing.
+The command reads OpenMetrics text, log lines in JSON, traces in OTLP's protobuf, and Prometheus' blocks. Files may \
+be compressed with gzip or zstd. An interrupted import continues when you run the command again. A second import \
+adds nothing.
 
-Exit status: 0 if everything was imported, 1 if the import was refused or some data is missing, 2 if the command line is wrong.";
+Exit status: 0 if everything was imported, 1 if the import was refused or some data is missing, 2 if the command \
+line is wrong.";
 
 #[derive(Debug, Args)]
 #[command(after_help = IMPORT_EXAMPLES)]
@@ -58,14 +63,15 @@ pub struct ImportFlags {
     pub(crate) paths: Vec<PathBuf>,
     /// Base URL of any node.
     #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090")]
+    #[arg(value_parser = with_scheme, help_heading = CONNECTION)]
     pub(crate) url: String,
     #[command(flatten)]
     pub(crate) sign_in: SignIn,
     /// Tenant to write to [default: the tenant of requests that name none].
-    #[arg(long)]
+    #[arg(long, env = "TRINE_TENANT", help_heading = CONNECTION)]
     pub(crate) tenant: Option<String>,
     /// Leave out data before this time: an age such as `-30d`, an RFC 3339 time, a date, or Unix time in seconds.
-    #[arg(long, allow_hyphen_values = true)]
+    #[arg(long, visible_alias = "since", allow_hyphen_values = true)]
     pub(crate) start: Option<Moment>,
     /// Leave out data after this time.
     #[arg(long, allow_hyphen_values = true)]
@@ -73,7 +79,7 @@ pub struct ImportFlags {
     /// Read and check all files, show their contents, and send nothing. Needs no cluster.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Most samples, lines or spans to send in a second [default: the rate that the cluster takes beside its other work].
+    /// Max samples, lines or spans to send in a second [default: the rate that the cluster takes beside its other work].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: Option<u32>,
     #[command(flatten)]
@@ -87,14 +93,15 @@ pub fn run(flags: &ImportFlags) -> Result<(), Error> {
         end_ms: flags.end.map_or(i64::MAX, |end| end.resolve(now_ms)),
     };
     if range.end_ms < range.start_ms {
-        return Err(Error::Import("--end is before --start".into()));
+        return Err(Error::Usage("--end is before --start".into()));
     }
     let inputs = input::find(&flags.paths)?;
     if flags.dry_run {
         return show(&inputs, range);
     }
+    note_tenant_of_environment(flags.tenant.as_deref())?;
     let sender = Sender::new(flags)?;
-    let retention = Retention::ask(&sender, flags.tenant.as_deref(), &inputs)?;
+    let retention = Retention::ask(&sender, flags.tenant.as_deref().filter(|name| !name.is_empty()), &inputs)?;
     let job = format!(
         "import {:?}",
         (&flags.url, &flags.tenant, &flags.sign_in, flags.start, flags.end, input::identities(&inputs))

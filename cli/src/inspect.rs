@@ -31,7 +31,7 @@ pub struct InspectFlags {
 const BLOCK_EXAMPLES: &str = "Examples:
   trine inspect block data/shards/00010-12/blocks/0000000001-metrics.trnb
   trine inspect block --verify --top 20 FILE
-  trine inspect block --format json FILE | jq '.tenants[].sections'
+  trine inspect block --json FILE | jq '.tenants[].sections'
 
 If the block is damaged, the command names the damaged section and its offset, and exits with status 1.";
 
@@ -48,8 +48,11 @@ pub(crate) enum InspectWhat {
         /// Number of metrics, streams, traces, labels and columns to list.
         #[arg(long, default_value_t = 10)]
         top: usize,
-        /// Output format.
-        #[arg(long, value_enum, default_value = "table")]
+        /// Print the contents as JSON.
+        #[arg(long, conflicts_with = "format")]
+        json: bool,
+        /// Older form of --json.
+        #[arg(long, value_enum, default_value = "table", hide = true)]
         format: InspectFormat,
     },
 }
@@ -61,15 +64,9 @@ pub(crate) enum InspectFormat {
 }
 
 pub fn run(flags: &InspectFlags) -> Result<(), Error> {
-    let InspectWhat::Block { file, verify, top, format } = &flags.what;
+    let InspectWhat::Block { file, verify, top, json, format } = &flags.what;
     let report = block(file, *verify, *top)?;
-    match format {
-        InspectFormat::Table => out::print(report.table(*top)),
-        InspectFormat::Json => {
-            let json = report.json(*top);
-            out::line(format_args!("{json:#}"))
-        }
-    }
+    if *json || *format == InspectFormat::Json { out::json(&report.json(*top)) } else { out::print(report.table(*top)) }
 }
 
 fn block(path: &Path, verify: bool, top: usize) -> Result<Report, Error> {

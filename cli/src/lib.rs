@@ -5,6 +5,7 @@
 //! ```text
 //! admin                        `trine admin` and `trine backup`, one file for each topic
 //! query tail targets rules     questions to a cluster; checks and tests of rules
+//! silence                      silences of alerts
 //! export import transfer       data out and in; the progress and the batches of both
 //! inspect                      contents of a block file
 //! grafana free_replicas        set-up of Grafana; a step of the Helm chart
@@ -30,13 +31,15 @@ pub mod out;
 pub mod peers;
 pub mod query;
 pub mod rules;
+pub mod silence;
 mod stop;
 pub mod tail;
 pub mod targets;
 mod transfer;
 mod words;
 
-pub use self::client::sign_in::SignIn;
+pub use self::client::connection::NodeAddress;
+pub use self::client::sign_in::{CONNECTION, SignIn};
 pub use self::error::Error;
 pub use self::stop::Stop;
 pub use self::words::Quote;

@@ -8,7 +8,7 @@ use super::out;
 use crate::error::{Error, io};
 
 const MAN_EXAMPLES: &str = "Examples:
-  trine man ~/.local/share/man/man1     then: man trine-query-promql";
+  trine man ~/.local/share/man/man1  # then: man trine-query-promql";
 
 #[derive(Debug, Args)]
 #[command(after_help = MAN_EXAMPLES)]

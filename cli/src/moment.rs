@@ -40,6 +40,9 @@ impl FromStr for Moment {
             let is_possible = unix.is_finite() && unix.abs() < i64::MAX as f64 / 1000.0;
             return if is_possible { Ok(Self::At((unix * 1000.0).round() as i64)) } else { Err(expected(text)) };
         }
+        if let Ok(age_s) = seconds(text) {
+            return Ok(Self::Ago((age_s * 1000.0) as i64));
+        }
         if let Ok(at) = text.parse::<Timestamp>() {
             return Ok(Self::At(at.as_millisecond()));
         }
@@ -101,6 +104,7 @@ mod tests {
         for (text, moment) in [
             ("now", Moment::Ago(0)),
             ("-90m", Moment::Ago(5_400_000)),
+            ("90m", Moment::Ago(5_400_000)),
             ("now-1h30m", Moment::Ago(5_400_000)),
             ("1763719200.5", Moment::At(1_763_719_200_500)),
             ("2025-11-21T10:00:00Z", Moment::At(1_763_719_200_000)),

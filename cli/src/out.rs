@@ -5,11 +5,17 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
+use trine_protocol::text::terminal;
 
 use crate::error::{Error, io};
 
-/// Prints `text` as it is. [`Error::ReaderGone`] when nobody reads any more: nothing is left to say then.
+/// Prints `text`, escaped if it goes to a terminal. [`Error::ReaderGone`] when nobody reads any more: nothing is left to say then.
 pub fn print(text: impl Display) -> Result<(), Error> {
+    put(&mut terminal::output(), text)
+}
+
+/// Prints a text with colours or cursor movements. The caller has escaped the users' text in it.
+pub(crate) fn styled(text: impl Display) -> Result<(), Error> {
     put(&mut stdout().lock(), text)
 }
 
@@ -30,7 +36,7 @@ pub(crate) fn document(is_json: bool, document: &impl Serialize, text: impl FnOn
 
 /// Prints a line for people to standard error. The command goes on if nobody reads it any more.
 pub fn note(text: impl Display) -> Result<(), Error> {
-    match writeln!(stderr(), "{text}") {
+    match writeln!(stderr(), "{}", terminal::printable_lines(&text.to_string())) {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
         written => written.map_err(io("write to standard error")),
     }
@@ -49,7 +55,7 @@ pub(crate) fn spinner(work: &'static str) -> ProgressBar {
 }
 
 fn put(out: &mut impl Write, text: impl Display) -> Result<(), Error> {
-    write!(out, "{text}").and_then(|()| out.flush()).map_err(|error| match error.kind() {
+    out.write_all(text.to_string().as_bytes()).and_then(|()| out.flush()).map_err(|error| match error.kind() {
         ErrorKind::BrokenPipe => Error::ReaderGone,
         _ => io("write to standard output")(error),
     })

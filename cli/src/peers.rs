@@ -1,4 +1,6 @@
 //! Peers as child processes on loopback, by the same code and flags as in production. For `trine dev` and `trine bench`.
+mod progress;
+
 use std::io::{Read, Seek, SeekFrom};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -7,8 +9,9 @@ use std::time::{Duration, Instant};
 
 use tokio::process::{Child, ChildStdin, Command};
 
+use self::progress::{Progress, STALL_TIMEOUT};
 use crate::client::Http;
-use crate::error::{Error, chain, io};
+use crate::error::{Error, io, root_cause};
 
 /// What one peer is started with.
 #[derive(Clone, Debug)]
@@ -26,6 +29,15 @@ impl Peer {
     /// Base URL of its APIs.
     pub fn url(&self) -> String {
         format!("http://127.0.0.1:{}", self.http)
+    }
+
+    /// The reason why it is not ready, or `None` if it is.
+    async fn waits_for(&self, client: &reqwest::Client) -> Option<String> {
+        match client.get(format!("{}/ready", self.url())).send().await {
+            Ok(reply) if reply.status().is_success() => None,
+            Ok(reply) => Some(reply.text().await.unwrap_or_default().trim_end().to_owned()),
+            Err(error) => Some(root_cause(&error)),
+        }
     }
 }
 
@@ -45,8 +57,8 @@ struct Running {
     _lifeline: Option<ChildStdin>,
 }
 
-/// How long the nodes may take to be ready.
-const START_PATIENCE: Duration = Duration::from_secs(60);
+/// Longest wait for one answer of a node that starts.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between messages that explain a slow start.
 const NEWS_INTERVAL: Duration = Duration::from_secs(10);
 /// A peer that ends more often is not started again.
@@ -127,33 +139,31 @@ impl Peers {
         }
     }
 
-    /// Waits until each is ready; says every ten seconds what it waits for.
+    /// Waits until each is ready, for as long as any of them makes progress. Says every ten seconds what it waits for.
     pub async fn wait_ready(&mut self) -> Result<(), Error> {
-        let client = Http::default().build()?;
-        let (deadline, mut news) = (Instant::now() + START_PATIENCE, Instant::now() + NEWS_INTERVAL);
-        for at in 0..self.peers.len() {
-            let url = format!("{}/ready", self.peers[at].url());
-            loop {
-                if let Some((at, who)) = self.exited() {
-                    return Err(Error::Peer(format!("{who} while starting; {}", self.log_of(at))));
-                }
-                let last = match client.get(&url).timeout(Duration::from_secs(1)).send().await {
-                    Ok(reply) if reply.status().is_success() => break,
-                    Ok(reply) => reply.text().await.unwrap_or_default().trim_end().to_owned(),
-                    Err(error) => chain(&error),
-                };
-                if Instant::now() > deadline {
-                    let log = self.log_of(at);
-                    return Err(Error::Peer(format!("{url} is not ready after {START_PATIENCE:?}: {last}; {log}")));
-                }
-                if Instant::now() > news {
-                    eprintln!("{} is not ready yet: {last}", self.peers[at].name);
-                    news += NEWS_INTERVAL;
-                }
-                tokio::time::sleep(Duration::from_millis(100)).await;
+        let client = Http::default().timeout(ANSWER_TIMEOUT).build()?;
+        let mut progress = Progress::new(Instant::now());
+        let mut news = Instant::now() + NEWS_INTERVAL;
+        loop {
+            if let Some((at, who)) = self.exited() {
+                return Err(Error::Peer(format!("{who} while starting; {}", self.log_of(at))));
             }
+            let reasons = futures::future::join_all(self.peers.iter().map(|peer| peer.waits_for(&client))).await;
+            let Some((at, reason)) = reasons.iter().enumerate().find_map(|(at, reason)| Some((at, reason.as_ref()?)))
+            else {
+                return Ok(());
+            };
+            let name = &self.peers[at].name;
+            if progress.has_stalled(&reasons, Instant::now()) {
+                let log = self.log_of(at);
+                return Err(Error::Peer(format!("{name} has made no progress for {STALL_TIMEOUT:?}: {reason}; {log}")));
+            }
+            if Instant::now() > news {
+                drop(super::out::note(format_args!("{name} is not ready yet: {reason}")));
+                news = Instant::now() + NEWS_INTERVAL;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        Ok(())
     }
 
     /// The first that has ended, and how.

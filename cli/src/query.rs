@@ -1,27 +1,31 @@
 //! `trine query`: an expression, asked of a node over HTTP, in a terminal.
 mod answer;
+mod csv;
 pub(crate) mod lines;
 mod logs;
 mod nothing;
+mod output;
 mod plot;
+mod span_metrics;
 mod table;
 mod traces;
 mod waterfall;
 
-use std::io::{IsTerminal, Write, stderr, stdout};
+use std::io::{IsTerminal, stdout};
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use reqwest::Method;
 use serde_json::Value as Json;
 
 use self::answer::Answer;
 use self::logs::LogqlFlags;
+use self::output::{Output, QueryFormat};
 use self::plot::{Canvas, plot};
 use self::traces::TraceqlFlags;
 use super::out;
-use crate::client::sign_in::SignIn;
-use crate::client::{Client, Http, partial, runtime};
-use crate::error::{Error, io};
+use crate::client::connection::Connection;
+use crate::client::{partial, runtime};
+use crate::error::Error;
 use crate::moment::{Moment, now_ms, seconds};
 
 /// Steps of a range whose step is not given.
@@ -39,18 +43,19 @@ pub(crate) enum QueryLanguage {
     Promql(PromqlFlags),
     /// Show log lines, or evaluate a metric query over logs.
     Logql(LogqlFlags),
-    /// List the traces that a search finds, or draw one as a waterfall.
+    /// List the traces that a search finds, draw one as a waterfall, or plot a metrics query.
     Traceql(TraceqlFlags),
 }
 
 const PROMQL_EXAMPLES: &str = "Examples:
   trine query promql 'sum by (job) (rate(http_requests_total[5m]))'
-  trine query promql up --time 2026-11-21T10:00:00Z --format json
-  trine query promql 'rate(http_requests_total[5m])' --start -1h            plot the last hour
-  trine query promql node_load1 --start -2d --end -1d --step 5m --format csv > load.csv
+  trine query promql up --time 2026-11-21T10:00:00Z --json
+  trine query promql 'rate(http_requests_total[5m])' --since 1h  # a plot
+  trine query promql node_load1 --start -2d --end -1d --step 5m \\
+    --format csv > load.csv
 
-A time is `now`, an age such as `-90m`, an RFC 3339 time, a date, or Unix time in seconds. Warnings go to standard error.
-Exit status: 0 if the query was answered, 1 if it failed, 2 if the command line is wrong.";
+A time is `now`, an age such as `-90m`, an RFC 3339 time, a date, or Unix time in seconds. Warnings go to standard \
+error.";
 
 #[derive(Debug, Args)]
 #[command(after_help = PROMQL_EXAMPLES)]
@@ -59,12 +64,12 @@ pub(crate) struct PromqlFlags {
     #[arg(allow_hyphen_values = true)]
     pub(crate) expression: String,
     #[command(flatten)]
-    pub(crate) node: QueryNode,
+    pub(crate) node: Connection,
     /// Evaluation time [default: now].
     #[arg(long, allow_hyphen_values = true, conflicts_with_all = ["start", "end", "step"])]
     pub(crate) time: Option<Moment>,
     /// Start of a range query.
-    #[arg(long, allow_hyphen_values = true)]
+    #[arg(long, visible_alias = "since", allow_hyphen_values = true)]
     pub(crate) start: Option<Moment>,
     /// End of a range query [default: now].
     #[arg(long, allow_hyphen_values = true, requires = "start")]
@@ -72,33 +77,11 @@ pub(crate) struct PromqlFlags {
     /// Step of a range query, in seconds or as 1m30s [default: 1/120 of the range, but at least 1s].
     #[arg(long, requires = "start", value_parser = seconds)]
     pub(crate) step: Option<f64>,
-    /// Output format [default: a plot for a range query at a terminal, otherwise a table].
-    #[arg(long, value_enum)]
-    pub(crate) format: Option<QueryFormat>,
+    #[command(flatten)]
+    pub(crate) output: Output,
     /// Fail unless every shard answers.
     #[arg(long)]
     pub(crate) strict: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum QueryFormat {
-    Table,
-    Plot,
-    Json,
-    Csv,
-}
-
-/// The node and tenant to read from.
-#[derive(Debug, Args)]
-pub(crate) struct QueryNode {
-    /// Base URL of any node.
-    #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090")]
-    pub(crate) url: String,
-    #[command(flatten)]
-    pub(crate) sign_in: SignIn,
-    /// Tenant to read from [default: the tenant of requests that name none].
-    #[arg(long)]
-    pub(crate) tenant: Option<String>,
 }
 
 pub fn run(flags: &QueryFlags) -> Result<(), Error> {
@@ -117,21 +100,25 @@ async fn promql(flags: &PromqlFlags) -> Result<(), Error> {
     if reply.is_empty() {
         out::note(nothing::reason(flags).await)?;
     }
-    show(&reply, flags.format, flags.start.is_some())
+    reply.show(&flags.output, flags.start.is_some())
 }
 
-/// Prints the series of a reply.
-fn show(reply: &Reply, format: Option<QueryFormat>, is_range: bool) -> Result<(), Error> {
-    let format =
-        format.unwrap_or(if is_range && stdout().is_terminal() { QueryFormat::Plot } else { QueryFormat::Table });
-    match format {
-        QueryFormat::Json => out::line(format_args!("{:#}", reply.json)),
-        QueryFormat::Csv => out::print(table::csv(&reply.answer()?)),
+/// Prints series. `json` is the node's answer, and `answer` reads the series from it.
+fn show(json: &Json, answer: fn(&Json) -> Option<Answer>, output: &Output, is_range: bool) -> Result<(), Error> {
+    let default = if is_range && stdout().is_terminal() { QueryFormat::Plot } else { QueryFormat::Table };
+    match (output.format().unwrap_or(default), answer(json)) {
+        (QueryFormat::Json, _) => out::line(format_args!("{json:#}")),
+        (_, None) => Err(Error::Query("the answer has an unknown form".into())),
+        (QueryFormat::Csv, Some(answer)) => out::print(table::csv(&answer, output.raw)),
         // A table of no rows looks like a fault.
-        QueryFormat::Table | QueryFormat::Plot if reply.is_empty() => Ok(()),
-        QueryFormat::Table => out::print(table::table(&reply.answer()?)),
-        QueryFormat::Plot => out::print(plot(&reply.answer()?, &Canvas::of_terminal())),
+        (_, Some(answer)) if answer.series.is_empty() => Ok(()),
+        (QueryFormat::Table, Some(answer)) => out::print(table::table(&answer)),
+        (QueryFormat::Plot, Some(answer)) => out::styled(plot(&answer, &Canvas::of_terminal())),
     }
+}
+
+fn default_step_s(start_ms: i64, end_ms: i64) -> f64 {
+    (end_ms.saturating_sub(start_ms) as f64 / 1000.0 / STEPS).ceil().max(1.0)
 }
 
 /// A successful reply.
@@ -146,30 +133,25 @@ impl Reply {
         self.json["data"]["result"].as_array().is_some_and(Vec::is_empty)
     }
 
-    fn answer(&self) -> Result<Answer, Error> {
-        Answer::of(&self.json["data"]).ok_or_else(|| Error::Query("the answer has an unknown form".into()))
+    fn show(&self, output: &Output, is_range: bool) -> Result<(), Error> {
+        show(&self.json, |json| Answer::of(&json["data"]), output, is_range)
     }
 
     /// Says what the node has to say about the answer.
     fn tell(&self) -> Result<(), Error> {
-        let mut lines = String::new();
         if let Some(partial) = &self.partial {
-            lines.push_str(&format!("warning: only {partial} shards answered, so the result is incomplete\n"));
+            out::note(format_args!("warning: only {partial} shards answered, so the result is incomplete"))?;
         }
         for (word, key) in [("warning", "warnings"), ("info", "infos")] {
             for text in self.json[key].as_array().into_iter().flatten().filter_map(Json::as_str) {
-                lines.push_str(&format!("{word}: {text}\n"));
+                out::note(format_args!("{word}: {text}"))?;
             }
         }
-        stderr().write_all(lines.as_bytes()).map_err(io("write to standard error"))
+        Ok(())
     }
 }
 
-impl QueryNode {
-    pub(crate) fn client(&self) -> Result<Client, Error> {
-        Ok(Client::with(&self.url, Http::signed_in(&self.sign_in))?.for_tenant(self.tenant.as_deref()))
-    }
-
+impl Connection {
     async fn ask(&self, path: &str, form: &[(&str, String)], is_strict: bool) -> Result<Reply, Error> {
         let client = self.client()?.strict(is_strict);
         let request = client.request(Method::POST, path).form(form).header(lines::CATEGORIZE.0, lines::CATEGORIZE.1);
@@ -201,9 +183,9 @@ fn form(flags: &PromqlFlags, now_ms: i64) -> Result<(&'static str, Form), Error>
     };
     let (start, end) = (start.resolve(now_ms), flags.end.unwrap_or(Moment::Ago(0)).resolve(now_ms));
     if end < start {
-        return Err(Error::Query("--end is before --start".into()));
+        return Err(Error::Usage("--end is before --start".into()));
     }
-    let step = flags.step.unwrap_or_else(|| (end.saturating_sub(start) as f64 / 1000.0 / STEPS).ceil().max(1.0));
+    let step = flags.step.unwrap_or_else(|| default_step_s(start, end));
     let form = vec![query, ("start", text(start)), ("end", text(end)), ("step", step.to_string())];
     Ok(("/api/v1/query_range", form))
 }

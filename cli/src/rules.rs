@@ -1,9 +1,11 @@
 //! `trine rules`: rule files before and after a cluster evaluates them.
 mod backfill;
 mod backtest;
-mod check;
+pub mod check;
 mod list;
+mod load;
 pub(crate) mod node;
+mod stored;
 mod test;
 
 use std::collections::BTreeMap;
@@ -16,17 +18,18 @@ use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
 
 use self::backfill::{BACKFILL, BackfillFlags};
 use self::backtest::{BACKTEST, BacktestFlags};
-use self::node::RulesNode;
+use self::check::CheckRulesFlags;
+use crate::client::block_on;
+use crate::client::connection::Connection;
 use crate::error::{Error, io};
 
 const EXAMPLES: &str = "Examples:
-  trine rules check rules/*.yml                  every error with its line
-  trine rules test tests.yml                     run the tests of `promtool test rules`
-  trine rules test tests.yml --run disk          only tests whose name matches a pattern
-  trine rules list                               states and errors of the rules that a cluster evaluates
-  trine rules backtest rules.yml --start -30d    when each alert would have fired
-  trine rules backtest new.yml --against old.yml --start -7d
-  trine rules backfill rules.yml --start -30d    fill the gaps of recording rules";
+  trine check rules rules/*.yml  # every error with its line
+  trine rules test tests.yml --run disk
+  trine rules backtest new.yml --against old.yml --since 7d
+  trine rules load shop.yml --tenant team-a
+  trine rules get > all.yml
+  trine rules delete shop payments";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -37,18 +40,9 @@ pub struct RulesFlags {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RulesCommand {
-    /// Check files of recording and alerting rules. Needs no node.
-    Check {
-        /// Rule files of Prometheus, Mimir or Loki, PrometheusRules, ConfigMaps, or values of Helm charts.
-        #[arg(required = true, value_name = "FILE")]
-        files: Vec<PathBuf>,
-        /// Language of the expressions.
-        #[arg(long, value_enum, default_value_t = RulesLanguage::Auto)]
-        language: RulesLanguage,
-        /// Ignore fields that rule files do not have.
-        #[arg(long)]
-        ignore_unknown_fields: bool,
-    },
+    /// Older form of `trine check rules`.
+    #[command(hide = true)]
+    Check(CheckRulesFlags),
     /// Run unit tests of rules, in the format of `promtool test rules`. Needs no node.
     Test {
         /// Files with tests.
@@ -64,11 +58,18 @@ pub(crate) enum RulesCommand {
     /// List the rules that a cluster evaluates, with their states and errors.
     List {
         #[command(flatten)]
-        node: RulesNode,
+        node: Connection,
         /// Print the answer of `/api/v1/rules`.
         #[arg(long)]
         json: bool,
     },
+    /// Store the groups of rule files in a cluster. Each replaces the group of its name, and other groups stay.
+    Load(load::LoadFlags),
+    /// Print stored groups as YAML, which `load` reads again.
+    Get(stored::Selection),
+    /// Delete a stored group, or all groups of a namespace.
+    #[command(mut_args(|arg| if arg.get_id() == "namespace" { arg.required(true) } else { arg }))]
+    Delete(stored::Selection),
     /// Evaluate the recording rules of a file over a past time, and store the results that are missing.
     #[command(after_help = BACKFILL)]
     Backfill(BackfillFlags),
@@ -80,7 +81,7 @@ pub(crate) enum RulesCommand {
 /// Language of the expressions in a rule file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum RulesLanguage {
-    /// LogQL if a file is only right in LogQL, otherwise PromQL.
+    /// LogQL if a file has the line `# language: logql` or is only right in LogQL, otherwise PromQL.
     Auto,
     Promql,
     Logql,
@@ -88,9 +89,10 @@ pub(crate) enum RulesLanguage {
 
 pub fn run(flags: &RulesFlags) -> Result<(), Error> {
     match &flags.command {
-        RulesCommand::Check { files, language, ignore_unknown_fields } => {
-            check::run(files, *language, ReadOptions { ignore_unknown_fields: *ignore_unknown_fields })
-        }
+        RulesCommand::Check(flags) => check::run(flags),
+        RulesCommand::Load(flags) => block_on(load::run(flags)),
+        RulesCommand::Get(flags) => block_on(stored::get(flags)),
+        RulesCommand::Delete(flags) => block_on(stored::delete(flags)),
         RulesCommand::Test { files, run, ignore_unknown_fields } => test::run(files, run, *ignore_unknown_fields),
         RulesCommand::List { node, json } => list::run(node, *json),
         RulesCommand::Backfill(flags) => backfill::run(flags),
@@ -101,18 +103,32 @@ pub fn run(flags: &RulesFlags) -> Result<(), Error> {
 /// Groups and their language, or all their errors.
 type Read = Result<(Language, Vec<Group>), Vec<yaml::Error>>;
 
-/// Reads each rule file that a file holds, with the name of its place.
-fn read_each(path: &Path, language: RulesLanguage, options: ReadOptions) -> Result<Vec<(String, Read)>, Error> {
+/// A rule file inside a file.
+#[derive(Default)]
+struct Part {
+    /// Its place, such as `PrometheusRule/disks.spec`. Empty for a whole document.
+    name: String,
+    text: String,
+}
+
+/// Reads each rule file that a file holds, with its text.
+fn read_each(path: &Path, language: RulesLanguage, options: ReadOptions) -> Result<Vec<(Part, Read)>, Error> {
     let bytes = std::fs::read(path).map_err(io(format!("read {}", path.display())))?;
     Ok(match yaml::decode(bytes).and_then(|text| rule_texts(&text)) {
-        Ok(texts) => texts.iter().map(|found| (found.name.clone(), read_text(found, language, options))).collect(),
-        Err(error) => vec![(String::new(), Err(vec![error]))],
+        Ok(texts) => texts
+            .iter()
+            .map(|found| {
+                (Part { name: found.name.clone(), text: found.text.clone() }, read_text(found, language, options))
+            })
+            .collect(),
+        Err(error) => vec![(Part::default(), Err(vec![error]))],
     })
 }
 
 fn read_text(found: &RuleText, language: RulesLanguage, options: ReadOptions) -> Read {
     let read = |language| read_file(&found.text, language, options).map(|groups| (language, groups));
     let read = match language {
+        RulesLanguage::Auto if stored::is_marked(&found.text, Language::LogQl) => read(Language::LogQl),
         RulesLanguage::Promql => read(Language::PromQl),
         RulesLanguage::Logql => read(Language::LogQl),
         RulesLanguage::Auto => read(Language::PromQl).or_else(|errors| {
@@ -127,7 +143,7 @@ fn read_text(found: &RuleText, language: RulesLanguage, options: ReadOptions) ->
 /// Reads the groups of a file for an evaluation. A plain rule file ends with its first document, as in Prometheus.
 fn read(path: &Path, language: RulesLanguage, options: ReadOptions) -> Result<Read, Error> {
     let mut parts = read_each(path, language, options)?;
-    if parts.iter().all(|(name, _)| name.is_empty()) {
+    if parts.iter().all(|(part, _)| part.name.is_empty()) {
         parts.truncate(1);
     }
     let join = |all: Read, next: Read| {
@@ -146,9 +162,9 @@ fn read(path: &Path, language: RulesLanguage, options: ReadOptions) -> Result<Re
 
 fn check_times(start_ms: i64, end_ms: i64, now_ms: i64) -> Result<(), Error> {
     if start_ms > now_ms {
-        return Err(Error::Rules("--start is in the future; use a time such as -7d or 2026-11-21".to_owned()));
+        return Err(Error::Usage("--start is in the future; use a time such as -7d or 2026-11-21".to_owned()));
     }
-    if start_ms > end_ms { Err(Error::Rules("--end is before --start".to_owned())) } else { Ok(()) }
+    if start_ms > end_ms { Err(Error::Usage("--end is before --start".to_owned())) } else { Ok(()) }
 }
 
 /// A rule file that a node can evaluate.
@@ -161,12 +177,20 @@ struct File {
 /// Reads a rule file for a node. The error has a line for each error of the file.
 fn read_for_node(path: &Path, language: RulesLanguage) -> Result<File, Error> {
     let name = path.display().to_string();
-    let located = |error: &yaml::Error| format!("{name}:{}:{}: {}", error.line, error.column, error.message);
     let read = read(path, language, ReadOptions::default())?;
-    let (language, groups) =
-        read.map_err(|errors| Error::Rules(errors.iter().map(located).collect::<Vec<_>>().join("\n")))?;
-    let text = yaml::write(&BTreeMap::from([("groups", groups)])).map_err(|error| Error::Rules(located(&error)))?;
+    let (language, groups) = read.map_err(|errors| located(path, &errors))?;
+    let text = yaml::write(&BTreeMap::from([("groups", groups)])).map_err(|error| located(path, &[error]))?;
     Ok(File { name, language: if language == Language::PromQl { "promql" } else { "logql" }, text })
+}
+
+/// A line for each error, with its place in the file.
+fn located(path: &Path, errors: &[yaml::Error]) -> Error {
+    let line = |error: &yaml::Error| format!("{}:{}:{}: {}", path.display(), error.line, error.column, error.message);
+    Error::Rules(errors.iter().map(line).collect::<Vec<_>>().join("\n"))
+}
+
+fn name_of(language: Language) -> &'static str {
+    if language == Language::PromQl { "PromQL" } else { "LogQL" }
 }
 
 /// The first document of a file, in any encoding that the server reads.

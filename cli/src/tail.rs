@@ -8,21 +8,23 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 use trine_protocol::text::columns::printable;
+use trine_protocol::text::plural::counted;
 use trine_query::logql;
 use trine_query::logql::ast::Expr;
 use trine_store::index::MatchOp;
 
 use super::out;
 use super::query::lines::{CATEGORIZE, Line};
+use crate::client::connection::Connection;
 use crate::client::runtime;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms};
-use crate::query::QueryNode;
 
 const TAIL_EXAMPLES: &str = r#"Examples:
   trine tail '{app="shop"}'
-  trine tail '{namespace="prod"} | json | status >= 500' --delay-s 2    in order over all pods
-  trine tail '{service_name="trine"}' --tenant trine                    the nodes' own logs
+  # in order over all pods
+  trine tail '{namespace="prod"} | json | status >= 500' --delay-s 2
+  trine tail '{service_name="trine"}' --tenant trine  # the nodes' own logs
 
 The node ends a tail after one hour."#;
 
@@ -32,9 +34,9 @@ pub struct TailFlags {
     /// Log query.
     pub(crate) query: String,
     #[command(flatten)]
-    pub(crate) node: QueryNode,
+    pub(crate) node: Connection,
     /// Time of the oldest line to show.
-    #[arg(long, allow_hyphen_values = true, default_value = "-1h")]
+    #[arg(long, visible_alias = "since", allow_hyphen_values = true, default_value = "-1h")]
     pub(crate) start: Moment,
     /// Number of stored lines to show first.
     #[arg(long, default_value_t = 10)]
@@ -72,9 +74,12 @@ async fn follow(flags: &TailFlags) -> Result<(), Error> {
             continue;
         }
         let lines = Line::all_of(&frame["streams"]);
-        out::print(lines.iter().map(|line| line.show(|name, _| !is_selected(name))).collect::<String>())?;
+        out::styled(lines.iter().map(|line| line.show(|name, _| !is_selected(name))).collect::<String>())?;
         if let Some(dropped) = frame["dropped_entries"].as_array() {
-            out::note(format_args!("warning: {} lines or more were dropped; narrow the query", dropped.len()))?;
+            out::note(format_args!(
+                "warning: {} or more were dropped; narrow the query",
+                counted(dropped.len(), "line[s]")
+            ))?;
         }
     }
 }

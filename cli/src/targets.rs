@@ -7,20 +7,20 @@ use trine_protocol::text::columns::{listed, printable};
 
 use super::out;
 use super::rules::node::Node;
+use crate::client::connection::Connection;
 use crate::client::runtime;
 use crate::error::Error;
-use crate::rules::node::RulesNode;
 
 /// Labels of Kubernetes discovery that tell people more about a dropped target than its address.
 const NAMES: [&str; 5] = ["pod", "service", "ingress", "endpoints", "node"];
 
 const EXAMPLES: &str = "Examples:
-  trine targets                                    all targets, and the numbers of dropped ones by job and reason
-  trine targets --health down                      targets whose last scrape failed
-  trine targets --job kubernetes-pods --dropped    the targets of one job, and each dropped one with its reason
+  trine targets
+  trine targets --health down
+  trine targets --job kubernetes-pods --dropped
   trine targets --json | jq '.data.activeTargets[].labels'
 
-Any node answers for the whole cluster and for all tenants. OWNER is the node that scrapes the target. Warnings name
+Any node answers for the whole cluster and for all tenants. OWNER is the node that scrapes the target. Warnings name \
 the jobs and monitors that do not run.";
 
 #[derive(Debug, Args)]
@@ -39,7 +39,7 @@ pub struct TargetsFlags {
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
-    pub(crate) node: RulesNode,
+    pub(crate) node: Connection,
 }
 
 /// Outcome of a target's last scrape.

@@ -4,10 +4,12 @@ mod document;
 
 use std::ffi::OsString;
 
+use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Parser, Subcommand};
-use trine_cli::admin::AdminFlags;
+use clap::{CommandFactory, Parser, Subcommand};
+use trine_cli::NodeAddress;
 use trine_cli::admin::backups::BackupFlags;
+use trine_cli::admin::{AdminFlags, StatusFlags, with_groups};
 use trine_cli::bench::BenchCommand;
 use trine_cli::completions::{CandidatesFlags, CompletionsFlags};
 use trine_cli::demo::DemoFlags;
@@ -18,6 +20,7 @@ use trine_cli::inspect::InspectFlags;
 use trine_cli::man::ManFlags;
 use trine_cli::query::QueryFlags;
 use trine_cli::rules::RulesFlags;
+use trine_cli::silence::SilenceFlags;
 use trine_cli::tail::TailFlags;
 use trine_cli::targets::TargetsFlags;
 
@@ -28,53 +31,64 @@ use crate::config::flags::NodeFlags;
 /// Metrics, logs and traces in one replicated binary.
 #[derive(Debug, Parser)]
 #[command(name = "trine", version, after_help = EXAMPLES)]
+#[command(mut_subcommands(|command| if command.get_name() == "admin" { with_groups(command) } else { command }))]
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
 impl Cli {
-    /// Parses a command line. The error for an unknown command names the commands that start Trine.
+    /// Parses a command line. The error for an unknown command names those of that name on lower levels, or else
+    /// those that start Trine.
     pub(crate) fn read(arguments: &[OsString]) -> Result<Self, clap::Error> {
+        check_since(arguments)?;
         Self::try_parse_from(arguments).map_err(|mut error| {
             let unknown = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
             let is_first = unknown.is_some_and(|word| arguments.get(1).is_some_and(|first| *first == *word));
             if error.kind() == ErrorKind::InvalidSubcommand && is_first {
-                let tips =
-                    ["`trine dev` starts a cluster on this machine", "`trine node` starts one node of a cluster"];
-                error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips.map(Into::into).to_vec()));
+                let below = full_names(&Self::command(), "trine", &arguments[1].to_string_lossy());
+                let mut tips: Vec<StyledStr> =
+                    below.iter().map(|name| format!("did you mean `{name}`?").into()).collect();
+                if tips.is_empty() {
+                    tips.push("`trine dev` starts a cluster on this machine".into());
+                    tips.push("`trine node` starts one node of a cluster".into());
+                } else {
+                    error.remove(ContextKind::SuggestedSubcommand);
+                }
+                error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
             }
             error
         })
     }
 }
 
+/// Refuses `--since 3600`. The flag is an alias of `--start`, whose parser would read Unix time.
+fn check_since(arguments: &[OsString]) -> Result<(), clap::Error> {
+    let mut values = arguments.iter().enumerate().filter_map(|(index, word)| match word.to_str()? {
+        "--since" => arguments.get(index + 1)?.to_str(),
+        word => word.strip_prefix("--since="),
+    });
+    values.find(|value| value.parse::<f64>().is_ok()).map_or(Ok(()), |number| {
+        let text = format!("--since {number} needs a unit, as in 90s or 1h; use --start for Unix time\n");
+        Err(clap::Error::raw(ErrorKind::InvalidValue, text))
+    })
+}
+
+/// The commands below `parent` that are called `name`, as a user types them.
+fn full_names(parent: &clap::Command, path: &str, name: &str) -> Vec<String> {
+    let names = |command: &clap::Command| {
+        let path = format!("{path} {}", command.get_name());
+        if command.get_name() == name { vec![path] } else { full_names(command, &path, name) }
+    };
+    parent.get_subcommands().filter(|command| !command.is_hide_set()).flat_map(names).collect()
+}
+
 const EXAMPLES: &str = "Examples:
-  trine dev                                   three nodes on this machine, with their data under ./data
-  trine dev --demo                            the same with the data of a simulated shop
-  trine node --config /etc/trine/trine.toml   one node of a cluster
-  trine node --node-name n1 --bootstrap-expect 1 --data-dir /var/lib/trine
-  trine agent --url http://trine:9090         send the logs of this host, or of its pods
-  trine admin status --watch                  nodes, shards, leaders, lag and disk
-  trine admin flush                           write all data in memory to block files now
-  trine admin healing                         damage that was found, and the state of its repair
-  trine admin ledger --verify                 count all stored data again and compare it with the ledger
-  trine admin blocks                          block files by time window
-  trine admin cardinality --tenant team-a     metrics and labels with the most series
-  trine admin demotions                       labels that are removed from incoming samples
-  trine admin spread                          log streams that are spread over several shards
-  trine backup create --to /mnt/backup --every 15m   back up now, and then every 15 minutes
-  trine query promql 'rate(up[5m])' --start -1h   plot an expression over the last hour
-  trine query traceql '{ status = error }'    traces with a failed span
-  trine tail '{app=\"shop\"}'                   log lines as they arrive
-  trine targets --health down                 scrape targets that fail, with their errors
-  trine rules test tests.yml                  run unit tests of rules
-  trine inspect block FILE                    contents of a block file
-  trine export --start -1d --output day.om    samples as OpenMetrics text
-  trine import ./snapshot                     the history of a Prometheus, or the files of an export
-  trine grafana --dir provisioning            data sources, links and dashboards for Grafana
-  trine check config prometheus.yml           errors in a configuration of Prometheus
-  trine bench metrics --local 1               measure the throughput of one node on this machine";
+  trine dev --demo                     # a local cluster with sample data
+  trine node --config trine.toml       # one node of a cluster
+  trine agent --url http://trine:9090  # send the logs of this host
+  trine status                         # nodes, shards and disks
+  trine query promql up --since 1h     # plot the last hour";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -86,6 +100,13 @@ pub(crate) enum Command {
     Dev(DevFlags),
     /// Send the metrics, logs and traces of a simulated shop to a cluster.
     Demo(DemoFlags),
+    /// Show nodes, shards, leaders, lag and disk. Short for `trine admin status`.
+    Status {
+        #[command(flatten)]
+        flags: StatusFlags,
+        #[command(flatten)]
+        node: NodeAddress,
+    },
     /// Show and manage the state of a cluster.
     Admin(AdminFlags),
     /// Back a cluster up, verify the backups, and restore one.
@@ -96,8 +117,10 @@ pub(crate) enum Command {
     Tail(Box<TailFlags>),
     /// List the targets that a cluster scrapes, and those that it has dropped.
     Targets(TargetsFlags),
-    /// Check and test recording and alerting rules.
+    /// Load, list and test recording and alerting rules.
     Rules(RulesFlags),
+    /// Silence alerts in the Alertmanagers of a cluster.
+    Silence(SilenceFlags),
     /// Show the contents of a node's data file.
     Inspect(InspectFlags),
     /// Export metrics, logs and traces to files or to a receiver.
@@ -106,7 +129,7 @@ pub(crate) enum Command {
     Import(ImportFlags),
     /// Give Grafana data sources, links and dashboards for a running cluster.
     Grafana(Box<GrafanaFlags>),
-    /// Check files of Prometheus before Trine uses them.
+    /// Check a configuration, rule files, or a running cluster.
     Check(CheckFlags),
     /// Measure a server's throughput, its use of CPU and memory, and the size of its data on disk.
     Bench(BenchCommand),
@@ -127,8 +150,6 @@ pub(crate) enum Command {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
 
     #[test]
@@ -138,6 +159,8 @@ mod tests {
         let text = serve.to_string();
         assert!(text.contains("`trine dev`") && text.contains("`trine node`") && serve.exit_code() == 2, "{text}");
         assert!(!error(&["trine", "admin", "serve"]).to_string().contains("trine dev"));
+        let ledger = error(&["trine", "ledger"]).to_string();
+        assert!(ledger.contains("`trine admin ledger`") && !ledger.contains("trine dev"), "{ledger}");
     }
 
     #[test]
@@ -163,5 +186,44 @@ mod tests {
         let traceql = page("trine-query-traceql.1").unwrap();
         assert!(traceql.contains(".SH EXAMPLES\n.nf\n\\&  trine query traceql \\(aq{ status"), "{traceql}");
         assert!(page("trine-shell-candidates.1").is_err() && page("trine-help.1").is_err());
+    }
+
+    fn check_help(command: &mut clap::Command) {
+        let help = command.render_long_help().to_string();
+        assert!(!help.contains("docs/"), "users of the binary have no such folder: {help}");
+        let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        for example in after.lines().filter(|line| line.starts_with("  ")) {
+            assert!(example.chars().count() <= 80, "a terminal of 80 columns breaks {example}");
+        }
+        for below in command.get_subcommands_mut().filter(|below| !below.is_hide_set() && below.get_name() != "help") {
+            assert!(help.contains(&format!("\n  {} ", below.get_name())), "{below} is not in {help}");
+            check_help(below);
+        }
+    }
+
+    #[test]
+    fn each_help_lists_its_commands_and_has_examples_that_fit() {
+        let mut trine = Cli::command();
+        trine.build();
+        check_help(&mut trine);
+        let help = Cli::try_parse_from(["trine", "admin", "ledger", "--help"]).unwrap_err().to_string();
+        let (own, connection) = help.split_once("Connection:").unwrap();
+        assert!(own.contains("--verify") && connection.contains("--url") && !own.contains("--token-file"), "{help}");
+    }
+
+    #[test]
+    fn older_forms_are_still_read() {
+        for line in [
+            "trine agent --config-file a.yml --check",
+            "trine admin check",
+            "trine admin export-metadata --out a",
+            "trine admin rebalance --pause op-7",
+            "trine rules check a.yml",
+            "trine rules backtest a.yml --start -1d --format json",
+            "trine query traceql {} --format json",
+            "trine inspect block a --format json",
+        ] {
+            Cli::try_parse_from(line.split(' ')).expect(line);
+        }
     }
 }

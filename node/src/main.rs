@@ -32,16 +32,17 @@ mod size;
 mod telemetry;
 mod tls;
 
-use std::io::Write;
-
 use clap::CommandFactory;
-use trine_cli::moment;
+use trine_cli::admin::AdminFlags;
+use trine_cli::{moment, out};
 
 use crate::cli::{Cli, Command};
 use crate::error::Error;
 
 /// Exit status when the reader of the output has left: what a shell shows for a program that SIGPIPE has ended.
 const READER_GONE: u8 = 141;
+/// Exit status for a wrong command line.
+const USAGE: u8 = 2;
 
 fn main() -> std::process::ExitCode {
     // For HTTP clients without settings of their own. Nobody else has chosen before.
@@ -56,8 +57,9 @@ fn main() -> std::process::ExitCode {
         }
         Err(error) => {
             // Nowhere is left to say so if this fails too.
-            drop(writeln!(std::io::stderr(), "error: {}", error::chain(&error)));
-            std::process::ExitCode::FAILURE
+            drop(out::note(format_args!("error: {}", error::chain(&error))));
+            let is_usage = matches!(error, Error::Command(trine_cli::Error::Usage(_)));
+            if is_usage { USAGE.into() } else { std::process::ExitCode::FAILURE }
         }
     }
 }
@@ -75,6 +77,10 @@ fn run_command(command: Command) -> Result<(), Error> {
         Command::Dev(flags) => command::dev::run(flags)?,
         Command::Demo(flags) => trine_cli::demo::run(&flags)?,
         Command::Admin(flags) => trine_cli::admin::run(flags, &command::admin::Files)?,
+        Command::Status { flags, node } => {
+            trine_cli::admin::run(AdminFlags::status(node, flags), &command::admin::Files)?
+        }
+        Command::Silence(flags) => trine_cli::silence::run(flags)?,
         Command::Backup(flags) => trine_cli::admin::backups::run(flags)?,
         Command::Query(flags) => trine_cli::query::run(&flags)?,
         Command::Tail(flags) => trine_cli::tail::run(&flags)?,
@@ -84,7 +90,7 @@ fn run_command(command: Command) -> Result<(), Error> {
         Command::Export(flags) => trine_cli::export::run(&flags)?,
         Command::Import(flags) => trine_cli::import::run(&flags)?,
         Command::Grafana(flags) => trine_cli::grafana::run(&flags)?,
-        Command::Check(flags) => command::check::run(&flags)?,
+        Command::Check(flags) => command::check::run(flags)?,
         Command::Bench(flags) => trine_cli::bench::run(flags)?,
         Command::Completions(flags) => trine_cli::completions::script(&flags)?,
         Command::ShellCandidates(flags) => trine_cli::completions::candidates(&flags, Cli::command())?,

@@ -5,7 +5,7 @@ use trine_query::go::values::go_bool;
 
 /// Promtail's flags with a value, and ours.
 const WITH_VALUE: [(&str, &str); 7] = [
-    ("config.file", "--config-file"),
+    ("config.file", "--config"),
     ("client.url", "--url"),
     ("client.tenant-id", "--tenant"),
     ("client.external-labels", "--external-labels"),
@@ -105,9 +105,9 @@ mod tests {
             let words = arguments(["trine"].into_iter().chain(line.split_whitespace()).map(OsString::from).collect());
             assert_eq!(words[1..].join(" ".as_ref()), expected, "{line}");
         };
-        check("-config.file=/etc/p.yaml", "agent --config-file /etc/p.yaml");
-        check("agent --config.file p.yaml -config.expand-env", "agent --config-file p.yaml --config-expand-env");
-        check("-config.expand-env=false -config.file a=b", "agent --config-file a=b");
+        check("-config.file=/etc/p.yaml", "agent --config /etc/p.yaml");
+        check("agent --config.file p.yaml -config.expand-env", "agent --config p.yaml --config-expand-env");
+        check("-config.expand-env=false -config.file a=b", "agent --config a=b");
         check("-client.external-labels=a=1,b=2 --memory 1GiB", "agent --external-labels a=1,b=2 --memory 1GiB");
         check("--stdin -dry-run=true -inspect -print-config-stderr", "agent --stdin --dry-run --inspect");
         check("-server.http-listen-port=3101 -server.grpc-listen-port 0", "agent --listen=:3101");

@@ -4,20 +4,24 @@ use clap::{Args, Subcommand};
 use crate::config::Options;
 
 const EXAMPLES: &str = "Examples:
-  trine agent --url http://trine:9090         the logs of this node's pods, or else the journal and Docker's containers
-  trine agent --url https://n1:9090,https://n2:9090 --tenant team-a --token-file /etc/trine/token
-  trine agent --url http://trine:9090 --otlp-grpc 0.0.0.0:4317 --scrape-config-file scrape.yaml
-  trine agent -config.file=/etc/promtail/config.yml          Promtail's file and flags, as they are
-  trine agent --config-file config.yml --check               errors in a file, with their lines
-  trine agent --config-file config.yml --stdin --dry-run --inspect < app.log
-  trine agent status                          each source with its position, delay, last error and losses
+  # logs of pods, or else journal and Docker
+  trine agent --url http://trine:9090
+  trine agent --url https://n1:9090,https://n2:9090 --tenant team-a \\
+    --token-file /etc/trine/token
+  trine agent --url http://trine:9090 --otlp-grpc 0.0.0.0:4317 \\
+    --scrape-config-file scrape.yaml
+  # Promtail's file and flags, as they are
+  trine agent -config.file=/etc/promtail/config.yml
+  trine check agent --config config.yml
+  trine agent --config config.yml --stdin --dry-run --inspect < app.log
 
-SIGHUP reads the files again. A file with an error changes nothing. SIGTERM stops the agent, and the next start sends
-the data that is left in the outbox.";
+SIGHUP reads the files again. A file with an error changes nothing. SIGTERM stops the agent, and the next start \
+sends the data that is left in the outbox.";
 
 const STATUS_EXAMPLES: &str = "Examples:
   trine agent status
-  trine agent status --address 127.0.0.1:3101       the port of Promtail's Helm chart
+  # the port of Promtail's Helm chart
+  trine agent status --address 127.0.0.1:3101
   trine agent status --json | jq .losses";
 
 /// Collect the logs, metrics and traces of this host, and send them exactly once.
@@ -28,8 +32,8 @@ pub struct Flags {
     pub(super) command: Option<Command>,
     #[command(flatten)]
     pub(super) options: Options,
-    /// Check the flags and files, and start nothing.
-    #[arg(long, conflicts_with_all = ["stdin", "dry_run"])]
+    /// Older form of `trine check agent`.
+    #[arg(long, hide = true, conflicts_with_all = ["stdin", "dry_run"])]
     pub(super) check: bool,
     /// Read the standard input instead of the jobs' sources, with the stages and static labels of the first job.
     #[arg(long)]
@@ -40,6 +44,13 @@ pub struct Flags {
     /// Print the changes that each stage makes to each line.
     #[arg(long, requires_all = ["stdin", "dry_run"])]
     pub(super) inspect: bool,
+}
+
+impl Flags {
+    /// Flags that check the options and their files, and start nothing.
+    pub fn checking(options: Options) -> Self {
+        Self { command: None, options, check: true, stdin: false, dry_run: false, inspect: false }
+    }
 }
 
 #[derive(Debug, Subcommand)]

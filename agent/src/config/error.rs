@@ -12,7 +12,7 @@ pub enum Error {
     /// All errors of Promtail's file, each with its line.
     #[error("{}", listed(path, errors))]
     File { path: PathBuf, errors: Vec<yaml::Error> },
-    #[error("no address to send to; pass --url http://HOST:9090, or list `clients` in the file of --config-file")]
+    #[error("no address to send to; pass --url http://HOST:9090, or list `clients` in the file of --config")]
     NoClient,
     #[error("cannot use --url")]
     Url(#[source] Box<outbox::ConfigError>),

@@ -130,7 +130,7 @@ impl Container {
         let advice = match driver {
             "none" => "Docker keeps no log of it",
             "journald" => "its lines are in the journal",
-            _ => "read it with docker_sd_configs in --config-file",
+            _ => "read it with docker_sd_configs in --config",
         };
         Some(format!("the container {name:?} is passed over, because its logging driver is {driver:?}; {advice}"))
     }

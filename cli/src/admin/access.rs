@@ -10,15 +10,15 @@ use crate::error::Error;
 use crate::moment::{now_ms, seconds, seconds_or_none};
 
 const TOKEN_EXAMPLES: &str = "Examples:
-  trine admin token create agents --scope ingest --tenant team-a       for Prometheus and other agents of a team
+  trine admin token create agents --scope ingest --tenant team-a
   trine admin token create grafana --scope read --tenant '*'
   trine admin token create ops --scope admin --expires 90d
-  trine admin token rotate agents --overlap 7d                         the old value counts for a week
+  trine admin token rotate agents --overlap 7d
   trine admin token revoke agents";
 
 #[derive(Debug, Subcommand)]
 enum TokenCommand {
-    /// Make a token and print its value, this once.
+    /// Generate a token and print its value, this once.
     #[command(after_help = TOKEN_EXAMPLES)]
     Create {
         /// Name of the token: letters, digits, `-`, `_`, `.` and `@`.
@@ -46,7 +46,7 @@ enum TokenCommand {
         /// New time after which the token is refused, such as 90d [default: the token keeps its end].
         #[arg(long, value_name = "TIME", value_parser = seconds)]
         expires: Option<f64>,
-        /// Time for which the old value still counts; 0 for a value that others know [default: 1d].
+        /// Time for which the old value is still valid; 0 for a value that others know [default: 1d].
         #[arg(long, value_name = "TIME", value_parser = seconds_or_none)]
         overlap: Option<f64>,
     },

@@ -14,7 +14,7 @@ use crate::moment::{Moment, now_ms};
 #[derive(Debug, Args)]
 pub(super) struct AuditFlags {
     /// Time of the first record.
-    #[arg(long, default_value = "-1d", allow_hyphen_values = true)]
+    #[arg(long, visible_alias = "since", default_value = "-1d", allow_hyphen_values = true)]
     start: Moment,
     /// Number of records: the latest ones.
     #[arg(long, default_value_t = 100)]

@@ -15,30 +15,27 @@ use super::operations::{CHECKS_PATIENCE, begin, carry_out, finish};
 use super::outcome::time;
 use super::{Client, READY_PATIENCE};
 use crate::admin::operations::FollowFlags;
-use crate::client::sign_in::SignIn;
+use crate::client::connection::NodeAddress;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms, seconds, utc};
 
 const EXAMPLES: &str = "Examples:
-  trine backup create --to /mnt/backup --every 15m --keep 7d    back up now, and then every 15 minutes
-  trine backup create --to s3://telemetry/trine                 back up into a bucket
-  trine backup list                                             backups, and the times that can be restored
-  trine backup verify 2026-12-01T14:00Z                         read one backup back
+  trine backup create --to /mnt/backup --every 15m --keep 7d
+  trine backup create --to s3://telemetry/trine
+  trine backup list
+  trine backup verify 2026-12-01T14:00Z
   trine backup restore --from /mnt/backup --at 2026-12-01T14:05Z --dry-run
-  trine backup confirm                                          let a restored cluster send alerts and accept its tokens
-  trine backup stop                                             end the schedule
+  trine backup confirm
+  trine backup stop
 
-A directory is an absolute path on the nodes, and all nodes must share it. See docs/operations/backups.md.
-It may also be a URL with s3://, gs:// or az://. See docs/operations/object-storage.md.";
+A directory is an absolute path on the nodes, and all nodes must share it. It may also be a URL with s3://, gs:// or \
+az://, if the nodes have the section [object_store] in their configuration.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct BackupFlags {
-    /// Base URL of any node.
-    #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090", global = true)]
-    url: String,
     #[command(flatten)]
-    sign_in: SignIn,
+    node: NodeAddress,
     #[command(subcommand)]
     command: BackupCommand,
 }
@@ -104,7 +101,7 @@ enum BackupCommand {
         #[arg(long)]
         json: bool,
     },
-    /// End the schedule of backups and the archive of logs. The backups stay in their directory.
+    /// End the schedule of backups and the archive of raft logs. The backups stay in their directory.
     Stop {
         /// Print the JSON document of the admin API.
         #[arg(long)]
@@ -122,7 +119,7 @@ fn duration(text: &str) -> Result<String, String> {
 }
 
 pub fn run(flags: BackupFlags) -> Result<(), Error> {
-    let client = Client::new(&flags.url, &flags.sign_in, READY_PATIENCE)?;
+    let client = Client::new(&flags.node, READY_PATIENCE)?;
     block_on(async {
         match flags.command {
             BackupCommand::Create { to, every, keep, follow } => {
@@ -229,8 +226,10 @@ async fn stop(client: &Client, json: bool) -> Result<(), Error> {
     let request = client.request(Method::DELETE, "/admin/v1/backups/schedule");
     let ended: Option<AdminBackupSchedule> = client.call(request).await?;
     let text = match &ended {
-        Some(schedule) => format!("ended the schedule and the archive of logs; the backups stay in {}", schedule.to),
-        None => "the cluster had no schedule; it archives no logs now".to_owned(),
+        Some(schedule) => {
+            format!("ended the schedule and the archive of raft logs; the backups stay in {}", schedule.to)
+        }
+        None => "the cluster had no schedule; it archives no raft logs now".to_owned(),
     };
     tell(&ended, json, &printable(&text))
 }

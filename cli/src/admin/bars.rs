@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar};
 
-use super::bytes;
+use super::bytes_of;
 use crate::out;
 
 const BAR: &str = "{prefix:<16} [{bar:32}] {bytes:>10} of {total_bytes:>10}  {msg}";
@@ -29,7 +29,7 @@ impl Bars {
 
     pub(super) fn show(&mut self, node: &str, bytes_done: u64, bytes_total: u64, message: String) {
         if let Some(lines) = &mut self.lines {
-            let text = format!("{node}: {} of {}, {message}", bytes(bytes_done), bytes(bytes_total));
+            let text = format!("{node}: {}, {message}", bytes_of(bytes_done, bytes_total));
             if lines.is_news(node, &text, Instant::now()) {
                 // Who does not listen misses nothing: the result comes on the standard output.
                 drop(writeln!(stderr(), "{text}"));

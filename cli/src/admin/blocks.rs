@@ -3,6 +3,7 @@ use std::fmt::Write;
 
 use clap::Args;
 use trine_protocol::admin::{AdminBlockWindow, AdminBlocks};
+use trine_protocol::text::plural::counted;
 
 use super::super::out;
 use super::{Client, bytes};
@@ -43,7 +44,7 @@ fn row(shard: u32, w: &AdminBlockWindow) -> String {
     let per_row = if w.rows == 0 { 0.0 } else { w.bytes as f64 / w.rows as f64 };
     let mut notes = Vec::new();
     if w.tombstones > 0 {
-        notes.push(format!("{} deletions pending", w.tombstones));
+        notes.push(counted(w.tombstones, "deletion[s] pending"));
     }
     if w.damaged > 0 {
         notes.push(format!("{} DAMAGED", w.damaged));
@@ -87,9 +88,9 @@ fn table(blocks: &AdminBlocks) -> String {
     let windows = || blocks.shards.iter().flat_map(|shard| &shard.windows);
     let sum = |of: fn(&AdminBlockWindow) -> u64| windows().map(of).sum::<u64>();
     line(format!(
-        "{} blocks, {} rows, {} (one replica of each block)",
-        sum(|w| w.blocks_count),
-        sum(|w| w.rows),
+        "{}, {}, {} (one replica of each block)",
+        counted(sum(|w| w.blocks_count), "block[s]"),
+        counted(sum(|w| w.rows), "row[s]"),
         bytes(sum(|w| w.bytes))
     ));
     let noted: Vec<_> = blocks.shards.iter().flat_map(|s| s.compactions.iter().map(move |c| (s.shard, c))).collect();
@@ -150,7 +151,7 @@ mod tests {
             "logs: size limit reached, data before 1970-01-01 00:00",
             "any replica of shards [5]",
             "2026-01-01 00:00    2 h",
-            "0.70 2026-01-01 00:00 2026-01-01 01:00 1 deletions pending, 1 DAMAGED",
+            "0.70 2026-01-01 00:00 2026-01-01 01:00 1 deletion pending, 1 DAMAGED",
             "2 blocks, 1000 rows, 700 B",
             "   1 d      0  waiting for blocks",
         ] {

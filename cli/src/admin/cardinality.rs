@@ -3,6 +3,7 @@ use std::fmt::Write;
 
 use clap::Args;
 use trine_protocol::admin::{AdminCardinality, AdminTenantCardinality};
+use trine_protocol::text::plural::counted;
 
 use super::super::out;
 use super::Client;
@@ -36,7 +37,10 @@ fn text(document: &AdminCardinality) -> String {
     }
     let mut out = document.tenants.iter().map(tenant).collect::<Vec<_>>().join("\n");
     if document.tenants_left_out > 0 {
-        out.push_str(&format!("\n{} more tenants. Use --tenant to show one of them\n", document.tenants_left_out));
+        out.push_str(&format!(
+            "\n{}. Use --tenant to show one of them\n",
+            counted(document.tenants_left_out, "more tenant[s]")
+        ));
     }
     out
 }
@@ -53,8 +57,11 @@ fn tenant(t: &AdminTenantCardinality) -> String {
     t.warnings.iter().for_each(|warning| line(format!("INCOMPLETE: {warning}")));
     if let Some(worst) = &t.offender {
         line(format!(
-            "highest cardinality: label {:?} of {} has {} values in {} series",
-            worst.label, worst.metric, worst.values, worst.series
+            "highest cardinality: label {:?} of {} has {} in {} series",
+            worst.label,
+            worst.metric,
+            counted(worst.values, "value[s]"),
+            worst.series
         ));
     }
     line(String::new());

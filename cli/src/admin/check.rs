@@ -1,4 +1,4 @@
-//! `trine admin check`.
+//! `trine check cluster`.
 use trine_protocol::admin::{AdminAccess, AdminToken};
 use trine_protocol::credentials::EXPIRY_NOTICE_MS;
 
@@ -23,7 +23,7 @@ pub(super) async fn run(client: &Client) -> Result<(), Error> {
 fn findings(access: &AdminAccess, tokens: &[AdminToken], now_ms: u64) -> Vec<String> {
     let mut found = access.weak_points.clone();
     if access.mode != "required" {
-        found.push(format!("access.mode is {}: requests need no token; see docs/operations/access.md", access.mode));
+        found.push(format!("access.mode is {}: requests need no token; create tokens with `trine admin token`, then set it to required", access.mode));
     }
     for AdminToken { name, expires_unix_ms, values, .. } in tokens {
         let revoke = format!("`trine admin token revoke {name}` removes it");

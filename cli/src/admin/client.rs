@@ -1,5 +1,4 @@
 //! Requests to the admin REST API, with failures in the node's words.
-use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use reqwest::header::RETRY_AFTER;
@@ -8,9 +7,10 @@ use trine_protocol::admin::AdminCluster;
 use trine_protocol::text::columns::printable;
 use trine_store::level::{Level, number_of, release_of};
 
-use crate::client::sign_in::SignIn;
+use crate::client::connection::NodeAddress;
 use crate::client::{self, Http};
-use crate::error::{Error, chain};
+use crate::error::{Error, root_cause};
+use crate::out;
 
 /// The body of an error of the admin API.
 #[derive(serde::Deserialize)]
@@ -32,7 +32,7 @@ pub(super) const READY_PATIENCE: Duration = Duration::from_secs(30);
 const READY_POLL: Duration = Duration::from_millis(500);
 
 impl Client {
-    pub(super) fn new(url: &str, sign_in: &SignIn, patience: Duration) -> Result<Self, Error> {
+    pub(super) fn new(NodeAddress { url, sign_in }: &NodeAddress, patience: Duration) -> Result<Self, Error> {
         let http = Http { follows_proxy: true, ..Http::signed_in(sign_in) };
         Ok(Self { node: client::Client::with(url, http)?, patience })
     }
@@ -61,7 +61,7 @@ impl Client {
         let began = Instant::now();
         let mut is_told = false;
         loop {
-            let again = request.try_clone().ok_or_else(|| Error::Admin("the request cannot be repeated".into()))?;
+            let again = request.try_clone().ok_or_else(|| Error::Admin("the request cannot be retried".into()))?;
             let reply = again.send().await.map_err(unreachable)?;
             let (status, is_temporary) = (reply.status(), reply.headers().contains_key(RETRY_AFTER));
             let body = reply.bytes().await.map_err(unreachable)?;
@@ -73,7 +73,7 @@ impl Client {
                 return Err(refusal);
             }
             if !std::mem::replace(&mut is_told, true) {
-                drop(writeln!(std::io::stderr(), "waiting up to {} s: {refusal}", self.patience.as_secs()));
+                drop(out::note(format_args!("waiting up to {} s: {refusal}", self.patience.as_secs())));
             }
             tokio::time::sleep(READY_POLL).await;
         }
@@ -90,8 +90,7 @@ impl Client {
             && let Some(release) = self.older_release().await
         {
             return Error::Admin(format!(
-                "{} runs {release}, which does not have this command. `trine admin status` works with every release, and \
-                 docs/operations/upgrades.md has the steps of an upgrade from {release}",
+                "{} runs {release}, which does not have this command. `trine admin status` works with every release",
                 self.node.url
             ));
         }
@@ -106,7 +105,7 @@ impl Client {
     }
 
     pub(super) fn no_answer(&self, error: &reqwest::Error) -> Error {
-        Error::Admin(format!("no answer from {}: {}", self.node.url, chain(error)))
+        Error::Admin(format!("no answer from {}: {}", self.node.url, root_cause(error)))
     }
 
     /// Asks the node for its readiness.

@@ -4,14 +4,15 @@ use std::time::Duration;
 use clap::Args;
 use trine_protocol::admin::{AdminCluster, AdminNode, AdminOperations, AdminShard, FlushReport, RemovedNode};
 use trine_protocol::text::columns::{listed, printable};
+use trine_protocol::text::plural::counted;
 use trine_store::level::is_first_release;
 
-use super::{Client, bytes, operations};
+use super::{Client, bytes, bytes_of, operations};
 use crate::error::Error;
 use crate::out;
 
 #[derive(Debug, Args)]
-pub(super) struct StatusFlags {
+pub struct StatusFlags {
     /// Refresh the output every second.
     #[arg(long)]
     watch: bool,
@@ -47,7 +48,8 @@ pub(super) async fn status(client: &Client, StatusFlags { watch, json }: StatusF
             return out::print(text);
         }
         // Clear the screen and go home.
-        out::print(format_args!("\x1b[2J\x1b[H{text}"))?;
+        out::styled("\x1b[2J\x1b[H")?;
+        out::print(text)?;
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
@@ -63,10 +65,16 @@ fn without_cluster(url: &str, cluster: &AdminCluster, readiness: &str) -> String
 fn table(cluster: &AdminCluster, nodes: &[AdminNode], shards: &[AdminShard]) -> String {
     let health = match cluster.shards_without_leader.len() {
         0 => "every shard has a leader".to_owned(),
-        n => format!("{n} shards WITHOUT A LEADER: {:?}", cluster.shards_without_leader),
+        n => format!("{} WITHOUT A LEADER: {:?}", counted(n, "shard[s]"), cluster.shards_without_leader),
     };
     let mut lines = vec![
-        format!("cluster {}  version {}  {} nodes  {} shards", cluster.id, cluster.version, nodes.len(), shards.len()),
+        format!(
+            "cluster {}  version {}  {}  {}",
+            cluster.id,
+            cluster.version,
+            counted(nodes.len(), "node[s]"),
+            counted(shards.len(), "shard[s]")
+        ),
         format!("metadata leader {}  {health}", cluster.metadata_leader.as_deref().unwrap_or("NONE")),
     ];
     lines.extend(cluster.warnings.iter().map(|warning| format!("WARNING: {}", printable(warning))));
@@ -86,7 +94,7 @@ fn node_table(nodes: &[AdminNode]) -> String {
             node.zone.clone(),
             node.leaders_count.to_string(),
             node.replicas_count.to_string(),
-            format!("{} of {}", bytes(node.memory_bytes), bytes(node.memory_budget_bytes)),
+            bytes_of(node.memory_bytes, node.memory_budget_bytes),
             bytes(node.disk_used_bytes),
             bytes(node.disk_free_bytes),
         ]
@@ -138,9 +146,9 @@ pub(super) async fn flush(client: &Client) -> Result<(), Error> {
     spinner.finish_and_clear();
     let report = report?;
     out::line(format_args!(
-        "{} shards flushed: {} blocks, {}",
-        report.shards.len(),
-        report.blocks_count,
+        "{} flushed: {}, {}",
+        counted(report.shards.len(), "shard[s]"),
+        counted(report.blocks_count, "block[s]"),
         bytes(report.bytes)
     ))
 }
@@ -162,8 +170,10 @@ pub(super) async fn remove_node(client: &Client, flags: RemoveNodeFlags) -> Resu
         .call(client.post(&format!("/admin/v1/nodes/{name}/remove?drain={drain}")).timeout(Duration::from_secs(15)))
         .await?;
     out::line(format_args!(
-        "removing node {} (id {}) after its {} replicas have moved to other nodes; `trine admin healing` shows the progress",
-        removed.name, removed.id, removed.replicas_count
+        "removing node {} (id {}) after its {} moved to other nodes; `trine admin healing` shows the progress",
+        removed.name,
+        removed.id,
+        counted(removed.replicas_count, "replica[s] ha[s|ve]")
     ))
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use trine_protocol::admin::{AdminDemotion, AdminDemotions, DemotionOutcome, DemotionRequest, RestoreRequest};
+use trine_protocol::text::terminal::printable;
 
 use super::super::out;
 use super::{Client, spread};
@@ -16,17 +17,16 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const NAME_CHARS_MAX: usize = 80;
 
 const DEMOTION_EXAMPLES: &str = "Examples:
-  trine admin cardinality --tenant team-a                       find the label with too many values
-  trine admin demotions add logins_total user_id --dry-run      show the number of series that would remain
+  trine admin cardinality --tenant team-a  # find the label
+  trine admin demotions add logins_total user_id --dry-run
   trine admin demotions add logins_total user_id --tenant team-a
-  trine admin demotions                                         list the demoted labels with their start times
   trine admin demotions end logins_total user_id --tenant team-a";
 
 #[derive(Debug, Subcommand)]
 enum DemotionCommand {
     /// List the demoted labels. This is the default.
     List,
-    /// Remove a label from the incoming samples of a metric. Takes effect after a few seconds. See docs/operations/storage.md.
+    /// Remove a label from the incoming samples of a metric. Takes effect after a few seconds.
     #[command(after_help = DEMOTION_EXAMPLES)]
     Add {
         /// Name of the metric.
@@ -125,7 +125,7 @@ fn sentence(row: &AdminDemotion, now_ms: i64) -> String {
 
 /// A name without what would move the cursor, and not much longer than a line.
 fn shown(name: &str) -> String {
-    let mut out: String = name.chars().take(NAME_CHARS_MAX).flat_map(char::escape_debug).collect();
+    let mut out = printable(&name.chars().take(NAME_CHARS_MAX).collect::<String>());
     if name.chars().nth(NAME_CHARS_MAX).is_some() {
         out.push('…');
     }
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn names_cannot_move_the_cursor() {
-        assert_eq!(shown("a\u{1b}[2Jb\n\0"), "a\\u{1b}[2Jb\\n\\0");
+        assert_eq!(shown("a\u{1b}[2Jb\n\0"), "a\\u{1b}[2Jb\\n\\u{0}");
         assert_eq!(shown(&"ü".repeat(81)), format!("{}…", "ü".repeat(80)));
     }
 

@@ -3,6 +3,7 @@ use std::fmt::Write;
 
 use clap::Args;
 use trine_protocol::admin::{AdminImbalance, AdminLedger, AdminVerification};
+use trine_protocol::text::plural::counted;
 
 use super::super::out;
 use super::Client;
@@ -71,8 +72,10 @@ fn progress(verification: &AdminVerification) -> Vec<NodeProgress<'_>> {
             bytes_done: n.bytes_done,
             bytes_total: n.bytes_total,
             message: format!(
-                "{} of {} shards, {} samples, lines and spans",
-                n.shards_done, n.shards_total, n.facts_counted
+                "{} of {}, {}",
+                n.shards_done,
+                counted(n.shards_total, "shard[s]"),
+                counted(n.facts_counted, "sample[s], line[s] [or|and] span[s]")
             ),
         })
         .collect()
@@ -193,7 +196,10 @@ fn findings(verification: &AdminVerification) -> String {
         let facts: u64 = verification.nodes.iter().map(|n| n.facts_counted).sum();
         let (shards, nodes) = (verification.nodes.iter().map(|n| n.shards_done).sum::<u64>(), verification.nodes.len());
         line(format_args!(
-            "the ledger balances: counted {facts} samples, log lines and spans in {shards} replicas on {nodes} nodes"
+            "the ledger balances: counted {} in {} on {}",
+            counted(facts, "sample[s], log line[s] [or|and] span[s]"),
+            counted(shards, "replica[s]"),
+            counted(nodes, "node[s]")
         ));
     }
     out
@@ -203,12 +209,12 @@ fn verdict(verification: &AdminVerification) -> Result<(), Error> {
     match verification.balanced {
         Some(true) if verification.shards_without_leader.is_empty() => Ok(()),
         Some(true) => Err(Error::Admin(format!(
-            "the ledger balances, but {} shards have no leader and cannot be read; see `trine admin status`",
-            verification.shards_without_leader.len()
+            "the ledger balances, but {} no leader and cannot be read; see `trine admin status`",
+            counted(verification.shards_without_leader.len(), "shard[s] ha[s|ve]")
         ))),
         Some(false) => Err(Error::Admin(format!(
-            "the ledger does not balance: {} counts differ; see docs/operations/ledger.md",
-            verification.imbalances.len()
+            "the ledger does not balance: {}; run `trine admin scrub` to look for damage",
+            counted(verification.imbalances.len(), "count[s] differ[s|]")
         ))),
         None => Err(Error::Admin(
             "some data could not be counted; see above, and verify again once all nodes answer and are repaired".into(),

@@ -1,10 +1,11 @@
 //! `trine admin limits`.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use trine_protocol::admin::{AdminLimit, AdminLimits, SettingsRequest};
-use trine_protocol::text::columns::aligned;
+use trine_protocol::text::columns::{aligned, listed};
 
 use super::super::out;
 use super::{Client, Offline, settings};
@@ -12,13 +13,12 @@ use crate::error::Error;
 
 /// Most characters of a value in a table. Lists and rules may be much longer.
 const VALUE_CHARS_MAX: usize = 40;
-const OFF_NOTE: &str = "Labels, lines and queries have the node's own bounds while their limits are off.";
 
 const LIMITS_EXAMPLES: &str = "Examples:
-  trine admin limits show --tenant team-a                        limits in force and their use
+  trine admin limits show --tenant team-a
   trine admin limits set metrics.ingestion_rate=50000 --tenant team-a
-  trine admin limits set logs.max_global_streams_per_user=off    for all tenants without a value of their own
-  trine admin limits import overrides.yaml --dry-run             overrides of Mimir, Loki or Tempo";
+  trine admin limits set logs.max_global_streams_per_user=off
+  trine admin limits import overrides.yaml --dry-run";
 
 #[derive(Debug, Subcommand)]
 enum LimitsCommand {
@@ -31,7 +31,7 @@ enum LimitsCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Set limits on all nodes. They are in force within seconds.
+    /// Set limits on all nodes. They apply within seconds.
     #[command(after_help = LIMITS_EXAMPLES)]
     Set {
         /// Limits with their new values. `off` ends a limit, `default` removes a tenant's own value.
@@ -117,19 +117,37 @@ fn requests(found: SettingsRequest) -> Vec<SettingsRequest> {
 
 /// Limits of one tenant with their use, or those that are set for any.
 fn table(limits: &AdminLimits, tenant: Option<&str>) -> String {
-    let mut rows = vec![["TENANT", "LIMIT", "VALUE", "USED"].map(str::to_owned).to_vec()];
-    let row = |AdminLimit { tenant: of, name, value, used }: &AdminLimit| {
-        let used = used.map_or_else(String::new, |used| used.to_string());
-        vec![of.clone().unwrap_or_else(|| "(all)".to_owned()), name.clone(), short(value), used]
-    };
-    rows.extend(limits.limits.iter().map(row));
-    let text = aligned(&rows);
+    let text = if stdout().is_terminal() { described(&limits.limits) } else { plain(&limits.limits) };
     match tenant {
         Some(tenant) => {
-            format!("{text}\n{OFF_NOTE}\nChange one: trine admin limits set NAME=VALUE --tenant {tenant}\n")
+            format!("{text}\nChange one: trine admin limits set NAME=VALUE --tenant {tenant}\n")
         }
         None => text,
     }
+}
+
+fn described(limits: &[AdminLimit]) -> String {
+    let mut rows = vec![["TENANT", "LIMIT", "VALUE", "USED", "DESCRIPTION"].map(str::to_owned).to_vec()];
+    for limit in limits {
+        let bound = limit.applies.as_ref().map(|bound| format!("{bound} (node's bound)"));
+        rows.push([row(limit, bound.as_ref().unwrap_or(&limit.value)), vec![limit.description.clone()]].concat());
+    }
+    listed(&rows)
+}
+
+/// Scripts read these columns by their position, so the node's bounds stand below them.
+fn plain(limits: &[AdminLimit]) -> String {
+    let mut rows = vec![["TENANT", "LIMIT", "VALUE", "USED"].map(str::to_owned).to_vec()];
+    rows.extend(limits.iter().map(|limit| row(limit, &limit.value)));
+    let bound = |limit: &AdminLimit| Some(format!("  {}={}\n", limit.name, limit.applies.as_ref()?));
+    let bounds = String::from_iter(limits.iter().filter_map(bound).collect::<BTreeSet<_>>());
+    let heading = if bounds.is_empty() { "" } else { "\nThe node's own bounds apply while these limits are off:\n" };
+    aligned(&rows) + heading + &bounds
+}
+
+fn row(AdminLimit { tenant, name, used, .. }: &AdminLimit, value: &str) -> Vec<String> {
+    let used = used.map_or_else(String::new, |used| used.to_string());
+    vec![tenant.clone().unwrap_or_else(|| "(all)".to_owned()), name.clone(), short(value), used]
 }
 
 fn short(value: &str) -> String {

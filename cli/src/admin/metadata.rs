@@ -11,7 +11,7 @@ use crate::error::{Error, io};
 #[derive(Debug, Args)]
 #[command(
     after_help = "Stop all nodes first. Afterwards, nodes whose data survived can be started again. Metadata that only the \
-lost nodes had is gone for good. See docs/operations/recovery.md."
+lost nodes had is gone for good."
 )]
 pub struct RecoverMetadataFlags {
     /// Data directory of the surviving node. The node must not be running.
@@ -31,12 +31,12 @@ pub struct RecoverMetadataFlags {
 #[derive(Debug, Args)]
 pub(super) struct ExportMetadataFlags {
     /// File to write. An existing file is replaced.
-    #[arg(long)]
-    out: PathBuf,
+    #[arg(long, alias = "out", value_name = "FILE")]
+    output: PathBuf,
 }
 
 pub(super) async fn export(client: &Client, flags: ExportMetadataFlags, offline: &impl Offline) -> Result<(), Error> {
-    let ExportMetadataFlags { out: to } = flags;
+    let ExportMetadataFlags { output: to } = flags;
     let bytes = client.send(client.request(Method::GET, "/admin/v1/metadata/export")).await?;
     // What does not decode must not replace a backup that does.
     let plan = offline

@@ -62,7 +62,7 @@ pub(super) struct ConfigureNodeFlags {
     /// Name of the node.
     #[arg(value_name = "NODE")]
     name: String,
-    /// Zone. It counts instead of the one in the node's file.
+    /// Zone. It applies instead of the one in the node's file.
     #[arg(long)]
     zone: Option<String>,
     /// Share of data, as a percentage of that of other nodes.

@@ -8,12 +8,13 @@ use trine_protocol::admin::{
     OperationRequest,
 };
 use trine_protocol::text::columns::{aligned, listed, printable};
+use trine_protocol::text::plural::counted;
 use trine_protocol::text::size;
 use trine_query::promql::format_duration_ms;
 
 use super::super::out;
 use super::bars::Bars;
-use super::{Client, bytes, outcome, unless_interrupted};
+use super::{Client, bytes, bytes_of, outcome, unless_interrupted};
 use crate::error::Error;
 
 /// Longest wait for an answer, for which nodes read a backup directory.
@@ -43,7 +44,7 @@ pub(super) struct NewOperationFlags {
     /// Show the plan and change nothing.
     #[arg(long)]
     dry_run: bool,
-    /// Greatest rate at which a node copies, such as 64MiB [default: the setting balance.rate].
+    /// Max rate at which a node copies, such as 64MiB [default: the setting balance.rate].
     #[arg(long, value_name = "BYTES", value_parser = size::parse)]
     bytes_per_s: Option<u64>,
     /// Follow the progress until the end.
@@ -55,9 +56,9 @@ pub(super) struct NewOperationFlags {
 }
 
 const REBALANCE_EXAMPLES: &str = "Examples:
-  trine admin rebalance --dry-run                       which replicas would move, and why
-  trine admin rebalance --bytes-per-s 64MiB --watch     Ctrl-C leaves it running
-  trine admin rebalance --cancel op-7";
+  trine admin rebalance --dry-run  # planned moves, with reasons
+  trine admin rebalance --bytes-per-s 64MiB --watch  # Ctrl-C leaves it running
+  trine admin operations op-7 --cancel";
 
 /// Flags of `trine admin rebalance`.
 #[derive(Debug, Args)]
@@ -65,21 +66,20 @@ const REBALANCE_EXAMPLES: &str = "Examples:
 pub(super) struct RebalanceFlags {
     #[command(flatten)]
     new: NewOperationFlags,
-    /// Cancel an operation of any kind. Every shard keeps all of its replicas.
-    #[arg(long, value_name = "ID", conflicts_with_all = ["dry_run", "watch", "bytes_per_s"])]
+    // Older forms of the flags of `trine admin operations`.
+    #[arg(long, hide = true, conflicts_with_all = ["dry_run", "watch", "bytes_per_s"])]
     cancel: Option<String>,
-    /// Let no new copy of an operation begin.
-    #[arg(long, value_name = "ID", conflicts_with_all = ["cancel", "dry_run", "watch", "bytes_per_s"])]
+    #[arg(long, hide = true, conflicts_with_all = ["cancel", "dry_run", "watch", "bytes_per_s"])]
     pause: Option<String>,
-    /// Continue a paused operation.
-    #[arg(long, value_name = "ID", conflicts_with_all = ["cancel", "pause", "dry_run", "watch", "bytes_per_s"])]
+    #[arg(long, hide = true, conflicts_with_all = ["cancel", "pause", "dry_run", "watch", "bytes_per_s"])]
     resume: Option<String>,
 }
 
 const DRAIN_EXAMPLES: &str = "Examples:
   trine admin drain n4 n5 --dry-run
-  trine admin drain n4 n5 --watch && kubectl scale statefulset trine --replicas=3
-  trine admin drain n2 --by n6 --watch     replace n2 by n6";
+  trine admin drain n4 n5 --watch &&
+    kubectl scale statefulset trine --replicas=3
+  trine admin drain n2 --by n6 --watch  # replace n2 by n6";
 
 /// Flags of `trine admin drain`.
 #[derive(Debug, Args)]
@@ -99,13 +99,27 @@ pub(super) struct DrainFlags {
 pub(super) struct OperationsFlags {
     /// Id of an operation, such as op-7.
     id: Option<String>,
+    /// Cancel the operation. Every shard keeps all of its replicas.
+    #[arg(long, group = "change", requires = "id")]
+    cancel: bool,
+    /// Let no new copy of the operation begin.
+    #[arg(long, group = "change", requires = "id")]
+    pause: bool,
+    /// Continue the paused operation.
+    #[arg(long, group = "change", requires = "id")]
+    resume: bool,
     /// Print the JSON document of the admin API.
     #[arg(long)]
     json: bool,
 }
 
-pub(super) async fn list(client: &Client, OperationsFlags { id, json }: OperationsFlags) -> Result<(), Error> {
+pub(super) async fn list(client: &Client, flags: OperationsFlags) -> Result<(), Error> {
+    let OperationsFlags { id, cancel, pause, resume, json } = flags;
     if let Some(id) = id {
+        if let Some((_, change)) = [(cancel, "cancel"), (pause, "pause"), (resume, "resume")].iter().find(|flag| flag.0)
+        {
+            return control(client, &id, change, json).await;
+        }
         let operation: AdminOperation = client.get(&format!("/admin/v1/operations/{id}")).await?;
         return tell(&operation, json);
     }
@@ -113,11 +127,14 @@ pub(super) async fn list(client: &Client, OperationsFlags { id, json }: Operatio
     out::document(json, &all, || table(&all))
 }
 
+async fn control(client: &Client, id: &str, change: &str, json: bool) -> Result<(), Error> {
+    tell(&client.call(client.post(&format!("/admin/v1/operations/{id}/{change}"))).await?, json)
+}
+
 pub(super) async fn rebalance(client: &Client, flags: RebalanceFlags) -> Result<(), Error> {
     let changes = [(&flags.cancel, "cancel"), (&flags.pause, "pause"), (&flags.resume, "resume")];
     if let Some((id, change)) = changes.into_iter().find_map(|(id, change)| Some((id.as_ref()?, change))) {
-        let operation = client.call(client.post(&format!("/admin/v1/operations/{id}/{change}"))).await?;
-        return tell(&operation, flags.new.json);
+        return control(client, id, change, flags.new.json).await;
     }
     let request = OperationRequest { kind: OperationKind::Rebalance, ..OperationRequest::default() };
     start(client, request, &flags.new).await
@@ -135,7 +152,8 @@ async fn start(client: &Client, request: OperationRequest, flags: &NewOperationF
     let post = client.post("/admin/v1/operations");
     let mut operation: AdminOperation = client.call(post.json(&request)).await?;
     if watch && let Some(id) = operation.id.clone() {
-        let then = format!("Use `trine admin operations {id}` to look again, or `trine admin rebalance --cancel {id}`");
+        let then =
+            format!("Use `trine admin operations {id}` to look again, or `trine admin operations {id} --cancel`");
         operation = unless_interrupted(follow(client, &id), &then).await?;
         tell(&operation, json)?;
         return ended_well(&operation);
@@ -204,7 +222,8 @@ async fn follow(client: &Client, id: &str) -> Result<AdminOperation, Error> {
         }
         let copying = operation.moves.iter().filter(|m| m.state == AdminMoveState::Copying).count();
         let left = operation.eta_s.map(|seconds| format!(", {seconds} s left")).unwrap_or_default();
-        let work = outcome::activity(&operation).unwrap_or_else(|| format!("{copying} replicas are being copied"));
+        let work =
+            outcome::activity(&operation).unwrap_or_else(|| counted(copying, "replica[s] [is|are] being copied"));
         let problem = operation.problems.first().map(|problem| format!("; {}", printable(problem))).unwrap_or_default();
         bars.show(id, operation.bytes_done, operation.bytes, format!("{work}{left}{problem}"));
         tokio::time::sleep(LOOK_EVERY).await;
@@ -252,7 +271,7 @@ fn table(all: &AdminOperations) -> String {
                 kind(operation.kind).to_owned(),
                 state(operation.state).to_owned(),
                 format!("{} %", backfill.done_percent),
-                format!("{} samples", backfill.samples),
+                counted(backfill.samples, "sample[s]"),
                 format!("tenant {}", backfill.tenant),
             ]);
         }
@@ -263,13 +282,13 @@ fn table(all: &AdminOperations) -> String {
             format!("{}{}", kind(operation.kind), if operation.automatic { " (automatic)" } else { "" }),
             state(operation.state).to_owned(),
             if subject.is_some() { String::new() } else { format!("{done} of {}", operation.moves.len()) },
-            format!("{} of {}", bytes(operation.bytes_done), bytes(operation.bytes)),
+            bytes_of(operation.bytes_done, operation.bytes),
             subject.unwrap_or_else(|| operation.nodes.join(", ")),
         ])
     }));
     let mut text = if all.operations.is_empty() { "no operations yet\n".to_owned() } else { listed(&rows) };
     if let Some(reason) = &all.balancing_paused {
-        text.push_str(&format!("nothing is balanced by itself now: {reason}\n"));
+        text.push_str(&format!("automatic balancing is paused: {reason}\n"));
     }
     text
 }
@@ -300,14 +319,14 @@ pub(crate) fn backfill_details(operation: &AdminOperation, backfill: &AdminBackf
             "all stored series with the names and labels of the rules would be deleted, and made again\n".to_owned()
         }
         AdminOperationState::Planned => {
-            format!("results are missing in {gaps} gaps, {} in all\n", format_duration_ms(gaps_s * 1000))
+            format!("results are missing in {}, {} in all\n", counted(gaps, "gap[s]"), format_duration_ms(gaps_s * 1000))
         }
         AdminOperationState::Cancelled if backfill.replace => {
             "stored results were deleted and not all of them made again. Run the backfill without --replace to fill the gap\n"
                 .to_owned()
         }
         AdminOperationState::Cancelled => "the results that were written stay\n".to_owned(),
-        _ => format!("{done_percent} % done, {samples} samples written\n"),
+        _ => format!("{done_percent} % done, {} written\n", counted(samples, "sample[s]")),
     });
     for problem in &operation.problems {
         text.push_str(&format!("PROBLEM: {}\n", printable(problem)));
@@ -331,13 +350,11 @@ fn details(operation: &AdminOperation) -> String {
     let nodes = operation.nodes.join(", ");
     let what = format!("{} {nodes}", kind(operation.kind));
     let least = bytes(operation.bytes_least);
-    line(format_args!(
-        "{id}{}, {}: {} of {} copied (at least {least} are needed)",
-        what.trim_end(),
-        state(operation.state),
-        bytes(operation.bytes_done),
-        bytes(operation.bytes)
-    ));
+    let copied = match operation.bytes {
+        0 => "no data to copy".to_owned(),
+        all => format!("{} copied (at least {least} are needed)", bytes_of(operation.bytes_done, all)),
+    };
+    line(format_args!("{id}{}, {}: {copied}", what.trim_end(), state(operation.state)));
     match operation.eta_s {
         Some(seconds) if operation.state == AdminOperationState::Planned || operation.bytes_per_s == 0 => {
             line(format_args!("about {seconds} s at the rate that the limits allow"));
@@ -423,7 +440,7 @@ mod tests {
         assert!(status.contains("shard 3: n1 -> n4"), "{status}");
         let all = AdminOperations { balancing_paused: Some("it is off".into()), operations: vec![operation] };
         let text = table(&all);
-        assert!(text.contains("0 of 42") && text.contains("by itself now: it is off"), "{text}");
+        assert!(text.contains("0 of 42") && text.contains("is paused: it is off"), "{text}");
         assert!(table(&AdminOperations::default()).contains("no operations yet"));
     }
 }

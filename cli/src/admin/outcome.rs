@@ -1,9 +1,10 @@
 //! Backups, verifications, restores and splits as a person reads them. These operations move no replicas.
 use trine_protocol::admin::{AdminOperation, AdminOperationState, OperationKind};
 use trine_protocol::text::columns::printable;
+use trine_protocol::text::plural::counted;
 
-use super::bytes;
 use super::operations::{kind, state};
+use super::{bytes, bytes_of};
 use crate::moment::utc;
 
 /// A Unix time in ms as `--at` takes it.
@@ -25,7 +26,10 @@ pub(super) fn activity(operation: &AdminOperation) -> Option<String> {
         OperationKind::Restore => Some("fetching from the backup".to_owned()),
         OperationKind::Split => {
             let made = operation.new_shards.as_ref().map_or(0, Vec::len);
-            Some(format!("{made} of {} new shards are ready", operation.shards.unwrap_or(1).saturating_sub(1)))
+            Some(format!(
+                "{made} of {} ready",
+                counted(operation.shards.unwrap_or(1).saturating_sub(1), "new shard[s] [is|are]")
+            ))
         }
         OperationKind::Rebalance
         | OperationKind::Drain
@@ -61,7 +65,7 @@ fn facts(operation: &AdminOperation) -> Vec<String> {
         AdminOperationState::Done if operation.kind == OperationKind::Verify => Some(format!("{all} read, no damage")),
         AdminOperationState::Planned | AdminOperationState::Done => Some(format!("{all} of data")),
         AdminOperationState::Running | AdminOperationState::Paused => {
-            Some(format!("{} of {all}", bytes(operation.bytes_done)))
+            Some(bytes_of(operation.bytes_done, operation.bytes))
         }
         AdminOperationState::Cancelled | AdminOperationState::Failed => None,
     };
@@ -72,7 +76,7 @@ fn facts(operation: &AdminOperation) -> Vec<String> {
     let facts = [
         operation.backup.as_ref().map(|id| format!("backup {id}")),
         operation.at_ms.map(|at_ms| format!("state of {}", time(at_ms))),
-        operation.shards.map(|count| format!("{count} shards")),
+        operation.shards.map(|count| counted(count, "shard[s]")),
         new_shards,
         size,
         operation.copied_bytes.filter(|_| is_done).map(|copied| format!("{} copied", bytes(copied))),

@@ -14,11 +14,12 @@ use crate::error::Error;
 const PATIENCE: Duration = Duration::from_secs(300);
 
 const RECOVER_EXAMPLES: &str = "Examples:
-  trine admin recover-shard 7                          the survivors, and the writes that may be missing
-  trine admin recover-shard all                        the same for every shard without a majority
-  trine admin recover-shard 7 --confirm-cluster ID     continue from the best survivor
+  trine admin recover-shard 7  # survivors, and writes that may be missing
+  trine admin recover-shard all
+  # continue from the best survivor
+  trine admin recover-shard 7 --confirm-cluster ID
 
-The metadata group must have a leader. See docs/operations/recovery.md.";
+The metadata group must have a leader.";
 
 /// Flags of `trine admin recover-shard`.
 #[derive(Debug, Args)]
@@ -87,7 +88,7 @@ fn text(recovery: &AdminRecovery, is_done: bool) -> String {
         rows.extend(kept.map(|kept| vec![kept.shard.to_string(), kept.replica.to_string(), kept.node.clone()]));
         let table = listed(&rows);
         text += &format!(
-            "These replicas are kept aside. A disk that comes back adds the facts that only it has.\n{table}\n"
+            "These replicas are kept aside. A disk that comes back adds the data that only it has.\n{table}\n"
         );
     }
     text + &match recovery.shards.len() {
@@ -107,10 +108,10 @@ fn shard(lost: &AdminLostShard) -> String {
     let head = format!("shard {} has lost its replicas on {}", lost.shard, printable(&lost.lost.join(", ")));
     if lost.survivors.is_empty() {
         return format!(
-            "{head}\nNO REPLICA HAS SURVIVED. A recovery opens the shard empty, and all of its data are missing.\n\n"
+            "{head}\nNO REPLICA HAS SURVIVED. A recovery opens the shard empty, and all of its data is missing.\n\n"
         );
     }
-    let columns = ["SURVIVOR", "REPLICA", "TERM", "LAST ENTRY", "WRITTEN", "NEWEST FACT", "DATA", "PLAN"];
+    let columns = ["SURVIVOR", "REPLICA", "TERM", "LAST ENTRY", "WRITTEN", "NEWEST DATA", "DATA", "PLAN"];
     let mut rows = vec![columns.map(str::to_owned).to_vec()];
     rows.extend(lost.survivors.iter().map(survivor));
     let missing = match lost.missing_from_ms {

@@ -3,6 +3,7 @@ use std::fmt::Write;
 
 use clap::Args;
 use trine_protocol::admin::AdminScrub;
+use trine_protocol::text::plural::counted;
 
 use super::super::out;
 use super::follow::{NodeProgress, follow};
@@ -37,7 +38,7 @@ fn progress(scrub: &AdminScrub) -> Vec<NodeProgress<'_>> {
             runs: n.runs,
             bytes_done: n.bytes_done,
             bytes_total: n.bytes_total,
-            message: format!("{} of {} blocks, {} damaged", n.blocks_done, n.blocks_total, n.damaged),
+            message: format!("{} of {}, {} damaged", n.blocks_done, counted(n.blocks_total, "block[s]"), n.damaged),
         })
         .collect()
 }
@@ -49,13 +50,13 @@ fn verdict(scrub: &AdminScrub) -> Result<(), Error> {
     let bad: u64 = scrub.nodes.iter().map(|n| n.damaged + n.disagreeing).sum();
     let mut flaws = Vec::new();
     if bad > 0 {
-        flaws.push(format!("{bad} blocks are damaged or differ between replicas"));
+        flaws.push(counted(bad, "block[s] [is|are] damaged or differ[s|] between replicas"));
     }
     if silent > 0 {
-        flaws.push(format!("{silent} of {} nodes did not answer", scrub.nodes.len()));
+        flaws.push(format!("{silent} of {} did not answer", counted(scrub.nodes.len(), "node[s]")));
     }
     if unchecked > 0 {
-        flaws.push(format!("{unchecked} checks could not be made"));
+        flaws.push(counted(unchecked, "check[s] could not be made"));
     }
     if flaws.is_empty() { Ok(()) } else { Err(Error::Admin(flaws.join("; "))) }
 }
@@ -130,7 +131,7 @@ mod tests {
         for (second, said) in [
             (AdminScrubNode { unreachable: Some("down".into()), ..sound.clone() }, "1 of 2 nodes did not answer"),
             (AdminScrubNode { errors: vec!["x".into(); 32], ..sound.clone() }, "32 checks could not be made"),
-            (AdminScrubNode { damaged: 1, ..sound.clone() }, "1 blocks are damaged"),
+            (AdminScrubNode { damaged: 1, ..sound.clone() }, "1 block is damaged"),
             (AdminScrubNode { disagreeing: 2, ..sound.clone() }, "2 blocks are damaged or differ"),
         ] {
             let text = of(second).unwrap_err().to_string();

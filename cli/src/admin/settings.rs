@@ -5,6 +5,7 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 use trine_protocol::admin::{AdminChangeState, AdminSettings, AdminSettingsChange, SettingsRequest};
 use trine_protocol::text::columns::aligned;
+use trine_protocol::text::plural::counted;
 
 use super::super::out;
 use super::{Client, bytes};
@@ -12,11 +13,11 @@ use crate::error::Error;
 use crate::moment::now_ms;
 
 const SETTINGS_EXAMPLES: &str = "Examples:
-  trine admin settings                                           show all settings and the changes that wait
-  trine admin settings set retention.logs=14d --tenant team-a    keep the logs of a tenant for 14 days
+  trine admin settings          # with the changes that wait
+  trine admin settings set retention.logs=14d --tenant team-a
   trine admin settings set retention.logs=default --tenant team-a
   trine admin settings set retention.metrics=forever replication_factor=5
-  trine admin settings undo 31                                   take a change back before it deletes data";
+  trine admin settings undo 31  # before it deletes data";
 
 #[derive(Debug, Subcommand)]
 enum SettingsCommand {
@@ -30,7 +31,7 @@ enum SettingsCommand {
         #[arg(long)]
         tenant: Option<String>,
     },
-    /// Take back a change that is not in force yet.
+    /// Take back a change that does not apply yet.
     Undo {
         /// Id of the change.
         id: u64,
@@ -98,7 +99,7 @@ fn outcome(change: &AdminSettingsChange, now_ms: i64) -> String {
                 .get("retention.delay")
                 .map(|delay| format!("; changes that delete data now wait {delay}"))
                 .unwrap_or_default();
-            format!("{what}, in force{note}")
+            format!("{what}, applied{note}")
         }
         AdminChangeState::Undone => format!("{what}, undone"),
         AdminChangeState::Waiting => {
@@ -119,7 +120,8 @@ fn described(change: &AdminSettingsChange) -> String {
     let values: Vec<String> = change.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let tenant = change.tenant.as_ref().map(|tenant| format!(" for tenant {tenant}")).unwrap_or_default();
     let of_others: usize = change.tenants.values().map(BTreeMap::len).sum();
-    let others = (of_others > 0).then(|| format!("{of_others} values of {} tenants", change.tenants.len()));
+    let others = (of_others > 0)
+        .then(|| format!("{} of {}", counted(of_others, "value[s]"), counted(change.tenants.len(), "tenant[s]")));
     let own = (!values.is_empty()).then(|| format!("{}{tenant}", values.join(" ")));
     [own, others].into_iter().flatten().collect::<Vec<_>>().join(" and ")
 }

@@ -10,7 +10,7 @@ use crate::moment::now_ms;
 
 const SPLIT_EXAMPLES: &str = "Examples:
   trine admin split 3 --into 4 --dry-run
-  trine admin split 3 --into 4             shard 3 keeps a quarter of its slots, and three new shards get the rest";
+  trine admin split 3 --into 4  # three new shards, and shard 3 stays";
 
 /// Flags of `trine admin split`.
 #[derive(Debug, Args)]

@@ -11,14 +11,12 @@ use crate::error::Error;
 use crate::moment::now_ms;
 
 const SPREAD_EXAMPLES: &str = "Examples:
-  trine admin spread                                    list the spread streams with their start times
-  trine admin spread set '{app=\"shop\"}' --slots 8       spread a stream as early as possible
-  trine admin spread set '{app=\"shop\"}' --slots 1       end the spread
-  trine admin spread set '{app=\"shop\"}' --slots 8 --tenant team-a --from-ms 1767225600000";
+  trine admin spread set '{app=\"shop\"}' --slots 8
+  trine admin spread set '{app=\"shop\"}' --slots 1  # end the spread";
 
 #[derive(Debug, Subcommand)]
 enum SpreadCommand {
-    /// Spread a log stream over several slots, from a given entry time on. See docs/operations/spread.md.
+    /// Spread a log stream over several slots, from a given entry time on.
     #[command(after_help = SPREAD_EXAMPLES)]
     Set {
         /// Labels of the stream, exactly as the agents push them.

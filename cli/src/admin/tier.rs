@@ -6,10 +6,11 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 use trine_protocol::admin::{AdminForgotten, AdminSweep, AdminTier, AdminTierNode, AdminTierState};
 use trine_protocol::text::columns::{aligned, printable};
+use trine_protocol::text::plural::counted;
 
 use super::bars::Bars;
 use super::outcome::time;
-use super::{Client, bytes, unless_interrupted};
+use super::{Client, bytes, bytes_of, unless_interrupted};
 use crate::error::Error;
 use crate::out;
 
@@ -21,9 +22,10 @@ const QUIET_POLLS: u32 = 3;
 const BAR_WIDTH: u64 = 10;
 
 const EXAMPLES: &str = "Examples:
-  trine admin tier enable                        try the bucket on every node, and begin
-  trine admin settings set tier.local.logs=2d    keep two days of logs on the disks
-  trine admin tier --watch                       follow the uploads and downloads to their end";
+  trine admin tier enable
+  # keep two days of logs on the disks
+  trine admin settings set tier.local.logs=2d
+  trine admin tier --watch";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -199,7 +201,11 @@ fn sweep(sweep: &AdminSweep) -> String {
     let result = match &sweep.problem {
         Some(problem) => format!("ended early: {problem}"),
         None => {
-            format!("{objects} objects, {} unused, {deleted} deleted, {missing} missing", bytes(sweep.unused_bytes))
+            format!(
+                "{}, {} unused, {deleted} deleted, {missing} missing",
+                counted(objects, "object[s]"),
+                bytes(sweep.unused_bytes)
+            )
         }
     };
     format!("{}, {result}", time(sweep.time_ms))
@@ -216,7 +222,7 @@ fn row(node: &AdminTierNode) -> Vec<String> {
         bytes(node.outline_bytes),
         bytes(node.backlog_bytes),
         bytes(node.fetch_bytes),
-        format!("{} of {}", bytes(node.cache_bytes), bytes(node.cache_bytes_max)),
+        bytes_of(node.cache_bytes, node.cache_bytes_max),
         node.read_requests.to_string(),
         bytes(node.read_bytes),
     ]

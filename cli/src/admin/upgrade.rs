@@ -9,9 +9,9 @@ use crate::error::Error;
 use crate::moment::now_ms;
 
 const UPGRADE_EXAMPLES: &str = "Examples:
-  trine admin upgrade            which nodes still run the old release
-  trine admin upgrade finalize   rise to the new level; no node can return to the old release
-  trine admin upgrade hold       stay at the old level until you finalise the upgrade";
+  trine admin upgrade  # which nodes still run the old release
+  trine admin upgrade finalize
+  trine admin upgrade hold";
 
 #[derive(Debug, Subcommand)]
 enum UpgradeCommand {
@@ -61,7 +61,7 @@ fn text(upgrade: &AdminUpgrade, now_ms: i64) -> String {
     } else {
         let left_ms = upgrade.finalize_unix_ms.map_or(0, |at_ms| (at_ms as i64).saturating_sub(now_ms).max(0));
         format!(
-            "level {} comes by itself in {} h, and no node can return to the release before then; `trine admin upgrade \
+            "level {} starts automatically in {} h, and no node can return to the release before then; `trine admin upgrade \
              finalize` does it now, `trine admin upgrade hold` prevents it",
             upgrade.newest_level,
             (left_ms + 3_599_999) / 3_600_000
@@ -95,7 +95,7 @@ mod tests {
             (upgrade(2, false, None), "nothing to do"),
             (upgrade(1, false, Some("runs 0.1.0; install the new release there")), "until every node is ready"),
             (upgrade(1, true, None), "an operator holds"),
-            (upgrade(1, false, None), "comes by itself in 2 h"),
+            (upgrade(1, false, None), "starts automatically in 2 h"),
         ] {
             let text = text(&upgrade, 1);
             assert!(text.contains(part) && text.contains("n1"), "{text}");

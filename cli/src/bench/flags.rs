@@ -32,13 +32,13 @@ pub(crate) struct BenchFlags {
 }
 
 const BENCH_EXAMPLES: &str = "Examples:
-  trine bench metrics --local 1 --local 3                         start one node, then three, in a temporary directory
-  trine bench metrics --local 1 --prometheus /usr/bin/prometheus  compare with Prometheus, same requests and queries
-  trine bench traces --local 1 --tempo ./tempo --queries 15       compare with Tempo, same requests and queries
-  trine bench scraping --prometheus /usr/bin/prometheus           compare scraping with Prometheus, same targets
-  trine bench scale --series 2000000 --restart                    the series of a mid-sized Kubernetes cluster
-  trine bench logs --url http://n1:9090 --url http://n2:9090      a running cluster (add --pid to measure its CPU)
-  trine bench metrics --url http://p:9090/api/v1/write            any remote-write endpoint";
+  trine bench metrics --local 1 --local 3  # one node, then three
+  trine bench metrics --local 1 --prometheus /usr/bin/prometheus
+  trine bench scraping --prometheus /usr/bin/prometheus
+  # a running cluster (add --pid to measure its CPU)
+  trine bench logs --url http://n1:9090 --url http://n2:9090
+  # any remote-write endpoint
+  trine bench metrics --url http://p:9090/api/v1/write";
 
 impl BenchFlags {
     pub(crate) fn traces(&self) -> Option<&BenchTraces> {

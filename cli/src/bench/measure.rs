@@ -1,6 +1,7 @@
 //! One measurement: a load, sent to one target at rest, until it is at rest again with everything sealed.
 use indicatif::ProgressBar;
 use serde::Serialize;
+use trine_protocol::text::plural::counted;
 
 use super::fresh::Fresh;
 use super::load::{Load, Signal};
@@ -96,15 +97,17 @@ impl Measured {
         if self.sent.failed > 0 {
             let first = self.sent.failure.as_deref().unwrap_or("no reason");
             return Some(format!(
-                "{}: {} requests were refused, the first one with: {first}",
-                self.target, self.sent.failed
+                "{}: {} refused, the first one with: {first}",
+                self.target,
+                counted(self.sent.failed, "request[s] [was|were]")
             ));
         }
         if let Some(elections) = self.elections.filter(|e| *e > 0) {
             return Some(format!(
-                "{}: {elections} elections during the load: the nodes are starved or the disk stalls; what was measured is not \
+                "{}: {} during the load: the nodes are starved or the disk stalls; what was measured is not \
                  the steady state",
-                self.target
+                self.target,
+                counted(elections, "election[s]")
             ));
         }
         if self.cpu.is_some() && !self.came_to_rest {

@@ -248,7 +248,7 @@ async fn get(
     url: &str,
     parameters: &[(&'static str, String)],
 ) -> Result<(Value, Duration), Error> {
-    let failed = |e: reqwest::Error| Error::Bench(format!("query {url}: {}", crate::error::chain(&e)));
+    let failed = |e: reqwest::Error| Error::Bench(format!("query {url}: {}", crate::error::root_cause(&e)));
     let url =
         reqwest::Url::parse_with_params(url, parameters).map_err(|e| Error::Bench(format!("query {url}: {e}")))?;
     let started = Instant::now();
@@ -312,7 +312,7 @@ async fn write(client: &reqwest::Client, target: &Target, signal: Signal, body: 
     for (name, value) in signal.headers() {
         post = post.header(*name, *value);
     }
-    let failed = |e: reqwest::Error| Error::Bench(format!("write to {url}: {}", crate::error::chain(&e)));
+    let failed = |e: reqwest::Error| Error::Bench(format!("write to {url}: {}", crate::error::root_cause(&e)));
     post.send().await.map_err(failed)?.error_for_status().map(drop).map_err(failed)
 }
 

@@ -2,6 +2,7 @@
 use std::fmt::Write;
 
 use serde::Serialize;
+use trine_protocol::text::plural::counted;
 
 use super::fresh::Fresh;
 use super::history::History;
@@ -75,18 +76,18 @@ impl Report {
     fn heading(&self) -> String {
         let (l, m) = (&self.load, &self.machine);
         format!(
-            "{} {} in {} requests over {} connections. One item has {:.1} bytes raw and {:.1} bytes on the wire.\n{} x {}, Linux {}, trine {}{}\n\n",
+            "{} {} in {} over {}. One item has {:.1} bytes raw and {:.1} bytes on the wire.\n{} x {}, Linux {}, trine {}{}\n\n",
             l.facts,
             self.signal.facts(),
-            l.requests,
-            l.connections,
+            counted(l.requests, "request[s]"),
+            counted(l.connections, "connection[s]"),
             l.raw_bytes as f64 / l.facts.max(1) as f64,
             l.body_bytes as f64 / l.facts.max(1) as f64,
             m.cores,
             m.cpu,
             m.kernel,
             self.version,
-            if self.debug_build { " (DEBUG BUILD: these are not performance figures)" } else { "" },
+            if self.debug_build { " (DEBUG BUILD: these are not performance figures)" } else { "" }
         )
     }
 

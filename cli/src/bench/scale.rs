@@ -40,7 +40,8 @@ const COMPACTIONS_QUIET: Duration = Duration::from_secs(7);
 const REST_SHARE: f64 = 0.25;
 
 const EXAMPLES: &str = "Examples:
-  trine bench scale --series 2000000 --restart                   20 minutes of a mid-sized Kubernetes cluster
+  # 20 minutes of a mid-sized Kubernetes cluster
+  trine bench scale --series 2000000 --restart
   trine bench scale --series 0 --days 90 --streams 11000 --resources 2000
   trine bench scale --series 200000 --victoria-metrics ./victoria-metrics";
 
@@ -93,7 +94,7 @@ pub(crate) struct BenchScale {
 
 pub(super) fn run(flags: &BenchScale) -> Result<(), Error> {
     if flags.series < SERIES_PER_POD && flags.days == 0 {
-        return Err(Error::Bench(format!(
+        return Err(Error::Usage(format!(
             "there is nothing to send; give --days, or --series of {SERIES_PER_POD} or more"
         )));
     }

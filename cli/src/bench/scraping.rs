@@ -105,7 +105,7 @@ pub(super) fn run(flags: &BenchScraping) -> Result<(), Error> {
 
 /// Checks the flags. Returns the load, and the number of targets of the second run.
 fn shape(flags: &BenchScraping) -> Result<(Shape, u32), Error> {
-    let bad = |text: &str| Err(Error::Bench(text.to_owned()));
+    let bad = |text: &str| Err(Error::Usage(text.to_owned()));
     let time = |seconds| Duration::try_from_secs_f64(seconds).ok().filter(|time| time.as_secs() < u64::from(u32::MAX));
     let (Some(interval), Some(duration)) = (time(flags.interval), time(flags.duration)) else {
         return bad("--interval or --duration is too long");

@@ -167,7 +167,7 @@ impl Lane<'_> {
                 Ok(reply) => return Err(refusal(reply).await),
                 Err(error) => {
                     sent.retries_transport += 1;
-                    last = crate::error::chain(&error);
+                    last = crate::error::root_cause(&error);
                     tokio::time::sleep(Duration::from_secs(1)).await;
                 }
             }

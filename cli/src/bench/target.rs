@@ -100,7 +100,7 @@ impl Target {
     async fn shards(&self, client: &reqwest::Client) -> Result<Vec<AdminShard>, Error> {
         let base = self.bases.first().ok_or_else(|| Error::Bench("no URL is given".into()))?;
         let url = format!("{base}/admin/v1/shards");
-        let failed = |e: reqwest::Error| Error::Bench(format!("read {url}: {}", crate::error::chain(&e)));
+        let failed = |e: reqwest::Error| Error::Bench(format!("read {url}: {}", crate::error::root_cause(&e)));
         let reply = client.get(&url).timeout(Duration::from_secs(10)).send().await.map_err(failed)?;
         reply.error_for_status().map_err(failed)?.json().await.map_err(failed)
     }
@@ -175,7 +175,7 @@ impl Target {
         let mut values = Vec::new();
         for base in &self.bases {
             let url = format!("{base}/metrics");
-            let failed = |e: reqwest::Error| Error::Bench(format!("read {url}: {}", crate::error::chain(&e)));
+            let failed = |e: reqwest::Error| Error::Bench(format!("read {url}: {}", crate::error::root_cause(&e)));
             let reply = client.get(&url).timeout(FLUSH_TIMEOUT).send().await.map_err(failed)?;
             let text = reply.error_for_status().map_err(failed)?.text().await.map_err(failed)?;
             let value = text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse::<f64>().ok());
@@ -204,7 +204,7 @@ impl Target {
             return Ok(());
         };
         let url = format!("{base}{path}");
-        let failed = |e: reqwest::Error| Error::Bench(format!("flush by {url}: {}", crate::error::chain(&e)));
+        let failed = |e: reqwest::Error| Error::Bench(format!("flush by {url}: {}", crate::error::root_cause(&e)));
         let reply = client.post(&url).timeout(FLUSH_TIMEOUT).send().await.map_err(failed)?;
         let status = reply.status();
         if !status.is_success() {
@@ -237,7 +237,7 @@ impl Target {
         self.settle(client).await?;
         let base = self.bases.first().ok_or_else(|| Error::Bench("no URL is given".into()))?;
         let url = format!("{base}/admin/v1/settings");
-        let failed = |e: reqwest::Error| Error::Bench(format!("change {url}: {}", crate::error::chain(&e)));
+        let failed = |e: reqwest::Error| Error::Bench(format!("change {url}: {}", crate::error::root_cause(&e)));
         let request = client.patch(&url).json(&json!({"settings": settings})).timeout(SETTLE_PATIENCE);
         let reply = request.send().await.map_err(failed)?;
         match reply.status() {

@@ -13,6 +13,8 @@ use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme
 use trine_collect::certificate::presented;
 use trine_protocol::credentials::admin_token_of;
 
+/// Heading of the flags that all clients of a node share.
+pub const CONNECTION: &str = "Connection";
 /// Environment variable with a token itself.
 const TOKEN: &str = "TRINE_TOKEN";
 const TOKEN_FILE: &str = "TRINE_TOKEN_FILE";
@@ -23,16 +25,16 @@ const GENERATED_KEY_FILE: &str = "TRINE_GENERATED_KEY_FILE";
 #[derive(Clone, Debug, Default, Args)]
 pub struct SignIn {
     /// File with the token to send. TRINE_TOKEN may have the token itself.
-    #[arg(long, env = "TRINE_TOKEN_FILE", value_name = "FILE", global = true)]
+    #[arg(long, env = "TRINE_TOKEN_FILE", value_name = "FILE", global = true, help_heading = CONNECTION)]
     pub(crate) token_file: Option<PathBuf>,
     /// File with the cluster's key, which gives all rights. For operators who have lost all tokens.
-    #[arg(long, env = "TRINE_CLUSTER_KEY_FILE", value_name = "FILE", global = true)]
+    #[arg(long, env = "TRINE_CLUSTER_KEY_FILE", value_name = "FILE", global = true, help_heading = CONNECTION)]
     pub(crate) cluster_key_file: Option<PathBuf>,
-    /// PEM file with the authority of the node's certificate [default: those of the system].
-    #[arg(long, env = "TRINE_CA_FILE", value_name = "FILE", global = true)]
+    /// PEM file with the certificate authority (CA) of the node's certificate [default: those of the system].
+    #[arg(long, env = "TRINE_CA_FILE", value_name = "FILE", global = true, help_heading = CONNECTION)]
     pub(crate) ca_file: Option<PathBuf>,
-    /// PEM file with a certificate to show, and its private key.
-    #[arg(long, env = "TRINE_CERTIFICATE_FILE", value_name = "FILE", global = true)]
+    /// PEM file with a client certificate and its private key.
+    #[arg(long, env = "TRINE_CERTIFICATE_FILE", value_name = "FILE", global = true, help_heading = CONNECTION)]
     pub(crate) certificate_file: Option<PathBuf>,
 }
 
@@ -77,7 +79,7 @@ impl Trusted {
             // A certificate that is an authority itself is none of a server.
             rustls::Error::InvalidCertificate(Wrong::UnknownIssuer | Wrong::BadSignature | Wrong::Other(_)) => {
                 rustls::Error::General(format!(
-                    "the server shows a certificate that no authority in {} has signed; name the right one with --ca-file",
+                    "the server shows a certificate that no CA in {} has signed; name the right one with --ca-file",
                     self.origin
                 ))
             }

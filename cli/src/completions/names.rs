@@ -46,7 +46,7 @@ impl Source {
                 ca_file: file("--ca-file", "TRINE_CA_FILE"),
                 certificate_file: file("--certificate-file", "TRINE_CERTIFICATE_FILE"),
             },
-            tenant: value_of(finished, "--tenant"),
+            tenant: setting("--tenant", "TRINE_TENANT"),
         }
     }
 

@@ -8,8 +8,8 @@ use serde_json::Value as Json;
 use trine_protocol::remote_write::WriteRequest;
 
 use super::map::NAMESPACE;
-use super::otlp;
 use super::shop::{Batch, MEMORY};
+use super::{metadata, otlp};
 use crate::client::sign_in::SignIn;
 use crate::client::{Client, Failure};
 use crate::error::Error;
@@ -71,10 +71,12 @@ impl Sender {
         let spans = self.post("/v1/traces", PROTOBUF, None, otlp::traces(&batch.spans).encode_to_vec());
         let lines = self.post("/v1/logs", PROTOBUF, None, otlp::logs(&batch.lines).encode_to_vec());
         let samples = async {
-            let message = WriteRequest::of(batch.series.clone()).encode_to_vec();
+            let message = WriteRequest { timeseries: batch.series.clone(), metadata: metadata::all() }.encode_to_vec();
             // Snappy refuses only input of more than 4 GiB.
             match snap::raw::Encoder::new().compress_vec(&message) {
-                Ok(body) if !message.is_empty() => self.post("/api/v1/write", PROTOBUF, Some("snappy"), body).await,
+                Ok(body) if !batch.series.is_empty() => {
+                    self.post("/api/v1/write", PROTOBUF, Some("snappy"), body).await
+                }
                 _ => Ok(()),
             }
         };

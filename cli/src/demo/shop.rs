@@ -11,8 +11,8 @@ use super::visit::{Kind, Level, Line, Span, visit};
 
 pub(super) const SCRAPE_INTERVAL_MS: i64 = 15_000;
 pub(super) const MEMORY: &str = "container_memory_working_set_bytes";
-const CPU: &str = "container_cpu_usage_seconds_total";
-const DURATION: &str = "http_server_request_duration_seconds";
+pub(super) const CPU: &str = "container_cpu_usage_seconds_total";
+pub(super) const DURATION: &str = "http_server_request_duration_seconds";
 const DURATION_BOUNDS: [f64; 10] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0];
 const MEMORY_LIMIT_MIB: f64 = 512.0;
 /// Length of one wave of the traffic.

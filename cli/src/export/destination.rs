@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message;
+use trine_protocol::text::plural::counted;
 
 use super::STANDARD_OUTPUT;
 use super::receiver::Receiver;
@@ -52,8 +53,11 @@ impl Destination {
                 let answer = receiver.send("application/x-protobuf", batch.into()).await?;
                 let partial = ExportTraceServiceResponse::decode(answer).ok().and_then(|answer| answer.partial_success);
                 partial.filter(|partial| partial.rejected_spans > 0).map_or(Ok(()), |partial| {
-                    Err(receiver
-                        .failed(&format!("refused {} spans: {}", partial.rejected_spans, partial.error_message)))
+                    Err(receiver.failed(&format!(
+                        "refused {}: {}",
+                        counted(partial.rejected_spans, "span[s]"),
+                        partial.error_message
+                    )))
                 })
             }
         }

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use trine_protocol::text::plural::counted;
 use trine_query::logql::ast::Expr;
 use trine_query::logql::parse;
 use trine_query::promql::parse_duration_ms;
@@ -69,7 +70,7 @@ pub(super) async fn export(
     let queries = match &flags.selectors[..] {
         [] => everything(source, start_ns, end_ns).await?,
         [query] => vec![log_query(query)?],
-        _ => return Err(Error::Export("logs take one --match; a regex such as {app=~\"a|b\"} selects more".into())),
+        _ => return Err(Error::Usage("logs take one --match; a regex such as {app=~\"a|b\"} selects more".into())),
     };
     let (output, mut position) = Output::open(flags, output, job.position())?;
     if position.queries.is_empty() {
@@ -82,7 +83,7 @@ pub(super) async fn export(
         reader.position.next_ns = 0;
     }
     reader.output.finish()?;
-    Ok(format!("exported {} lines\n", reader.position.lines))
+    Ok(format!("exported {}\n", counted(reader.position.lines, "line[s]")))
 }
 
 /// The query without comments, so that more stages can follow it.
@@ -90,9 +91,9 @@ fn log_query(text: &str) -> Result<String, Error> {
     match parse(text) {
         Ok(Expr::Log(log)) => Ok(log.to_string()),
         Ok(Expr::Metric(_)) => {
-            Err(Error::Export(format!("--match {text}: expected a log query such as {{app=\"shop\"}}")))
+            Err(Error::Usage(format!("--match {text}: expected a log query such as {{app=\"shop\"}}")))
         }
-        Err(error) => Err(Error::Export(format!("--match {text}: {error}"))),
+        Err(error) => Err(Error::Usage(format!("--match {text}: {error}"))),
     }
 }
 

@@ -1,7 +1,9 @@
 //! The output of a text: standard output, or a file that gets its name once it is whole.
 use std::fs::{File, OpenOptions};
-use std::io::{Seek, SeekFrom, Write, stdout};
+use std::io::{Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
+
+use trine_protocol::text::terminal;
 
 use super::STANDARD_OUTPUT;
 use crate::error::{Error, io};
@@ -34,7 +36,7 @@ impl Partial {
 
     pub(super) fn writer(&self) -> Result<Box<dyn Write>, Error> {
         match self {
-            Self::Standard => Ok(Box::new(stdout())),
+            Self::Standard => Ok(terminal::output()),
             Self::File { file, .. } => Ok(Box::new(file.try_clone().map_err(io("open the output again"))?)),
         }
     }

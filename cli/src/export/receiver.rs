@@ -6,7 +6,7 @@ use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::client::Http;
-use crate::error::{Error, chain};
+use crate::error::{Error, root_cause};
 
 /// Statuses after which OTLP allows another try. Loki's agents try again after them, too.
 const RETRIED: [u16; 4] = [429, 502, 503, 504];
@@ -24,7 +24,7 @@ impl Receiver {
     /// A URL without a path gets `path`. `headers` have the form `Name: value`.
     pub(super) fn new(mut url: Url, path: &str, headers: &[String]) -> Result<Self, Error> {
         if !["http", "https"].contains(&url.scheme()) {
-            return Err(Error::Export(format!("--to {url} must begin with http:// or https://")));
+            return Err(Error::Usage(format!("--to {url} must begin with http:// or https://")));
         }
         if url.path() == "/" {
             url.set_path(path);
@@ -34,7 +34,7 @@ impl Receiver {
             Some((name.parse().ok()?, value.trim().parse().ok()?))
         };
         let headers = headers.iter().map(header).collect::<Option<_>>();
-        let headers = headers.ok_or_else(|| Error::Export("--to-header must have the form `Name: value`".into()))?;
+        let headers = headers.ok_or_else(|| Error::Usage("--to-header must have the form `Name: value`".into()))?;
         // The receiver must not see the credentials for the cluster.
         Ok(Self { http: Http::default().timeout(TIMEOUT).build()?, url, headers })
     }
@@ -56,7 +56,7 @@ impl Receiver {
             let mut reply = match request.send().await {
                 Ok(reply) => reply,
                 Err(error) => {
-                    failure = format!("did not answer: {}", chain(&error));
+                    failure = format!("did not answer: {}", root_cause(&error));
                     continue;
                 }
             };
@@ -64,7 +64,7 @@ impl Receiver {
             pause_s = reply.headers().get("retry-after").and_then(|v| v.to_str().ok()?.parse().ok()).unwrap_or(pause_s);
             let answer_headers = std::mem::take(reply.headers_mut());
             let answer =
-                reply.bytes().await.map_err(|e| self.failed(&format!("broke off its answer: {}", chain(&e))))?;
+                reply.bytes().await.map_err(|e| self.failed(&format!("broke off its answer: {}", root_cause(&e))))?;
             if status.is_success() {
                 return Ok((answer_headers, answer));
             }

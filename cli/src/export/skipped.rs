@@ -1,5 +1,7 @@
 //! Counts of data that an export leaves out, for standard error.
 
+use trine_protocol::text::plural::counted;
+
 use super::family::Form;
 
 /// Names that are listed.
@@ -50,28 +52,32 @@ impl Skipped {
         let mut out = String::new();
         if !self.names.is_empty() {
             let (count, listed) = (self.names.len(), listed(&self.names));
-            out.push_str(&format!("left out: {count} metrics with names that OpenMetrics does not allow: {listed}\n"));
+            out.push_str(&format!(
+                "left out: {} that OpenMetrics does not allow: {listed}\n",
+                counted(count, "metric[s] with [a name|names]")
+            ));
         }
         if !self.unread.is_empty() {
             let (count, listed) = (self.unread.len(), listed(&self.unread));
             out.push_str(&format!(
-                "left out: exemplars of {count} metrics, because the node refused to read them: {listed}\n"
+                "left out: exemplars of {}, because the node refused to read them: {listed}\n",
+                counted(count, "metric[s]")
             ));
         }
         for (count, what) in [
-            (self.series, "chunks of series with labels that OpenMetrics does not allow"),
-            (self.twice, "native histograms of metrics that also exist as classic histograms"),
-            (self.mixed, "native histograms of metrics that were already written with another sample type"),
-            (self.floats, "float samples of metrics that were already written as native histograms"),
-            (self.sums, "sums and counts of native histograms with negative buckets"),
-            (self.stale, "stale markers"),
-            (self.misplaced, "exemplars of metrics other than counters and native histograms"),
-            (self.surplus, "exemplars of samples that have a newer exemplar"),
-            (self.unspelled, "exemplars with labels that OpenMetrics does not allow"),
-            (self.lonely, "exemplars that are newer than the last exported sample"),
+            (self.series, "chunk[s] of series with labels that OpenMetrics does not allow"),
+            (self.twice, "native histogram[s] of metrics that also exist as classic histograms"),
+            (self.mixed, "native histogram[s] of metrics that were already written with another sample type"),
+            (self.floats, "float sample[s] of metrics that were already written as native histograms"),
+            (self.sums, "sum[s] and count[s] of [a |]native histogram[s] with negative buckets"),
+            (self.stale, "stale marker[s]"),
+            (self.misplaced, "exemplar[s] of metrics other than counters and native histograms"),
+            (self.surplus, "exemplar[s] of samples that have a newer exemplar"),
+            (self.unspelled, "exemplar[s] with labels that OpenMetrics does not allow"),
+            (self.lonely, "exemplar[s] that [is|are] newer than the last exported sample"),
         ] {
             if count > 0 {
-                out.push_str(&format!("left out: {count} {what}\n"));
+                out.push_str(&format!("left out: {}\n", counted(count, what)));
             }
         }
         out
@@ -95,7 +101,7 @@ mod tests {
             skipped.text(),
             concat!(
                 "left out: 6 metrics with names that OpenMetrics does not allow: n0, n1, n2, n3, n4\n",
-                "left out: exemplars of 1 metrics, because the node refused to read them: n0\n",
+                "left out: exemplars of 1 metric, because the node refused to read them: n0\n",
                 "left out: 2 stale markers\n",
             )
         );

@@ -15,7 +15,7 @@ use super::series::Labels;
 use super::wire::ReadResponse;
 use crate::client::sign_in::SignIn;
 use crate::client::{Client, Http};
-use crate::error::{Error, chain};
+use crate::error::{Error, root_cause};
 use crate::transfer::remote_write::Metadata;
 
 /// Forms of the answer to a remote read.
@@ -308,7 +308,7 @@ impl Stream {
             }
             let more = self.reply.chunk().await;
             let more =
-                more.map_err(|e| Error::Export(format!("the connection to {} broke: {}", self.url, chain(&e))))?;
+                more.map_err(|e| Error::Export(format!("the connection to {} broke: {}", self.url, root_cause(&e))))?;
             match more {
                 Some(bytes) => self.buffer.extend_from_slice(&bytes),
                 None if self.buffer.is_empty() => return Ok(None),

@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind, Write};
 
 use trine_protocol::chunk::{self, histogram};
 use trine_protocol::remote_read::Chunk;
+use trine_protocol::text::plural::counted;
 
 use super::classic;
 use super::exemplar::{Exemplar, Pending};
@@ -163,12 +164,13 @@ impl<W: Write> Text<W> {
     /// Ends the text; what is to be said of it.
     pub(super) fn finish(mut self) -> Result<String, Error> {
         self.out.write_all(b"# EOF\n").and_then(|()| self.out.flush()).map_err(refused)?;
-        let mut said = format!("{} samples\n", self.samples);
-        for (count, what) in
-            [(self.histograms, "native histograms, written as classic histograms"), (self.lines.exemplars, "exemplars")]
-        {
+        let mut said = format!("{}\n", counted(self.samples, "sample[s]"));
+        for (count, what) in [
+            (self.histograms, "native histogram[s], written as [a |]classic histogram[s]"),
+            (self.lines.exemplars, "exemplar[s]"),
+        ] {
             if count > 0 {
-                writeln!(said, "{count} {what}").expect("writing to a string does not fail");
+                writeln!(said, "{}", counted(count, what)).expect("writing to a string does not fail");
             }
         }
         said.push_str(&self.skipped.text());
@@ -283,11 +285,11 @@ mod tests {
             "# TYPE a counter\na_total 1 0.016 # {new=\"x\"} 0.5 0.016\n# EOF\n"
         );
         for line in [
-            "1 samples",
-            "1 exemplars",
-            "1 exemplars of samples",
-            "1 exemplars with labels",
-            "1 exemplars that are newer",
+            "1 sample\n",
+            "1 exemplar\n",
+            "1 exemplar of samples",
+            "1 exemplar with labels",
+            "1 exemplar that is newer",
         ] {
             assert!(said.contains(line), "{line}: {said}");
         }
@@ -303,7 +305,7 @@ mod tests {
         text.end(&head, 1);
         let said = text.finish().unwrap();
         assert_eq!(String::from_utf8(out).unwrap(), "# TYPE a unknown\na 1 0.016\n# EOF\n");
-        assert!(said.contains("left out: 1 exemplars of metrics other than counters"), "{said}");
+        assert!(said.contains("left out: 1 exemplar of metrics other than counters"), "{said}");
     }
 
     #[test]
@@ -361,11 +363,11 @@ mod tests {
             "# TYPE h histogram\nh_bucket{le=\"+Inf\"} 0 0.016\nh_count 0 0.016\nh_sum 0 0.016\n# EOF\n"
         );
         for line in [
-            "0 samples\n1 native histograms, written as classic histograms\n",
-            "left out: 1 native histograms of metrics that also exist as classic histograms\n",
-            "left out: 1 native histograms of metrics that were already written with another sample type\n",
-            "left out: 1 float samples of metrics that were already written as native histograms\n",
-            "left out: 1 chunks of series",
+            "0 samples\n1 native histogram, written as a classic histogram\n",
+            "left out: 1 native histogram of metrics that also exist as classic histograms\n",
+            "left out: 1 native histogram of metrics that were already written with another sample type\n",
+            "left out: 1 float sample of metrics that were already written as native histograms\n",
+            "left out: 1 chunk of series",
         ] {
             assert!(said.contains(line), "{line}: {said}");
         }
@@ -383,6 +385,6 @@ mod tests {
         }
         text.skipped.names.push("a.b".to_owned());
         let said = text.finish().unwrap();
-        assert!(said.contains("left out: 1 chunks of series") && said.contains("allow: a.b"), "{said}");
+        assert!(said.contains("left out: 1 chunk of series") && said.contains("allow: a.b"), "{said}");
     }
 }

@@ -5,6 +5,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use prost::Message;
 use serde::{Deserialize, Serialize};
+use trine_protocol::text::plural::counted;
 
 use super::Range;
 use super::destination::Destination;
@@ -74,7 +75,7 @@ pub(super) async fn export(
     let query = match &flags.selectors[..] {
         [] => "{}",
         [query] => query,
-        _ => return Err(Error::Export("traces take one --match; join several filters with ||".into())),
+        _ => return Err(Error::Usage("traces take one --match; join several filters with ||".into())),
     };
     let mut position: Position = job.position().unwrap_or_default();
     let mut destination = Destination::open(flags, output, position.batches)?;
@@ -107,7 +108,7 @@ pub(super) async fn export(
     }
     destination.write(batch).await?;
     destination.finish()?;
-    Ok(format!("exported {} traces with {} spans\n", position.traces, position.spans))
+    Ok(format!("exported {} with {}\n", counted(position.traces, "trace[s]"), counted(position.spans, "span[s]")))
 }
 
 async fn read(source: &Source, listed: Listed) -> Result<(Listed, ExportTraceServiceRequest), Error> {

@@ -30,7 +30,7 @@ use crate::transfer::remote_write::Metadata;
 
 /// Longest `meta.json` that is read. It lists the blocks that were merged.
 const META_BYTES_MAX: u64 = 16 << 20;
-const UNREADABLE: &str = "blocks that cannot be read";
+const UNREADABLE: &str = "block[s] that cannot be read";
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -67,7 +67,7 @@ pub(super) fn read(dir: &Path, from: Place, intake: &mut Intake) -> Result<(), E
             Next::End => return Ok(()),
             Next::Damage { from, to, fault } => {
                 intake.damage(
-                    "damaged parts of indexes",
+                    "damaged part[s] of [an index|indexes]",
                     format_args!("index, series in bytes {from} to {to}: {fault}"),
                 )?;
             }
@@ -101,9 +101,9 @@ fn read_series(
             };
             if let Some(fault) = fault {
                 let reason = if matches!(fault, Fault::Encoding(_)) {
-                    "chunks of an unknown encoding"
+                    "chunk[s] of an unknown encoding"
                 } else {
-                    "damaged chunks"
+                    "damaged chunk[s]"
                 };
                 intake.damage(reason, format_args!("{}, a chunk of {series}: {fault}", chunks::place(*reference)))?;
             }

@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use opentelemetry_proto::tonic::trace::v1::ResourceSpans;
 use trine_protocol::text::columns::printable;
+use trine_protocol::text::plural::counted;
 use trine_query::promql::histogram::wire::HistogramMessage;
 
 use super::input::Input;
@@ -202,9 +203,13 @@ impl Intake {
         tally.facts[signal as usize] -= refused.facts;
         tally.miss(
             refused.facts,
-            &format!("{} that the cluster refused; `trine admin ledger` has its reasons", signal.noun()),
+            &format!("{} that the cluster refused; `trine admin ledger` has its reasons", signal.unit()),
         );
-        self.name_problem(format_args!("the cluster refused {} {}: {}", refused.facts, signal.noun(), refused.text))
+        self.name_problem(format_args!(
+            "the cluster refused {}: {}",
+            counted(refused.facts, signal.unit()),
+            refused.text
+        ))
     }
 
     fn save(&mut self) -> Result<(), Error> {

@@ -52,6 +52,7 @@ pub(super) fn of_file(path: &Path, name: &str) -> Result<Kind, Error> {
         // An export without samples still writes `# EOF`, so this file has lost its content.
         [] if path.extension().is_some_and(|ending| ending == "om") => return Ok(Kind::OpenMetrics),
         [] => return Ok(Kind::Empty),
+        text if text.trim_ascii() == b"[]" => return Ok(Kind::Empty),
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
             return Err(Error::Import(format!("{name} is text in UTF-16; save it as UTF-8")));
         }

@@ -2,6 +2,7 @@
 use std::fmt::Display;
 use std::io::{self, BufRead, Read};
 
+use super::array;
 use super::file::Contents;
 use super::input::Input;
 use super::intake::Intake;
@@ -11,7 +12,7 @@ use crate::error::{Error, io};
 /// Longest line. JSON may need six bytes for each byte of the longest log line.
 const LINE_BYTES_MAX: u64 = 8 << 20;
 /// Reason for data behind a place at which a file cannot be read.
-pub(super) const BROKEN_FILES: &str = "ends of files that are cut off or damaged";
+pub(super) const BROKEN_FILES: &str = "end[s] of [a file that is|files that are] cut off or damaged";
 
 /// A line that is no text.
 #[derive(Debug, thiserror::Error)]
@@ -34,16 +35,27 @@ pub(super) struct Lines {
     line: Vec<u8>,
     /// Number of the last line, from 1.
     number: u64,
+    /// Whether an item of a JSON array comes next. Each item is taken for one line.
+    is_in_array: bool,
 }
 
 impl Lines {
     pub(super) fn new(contents: Contents) -> Self {
-        Self { contents, line: Vec::new(), number: 0 }
+        Self { contents, line: Vec::new(), number: 0, is_in_array: false }
     }
 
     /// The next line, which may be empty. `None` at the end.
     pub(super) fn next(&mut self) -> io::Result<Option<Result<Line<'_>, Fault>>> {
         self.line.clear();
+        if self.is_in_array || self.number == 0 && array::enter(&mut self.contents.reader)? {
+            self.is_in_array = array::read_item(&mut self.contents.reader, &mut self.line, LINE_BYTES_MAX as usize)?;
+            self.number += 1;
+            return Ok(Some(if self.line.len() as u64 == LINE_BYTES_MAX {
+                Err(Fault::TooLong)
+            } else {
+                self.text(true)
+            }));
+        }
         let count = (&mut self.contents.reader).take(LINE_BYTES_MAX).read_until(b'\n', &mut self.line)?;
         if count == 0 {
             return Ok(None);
@@ -54,9 +66,13 @@ impl Lines {
             self.contents.reader.skip_until(b'\n')?;
             return Ok(Some(Err(Fault::TooLong)));
         }
+        Ok(Some(self.text(is_ended)))
+    }
+
+    fn text(&self, is_ended: bool) -> Result<Line<'_>, Fault> {
         // Files that were joined have the mark in the middle.
         let line = self.line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.line).trim_ascii();
-        Ok(Some(str::from_utf8(line).map(|text| Line { text, is_ended }).map_err(|_| Fault::NotUtf8)))
+        str::from_utf8(line).map(|text| Line { text, is_ended }).map_err(|_| Fault::NotUtf8)
     }
 }
 
@@ -96,7 +112,7 @@ pub(super) fn read(
             }
         }
         if let Some(fault) = damage {
-            intake.damage("damaged lines", format_args!("line {number}: {fault}"))?;
+            intake.damage("damaged line[s]", format_args!("line {number}: {fault}"))?;
         }
         intake.reached(Place { offset: 0, units: number }, lines.contents.share())?;
     }

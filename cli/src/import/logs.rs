@@ -14,11 +14,23 @@ use crate::error::Error;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Entry {
-    timestamp: String,
+    timestamp: Option<String>,
+    /// Unix time as a text or a number. The web UI of release 0.2.0 writes it in place of `timestamp`.
+    time_ns: Option<serde_json::Value>,
     labels: BTreeMap<String, String>,
     #[serde(default)]
     metadata: BTreeMap<String, String>,
     line: String,
+}
+
+impl Entry {
+    fn time_ns(&self) -> Option<i64> {
+        match (&self.timestamp, &self.time_ns) {
+            (Some(text), _) => text.parse::<Timestamp>().ok()?.as_nanosecond().try_into().ok(),
+            (None, Some(ns)) => ns.as_i64().or_else(|| ns.as_str()?.parse().ok()),
+            (None, None) => None,
+        }
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -36,7 +48,7 @@ fn in_line(error: &serde_json::Error) -> String {
 
 /// Whether the text is a log line of an export.
 pub(super) fn is_line(text: &str) -> bool {
-    serde_json::from_str::<Entry>(text).is_ok()
+    serde_json::from_str::<Entry>(text).is_ok_and(|entry| entry.timestamp.is_some() || entry.time_ns.is_some())
 }
 
 pub(super) fn read(input: &Input, from: Place, intake: &mut Intake) -> Result<(), Error> {
@@ -50,10 +62,13 @@ impl LineReader for Reader {
 
     fn read(&mut self, line: Line<'_>, intake: &mut Intake) -> Result<(), Fault> {
         let entry: Entry = serde_json::from_str(line.text)?;
-        let time_ns =
-            entry.timestamp.parse::<Timestamp>().ok().and_then(|time| i64::try_from(time.as_nanosecond()).ok());
         // The cluster takes the time 0 for the present, so a repeated import would add the line again.
-        intake.line(time_ns.filter(|ns| *ns > 0).ok_or(Fault::Time)?, &entry.labels, &entry.line, &entry.metadata);
+        intake.line(
+            entry.time_ns().filter(|ns| *ns > 0).ok_or(Fault::Time)?,
+            &entry.labels,
+            &entry.line,
+            &entry.metadata,
+        );
         Ok(())
     }
 }
@@ -68,6 +83,20 @@ mod tests {
         "{\"timestamp\":\"2026-11-21T10:00:00.000000007Z\",\"labels\":{\"a\":\"b\"},\"metadata\":{\"c\":\"d\"},\"line\":\"x\"}\n",
         "{\"timestamp\":\"2026-11-21T12:00:00+01:00\",\"labels\":{\"a\":\"b\"},\"line\":\"\"}\n",
     );
+
+    fn array() -> String {
+        format!("[{}]", TEXT.trim_end().replace('\n', ",").replace("\"x\"", r#""\"}],\\""#))
+    }
+
+    #[test]
+    fn damaged_items_of_an_array_are_counted_and_the_others_are_read() {
+        let text = array().replacen('[', &format!("[{{}},\"{}\",", "x".repeat(9 << 20)), 1);
+        let (seen, tally) = of_bytes(&text.as_bytes()[..text.len() - 5]).unwrap();
+        assert_eq!(
+            (seen.facts, tally.missing["damaged line[s]"], tally.missing[super::lines::BROKEN_FILES]),
+            (1, 2, 1)
+        );
+    }
 
     fn gzip(bytes: &[u8]) -> Vec<u8> {
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -84,6 +113,10 @@ mod tests {
             format!("\u{feff}{}", TEXT.replace('\n', "\r\n")).into_bytes(),
             format!("\n{}", TEXT.replace('\n', " \n\n")).into_bytes(),
             TEXT.trim_end().into(),
+            TEXT.replace(r#""timestamp":"2026-11-21T10:00:00.000000007Z""#, r#""time_ns":"1795255200000000007""#)
+                .into(),
+            array().into(),
+            gzip(format!("\u{feff} {}\n", array().replace('{', "\r\n{\r\n")).as_bytes()),
             [gzip(first), gzip(second)].concat(),
             zstd::encode_all(TEXT.as_bytes(), 1).unwrap(),
         ] {
@@ -99,13 +132,14 @@ mod tests {
         let epoch = "{\"timestamp\":\"1970-01-01T00:00:00Z\",\"labels\":{},\"line\":\"\"}\n";
         let bytes = [b"{\"cut\n\xff\n", epoch.as_bytes(), &vec![b'x'; 9 << 20], b"\n", TEXT.as_bytes()].concat();
         let (seen, tally) = of_bytes(&bytes).unwrap();
-        assert_eq!((seen.facts, tally.missing["damaged lines"]), (2, 4));
+        assert_eq!((seen.facts, tally.missing["damaged line[s]"]), (2, 4));
         let whole = gzip(TEXT.as_bytes());
         assert_eq!(of_bytes(&whole[..whole.len() - 4]).unwrap().1.missing[super::lines::BROKEN_FILES], 1);
     }
 
     #[test]
     fn mutated_files_end_without_a_panic() {
+        mutate_file(array().as_bytes());
         mutate_file(TEXT.as_bytes());
         mutate_file(&gzip(TEXT.as_bytes()));
     }

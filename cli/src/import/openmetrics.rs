@@ -105,7 +105,7 @@ mod tests {
         assert_eq!((seen.facts, tally.exemplars, tally.missing.len()), (5, 1, 0));
         assert_eq!(seen.times.map(|t| (t.start_ms, t.end_ms)), Some((1001, 5000)));
         let (seen, tally) = of_bytes(b"up 1 1700000000\nup 1 17000").unwrap();
-        assert_eq!((seen.facts, tally.missing["damaged lines"], tally.missing[BROKEN_FILES]), (1, 1, 1));
+        assert_eq!((seen.facts, tally.missing["damaged line[s]"], tally.missing[BROKEN_FILES]), (1, 1, 1));
         let joined = of_bytes(TEXT.repeat(2).trim_end().as_bytes()).unwrap();
         assert_eq!((joined.0.facts, joined.1.missing.len()), (10, 0));
         let emptied = tempfile::Builder::new().suffix(".om").tempfile().unwrap();

@@ -10,7 +10,7 @@ use trine_protocol::text::columns::printable;
 
 use super::pace::Pace;
 use crate::client::{Client, Failure};
-use crate::error::{Error, chain, io};
+use crate::error::{Error, io, root_cause};
 use crate::import::ImportFlags;
 use crate::transfer::bar::Bar;
 
@@ -88,14 +88,18 @@ impl Sender {
                     reply.retry_after(),
                 ),
                 Err(error) => (
-                    Failure::Silent { url: self.client.url.clone(), flag: "--url", cause: chain(&error.without_url()) },
+                    Failure::Silent {
+                        url: self.client.url.clone(),
+                        flag: "--url",
+                        cause: root_cause(&error.without_url()),
+                    },
                     None,
                 ),
             };
             let may_pass = failure.is_temporary()
                 || matches!(&failure, Failure::Refused { status, .. } if status.is_server_error());
             if !may_pass || Instant::now() > deadline {
-                return Err(Error::Import(format!("{failure}; repeat the command to continue the import")));
+                return Err(Error::Import(format!("{failure}; run the command again to continue the import")));
             }
             let wait = asked.unwrap_or(Duration::from_secs(1 << tries.min(4))).clamp(Duration::from_secs(1), WAIT_MAX);
             if tries == 0 {

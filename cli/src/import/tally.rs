@@ -2,6 +2,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use trine_protocol::text::plural::counted;
 
 use crate::error::Error;
 use crate::transfer::Range;
@@ -24,6 +25,11 @@ impl Signal {
     /// Name of its facts.
     pub(super) fn noun(self) -> &'static str {
         ["samples", "lines", "spans"][self as usize]
+    }
+
+    /// The noun for [`counted`].
+    pub(super) fn unit(self) -> &'static str {
+        ["sample[s]", "line[s]", "span[s]"][self as usize]
     }
 }
 
@@ -71,7 +77,7 @@ pub(super) struct Tally {
     pub(super) expired: u64,
     /// Samples of blocks that a tombstone covers.
     pub(super) deleted: u64,
-    /// Counts by a text with the unit and the reason, such as "damaged lines".
+    /// Counts by a text with the unit and the reason, such as `damaged line[s]`.
     pub(super) missing: BTreeMap<String, u64>,
 }
 
@@ -83,17 +89,25 @@ impl Tally {
     /// The lines at the end of an import.
     pub(super) fn text(&self, verb: &str) -> String {
         let [samples, lines, spans] = self.facts;
-        let mut text =
-            format!("{verb} {samples} samples, {} exemplars, {lines} lines and {spans} spans\n", self.exemplars);
+        let mut text = format!(
+            "{verb} {}, {}, {} and {}\n",
+            counted(samples, "sample[s]"),
+            counted(self.exemplars, "exemplar[s]"),
+            counted(lines, "line[s]"),
+            counted(spans, "span[s]")
+        );
         for (count, reason) in [
-            (self.deleted, "samples that Prometheus has deleted"),
-            (self.expired, "samples, lines or spans that reached the end of their retention during the import"),
+            (self.deleted, "sample[s] that Prometheus has deleted"),
+            (
+                self.expired,
+                "sample[s], line[s] or span[s] that reached the end of [its|their] retention during the import",
+            ),
         ] {
             if count > 0 {
-                text.push_str(&format!("left out: {count} {reason}\n"));
+                text.push_str(&format!("left out: {}\n", counted(count, reason)));
             }
         }
-        text.extend(self.missing.iter().map(|(reason, count)| format!("missing: {count} {reason}\n")));
+        text.extend(self.missing.iter().map(|(reason, count)| format!("missing: {}\n", counted(count, reason))));
         text
     }
 

@@ -44,7 +44,9 @@ pub(super) fn read(input: &Input, from: Place, intake: &mut Intake) -> Result<()
         }
         match ResourceSpans::decode(&*bytes) {
             Ok(group) => intake.spans(group),
-            Err(error) => intake.damage("damaged groups of spans", format_args!("group {number} of spans: {error}"))?,
+            Err(error) => {
+                intake.damage("damaged group[s] of spans", format_args!("group {number} of spans: {error}"))?
+            }
         }
         intake.reached(Place { offset: 0, units: number }, contents.share())?;
     }
@@ -98,7 +100,7 @@ mod tests {
             [request(5_000_000), vec![GROUP_KEY, 2, 0x12, 9], request(9_000_000), request(1)[..9].to_vec()].concat();
         let (seen, tally) = of_bytes(&bytes).unwrap();
         assert_eq!((seen.facts, seen.times.map(|t| (t.start_ms, t.end_ms))), (4, Some((5, 9))));
-        assert_eq!((tally.missing["damaged groups of spans"], tally.missing[BROKEN_FILES]), (1, 1));
+        assert_eq!((tally.missing["damaged group[s] of spans"], tally.missing[BROKEN_FILES]), (1, 1));
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use serde_json::{Value as Json, json};
 use trine_protocol::text::columns::aligned;
+use trine_protocol::text::plural::counted;
 use trine_store::inspect::{TenantContents, Weight};
 
 use super::traces::Traces;
@@ -47,7 +48,7 @@ impl Report {
         let checked =
             if self.verified { "verified: all data matches the digest" } else { "index checked, data not verified" };
         let footer = self.bytes.saturating_sub(self.tenants.iter().map(|t| t.bytes).sum());
-        writeln!(out, "block    {}\nsignal   {}, {} tenants", self.name, self.signal, self.tenants.len())
+        writeln!(out, "block    {}\nsignal   {}, {}", self.name, self.signal, counted(self.tenants.len(), "tenant[s]"))
             .and_then(|()| writeln!(out, "bytes    {} ({}), footer {footer}", self.bytes, bytes(self.bytes)))
             .and_then(|()| writeln!(out, "digest   {:032x}\nstate    {checked}", self.digest))
             .expect("writing to a string does not fail");

@@ -97,7 +97,7 @@ impl Trace {
     }
 
     fn cells(&self) -> Vec<String> {
-        let text = |text: &Option<String>| text.as_deref().unwrap_or("-").escape_debug().to_string();
+        let text = |text: &Option<String>| text.as_deref().unwrap_or("-").to_owned();
         vec![
             self.id.clone(),
             self.spans.to_string(),

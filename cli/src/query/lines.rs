@@ -1,10 +1,11 @@
 //! Log lines in a terminal, coloured by level.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use console::{Color, style};
 use serde_json::Value as Json;
 use trine_protocol::text::columns::printable;
 
+use super::csv;
 use crate::moment::utc;
 
 /// Header with which answers keep stream labels apart from other labels.
@@ -66,6 +67,17 @@ pub(super) fn table(lines: &[Line<'_>]) -> String {
         common.retain(|name, value| line.labels.get(name) == Some(value));
     }
     lines.iter().map(|line| line.show(|name, _| !common.contains_key(name))).collect()
+}
+
+/// A column for each label of the streams, then Unix seconds and the line.
+pub(super) fn csv(lines: &[Line<'_>], is_raw: bool) -> String {
+    let names = Vec::from_iter(lines.iter().flat_map(|line| line.labels.keys().copied()).collect::<BTreeSet<_>>());
+    let row = |line: &Line<'_>| {
+        let seconds = format!("{}.{:09}", line.time_ns / 1_000_000_000, line.time_ns % 1_000_000_000);
+        let labels = names.iter().map(|name| line.labels.get(name).copied().unwrap_or_default());
+        csv::row(labels.chain([seconds.as_str(), line.text]), is_raw)
+    };
+    csv::head(&names, ["timestamp", "line"], is_raw) + &lines.iter().map(row).collect::<String>()
 }
 
 #[cfg(test)]

@@ -1,18 +1,21 @@
 //! `trine query logql`: log lines, or the series of a metric query.
 use clap::Args;
+use trine_protocol::text::plural::counted;
 use trine_query::logql::ast::Expr;
 use trine_query::{dotted, logql};
 
 use super::lines::{self, Line};
-use super::{STEPS, nothing, show};
+use super::output::{Output, QueryFormat};
+use super::{default_step_s, nothing};
+use crate::client::connection::Connection;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms, seconds};
 use crate::out;
-use crate::query::{QueryFormat, QueryNode};
 
 const LOGQL_EXAMPLES: &str = r#"Examples:
-  trine query logql '{app="shop"} |= "timeout"'                    the newest 100 lines of the last hour
-  trine query logql '{app="shop"}' --start -1d --format plot       their number over time, by level
+  # the newest 100 lines of the last hour
+  trine query logql '{app="shop"} |= "timeout"'
+  trine query logql '{app="shop"}' --since 1d --format plot  # volume by level
   trine query logql 'sum by (pod) (rate({app="shop"}[5m]))'
 
 A time is `now`, an age such as `-90m`, an RFC 3339 time, a date, or Unix time in seconds. Warnings go to standard error."#;
@@ -23,9 +26,9 @@ pub(crate) struct LogqlFlags {
     /// Log query or metric query.
     pub(crate) query: String,
     #[command(flatten)]
-    pub(crate) node: QueryNode,
+    pub(crate) node: Connection,
     /// Start of the range.
-    #[arg(long, allow_hyphen_values = true, default_value = "-1h")]
+    #[arg(long, visible_alias = "since", allow_hyphen_values = true, default_value = "-1h")]
     pub(crate) start: Moment,
     /// End of the range [default: now].
     #[arg(long, allow_hyphen_values = true)]
@@ -39,9 +42,8 @@ pub(crate) struct LogqlFlags {
     /// Show the oldest lines of the range instead of the newest.
     #[arg(long)]
     pub(crate) oldest: bool,
-    /// Output format [default: a plot for a metric query at a terminal, otherwise a table].
-    #[arg(long, value_enum)]
-    pub(crate) format: Option<QueryFormat>,
+    #[command(flatten)]
+    pub(crate) output: Output,
     /// Fail unless every shard answers.
     #[arg(long)]
     pub(crate) strict: bool,
@@ -54,11 +56,11 @@ pub(super) async fn run(flags: &LogqlFlags) -> Result<(), Error> {
     // The end is not a part of the range, and `now` must include this millisecond.
     let (start_ms, end_ms) = (flags.start.resolve(now_ms), flags.end.map_or(now_ms + 1, |end| end.resolve(now_ms)));
     if end_ms < start_ms {
-        return Err(Error::Query("--end is before --start".into()));
+        return Err(Error::Usage("--end is before --start".into()));
     }
-    let step_s =
-        flags.step.unwrap_or_else(|| (end_ms.saturating_sub(start_ms) as f64 / 1000.0 / STEPS).ceil().max(1.0));
-    let is_volume = is_log && flags.format == Some(QueryFormat::Plot);
+    let step_s = flags.step.unwrap_or_else(|| default_step_s(start_ms, end_ms));
+    let format = flags.output.format();
+    let is_volume = is_log && format == Some(QueryFormat::Plot);
     let query = match is_volume {
         true => format!("sum by (detected_level) (count_over_time({}\n[{}ms]))", flags.query, (step_s * 1000.0).ceil()),
         false => flags.query.clone(),
@@ -76,17 +78,17 @@ pub(super) async fn run(flags: &LogqlFlags) -> Result<(), Error> {
     if reply.is_empty() {
         out::note(nothing::in_range(&flags.node, "lines", |tenant| tenant.lines).await)?;
     }
-    match flags.format {
-        Some(QueryFormat::Csv) if is_log => Err(Error::Query("--format csv is for metric queries; use json".into())),
-        None | Some(QueryFormat::Table) if is_log => {
-            let mut found = Line::all_of(&reply.json["data"]["result"]);
-            found.sort_by_key(|line| line.time_ns);
-            out::print(lines::table(&found))?;
-            if found.len() == flags.limit {
-                out::note(format_args!("there may be more than these {} lines; raise --limit", flags.limit))?;
-            }
-            Ok(())
-        }
-        format => show(&reply, format, true),
+    if !is_log || matches!(format, Some(QueryFormat::Json | QueryFormat::Plot)) {
+        return reply.show(&flags.output, true);
     }
+    let mut found = Line::all_of(&reply.json["data"]["result"]);
+    found.sort_by_key(|line| line.time_ns);
+    match format {
+        Some(QueryFormat::Csv) => out::print(lines::csv(&found, flags.output.raw))?,
+        _ => out::styled(lines::table(&found))?,
+    }
+    if found.len() == flags.limit {
+        out::note(format_args!("there may be more than {}; raise --limit", counted(flags.limit, "line[s]")))?;
+    }
+    Ok(())
 }

@@ -8,7 +8,8 @@ use trine_protocol::overview::{Overview, Tenant};
 use trine_protocol::tenant::TENANT_DEFAULT;
 
 use crate::client::Client;
-use crate::query::{PromqlFlags, QueryNode};
+use crate::client::connection::Connection;
+use crate::query::PromqlFlags;
 
 /// Longest wait for an answer. The reason is a help, and the query itself is done.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -22,7 +23,7 @@ pub(super) async fn reason(flags: &PromqlFlags) -> String {
         let request = client.as_ref()?.request(Method::GET, path).query(query).timeout(PATIENCE);
         request.send().await.ok()?.json().await.ok()
     };
-    let tenant = flags.node.tenant.as_deref().unwrap_or(TENANT_DEFAULT);
+    let tenant = flags.node.tenant().unwrap_or(TENANT_DEFAULT);
     let tree = get("/api/v1/parse_query", &[("query", &flags.expression)]).await.unwrap_or_default();
     let mut metrics = BTreeSet::new();
     metrics_of(&tree["data"], &mut metrics);
@@ -41,8 +42,8 @@ pub(super) async fn reason(flags: &PromqlFlags) -> String {
 }
 
 /// Says where to look if a search finds no `facts`, such as "lines". `count` gives a tenant's number of them.
-pub(super) async fn in_range(node: &QueryNode, facts: &str, count: fn(&Tenant) -> u64) -> String {
-    let overview: Overview = match Client::new(&node.url, &node.sign_in, PATIENCE) {
+pub(super) async fn in_range(node: &Connection, facts: &str, count: fn(&Tenant) -> u64) -> String {
+    let overview: Overview = match Client::new(&node.address.url, &node.address.sign_in, PATIENCE) {
         Ok(client) => client.get("/trine/v1/overview", &[]).await.unwrap_or_default(),
         Err(_) => Overview::default(),
     };

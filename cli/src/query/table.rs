@@ -1,9 +1,8 @@
 //! Answers in columns: for eyes, and as CSV.
-use std::fmt::Write;
-
 use trine_protocol::text::columns::aligned;
 
 use super::answer::{Answer, METRIC_NAME, Series};
+use super::csv;
 use crate::moment::utc;
 
 /// More labels than these are written as one column.
@@ -52,29 +51,18 @@ fn cells(series: &Series, names: &[&str]) -> Vec<String> {
     names.iter().map(|name| series.labels.get(*name).cloned().unwrap_or_default()).collect()
 }
 
-/// A column a label, then Unix seconds and the value. Quoted as RFC 4180 has it, lines end as Unix's do.
-pub(super) fn csv(answer: &Answer) -> String {
+/// A column a label, then Unix seconds and the value.
+pub(super) fn csv(answer: &Answer, is_raw: bool) -> String {
     let names = answer.label_names();
-    let mut out = String::new();
-    // A label with the name of one of the last two columns is told from it.
-    let label =
-        |name: &str| if matches!(name, "timestamp" | "value") { format!("label_{name}") } else { name.to_owned() };
-    let heads = names.iter().map(|name| label(name)).chain(["timestamp", "value"].map(str::to_owned));
-    let head = heads.map(|head| quoted(&head)).collect::<Vec<_>>().join(",");
-    out.push_str(&head);
-    out.push('\n');
+    let mut out = csv::head(&names, ["timestamp", "value"], is_raw);
     for series in &answer.series {
-        let labels: String = cells(series, &names).iter().map(|cell| quoted(cell) + ",").collect();
+        let labels = cells(series, &names);
         for point in &series.points {
-            let seconds = point.time_ms as f64 / 1000.0;
-            writeln!(out, "{labels}{seconds:.3},{}", quoted(&point.text)).expect("writing to a string does not fail");
+            let seconds = format!("{:.3}", point.time_ms as f64 / 1000.0);
+            out.push_str(&csv::row(labels.iter().chain([&seconds, &point.text]), is_raw));
         }
     }
     out
-}
-
-fn quoted(cell: &str) -> String {
-    if cell.contains(['"', ',', '\n', '\r']) { format!("\"{}\"", cell.replace('"', "\"\"")) } else { cell.to_owned() }
 }
 
 #[cfg(test)]
@@ -100,14 +88,14 @@ mod tests {
         assert_eq!(table(&vector), expected);
         let expected = "__name__,job,zone,timestamp,value\nup,\"a,\"\"b\",,1.500,1\n,,x,1.500,+Inf\n\
                         ,,,1.500,\"histogram(count 2, sum 0.5)\"\n";
-        assert_eq!(csv(&vector), expected);
+        assert_eq!(csv(&vector, false), expected);
         assert_eq!(vector.series[0].name(), "up{job=\"a,\\\"b\"}");
     }
 
     #[test]
     fn labels_with_the_names_of_columns_are_told_apart() {
         let vector = answer(json!({"resultType": "vector", "result": [{"metric": {"value": "v"}, "value": [1, "2"]}]}));
-        assert_eq!(csv(&vector), "label_value,timestamp,value\nv,1.000,2\n");
+        assert_eq!(csv(&vector, false), "label_value,timestamp,value\nv,1.000,2\n");
     }
 
     #[test]

@@ -6,15 +6,17 @@ use opentelemetry_proto::tonic::trace::v1::TracesData;
 use reqwest::{Method, StatusCode};
 use serde_json::Value as Json;
 use trine_protocol::text::columns::listed;
+use trine_query::traceql::ast::Body;
+use trine_query::traceql::parser::parse;
 
-use super::nothing;
+use super::output::{Output, QueryFormat};
 use super::waterfall::{self, duration};
+use super::{csv, default_step_s, nothing, show, span_metrics};
+use crate::client::connection::Connection;
 use crate::client::{Answer, Client};
 use crate::error::Error;
-use crate::inspect::InspectFormat;
-use crate::moment::{Moment, now_ms, utc};
+use crate::moment::{Moment, now_ms, seconds, utc};
 use crate::out;
-use crate::query::QueryNode;
 
 /// Longer than a node's own time limit for a query, so that the node's reason is shown.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -22,72 +24,108 @@ const PATIENCE: Duration = Duration::from_secs(600);
 const WIDTH: u16 = 120;
 
 const EXAMPLES: &str = r#"Examples:
-  trine query traceql '{ status = error }'                            traces of the last hour with a failed span
-  trine query traceql '{ duration > 2s }' --start -15m --waterfall    also draw the first of them
-  trine query traceql 8f3c0a7be1d94c52a6f07d3e5b19c844                draw the trace with this id
+  trine query traceql '{ status = error }'  # traces with a failed span
+  trine query traceql '{ duration > 2s }' --since 15m --waterfall
+  trine query traceql '{} | rate() by (resource.service.name)'
+  trine query traceql 8f3c0a7be1d94c52a6f07d3e5b19c844  # draw this trace
 
 A time is `now`, an age such as `-90m`, an RFC 3339 time, a date, or Unix time in seconds. Warnings go to standard error."#;
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct TraceqlFlags {
-    /// TraceQL search, or the id of a trace.
+    /// TraceQL search or metrics query, or the id of a trace.
     pub(crate) query: String,
     #[command(flatten)]
-    pub(crate) node: QueryNode,
-    /// Start of the search.
-    #[arg(long, allow_hyphen_values = true, default_value = "-1h")]
+    pub(crate) node: Connection,
+    /// Start of the range.
+    #[arg(long, visible_alias = "since", allow_hyphen_values = true, default_value = "-1h")]
     pub(crate) start: Moment,
-    /// End of the search [default: now].
+    /// End of the range [default: now].
     #[arg(long, allow_hyphen_values = true)]
     pub(crate) end: Option<Moment>,
+    /// Step of a metrics query, in seconds or as 1m30s [default: 1/120 of the range, but at least 1s].
+    #[arg(long, value_parser = seconds)]
+    pub(crate) step: Option<f64>,
     /// Number of traces to list.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) limit: u32,
     /// Draw the first trace of the list below it.
-    #[arg(long, conflicts_with = "format")]
+    #[arg(long, conflicts_with_all = ["format", "json"])]
     pub(crate) waterfall: bool,
     /// Number of spans to draw.
     #[arg(long, default_value_t = 200)]
     pub(crate) spans: usize,
-    /// Output format.
-    #[arg(long, value_enum, default_value = "table")]
-    pub(crate) format: InspectFormat,
+    #[command(flatten)]
+    pub(crate) output: Output,
     /// Fail unless every shard answers.
     #[arg(long)]
     pub(crate) strict: bool,
 }
 
 pub(super) async fn run(flags: &TraceqlFlags) -> Result<(), Error> {
-    let client = Client::new(&flags.node.url, &flags.node.sign_in, PATIENCE)?
+    let client = Client::new(&flags.node.address.url, &flags.node.address.sign_in, PATIENCE)?
         .strict(flags.strict)
-        .for_tenant(flags.node.tenant.as_deref());
+        .for_tenant(flags.node.tenant());
     let query = flags.query.trim();
     if is_trace_id(query) {
+        if flags.output.format() == Some(QueryFormat::Csv) {
+            return Err(Error::Usage("one trace has no form in CSV; use --json".into()));
+        }
         return draw(&client, flags, query).await;
     }
     let now_ms = now_ms();
     let (start_ms, end_ms) = (flags.start.resolve(now_ms), flags.end.map_or(now_ms, |end| end.resolve(now_ms)));
     if end_ms < start_ms {
-        return Err(Error::Query("--end is before --start".into()));
+        return Err(Error::Usage("--end is before --start".into()));
     }
     // The API takes whole seconds, and the last one must be in the range.
-    let range = [("start", start_ms / 1000), ("end", end_ms / 1000 + 1), ("limit", flags.limit.into())];
-    let search = client.request(Method::GET, "/api/search").query(&[("q", query)]).query(&range);
-    let found: Json = tell(client.send(search).await?)?.json()?;
-    if flags.format == InspectFormat::Json {
+    let range = [("start", start_ms / 1000), ("end", end_ms / 1000 + 1)];
+    let get = |path| client.request(Method::GET, path).query(&[("q", query)]).query(&range);
+    match parse(query).map(|query| query.body) {
+        Ok(Body::Metrics(_)) => {
+            let step_s = flags.step.unwrap_or_else(|| default_step_s(start_ms, end_ms));
+            let request = get("/api/metrics/query_range").query(&[("step", step_s)]);
+            show_series(flags, &client.send(request).await?.json()?).await
+        }
+        Ok(_) if flags.output.format() == Some(QueryFormat::Plot) => {
+            Err(Error::Usage("--format plot needs a metrics query; add `| rate()` to the search".into()))
+        }
+        // The node explains a query that has an error.
+        _ => {
+            let request = get("/api/search").query(&[("limit", flags.limit)]);
+            show_traces(&client, flags, &tell(client.send(request).await?)?.json()?).await
+        }
+    }
+}
+
+async fn show_series(flags: &TraceqlFlags, found: &Json) -> Result<(), Error> {
+    if let Some(message) = found["message"].as_str() {
+        out::note(format_args!("warning: {message}"))?;
+    }
+    if found["series"][0].is_null() {
+        out::note(nothing::in_range(&flags.node, "spans", |tenant| tenant.spans).await)?;
+    }
+    show(found, span_metrics::answer, &flags.output, true)
+}
+
+async fn show_traces(client: &Client, flags: &TraceqlFlags, found: &Json) -> Result<(), Error> {
+    if flags.output.format() == Some(QueryFormat::Json) {
         return out::line(format_args!("{found:#}"));
     }
     let traces = found["traces"].as_array().map_or(&[][..], Vec::as_slice);
+    if flags.output.format() == Some(QueryFormat::Csv) {
+        return out::print(rows(traces).iter().map(|row| csv::row(row, flags.output.raw)).collect::<String>());
+    }
     let Some(first) = traces.first() else {
         return out::note(nothing::in_range(&flags.node, "traces", |tenant| tenant.spans).await);
     };
-    out::print(table(traces))?;
+    out::print(listed(&rows(traces)))?;
     if !flags.waterfall {
         return out::note("to draw a trace, give its id in place of the search");
     }
     out::line("")?;
-    draw(&client, flags, first["traceID"].as_str().unwrap_or_default()).await
+    draw(client, flags, first["traceID"].as_str().unwrap_or_default()).await
 }
 
 fn is_trace_id(text: &str) -> bool {
@@ -104,7 +142,7 @@ fn tell(answer: Answer) -> Result<Answer, Error> {
 }
 
 async fn draw(client: &Client, flags: &TraceqlFlags, id: &str) -> Result<(), Error> {
-    let is_json = flags.format == InspectFormat::Json;
+    let is_json = flags.output.format() == Some(QueryFormat::Json);
     let request = client.request(Method::GET, &format!("/api/traces/{id}"));
     let request = request.header("accept", if is_json { "application/json" } else { "application/protobuf" });
     let answer = match client.send(request).await {
@@ -117,10 +155,10 @@ async fn draw(client: &Client, flags: &TraceqlFlags, id: &str) -> Result<(), Err
         return out::line(format_args!("{:#}", answer.json::<Json>()?));
     }
     let width = console::Term::stdout().size_checked().map_or(WIDTH, |(_, columns)| columns);
-    out::print(waterfall::draw(id, &answer.protobuf::<TracesData>()?, width.into(), flags.spans))
+    out::styled(waterfall::draw(id, &answer.protobuf::<TracesData>()?, width.into(), flags.spans))
 }
 
-fn table(traces: &[Json]) -> String {
+fn rows(traces: &[Json]) -> Vec<Vec<String>> {
     let row = |trace: &Json| {
         let text = |key: &str| trace[key].as_str().unwrap_or_default().to_owned();
         let start_ms = text("startTimeUnixNano").parse::<i64>().unwrap_or(0) / 1_000_000;
@@ -141,5 +179,5 @@ fn table(traces: &[Json]) -> String {
         ]
     };
     let head = ["TRACE ID", "START", "DURATION", "SPANS", "ERRORS", "SERVICE", "NAME"].map(str::to_owned).to_vec();
-    listed(&std::iter::once(head).chain(traces.iter().map(row)).collect::<Vec<_>>())
+    std::iter::once(head).chain(traces.iter().map(row)).collect()
 }

@@ -6,6 +6,7 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span, TracesData};
 use trine_protocol::text::columns::printable;
+use trine_protocol::text::plural::counted;
 
 use crate::moment::utc;
 
@@ -55,7 +56,8 @@ pub(super) fn draw(id: &str, trace: &TracesData, width: usize, spans_max: usize)
     let end_ns = rows.iter().map(|row| row.span.end_time_unix_nano.max(row.span.start_time_unix_nano)).max();
     let length_ns = end_ns.unwrap_or(0) - start_ns;
     let start = utc((start_ns / 1_000_000) as i64, "%FT%T%.3fZ");
-    let mut text = format!("Trace {}: {} spans, {}, from {start}\n", printable(id), rows.len(), duration(length_ns));
+    let mut text =
+        format!("Trace {}: {}, {}, from {start}\n", printable(id), counted(rows.len(), "span[s]"), duration(length_ns));
     let shown = &rows[..rows.len().min(spans_max)];
     let widest = shown.iter().map(|row| console::measure_text_width(&row.label())).max().unwrap_or(0);
     let label_width = widest.min(width * 2 / 5).max(8);
@@ -80,7 +82,10 @@ pub(super) fn draw(id: &str, trace: &TracesData, width: usize, spans_max: usize)
         }
     }
     if shown.len() < rows.len() {
-        text.push_str(&format!("{} more spans are not drawn; raise --spans\n", rows.len() - shown.len()));
+        text.push_str(&format!(
+            "{} not drawn; raise --spans\n",
+            counted(rows.len() - shown.len(), "more span[s] [is|are]")
+        ));
     }
     text
 }

@@ -5,29 +5,29 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::ProgressBar;
 use trine_protocol::admin::{AdminOperation, AdminOperationState, OperationKind, OperationRequest};
+use trine_protocol::text::plural::counted;
 
 use super::node::Node;
 use super::{check_times, read_for_node};
 use crate::admin::{backfill_details, unless_interrupted};
+use crate::client::connection::{Connection, note_tenant_of_environment};
 use crate::client::runtime;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms};
 use crate::out;
 use crate::rules::RulesLanguage;
-use crate::rules::node::RulesNode;
 
 /// Interval between two looks at the operation.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 pub(super) const BACKFILL: &str = "Examples:
-  trine rules backfill rules.yml --start -30d --dry-run    show how many gaps there are
-  trine rules backfill rules.yml --start -30d
+  trine rules backfill rules.yml --since 30d --dry-run  # count the gaps
   trine rules backfill rules.yml --start 2026-11-01 --end 2026-11-08 --replace
 
-The cluster does the work, so the command can be interrupted. `trine admin operations` shows the progress.
-`trine admin rebalance --pause ID`, `--resume ID` and `--cancel ID` control it.
+The cluster does the work, so the command can be interrupted. `trine admin operations` shows the progress. Its flags \
+--pause, --resume and --cancel control it.
 
-Stored results stay as they are, because the first value of a sample counts. --replace deletes them first.";
+Stored results stay as they are, because the first value of a sample wins. --replace deletes them first.";
 
 #[derive(Debug, Args)]
 pub(crate) struct BackfillFlags {
@@ -35,7 +35,7 @@ pub(crate) struct BackfillFlags {
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
     /// First evaluation time: an age such as `-30d`, an RFC 3339 time, a date, or Unix time in seconds.
-    #[arg(long, allow_hyphen_values = true)]
+    #[arg(long, visible_alias = "since", allow_hyphen_values = true)]
     pub(crate) start: Moment,
     /// Last evaluation time [default: now].
     #[arg(long, allow_hyphen_values = true)]
@@ -50,7 +50,7 @@ pub(crate) struct BackfillFlags {
     #[arg(long, value_enum, default_value_t = RulesLanguage::Auto)]
     pub(crate) language: RulesLanguage,
     #[command(flatten)]
-    pub(crate) node: RulesNode,
+    pub(crate) node: Connection,
 }
 
 pub(super) fn run(flags: &BackfillFlags) -> Result<(), Error> {
@@ -59,12 +59,13 @@ pub(super) fn run(flags: &BackfillFlags) -> Result<(), Error> {
     let file = read_for_node(&flags.file, flags.language)?;
     let now_ms = now_ms();
     check_times(flags.start.resolve(now_ms), flags.end.map_or(now_ms, |end| end.resolve(now_ms)), now_ms)?;
+    note_tenant_of_environment(flags.node.tenant())?;
     let request = OperationRequest {
         kind: OperationKind::Backfill,
         dry_run: flags.dry_run,
         rules: Some(file.text),
         language: Some(file.language.to_owned()),
-        tenant: flags.node.tenant.clone(),
+        tenant: flags.node.tenant().map(str::to_owned),
         start_unix_ms: Some(flags.start.resolve(now_ms)),
         end_unix_ms: flags.end.map(|end| end.resolve(now_ms)),
         replace: flags.replace,
@@ -83,7 +84,7 @@ pub(super) fn run(flags: &BackfillFlags) -> Result<(), Error> {
             Err(Error::Rules("the backfill was cancelled".to_owned()))
         }
         0 => Ok(()),
-        count => Err(Error::Rules(format!("{count} rules have problems"))),
+        count => Err(Error::Rules(counted(count, "rule[s] ha[s|ve] problems"))),
     }
 }
 
@@ -92,13 +93,13 @@ async fn follow(node: &Node, started: AdminOperation) -> Result<AdminOperation, 
     let Some(id) = started.id.clone() else { return Ok(started) };
     let bar = ProgressBar::new(100).with_style(out::bar_style("{prefix} [{bar:40}] {percent} %, {msg}"));
     bar.set_prefix(id.clone());
-    let then = format!("Use `trine admin operations {id}` to look again, or `trine admin rebalance --cancel {id}`");
+    let then = format!("Use `trine admin operations {id}` to look again, or `trine admin operations {id} --cancel`");
     let looking = async {
         loop {
             let operation: AdminOperation = node.ask(node.get(&format!("/admin/v1/operations/{id}"))).await?;
             if let Some(backfill) = &operation.backfill {
                 bar.set_position(backfill.done_percent);
-                bar.set_message(format!("{} samples", backfill.samples));
+                bar.set_message(counted(backfill.samples, "sample[s]"));
             }
             if operation.ended_unix_ms.is_some() {
                 return Ok(operation);

@@ -11,21 +11,23 @@ use trine_query::rules::past::report::Report;
 
 use super::node::Node;
 use super::{File, check_times, read_for_node};
+use crate::client::connection::Connection;
 use crate::client::runtime;
 use crate::error::Error;
 use crate::moment::{Moment, now_ms};
 use crate::out;
 use crate::rules::RulesLanguage;
-use crate::rules::node::RulesNode;
 
 /// Steps of the progress bar.
 const STEPS: u64 = 1000;
 
-pub(super) const BACKTEST: &str = "The nodes evaluate all rules of the file over the stored data, recording rules included. Stored results of recording
-rules of the same name do not count. A group that the cluster evaluates keeps its evaluation times.
+pub(super) const BACKTEST: &str = "The nodes evaluate all rules of the file over the stored data, recording rules \
+included. Stored results of recording rules of the same name are ignored. A group that the cluster evaluates keeps \
+its evaluation times.
 
-FIRED counts alerts. FIRING and LONGEST are times in which at least one alert of the rule fired. In the time line, # stands for firing alerts and - for pending ones. With --against, the time line has + where only the new
-file fires and = where only the old one does.";
+FIRED counts alerts. FIRING and LONGEST are times in which at least one alert of the rule fired. In the time line, # \
+stands for firing alerts and - for pending ones. With --against, the time line has + where only the new file fires \
+and = where only the old one does.";
 
 #[derive(Debug, Args)]
 pub(crate) struct BacktestFlags {
@@ -33,7 +35,7 @@ pub(crate) struct BacktestFlags {
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
     /// First evaluation time: an age such as `-30d`, an RFC 3339 time, a date, or Unix time in seconds.
-    #[arg(long, allow_hyphen_values = true)]
+    #[arg(long, visible_alias = "since", allow_hyphen_values = true)]
     pub(crate) start: Moment,
     /// Last evaluation time [default: now].
     #[arg(long, allow_hyphen_values = true)]
@@ -47,8 +49,11 @@ pub(crate) struct BacktestFlags {
     /// Output format.
     #[arg(long, value_enum, default_value_t = BacktestFormat::Table)]
     pub(crate) format: BacktestFormat,
+    /// Print the answer as JSON.
+    #[arg(long, conflicts_with = "format")]
+    pub(crate) json: bool,
     #[command(flatten)]
-    pub(crate) node: RulesNode,
+    pub(crate) node: Connection,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -57,6 +62,7 @@ pub(crate) enum BacktestFormat {
     Table,
     /// A line for each time at which an alert fired.
     List,
+    #[value(hide = true)]
     Json,
 }
 
@@ -83,7 +89,7 @@ pub(super) fn run(flags: &BacktestFlags) -> Result<(), Error> {
     let (new, old) = (new?, old?);
     let evaluate = |file: Option<File>| file.map(|file| runtime.block_on(evaluate(&node, file, times))).transpose();
     let (Some(new), old) = (evaluate(new)?, evaluate(old)?) else { return Ok(()) };
-    match flags.format {
+    match if flags.json { BacktestFormat::Json } else { flags.format } {
         BacktestFormat::Json => {
             let document = Document { report: &new, against: old.as_ref() };
             out::json(&document)

@@ -1,44 +1,60 @@
-//! `trine rules check`: every error of rule files, with its line.
+//! `trine check rules`: every error of rule files, with its line.
 use std::path::PathBuf;
 
-use trine_query::rules::group::{Kind, Language, ReadOptions};
+use clap::Args;
+use trine_protocol::text::plural::counted;
+use trine_query::rules::group::{Kind, ReadOptions};
 
 use crate::error::Error;
 use crate::out;
 use crate::rules::RulesLanguage;
 
-pub(super) fn run(files: &[PathBuf], language: RulesLanguage, options: ReadOptions) -> Result<(), Error> {
+#[derive(Debug, Args)]
+pub struct CheckRulesFlags {
+    /// Rule files of Prometheus, Mimir or Loki, PrometheusRules, ConfigMaps, or values of Helm charts.
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Language of the expressions.
+    #[arg(long, value_enum, default_value_t = RulesLanguage::Auto)]
+    language: RulesLanguage,
+    /// Ignore fields that rule files do not have.
+    #[arg(long)]
+    ignore_unknown_fields: bool,
+}
+
+pub fn run(flags: &CheckRulesFlags) -> Result<(), Error> {
+    let CheckRulesFlags { ref files, language, ignore_unknown_fields } = *flags;
+    let options = ReadOptions { ignore_unknown_fields };
     let mut bad_files = 0;
     for path in files {
         let name = path.display();
         let parts = super::read_each(path, language, options)?;
         bad_files += usize::from(parts.iter().any(|(_, read)| read.is_err()));
-        if parts.iter().filter(|(place, _)| place.is_empty()).count() > 1 {
+        if parts.iter().filter(|(part, _)| part.name.is_empty()).count() > 1 {
             out::line(format_args!("{name}: as an entry of rule_files, only the first document is loaded"))?;
         }
-        for (place, read) in parts {
+        for (super::Part { name: place, .. }, read) in parts {
             let place = if place.is_empty() { place } else { format!(" {place}:") };
             match read {
                 Ok((language, groups)) => {
                     let rules = groups.iter().flat_map(|group| &group.rules);
                     let (alerts, records): (Vec<_>, Vec<_>) =
                         rules.partition(|rule| matches!(rule.kind, Kind::Alert(_)));
-                    let language = if language == Language::PromQl { "PromQL" } else { "LogQL" };
+                    let language = super::name_of(language);
                     let (groups, records, alerts) = (groups.len(), records.len(), alerts.len());
                     out::line(format_args!(
-                        "{name}:{place} {groups} groups, {records} recording and {alerts} alerting rules ({language})"
+                        "{name}:{place} {}, {} and {} ({language})",
+                        counted(groups, "group[s]"),
+                        counted(records, "recording rule[s]"),
+                        counted(alerts, "alerting rule[s]")
                     ))?;
                 }
-                Err(errors) => {
-                    for error in errors {
-                        out::line(format_args!("{name}:{}:{}: {}", error.line, error.column, error.message))?;
-                    }
-                }
+                Err(errors) => out::line(super::located(path, &errors))?,
             }
         }
     }
     match bad_files {
         0 => Ok(()),
-        count => Err(Error::Rules(format!("{count} of {} files cannot be used", files.len()))),
+        count => Err(Error::Rules(format!("{count} of {} cannot be used", counted(files.len(), "file[s]")))),
     }
 }

@@ -1,23 +1,9 @@
-//! Requests about rules and targets to a node.
-use clap::Args;
-use reqwest::{Method, RequestBuilder, Response};
+//! Requests about rules, silences and targets to a node.
+use reqwest::{Method, RequestBuilder, Response, StatusCode};
 
-use crate::client::sign_in::SignIn;
-use crate::client::{Client, Http};
+use crate::client::Client;
+use crate::client::connection::Connection;
 use crate::error::Error;
-
-/// Node that is asked, and the tenant of the rules.
-#[derive(Debug, Args)]
-pub(crate) struct RulesNode {
-    /// Base URL of any node.
-    #[arg(long, env = "TRINE_URL", default_value = "http://127.0.0.1:9090")]
-    pub(crate) url: String,
-    #[command(flatten)]
-    pub(crate) sign_in: SignIn,
-    /// Tenant [default: the tenant of requests that name none].
-    #[arg(long)]
-    pub(crate) tenant: Option<String>,
-}
 
 /// A node that is asked for a tenant.
 pub(crate) struct Node {
@@ -26,23 +12,39 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) fn new(flags: &RulesNode) -> Result<Self, Error> {
-        Ok(Self { client: Client::with(&flags.url, Http::signed_in(&flags.sign_in))?, tenant: flags.tenant.clone() })
+    pub(crate) fn new(flags: &Connection) -> Result<Self, Error> {
+        Ok(Self { client: flags.client()?, tenant: flags.tenant().map(str::to_owned) })
+    }
+
+    pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
+        self.client.request(method, path)
     }
 
     pub(crate) fn get(&self, path: &str) -> RequestBuilder {
-        self.client.for_tenant(self.tenant.as_deref()).request(Method::GET, path)
+        self.request(Method::GET, path)
     }
 
     /// A request of the admin API, which has the tenant as a parameter.
     pub(super) fn post(&self, path: &str) -> RequestBuilder {
-        let request = self.client.request(Method::POST, path);
+        let request = self.client.for_tenant(None).request(Method::POST, path);
         request.query(&self.tenant.iter().map(|tenant| ("tenant", tenant)).collect::<Vec<_>>())
     }
 
     /// Sends a request. An answer other than 2xx is an error in the node's words.
-    pub(super) async fn send(&self, request: RequestBuilder) -> Result<Response, Error> {
+    pub(crate) async fn send(&self, request: RequestBuilder) -> Result<Response, Error> {
+        self.successful(request.send().await.map_err(|error| self.unreachable(&error))?).await
+    }
+
+    /// Sends a request, and returns the text of the answer. `None` stands for 404.
+    pub(super) async fn find(&self, request: RequestBuilder) -> Result<Option<String>, Error> {
         let reply = request.send().await.map_err(|error| self.unreachable(&error))?;
+        if reply.status() == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        self.successful(reply).await?.text().await.map(Some).map_err(|error| self.unreachable(&error))
+    }
+
+    async fn successful(&self, reply: Response) -> Result<Response, Error> {
         let status = reply.status();
         if status.is_success() {
             return Ok(reply);
@@ -56,10 +58,11 @@ impl Node {
     /// Sends a request and reads the answer.
     pub(crate) async fn ask<T: serde::de::DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, Error> {
         let reply = self.send(request).await?;
-        reply
-            .json()
-            .await
-            .map_err(|error| Error::Rules(format!("{} gave an unexpected answer: {error}", self.client.url)))
+        reply.json().await.map_err(|error| self.unexpected(error))
+    }
+
+    pub(super) fn unexpected(&self, error: impl std::fmt::Display) -> Error {
+        Error::Rules(format!("{} gave an unexpected answer: {error}", self.client.url))
     }
 
     pub(super) fn unreachable(&self, error: &reqwest::Error) -> Error {

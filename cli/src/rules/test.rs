@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use regex::Regex;
+use trine_protocol::text::plural::counted;
 use trine_query::memory::Account;
 use trine_query::rules::evaluate::PlannedGroup;
 use trine_query::rules::group::ReadOptions;
@@ -20,7 +21,7 @@ const GROUP_PATIENCE: Duration = Duration::from_secs(3600);
 
 pub(super) fn run(files: &[PathBuf], names: &[String], ignore_unknown_fields: bool) -> Result<(), Error> {
     let pattern = |name: &String| {
-        Regex::new(name).map_err(|error| Error::Rules(format!("--run {name:?} is no pattern: {error}")))
+        Regex::new(name).map_err(|error| Error::Usage(format!("--run {name:?} is no pattern: {error}")))
     };
     let names: Vec<Regex> = names.iter().map(pattern).collect::<Result<_, _>>()?;
     let runtime = tokio::runtime::Runtime::new().map_err(io("start the runtime"))?;
@@ -36,7 +37,7 @@ pub(super) fn run(files: &[PathBuf], names: &[String], ignore_unknown_fields: bo
     }
     match failed {
         0 => Ok(()),
-        count => Err(Error::Rules(format!("the tests of {count} of {} files failed", files.len()))),
+        count => Err(Error::Rules(format!("the tests of {count} of {} failed", counted(files.len(), "file[s]")))),
     }
 }
 

@@ -23,9 +23,9 @@ pub(super) fn misplaced_file(text: &str) -> Option<yaml::Error> {
     } else if has(&["rule_files", "alerting"]) {
         return None;
     } else if has(&["clients", "client", "positions"]) {
-        "this is a file of Promtail, which the agent reads. Check it with `trine agent --config-file FILE --check`"
+        "this is a file of Promtail, which the agent reads. Check it with `trine check agent --config FILE`"
     } else if keys(text).any(|key| key.trim_start() == "groups") && !has(&["global", "scrape_configs"]) {
-        "this is a file of rules. Check it with `trine rules check FILE`"
+        "this is a file of rules. Check it with `trine check rules FILE`"
     } else {
         return None;
     };

@@ -248,10 +248,10 @@ fn a_duration_without_its_unit_gets_a_correction() {
 #[test]
 fn a_file_for_another_command_gets_one_error_that_names_it() {
     for (text, words) in [
-        ("server: {}\nclients: [{url: u}]\nscrape_configs: []\n", "trine agent --config-file FILE --check"),
+        ("server: {}\nclients: [{url: u}]\nscrape_configs: []\n", "trine check agent --config FILE"),
         ("scrape_configs:\n- job_name: a\n  pipeline_stages: []\n", "line 3"),
-        ("groups:\n- name: a\n", "trine rules check"),
-        ("kind: PrometheusRule\nspec:\n  groups: []\n", "trine rules check"),
+        ("groups:\n- name: a\n", "trine check rules"),
+        ("kind: PrometheusRule\nspec:\n  groups: []\n", "trine check rules"),
         ("rule_files: [a.yml]\ntests: []\n", "trine rules test"),
         ("global: {}\ngroups: []\n", "unknown field \"groups\""),
     ] {

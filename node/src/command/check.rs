@@ -1,11 +1,14 @@
-//! `trine check config`: finds out whether Trine can use its own configuration or one of Prometheus. Needs no node.
+//! `trine check`. The checks of a trine.toml and of a prometheus.yml are here, and need no node.
 use std::fmt::Write;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use trine_cli::out;
+use trine_cli::admin::AdminFlags;
+use trine_cli::rules::check::CheckRulesFlags;
+use trine_cli::{NodeAddress, out};
 use trine_collect::config::{self, Loaded};
+use trine_protocol::text::plural::counted;
 
 use crate::config::Config;
 use crate::config::flags::NodeFlags;
@@ -23,10 +26,12 @@ pub(crate) struct CheckFlags {
 
 const CONFIG_EXAMPLES: &str = "Examples:
   trine check config /etc/prometheus/prometheus.yml
-  trine check config --syntax-only prometheus.yml    without the files that exist only on the server
-  trine check config /etc/trine/trine.toml           a node's own file, and the prometheus.yml that it names
+  trine check config --syntax-only prometheus.yml
+  # a node's own file, and the prometheus.yml that it names
+  trine check config /etc/trine/trine.toml
 
-Exit status: 0 if everything in the file works with Trine, 1 if the file has an error or a job that Trine cannot run.";
+Exit status: 0 if everything in the file works with Trine, 1 if the file has an error or a job that Trine cannot \
+run.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CheckWhat {
@@ -39,11 +44,22 @@ pub(crate) enum CheckWhat {
         #[arg(long)]
         syntax_only: bool,
     },
+    /// Check files of recording and alerting rules. Needs no node.
+    Rules(CheckRulesFlags),
+    /// Check the flags and files of an agent. Starts nothing.
+    Agent(Box<trine_agent::config::Options>),
+    /// List weak points of all nodes: listeners without TLS, a weak cluster key, unused tokens, alerts that go nowhere.
+    Cluster(NodeAddress),
 }
 
-pub(crate) fn run(flags: &CheckFlags) -> Result<(), Error> {
-    let CheckWhat::Config { file, syntax_only } = &flags.what;
-    if is_toml(file) { check_own(file, *syntax_only) } else { check_prometheus(file, *syntax_only) }
+pub(crate) fn run(flags: CheckFlags) -> Result<(), Error> {
+    match flags.what {
+        CheckWhat::Config { file, syntax_only } if is_toml(&file) => check_own(&file, syntax_only),
+        CheckWhat::Config { file, syntax_only } => check_prometheus(&file, syntax_only),
+        CheckWhat::Rules(flags) => Ok(trine_cli::rules::check::run(&flags)?),
+        CheckWhat::Agent(options) => trine_agent::main(trine_agent::Flags::checking(*options)).map_err(Error::Agent),
+        CheckWhat::Cluster(node) => Ok(trine_cli::admin::run(AdminFlags::check(node), &super::admin::Files)?),
+    }
 }
 
 /// Whether a file is TOML by its name, or by the `[section]` that it begins with.
@@ -83,11 +99,16 @@ fn check_own(file: &Path, syntax_only: bool) -> Result<(), Error> {
     if prometheus.exists() { check_prometheus(prometheus, syntax_only) } else { Ok(()) }
 }
 
-fn check_prometheus(file: &Path, syntax_only: bool) -> Result<(), Error> {
-    let loaded = config::load(file).map_err(|error| {
+/// Reads a prometheus.yml. The error lists all of its problems.
+pub(super) fn load_prometheus(file: &Path) -> Result<Loaded, Error> {
+    config::load(file).map_err(|error| {
         let errors: Vec<String> = error.errors.iter().map(ToString::to_string).collect();
         failed(file, &errors)
-    })?;
+    })
+}
+
+fn check_prometheus(file: &Path, syntax_only: bool) -> Result<(), Error> {
+    let loaded = load_prometheus(file)?;
     out::print(summary(file, &loaded))?;
     let mut problems: Vec<String> =
         loaded.unsupported.iter().map(|(job, reason)| format!("{job} does not run: {reason}")).collect();
@@ -100,9 +121,8 @@ fn check_prometheus(file: &Path, syntax_only: bool) -> Result<(), Error> {
 }
 
 fn failed(file: &Path, problems: &[String]) -> Error {
-    let noun = if problems.len() == 1 { "problem" } else { "problems" };
     let list: String = problems.iter().map(|problem| format!("\n  {problem}")).collect();
-    Error::Check(format!("{} {noun} in {}{list}", problems.len(), file.display()))
+    Error::Check(format!("{} in {}{list}", counted(problems.len(), "problem[s]"), file.display()))
 }
 
 /// Contents of the configuration, and the parts without an effect.
@@ -113,16 +133,19 @@ fn summary(file: &Path, loaded: &Loaded) -> String {
         |groups: &[trine_query::rules::group::Group]| groups.iter().map(|group| group.rules.len()).sum::<usize>();
     let rules_count: usize = rule_files.iter().map(|file| rules(&file.groups)).sum();
     for (noun, count) in [
-        ("scrape jobs", config.scrape_configs.len()),
-        ("groups of Alertmanagers", config.alerting.alertmanagers.len()),
-        ("rule files", rule_files.len()),
-        ("rules", rules_count),
+        ("scrape job[s]", config.scrape_configs.len()),
+        ("group[s] of Alertmanagers", config.alerting.alertmanagers.len()),
+        ("rule file[s]", rule_files.len()),
+        ("rule[s]", rules_count),
     ] {
-        line(&mut text, format_args!("  {count:>5} {noun}"));
+        line(&mut text, format_args!("  {}", counted(count, noun)));
     }
     for file in rule_files {
         let (path, groups) = (file.path.display(), file.groups.len());
-        line(&mut text, format_args!("{path}: {} rules in {groups} groups", rules(&file.groups)));
+        line(
+            &mut text,
+            format_args!("{path}: {} in {}", counted(rules(&file.groups), "rule[s]"), counted(groups, "group[s]")),
+        );
     }
     for notice in notices.iter().chain(&config.loopback_addresses()) {
         line(&mut text, format_args!("notice: {notice}"));
@@ -148,7 +171,7 @@ mod tests {
         let file = directory.path().join(name);
         std::fs::write(&file, text.replace("DIR", directory.path().to_str().unwrap())).unwrap();
         std::fs::write(directory.path().join("bad.yml"), "globe: {}").unwrap();
-        let result = run(&CheckFlags { what: CheckWhat::Config { file, syntax_only } });
+        let result = run(CheckFlags { what: CheckWhat::Config { file, syntax_only } });
         result.map_err(|error| error.to_string().replace(&format!("{}/", directory.path().display()), ""))
     }
 

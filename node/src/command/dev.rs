@@ -1,4 +1,5 @@
 //! `trine dev`: peers as child processes on loopback, to try Trine out.
+mod alerts;
 mod banner;
 
 use std::fs::{File, OpenOptions, TryLockError};
@@ -10,6 +11,7 @@ use trine_actors::host::identity::Identity;
 use trine_cli::demo::{self, Demo};
 use trine_cli::peers::{Peer, Peers, taken};
 use trine_cli::{Quote, SignIn, Stop, out};
+use trine_protocol::text::plural::counted;
 use trine_protocol::text::size;
 
 use self::banner::banner;
@@ -46,16 +48,22 @@ const OWN_PORTS: [(&str, u16); 12] = [
 type OwnPorts = [bool; OWN_PORTS.len()];
 
 const DEV_EXAMPLES: &str = "Examples:
-  trine dev                 then open the address that it prints
-  trine dev --demo          with a simulated shop that has an incident every few minutes
-  trine dev --port 9190     beside a Prometheus that uses port 9090";
+  trine dev              # then open the address that it prints
+  trine dev --demo       # with a simulated shop that has incidents
+  trine dev --port 9190  # beside a Prometheus that uses port 9090";
 
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 #[command(after_help = DEV_EXAMPLES)]
 pub(crate) struct DevFlags {
     /// Send the metrics, logs and traces of a simulated shop to the tenant `demo`.
     #[arg(long)]
     pub(crate) demo: bool,
+    /// Send alerts to this Alertmanager. Repeat the flag for each member of its cluster.
+    #[arg(long, value_name = "URL", value_parser = alerts::url)]
+    pub(crate) alertmanager: Vec<String>,
+    /// A prometheus.yml with scrape jobs, rule files and Alertmanagers.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) prometheus_config: Option<PathBuf>,
     /// Move old blocks into the folder `bucket` of the data directory, as a cluster does with S3. See `trine admin tier`.
     #[arg(long)]
     pub(crate) tier: bool,
@@ -83,12 +91,16 @@ pub(crate) fn run(flags: DevFlags) -> Result<(), Error> {
 
 fn check(flags: &DevFlags) -> Result<(), Error> {
     if !(1..=NODES_MAX).contains(&flags.nodes) {
-        return Err(Error::Dev(format!("--nodes must be between 1 and {NODES_MAX}, not {}", flags.nodes)));
+        return Err(
+            trine_cli::Error::Usage(format!("--nodes must be between 1 and {NODES_MAX}, not {}", flags.nodes)).into()
+        );
     }
     // Room below for the node-to-node ports, and above for the other nodes.
     let (least, most) = (1024 + BELOW_HTTP + 1, u16::MAX - (flags.nodes - 1));
     if !(least..=most).contains(&flags.port) {
-        return Err(Error::Dev(format!("--port must be between {least} and {most}, not {}", flags.port)));
+        return Err(
+            trine_cli::Error::Usage(format!("--port must be between {least} and {most}, not {}", flags.port)).into()
+        );
     }
     fits(&flags.data_dir, flags.nodes)
 }
@@ -177,12 +189,14 @@ async fn dev(flags: &DevFlags) -> Result<(), Error> {
     let _lock = lock(&flags.data_dir)?;
     let own = own_ports(flags.port);
     let mut all: Vec<Peer> = (0..flags.nodes).map(|n| peer(flags, n, own)).collect();
+    let mut settings = alerts::settings(flags)?;
     if flags.tier {
-        let settings = tier_settings(&flags.data_dir)?;
-        all.iter_mut().for_each(|peer| peer.set.extend(settings.clone()));
+        settings.extend(tier_settings(&flags.data_dir)?);
     }
+    all.iter_mut().for_each(|peer| peer.set.extend(settings.clone()));
+    let alerts = alerts::destination(all[0].set.clone())?;
     free(flags).map_err(|(port, error)| port_taken(flags, port, &error))?;
-    let nodes = if flags.nodes == 1 { "1 node".to_owned() } else { format!("{} nodes", flags.nodes) };
+    let nodes = counted(flags.nodes, "node[s]");
     // The nodes run on whether anybody reads this or not.
     drop(out::line(format_args!("Starting {nodes}, data under {}", flags.data_dir.display())));
     let mut peers = Peers::spawn(&flags.data_dir, all)?;
@@ -190,7 +204,7 @@ async fn dev(flags: &DevFlags) -> Result<(), Error> {
         peers.wait_ready().await?;
         let url = peers.peers()[0].url();
         let greeting = async {
-            greet(flags, &url, own).await;
+            greet(flags, &url, own, &alerts).await;
             std::future::pending().await
         };
         tokio::select! {
@@ -239,6 +253,10 @@ fn command_line(flags: &DevFlags) -> String {
     words.extend(flags.tier.then(|| "--tier".to_owned()));
     words.extend((flags.nodes != 3).then(|| format!("--nodes {}", flags.nodes)));
     words.extend(flags.memory_bytes.map(|bytes| format!("--memory-bytes {bytes}")));
+    words.extend(flags.alertmanager.iter().map(|url| format!("--alertmanager {}", Quote::None.escape(url))));
+    if let Some(file) = &flags.prometheus_config {
+        words.push(format!("--prometheus-config={}", Quote::None.escape(&file.to_string_lossy())));
+    }
     if flags.data_dir != Path::new("data") {
         words.push(format!("--data-dir={}", Quote::None.escape(&flags.data_dir.to_string_lossy())));
     }
@@ -246,7 +264,7 @@ fn command_line(flags: &DevFlags) -> String {
 }
 
 /// Writes the shop's history, prints the banner, and keeps the shop running. The cluster outlives a failure of the shop.
-async fn greet(flags: &DevFlags, url: &str, own: OwnPorts) {
+async fn greet(flags: &DevFlags, url: &str, own: OwnPorts, alerts: &str) {
     let mut shop = None;
     if flags.demo {
         drop(out::line("Writing the history of the shop"));
@@ -255,7 +273,7 @@ async fn greet(flags: &DevFlags, url: &str, own: OwnPorts) {
             Err(error) => drop(out::note(format_args!("warning: the shop does not run: {error}"))),
         }
     }
-    drop(out::print(banner(&DevFlags { demo: shop.is_some(), ..flags.clone() }, own)));
+    drop(out::print(banner(&DevFlags { demo: shop.is_some(), ..flags.clone() }, own, alerts)));
     if let Some(shop) = shop {
         let failure = shop.keep_running().await;
         drop(out::note(format_args!("warning: the shop has stopped: {failure}")));
@@ -267,7 +285,7 @@ mod tests {
     use super::*;
 
     fn flags(port: u16, nodes: u16, data_dir: &Path) -> DevFlags {
-        DevFlags { data_dir: data_dir.to_owned(), port, nodes, memory_bytes: None, demo: false, tier: false }
+        DevFlags { data_dir: data_dir.to_owned(), port, nodes, ..DevFlags::default() }
     }
 
     #[test]

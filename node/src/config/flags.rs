@@ -10,7 +10,7 @@ use crate::address::listen_address;
 /// Flags of `trine node`: each overrides its key in the file and the environment.
 #[derive(Debug, Default, Args)]
 #[command(after_help = "Every key of the file is also an environment variable: [node] data_dir is \
-TRINE__NODE__DATA_DIR. See docs/config.md for all keys.")]
+TRINE__NODE__DATA_DIR. The error for an unknown key lists the keys of its section.")]
 pub(crate) struct NodeFlags {
     /// TOML file with the configuration.
     #[arg(long, env = "TRINE_CONFIG")]
@@ -31,7 +31,7 @@ pub(crate) struct NodeFlags {
     #[arg(long)]
     pub(crate) bootstrap_expect: Option<usize>,
     /// Address for all HTTP and gRPC APIs. The node also listens on the usual ports of Loki, Tempo, Mimir and OTLP, on all
-    /// interfaces. To change those, use --set with the `listen` keys in docs/config.md.
+    /// interfaces. To change those, use --set with a key such as `listen.loki`.
     #[arg(long, value_parser = listen_address)]
     pub(crate) http: Option<SocketAddr>,
     /// Address for the gRPC traffic between nodes.

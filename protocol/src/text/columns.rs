@@ -1,16 +1,8 @@
 //! Cells in columns, for eyes.
+pub use super::terminal::printable;
 
 /// Spaces between two columns.
 const GAP: &str = "  ";
-
-/// The text as it may go to a terminal: control characters, which labels may have, are escaped.
-pub fn printable(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        if c.is_control() { out.extend(c.escape_default()) } else { out.push(c) }
-    }
-    out
-}
 
 /// Rows with a head. Columns are as wide as their widest cell; the last one, and those of numbers, are to the right.
 pub fn aligned(rows: &[Vec<String>]) -> String {

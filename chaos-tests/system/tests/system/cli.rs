@@ -122,6 +122,7 @@ fn dev_with_the_demo_prints_one_address_and_keeps_the_shop_running() {
     let banner = wait_for("the banner", || std::fs::read_to_string(&log).ok().filter(|text| text.contains("Ctrl-C")));
     assert!(banner.contains("\nHealthy: 1 of 1") && banner.contains(&format!("Open {url}\n")), "{banner}");
     assert!(banner.matches("://").count() == 1 && banner.contains("tenant `demo`"), "{banner}");
+    assert!(banner.contains("1 of 1 node ready") && banner.contains("Alerts go nowhere"), "{banner}");
     let query =
         |arguments: &[&str]| trine().arg("query").args(arguments).args(["--url", &url]).output().unwrap().stdout;
     let newest = || query(&["logql", "{service_name=\"frontend\"}", "--tenant", "demo", "--limit", "1"]);

@@ -1,4 +1,5 @@
 //! `trine query`, `trine inspect` and `trine export` against one node, and Debian's promtool on what was exported.
+mod commands;
 mod demo;
 mod grafana;
 mod logs;
@@ -208,7 +209,7 @@ fn export(cluster: &Cluster, request: &WriteRequest, start_ms: i64) -> BTreeSet<
     let about = ["export", "--start", &start, "--end", &end];
     let done = run(trine(cluster, &[&about[..], &["--output", file.to_str().unwrap()]].concat()));
     assert!(done.status.success(), "{}", text(&done.stderr));
-    for said in ["2 native histograms, written as classic histograms", "left out: 1 stale markers", "samples\n"] {
+    for said in ["2 native histograms, written as classic histograms", "left out: 1 stale marker", "samples\n"] {
         assert!(text(&done.stderr).contains(said), "{}", text(&done.stderr));
     }
     let written = std::fs::read_to_string(&file).unwrap();
@@ -261,7 +262,7 @@ fn selected(cluster: &Cluster, start_ms: i64) {
     let none = run(trine(cluster, &["export", "--match", "nobody", "--start", &from]));
     assert_eq!(text(&none.stdout), "# EOF\n");
     let wrong = run(trine(cluster, &["export", "--match", "up[5m]", "--start", &from]));
-    assert_eq!(wrong.status.code(), Some(1));
+    assert_eq!(wrong.status.code(), Some(2));
 }
 
 /// Collects the files below `dir` that begin with `magic`.
@@ -361,11 +362,9 @@ async fn exemplars(cluster: &Cluster, start_ms: i64) {
         "# EOF".to_owned(),
     ];
     assert_eq!(text(&done.stdout).lines().collect::<Vec<_>>(), expected);
-    for said in [
-        "2 exemplars\n",
-        "left out: 2 exemplars of metrics other",
-        "left out: 1 exemplars of samples that have a newer",
-    ] {
+    for said in
+        ["2 exemplars\n", "left out: 2 exemplars of metrics other", "left out: 1 exemplar of samples that have a newer"]
+    {
         assert!(text(&done.stderr).contains(said), "{said}: {}", text(&done.stderr));
     }
 }

@@ -16,7 +16,7 @@ pub(super) fn text(all: &AdminBackups) -> String {
     if all.backups.is_empty() {
         return format!("{directory} has no complete backup\n{schedule}\n{problems}");
     }
-    let mut rows = vec![["ID", "TIME", "SHARDS", "DATA", "COPIED", "LOGS"].map(str::to_owned).to_vec()];
+    let mut rows = vec![["ID", "TIME", "SHARDS", "DATA", "COPIED", "RAFT LOGS"].map(str::to_owned).to_vec()];
     rows.extend(all.backups.iter().map(|backup| {
         let [data, copied, logs] = [backup.bytes, backup.copied_bytes, backup.log_bytes].map(bytes);
         vec![backup.id.clone(), time(backup.time_ms), backup.shards.to_string(), data, copied, logs]

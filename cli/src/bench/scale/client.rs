@@ -8,7 +8,7 @@ use reqwest::{RequestBuilder, StatusCode};
 use super::super::load::Signal;
 use super::super::target::{Kind, Target};
 use crate::client::Http;
-use crate::error::{Error, chain};
+use crate::error::{Error, root_cause};
 
 /// A server that is overloaded for longer ends the run.
 const OVERLOAD_TIMEOUT: Duration = Duration::from_secs(300);
@@ -101,7 +101,7 @@ impl Client {
 }
 
 async fn answer(request: RequestBuilder, tenant: u32) -> Result<(StatusCode, String), Error> {
-    let failed = |error: reqwest::Error| Error::Bench(format!("no answer: {}", chain(&error)));
+    let failed = |error: reqwest::Error| Error::Bench(format!("no answer from the server: {}", root_cause(&error)));
     let reply = request.header("x-scope-orgid", format!("tenant-{tenant}")).send().await.map_err(failed)?;
     Ok((reply.status(), reply.text().await.map_err(failed)?))
 }

@@ -1,5 +1,6 @@
 //! The measurements of scraping, as a table and as JSON.
 use serde::Serialize;
+use trine_protocol::text::plural::counted;
 
 use super::super::report::{Machine, markdown};
 use super::delay::Delay;
@@ -73,8 +74,9 @@ impl Report {
         let Machine { cpu, cores, kernel } = &self.machine;
         let warning = if self.debug_build { " (DEBUG BUILD: these are not performance figures)" } else { "" };
         format!(
-            "{targets} targets of {samples_per_page} samples, every {interval_s} s, for {duration_s} s.\n\
+            "{} of {samples_per_page} samples, every {interval_s} s, for {duration_s} s.\n\
              {cores} x {cpu}, Linux {kernel}, trine {version}{warning}\n\n{}",
+            counted(targets, "target[s]"),
             markdown(&rows)
         )
     }

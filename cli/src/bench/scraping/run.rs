@@ -4,13 +4,14 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
+use trine_protocol::text::plural::counted;
 
 use super::super::process::{cpu_seconds, peak_memory_bytes, rest_shares, wait_idle};
 use super::super::target::{Kind, Target};
 use super::exporters::Exporters;
 use super::report::Measured;
 use super::{Shape, delay, page};
-use crate::error::{Error, chain, io};
+use crate::error::{Error, io, root_cause};
 use crate::out;
 
 /// File of the job's `file_sd_configs`, beside the configuration.
@@ -74,7 +75,7 @@ impl<'a> Run<'a> {
             (has_elected, "there were elections, so this is not the steady state".to_owned()),
             (!is_idle, "the servers did not become idle, so their CPU time is incomplete".to_owned()),
             ((samples as f64) < due * STORED_SHARE_MIN, format!("only {samples} of {due} samples are stored")),
-            (delay.lost > 0, format!("queries did not show the samples of {} scrapes", delay.lost)),
+            (delay.lost > 0, format!("queries did not show the samples of {}", counted(delay.lost, "scrape[s]"))),
             (delay.probes == 0, "no delay was measured".to_owned()),
         ];
         let flaws = flaws.into_iter().filter(|(has, _)| *has).map(|(_, flaw)| format!("{}: {flaw}", server.name));
@@ -128,7 +129,7 @@ impl<'a> Run<'a> {
 
     /// Lets a phase of that length pass, with a progress bar.
     pub(super) async fn pass(&self, phase: &str, length: Duration) {
-        let message = format!("{}, {} targets, {phase}", self.server.name, self.shape.targets);
+        let message = format!("{}, {}, {phase}", self.server.name, counted(self.shape.targets, "target[s]"));
         let bar = ProgressBar::new(length.as_secs())
             .with_message(message)
             .with_style(out::bar_style("{msg} {wide_bar} {pos} of {len} s"));
@@ -143,7 +144,7 @@ impl<'a> Run<'a> {
     /// The result of an instant query. `turn` chooses the node.
     pub(super) async fn query(&self, turn: usize, query: &str) -> Result<Value, Error> {
         let url = format!("{}/api/v1/query", self.server.bases[turn % self.server.bases.len()]);
-        let failed = |error: reqwest::Error| Error::Bench(format!("ask {url} for {query}: {}", chain(&error)));
+        let failed = |error: reqwest::Error| Error::Bench(format!("ask {url} for {query}: {}", root_cause(&error)));
         let reply = self.client.get(&url).query(&[("query", query)]).timeout(PATIENCE).send().await.map_err(failed)?;
         let answer: Value = reply.error_for_status().map_err(failed)?.json().await.map_err(failed)?;
         Ok(answer["data"]["result"].clone())

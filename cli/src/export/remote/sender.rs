@@ -1,6 +1,7 @@
 //! Series on their way to a receiver of remote write 2.0. Samples and histograms keep the bytes that the node has stored.
 use prost::Message;
 use serde::{Deserialize, Serialize};
+use trine_protocol::text::plural::counted;
 
 use super::super::exemplar::Pending;
 use super::super::family::Families;
@@ -27,12 +28,13 @@ pub(super) struct Sent {
 
 impl Sent {
     pub(super) fn text(self) -> String {
-        let mut text = format!("exported {} samples and {} exemplars\n", self.samples, self.exemplars);
+        let mut text =
+            format!("exported {} and {}\n", counted(self.samples, "sample[s]"), counted(self.exemplars, "exemplar[s]"));
         for (count, reason) in
             [(self.dropped, "that the receiver did not keep"), (self.lonely, "without a sample within an hour")]
         {
             if count > 0 {
-                text.push_str(&format!("left out: {count} exemplars {reason}\n"));
+                text.push_str(&format!("left out: {} {reason}\n", counted(count, "exemplar[s]")));
             }
         }
         text
@@ -130,7 +132,11 @@ impl Sender {
             "did not confirm the samples, so it does not speak remote write 2.0; export to a file instead";
         let written = Counts::written(&headers).ok_or_else(|| self.receiver.failed(unconfirmed))?;
         if written.samples < counts.samples {
-            return Err(self.receiver.failed(&format!("wrote only {} of {} samples", written.samples, counts.samples)));
+            return Err(self.receiver.failed(&format!(
+                "wrote only {} of {}",
+                written.samples,
+                counted(counts.samples, "sample[s]")
+            )));
         }
         self.sent.exemplars += written.exemplars.min(counts.exemplars);
         self.sent.dropped += counts.exemplars.saturating_sub(written.exemplars);

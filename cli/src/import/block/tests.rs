@@ -96,9 +96,9 @@ fn damage_costs_only_the_part_that_it_is_in() {
     let first_series = (5 + 4 + symbols(0).len() + 4).next_multiple_of(16);
     let whole = SERIES * (SAMPLES - 2);
     for (name, offset, facts, reason) in [
-        ("index", first_series, whole - 8, "damaged parts of indexes"),
+        ("index", first_series, whole - 8, "damaged part[s] of [an index|indexes]"),
         ("index", 20, 0, super::UNREADABLE),
-        ("chunks/000001", 12, whole - 4, "damaged chunks"),
+        ("chunks/000001", 12, whole - 4, "damaged chunk[s]"),
         ("tombstones", 7, 0, super::UNREADABLE),
     ] {
         write(dir.path(), 0, |_| {});

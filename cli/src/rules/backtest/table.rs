@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use jiff::Timestamp;
 use trine_protocol::text::columns::{listed, printable};
+use trine_protocol::text::plural::counted;
 use trine_query::promql::format_duration_ms;
 use trine_query::rules::past::report::{Episode, Report, RuleReport};
 
@@ -118,7 +119,7 @@ pub(super) fn table(new: &Report, old: Option<&Report>) -> String {
     );
     if old.is_some() {
         let all = news.keys().chain(olds.keys()).collect::<BTreeSet<_>>().len();
-        line(&mut out, format_args!("{differing} of {all} alerting rules differ."));
+        line(&mut out, format_args!("{differing} of {}.", counted(all, "alerting rule[s] differ[s|]")));
     }
     out + &errors(new)
 }
@@ -245,7 +246,7 @@ mod tests {
     fn two_versions_are_compared() {
         let (new, old) = (report(&[("a", 3, Some(3), Some(10))]), report(&[("a", 3, Some(5), Some(12))]));
         let text = table(&new, Some(&old));
-        assert!(text.contains("...++#####==...") && text.contains("1 of 1 alerting rules differ"), "{text}");
+        assert!(text.contains("...++#####==...") && text.contains("1 of 1 alerting rule differs"), "{text}");
         assert!(table(&new, Some(&new.clone())).contains("0 of 1"));
         let text = list(&new, Some(&old));
         assert!(text.contains("1970-01-01T00:03:00Z  7m      new  Down{pod=\"a\"}"), "{text}");

@@ -1,5 +1,6 @@
-//! The text that `trine dev` prints once all nodes are ready. It has one address.
+//! The text that `trine dev` prints once all nodes are ready. It has one address of Trine.
 use trine_cli::demo;
+use trine_protocol::text::plural::counted;
 
 use super::{HTTP_PORT, OWN_PORTS, OwnPorts};
 use crate::command::dev::DevFlags;
@@ -20,9 +21,9 @@ const PROTOCOLS: [&str; OWN_PORTS.len()] = [
     "syslog over UDP",
 ];
 
-pub(super) fn banner(flags: &DevFlags, own: OwnPorts) -> String {
+pub(super) fn banner(flags: &DevFlags, own: OwnPorts, alerts: &str) -> String {
     let mut lines = vec![
-        format!("Healthy: {0} of {0} nodes ready", flags.nodes),
+        format!("Healthy: {} of {} ready", flags.nodes, counted(flags.nodes, "node[s]")),
         String::new(),
         format!("  Open http://127.0.0.1:{}", flags.port),
         String::new(),
@@ -31,6 +32,7 @@ pub(super) fn banner(flags: &DevFlags, own: OwnPorts) -> String {
     if flags.demo {
         lines.push(format!("The shop sends its data to the tenant `{}`.", demo::TENANT));
     }
+    lines.push(alerts.to_owned());
     let (open, closed) = (ports(own, true), ports(own, false));
     if !open.is_empty() {
         lines.push(format!("Also listening: {open}"));
@@ -59,12 +61,8 @@ mod tests {
 
     #[test]
     fn the_banner_has_one_address_and_names_the_open_ports() {
-        let text = |port, own| {
-            banner(
-                &DevFlags { data_dir: "data".into(), port, nodes: 3, memory_bytes: None, demo: false, tier: false },
-                own,
-            )
-        };
+        let text =
+            |port, own| banner(&DevFlags { data_dir: "data".into(), port, nodes: 3, ..DevFlags::default() }, own, "");
         let all = text(9090, [true; OWN_PORTS.len()]);
         assert!(all.starts_with("Healthy: 3 of 3 nodes ready\n") && all.matches("http://").count() == 1, "{all}");
         assert!(all.contains("OTLP 4317 4318, Jaeger 14250 14268 6831 6832,") && !all.contains("In use"), "{all}");

@@ -135,7 +135,7 @@ async fn a_snapshot_gives_the_samples_of_its_prometheus() {
     let block = damaged.file_name().unwrap().to_str().unwrap();
     assert_has(
         &text,
-        &[&format!("{block}: chunks/000001, byte 8, a chunk of {{__name__=\"old\""), "missing: 1 damaged chunks\n"],
+        &[&format!("{block}: chunks/000001, byte 8, a chunk of {{__name__=\"old\""), "missing: 1 damaged chunk\n"],
     );
     let imported: i64 = text.split(' ').nth(1).unwrap().parse().unwrap();
     assert!((samples - 240..samples).contains(&imported), "{text}");

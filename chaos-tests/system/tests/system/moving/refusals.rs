@@ -48,7 +48,7 @@ async fn bad_input_is_refused_or_counted() {
         assert_has(&text, &[file, &format!("the retention of {signal} is 30d"), "--start -30d"]);
     }
     assert_eq!(metric_names(&node.http).await, json!([]), "a refused import has written");
-    assert_eq!(run(import("old --start -30d"), 0).await, "imported 1 samples, 0 exemplars, 1 lines and 15 spans\n");
+    assert_eq!(run(import("old --start -30d"), 0).await, "imported 1 sample, 0 exemplars, 1 line and 15 spans\n");
     assert_eq!(metric_names(&node.http).await, json!(["up"]));
 
     let now_s = now_ms / 1000;
@@ -61,9 +61,9 @@ async fn bad_input_is_refused_or_counted() {
         .unwrap();
     let parts = [
         "bad.om: line 2: expected a name",
-        "bad.om: the cluster refused 1 samples: out of bounds",
-        "bad.jsonl: the cluster refused 1 lines: max entry size",
-        "imported 2 samples, 0 exemplars, 1 lines and 0 spans\nmissing: 2 damaged lines\nmissing: 1 lines that the cluster refused",
+        "bad.om: the cluster refused 1 sample: out of bounds",
+        "bad.jsonl: the cluster refused 1 line: max entry size",
+        "imported 2 samples, 0 exemplars, 1 line and 0 spans\nmissing: 2 damaged lines\nmissing: 1 line that the cluster refused",
     ];
     assert_has(&run(import("bad.om bad.jsonl"), 1).await, &parts);
     assert_eq!(metric_names(&node.http).await, json!(["a", "d", "up"]));
@@ -117,7 +117,7 @@ async fn a_longer_retention_makes_room_for_history_unless_the_tenant_has_expired
     run(command("import history --tenant young"), 0).await;
     assert_eq!(count("young", "/api/v1/query", "count_over_time(up[3d])").await, "2");
     assert_eq!(lines("young").await, "2");
-    assert_has(&run(command("import history/b.jsonl --tenant old"), 1).await, &["the cluster refused 1 lines"]);
+    assert_has(&run(command("import history/b.jsonl --tenant old"), 1).await, &["the cluster refused 1 line"]);
 }
 
 #[tokio::test]
@@ -128,7 +128,7 @@ async fn both_commands_work_at_level_1() {
     assert_eq!(Http::new(url).get("/admin/v1/settings", &[]).await.status, 409, "the cluster is not at level 1");
     let dir = scratch.path();
     write_files(&dir.join("in"), &[now_ms() - HOUR_MS]);
-    let counts = "1 samples, 0 exemplars, 1 lines and 15 spans\n";
+    let counts = "1 sample, 0 exemplars, 1 line and 15 spans\n";
     assert_eq!(
         run(trine(dir, &format!("import in --tenant first --url {url}")), 0).await,
         format!("imported {counts}")

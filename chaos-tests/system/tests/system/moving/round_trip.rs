@@ -74,7 +74,7 @@ async fn to_files(dir: &Path, gate: &Gate, export: &str) {
     assert_has(
         &summary,
         &[
-            "left out: 1 metrics with names",
+            "left out: 1 metric with a name",
             &format!("exported {} lines\nexported 12 traces with 180 spans\n", data::lines_count()),
         ],
     );
@@ -103,7 +103,7 @@ async fn from_files(dir: &Path, gate: &Gate) {
         (continued, rest),
         (format!("{again}continuing the interrupted import; --restart begins anew\n"), all - 1)
     );
-    assert_has(&again, &[&format!(" samples, 1 exemplars, {} lines and 180 spans\n", data::lines_count())]);
+    assert_has(&again, &[&format!(" samples, 1 exemplar, {} lines and 180 spans\n", data::lines_count())]);
     let shown = run(trine(dir, "import team-a --dry-run"), 0).await;
     assert_has(&shown, &["team-a/metrics.om", "OpenMetrics", &again.replace("imported", "would import")]);
 }

@@ -159,7 +159,7 @@ async fn new_series_beyond_the_limit_are_refused_by_name_and_the_others_are_stor
     )
     .unwrap();
     let text = output_of(trine(last(&cluster), &["admin", "limits", "import"]).arg(&file));
-    assert!(text.contains("ruler_max_rule_groups_per_tenant") && text.contains("in force"), "{text}");
+    assert!(text.contains("ruler_max_rule_groups_per_tenant") && text.contains(", applied"), "{text}");
     until("all series without the limit", TIMEOUT, || async {
         let reply = write(0, 0..400).await;
         if reply.status == 204 { Ok(()) } else { Err(reply.text()) }

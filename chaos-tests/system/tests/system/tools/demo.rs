@@ -34,6 +34,8 @@ async fn the_demo_feeds_the_terminal_and_grafana() {
     let node = Cluster::one(&["cluster.shards=2", "telemetry.ingest_own=true", "telemetry.interval_s=1"]).await;
     ends(0, &mut trine(&node, &["admin", "settings", "set", "metrics_generator.collection_interval=2s"]));
     ends(0, &mut trine(&node, &["demo", "--once"]));
+    let metadata = data(&node, "demo", "/api/v1/metadata", &[]).await;
+    assert_eq!(metadata["http_server_request_duration_seconds"][0]["type"], "histogram", "{metadata}");
     a_failed_trace_is_listed_and_drawn(&node);
     the_incident_shows_in_alerts_and_the_service_graph(&node).await;
     grafana::deploy_is_the_output_for_the_demo(&node).await;

@@ -108,15 +108,19 @@ async fn an_export_has_each_line_once() {
     let is_wanted = |line: &Line| line.3.starts_with("early") || line.3.starts_with("crowd");
     assert_eq!(sorted(some), sent.into_iter().filter(is_wanted).collect::<Vec<_>>());
 
-    for (more, part) in [
-        (&["--match", "{app"][..], "parse error at line 1"),
-        (&["--match", "rate({a=\"b\"}[1m])"], "expected a log query"),
-        (&["--match", "{a=\"b\"}", "--match", "{a=\"c\"}"], "one --match"),
-        (&["--match", "{service_name=\"shop\"} | line_format \"x\""], "cannot be told apart"),
-        (&["--to", &cluster.url, "--to-header", "X-Scope-OrgID: a|b"], "answered 400"),
+    for (more, status, part) in [
+        (&["--match", "{app"][..], 2, "parse error at line 1"),
+        (&["--match", "rate({a=\"b\"}[1m])"], 2, "expected a log query"),
+        (&["--match", "{a=\"b\"}", "--match", "{a=\"c\"}"], 2, "one --match"),
+        (&["--match", "{service_name=\"shop\"} | line_format \"x\""], 1, "cannot be told apart"),
+        (&["--to", &cluster.url, "--to-header", "X-Scope-OrgID: a|b"], 1, "answered 400"),
     ] {
         let done = export(&cluster, more);
-        assert!(done.status.code() == Some(1) && text(&done.stderr).contains(part), "{part}: {}", text(&done.stderr));
+        assert!(
+            done.status.code() == Some(status) && text(&done.stderr).contains(part),
+            "{part}: {}",
+            text(&done.stderr)
+        );
     }
 }
 

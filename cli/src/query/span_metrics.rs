@@ -1,0 +1,32 @@
+//! The answer of a metrics query in TraceQL, as series.
+use serde_json::Value as Json;
+
+use super::answer::{Answer, Point, Series};
+
+/// Reads the JSON of `/api/metrics/query_range`, which leaves out zeros and empty lists.
+pub(super) fn answer(json: &Json) -> Option<Answer> {
+    let series = |series: &Json| {
+        let labels = items(&series["labels"]).map(label).collect();
+        Some(Series { labels, points: items(&series["samples"]).map(point).collect::<Option<_>>()? })
+    };
+    Some(Answer { series: items(&json["series"]).map(series).collect::<Option<_>>()?, is_matrix: true })
+}
+
+fn label(pair: &Json) -> (String, String) {
+    let value = pair["value"].as_object().and_then(|typed| typed.values().next());
+    (text(&pair["key"]), value.map(text).unwrap_or_default())
+}
+
+fn point(sample: &Json) -> Option<Point> {
+    let number = |key: &str| sample.get(key).map_or_else(|| "0".to_owned(), text);
+    let text = number("value");
+    Some(Point { time_ms: number("timestampMs").parse().ok()?, value: text.parse().ok(), text })
+}
+
+fn items(list: &Json) -> impl Iterator<Item = &Json> {
+    list.as_array().into_iter().flatten()
+}
+
+fn text(value: &Json) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}

@@ -1,0 +1,138 @@
+//! `trine rules load`: stores the groups of rule files. An error in any file stores nothing.
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use reqwest::Method;
+use serde::Deserialize;
+use trine_protocol::text::plural::counted;
+use trine_query::go::yaml;
+use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
+
+use super::node::Node;
+use super::{Part, RulesLanguage, located, name_of, read_each, stored};
+use crate::client::connection::Connection;
+use crate::error::Error;
+use crate::out;
+
+#[derive(Debug, Args)]
+pub(crate) struct LoadFlags {
+    /// Files in any form that `trine check rules` reads.
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Namespace of all groups [default: the file's `namespace`, or else the name of the Kubernetes object or the file].
+    #[arg(long)]
+    namespace: Option<String>,
+    /// Language of the expressions.
+    #[arg(long, value_enum, default_value_t = RulesLanguage::Auto)]
+    language: RulesLanguage,
+    #[command(flatten)]
+    node: Connection,
+}
+
+/// Groups by language, namespace and name.
+type Groups = BTreeMap<(Language, String, String), Group>;
+
+pub(super) async fn run(flags: &LoadFlags) -> Result<(), Error> {
+    let mut groups = Groups::new();
+    for file in &flags.files {
+        add(&mut groups, file, flags.namespace.as_deref(), flags.language)?;
+    }
+    if groups.is_empty() {
+        return Err(Error::Rules("found no groups of rules to load".into()));
+    }
+    let node = Node::new(&flags.node)?;
+    for (done, ((language, namespace, name), group)) in groups.iter().enumerate() {
+        let what = format!("group {name:?} of namespace {namespace:?}");
+        let failed = |error: &dyn std::error::Error| {
+            Error::Rules(format!(
+                "loaded {done} of {}, and stopped at {what}: {error}",
+                counted(groups.len(), "group[s]")
+            ))
+        };
+        let request = node.request(Method::POST, &stored::path(*language, [namespace])?);
+        node.send(request.body(group.to_yaml().map_err(|error| failed(&error))?))
+            .await
+            .map_err(|error| failed(&error))?;
+        // A reader that leaves must not end the work halfway.
+        drop(out::line(format_args!(
+            "loaded {what}: {} ({})",
+            counted(group.rules.len(), "rule[s]"),
+            name_of(*language)
+        )));
+    }
+    Ok(())
+}
+
+fn add(all: &mut Groups, file: &Path, namespace: Option<&str>, chosen: RulesLanguage) -> Result<(), Error> {
+    let refused = |text: &str| Err(Error::Rules(format!("{}: {text}", file.display())));
+    for (part, read) in read_each(file, chosen, ReadOptions::default())? {
+        let (language, groups) = read.map_err(|errors| located(file, &errors))?;
+        if chosen == RulesLanguage::Auto && language == Language::PromQl && may_read_logs(&part, &groups) {
+            return refused("the rules are right in PromQL and in LogQL; choose one with --language");
+        }
+        let namespace = namespace.map_or_else(|| namespace_of(&part, file), str::to_owned);
+        for group in groups {
+            if let Some(Group { name, .. }) = all.insert((language, namespace.clone(), group.name.clone()), group) {
+                return refused(&format!("namespace {namespace:?} would get two groups {name:?}; rename one"));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whether rules in PromQL could be meant as LogQL, as `rate({app="shop"}[5m])` is. A wrong guess would never fire.
+fn may_read_logs(part: &Part, groups: &[Group]) -> bool {
+    groups.iter().flat_map(|group| &group.rules).any(|rule| rule.expr.contains('{'))
+        && !stored::is_marked(&part.text, Language::PromQl)
+        && read_file(&part.text, Language::LogQl, ReadOptions::default()).is_ok()
+}
+
+fn namespace_of(part: &Part, file: &Path) -> String {
+    #[derive(Deserialize)]
+    struct Head {
+        namespace: String,
+    }
+    let own = yaml::read::<Head>(&part.text).ok().map(|head| head.namespace).filter(|name| !name.is_empty());
+    let of_object = || match part.name.split_once('/')? {
+        ("PrometheusRule", place) => place.strip_suffix(".spec"),
+        ("ConfigMap", place) => Some(place.split_once(".data.")?.0),
+        _ => None,
+    };
+    let of_file = file.file_stem().unwrap_or_default().to_string_lossy();
+    own.unwrap_or_else(|| of_object().unwrap_or(&of_file).to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GROUPS: &str = "groups: [{name: g, rules: [{alert: A, expr: 'up'}]}]";
+
+    fn places(text: &str, namespace: Option<&str>) -> Result<Vec<String>, String> {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("shop.yml");
+        std::fs::write(&file, text).unwrap();
+        let mut groups = Groups::new();
+        add(&mut groups, &file, namespace, RulesLanguage::Auto).map_err(|error| error.to_string())?;
+        Ok(groups.keys().map(|(language, namespace, _)| format!("{} {namespace}", name_of(*language))).collect())
+    }
+
+    #[test]
+    fn each_form_of_a_file_gives_a_namespace() {
+        let text = format!(
+            "{GROUPS}\n---\nnamespace: a\n{GROUPS}\n---\nkind: PrometheusRule\nmetadata: {{name: b.rules}}\nspec:\n  {GROUPS}\n\
+             ---\nkind: ConfigMap\nmetadata: {{name: c}}\ndata:\n  x.yml: |\n    {GROUPS}\n"
+        );
+        assert_eq!(places(&text, None).unwrap(), ["PromQL a", "PromQL b.rules", "PromQL c", "PromQL shop"]);
+        assert!(places(&text, Some("one")).unwrap_err().contains("namespace \"one\" would get two groups \"g\""));
+    }
+
+    #[test]
+    fn the_language_of_a_selector_is_not_guessed() {
+        let text = GROUPS.replace("'up'", "'rate({app=\"a\"}[5m]) > 1'");
+        assert!(places(&text, None).unwrap_err().contains("--language"));
+        let marked = format!("# language: promql\n{text}\n---\n# language: logql\n{text}");
+        assert_eq!(places(&marked, None).unwrap(), ["PromQL shop", "LogQL shop"]);
+    }
+}
