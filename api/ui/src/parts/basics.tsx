@@ -73,7 +73,7 @@ function RangeAdvice() {
   return endMs - startMs > DAY_MS ? (
     <p>
       If the time range is too long, choose a shorter one (parameter “from”). By default, searches cover 30 days of logs
-      and 7 days of traces, and TraceQL metrics cover one day.
+      and 7 days of traces.
     </p>
   ) : null;
 }

@@ -35,7 +35,7 @@ export function operateTests(shop: Shop): void {
 
       await page.goto('ui/cardinality?tenant=demo');
       await sees(page.getByRole('row', { name: /^traces_spanmetrics_/ }), 'from traces');
-      assert.equal(await page.locator('a[href*="metric=traces_"]').count(), 0);
+      assert.equal(await page.locator('a[href*="metric=traces_"], a[href$="label=le"]').count(), 0);
     }));
 
   it('finds the label with too many values, and tries its demotion', async () => {
@@ -74,8 +74,8 @@ export function operateTests(shop: Shop): void {
         await looksRight(page, 'ledger');
 
         await page.goto('ui/limits?tenant=counted');
-        await sees(page.getByRole('row', { name: /^logs.max_line_size / }), /^(256 ?Ki?B|262144).* node limit$/);
-        const entries = page.getByRole('row', { name: /^logs.max_entries_limit_per_query 5,?000/ });
+        await sees(page.getByRole('row', { name: /^logs.max_line_size / }), '256KB node limit');
+        const entries = page.getByRole('row', { name: /^logs.max_entries_limit_per_query 5000/ });
         await sees(entries, /lines/i);
         await button(page, 'Change logs.max_global_streams_per_user').click();
         await page.getByLabel('Value', { exact: true }).fill('many');

@@ -9,12 +9,14 @@ import { ClusterNotice } from './cluster';
 import { DemotionDialog, Demotions } from './demotion';
 
 const ROWS = '20';
+const SUSPECT_VALUES_MIN = 100;
 
 /** Trine computes these metrics from spans, so a demotion has no effect on them. */
 const FROM_TRACES = /^traces_(spanmetrics_|service_graph_|overflow_|(host|target)_info$)/;
 
-const canDemote = ({ metric, values }: TenantCardinality['metrics'][number]): boolean =>
-  values > 1 && !FROM_TRACES.test(metric);
+/** Histograms and summaries need `le` and `quantile`. */
+const canDemote = ({ metric, label, values }: TenantCardinality['metrics'][number]): boolean =>
+  values > 1 && label !== 'le' && label !== 'quantile' && !FROM_TRACES.test(metric);
 const signed = (value: number): string => (value > 0 ? `+${count(value)}` : count(value));
 const demotionHref = (tenant: string, metric: string, label: string): string => here({ of: tenant, metric, label });
 
@@ -59,7 +61,7 @@ function Figures({ found }: { found: TenantCardinality }) {
         <Stat name="Series in the last two hours">{count(series)}</Stat>
         <Stat name="Growth in the last hour">{signed(found.growth)}</Stat>
       </div>
-      {offender && (
+      {offender && offender.values >= SUSPECT_VALUES_MIN && (
         <Notice tone="info">
           The label{' '}
           <code>
@@ -69,8 +71,7 @@ function Figures({ found }: { found: TenantCardinality }) {
           <code>
             <Text value={offender.metric} />
           </code>{' '}
-          has <strong>{count(offender.values)}</strong> values in {count(offender.series)} series, the most of any label
-          that you can demote here.
+          has <strong>{count(offender.values)}</strong> values in {count(offender.series)} series.
           <a class="spaced" href={demotionHref(tenant, offender.metric, offender.label)}>
             Preview the series without it
           </a>

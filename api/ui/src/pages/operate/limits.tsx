@@ -46,7 +46,7 @@ function Value({ limit }: { limit: Limit }) {
       <span class={isOff(limit) ? 'dim' : 'strong limit'}>
         <Text value={limit.applies ?? limit.value} max={1000} />
       </span>{' '}
-      {limit.applies && <Badge tone="plain">node limit</Badge>}
+      {limit.applies && <Badge tone="plain">node limit</Badge>} <Use limit={limit} />
     </>
   );
 }
@@ -55,8 +55,8 @@ function Use({ limit: { used, value } }: { limit: Limit }) {
   if (used === undefined) return null;
   const share = used / Number(value);
   return (
-    <span class="figure">
-      {inUnit(used, 'number')}
+    <span class="figure dim">
+      ({inUnit(used, 'number')} used)
       {Number.isFinite(share) && (
         <Meter share={share} tone={share >= NEAR_SHARE ? 'bad' : 'info'} label="Use of the limit" />
       )}
@@ -95,7 +95,7 @@ function TenantLimits({ tenant }: { tenant: string }) {
                 ),
               },
               { name: 'Value', cell: (limit) => <Value limit={limit} /> },
-              { name: 'Usage', cell: (limit) => <Use limit={limit} /> },
+
               { name: 'Description', look: 'minor', cell: (limit) => <span class="dim">{limit.description}</span> },
               {
                 name: 'Action',
