@@ -16,6 +16,7 @@ mod membership;
 mod memory;
 mod operations;
 mod preflight;
+mod queries;
 mod recovery;
 mod releases;
 mod roll_call;

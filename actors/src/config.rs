@@ -142,6 +142,8 @@ pub struct RulerConfig {
     pub tenant: String,
     /// URL under which people reach Prometheus' pages; links in alerts lead there.
     pub external_url: String,
+    /// Alertmanagers besides those of Prometheus' configuration.
+    pub alertmanagers: Option<trine_collect::config::AlertmanagerConfig>,
     pub clock: RulerClock,
     /// Most bytes of the labels of a scraped series.
     pub series_bytes_max: usize,

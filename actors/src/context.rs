@@ -48,6 +48,8 @@ pub use waiting::{LiveNodes, NotReady};
 
 /// Tells what a node knows of the use of tokens, as a document of the surfaces.
 pub(crate) type TellAccess = Arc<dyn Fn() -> Vec<u8> + Send + Sync>;
+/// Returns the running queries of this node, or stops the one with an id.
+pub(crate) type TellQueries = Arc<dyn Fn(Option<&str>) -> Vec<u8> + Send + Sync>;
 
 /// The metadata group on this node.
 pub(crate) struct MetaGroup {
@@ -108,6 +110,7 @@ pub(crate) struct NodeContext {
     work: Mutex<work::OwnWork>,
     /// Tells other nodes of the use of tokens here.
     pub(crate) access: OnceLock<TellAccess>,
+    pub(crate) queries: OnceLock<TellQueries>,
     /// Damage that was found on this node.
     pub(crate) healing: Healing,
     /// Turns true when the node is asked to stop. It leads nothing and is not ready from then on, but answers every request.
@@ -163,6 +166,7 @@ impl NodeContext {
             backfill: ArcSwapOption::default(),
             work: Mutex::default(),
             access: OnceLock::new(),
+            queries: OnceLock::new(),
             healing,
             leaving: watch::Sender::new(false),
             leaving_unix_ms: OnceLock::new(),

@@ -221,6 +221,11 @@ async fn supervise(
 ) {
     loop {
         run(&handle, &live, &mut announced).await;
+        // A stop ends the member, too. It aborts this task here, or has dropped the senders.
+        tokio::task::yield_now().await;
+        if announced.own.has_changed().is_err() {
+            return handle.abort();
+        }
         warn!("gossip ended unexpectedly, starting it again");
         handle.abort();
         let (cluster, ready) = announced.own.borrow().clone();

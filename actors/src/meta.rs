@@ -24,6 +24,7 @@ mod stops;
 mod tasks;
 mod tier;
 mod tokens;
+mod views;
 
 pub use backfill::Backfill;
 pub use backups::{BackupPlan, Backups};
@@ -54,6 +55,7 @@ pub use stops::{StopPermit, Stops};
 pub use tasks::{Outcome, Task, TaskKind};
 pub use tier::{SweepOutcome, Tier, TierChange};
 pub use tokens::{Rotation, TokenRecord, TokenValue, Tokens};
+pub use views::{SavedView, SavedViews};
 
 /// Shard number that stands for the metadata group in statuses.
 pub const META_SHARD: u32 = u32::MAX;

@@ -16,6 +16,7 @@ mod places;
 mod restore;
 mod results;
 mod saved;
+mod silences;
 #[cfg(test)]
 mod simulation;
 mod states;
@@ -59,6 +60,7 @@ use outage::{Cadence, Outage};
 pub use past::{Backtest, PastRules, TooMany};
 use places::Lanes;
 use saved::Saved;
+pub use silences::SilenceError;
 pub use states::{GroupCounts, Last, RuledGroup, Shown};
 
 /// Time for which the files of two nodes may differ, because they change one after the other.
@@ -216,7 +218,10 @@ impl Ruler {
     /// Notes which groups there are, and where their alerts go.
     fn want(&self, loaded: &Loaded, external_labels: BTreeMap<String, String>, stored: &StoredGroups) {
         let global = &loaded.config.global;
-        if let Err(error) = self.notifier.apply(&external_labels, &loaded.config.alerting) {
+        let was_unheard = self.is_unheard();
+        let mut alerting = loaded.config.alerting.clone();
+        alerting.alertmanagers.extend(self.config.alertmanagers.clone());
+        if let Err(error) = self.notifier.apply(&external_labels, &alerting) {
             warn!(%error, "some Alertmanagers of the configuration cannot be used, alerts go to the others");
         }
         let before = self.wanted.load_full();
@@ -261,6 +266,16 @@ impl Ruler {
         // The same value lets running groups continue.
         let around = if *before.around == around { before.around.clone() } else { Arc::new(around) };
         self.wanted.store(Arc::new(Wanted { groups, around }));
+        if self.is_unheard() && !was_unheard {
+            warn!("{}", SilenceError::NotConfigured);
+        }
+    }
+
+    /// Whether there are alerting rules, but no Alertmanager is configured.
+    fn is_unheard(&self) -> bool {
+        let wanted = self.wanted.load();
+        let mut rules = wanted.groups.values().flat_map(|planned| &planned.group.rules);
+        self.notifier.clients().is_empty() && rules.any(|rule| !matches!(rule.kind, Kind::Record(_)))
     }
 
     fn external_url(&self) -> String {

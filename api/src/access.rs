@@ -96,7 +96,7 @@ pub(crate) async fn layer<F: Future<Output = Response>>(
     let admitted =
         check::admit(&table, rule, request.headers_mut(), certified.as_ref(), now_ms, require_tenant).map(|holder| {
             holder.uses.note(now_ms, from);
-            if matches!(rule, Rule::Admin | Rule::AnyToken) && table.mode == AccessMode::Required {
+            if matches!(rule, Rule::Admin | Rule::AnyToken | Rule::Rules) && table.mode == AccessMode::Required {
                 // Such a route checks the token once more if it shows a tenant's data.
                 request.extensions_mut().insert(holder.clone());
             }

@@ -15,6 +15,7 @@ mod ledger;
 pub mod node_state;
 mod openapi;
 pub mod operations;
+pub mod queries;
 pub mod recovery;
 mod rules;
 pub mod scrub;
@@ -43,6 +44,7 @@ pub trait Admin:
     + healing::HealingAdmin
     + node_state::NodeStateAdmin
     + operations::OperationsAdmin
+    + queries::QueriesAdmin
     + recovery::RecoveryAdmin
     + scrub::ScrubAdmin
     + settings::SettingsAdmin
@@ -67,6 +69,7 @@ fn topics() -> Vec<(&'static str, Routes)> {
         ("ledger", ledger::routes()),
         ("node_state", node_state::routes()),
         ("operations", operations::routes()),
+        ("queries", queries::routes()),
         ("recovery", recovery::routes()),
         ("rules", rules::routes()),
         ("scrub", scrub::routes()),
@@ -77,7 +80,9 @@ fn topics() -> Vec<(&'static str, Routes)> {
 }
 
 pub(crate) fn routes(api: &Api, admin: Arc<dyn Admin>) -> Router<Api> {
-    let document = Router::new().route("/admin/v1/openapi.json", get(openapi::document));
+    let document = Router::new()
+        .route("/admin/v1/openapi.json", get(openapi::document))
+        .merge(rules::tenant_routes().with_state(api.clone()));
     let all = topics().into_iter().fold(document, |all, (_, routes)| all.merge(routes));
     all.with_state(Node { api: api.clone(), admin })
 }

@@ -9,6 +9,7 @@ mod limits;
 mod log_policy;
 mod read;
 mod rules;
+mod views;
 
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ pub use limits::{OverRate, TenantLimits};
 pub use log_policy::{AttributeRule, BlockedQuery, LogPolicy, OtlpRules, Place};
 pub use read::Read;
 pub use rules::{BacktestEvent, NotStored, Rules};
+pub use views::Views;
 
 /// One cluster, with a handle for each task; cheap to clone.
 #[derive(Clone)]
@@ -32,11 +34,12 @@ pub struct Backend {
     pub blocks: Arc<dyn Blocks>,
     pub deletions: Arc<dyn Deletions>,
     pub rules: Arc<dyn Rules>,
+    pub views: Arc<dyn Views>,
 }
 
 impl Backend {
     /// Takes all handles from one value.
-    pub fn new<T: Ingest + Read + Health + Accounts + Blocks + Deletions + Rules>(cluster: Arc<T>) -> Self {
+    pub fn new<T: Ingest + Read + Health + Accounts + Blocks + Deletions + Rules + Views>(cluster: Arc<T>) -> Self {
         Self {
             ingest: cluster.clone(),
             read: cluster.clone(),
@@ -44,7 +47,8 @@ impl Backend {
             accounts: cluster.clone(),
             blocks: cluster.clone(),
             deletions: cluster.clone(),
-            rules: cluster,
+            rules: cluster.clone(),
+            views: cluster,
         }
     }
 }

@@ -324,7 +324,7 @@ impl ApiError {
             Self::Timeout if family == Family::Tempo => "context deadline exceeded".to_owned(),
             Self::Timeout => "query timed out in expression evaluation".to_owned(),
             Self::NotReady { reason } if family == Family::Admin => {
-                format!("the node is not ready: {reason}. Repeat the request in some seconds, or ask another node")
+                format!("the node is not ready: {reason}. Retry in a few seconds, or ask another node")
             }
             // The first line is Prometheus' whole answer.
             Self::NotReady { reason } if matches!(family, Family::Prometheus | Family::RemoteWrite) => {

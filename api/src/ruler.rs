@@ -3,6 +3,7 @@
 //! Groups of rule files are shown as groups of protected namespaces, which these APIs cannot change.
 mod files;
 pub(crate) mod shown_rules;
+pub(crate) mod silences;
 
 use std::collections::BTreeMap;
 
@@ -59,20 +60,20 @@ async fn list(call: Call, language: Language) -> Outcome {
     if call.header("user-agent").starts_with("Grafana/") {
         groups.extend(groups_of_files(&call, language).await);
     }
-    namespaces(&groups, language)
+    namespaces(&call, &groups, language)
 }
 
 async fn show_namespace(call: Call, language: Language) -> Outcome {
     let name = call.path("namespace");
     let groups = groups_of(&call, language, name).await;
     let found = groups.into_iter().map(|groups| (name.to_owned(), groups)).collect();
-    namespaces(&found, language)
+    namespaces(&call, &found, language)
 }
 
 async fn show_group(call: Call, language: Language) -> Outcome {
     let groups = groups_of(&call, language, call.path("namespace")).await.unwrap_or_default();
     let group = groups.iter().find(|group| group.name == call.path("group"));
-    respond(group.ok_or_else(|| ApiError::NotFound(NO_GROUP.to_owned()))?)
+    respond(&call, group.ok_or_else(|| ApiError::NotFound(NO_GROUP.to_owned()))?)
 }
 
 /// Groups of one namespace, which may be a rule file.
@@ -85,14 +86,17 @@ async fn groups_of(call: &Call, language: Language, namespace: &str) -> Option<V
 }
 
 /// Answers with groups by namespace. Without any, Mimir sends an empty map and Loki an error.
-fn namespaces(groups: &BTreeMap<String, Vec<Group>>, language: Language) -> Outcome {
+fn namespaces(call: &Call, groups: &BTreeMap<String, Vec<Group>>, language: Language) -> Outcome {
     match language {
         Language::LogQl if groups.is_empty() => Err(ApiError::NotFound(NO_GROUPS.to_owned())),
-        _ => respond(groups),
+        _ => respond(call, groups),
     }
 }
 
-fn respond(value: &impl Serialize) -> Outcome {
+fn respond(call: &Call, value: &impl Serialize) -> Outcome {
+    if call.params.get("format") == Some("json") {
+        return reply::document(value);
+    }
     let text = yaml::write(value).map_err(|error| ApiError::Internal(format!("write YAML: {error}")))?;
     Ok(reply::with_type(StatusCode::OK, "application/yaml", text))
 }

@@ -31,7 +31,7 @@ use crate::admin::{self, Admin};
 use crate::receivers::with_tenant;
 use crate::request::prefixes::is_remote_write;
 use crate::request::reply;
-use crate::ruler::shown_rules;
+use crate::ruler::{shown_rules, silences};
 use crate::state::Api;
 use crate::ui::{self, home, links};
 use crate::{access, loki, otlp, prom, receivers, tempo};
@@ -49,6 +49,7 @@ pub fn main_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
         .merge(home::routes())
         .merge(ui::routes())
         .merge(links::routes())
+        .merge(silences::routes())
         .merge(access::routes());
     let port = Port { api: api.clone(), has_ui: true };
     finish(rest, api, not_found::MAIN).merge(grpc::routes(api)).layer(from_fn_with_state(port, around_all))

@@ -3,6 +3,7 @@ pub(crate) mod growths;
 pub(crate) mod last_refusals;
 pub(crate) mod latest;
 pub(crate) mod notifications;
+mod running;
 pub(crate) mod slow;
 pub(crate) mod stopping;
 pub(crate) mod tails;
@@ -22,9 +23,10 @@ use self::growths::Growths;
 use self::last_refusals::LastRefusals;
 use self::latest::Latest;
 use self::notifications::Notifications;
+use self::running::RunningQueries;
 use self::tails::Places;
 use self::tenant_config::LimitedConfigs;
-use crate::backend::{Accounts, Backend, Blocks, Deletions, Health, Ingest, Read, Rules, ShardPart};
+use crate::backend::{Accounts, Backend, Blocks, Deletions, Health, Ingest, Read, Rules, ShardPart, Views};
 use crate::config::ApiConfig;
 use crate::credentials::{AccessMode, AccessTable, Audit, AuditRecord, READING_TOKENS, RefusedRequests};
 use crate::decode::budget::Budget;
@@ -66,6 +68,7 @@ struct Inner {
     growths: Growths,
     configs: LimitedConfigs,
     tails: Places,
+    running: RunningQueries,
     last_refusals: LastRefusals,
     ledger_rows: Latest<Vec<AdminLedgerRow>>,
 }
@@ -100,6 +103,7 @@ impl Api {
             growths: Growths::default(),
             configs: LimitedConfigs::default(),
             tails: Places::default(),
+            running: RunningQueries::default(),
             last_refusals: LastRefusals::default(),
             ledger_rows: Latest::default(),
         }))
@@ -131,6 +135,14 @@ impl Api {
 
     pub(crate) fn rules(&self) -> &dyn Rules {
         &*self.0.backend.rules
+    }
+
+    pub(crate) fn views(&self) -> &dyn Views {
+        &*self.0.backend.views
+    }
+
+    pub fn running(&self) -> &RunningQueries {
+        &self.0.running
     }
 
     pub(crate) fn config(&self) -> &ApiConfig {

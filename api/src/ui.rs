@@ -5,6 +5,7 @@ mod files;
 pub(crate) mod home;
 pub(crate) mod links;
 mod overview;
+mod views;
 
 use axum::Router;
 use axum::extract::{Path, Request};
@@ -38,6 +39,7 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/ui/{*view}", view())
         .route("/ui/assets/{name}", get(asset))
         .route("/trine/v1/overview", get(overview::overview))
+        .merge(views::routes())
 }
 
 /// Middleware outside the check of tokens: a browser gets the page at the paths that programs use for something else.

@@ -62,6 +62,8 @@ pub(crate) struct Answer {
     pub(crate) body: Bytes,
     /// Shards that answered, such as `14/16`, unless all did.
     pub(crate) partial: Option<String>,
+    /// The reason why the first of the other shards is incomplete.
+    pub(crate) warning: Option<String>,
 }
 
 impl Answer {
@@ -184,11 +186,12 @@ impl Client {
         let reply = request.send().await.map_err(silent)?;
         let status = reply.status();
         let partial = partial(&reply);
+        let warning = reply.headers().get("x-trine-warning").and_then(|text| text.to_str().ok()).map(printable);
         let body = reply.bytes().await.map_err(silent)?;
         if !status.is_success() {
             return Err(Failure::Refused { url, status, text: quoted(&body) });
         }
-        Ok(Answer { url, body, partial })
+        Ok(Answer { url, body, partial, warning })
     }
 
     /// The JSON answer to a `GET`.

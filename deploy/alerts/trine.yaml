@@ -131,7 +131,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Some facts on {{ $labels.instance }} are not accounted for."
+          summary: "Some data on {{ $labels.instance }} is not accounted for."
 
       - alert: TrineReplicaRestarts
         expr: sum by (instance, cause) (increase(trine_raft_replicas_reopened_total[15m])) > 0

@@ -1,7 +1,8 @@
-# Three Trine nodes, a simulated shop that sends data, and a Grafana with data sources and dashboards, on one machine:
+# Three Trine nodes, a simulated shop that sends data, an Alertmanager, and a Grafana with data sources and dashboards, on one machine:
 #   docker load --input trine-0.3.0-image-amd64.tar
 #   docker compose -f deploy/compose/docker-compose.yml up
 # Grafana: http://localhost:3000, without a login. Web interface and APIs: http://localhost:9090, 9091 and 9092, one port per node.
+# Alertmanager: http://localhost:9093. It notifies nobody until alertmanager.yml has a receiver of yours.
 # Only this machine reaches the ports, because they ask for no token.
 name: trine
 
@@ -30,6 +31,8 @@ x-environment: &environment
   TRINE__CLUSTER__JOIN: '["trine-1:7071", "trine-2:7071", "trine-3:7071"]'
   TRINE__CLUSTER__BOOTSTRAP_EXPECT: "3"
   TRINE__NODE__DATA_DIR: /var/lib/trine
+  TRINE__PROMETHEUS__ALERTMANAGERS: '["http://alertmanager:9093"]'
+  TRINE__PROMETHEUS__EXTERNAL_URL: http://localhost:9090
   # The nodes store metrics, logs and traces about themselves in the tenant `trine`.
   TRINE__TELEMETRY__INGEST_OWN: "true"
   TRINE__LISTEN__JAEGER_GRPC: 0.0.0.0:14250
@@ -91,6 +94,14 @@ services:
     depends_on:
       trine-1: {condition: service_healthy}
 
+  alertmanager:
+    image: prom/alertmanager:v0.28.1
+    restart: unless-stopped
+    volumes:
+      - ./alertmanager.yml:/etc/alertmanager/alertmanager.yml:ro
+      - alertmanager:/alertmanager
+    ports: ["127.0.0.1:9093:9093"]
+
   grafana:
     image: grafana/grafana:12.4.2
     depends_on: [trine-1]
@@ -109,4 +120,5 @@ volumes:
   trine-1:
   trine-2:
   trine-3:
+  alertmanager:
   grafana:

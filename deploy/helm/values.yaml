@@ -38,8 +38,8 @@ persistence:
   # Empty: the default class. "-": no class, for volumes that you make yourself.
   storageClassName: ""
 
-# Age from which on data is deleted, such as 14d or forever. A Job sets it after each install and upgrade.
-# Empty: the cluster keeps its value, which is 30 days at first.
+# Max age of data, such as 14d or forever. A Job sets it after each install and upgrade.
+# Empty: the cluster keeps its value, which is 30 days by default.
 retention:
   metrics: ""
   logs: ""
@@ -61,6 +61,8 @@ objectStore:
 
 # Scraping, rules and alerts. With rbac.create, the pods get the rights that these values need.
 prometheus:
+  # URLs of the members of one Alertmanager cluster, such as http://alertmanager:9093. Without any, here or in `config`, alerts go nowhere.
+  alertmanagers: []
   # A prometheus.yml, as text or as a map. A change restarts no pod.
   config: ""
   # Rule files by their name, each as text or as a map.
@@ -84,7 +86,7 @@ clusterKey:
   # Entry that has a second key, while you introduce or change the key.
   secondKey: ""
 
-# Certificate of the nodes from an authority of your own, for the traffic between them.
+# Certificate of the nodes from a CA of your own, for the traffic between them.
 nodeCertificate:
   # Secret with tls.crt, tls.key and ca.crt.
   existingSecret: ""
@@ -95,7 +97,7 @@ nodeCertificate:
 tls:
   # Secret with tls.crt and tls.key.
   existingSecret: ""
-  # Entry of the Secret that has the authority. Empty: a public authority has signed the certificate.
+  # Entry of the Secret that has the CA. Empty: a public CA has signed the certificate.
   caKey: ca.crt
   # Name in the certificate that leads to the Service. Empty: NAME.NAMESPACE.svc.
   serverName: ""
@@ -233,6 +235,8 @@ grafana:
       grafana_datasource: "1"
     # Environment variable of Grafana with a token of the scope `read`. Empty: TRINE_TOKEN if access.mode is required.
     tokenVariable: ""
+    # Also add data sources for the tenant of `trine demo`.
+    demo: false
   dashboards:
     enabled: true
     labels:

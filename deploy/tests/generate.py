@@ -49,6 +49,7 @@ LATER = {
     "podDisruptionBudget.minAvailable",
     "rbac.oldClusterRoles",
     "grafana.datasources.tokenVariable",
+    "grafana.datasources.demo",
 }
 # Many charts ask users to remove this value when they set minAvailable.
 OPTIONAL = LATER | {"podDisruptionBudget.maxUnavailable"}
@@ -74,6 +75,7 @@ FORMS: dict[str, Object] = {
         for bound in ["maxUnavailable", "minAvailable"]
     },
     "persistence.accessModes": items(one_of("ReadWriteOnce", "ReadWriteOncePod", "ReadWriteMany")),
+    "prometheus.alertmanagers": items(text("https?://[^@ ]+")),
     "prometheus.config": FILE,
     "prometheus.rules": {"type": "object", "propertyNames": text(r"\w[-.\w]*"), "additionalProperties": FILE},
     "prometheus.object": text(f"|{LABEL}/.+"),

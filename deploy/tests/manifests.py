@@ -166,7 +166,7 @@ def compose(path: pathlib.Path) -> None:
     published, names = [], set(document["services"])
     for name, service in document["services"].items():
         is_released = service["image"] == f"${{TRINE_IMAGE:-trine:{VERSION}}}"
-        expect(is_released or name == "grafana", f"compose {name}: runs the image of this release")
+        expect(is_released or name in ("grafana", "alertmanager"), f"compose {name}: runs the image of this release")
         for volume in service.get("volumes", []):
             origin = volume.split(":")[0]
             known = (path.parent / origin).exists() if origin.startswith(".") else origin in document["volumes"]

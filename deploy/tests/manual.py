@@ -3,7 +3,7 @@
 usage: manual.py BINARY PAGE…
 
 - `<!-- start -->` stands before a command that keeps running. The page goes on once it has printed its output.
-- `<!-- run -->` stands before commands that end. All of a page's commands share one shell.
+- `<!-- run -->` stands before commands that end. Those between two starts share one shell.
 - `<!-- check: FILE… -->` names files of the repository that a step needs.
 
 The output is the next block of the type `text`, unless a heading or another block comes first. Then it must be empty.
@@ -12,6 +12,7 @@ The output is the next block of the type `text`, unless a heading or another blo
 """
 
 import dataclasses
+import itertools
 import os
 import pathlib
 import re
@@ -68,7 +69,7 @@ def steps_of(page: pathlib.Path) -> list[Step]:
 
 
 def start(step: Step, folder: pathlib.Path, environment: dict[str, str]) -> subprocess.Popen[bytes]:
-    log = folder.with_suffix(".log")
+    log = folder.with_suffix(f".{step.place.rpartition(':')[2]}.log")
     with log.open("w") as file:
         process = subprocess.Popen(["bash", "-c", f"exec {step.commands}"], cwd=folder, env=environment, stdout=file, stderr=file)
     end = time.monotonic() + TIMEOUT_S
@@ -100,8 +101,12 @@ def follow(page: pathlib.Path, binary: pathlib.Path) -> None:
         (home / "cargo").write_text(CARGO)
         (home / "cargo").chmod(0o755)
         environment = {"PATH": f"{home}:{os.environ['PATH']}", "HOME": name, "LANG": "C.UTF-8"}
-        started = [start(step, home / "empty", environment) for step in steps if step.keeps_running]
-        run([step for step in steps if not step.keeps_running], home / "empty", environment)
+        started = []
+        for keeps_running, group in itertools.groupby(steps, lambda step: step.keeps_running):
+            if keeps_running:
+                started += [start(step, home / "empty", environment) for step in group]
+            else:
+                run(list(group), home / "empty", environment)
         for process in started:
             process.send_signal(signal.SIGINT)
             if process.wait(TIMEOUT_S) != 0:

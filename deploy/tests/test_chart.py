@@ -224,6 +224,9 @@ class Chart(unittest.TestCase):
         self.assertEqual(sources["metadata"]["labels"]["grafana_datasource"], "1")
         self.assertEqual(dashboards["metadata"]["labels"]["grafana_dashboard"], "1")
         expected = load(provisioning / "datasources/trine.yaml")
+        with_demo = named(render({"grafana": {"datasources": {"demo": True}}}), "ConfigMap", "trine-datasources")
+        self.assertEqual(len(documents(with_demo["data"]["trine.yaml"])[0]["datasources"]), len(expected["datasources"]))
+        expected["datasources"] = [source for source in expected["datasources"] if "(demo)" not in source["name"]]
         for source in expected["datasources"]:
             source["url"] = f"http://trine.{NAMESPACE}.svc:9090"
             for key in ["isDefault", "basicAuth", "basicAuthUser"]:
@@ -287,6 +290,7 @@ class Chart(unittest.TestCase):
             (WITH_KEY | {"access": {"mode": "required"}, "agent": {"enabled": True}}, ["agent.existingSecret"]),
             ({"clusterKey": {"existingSecret": "trine-generated-key"}}, ["clusterKey.existingSecret", "Copy its key"]),
             ({"prometheus": {"object": "a/b", "ruleSelector": "all"}}, ["prometheus.object", "Remove it"]),
+            ({"prometheus": {"alertmanagers": ["alertmanager:9093"]}}, ["alertmanagers", "https?://"]),
             ({"prometheus": {"config": "a: ["}}, ["prometheus.config", "not valid YAML"]),
             ({"service": {"aliases": ["trine"]}}, ["service.aliases", "Remove the alias"]),
             ({"service": {"aliases": [{"name": "a", "port": 80, "listener": "rpc"}]}}, ["service.aliases", "loki, mimir"]),

@@ -134,7 +134,7 @@ class Containers(unittest.TestCase):
 
     def test_the_services_of_the_compose_file_start_and_the_demo_writes(self) -> None:
         text = re.sub(r"\$\{\w+:-(.*?)\}", r"\1", (DEPLOY / "compose/docker-compose.yml").read_text())
-        services = {name: service for name, service in documents(text)[0]["services"].items() if name != "grafana"}
+        services = {name: service for name, service in documents(text)[0]["services"].items() if "trine" in service["image"]}
         containers = {}
         for name, service in services.items():
             [volume] = service.get("volumes", [":"])

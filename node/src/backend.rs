@@ -3,6 +3,7 @@ pub(crate) mod access;
 mod admin;
 mod limits;
 mod rules;
+mod views;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -68,6 +68,7 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
     let backend = Backend::new(admin.clone());
     let metrics = Arc::new(telemetry::metrics::NodeMetrics::new(cluster.clone(), expiry.clone()));
     let api = Api::new(backend.clone(), config.api_config(), vec![metrics.clone()]);
+    admin.share_queries(api.clone());
     // Before any listener serves: nobody is let in by accident.
     api.set_access(backend::access::at_start(&cluster, &own_tokens));
     let (end_trail, ends) = watch::channel(false);
@@ -160,6 +161,7 @@ pub(crate) async fn run(config: Config, own: telemetry::Captured, mut stop: Stop
         warn!("the last records of the audit trail are lost, because no shard takes them");
         auditing.abort();
     }
+    telemetry::expect_stop();
     cluster.stop().await;
     info!("stopped");
     failed.map_or(Ok(()), |error| Err(Error::Start(error)))

@@ -9,10 +9,13 @@ mod samples;
 mod traces;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use capture::LogLine;
 use tokio::sync::mpsc;
+use tracing_subscriber::fmt::writer::MakeWriterExt;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
@@ -36,13 +39,22 @@ pub(crate) struct Captured {
     lines: mpsc::Receiver<LogLine>,
 }
 
+static IS_STOPPING: AtomicBool = AtomicBool::new(false);
+
+/// Mutes openraft, which logs the requests that a stop cuts off as errors.
+pub(crate) fn expect_stop() {
+    IS_STOPPING.store(true, Relaxed);
+}
+
 /// Starts logging to the terminal, and captures what [`ingest`] will keep.
 pub(crate) fn init(config: &TelemetryConfig) -> Result<Captured, Error> {
     // That library logs each retry, and its callers log the failure.
     let quiet = if config.log.is_empty() || config.log.contains("object_store") { "" } else { ",object_store=off" };
     let filter = EnvFilter::try_new(format!("{}{quiet}", config.log))
         .map_err(|e| Error::Config { key: "telemetry.log".into(), reason: format!(": {e}") })?;
-    let terminal = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+    let stderr =
+        std::io::stderr.with_filter(|event| !(IS_STOPPING.load(Relaxed) && event.target().starts_with("openraft")));
+    let terminal = tracing_subscriber::fmt::layer().with_writer(stderr);
     let terminal =
         if config.log_format == "json" { terminal.json().boxed() } else { terminal.with_ansi(false).boxed() };
     let (tx, lines) = mpsc::channel(4 * LINES_A_SECOND);

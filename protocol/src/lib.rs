@@ -2,12 +2,14 @@
 //!
 //! ```text
 //! admin links overview backtest audit    JSON documents of Trine's own routes
+//! alerting views                         those of silences and saved views
 //! remote_write remote_read loki_push     protobuf messages of Prometheus and Loki
 //! chunk snappy                           Prometheus' chunks; the compression of these messages
 //! tenant headers credentials             names of tenants; equal headers; the admin token
 //! text                                   tables and byte counts, as the agent and the commands print them
 //! ```
 pub mod admin;
+pub mod alerting;
 pub mod audit;
 pub mod backtest;
 pub mod chunk;
@@ -21,3 +23,4 @@ pub mod remote_write;
 pub mod snappy;
 pub mod tenant;
 pub mod text;
+pub mod views;

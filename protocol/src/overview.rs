@@ -34,6 +34,8 @@ pub struct Access {
     /// Whether the caller may see pages about the whole node, such as the scrape targets.
     pub all_tenants: bool,
     pub read: bool,
+    /// Whether the caller may change rules, silences and saved views.
+    pub rules: bool,
 }
 
 /// A tenant with its stored and refused facts.

@@ -16,6 +16,7 @@ mod lexer;
 pub(crate) mod local;
 pub mod model;
 pub mod parser;
+mod precise;
 mod print;
 mod scalar;
 mod source;

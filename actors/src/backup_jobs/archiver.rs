@@ -316,6 +316,7 @@ fn have_changed(before: &MetaState, now: &MetaState) -> bool {
     let is_same = before.rules == now.rules && before.tokens == now.tokens && before.line_deletes == now.line_deletes;
     !is_same
         || before.settings != now.settings
+        || before.views.changes != now.views.changes
         || before.demotions != now.demotions
         || before.places.spreads != now.places.spreads
 }

@@ -1,11 +1,12 @@
 //! Rules and alerts of the cluster, for the surfaces.
 use trine_collect::live::Configuration;
+use trine_query::rules::silences::{Alerting, NewSilence};
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 
 use super::Cluster;
 use crate::config::RulerConfig;
 use crate::ruler::notifier::AlertmanagerCounts;
-use crate::ruler::{Backtest, PastRules, RuledGroup, TooMany};
+use crate::ruler::{Backtest, PastRules, RuledGroup, SilenceError, TooMany};
 
 impl Cluster {
     /// States of a tenant's rule groups, from every node that evaluates some.
@@ -16,6 +17,25 @@ impl Cluster {
     /// Alertmanagers to which this node sends alerts.
     pub fn alertmanagers(&self) -> Alertmanagers {
         self.services.ruler.notifier.alertmanagers()
+    }
+
+    /// States of a tenant's alerts and silences in the Alertmanagers.
+    pub async fn alerting(&self, tenant: &str) -> Alerting {
+        self.services.ruler.alerting(tenant).await
+    }
+
+    /// `Err` says why alerts reach nobody.
+    pub async fn check_alertmanagers(&self) -> Result<(), SilenceError> {
+        self.services.ruler.check_alertmanagers().await
+    }
+
+    /// Returns the id of the new silence. `covers_all`: the caller may act for every tenant.
+    pub async fn silence(&self, tenant: &str, new: NewSilence, covers_all: bool) -> Result<String, SilenceError> {
+        self.services.ruler.silence(tenant, new, covers_all).await
+    }
+
+    pub async fn expire_silence(&self, tenant: &str, id: &str) -> Result<(), SilenceError> {
+        self.services.ruler.expire_silence(tenant, id).await
     }
 
     /// Counts of what this node sent to Alertmanagers.

@@ -22,9 +22,9 @@ use crate::rpc::proto::{
     AccessReply, AccessRequest, AddCountsRequest, Addressed, BlockChunk, DeleteReply, DeleteRequest, FlushReply,
     FlushRequest, FragmentReply, FragmentRequest, HealingReply, HealingRequest, JoinReply, JoinRequest, LedgerReply,
     LedgerRequest, LimitsReply, LimitsRequest, ListBlocksReply, ListBlocksRequest, PartResult, ProposeReply,
-    ProposeRequest, ReadBlockRequest, RulesReply, RulesRequest, ScrubReply, ScrubRequest, SettingsReply,
-    SettingsRequest, StandingReply, StandingRequest, StatusReply, StatusRequest, StepReply, StepRequest, SubmitReply,
-    SubmitRequest, TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
+    ProposeRequest, QueriesReply, QueriesRequest, ReadBlockRequest, RulesReply, RulesRequest, ScrubReply, ScrubRequest,
+    SettingsReply, SettingsRequest, StandingReply, StandingRequest, StatusReply, StatusRequest, StepReply, StepRequest,
+    SubmitReply, SubmitRequest, TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
 };
 use crate::rpc::proto::{SubmitManyReply, SubmitManyRequest};
 use crate::scatter::{self, Reply};
@@ -290,6 +290,13 @@ impl Node for NodeService {
         self.check(request.into_inner().to.as_ref())?;
         let document = self.context.access.get().map(|tell| tell()).unwrap_or_default();
         Ok(Response::new(AccessReply { document: document.into() }))
+    }
+
+    async fn queries(&self, request: Request<QueriesRequest>) -> Result<Response<QueriesReply>, Status> {
+        let QueriesRequest { to, stop } = request.into_inner();
+        self.check(to.as_ref())?;
+        let document = self.context.queries.get().map(|tell| tell(stop.as_deref())).unwrap_or_default();
+        Ok(Response::new(QueriesReply { document: document.into() }))
     }
 
     async fn backup(&self, request: Request<StepRequest>) -> Result<Response<StepReply>, Status> {

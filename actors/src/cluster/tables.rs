@@ -1,9 +1,10 @@
-//! Changes of tables in the metadata that count their changes: rule groups and tokens.
+//! Changes of tables in the metadata that count their changes: rule groups, tokens and saved views.
 use std::time::Duration;
 
 use super::Cluster;
 use crate::error::wire_text::Refusal;
-use crate::meta::{self, Command, MetaState, Reply};
+use crate::host::level::Level;
+use crate::meta::{self, Command, MetaState, Reply, SavedView};
 
 /// Longest wait of a request for its change to arrive in this node's metadata.
 const ARRIVAL_PATIENCE: Duration = Duration::from_secs(5);
@@ -11,6 +12,16 @@ const ARRIVAL_PATIENCE: Duration = Duration::from_secs(5);
 const NO_CLUSTER_PAUSE: Duration = Duration::from_millis(20);
 
 impl Cluster {
+    /// Saves a view, or deletes it with `None`. Returns whether there was anything to change.
+    pub async fn set_view(&self, tenant: &str, id: &str, view: Option<SavedView>) -> Result<bool, meta::Error> {
+        // A node of an earlier release stops at a command that it cannot read.
+        if self.context.meta().level < Level::THIRD {
+            return Err(Refusal::NeedsLevel { level: Level::THIRD.number() }.into());
+        }
+        let command = Command::SetView { tenant: tenant.to_owned(), id: id.to_owned(), view };
+        self.change_table(&command, |state| state.views.changes).await
+    }
+
     /// Changes a table, and returns once this node knows the change. `changes` is the table's number of changes. Returns whether there
     /// was anything to change.
     pub(super) async fn change_table(

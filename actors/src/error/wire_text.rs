@@ -176,6 +176,10 @@ worded! {
             "the rule groups of tenant {tenant:?} may have {bytes_max} bytes; delete some of them first",
         RulesFull { bytes_max: usize } =
             "the rule groups of all tenants may have {bytes_max} bytes; delete some of them first",
+        TenantViewsFull { views_max: usize, bytes_max: usize } =
+            "a tenant may save {views_max} views with {bytes_max} bytes in all; delete some of them first",
+        ViewsFull { bytes_max: usize } =
+            "the saved views of all tenants may have {bytes_max} bytes; delete some of them first",
         UnknownLineDelete = "could not find delete request with given id",
         LineDeleteProcessed =
             "the delete request is processed, and its lines are gone; it cannot be cancelled",

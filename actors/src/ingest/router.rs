@@ -195,7 +195,7 @@ impl Router {
         match results {
             Ok(results) => parts.into_iter().zip(results).collect(),
             Err(error) => {
-                let reason = format!("node {node}: {error}");
+                let reason = format!("node {}: {error}", self.context.node_name(node));
                 let unknown = |p| (p, Err(SubmitError::Unknown { reason: reason.clone() }));
                 parts.into_iter().map(unknown).collect()
             }

@@ -173,6 +173,7 @@ impl MetaState {
             Command::SetStopPermit { node, permit, changes } => replied(self.set_stop_permit(node, permit, changes)),
             Command::NoteMissing { id, blocks } => self.note_missing(&id, blocks),
             Command::ChangeTier(change) => self.change_tier(change),
+            Command::SetView { tenant, id, view } => replied(self.set_view((tenant, id), view)),
             Command::BeginFounding => {
                 self.is_founding |= self.cluster.is_empty();
                 Reply::Done

@@ -17,6 +17,7 @@ use super::stops::StopPermit;
 use super::tasks::Outcome;
 use super::tier::TierChange;
 use super::tokens::{Rotation, TokenRecord};
+use super::views::SavedView;
 use crate::error::wire_text::Refusal;
 
 /// A change of the metadata. Variants are added at the end only: their number is on disk.
@@ -221,6 +222,12 @@ pub enum Command {
         blocks: Vec<String>,
     },
     ChangeTier(TierChange),
+    /// Saves or deletes a view of the web UI.
+    SetView {
+        tenant: String,
+        id: String,
+        view: Option<SavedView>,
+    },
 }
 
 /// Answer to a command.

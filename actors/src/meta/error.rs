@@ -13,7 +13,7 @@ pub enum Error {
     /// The metadata group or its leader refused the command.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    #[error("the metadata leader, node {node}")]
+    #[error("the metadata leader")]
     Leader { node: u64, source: PeerError },
     #[error("the metadata group did not answer in time; try again")]
     Late,

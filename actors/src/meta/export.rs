@@ -72,7 +72,7 @@ struct Third {
     restore_allows_missing: bool,
 }
 
-/// Decodes the parts of version 7. The last three may be missing.
+/// Decodes the parts of version 7 before the saved views. The last three may be missing.
 fn decode_parts(body: &[u8]) -> io::Result<((Export, Later, Last, Third), Tier)> {
     let without_tier = || {
         decode("export", body)
@@ -108,7 +108,10 @@ pub(crate) fn decode_export(bytes: &[u8]) -> io::Result<Export> {
     match body.first() {
         Some(&VERSION) => decode("export", &enveloped(body)).map_err(corrupt),
         Some(&LEVELLED_VERSION) => {
-            let ((mut export, later, last, third), tier) = decode_parts(&enveloped(body))?;
+            let body = enveloped(body);
+            let without_views = |_| decode_parts(&body).map(|parts| (parts, Arc::default()));
+            let (((mut export, later, last, third), tier), views) = decode("export", &body).or_else(without_views)?;
+            export.state.views = views;
             export.state.tier = tier;
             export.state.stops = third.stops;
             export.state.is_founding = third.is_founding;
@@ -164,7 +167,9 @@ pub(crate) fn encode_export(export: &Export) -> Vec<u8> {
         let last = Last { backups, restored, splits, origins, aside };
         let MetaState { is_founding, restore_allows_missing, .. } = export.state;
         let third = Third { stops: export.state.stops.clone(), is_founding, restore_allows_missing };
-        body = if *level >= Level::THIRD && export.state.tier != Tier::default() {
+        body = if *level >= Level::THIRD && export.state.views.changes > 0 {
+            encode(&(export, later, last, third, &export.state.tier, &export.state.views))
+        } else if *level >= Level::THIRD && export.state.tier != Tier::default() {
             encode(&(export, later, last, third, &export.state.tier))
         } else if *level >= Level::THIRD && third != Third::default() {
             encode(&(export, later, last, third))
@@ -237,13 +242,13 @@ mod tests {
     use super::*;
     use crate::config::retention_periods::RetentionPeriods;
     use crate::error::wire_text::Refusal;
-    use crate::meta::TierChange;
     use crate::meta::{
         Claim, Command, DemotionRecord, DemotionTable, Elections, GoneNode, LeavingReplica, LineDelete,
         LineDeleteChange, LineDeleteState, MoveRecord, MoveState, NodeOptions, NodeRecord, Operation, OperationState,
         ReplicaRecord, Reply, SettingsChange, SettingsRows, ShardRecord, SpreadRecord, StopPermit, StoredGroup,
         StreamPlaces, TokenRecord, TokenValue, Why, Work,
     };
+    use crate::meta::{SavedView, TierChange};
 
     fn sample() -> Export {
         let record = |replica| ShardRecord {
@@ -407,6 +412,19 @@ mod tests {
         // Folder, enabled, not halted, round, one record, its time, no outcome, no pin.
         let tier = format!("0108{}0100010112{}030000", hex(b"s3://b/c"), hex(b"1-0000000000000002"));
         assert!(hex(&bytes[..bytes.len() - 32]).ends_with(&tier), "{}", hex(&bytes));
+        assert_eq!(decode_export(&bytes).unwrap(), export);
+
+        let view = Some(SavedView { name: "n".into(), address: "a".into(), created_by: "c".into(), saved_ms: 2 });
+        let command = Command::SetView { tenant: "t".into(), id: "i".into(), view };
+        assert_eq!(hex(&encode(&command)), "012f0174016901016e0161016304");
+        assert_eq!(export.state.apply(command), Reply::Changes(1));
+        let bytes = encode_export(&export);
+        // One view (tenant, id, name, address, author, time), one change.
+        assert!(
+            hex(&bytes[..bytes.len() - 32]).ends_with(&format!("{tier}0101740169016e016101630401")),
+            "{}",
+            hex(&bytes)
+        );
         assert_eq!(decode_export(&bytes).unwrap(), export);
     }
 

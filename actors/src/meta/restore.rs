@@ -95,10 +95,10 @@ impl MetaState {
     }
 
     fn take_tables(&mut self, backup: Self, from: String, at_ms: u64) {
-        let Self { mut places, deletes, demotions, settings, rules, tokens, line_deletes, .. } = backup;
+        let Self { mut places, deletes, demotions, settings, rules, tokens, line_deletes, views, .. } = backup;
         places.raise(self.places.horizon_ns);
         (self.places, self.deletes, self.demotions) = (places, deletes, demotions);
-        (self.rules, self.line_deletes) = (rules, line_deletes);
+        (self.rules, self.line_deletes, self.views) = (rules, line_deletes, views);
         let mut access_mode = 0;
         if let (Some(own), Some(restored)) = (&mut self.settings, settings) {
             access_mode = restored.rows.get(None, Setting::AccessMode);

@@ -19,6 +19,7 @@ use super::spread::StreamPlaces;
 use super::stops::Stops;
 use super::tier::Tier;
 use super::tokens::Tokens;
+use super::views::SavedViews;
 use crate::error::wire_text::Refusal;
 use crate::host::level::Level;
 
@@ -223,6 +224,8 @@ pub struct MetaState {
     pub restore_allows_missing: bool,
     #[serde(skip)]
     pub tier: Tier,
+    #[serde(skip)]
+    pub views: Arc<SavedViews>,
 }
 
 impl MetaState {

@@ -2,6 +2,7 @@
 //!
 //! Each Alertmanager has a queue with the newest state of each alert, and a sender that empties it. The notifier
 //! evaluates no rule and remembers no alert that has been accepted.
+pub(super) mod client;
 mod delivery;
 mod group;
 mod message;
@@ -22,6 +23,9 @@ use trine_query::rules::status::Alertmanagers;
 pub(crate) use delivery::Delivery;
 pub(crate) use message::Notification;
 pub(crate) use queue::QueueLimits;
+
+/// Label of alerts of tenants other than the one of Prometheus' configuration, because all share the Alertmanagers.
+pub(super) const TENANT: &str = "tenant";
 
 /// Configuration in force.
 #[derive(Default)]
@@ -101,6 +105,12 @@ impl Notifier {
             }
         });
         delivery
+    }
+
+    /// Returns a client for each group of Alertmanagers.
+    pub(super) fn clients(&self) -> Vec<client::Client> {
+        let current = self.current.load_full();
+        current.groups.iter().map(|group| client::Client { current: current.clone(), group: group.clone() }).collect()
     }
 
     /// URLs of all Alertmanagers.

@@ -338,10 +338,7 @@ fn answer<T>(done: oneshot::Sender<T>, value: T) {
 fn fail(carried: Carried, error: ProposeError) {
     let error = match error {
         ProposeError::NotLeader { leader } => SubmitError::NotLeader { leader_node: leader.map(|(_, node)| node.0) },
-        ProposeError::Unknown { leader } => {
-            let leader = leader.map_or_else(|| "nobody".to_owned(), |(_, node)| format!("node {}", node.0));
-            SubmitError::Unknown { reason: format!("leadership went to {leader}") }
-        }
+        ProposeError::Unknown { .. } => SubmitError::Unknown { reason: "the leader has changed".into() },
         ProposeError::Busy => SubmitError::Busy { what: "queue of the raft group" },
         ProposeError::Stopped => SubmitError::Unknown { reason: "the raft group stopped".into() },
         ProposeError::Fatal(reason) => SubmitError::Unknown { reason },

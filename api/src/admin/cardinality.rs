@@ -93,7 +93,10 @@ async fn tenant(api: &Api, name: Arc<str>, limit: usize) -> Result<AdminTenantCa
         let growth = difference(series_of(&last, &metric), series_of(&before, &metric));
         out.metrics.push(AdminMetricCardinality { metric, series, growth, label, values });
     }
-    let worst = out.metrics.iter().filter(|m| m.values > 0).max_by_key(|m| m.values);
+    // A demotion has no effect on metrics from traces.
+    let is_generated =
+        |name: &str| ["traces_spanmetrics_", "traces_service_graph_"].iter().any(|start| name.starts_with(start));
+    let worst = out.metrics.iter().filter(|m| m.values > 0 && !is_generated(&m.metric)).max_by_key(|m| m.values);
     out.offender = worst.map(|m| AdminOffender {
         metric: m.metric.clone(),
         label: m.label.clone(),

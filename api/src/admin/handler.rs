@@ -5,13 +5,12 @@ use axum::Json;
 use axum::extract::FromRequestParts;
 use axum::response::{IntoResponse, Response};
 use http::request::Parts;
-use serde::de::DeserializeOwned;
 use utoipa_axum::router::OpenApiRouter;
 
 use super::Admin;
 use crate::error::{ApiError, Family};
+pub(super) use crate::request::call::parse_like;
 use crate::state::Api;
-use crate::text::json_body;
 
 /// Routes with their part of the OpenAPI document.
 pub(super) type Routes = OpenApiRouter<Node>;
@@ -51,10 +50,4 @@ impl IntoResponse for Refused {
     fn into_response(self) -> Response {
         *self.0
     }
-}
-
-/// Reads the document of a request. The refusal has its `name` and an example.
-pub(super) fn parse_like<T: DeserializeOwned>(body: &[u8], name: &str, example: &str) -> Result<T, ApiError> {
-    let wrong = |error| ApiError::BadRequest(format!("not {name}: {error}. Send a document like {example}"));
-    json_body::parse_object(body).map_err(wrong)
 }

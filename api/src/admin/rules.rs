@@ -1,27 +1,52 @@
-//! `/admin/v1/rules/backtest`: rules over a past time.
+//! `/admin/v1/rules/backtest` and `/trine/v1/backtest`: rules over a past time.
 use std::time::Duration;
 
-use axum::Extension;
 use axum::body::{Body, Bytes};
-use axum::extract::Query;
+use axum::extract::{Query, State};
 use axum::response::Response;
+use axum::routing::post;
+use axum::{Extension, Router};
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Language, ReadOptions, read_file};
 use utoipa_axum::routes;
 
-use super::handler::{Known, Routes};
+use super::handler::{Known, Refused, Routes};
 use crate::backend::BacktestEvent;
 use crate::credentials::Holder;
 use crate::error::{ApiError, Family};
 use crate::request::reply;
-use crate::request::tenant::{TENANT_DEFAULT, check_name};
+use crate::request::tenant::{TENANT_DEFAULT, check_name, tenant_of};
 use crate::state::Api;
 
 pub(super) fn routes() -> Routes {
     Routes::default().routes(routes!(backtest))
+}
+
+/// The backtest for the tenant of the request, which needs only the scope `read`.
+pub(super) fn tenant_routes() -> Router<Api> {
+    Router::new().route("/trine/v1/backtest", post(own_backtest))
+}
+
+async fn own_backtest(
+    State(api): State<Api>,
+    Query(params): Query<BacktestParams>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Refused> {
+    // All tenants share the node's two places for backtests.
+    const RANGE_MS_MAX: i64 = 31 * 86_400_000;
+    api.check_ready()?;
+    if params.end_unix_ms.unwrap_or_else(|| api.now_ms()).saturating_sub(params.start_unix_ms) > RANGE_MS_MAX {
+        return Err(ApiError::BadRequest(
+            "a preview may cover 31 days; choose a shorter range, or use `trine rules backtest`".into(),
+        )
+        .into());
+    }
+    let tenant = Some(tenant_of(&headers, api.config().require_tenant)?.to_string());
+    Ok(begin(&api, None, BacktestParams { tenant, ..params }, &body)?)
 }
 
 /// Language of the expressions in a rule file.
@@ -114,7 +139,8 @@ fn while_progressing(
         };
         Some((event?, Some(events)))
     };
-    stream::unfold(Some(events), next).boxed()
+    // The compression of answers polls a body again after its end.
+    stream::unfold(Some(events), next).fuse().boxed()
 }
 
 /// Groups of a rule file. The error lists all that is wrong, with lines.

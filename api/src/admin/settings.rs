@@ -8,6 +8,7 @@ use utoipa_axum::routes;
 
 use super::handler::{Answer, Known, Node, Refused, Routes, parse_like};
 use crate::backend::NotChanged;
+use crate::config::ApiConfig;
 use crate::credentials::Changed;
 use crate::error::ApiError;
 use crate::request::tenant::check_name;
@@ -18,8 +19,8 @@ pub trait SettingsAdmin {
     /// Returns the settings of the cluster and its tenants.
     async fn settings(&self) -> Result<AdminSettings, NotChanged>;
 
-    /// Returns the limits of a tenant with their use, or those of all tenants.
-    async fn limits(&self, tenant: Option<&str>) -> Result<AdminLimits, NotChanged>;
+    /// Returns the limits of a tenant with their use, or those of all tenants. `config` has the node's own bounds.
+    async fn limits(&self, tenant: Option<&str>, config: &ApiConfig) -> Result<AdminLimits, NotChanged>;
 
     /// Changes settings. A change that deletes data waits, and can be undone until it is in force.
     async fn change_settings(&self, request: SettingsRequest) -> Result<AdminSettingsChange, NotChanged>;
@@ -59,7 +60,7 @@ struct LimitsParams {
 )]
 async fn limits(Known(node): Known, Query(params): Query<LimitsParams>) -> Answer<AdminLimits> {
     params.tenant.as_deref().map_or(Ok(()), check_name)?;
-    Ok(Json(node.admin.limits(params.tenant.as_deref()).await?))
+    Ok(Json(node.admin.limits(params.tenant.as_deref(), node.api.config()).await?))
 }
 
 /// Changes settings on all nodes. A change that deletes data waits, and can be undone until it is in force.

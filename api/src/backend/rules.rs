@@ -3,10 +3,13 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
+use trine_protocol::alerting::{Alerting, NewSilence};
 pub use trine_protocol::backtest::BacktestEvent;
 use trine_query::rules::group::{Group, Language};
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 use trine_query::targets::{RelabelStep, TargetLabels, Targets, TargetsAsk};
+
+use super::NotChanged;
 
 /// Shows and changes rules.
 #[async_trait]
@@ -15,6 +18,14 @@ pub trait Rules: Send + Sync + 'static {
     async fn states(&self, tenant: &str) -> RuleStates;
 
     fn alertmanagers(&self) -> Alertmanagers;
+
+    /// Returns the states of a tenant's alerts and silences in the Alertmanagers.
+    async fn alerting(&self, tenant: &str) -> Alerting;
+
+    /// Returns the id of the new silence. `covers_all`: the caller may act for every tenant.
+    async fn silence(&self, tenant: &str, new: NewSilence, covers_all: bool) -> Result<String, NotChanged>;
+
+    async fn expire_silence(&self, tenant: &str, id: &str) -> Result<(), NotChanged>;
 
     /// Returns the groups that clients stored for a tenant, by namespace and in the order of their names.
     fn stored(&self, tenant: &str, language: Language) -> BTreeMap<String, Vec<Group>>;

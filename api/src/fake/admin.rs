@@ -5,9 +5,10 @@ use async_trait::async_trait;
 use trine_protocol::admin::{
     AdminAccess, AdminBackupSchedule, AdminBackups, AdminBlocks, AdminCluster, AdminForgotten, AdminHealing,
     AdminLedger, AdminLedgerRow, AdminLimits, AdminLostShard, AdminNode, AdminOperation, AdminOperationState,
-    AdminOperations, AdminRecovery, AdminRestore, AdminScrub, AdminScrubNode, AdminSettings, AdminSettingsChange,
-    AdminShard, AdminSpread, AdminSpreads, AdminTier, AdminToken, AdminUpgrade, AdminVerification, FlushReport,
-    OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest, TokenSecret,
+    AdminOperations, AdminQueries, AdminRecovery, AdminRestore, AdminScrub, AdminScrubNode, AdminSettings,
+    AdminSettingsChange, AdminShard, AdminSpread, AdminSpreads, AdminTier, AdminToken, AdminUpgrade, AdminVerification,
+    FlushReport, OperationRequest, RecoveryRequest, RemovedNode, RotateRequest, SettingsRequest, TokenRequest,
+    TokenSecret,
 };
 use trine_store::index::Matcher;
 use trine_store::model::signal::key_hash;
@@ -22,6 +23,7 @@ use crate::admin::demotion::DemotionAdmin;
 use crate::admin::healing::HealingAdmin;
 use crate::admin::node_state::{NodeStateAdmin, NotAllowed};
 use crate::admin::operations::{OperationChange, OperationsAdmin};
+use crate::admin::queries::QueriesAdmin;
 use crate::admin::recovery::RecoveryAdmin;
 use crate::admin::scrub::ScrubAdmin;
 use crate::admin::settings::SettingsAdmin;
@@ -259,6 +261,13 @@ impl RecoveryAdmin for Cluster {
 }
 
 #[async_trait]
+impl QueriesAdmin for Cluster {
+    async fn queries(&self, _stop: Option<&str>) -> AdminQueries {
+        AdminQueries::default()
+    }
+}
+
+#[async_trait]
 impl ScrubAdmin for Cluster {
     async fn scrub(&self, start: bool) -> AdminScrub {
         AdminScrub { nodes: vec![AdminScrubNode { node: "one".into(), running: start, ..AdminScrubNode::default() }] }
@@ -271,7 +280,11 @@ impl SettingsAdmin for Cluster {
         Err(NotChanged::Conflict("finish the upgrade first: n2 runs 0.1.0".to_owned()))
     }
 
-    async fn limits(&self, _tenant: Option<&str>) -> Result<AdminLimits, NotChanged> {
+    async fn limits(
+        &self,
+        _tenant: Option<&str>,
+        _config: &crate::config::ApiConfig,
+    ) -> Result<AdminLimits, NotChanged> {
         Ok(AdminLimits::default())
     }
 

@@ -5,12 +5,14 @@ use std::sync::Mutex;
 use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
+use trine_protocol::alerting::{Alerting, NewSilence};
+use trine_protocol::views::View;
 use trine_query::rules::group::{Group, Language, read_group};
 use trine_query::rules::past::report::{GroupReport, Report};
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 
 use super::Cluster;
-use crate::backend::{BacktestEvent, NotStored, Rules};
+use crate::backend::{BacktestEvent, NotChanged, NotStored, Rules, Views};
 
 type Namespaces = BTreeMap<String, Vec<Group>>;
 
@@ -26,6 +28,8 @@ pub struct StoredRules {
     /// Reason for which reloads fail.
     pub broken: Mutex<Option<String>>,
     pub reloads: Mutex<u32>,
+    /// By tenant and id.
+    views: Mutex<BTreeMap<String, BTreeMap<String, View>>>,
 }
 
 impl StoredRules {
@@ -50,6 +54,18 @@ impl Rules for Cluster {
 
     fn alertmanagers(&self) -> Alertmanagers {
         self.rules.alertmanagers.lock().unwrap().clone()
+    }
+
+    async fn alerting(&self, _tenant: &str) -> Alerting {
+        Alerting::default()
+    }
+
+    async fn silence(&self, _tenant: &str, _new: NewSilence, _covers_all: bool) -> Result<String, NotChanged> {
+        Err(NotChanged::Conflict("no Alertmanager".to_owned()))
+    }
+
+    async fn expire_silence(&self, _tenant: &str, id: &str) -> Result<(), NotChanged> {
+        Err(NotChanged::Unknown(format!("no silence {id}")))
     }
 
     fn stored(&self, tenant: &str, language: Language) -> Namespaces {
@@ -105,5 +121,20 @@ impl Rules for Cluster {
     async fn reload(&self) -> Result<(), String> {
         *self.rules.reloads.lock().unwrap() += 1;
         self.rules.broken.lock().unwrap().clone().map_or(Ok(()), Err)
+    }
+}
+
+#[async_trait]
+impl Views for Cluster {
+    fn views(&self, tenant: &str) -> Vec<View> {
+        self.rules.views.lock().unwrap().get(tenant).into_iter().flat_map(BTreeMap::values).cloned().collect()
+    }
+
+    async fn set_view(&self, tenant: &str, id: &str, view: Option<View>) -> Result<bool, NotChanged> {
+        let mut all = self.rules.views.lock().unwrap();
+        let own = all.entry(tenant.to_owned()).or_default();
+        let has_changed = own.remove(id).is_some() || view.is_some();
+        own.extend(view.map(|view| (id.to_owned(), view)));
+        Ok(has_changed)
     }
 }

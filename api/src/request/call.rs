@@ -10,11 +10,13 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::header::CONTENT_TYPE;
 use http::{Extensions, HeaderMap, Method, StatusCode, Version};
+use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 use trine_query::scatter::{QueryContext, Scatter};
 use trine_query::tenants::Tenants;
 
 use crate::config::ApiConfig;
+use crate::credentials::Holder;
 use crate::decode::body;
 use crate::decode::budget::Held;
 use crate::error::{ApiError, Family};
@@ -24,6 +26,7 @@ use crate::request::params::Params;
 use crate::request::reply;
 use crate::request::tenant::tenants_of;
 use crate::state::Api;
+use crate::text::json_body;
 
 /// Requests with this parameter, which VictoriaMetrics has, too, get no answer that is kept from before.
 const NO_CACHE: &str = "nocache";
@@ -69,6 +72,11 @@ impl Call {
         self.headers.get(name).and_then(|v| v.to_str().ok()).unwrap_or_default()
     }
 
+    /// The token of a request that needs the scope `rules`, while tokens are required.
+    pub(crate) fn holder(&self) -> Option<&Holder> {
+        self.extensions.get()
+    }
+
     pub(crate) fn scatter(&self) -> Arc<dyn Scatter> {
         scatter_of(&self.api, &self.tenant)
     }
@@ -89,6 +97,12 @@ pub(crate) fn scatter_of(api: &Api, tenants: &str) -> Arc<dyn Scatter> {
         true => Arc::new(Tenants::new(scatter, tenants.split('|').map(Arc::from).collect())),
         false => scatter,
     }
+}
+
+/// Reads the document of a request. The refusal has its `name` and an example.
+pub(crate) fn parse_like<T: DeserializeOwned>(body: &[u8], name: &str, example: &str) -> Result<T, ApiError> {
+    let wrong = |error| ApiError::BadRequest(format!("not {name}: {error}. Send a document like {example}"));
+    json_body::parse_object(body).map_err(wrong)
 }
 
 /// Runs `decode` here when `bytes_len` is small, otherwise on the blocking pool.
@@ -188,7 +202,15 @@ fn query_on(
             let outcome = async {
                 let path = path.map_err(|e| ApiError::BadRequest(e.body_text()))?;
                 let call = accept_query(&api, &path, request, operation).await?;
-                handler(call).await
+                let text =
+                    call.params.get_any(&["query", "q", "match[]", "tags"]).filter(|_| ends == Ends::WithItsClient);
+                let Some(text) = text else { return handler(call).await };
+                let language = match family {
+                    Family::Loki => "logql",
+                    Family::Tempo => "traceql",
+                    _ => "promql",
+                };
+                api.running().enter(&call.tenant, language, text).run(handler(call)).await
             };
             finish(&api, family, operation, started, while_connected(connection, outcome).await)
         }
@@ -239,7 +261,11 @@ fn body_on(
                 let tenant = Arc::clone(&call.tenant);
                 handler(call).await.map_err(|error| {
                     let error = advice.map_or(error.clone(), |advice| error.with_advice(advice));
-                    if matches!(error, ApiError::BadRequest(_) | ApiError::UnsupportedMedia(_) | ApiError::TooLarge(_))
+                    if !matches!(family, Family::Admin | Family::Ruler)
+                        && matches!(
+                            error,
+                            ApiError::BadRequest(_) | ApiError::UnsupportedMedia(_) | ApiError::TooLarge(_)
+                        )
                     {
                         api.tell_refused(&tenant, operation, &error);
                     }

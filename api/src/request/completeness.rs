@@ -12,6 +12,9 @@ const COMPLETENESS: HeaderName = HeaderName::from_static("x-trine-completeness")
 const SHARDS: HeaderName = HeaderName::from_static("x-trine-shards");
 /// Requests and bytes that the query has fetched from the bucket. It is absent without any.
 const BUCKET: HeaderName = HeaderName::from_static("x-trine-bucket");
+/// The first warning. Some answers, such as a search of traces, have no other place for the times that they lack.
+const WARNING: HeaderName = HeaderName::from_static("x-trine-warning");
+const WARNING_BYTES_MAX: usize = 512;
 /// Longest value of [`SHARDS`]: nginx has 4 KiB for all headers of a reply.
 const SHARDS_BYTES_MAX: usize = 1 << 10;
 
@@ -31,7 +34,12 @@ pub(crate) fn complete(mut response: Response, completeness: &Completeness) -> R
     let fetched = completeness.fetched();
     let bucket =
         (fetched.requests > 0).then(|| (BUCKET, format!("requests={}, bytes={}", fetched.requests, fetched.bytes)));
-    for (name, text) in [(COMPLETENESS, counts), (SHARDS, shards(completeness))].into_iter().chain(bucket) {
+    let warning = completeness.shards.iter().find_map(ShardAnswer::account);
+    let warning = warning
+        .map(|text| (WARNING, text.chars().filter(|c| matches!(c, ' '..='~')).take(WARNING_BYTES_MAX).collect()));
+    for (name, text) in
+        [(COMPLETENESS, counts), (SHARDS, shards(completeness))].into_iter().chain(bucket).chain(warning)
+    {
         if let Ok(value) = HeaderValue::from_str(&text) {
             response.headers_mut().insert(name, value);
         }

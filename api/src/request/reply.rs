@@ -22,6 +22,11 @@ pub(crate) fn json(body: String) -> Response {
     with_type(StatusCode::OK, "application/json", body)
 }
 
+/// 200 with a value as JSON.
+pub(crate) fn document(value: &impl serde::Serialize) -> Result<Response, ApiError> {
+    serde_json::to_string(value).map(json).map_err(|error| ApiError::Internal(format!("write JSON: {error}")))
+}
+
 /// 200 with JSON whose type names its charset, as Loki does.
 pub(crate) fn json_utf8(body: String) -> Response {
     with_type(StatusCode::OK, "application/json; charset=UTF-8", body)

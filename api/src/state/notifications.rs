@@ -86,7 +86,7 @@ fn texts(is_ready: bool, troubles: &Troubles) -> Vec<String> {
     } else if !troubles.leaderless.is_empty() {
         // Before and after that a node without leaders is no news.
         let shards = listed(&troubles.leaderless);
-        texts.push(format!("This node knows no leader for shards {shards}. Their writes and queries wait, then fail."));
+        texts.push(format!("Shards without a known leader: {shards}. Their writes and queries wait, then fail."));
     }
     if !troubles.metadata_missing.is_empty() {
         let nodes = troubles.metadata_missing.join(", ");
@@ -202,7 +202,7 @@ mod tests {
         for (is_ready, troubles, parts) in [
             (true, Troubles::default(), &[][..]),
             (false, Troubles::default(), &["is starting"]),
-            (true, leaderless.clone(), &["no leader for shards 3, 7."]),
+            (true, leaderless.clone(), &["without a known leader: 3, 7."]),
             (false, leaderless, &["is starting"]),
             (
                 true,

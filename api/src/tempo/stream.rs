@@ -92,6 +92,7 @@ impl Querier {
         let (r, ctx) = self.accept(request, "tempo_search")?;
         let (start_ns, end_ns) = self.range_ns(&ctx, r.start, r.end)?;
         params::check_query(&r.query)?;
+        let listed = self.0.running().enter(&ctx.tenant, "traceql", &r.query);
         let ns = |ms: u32| (ms > 0).then(|| i64::from(ms) * 1_000_000);
         let query = if r.query.is_empty() {
             SearchQuery::Tags {
@@ -115,7 +116,9 @@ impl Querier {
             search::rendering(&ctx, answer.held.as_deref()).map(|held| (search::response_of(answer), held))
         };
         let mut report = |done, part: &SearchAnswer| message(part).map(|update| pending.add(done, update));
-        let answer = traceql::search_in_slices(&scatter_of(&self.0, &ctx.tenant), &ctx, &request, &mut report).await?;
+        let answer = listed
+            .run(traceql::search_in_slices(&scatter_of(&self.0, &ctx.tenant), &ctx, &request, &mut report))
+            .await?;
         watched.inspected(answer.metrics, answer.traces.len());
         Ok(message(&answer)?)
     }
@@ -128,12 +131,15 @@ impl Querier {
         render: fn(&MetricsAnswer, usize) -> T,
     ) -> Result<Charged<T>, ApiError> {
         let request = asked.request(self.0.limits_of(&ctx.tenant).traces_metrics_range_ms)?;
+        let listed = self.0.running().enter(&ctx.tenant, "traceql", &request.query);
         let mut watched = Watched::span_metrics(&ctx.tenant, &request, self.0.config().slow_query_ms);
         let message = |answer: &MetricsAnswer| {
             search::rendering(ctx, answer.held.as_deref()).map(|held| (render(answer, request.series_max), held))
         };
         let mut report = |done, part: &MetricsAnswer| message(part).map(|update| pending.add(done, update));
-        let answer = traceql::metrics_in_slices(&scatter_of(&self.0, &ctx.tenant), ctx, &request, &mut report).await?;
+        let answer = listed
+            .run(traceql::metrics_in_slices(&scatter_of(&self.0, &ctx.tenant), ctx, &request, &mut report))
+            .await?;
         watched.inspected(answer.metrics, answer.series.len());
         Ok(message(&answer)?)
     }

@@ -37,8 +37,7 @@ async fn links(call: Call) -> Outcome {
         namespace: survey.values(&NAMESPACE).await?.matched(),
         trace_id: survey.trace_id().await?,
     };
-    let body = serde_json::to_string(&links).map_err(|error| ApiError::Internal(format!("write JSON: {error}")))?;
-    Ok(reply::complete(reply::json(body), survey.completeness()))
+    Ok(reply::complete(reply::document(&links)?, survey.completeness()))
 }
 
 fn time_ms(call: &Call, name: &str, default_ms: i64) -> Result<i64, ApiError> {

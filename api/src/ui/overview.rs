@@ -26,6 +26,7 @@ pub(super) async fn overview(State(api): State<Api>, holder: Option<Extension<Ho
         admin: has("admin"),
         all_tenants: has("admin") || (has("read") && holder.is_some_and(Holder::covers_all)),
         read: has("read"),
+        rules: has("rules") || has("write"),
     };
     let ready = api.ready();
     let mut troubles: Vec<String> = ready.clone().err().into_iter().collect();

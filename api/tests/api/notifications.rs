@@ -70,7 +70,7 @@ async fn a_stream_tells_what_is_and_what_changes() {
     assert_eq!(event(&mut stream).await, (starting, false));
     *client.cluster.troubles.lock().unwrap() = Troubles { leaderless: vec![4], ..Troubles::default() };
     let (leaderless, is_active) = event(&mut stream).await;
-    assert!(leaderless.contains("no leader for shards 4.") && is_active, "{leaderless}");
+    assert!(leaderless.contains("without a known leader: 4.") && is_active, "{leaderless}");
     // Who comes later is told at once.
     assert_eq!(event(&mut open(&client).await).await, (leaderless, true));
 }

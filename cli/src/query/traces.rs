@@ -134,6 +134,7 @@ fn is_trace_id(text: &str) -> bool {
 
 fn tell(answer: Answer) -> Result<Answer, Error> {
     if let Some(partial) = &answer.partial {
+        answer.warning.iter().try_for_each(|warning| out::note(format_args!("warning: {warning}")))?;
         out::note(format_args!(
             "warning: only {partial} shards answered, so the result is incomplete; see `trine admin status` and `trine admin tier`"
         ))?;

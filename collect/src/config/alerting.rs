@@ -1,4 +1,5 @@
 //! Alertmanagers that get the alerts.
+use super::discovery::StaticConfig;
 use super::{Discovery, Duration, HttpClientConfig, Place};
 use crate::relabel::Rule;
 use crate::section::{Ignored, empty};
@@ -55,6 +56,24 @@ impl Default for AlertmanagerConfig {
 }
 
 impl AlertmanagerConfig {
+    /// Returns the group for the URLs of one cluster of Alertmanagers. The error is the position of a wrong URL.
+    pub fn of_urls(urls: &[String]) -> Result<Self, usize> {
+        let target = |url: &String| {
+            let url: http::Uri = url.parse().ok()?;
+            let scheme =
+                url.scheme_str().filter(|scheme| matches!(*scheme, "http" | "https") && url.query().is_none())?;
+            let address = url.authority().map(ToString::to_string).filter(|address| !address.contains('@'))?;
+            let prefix = url.path().trim_end_matches('/').trim_end_matches("/api/v2/alerts");
+            let labels =
+                [("__scheme__".into(), scheme.into()), ("__alerts_path__".into(), format!("{prefix}/api/v2/alerts"))];
+            Some(StaticConfig { targets: vec![address], labels: labels.into(), ..StaticConfig::default() })
+        };
+        let mut group = Self::default();
+        group.discovery.supported.static_configs =
+            urls.iter().enumerate().map(|(n, url)| target(url).ok_or(n)).collect::<Result<_, _>>()?;
+        Ok(group)
+    }
+
     /// Says why Trine cannot send to these Alertmanagers.
     pub fn reason(&self) -> Option<String> {
         let signature = self.sigv4.0.then(|| "sigv4 is not supported".to_owned());

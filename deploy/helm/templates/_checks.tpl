@@ -30,6 +30,9 @@
     {{- fail "image.tag: Trine 0.2 does not know the selectors below `prometheus`. Use a later image, or prometheus.object." -}}
   {{- end -}}
 {{- end -}}
+{{- if and $prometheus.alertmanagers (include "trine.hasOldImage" .) -}}
+  {{- fail "image.tag: Trine 0.2 does not know prometheus.alertmanagers. Use a later image, or `alerting` in prometheus.config." -}}
+{{- end -}}
 {{- if and $section.config_file (or $prometheus.config $prometheus.rules) -}}
   {{- fail "config.prometheus.config_file: prometheus.config and prometheus.rules replace this file. Remove the value, and put the file's text into prometheus.config." -}}
 {{- end -}}

@@ -92,7 +92,7 @@ TRINE__PROMETHEUS__CONFIG_FILE: /etc/trine-prometheus/prometheus.yml
 {{- end }}
 {{- range $name, $value := omit (.Values.prometheus | default dict) "config" "rules" }}
 {{- if $value }}
-TRINE__PROMETHEUS__{{ snakecase $name | upper }}: {{ quote $value }}
+TRINE__PROMETHEUS__{{ snakecase $name | upper }}: {{ ternary (toJson $value) $value (kindIs "slice" $value) | quote }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -5,7 +5,12 @@
 {{- $token := include "trine.grafanaToken" . }}
 {{- $text := .Files.Get "grafana/datasources.yaml" | replace "$TRINE_TENANT" "default" }}
 {{- $document := $text | replace "$TRINE_TOKEN" (printf "$%s" $token) | fromYaml }}
+{{- $sources := list }}
 {{- range $document.datasources }}
+  {{- if or $grafana.datasources.demo (not (hasSuffix "-demo" .uid)) }}{{ $sources = append $sources . }}{{ end }}
+{{- end }}
+{{- $_ := set $document "datasources" $sources }}
+{{- range $sources }}
   {{- $_ := set . "url" (include "trine.url" $) }}
   {{- /* Grafana refuses all provisioning if two data sources are the default, and it usually has one already. */}}
   {{- $_ := unset . "isDefault" }}

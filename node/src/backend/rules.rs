@@ -6,9 +6,10 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use tracing::warn;
 use trine_actors::cluster::RuleGroupError;
-use trine_actors::ruler::{Backtest, LOGQL, PROMQL, PastRules};
-use trine_api::backend::{BacktestEvent, NotStored, Rules};
+use trine_actors::ruler::{Backtest, LOGQL, PROMQL, PastRules, SilenceError};
+use trine_api::backend::{BacktestEvent, NotChanged, NotStored, Rules};
 use trine_collect::config::ScrapeConfig;
+use trine_protocol::alerting::{Alerting, NewSilence};
 use trine_query::go::yaml;
 use trine_query::rules::group::{Group, Language, read_group};
 use trine_query::rules::status::{Alertmanagers, RuleStates};
@@ -31,6 +32,16 @@ fn not_stored(error: RuleGroupError) -> NotStored {
     }
 }
 
+fn not_changed(error: SilenceError) -> NotChanged {
+    let text = error.to_string();
+    match error {
+        SilenceError::Invalid { .. } | SilenceError::Foreign => NotChanged::Invalid(text),
+        SilenceError::Unknown => NotChanged::Unknown(text),
+        SilenceError::Unreachable { .. } => NotChanged::Unavailable(text),
+        _ => NotChanged::Conflict(text),
+    }
+}
+
 #[async_trait]
 impl Rules for ClusterBackend {
     async fn states(&self, tenant: &str) -> RuleStates {
@@ -39,6 +50,18 @@ impl Rules for ClusterBackend {
 
     fn alertmanagers(&self) -> Alertmanagers {
         self.cluster.alertmanagers()
+    }
+
+    async fn alerting(&self, tenant: &str) -> Alerting {
+        self.cluster.alerting(tenant).await
+    }
+
+    async fn silence(&self, tenant: &str, new: NewSilence, covers_all: bool) -> Result<String, NotChanged> {
+        self.cluster.silence(tenant, new, covers_all).await.map_err(not_changed)
+    }
+
+    async fn expire_silence(&self, tenant: &str, id: &str) -> Result<(), NotChanged> {
+        self.cluster.expire_silence(tenant, id).await.map_err(not_changed)
     }
 
     fn stored(&self, tenant: &str, language: Language) -> BTreeMap<String, Vec<Group>> {

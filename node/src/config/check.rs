@@ -1,6 +1,7 @@
 //! Validation of a configuration.
 use trine_actors::discovery::Source;
 use trine_api::request::tenant::check_name;
+use trine_collect::config::AlertmanagerConfig;
 
 use super::{Config, FirstMode, NodeConfig, ReceiverTenants, UDP_LISTENERS, address};
 use crate::error::Error;
@@ -21,6 +22,18 @@ const OTLP_BYTES: std::ops::RangeInclusive<u64> = 1 << 20..=1 << 30;
 const QUERY_SAMPLES_MAX: u64 = 1_000_000_000;
 
 impl Config {
+    pub(super) fn alertmanagers(&self) -> Result<Option<AlertmanagerConfig>, Error> {
+        let urls = &self.prometheus.alertmanagers;
+        let group = AlertmanagerConfig::of_urls(urls).map_err(|position| Error::Config {
+            key: "prometheus.alertmanagers".into(),
+            reason: format!(
+                ": entry {} must be a URL without credentials, such as http://alertmanager:9093",
+                position + 1
+            ),
+        })?;
+        Ok((!urls.is_empty()).then_some(group))
+    }
+
     /// Names the first key that cannot be as it is.
     pub(super) fn validate(&self) -> Result<(), Error> {
         let bad = |key: &str, reason: String| Err(Error::Config { key: key.into(), reason: format!(": {reason}") });
@@ -64,6 +77,7 @@ impl Config {
             }
         }
         self.operator()?;
+        self.alertmanagers()?;
         self.object_store.check()?;
         if self.node.name.is_empty() || self.node.name.len() > 200 || self.node.name.contains(char::is_whitespace) {
             return bad("node.name", format!("{:?} must have 1 to 200 characters and no spaces", self.node.name));

@@ -156,13 +156,13 @@ pub(crate) struct ClusterSection {
     pub(crate) second_key: String,
     /// File that has the second secret, instead of `second_key`.
     pub(crate) second_key_file: PathBuf,
-    /// Certificate of this node from an authority of your own, as a PEM file. Empty: this node makes a certificate out of `key`.
+    /// Certificate of this node from a CA of your own, as a PEM file. Empty: this node makes a certificate out of `key`.
     pub(crate) certificate_file: PathBuf,
     /// Private key of that certificate.
     pub(crate) certificate_key_file: PathBuf,
-    /// Certificate of the authority that has signed the certificates of all nodes.
+    /// Certificate of the CA that has signed the certificates of all nodes.
     pub(crate) certificate_authority_file: PathBuf,
-    /// DNS name that the certificates of all nodes have, and no other ones of that authority.
+    /// DNS name that the certificates of all nodes have, and no other ones of that CA.
     pub(crate) certificate_name: String,
     /// Number of shards of a new cluster.
     pub(crate) shards: u32,
@@ -238,11 +238,11 @@ pub(crate) enum FirstMode {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct TlsSection {
-    /// Certificate of this node and those between it and its authority, as a PEM file. Empty: no TLS.
+    /// Certificate of this node and those between it and its CA, as a PEM file. Empty: no TLS.
     pub(crate) certificate_file: PathBuf,
     /// Private key of the certificate, as a PEM file without a password.
     pub(crate) key_file: PathBuf,
-    /// Authority whose certificates stand for the tokens of their names. Empty: clients show no certificates.
+    /// CA whose certificates stand for the tokens of their names. Empty: clients show no certificates.
     pub(crate) client_authority_file: PathBuf,
     /// Take connections without TLS on the same ports, too.
     pub(crate) allow_plain: bool,
@@ -259,7 +259,7 @@ pub(crate) struct StorageConfig {
     /// Maximum age of data in memory, in seconds, before it is written to a block: at least 1. A larger value
     /// compresses better, but makes the replay after a crash longer.
     pub(crate) head_age_s: u64,
-    /// Size of the write-ahead log, in bytes or as `"2GiB"`, from which on shards write their data to blocks early, so
+    /// Size of the write-ahead log, in bytes or as `"2GiB"`, above which shards write their data to blocks early, so
     /// that the log can be shortened: at least 256 MiB.
     #[serde(deserialize_with = "size::deserialize")]
     pub(crate) wal_bytes: u64,
@@ -378,7 +378,7 @@ pub(crate) struct LimitsConfig {
     /// Number of samples that a PromQL query may hold in memory at a time: 1 to 1000000000. A query that needs more
     /// is refused. Samples that a query only reads do not count.
     pub(crate) query_samples: u64,
-    /// Duration in ms from which on a PromQL or TraceQL query is logged as slow. 0: never. See `docs/operations/slow-queries.md`.
+    /// Duration in ms above which a PromQL or TraceQL query is logged as slow. 0: never. See `docs/operations/slow-queries.md`.
     pub(crate) slow_query_ms: u64,
     /// Time in seconds that samples and log lines may lie in the future: 0 to 43200. Later ones are refused. A new
     /// spread of a log stream begins no earlier than that.
@@ -474,8 +474,11 @@ pub(crate) struct MetricsConfig {
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct PrometheusSection {
     /// Path of a `prometheus.yml`. The cluster scrapes its jobs, evaluates its rules and sends alerts to its Alertmanagers. A
-    /// changed file comes into force by itself. All nodes need the same file.
+    /// changed file is loaded by itself. All nodes need the same file.
     pub(crate) config_file: String,
+    /// URLs of the members of one Alertmanager cluster, such as `http://alertmanager:9093`. For credentials or discovery, use
+    /// the section `alerting` of `config_file`.
+    pub(crate) alertmanagers: Vec<String>,
     /// Namespace and name of a `Prometheus` object in Kubernetes, such as `monitoring/k8s`. The monitors and rules that it
     /// selects run, too.
     pub(crate) object: String,
@@ -504,6 +507,7 @@ impl Default for PrometheusSection {
             monitor_selector,
             rule_selector,
             namespace_selector: "all".into(),
+            alertmanagers: Vec::new(),
             kubeconfig_file,
             tenant: "default".into(),
             external_url,

@@ -144,6 +144,7 @@ impl Config {
                 kubeconfig_file: self.kubeconfig_file(),
                 tenant: self.prometheus.tenant.clone(),
                 external_url: self.prometheus.external_url.clone(),
+                alertmanagers: self.alertmanagers()?,
                 clock: RulerClock::System,
                 series_bytes_max: ApiConfig::default().series_bytes_max,
                 keeps_start_timestamps: self.metrics.start_timestamps,

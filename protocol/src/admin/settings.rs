@@ -82,4 +82,9 @@ pub struct AdminLimit {
     /// Present use, in the unit of the limit. Only for rates and for active series and streams of one tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used: Option<f64>,
+    #[serde(default)]
+    pub description: String,
+    /// The node's own bound, which applies while the value is `off`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub applies: Option<String>,
 }

@@ -49,6 +49,9 @@ pub(crate) struct Series {
     /// Count anew, whatever is kept from earlier queries.
     #[prost(bool, tag = "6")]
     pub(crate) no_cache: bool,
+    /// Count for quantiles in the buckets of [`super::precise`].
+    #[prost(bool, tag = "7")]
+    pub(crate) is_precise: bool,
 }
 
 /// Partial results of one series.

@@ -135,6 +135,11 @@ fn refusals() -> Vec<(Refusal, &'static str)> {
             "the open delete requests of all tenants may have 9 bytes; wait until some are processed, or cancel them",
         ),
         (R::RulesFull { bytes_max: 9 }, "the rule groups of all tenants may have 9 bytes; delete some of them first"),
+        (
+            R::TenantViewsFull { views_max: 5, bytes_max: 9 },
+            "a tenant may save 5 views with 9 bytes in all; delete some of them first",
+        ),
+        (R::ViewsFull { bytes_max: 9 }, "the saved views of all tenants may have 9 bytes; delete some of them first"),
         (R::TokenExists { name: text("a") }, r#"there is a token "a" already; rotate it, or revoke it first"#),
         (
             R::ManyValues { name: text("a"), values_max: 4 },

@@ -70,7 +70,8 @@ impl Generators {
     }
 
     async fn send_to(&self, node: u64, request: proto::AddCountsRequest) -> Result<(), SubmitError> {
-        let unknown = |error| SubmitError::Unknown { reason: format!("node {node}: {error}") };
+        let unknown =
+            |error| SubmitError::Unknown { reason: format!("node {}: {error}", self.context.node_name(node)) };
         let mut client = self.context.peers.client(node).map_err(unknown)?;
         let request = proto::AddCountsRequest { to: self.context.peers.to(node), ..request };
         let reply = answer(TIMEOUT, client.add_counts(request)).await.map_err(unknown)?;

@@ -28,7 +28,7 @@ impl fmt::Display for Imbalance {
         if let Some(shard) = shard {
             write!(f, "shard {shard} on ")?;
         }
-        write!(f, "{node}, {signal} of tenant {tenant}: {rule}: {books} in the books, {counted} counted")
+        write!(f, "{node}, {signal} of tenant {tenant}: {rule}: {books} in the ledger, {counted} counted")
     }
 }
 
@@ -215,6 +215,6 @@ mod tests {
         let behind = verification(8, vec![row(books(9, 5, 1), 5, 7, 2)], vec![books(6, 5, 1)]);
         assert_eq!(rules(&[&sound, &behind]), [(REPLICAS_APPLIED, 7, 6)], "as of the same manifest");
         let text = imbalances([("n1", &false_sealed)])[0].to_string();
-        assert_eq!(text, "shard 3 on n1, logs of tenant acme: facts in blocks: 7 in the books, 6 counted");
+        assert_eq!(text, "shard 3 on n1, logs of tenant acme: facts in blocks: 7 in the ledger, 6 counted");
     }
 }

@@ -26,7 +26,7 @@ impl NodeLedger {
             let done = ledger.verifications.end();
             let unbalanced = imbalances_of(&ledger.context.config.node_name, &done);
             for imbalance in &unbalanced {
-                error!(%imbalance, "the books do not balance");
+                error!(%imbalance, "the ledger does not balance");
             }
             let Verification { facts_counted, errors, .. } = done;
             info!(

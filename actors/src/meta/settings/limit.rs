@@ -106,7 +106,7 @@ fn bytes(text: &str) -> Option<u64> {
     rounded(text[..at].trim_end().parse::<f64>().ok()? * scale as f64)
 }
 
-/// Offers the setting whose name is nearest to a wrong one.
+/// Ends a sentence, with the setting whose name is nearest to a wrong one.
 pub(super) fn nearest_hint(name: &str) -> String {
     let all = Setting::ALL
         .into_iter()
@@ -119,7 +119,7 @@ pub(super) fn nearest_hint(name: &str) -> String {
     let same_key =
         Setting::limits().map(Setting::name).find(|known| known.split_once('.').is_some_and(|(_, key)| key == name));
     let nearest = near.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, known)| known);
-    same_key.or(nearest).map(|known| format!("; did you mean {known:?}?")).unwrap_or_default()
+    same_key.or(nearest).map_or_else(|| ".".to_owned(), |known| format!("; did you mean {known:?}?"))
 }
 
 impl Setting {

@@ -211,7 +211,7 @@ fn parse_hours(text: &str) -> Option<u64> {
 /// Refusal of a setting or its value, in words for the operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingError {
-    #[error("there is no setting {name:?}{}; the settings are {}, those below metrics_generator and tier, and the limits that `trine admin limits show` lists", nearest_hint(name), Setting::ALL.map(Setting::name).join(", "))]
+    #[error("there is no setting {name:?}{} The settings are {}, those below metrics_generator and tier, and the limits that `trine admin limits show` lists", nearest_hint(name), Setting::ALL.map(Setting::name).join(", "))]
     Unknown { name: String },
     #[error("name at least one setting, such as retention.logs=14d")]
     Nothing,

@@ -9,14 +9,12 @@ use trine_store::model::Labels;
 
 use super::{Drive, Lost};
 use crate::ruler::env::RuleEnv;
-use crate::ruler::notifier::Notification;
+use crate::ruler::notifier::{Notification, TENANT};
 
 /// Interval at which Alertmanagers hear of an alert that stays as it is.
 pub(super) const RESEND_MS: i64 = 60 * 1000;
 /// An alert ends by itself after this many intervals without news.
 const INTERVALS_UNTIL_END: i64 = 4;
-/// Label of alerts of tenants other than the one of Prometheus' configuration, because all share the Alertmanagers.
-const TENANT: &str = "tenant";
 
 /// Alert in a request: position of its rule, labels, time of its last change.
 type Sent = (usize, Labels, Option<i64>);

@@ -1,10 +1,12 @@
 //! One group of Alertmanagers: a section of the configuration, whose members get the same alerts.
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use http::Uri;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::warn;
@@ -34,6 +36,11 @@ pub(super) struct Members {
 /// A group whose members are discovered as long as it exists.
 pub(super) struct Group {
     pub(super) config: AlertmanagerConfig,
+    pub(super) client: Arc<HttpClient>,
+    /// Places for requests about silences, whose answers may be large.
+    pub(super) asking: Semaphore,
+    /// Position of the member that gets these requests first. It moves on after each failure.
+    pub(super) preferred: AtomicUsize,
     members: Arc<ArcSwap<Members>>,
     _task: JoinSet<()>,
 }
@@ -45,7 +52,7 @@ impl Group {
         let members = Arc::new(ArcSwap::default());
         let discoverer = Discoverer::start(&config.discovery);
         let mut found = discoverer.found();
-        let update = Update { config: config.clone(), limits, client, members: members.clone() };
+        let update = Update { config: config.clone(), limits, client: client.clone(), members: members.clone() };
         update.run(&found.borrow_and_update());
         let mut task = JoinSet::new();
         task.spawn(async move {
@@ -55,7 +62,14 @@ impl Group {
                 update.run(&found);
             }
         });
-        Ok(Self { config: config.clone(), members, _task: task })
+        Ok(Self {
+            config: config.clone(),
+            client,
+            asking: Semaphore::new(2),
+            preferred: AtomicUsize::new(0),
+            members,
+            _task: task,
+        })
     }
 
     pub(super) fn members(&self) -> Arc<Members> {

@@ -81,7 +81,7 @@ struct PostableAlert<'a> {
 }
 
 /// Writes Unix ms as RFC 3339 with milliseconds. Times that no calendar has become the first or the last one.
-fn rfc_3339<S: Serializer>(unix_ms: &i64, serializer: S) -> Result<S::Ok, S::Error> {
+pub(super) fn rfc_3339<S: Serializer>(unix_ms: &i64, serializer: S) -> Result<S::Ok, S::Error> {
     let bound = if *unix_ms < 0 { Timestamp::MIN } else { Timestamp::MAX };
     let time = Timestamp::from_millisecond(*unix_ms).unwrap_or(bound);
     serializer.collect_str(&format_args!("{time:.3}"))

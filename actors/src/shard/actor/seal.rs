@@ -95,7 +95,14 @@ impl Handler<SealDone> for ShardActor {
                 let facts: u64 = manifest.blocks.iter().map(|b| b.facts).sum();
                 for (tenant, signal, books) in manifest.ledger.imbalances() {
                     let signal = signal.as_str();
-                    error!(shard = self.shard, epoch, tenant, signal, ?books, "the books do not balance after a seal");
+                    error!(
+                        shard = self.shard,
+                        epoch,
+                        tenant,
+                        signal,
+                        ?books,
+                        "the ledger does not balance after a seal"
+                    );
                 }
                 let manifest = Arc::new(manifest);
                 if msg.reason == SealReason::Mark {

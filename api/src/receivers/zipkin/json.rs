@@ -112,6 +112,6 @@ fn objects<'a>(o: &'a Object, key: &str) -> Result<impl Iterator<Item = &'a Obje
 fn endpoint(value: Option<&Value>) -> Endpoint {
     let Some(o) = value.and_then(Value::as_object) else { return Endpoint::default() };
     let address = [text(o, "ipv4"), text(o, "ipv6")].into_iter().find(|address| !address.is_empty());
-    let port = o.get("port").and_then(Value::as_u64).and_then(|port| u16::try_from(port).ok());
+    let port = text(o, "port").trim_end_matches(".0").parse().ok();
     Endpoint { service: text(o, "serviceName"), address: address.unwrap_or_default(), port: port.unwrap_or(0) }
 }

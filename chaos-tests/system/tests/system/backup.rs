@@ -93,6 +93,7 @@ async fn a_backup_is_restored_to_a_time_and_its_shards_are_split() {
     let dir = temporary.path().to_str().unwrap();
     let old = Cluster::one(&["cluster.shards=2"]).await;
     trine(&old, "admin token create agents --scope write --tenant a", 0, &[]).await;
+    let view = old.http.post("/trine/v1/views", &[], br#"{"name": "All", "address": "ui/logs"}"#.to_vec()).await.json();
     let between_ms = back_up(&old, dir).await;
     damage_is_named(&old, temporary.path()).await;
     let cluster = old.http.json("/admin/v1/cluster", &[]).await["id"].as_str().unwrap().to_owned();
@@ -123,6 +124,7 @@ async fn a_backup_is_restored_to_a_time_and_its_shards_are_split() {
     );
     assert_eq!(document(&new, "backup confirm").await["confirmed"], true);
     trine(&new, "admin token list", 0, &["agents"]).await;
+    assert_eq!(new.http.json("/trine/v1/views", &[]).await["views"], json!([view]));
     assert!(!trine(&new, "admin status", 0, &[]).await.contains("was restored"));
 
     let split = document(&new, "admin split 1 --into 3").await;

@@ -14,6 +14,7 @@ mod log_agents;
 mod log_clients;
 mod loghub_push;
 mod monitors;
+mod on_call;
 mod otel_sdk_traces;
 mod outages;
 mod patterns;

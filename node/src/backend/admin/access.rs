@@ -119,10 +119,10 @@ impl AccessAdmin for ClusterBackend {
     }
 
     async fn access(&self) -> AdminAccess {
-        let (told, silent) = told(&self.cluster).await;
+        let ((told, silent), alerting) = tokio::join!(told(&self.cluster), self.cluster.check_alertmanagers());
         let weak =
             told.iter().flat_map(|(node, told)| told.weak_points.iter().map(move |text| format!("{node}: {text}")));
-        let weak_points = weak.collect();
+        let weak_points = weak.chain(alerting.err().map(|error| error.to_string())).collect();
         let refused = told.into_iter().flat_map(|(node, told)| {
             told.refused.into_iter().map(move |(kind, count, at_ms)| AdminRefused {
                 node: node.clone(),

@@ -7,6 +7,7 @@ use trine_actors::meta::{
     self, ChangeRecord, ChangeState, NewValues, Row, Setting, SettingValue, SettingsChange, SettingsTable, TokenRecord,
 };
 use trine_actors::{Cluster, Refusal};
+use trine_api::ApiConfig;
 use trine_api::admin::settings::SettingsAdmin;
 use trine_api::backend::NotChanged;
 use trine_api::credentials::SCOPES;
@@ -15,6 +16,7 @@ use trine_protocol::admin::{
 };
 use trine_store::model::Signal;
 
+use super::limits::{description, own_bound};
 use crate::backend::ClusterBackend;
 use crate::error::chain;
 use crate::moment::now_ms;
@@ -37,11 +39,13 @@ impl SettingsAdmin for ClusterBackend {
     }
 
     /// Limits of a tenant with their use. Without a tenant: those of the cluster, then the own values of tenants.
-    async fn limits(&self, tenant: Option<&str>) -> Result<AdminLimits, NotChanged> {
+    async fn limits(&self, tenant: Option<&str>, config: &ApiConfig) -> Result<AdminLimits, NotChanged> {
         let rows = self.cluster.settings().await.map_err(refused)?.rows;
         let limit = |tenant: Option<&String>, setting: Setting, value: String| AdminLimit {
             tenant: tenant.cloned(),
             name: setting.name().to_owned(),
+            description: description(setting).to_owned(),
+            applies: own_bound(setting, config).filter(|_| value == "off").map(|bound| setting.text(bound)),
             value,
             used: None,
         };

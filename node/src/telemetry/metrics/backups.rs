@@ -65,7 +65,7 @@ pub(super) const METRICS: &[Metric<Cluster>] = &[
     ),
     Metric::gauge(
         "trine_replicas_kept_aside",
-        "Replicas of the cluster that a recovery or restore has left out, and that have not contributed their facts yet.",
+        "Replicas of the cluster that a recovery or restore has left out, and that have not contributed their data yet.",
         |cluster| cluster.meta().aside.len() as f64,
     ),
 ];

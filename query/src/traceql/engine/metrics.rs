@@ -133,6 +133,7 @@ struct Run<'a> {
     expr: Arc<MetricsExpr>,
     grid: Grid,
     exemplars: usize,
+    is_precise: bool,
     /// Counts of each first-stage function.
     partials: Vec<Partials>,
     /// Memory of `partials`.
@@ -146,6 +147,7 @@ impl<'a> Run<'a> {
         let query = parse(&request.query)?;
         validate(&query)?;
         let exemplars = exemplars_max(&query, request);
+        let is_precise = query.hint("precise") == Some(&Static::Bool(true));
         let Body::Metrics(expr) = query.body else {
             let message = "invalid TraceQL query: expected a metrics query, such as {} | rate()".to_owned();
             return Err(Error::Parse { message });
@@ -157,6 +159,7 @@ impl<'a> Run<'a> {
             expr: expr.into(),
             grid: Grid { start_ns: request.start_ns, step_ns: request.step_ns.max(1), count: request.count },
             exemplars,
+            is_precise,
             held: ctx.memory.open(),
             metrics: SearchMetrics::default(),
             completeness: Completeness::default(),
@@ -174,6 +177,7 @@ impl<'a> Run<'a> {
             // Each slice gets its share, so that the exemplars spread over the range.
             exemplars: (self.exemplars as u32).saturating_mul(grid.count).div_ceil(self.grid.count.max(1)),
             no_cache: self.ctx.no_cache,
+            is_precise: self.is_precise,
         };
         let gathered = gather(scatter, self.ctx, Ask::Series(ask), &mut |frame| {
             for mut message in frame.series {

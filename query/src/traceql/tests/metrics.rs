@@ -169,6 +169,7 @@ fn histograms_and_quantiles() {
         assert_filled(&found(&ask(&scatter, &asked)), &asked, by_hand(&asked, &spans, bucket), 1.0);
 
         let asked = request("{} | quantile_over_time(duration, 0.5, 1) by (kind)", &spans);
+        let precise = found(&ask(&scatter, &request(&format!("{} with (precise=true)", asked.query), &spans)));
         let answer = found(&ask(&scatter, &asked));
         for (labels, cells) in by_hand(&asked, &spans, |s| Some((s.kind().to_string(), s.duration_ns() as f64 / 1e9))) {
             let kind = ["unspecified", "internal", "server", "client"][labels.parse::<usize>().unwrap()];
@@ -178,6 +179,8 @@ fn histograms_and_quantiles() {
                     let got = answer[&format!("kind={kind},p=Double({q})")][&ms];
                     // Both lie in the same bucket, whose edges differ by a factor of two.
                     assert!(got / value < 2.0001 && value / got < 2.0001, "{kind} {q}: {got} {value}");
+                    let got = precise[&format!("kind={kind},p=Double({q})")][&ms];
+                    assert!((0.98 * value..=value).contains(&got), "{kind} {q}: {got} {value}");
                 }
             }
         }

@@ -6,6 +6,7 @@ use trine_store::model::Value;
 use super::{Exemplar, MetricsSeries, Partial};
 use crate::traceql::ast::{Field, MetricsFunction};
 use crate::traceql::counting::{Grid, INTEGERS, quantile};
+use crate::traceql::precise;
 
 /// Series by attribute that `compare` shows, unless the query says otherwise.
 const COMPARED: usize = 10;
@@ -124,6 +125,9 @@ fn filled(
 }
 
 fn quantile_at(q: f64, powers: &BTreeMap<i32, BTreeMap<u32, (f64, f64)>>, at: u32) -> f64 {
+    if powers.range(precise::OF_DURATIONS..).next().is_some() {
+        return precise::quantile(q, powers.iter().filter_map(|(bucket, cells)| Some((*bucket, cells.get(&at)?.0))));
+    }
     let of = |is_integer: bool| -> Vec<(i32, f64)> {
         let powers = powers.iter().filter(|(power, _)| (**power >= INTEGERS) == is_integer);
         let shift = if is_integer { INTEGERS } else { 0 };

@@ -18,6 +18,7 @@ use crate::traceql::eval::reads::Reads;
 use crate::traceql::eval::value::Val;
 use crate::traceql::fragment::Series;
 use crate::traceql::local::visit::Visitor;
+use crate::traceql::precise;
 use crate::traceql::trace::Needs;
 
 /// A tally is kept for later queries if it has at most this many bytes for each span that it counts.
@@ -30,6 +31,7 @@ pub(super) struct Measure {
     /// Fields of events and links are read from those that the filters have matched.
     choice: Choice,
     is_histogram: bool,
+    is_precise: bool,
     sum: Sum,
     grid: Grid,
     exemplars: u32,
@@ -61,14 +63,27 @@ impl Measure {
         let Counted { pipeline, function, by } = counted;
         let is_histogram =
             matches!(function, MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_));
+        let is_precise = ask.is_precise && matches!(function, MetricsFunction::QuantileOverTime(..));
         let measured = measured(function).cloned();
         let sum = Sum::of(function);
-        let name = format!("{:?}", (by, &measured, is_histogram, sum, weights));
+        let name = format!("{:?}", (by, &measured, is_histogram, is_precise, sum, weights));
         let mut needs = Needs::default();
         by.iter().chain(&measured).for_each(|field| needs_of(field, &mut needs));
         let filters = if needs == Needs::default() { Vec::new() } else { Reads::of_pipeline(pipeline).filters };
         let choice = Choice::compile(&filters, Prefer::First)?;
-        Ok(Self { by: by.to_vec(), measured, choice, is_histogram, sum, grid, exemplars, weights, no_cache, name })
+        Ok(Self {
+            by: by.to_vec(),
+            measured,
+            choice,
+            is_histogram,
+            is_precise,
+            sum,
+            grid,
+            exemplars,
+            weights,
+            no_cache,
+            name,
+        })
     }
 
     /// One span that stands for `count` spans, with the value of the measured field if the function has one. `None` if
@@ -81,6 +96,8 @@ impl Measure {
         let value = if matches!(found, Val::Duration(_)) { number / 1e9 } else { number };
         let power = match found {
             _ if !self.is_histogram => 0,
+            Val::Duration(ns) if self.is_precise => precise::bucket_of(ns)? + precise::OF_DURATIONS,
+            Val::Int(int) if self.is_precise => precise::bucket_of(int)? + precise::OF_INTEGERS,
             Val::Duration(ns) => power_of(ns)?,
             Val::Int(int) => power_of(int)? + INTEGERS,
             _ => return None,

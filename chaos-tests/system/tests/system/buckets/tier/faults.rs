@@ -30,6 +30,10 @@ async fn an_outage_fails_no_write_and_no_start_and_queries_name_the_times_that_t
     proxy.faults().outage = None;
     begin(&cluster).await;
     push(&cluster, "first").await;
+    let time = format!("{}000000", now_ms() - 5000);
+    let span = serde_json::json!({"traceId": "a".repeat(32), "spanId": "a".repeat(16), "name": "x", "startTimeUnixNano": time, "endTimeUnixNano": time});
+    let spans = serde_json::json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}).to_string();
+    cluster.http.post("/v1/traces", &[("content-type", "application/json")], spans.into()).await.success().unwrap();
     evict_all(&cluster.http).await;
 
     proxy.faults().outage = Some("");
@@ -50,6 +54,7 @@ async fn an_outage_fails_no_write_and_no_start_and_queries_name_the_times_that_t
     let warning = partial["warnings"][0].as_str().unwrap();
     assert!(warning.contains("its logs from 2") && warning.contains("503 SlowDown"), "{warning}");
     assert_eq!(cluster.http.get_with(QUERY, &COUNT, &STRICT).await.status, 503);
+    trine(&cluster, "query traceql {}", 0, &["its traces from 2"]).await;
     trine(&cluster, "admin tier", 0, &["503 SlowDown"]).await;
 
     proxy.faults().outage = None;

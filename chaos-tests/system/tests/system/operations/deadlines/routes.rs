@@ -100,7 +100,7 @@ impl Route {
     /// Whether a sound cluster refuses the request, because it would do harm or names something that is not there.
     pub(super) fn is_refused(&self) -> bool {
         self.ends(&["/remove", "/recovery", "/backups", "/demotions/restore", "/relabel_steps", "/scrape_pools/config"])
-            || self.ends(&["/tier/enable", "/tier/resume", "/tier/pins", "/tier/folders"])
+            || self.ends(&["/tier/enable", "/tier/resume", "/tier/pins", "/tier/folders", "/silences"])
     }
 
     fn is_grpc(&self) -> bool {
@@ -172,7 +172,9 @@ impl Route {
     fn parameters(&self) -> Vec<(&'static str, String)> {
         let starts = |starts: &[&str]| starts.iter().any(|start| self.path.starts_with(start));
         let own: &[(&str, &str)] = match &*self.path {
-            "/admin/v1/rules/backtest" => return vec![("start_unix_ms", (now_ms() - 60_000).to_string())],
+            "/admin/v1/rules/backtest" | "/trine/v1/backtest" => {
+                return vec![("start_unix_ms", (now_ms() - 60_000).to_string())];
+            }
             "/admin/v1/tier/resume" => return vec![("confirm_cluster", "another".to_owned())],
             "/admin/v1/tier/pins" => return vec![("cluster", "another".to_owned())],
             "/admin/v1/tier/folders" => return vec![("folder", "another".to_owned())],
@@ -231,7 +233,13 @@ impl Route {
                 return Some((PROTOBUF.1, snappy::block(&request.encode_to_vec())));
             }
             _ if self.ends(&["/rules/x"]) => return Some(("application/yaml", GROUP.into())),
-            "rules/backtest" => json!({"groups": [{"name": "x", "rules": [{"alert": "A", "expr": "m"}]}]}),
+            "/trine/v1/views" => json!({"name": "x", "address": "ui/logs"}),
+            "/trine/v1/silences" => {
+                json!({"matchers": [{"name": "a", "value": "b"}], "duration_ms": 1000, "comment": ""})
+            }
+            "rules/backtest" | "/trine/v1/backtest" => {
+                json!({"groups": [{"name": "x", "rules": [{"alert": "A", "expr": "m"}]}]})
+            }
             "demotions" => json!({"metric": "other", "label": "n", "force": true}),
             "demotions/restore" => json!({"metric": "other", "label": "n"}),
             "nodes/node-3" => json!({"state": "active"}),

@@ -1,0 +1,28 @@
+//! Documents of `/trine/v1/views`: addresses of the web UI that a tenant has saved.
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ViewList {
+    /// By name.
+    pub views: Vec<View>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct View {
+    pub id: String,
+    pub name: String,
+    /// Relative to the root of the web UI.
+    pub address: String,
+    /// Name of a token; empty without one.
+    pub created_by: String,
+    /// Unix ms.
+    pub saved_ms: i64,
+}
+
+/// Replaces the view of the same name, which keeps its id.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NewView {
+    pub name: String,
+    pub address: String,
+}
