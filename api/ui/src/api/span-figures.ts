@@ -24,9 +24,10 @@ export async function spanGroups(
   query: string,
   fields: string[],
 ): Promise<{ groups: Group[]; isCut: boolean }> {
-  const by = (names: string[]) => `by (${[...new Set(names)].join(', ')}) | topk(${GROUPS_MAX + 1})`;
+  const by = (names: string[]) => `by (${[...new Set(names)].join(', ')})`;
   const [counts, p95] = await Promise.all([
-    spanMetrics(ask, piped(query, `count_over_time() ${by([...fields, 'status'])}`)),
+    spanMetrics(ask, piped(query, `count_over_time() ${by([...fields, 'status'])} | topk(${GROUPS_MAX + 1})`)),
+    // A topk would keep the slowest groups here, and not the busiest ones.
     spanMetrics(ask, p95Query(query, by(fields))),
   ]);
   return { groups: groupsOf(fields, counts, p95), isCut: counts.length > GROUPS_MAX };

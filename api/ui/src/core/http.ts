@@ -19,19 +19,26 @@ export class HttpError extends Error {
   constructor(
     readonly status: number,
     message: string,
+    readonly errorType?: string,
   ) {
     super(message);
   }
 
-  /** Whether the same request may work later. */
+  /** Whether the browser or a proxy has no connection to the node. */
+  get isUnreachable(): boolean {
+    return [0, 502].includes(this.status);
+  }
+
+  /** Whether the same request may work later. A query that has timed out would only time out again. */
   get isPassing(): boolean {
-    return [0, 429, 502, 503, 504].includes(this.status);
+    return [0, 429, 502, 503].includes(this.status) && this.errorType !== 'timeout';
   }
 }
 
 /** Fields in which the APIs of Prometheus, Loki and Tempo report the faults of an answer. */
 interface Envelope {
   error?: string;
+  errorType?: string;
   warnings?: string[];
   infos?: string[];
   status?: string;
@@ -43,13 +50,15 @@ const ERROR_LENGTH_MAX = 2000;
 async function errorOf(response: Response): Promise<HttpError> {
   const text = (await response.text()).trim();
   let message = text || `The node answered with status ${response.status}.`;
+  let errorType: string | undefined;
   try {
     const body: Envelope = JSON.parse(text);
     message = body.error ?? body.message ?? message;
+    errorType = body.errorType;
   } catch {
     // Loki and Tempo send their errors as plain text.
   }
-  return new HttpError(response.status, cut(message, ERROR_LENGTH_MAX));
+  return new HttpError(response.status, cut(message, ERROR_LENGTH_MAX), errorType);
 }
 
 interface Answer {

@@ -18,9 +18,12 @@ interface Options {
   /** Time between the end of a load and the next one, instead of the user's choice. 0: load once. */
   everyMs?: number;
   skip?: boolean;
+  /** Keeps the data, and puts off the next load until the pause ends. */
+  paused?: boolean;
 }
 
 const RETRY_MS = 2000;
+const RETRY_MS_MAX = 60_000;
 
 /**
  * Runs `load`, and again if `inputs`, the tenant or the range change. Data of other inputs are never returned.
@@ -29,21 +32,33 @@ const RETRY_MS = 2000;
 export function useLoad<T>(inputs: unknown[], load: (ask: Ask) => Promise<T>, options: Options = {}): Loaded<T> {
   const { tenant, range, refreshMs } = useView();
   const reloadsCount = useStore(reloads);
-  const { everyMs = refreshMs, skip = false } = options;
+  const { everyMs = refreshMs, skip = false, paused = false } = options;
   const key = JSON.stringify([tenant, skip, inputs]);
   const [state, setState] = useState<Loaded<T> & { key: string }>({ key, loading: !skip });
-  const latest = useRef(load);
-  latest.current = load;
+  const latest = useRef({ load, paused });
+  latest.current = { load, paused };
+  const overdue = useRef<(() => void) | undefined>(undefined);
 
   useEffect(() => {
     if (skip) return;
     const abort = new AbortController();
     const { signal } = abort;
     let timer = 0;
+    let retries = 0;
+    const waitMsAfter = (error?: Error) => {
+      const isPassing = error instanceof HttpError && error.isPassing;
+      // A poll with its own interval never waits longer than that, so that it shows the end of an outage.
+      if (isPassing && !error.isUnreachable)
+        return Math.min(RETRY_MS * 2 ** retries++, options.everyMs || RETRY_MS_MAX);
+      retries = 0;
+      return isPassing ? RETRY_MS : everyMs;
+    };
     const later = (waitMs: number) => {
       if (waitMs > 0) timer = window.setTimeout(() => (document.hidden ? later(waitMs) : run()), waitMs);
     };
     const run = async () => {
+      overdue.current = latest.current.paused ? run : undefined;
+      if (overdue.current) return;
       const notes: Notes = { shards: [], warnings: [] };
       // A load may take several slow requests, and the first one already tells why they are slow.
       const note = ({ shards, warnings }: Notes) => {
@@ -53,25 +68,28 @@ export function useLoad<T>(inputs: unknown[], load: (ask: Ask) => Promise<T>, op
       };
       let outcome: { data?: T; error?: Error };
       try {
-        outcome = { data: await latest.current({ tenant, range: resolve(range, nowMs()), signal, note }) };
+        outcome = { data: await latest.current.load({ tenant, range: resolve(range, nowMs()), signal, note }) };
       } catch (error) {
         outcome = { error: error instanceof Error ? error : new Error(messageOf(error)) };
       }
       if (signal.aborted) return;
       publishNotes(abort, notes);
       setState({ key, loading: false, ...outcome });
-      later(outcome.error instanceof HttpError && outcome.error.isPassing ? RETRY_MS : everyMs);
+      later(waitMsAfter(outcome.error));
     };
     setState((old) => ({ key, loading: true, data: old.key === key ? old.data : undefined }));
     void run();
     return () => {
       abort.abort();
       clearTimeout(timer);
+      overdue.current = undefined;
       publishNotes(abort);
     };
   }, [key, range.from, range.to, everyMs, reloadsCount]);
+  useEffect(() => void overdue.current?.(), [paused]);
 
-  return state.key === key ? state : { loading: !skip };
+  const loaded = state.key === key ? state : { loading: !skip };
+  return paused ? { ...loaded, loading: false } : loaded;
 }
 
 export interface Action {

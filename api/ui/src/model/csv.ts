@@ -6,9 +6,11 @@ export interface CsvSeries {
   samples: [timeMs: number, value: string][];
 }
 
+const NUMBER = /^[+-]((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|inf|infinity|nan)$/i;
+
 /** A spreadsheet runs a cell that begins like a formula, unless an apostrophe comes first. Numbers stay numbers. */
 export function csvCell(text: string): string {
-  const isFormula = /^(\s*[=+@-]|[\t\r])/.test(text) && !/^[+-]\d+(\.\d+)?(e[+-]?\d+)?$/i.test(text);
+  const isFormula = /^\s*[=+@-]./s.test(text) && !NUMBER.test(text.trimStart());
   const safe = isFormula ? `'${text}` : text;
   return /[",;\t\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
 }
@@ -20,5 +22,6 @@ export function csvRows(series: CsvSeries[]): string[] {
     const cells = names.map((name) => csvCell(values.get(name) ?? ''));
     return samples.map(([timeMs, value]) => [new Date(timeMs).toISOString(), ...cells, csvCell(value)].join());
   });
-  return [['time', ...names.map(csvCell), 'value'].join(), ...rows];
+  const heads = names.map((name) => csvCell(['time', 'value'].includes(name) ? `label_${name}` : name));
+  return [['time', ...heads, 'value'].join(), ...rows];
 }

@@ -25,7 +25,7 @@ export interface ErrorGroup {
   condition: string;
   count: number;
   operations: string[];
-  pods: string[];
+  pods: { name: string; namespace?: string }[];
 }
 
 export const sumOf = (figures: Figure[]): number => total(figures.map(({ value }) => value));
@@ -76,14 +76,17 @@ function errorCondition({ labels }: Figure): string {
 }
 
 /** Merges counts of failed spans by their texts. The most frequent errors, operations and pods come first. */
-export function errorsOf(counts: Figure[], podField: string): ErrorGroup[] {
+export function errorsOf(counts: Figure[], podField: string, namespaceField: string): ErrorGroup[] {
   const textsOf = ({ labels }: Figure) => distinct([labels.statusMessage, labels[EXCEPTION]]);
   const sorted = [...counts].sort((a, b) => b.value - a.value);
   const byText = grouped(sorted, (figure) => JSON.stringify([errorCondition(figure), textsOf(figure)]));
   const errors = [...byText].map(([key, figures]) => {
     const [condition, texts]: [string, string[]] = JSON.parse(key);
-    const values = (field: string) => distinct(figures.map(({ labels }) => labels[field]));
-    return { texts, condition, count: sumOf(figures), operations: values('name'), pods: values(podField) };
+    const operations = distinct(figures.map(({ labels }) => labels.name));
+    const podOf = ({ labels }: Figure) =>
+      labels[podField] && JSON.stringify({ name: labels[podField], namespace: labels[namespaceField] });
+    const pods = distinct(figures.map(podOf)).map((pod) => JSON.parse(pod));
+    return { texts, condition, count: sumOf(figures), operations, pods };
   });
   return errors.sort((a, b) => b.count - a.count);
 }

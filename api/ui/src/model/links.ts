@@ -49,13 +49,14 @@ export const plainValue = (label: Label, value: string): string =>
 
 export const podAttribute = (links?: Links): string => links?.pod.span_attribute ?? 'k8s.pod.name';
 export const podField = (links?: Links): string => attribute('resource', podAttribute(links));
+const namespaceAttribute = (links?: Links): string => links?.namespace.span_attribute ?? 'k8s.namespace.name';
+export const namespaceField = (links?: Links): string => attribute('resource', namespaceAttribute(links));
 
 export function originOfSpan(links: Links, resource: Labels): Origin {
-  const value = (match: Match, usual: string) => resource[match.span_attribute ?? usual];
   return {
-    service: value(links.service, 'service.name'),
+    service: resource[links.service.span_attribute ?? 'service.name'],
     pod: resource[podAttribute(links)],
-    namespace: value(links.namespace, 'k8s.namespace.name'),
+    namespace: resource[namespaceAttribute(links)],
   };
 }
 

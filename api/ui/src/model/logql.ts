@@ -9,8 +9,8 @@ export const ALL_STREAMS = '{service_name=~".+"}';
 export const isLinesQuery = (query: string): boolean => /^[\s(]*\{/.test(masked(query));
 
 export function selectorIn(query: string): string {
-  const found = /\{[^}]*\}/.exec(masked(query));
-  return found ? query.slice(found.index, found.index + found[0].length) : ALL_STREAMS;
+  const parts = splitSelector(query);
+  return parts ? query.slice(parts.before.length, query.length - parts.after.length) : ALL_STREAMS;
 }
 
 /** Adds a stage at the end. A comment in the last line would swallow it, so it gets a line of its own then. */
@@ -81,7 +81,7 @@ export function searchIn(query: string): RegExp | undefined {
 }
 
 /** A metric query fails at a line that its parser cannot read, unless the error is dropped. */
-const countable = (query: string): string => withStage(query, '| drop __error__, __error_details__');
+export const countable = (query: string): string => withStage(query, '| drop __error__, __error_details__');
 
 export const volumeQuery = (query: string, windowMs: number): string =>
   `sum by (level, detected_level) (count_over_time(${countable(query)} [${windowMs}ms]))`;

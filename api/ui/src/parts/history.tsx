@@ -1,6 +1,7 @@
 // The past queries of a tenant in one language. Only this browser keeps them.
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { nowMs } from '../core/clock';
+import { readStoredList, writeStored } from '../core/storage';
 import { useView } from '../core/view';
 import { HISTORY_MAX, type PastQuery, withQuery } from '../model/history';
 import { Ago, Text } from './basics';
@@ -14,31 +15,17 @@ interface Props {
   hrefOf(query: string): string;
 }
 
-function read(key: string): PastQuery[] {
-  try {
-    return JSON.parse(localStorage.getItem(key) ?? '[]').filter((past: PastQuery) => typeof past.query === 'string');
-  } catch {
-    return [];
-  }
-}
-
-function write(key: string, history: PastQuery[]): void {
-  try {
-    localStorage.setItem(key, JSON.stringify(history));
-  } catch {
-    // Browsers that block storage have no history.
-  }
-}
+const read = (key: string) => readStoredList<PastQuery>(key, ({ query }) => typeof query === 'string');
 
 export function QueryHistory({ language, answered, hrefOf }: Props) {
   const key = `trine.history.${language}.${useView().tenant}`;
   const [shown, setShown] = useState<PastQuery[]>();
   useLayoutEffect(() => {
-    if (answered) write(key, withQuery(read(key), answered, nowMs()));
+    if (answered) writeStored(key, withQuery(read(key), answered, nowMs()));
   }, [key, answered]);
   const close = () => setShown(undefined);
   const clear = () => {
-    write(key, []);
+    writeStored(key, []);
     setShown([]);
   };
   const linked = ({ query }: PastQuery) => (

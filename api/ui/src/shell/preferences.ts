@@ -1,25 +1,19 @@
 // Choices that the browser keeps. Each one is a data attribute of the document.
+import { readStored, writeStored } from '../core/storage';
+
 const NAMES = ['theme', 'shortcuts'] as const;
 const { dataset } = document.documentElement;
 
 export function restorePreferences(): void {
-  try {
-    for (const name of NAMES) {
-      const value = localStorage.getItem(`trine.${name}`);
-      if (value) dataset[name] = value;
-    }
-  } catch {
-    // Browsers that block storage get the defaults.
+  for (const name of NAMES) {
+    const value = readStored(`trine.${name}`);
+    if (value) dataset[name] = value;
   }
 }
 
 function prefer(name: (typeof NAMES)[number], value: string): void {
   dataset[name] = value;
-  try {
-    localStorage.setItem(`trine.${name}`, value);
-  } catch {
-    // The choice then lasts until the page is loaded again.
-  }
+  writeStored(`trine.${name}`, value);
 }
 
 /** The system's theme applies until the user chooses one. */

@@ -19,20 +19,26 @@ import { tracesTests } from './traces';
 import { upkeepTests } from './upkeep';
 import { viewsTests } from './views';
 
-function demoTests(): void {
+function onShop(...tests: ((shop: Shop) => void)[]): void {
   // The tests are declared before the node runs, so they get an object that is filled later.
   const shop = {} as Shop;
   before(async () => void Object.assign(shop, await openShop()));
   after(() => shop.node.kill());
-  const pages = [exploreTests, servicesTests, metricsTests, logsTests, tracesTests, alertsTests, viewsTests];
+  for (const declare of tests) declare(shop);
+}
+
+/** This suite alone checks the look of every route, so it needs the tests that open a trace and a saved view. */
+function demoTests(): void {
+  const pages = [exploreTests, tracesTests, alertsTests, viewsTests];
   const operating = [operateTests, upkeepTests, tierTests];
   // These check the routes that are left, restart the node, and make it ask for tokens.
   const last = [shellTests, badInputTests, accessTests];
-  for (const declare of [...pages, ...operating, ...last]) declare(shop);
+  onShop(...pages, ...operating, ...last);
 }
 
 const SUITES: Record<string, () => void> = {
   'first-minute': firstMinuteTests,
+  signals: () => onShop(servicesTests, metricsTests, logsTests),
   demo: demoTests,
   'on-call': onCallTests,
   cluster: clusterTests,

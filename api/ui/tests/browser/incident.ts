@@ -44,7 +44,7 @@ export function incidentTests(shop: Shop): void {
       await page.goBack();
       await link(worst, 'Metrics').click();
       await seesCurve(card(page, 'container_memory_working_set_bytes'));
-      assert.equal(parameter(page, 'pod'), POD);
+      assert.deepEqual([parameter(page, 'pod'), parameter(page, 'namespace')], [POD, 'shop']);
       await page.goBack();
       await link(card(page, 'Callees'), 'postgresql').click();
       await card(page, 'Traces').getByRole('link').first().waitFor();

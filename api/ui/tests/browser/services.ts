@@ -4,10 +4,12 @@ import { it } from 'node:test';
 import type { Page } from 'playwright-core';
 import { grouped, total } from '../../src/core/frame';
 import { address, card, link, looksRight, sees, visit } from './support/browser';
+import { nsAgo, post } from './support/data';
 import {
   assertGroups,
   assertNear,
   assertP95,
+  assertSparkline,
   cellsOf,
   errorShare,
   failed,
@@ -16,12 +18,13 @@ import {
   tipAt,
 } from './support/figures';
 import { until } from './support/nodes';
-import { exported, type RawSpan } from './support/raw';
+import { exported, type RawLine, type RawSpan } from './support/raw';
 import type { Shop } from './support/shop';
 
 const SERVICES = ['cart', 'catalog', 'checkout', 'frontend', 'payment', 'shipping'];
 const RANGE_S = 1369.6;
 const STEP_S = 30;
+const STEP_MS = STEP_S * 1000;
 /** Places in the range, as shares of it. The first one is in an incident. */
 const PLACES = [0.49, 0.95];
 /** Calls to a peer without spans come from counters, which have a sample every 15 s. */
@@ -35,7 +38,10 @@ async function loadDemo(shop: Shop) {
   const startMs = Math.floor(Math.min(...all.spans.map((span) => span.startMs)) / 1000) * 1000 + 307_700;
   const endMs = startMs + Math.round(RANGE_S * 1000);
   const spans = all.spans.filter((span) => span.startMs > startMs && span.startMs <= endMs);
+  const firstStep = Math.floor(startMs / STEP_MS);
+  const stepsCount = Math.ceil(endMs / STEP_MS) - firstStep + 1;
   return {
+    stepEndsMs: Array.from({ length: stepsCount }, (_, index) => (firstStep + index) * STEP_MS),
     allSpans: all.spans,
     spans,
     view: { tenant: 'demo', from: String(startMs), to: String(endMs), tz: 'utc', refresh: 'off' },
@@ -45,8 +51,9 @@ async function loadDemo(shop: Shop) {
   };
 }
 
+const bytesOf = (lines: RawLine[]) => total(lines.map(({ text }) => Buffer.byteLength(text)));
 const inStep = (spans: RawSpan[], endMs: number) =>
-  spans.filter(({ startMs }) => startMs > endMs - STEP_S * 1000 && startMs <= endMs);
+  spans.filter(({ startMs }) => startMs > endMs - STEP_MS && startMs <= endMs);
 
 async function checkRates(page: Page, title: string, curves: Map<string, RawSpan[]>): Promise<void> {
   for (const place of PLACES) {
@@ -66,8 +73,38 @@ async function checkTable(page: Page, demo: Demo): Promise<void> {
     assertNear(rate, requests.length / RANGE_S, `the rate of ${name}`);
     assertNear(errors, errorShare(requests), `the share of errors of ${name}`);
     assertP95(p95, requests, name);
-    assertNear(volume, total(demo.lines(name).map(({ text }) => Buffer.byteLength(text))), `the log volume of ${name}`);
+    assertNear(volume, bytesOf(demo.lines(name)), `the log volume of ${name}`);
   }
+}
+
+async function checkSparklines(page: Page, demo: Demo, name: string): Promise<void> {
+  const cells = card(page, 'Services')
+    .locator('tr', { has: page.getByRole('link', { name }) })
+    .locator('td');
+  // Steps of spans are whole, so those at both ends reach beyond the range.
+  const requests = demo.allSpans.filter(({ service, isServer }) => service === name && isServer);
+  const counts = (spans: RawSpan[]) => demo.stepEndsMs.map((endMs) => inStep(spans, endMs).length);
+  await assertSparkline(cells.nth(1), counts(requests).slice(0, -1), `the rate of ${name}`);
+  await assertSparkline(cells.nth(2), counts(failed(requests)), `the error rate of ${name}`);
+  const lines = demo.lines(name);
+  const volumes = demo.stepEndsMs.map((endMs) =>
+    bytesOf(lines.filter(({ timeMs }) => timeMs >= endMs - STEP_MS && timeMs < endMs)),
+  );
+  await assertSparkline(cells.nth(4), volumes.at(-1) ? volumes : volumes.slice(0, -1), `the log volume of ${name}`);
+}
+
+async function checkLatestLines(page: Page, demo: Demo): Promise<void> {
+  const times = card(page, 'Latest logs').locator('time');
+  await times.first().waitFor();
+  const newest = SERVICES.flatMap(demo.lines).sort((a, b) => b.timeMs - a.timeMs);
+  const timeOf = ({ timeMs }: RawLine) => new Date(timeMs).toISOString().slice(5, 23).replace('T', ' ');
+  const found = await times.allTextContents();
+  assert.deepEqual(found, newest.slice(0, 10).map(timeOf));
+  for (const [index, text] of (await card(page, 'Latest logs').locator('.text').allTextContents()).entries())
+    assert.ok(
+      newest.some((line) => line.text === text && timeOf(line) === found[index]),
+      `no such line: ${text}`,
+    );
 }
 
 async function checkGraph(page: Page, demo: Demo): Promise<void> {
@@ -138,14 +175,20 @@ async function checkGroups(page: Page, demo: Demo, name: string): Promise<void> 
   );
 }
 
-/** Compares each row with the span that it links to, and returns these spans. */
+/** Compares each row with a span of the trace that it links to, and returns these spans. */
 async function checkSpans(page: Page, title: string, candidates: RawSpan[]): Promise<RawSpan[]> {
   const found = await cellsOf(card(page, title));
-  const idsOf = (all: HTMLAnchorElement[]) => all.map(({ href }) => new URL(href).searchParams.get('span'));
-  const ids = await card(page, title).locator('tbody a').evaluateAll(idsOf);
+  const hrefsOf = (all: HTMLAnchorElement[]) => all.map(({ href }) => href);
+  const hrefs = await card(page, title).locator('tbody a').evaluateAll(hrefsOf);
   assert.equal(found.length, Math.min(6, candidates.length));
   return found.map(([summary, start, duration], index) => {
-    const span = candidates.find(({ id }) => id === ids[index]);
+    const { pathname, searchParams } = new URL(hrefs[index] ?? '');
+    const span = candidates.find(
+      ({ traceId, id, name, error }) =>
+        pathname.endsWith(traceId) &&
+        summary?.startsWith(`${name}\n`) &&
+        searchParams.get('span') === (error ? null : id),
+    );
     assert.ok(span, `${summary} does not belong in ${title}`);
     assert.deepEqual(summary?.split(/\n+/), [span.name, span.pod, span.error ?? []].flat());
     assert.equal(start, new Date(span.startMs).toISOString().slice(11, 19));
@@ -178,6 +221,8 @@ export function servicesTests(shop: Shop): void {
   it('shows the figures of the raw spans and lines on Home and in the service graph', () =>
     open('', {}, async (page, demo) => {
       await checkTable(page, demo);
+      for (const name of SERVICES) await checkSparklines(page, demo, name);
+      await checkLatestLines(page, demo);
       await checkGraph(page, demo);
       const byService = (spans: RawSpan[]) => grouped(spans, ({ service }) => service);
       await checkRates(page, 'Requests', byService(SERVICES.flatMap(demo.requests)));
@@ -195,6 +240,34 @@ export function servicesTests(shop: Shop): void {
         await checkCurves(page, demo.requests(service));
       }));
   }
+
+  it('keeps pods of the same name in two namespaces apart', async () => {
+    const [startTimeUnixNano, endTimeUnixNano] = [300_000, 299_000].map((ms) => String(nsAgo(ms)));
+    const span = {
+      spanId: 'ab'.repeat(8),
+      name: 'get',
+      kind: 2,
+      status: { code: 2 },
+      startTimeUnixNano,
+      endTimeUnixNano,
+    };
+    const resourceSpans = ['prod', 'prod', 'test'].map((namespace, index) => {
+      const pairs = Object.entries({ 'service.name': 'db', 'k8s.pod.name': 'db-0', 'k8s.namespace.name': namespace });
+      return {
+        resource: { attributes: pairs.map(([key, stringValue]) => ({ key, value: { stringValue } })) },
+        scopeSpans: [{ spans: [{ ...span, traceId: String(index).padStart(32, 'f') }] }],
+      };
+    });
+    await until('stored spans', async () => (await post(shop.node, 'twins', 'v1/traces', { resourceSpans })).ok);
+    await visit(shop.base, async (page) => {
+      await page.goto('ui/service?tenant=twins&service=db');
+      for (const title of ['Errors', 'Pods'])
+        for (const namespace of [/^prod$/, /^test$/]) await sees(card(page, title), namespace);
+      await looksRight(page, 'namespaces');
+      await link(card(page, 'Pods'), '2').click();
+      await sees(card(page, 'Traces'), /^2 traces$/);
+    });
+  });
 
   it('groups spans by an attribute, and compares failed and slow ones with the others, as the raw spans do', () =>
     open('ui/traces', { service: 'payment' }, async (page, demo) => {

@@ -14,7 +14,6 @@ import {
   sees,
   visit,
 } from './support/browser';
-import { until } from './support/nodes';
 import type { Shop } from './support/shop';
 
 /** Reads the source of `ROUTES`, because its pages cannot be imported without a browser. */
@@ -84,7 +83,6 @@ export function shellTests(shop: Shop): void {
         }
         await page.goto(`${path}?tenant=demo`);
         await page.getByRole('heading', { level: 1 }).waitFor();
-        await until('all answers', async () => (await page.locator('.loading').count()) === 0);
         await looksRight(page, `route-${path.replaceAll('/', '-')}`);
       }
     }));

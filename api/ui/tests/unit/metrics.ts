@@ -99,7 +99,11 @@ it('merges many native buckets without losing an observation', () => {
 
 it('writes CSV in which a spreadsheet runs nothing', () => {
   for (const text of ['=1+2', '-2+3', '+a', '@a', ' =1']) assert.equal(csvCell(text), `'${text}`);
-  assert.deepEqual(['-2.5e-7', 'a;=1', '\t"'].map(csvCell), ['-2.5e-7', '"a;=1"', '"\'\t"""']);
+  assert.deepEqual(['-2.5e-7', 'a;=1', '\t"'].map(csvCell), ['-2.5e-7', '"a;=1"', '"\t"""']);
+  for (const text of ['+Inf', '-Inf', '-', '+', '-.5']) assert.equal(csvCell(text), text);
+  assert.deepEqual(csvRows([{ labels: { time: 'a', value: 'b' }, samples: [] }]), [
+    'time,label_time,label_value,value',
+  ]);
   assert.deepEqual(csvRows([{ labels: { '=a': '@SUM(1,2)' }, samples: [[0, '-1']] }]), [
     "time,'=a,value",
     `1970-01-01T00:00:00.000Z,"'@SUM(1,2)",-1`,

@@ -49,10 +49,16 @@ it('merges errors by their texts, which may come from an exception', () => {
   const counts = [
     figure(4, { statusMessage: '', [EXCEPTION]: 'full', name: 'put' }),
     figure(2, { statusMessage: 'late', name: 'get', pod: 'a' }),
-    figure(3, { statusMessage: 'late', [EXCEPTION]: 'late', name: 'get', pod: 'b' }),
+    figure(3, { statusMessage: 'late', [EXCEPTION]: 'late', name: 'get', pod: 'a', space: 'b' }),
   ];
-  assert.deepEqual(errorsOf(counts, 'pod'), [
-    { texts: ['late'], condition: 'statusMessage = "late"', count: 5, operations: ['get'], pods: ['b', 'a'] },
+  assert.deepEqual(errorsOf(counts, 'pod', 'space'), [
+    {
+      texts: ['late'],
+      condition: 'statusMessage = "late"',
+      count: 5,
+      operations: ['get'],
+      pods: [{ name: 'a', namespace: 'b' }, { name: 'a' }],
+    },
     {
       texts: ['full'],
       condition: `statusMessage = "" && ${EXCEPTION} = "full"`,

@@ -8,6 +8,8 @@ import { type Range, resolve } from '../../core/range';
 import { useStore } from '../../core/store';
 import { reloads, useParam, useView } from '../../core/view';
 
+const LIVE_MS = 30_000;
+
 export const CountedRange = createContext<Range | undefined>(undefined);
 
 /** Returns no range while the page refreshes by itself. */
@@ -18,9 +20,9 @@ export function useFixedRange(query: string): Range | undefined {
   return useMemo(() => (isMoving ? undefined : resolve(range, nowMs())), inputs);
 }
 
-/** Loads counts over the page's range. Beside a live tail, it loads them again every `liveMs`. */
-export function useCounts<T>(inputs: unknown[], load: (ask: Ask) => Promise<T>, liveMs: number): Loaded<T> {
+/** Loads counts over the page's range. Beside a live tail, it loads them again every `LIVE_MS`. */
+export function useCounts<T>(inputs: unknown[], load: (ask: Ask) => Promise<T>): Loaded<T> {
   const range = useContext(CountedRange);
-  const options = useParam('tab') === 'live' ? { everyMs: liveMs } : {};
+  const options = useParam('tab') === 'live' ? { everyMs: LIVE_MS } : {};
   return useLoad(inputs, (ask) => load({ ...ask, range: range ?? ask.range }), options);
 }

@@ -17,17 +17,14 @@ interface Props {
 }
 
 const VALUES_MAX = 200;
-const LIVE_MS = 30_000;
 const CLOSED = { field: '', value: '', line: '' };
 
 export const filterHref = (query: string, name: string, value: string, keep: boolean, isStream: boolean): string =>
   here({ ...CLOSED, q: withFilter(query, name, value, { keep, isStream }) });
 
 export function Values({ query, field: { name, isStream }, max, part = '' }: Props & { max: number; part?: string }) {
-  const loaded = useCounts(
-    [query, name, part],
-    (ask) => countLines(ask, (rangeMs) => valuesQuery(query, name, part, max + 1, rangeMs)),
-    LIVE_MS,
+  const loaded = useCounts([query, name, part], (ask) =>
+    countLines(ask, (rangeMs) => valuesQuery(query, name, part, max + 1, rangeMs)),
   );
   const row = (value: string, lines: number, linesMax: number) => {
     const hrefOf = (keep: boolean) => filterHref(query, name, value, keep, isStream);

@@ -13,7 +13,6 @@ import { useCounts } from './counted';
 import { filterHref } from './values';
 
 const BARS = 120;
-const LIVE_MS = 5000;
 const COLORS: Record<Level, string> = {
   critical: '#b23bb8',
   error: RED,
@@ -50,7 +49,7 @@ async function loadVolume(ask: Ask, query: string) {
 }
 
 export function Volume({ query }: { query: string }) {
-  const loaded = useCounts([query], (ask) => loadVolume(ask, query), LIVE_MS);
+  const loaded = useCounts([query], (ask) => loadVolume(ask, query));
   const hrefOf = ({ labels }: Series) => {
     const name = labels.detected_level ? 'detected_level' : 'level';
     return filterHref(query, name, labels[name] ?? '', true, false);

@@ -1,4 +1,4 @@
-// A card with a small graph. Its query runs once the card comes into sight.
+// A card with a small graph. Its query runs only while the card is in sight.
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { hasNativeHistograms, queryRange } from '../../api/metrics';
@@ -24,15 +24,15 @@ interface Props {
 const POINTS = 120;
 const SERIES_MAX = 10;
 
-function useSeen() {
+function useInSight() {
   const box = useRef<HTMLDivElement>(null);
-  const [isSeen, setSeen] = useState(false);
+  const [isInSight, setInSight] = useState(false);
   useEffect(() => {
-    const observer = new IntersectionObserver((entries) => entries.some((one) => one.isIntersecting) && setSeen(true));
+    const observer = new IntersectionObserver((entries) => setInSight(entries.at(-1)?.isIntersecting ?? false));
     if (box.current) observer.observe(box.current);
     return () => observer.disconnect();
   }, []);
-  return { box, isSeen };
+  return { box, isInSight };
 }
 
 async function load(ask: Ask, asked: Recipe) {
@@ -47,9 +47,9 @@ async function load(ask: Ask, asked: Recipe) {
 }
 
 export function SmallGraph({ title, type, recipe: asked, hrefOf, children }: Props) {
-  const { box, isSeen } = useSeen();
+  const { box, isInSight } = useInSight();
   const atMs = Number(useParam('at')) || undefined;
-  const loaded = useLoad([asked], (ask) => load(ask, asked), { skip: !isSeen });
+  const loaded = useLoad([asked], (ask) => load(ask, asked), { paused: !isInSight });
   const recipe = loaded.data?.recipe ?? asked;
   return (
     <Card

@@ -21,6 +21,7 @@ const ownValue = ({ cluster, tenants }: Settings, tenant: string, key: string): 
 
 export function RetentionPage() {
   const loaded = useAdmin<Settings>('settings', EVERY_MS);
+  const [edited, setEdited] = useState<{ tenant: string; opened: Settings }>();
   return (
     <>
       <ClusterNotice />
@@ -31,7 +32,7 @@ export function RetentionPage() {
               title="Waiting changes"
               changes={settings.changes.filter(({ state }) => state === 'waiting')}
             />
-            <Periods settings={settings} />
+            <Periods settings={settings} onEdit={(tenant) => setEdited({ tenant, opened: settings })} />
             <RetentionChanges
               title="Earlier changes"
               changes={settings.changes.filter(({ state }) => state !== 'waiting')}
@@ -39,12 +40,12 @@ export function RetentionPage() {
           </>
         )}
       </Result>
+      {edited && <PeriodDialog {...edited} onClose={() => setEdited(undefined)} />}
     </>
   );
 }
 
-function Periods({ settings }: { settings: Settings }) {
-  const [edited, setEdited] = useState<string>();
+function Periods({ settings, onEdit }: { settings: Settings; onEdit(tenant: string): void }) {
   const matches = useFilter('search');
   const withData = useOverview()?.tenants.map(({ name }) => name) ?? [];
   const tenants = [...new Set([...withData, ...Object.keys(settings.tenants)])].filter((name) => name && matches(name));
@@ -58,7 +59,7 @@ function Periods({ settings }: { settings: Settings }) {
       type="button"
       class="quiet"
       aria-label={`Change ${tenant || 'the cluster default'}`}
-      onClick={() => setEdited(tenant)}
+      onClick={() => onEdit(tenant)}
     >
       Change
     </button>
@@ -82,18 +83,14 @@ function Periods({ settings }: { settings: Settings }) {
           { name: 'Action', look: 'number', cell: edit },
         ]}
       />
-      {edited !== undefined && (
-        <PeriodDialog settings={settings} tenant={edited} onClose={() => setEdited(undefined)} />
-      )}
     </Card>
   );
 }
 
-function PeriodDialog({ settings, tenant, onClose }: { settings: Settings; tenant: string; onClose(): void }) {
-  // Only the fields that this user has edited are sent, even if another one changes a value meanwhile.
-  const [opened] = useState(settings);
+/** Sends only the fields that differ from `opened`, so a change that another user makes meanwhile stays. */
+function PeriodDialog({ opened, tenant, onClose }: { opened: Settings; tenant: string; onClose(): void }) {
   const action = useAction();
-  const delay = settings.cluster['retention.delay'] ?? '0';
+  const delay = opened.cluster['retention.delay'] ?? '0';
   const save = onFields((field) => {
     const edited = SIGNALS.filter(({ key }) => field(key) !== ownValue(opened, tenant, key));
     if (edited.length === 0) return onClose();

@@ -4,6 +4,7 @@ import type { TenantFacts } from '../../api/overview';
 import { here } from '../../core/address';
 import { nowMs } from '../../core/clock';
 import { counted } from '../../core/format';
+import { readStoredList, writeStored } from '../../core/storage';
 import { useView } from '../../core/view';
 import { type Closed, closedAt, isOpen, lastRefusalMs, RECENT_MS } from '../../model/refusals';
 import { Ago, Notice, Text } from '../../parts/basics';
@@ -14,24 +15,7 @@ const CLOSED_MAX = 100;
 const STORAGE_KEY = 'trine-closed-refusals';
 const NOUNS: Record<string, string> = { metrics: 'sample', logs: 'line', traces: 'span' };
 
-function readClosed(): Closed[] {
-  try {
-    return JSON.parse(localStorage.getItem(STORAGE_KEY) ?? '[]').filter(({ reasons }: Closed) =>
-      Array.isArray(reasons),
-    );
-  } catch {
-    return [];
-  }
-}
-
-function writeClosed(closed: Closed[]): void {
-  try {
-    localStorage.setItem(STORAGE_KEY, JSON.stringify(closed));
-  } catch {
-    // Without storage, a banner stays closed until the user leaves the page.
-  }
-}
-
+const readClosed = () => readStoredList<Closed>(STORAGE_KEY, ({ reasons }) => Array.isArray(reasons));
 const newestFirst = (a: TenantFacts, b: TenantFacts) => lastRefusalMs(b) - lastRefusalMs(a);
 
 export function Refusals({ chosen }: { chosen: TenantFacts[] }) {
@@ -39,7 +23,7 @@ export function Refusals({ chosen }: { chosen: TenantFacts[] }) {
   const close = (tenant: TenantFacts) => {
     const all = [closedAt(tenant, nowMs()), ...closed.filter(({ name }) => name !== tenant.name)].slice(0, CLOSED_MAX);
     setClosed(all);
-    writeClosed(all);
+    writeStored(STORAGE_KEY, all);
   };
   const open = chosen.filter((tenant) => isOpen(tenant, closed)).sort(newestFirst);
   return (

@@ -5,7 +5,7 @@ import { count } from '../../core/format';
 import { useLoad } from '../../core/load';
 import { useView } from '../../core/view';
 import { type ErrorGroup, errorsOf } from '../../model/groups';
-import { type Links, podField } from '../../model/links';
+import { type Links, namespaceField, podField } from '../../model/links';
 import { EXCEPTION, FAILED, narrowed, piped, spansOf } from '../../model/traceql';
 import { Card, Notice, Result, Text } from '../../parts/basics';
 import { type Column, Table } from '../../parts/table';
@@ -20,9 +20,10 @@ export function Errors({ service, requests, links }: { service: string; requests
   const { link } = useView();
   const failed = narrowed(spansOf(service), FAILED);
   const field = podField(links);
+  const spaceField = namespaceField(links);
   const query = piped(
     failed,
-    `count_over_time() by (statusMessage, ${EXCEPTION}, name, ${field}) | topk(${SERIES_MAX + 1})`,
+    `count_over_time() by (statusMessage, ${EXCEPTION}, name, ${field}, ${spaceField}) | topk(${SERIES_MAX + 1})`,
   );
   const counts = useLoad([query], (ask) => spanMetrics(ask, query));
   const error = ({ texts, condition, operations, pods }: ErrorGroup) => (
@@ -30,7 +31,12 @@ export function Errors({ service, requests, links }: { service: string; requests
       <Message text={texts.join('\n')} href={link('ui/traces', { q: narrowed(failed, condition) })} />
       <div class="group-name dim">
         <Names names={operations} />
-        <Names names={pods} after={(pod) => <PodLinks links={links} service={service} pod={pod} />} />
+        <Names
+          names={pods.map(({ name }) => name)}
+          after={(pod, index) => (
+            <PodLinks links={links} service={service} pod={pod} namespace={pods[index]?.namespace} />
+          )}
+        />
       </div>
     </div>
   );
@@ -51,7 +57,7 @@ export function Errors({ service, requests, links }: { service: string; requests
               </Notice>
             )}
             <Table
-              rows={errorsOf(found, field)}
+              rows={errorsOf(found, field, spaceField)}
               columns={columns}
               first={5}
               empty="No span has failed in this range."
@@ -81,15 +87,15 @@ function Message({ text, href }: { text: string; href: string }) {
   );
 }
 
-function Names({ names, after }: { names: string[]; after?(name: string): ComponentChildren }) {
+function Names({ names, after }: { names: string[]; after?(name: string, index: number): ComponentChildren }) {
   return (
     <>
-      {names.slice(0, NAMES_SHOWN).map((name) => (
-        <span key={name} class="group-name">
+      {names.slice(0, NAMES_SHOWN).map((name, index) => (
+        <span key={index} class="group-name">
           <span class="chip">
             <Text value={name} max={80} />
           </span>
-          {after?.(name)}
+          {after?.(name, index)}
         </span>
       ))}
       {names.length > NAMES_SHOWN && <span>and {names.length - NAMES_SHOWN} more</span>}

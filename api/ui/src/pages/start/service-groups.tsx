@@ -4,9 +4,9 @@ import type { Ask } from '../../core/http';
 import { useLoad } from '../../core/load';
 import { useView } from '../../core/view';
 import { type Group, worstFirst } from '../../model/groups';
-import { type Links, podField, podLogsQuery } from '../../model/links';
+import { type Links, namespaceField, type Origin, podField, podLogsQuery } from '../../model/links';
 import { callQueries, PEER_FIELDS, SERVICE } from '../../model/traceql';
-import { Card, Empty, Result } from '../../parts/basics';
+import { Card, Empty, Result, Text } from '../../parts/basics';
 import { GroupTable } from '../traces/group-table';
 
 export function Operations({ requests }: { requests: string }) {
@@ -20,28 +20,42 @@ export function Operations({ requests }: { requests: string }) {
   );
 }
 
-export function PodLinks({ links, service, pod }: { links?: Links; service: string; pod?: string }) {
+export function PodLinks({ links, service, pod, namespace }: Origin & { links?: Links }) {
   const { link } = useView();
   if (!links || !pod) return null;
-  const logs = podLogsQuery(links, { service, pod });
+  const logs = podLogsQuery(links, { service, pod, namespace });
   return (
     <span class="pod-links">
+      {namespace && (
+        <span class="dim">
+          <Text value={namespace} max={80} />
+        </span>
+      )}
       {logs && <a href={link('ui/logs', { q: logs })}>Logs</a>}
-      {links.pod.metrics.length > 0 && <a href={link('ui/metrics', { pod })}>Metrics</a>}
+      {links.pod.metrics.length > 0 && <a href={link('ui/metrics', { pod, namespace })}>Metrics</a>}
     </span>
   );
 }
 
 export function Pods({ service, requests, links }: { service: string; requests: string; links?: Links }) {
   const field = podField(links);
-  const loaded = useLoad([requests, field], (ask) => spanGroups(ask, requests, [field]));
-  const podLinks = ({ labels }: Group) => <PodLinks links={links} service={service} pod={labels[field]} />;
+  const spaceField = namespaceField(links);
+  const loaded = useLoad([requests, field, spaceField], (ask) => spanGroups(ask, requests, [field, spaceField]));
+  const podLinks = ({ labels }: Group) => (
+    <PodLinks links={links} service={service} pod={labels[field]} namespace={labels[spaceField]} />
+  );
   return (
     <Card title="Pods">
       <Result of={loaded}>
         {(found) =>
           found.groups.some(({ labels }) => labels[field]) ? (
-            <GroupTable {...found} titles={['Pod', 'Requests']} queryOf={() => requests} moreLinks={podLinks} />
+            <GroupTable
+              {...found}
+              titles={['Pod', 'Requests']}
+              nameField={field}
+              queryOf={() => requests}
+              moreLinks={podLinks}
+            />
           ) : (
             <Empty>These spans name no pod. Give them the attribute {field}.</Empty>
           )

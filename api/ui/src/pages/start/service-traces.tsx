@@ -20,7 +20,7 @@ export function FailedTraces({ service, links }: { service: string; links?: Link
   const loaded = useLoad([query, fields], (ask) => searchSpans(ask, query, fields, TRACES));
   return (
     <Card title="Failed traces" tools={<a href={link('ui/traces', { q: query })}>All</a>}>
-      <Result of={loaded}>{(spans) => <Spans spans={spans} links={links} />}</Result>
+      <Result of={loaded}>{(spans) => <Spans spans={spans} links={links} isFailed />}</Result>
     </Card>
   );
 }
@@ -53,12 +53,13 @@ export function SlowTraces({ requests, links }: { requests: string; links?: Link
   );
 }
 
-function Spans({ spans, links }: { spans: SpanHit[]; links?: Links }) {
+/** The link to a failed trace names no span, so the trace opens on its deepest failed one. */
+function Spans({ spans, links, isFailed }: { spans: SpanHit[]; links?: Links; isFailed?: boolean }) {
   const { link, utc } = useView();
   const summary = ({ traceId, id, name, attributes }: SpanHit) => (
     <>
       <span class="group-name">
-        <a class="strong" href={link(`ui/trace/${traceId}`, { span: id })}>
+        <a class="strong" href={link(`ui/trace/${traceId}`, isFailed ? {} : { span: id })}>
           <Text value={name || '(no name)'} max={100} />
         </a>
         <span class="dim">

@@ -16,15 +16,13 @@ export function ErrorShare({ share = 0 }: { share?: number }) {
   return <Badge tone={share >= FAILING_SHARE ? 'bad' : 'warn'}>{inUnit(share, 'share')}</Badge>;
 }
 
-export function GroupName({ group }: { group: Group }) {
-  return <Text value={Object.values(group.labels).join(' ') || '(no value)'} max={200} />;
-}
-
 interface Props {
   groups: Group[];
   isCut: boolean;
   /** Titles of the columns for the name and the count. */
   titles: [name: string, count: string];
+  /** The field that names a group. By default, all fields do. */
+  nameField?: string;
   /** Returns the query whose spans were grouped. */
   queryOf(group: Group): string;
   /** Returns the page of a group that has one. Other names lead to their traces. */
@@ -34,14 +32,17 @@ interface Props {
   first?: number;
 }
 
-export function GroupTable({ groups, isCut, titles, queryOf, pageOf, moreLinks, empty, first = 8 }: Props) {
+export function GroupTable({ groups, isCut, titles, nameField, queryOf, pageOf, moreLinks, empty, first = 8 }: Props) {
   const { link } = useView();
   const traces = (group: Group, ...more: string[]) =>
     link('ui/traces', { q: narrowed(queryOf(group), [group.condition, ...more].join(' && ')) });
   const name = (group: Group) => (
     <span class="group-name">
       <a class="strong" href={pageOf?.(group) ?? traces(group)}>
-        <GroupName group={group} />
+        <Text
+          value={(nameField ? group.labels[nameField] : Object.values(group.labels).join(' ')) || '(no value)'}
+          max={200}
+        />
       </a>
       {moreLinks?.(group)}
     </span>

@@ -141,12 +141,13 @@ const LOOKS = [
 
 /** Checks that the page fits a wide and a narrow window and meets WCAG 2.1 AA. Takes screenshots if they are wanted. */
 export async function looksRight(page: Page, name: string): Promise<void> {
-  if (SCREENSHOTS) await until('all answers', async () => (await page.locator('.loading').count()) === 0);
+  const pending = page.locator('.loading, [aria-busy="true"], .empty:text-is("Loading…")');
   const faults: string[] = [];
   for (const { size, viewport, colorScheme, isChecked } of LOOKS.filter((look) => SCREENSHOTS || look.isChecked)) {
     const look = `${name}-${size}-${colorScheme}`;
     await page.setViewportSize(viewport);
     await page.emulateMedia({ colorScheme });
+    await until('all answers', async () => (await pending.count()) === 0);
     if (SCREENSHOTS) await page.screenshot({ path: join(SCREENSHOTS, `${look}.png`) });
     if (!isChecked) continue;
     faults.push(...(await violations(page)).map((text) => `${look}: ${text}`));

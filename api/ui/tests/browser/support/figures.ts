@@ -48,6 +48,16 @@ export async function assertGroups(place: Locator, expected: Map<string, RawSpan
   }
 }
 
+/** Compares each point of a sparkline. Its y is 19 for zero and 1 for the max, with one decimal. */
+export async function assertSparkline(place: Locator, expected: number[], what: string): Promise<void> {
+  const heightsOf = (all: SVGPolylineElement[]) => all.flatMap(({ points }) => [...points].map(({ y }) => 19 - y));
+  const heights = await place.locator('.sparkline polyline').evaluateAll(heightsOf);
+  const max = Math.max(...expected);
+  assert.equal(heights.length, max > 0 ? expected.length : 0, `the count of points in ${what}`);
+  const isNear = (height: number, index: number) => Math.abs(height - (18 * (expected[index] ?? 0)) / max) < 0.051;
+  assert.ok(heights.every(isNear), `${what} has the heights ${heights} for the values ${expected}`);
+}
+
 /** Points at a share of a chart's width, and returns the time and the values in its tip. The page must be in UTC. */
 export async function tipAt(place: Locator, share: number): Promise<{ timeMs: number; values: Map<string, string> }> {
   const plot = place.locator('.u-over');

@@ -5,6 +5,7 @@ import { type Node, scratch, trine } from './nodes';
 
 export interface RawSpan {
   id: string;
+  traceId: string;
   parent?: RawSpan;
   name: string;
   service: string;
@@ -57,6 +58,7 @@ function spansOf(group: Buffer): (RawSpan & { parentId: string })[] {
     const startNs = field(span, 7).readBigUint64LE();
     return {
       id: field(span, 2).toString('hex'),
+      traceId: field(span, 1).toString('hex'),
       parentId: field(span, 4).toString('hex'),
       name: String(field(span, 5)),
       service: resource['service.name'] ?? '',
