@@ -19,6 +19,7 @@ export interface StoredRule {
 export interface StoredGroup {
   name: string;
   interval?: string;
+  labels?: Labels;
   rules: StoredRule[];
 }
 
@@ -30,8 +31,9 @@ export interface GroupKey {
 }
 
 export interface RuleKey extends GroupKey {
+  kind: 'alert' | 'record';
   rule: string;
-  /** Number of earlier rules of the same name in the group. */
+  /** Number of earlier rules of the same kind and name in the group. */
   twin: number;
 }
 
@@ -73,7 +75,7 @@ async function writeGroup(key: GroupKey, group: StoredGroup): Promise<void> {
 
 export async function readRule(key: RuleKey): Promise<Original> {
   const group = await readGroup(key);
-  const rule = group?.rules.filter((other) => nameOf(other) === key.rule)[key.twin];
+  const rule = group?.rules.filter((other) => other[key.kind] === key.rule)[key.twin];
   if (!group || !rule) throw new Error('This tenant has no such rule. Choose one on the page Rules.');
   return { key, group, rule };
 }
@@ -92,8 +94,9 @@ export async function deleteRule(original: Original): Promise<void> {
   await writeGroup(original.key, group);
 }
 
+const identity = (rule: StoredRule) => nameOf(rule) + labelsKey(rule.labels ?? {});
+
 function assertDistinct(group: StoredGroup, rule: StoredRule): void {
-  const identity = (one: StoredRule) => nameOf(one) + labelsKey(one.labels ?? {});
   if (rule.alert && group.rules.some((other) => identity(other) === identity(rule)))
     throw new Error('The group already has a rule with this name and these labels. Choose another name.');
 }
@@ -110,12 +113,15 @@ export async function saveRule(
   const replaced = moves ? undefined : old;
   const created: StoredGroup = { ...(old?.group ?? { interval: INTERVAL_DEFAULT }), name: key.group, rules: [] };
   const group = replaced?.group ?? (await readGroup(key)) ?? created;
-  if (!replaced) assertDistinct(group, rule);
+  // A rule that joins another group must keep the labels that it had from its old one.
+  const stored = moves && group !== created ? { ...rule, labels: { ...old?.group.labels, ...rule.labels } } : rule;
+  if (!original || moves || identity(original.rule) !== identity(rule)) assertDistinct(group, stored);
   const index = replaced?.index ?? group.rules.length;
-  group.rules[index] = rule;
+  group.rules[index] = stored;
   await writeGroup(key, { ...group, interval: interval || group.interval });
   // The old rule goes last, so that a failure in between loses nothing.
   if (moves) await deleteRule(original);
-  const twin = group.rules.slice(0, index).filter((other) => nameOf(other) === nameOf(rule)).length;
-  return { ...key, rule: nameOf(rule), twin };
+  const kind = rule.record ? 'record' : 'alert';
+  const twin = group.rules.slice(0, index).filter((other) => other[kind] === rule[kind]).length;
+  return { ...key, kind, rule: nameOf(rule), twin };
 }

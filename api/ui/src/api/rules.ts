@@ -1,4 +1,5 @@
 // Rules and alerts, of metrics and of logs.
+import type { Changes } from '../core/address';
 import { type Ask, getData } from '../core/http';
 import { type Loaded, useLoad } from '../core/load';
 import type { Labels } from '../core/quote';
@@ -57,19 +58,18 @@ export const activeAlerts = async (ask: Ask): Promise<Alert[]> =>
   (await getData<{ alerts: Alert[] }>(ask, 'api/v1/alerts')).alerts;
 
 /** The API takes one tenant, and names no rule's language. So each tenant and signal has a request of its own. */
-async function loadGroups(ask: Ask): Promise<Group[]> {
+async function loadGroups(ask: Ask, filter: Changes): Promise<Group[]> {
   const requests = ask.tenant.split('|').flatMap((tenant) =>
     (['metrics', 'logs'] as const).map(async (signal) => {
-      const { groups } = await getData<{ groups: Group[] }>(
-        { ...ask, tenant },
-        'api/v1/rules',
-        {},
-        { 'x-trine-rules': signal },
-      );
+      const { groups } = await getData<{ groups: Group[] }>({ ...ask, tenant }, 'api/v1/rules', filter, {
+        'x-trine-rules': signal,
+      });
       return groups.map((group) => ({ ...group, tenant, signal }));
     }),
   );
   return (await Promise.all(requests)).flat();
 }
 
-export const useRuleGroups = (everyMs = EVERY_MS): Loaded<Group[]> => useLoad([], loadGroups, { everyMs });
+/** `filter` has parameters of Prometheus' API, such as `type` and `exclude_alerts`. */
+export const useRuleGroups = (filter: Changes, everyMs = EVERY_MS): Loaded<Group[]> =>
+  useLoad([filter], (ask) => loadGroups(ask, filter), { everyMs });

@@ -1,6 +1,7 @@
 // The expression of an alert as a query and a threshold, in PromQL and LogQL.
 import { masked } from '../core/quote';
-import { withStage } from './logql';
+import { parseDurationMs } from '../core/range';
+import { countable, withStage } from './logql';
 
 export interface Condition {
   query: string;
@@ -45,7 +46,8 @@ export function conditionOf(expression: string): Condition {
   if (/^\(\s*\)$/.test(top)) return conditionOf(query.slice(1, -1));
   const found = hasSetOperator(query) ? null : COMPARISON.exec(top);
   const [, operator = '', threshold = ''] = found ?? [];
-  return { query: query.slice(0, found?.index).trim(), operator, threshold };
+  const comments = found ? (query.slice(found.index).match(/#.*/g) ?? []) : [];
+  return { query: [query.slice(0, found?.index).trim(), ...comments].join(' '), operator, threshold };
 }
 
 /** Reads a number, which may have a suffix as on the axis of a graph: `1.5k`, `250 ms`, `5 %` or `2 GiB`. */
@@ -63,9 +65,17 @@ export function expressionOf({ query, operator, threshold }: Condition): string 
   return withStage(hasSetOperator(query) ? withStage(`( ${query}`, ')') : query, `${operator} ${value}`);
 }
 
-/** Returns the query that counts the lines of a log query. A line that a parser cannot read must not fail the rule. */
+const WINDOW_MS_LONG = 15 * 60_000;
+
+/** Returns a window that would make an alert slow. Graphs of long ranges have such windows. */
+export const longWindowIn = (query: string): string | undefined =>
+  masked(query)
+    .match(/(?<=\[)\w+/g)
+    ?.find((window) => (parseDurationMs(window) ?? 0) > WINDOW_MS_LONG);
+
+/** Returns the query that counts the lines of a log query. */
 export function countOf(logQuery: string): string {
   const hasStages = /\|\s*\w/.test(masked(logQuery));
-  const lines = hasStages ? withStage(logQuery, '| drop __error__, __error_details__') : logQuery;
+  const lines = hasStages ? countable(logQuery) : logQuery;
   return `sum by (service_name) (count_over_time(${withStage(lines, '[5m]')}))`;
 }

@@ -119,6 +119,7 @@ function formTests(shop: Shop): void {
         await store(recording, warning, critical);
         await save(page);
         await sees(card(page, 'Alert Long'), 'for 7 min');
+        await sees(card(page, 'History'), 'No alert of this rule has changed');
         await assertRules(recording, warning, { ...critical, for: '7m' });
 
         await link(page, 'Edit or delete').click();
@@ -148,6 +149,18 @@ function formTests(shop: Shop): void {
         await button(page, 'Yes').click();
         await until('the end of the empty group', async () => !(await stored(shop.node, 'queues')).moved);
         await assertRules(warning, critical, added);
+
+        await storeGroup(shop.node, 'queues', 'other', { name: fields.name, rules: [recording] });
+        await edit('> 5');
+        await input(page, 'Name').fill('Gone');
+        await input(page, 'Severity').fill('warning');
+        await button(page, 'Save rule').click();
+        await sees(page.getByRole('alert'), 'already has a rule with this name');
+        await input(page, 'Namespace').fill('other');
+        await sees(page, 'The rule moves into another group');
+        await save(page);
+        const joined = { ...warning, alert: 'Gone', labels: { severity: 'warning', team: 'a' } };
+        assert.deepEqual((await stored(shop.node, 'queues')).other?.[0]?.rules, [recording, joined]);
       },
       { failures: /status of 404/ },
     );

@@ -67,11 +67,12 @@ async function writeAlertFromGraph(page: Page): Promise<void> {
   await button(page, 'Alert on this query').click();
   await input(page, 'Name').fill(ALERT);
   await input(page, 'Threshold').fill('250 MiB');
-  // The pod restarts every seven minutes, before the default `for` is over.
+  await sees(card(page, 'Preview'), '> 262144000');
+  // The range has three leaks. Each one ends with a restart before the default `for` is over.
   await sees(page, 'would only have been pending');
   await input(page, 'For').fill('0s');
   await input(page, 'Interval').fill('10s');
-  await sees(page, /would have fired [45] times/);
+  await sees(page, 'would have fired 3 times');
   await input(page, 'Summary').fill('{{ $labels.pod }} leaks memory');
   await input(page, 'Runbook URL').fill(RUNBOOK);
   await button(page, 'Add label').click();
@@ -96,7 +97,10 @@ async function silence(page: Page, alertmanager: Alertmanager): Promise<void> {
   await button(page, 'Create silence').click();
   await sees(page, /^silenced$/);
   const [created] = await alertmanager.silences();
-  assert.deepEqual([created?.comment, created?.createdBy, created?.status.state], [COMMENT, 'on-call', 'active']);
+  assert.deepEqual(
+    [created?.comment, created?.createdBy, created?.status.state],
+    [COMMENT, 'on-call, tenant demo', 'active'],
+  );
   const silenced = (await alertmanager.alerts()).filter(({ status }) => status.silencedBy.length > 0);
   assert.deepEqual(
     silenced.map(({ labels }) => labels.alertname),

@@ -1,12 +1,12 @@
 // Conditions of alerts, and the rule form.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { conditionOf, expressionOf, parseThreshold } from '../../src/model/condition';
+import { conditionOf, expressionOf, longWindowIn, parseThreshold } from '../../src/model/condition';
 import { faultOf, isWebUrl, newDraft, ruleOf } from '../../src/model/rule-draft';
 
 it('finds a threshold only where it applies to the whole expression', () => {
   const parts = (expression: string) => Object.values(conditionOf(expression));
-  assert.deepEqual(parts('a / b >= 1e-3 # > 7'), ['a / b', '>=', '1e-3']);
+  assert.deepEqual(parts('a / b >= 1e-3 # > 7'), ['a / b # > 7', '>=', '1e-3']);
   assert.deepEqual(parts('(sum(rate({a="b"} | n > 1 or m > 1 [1m])) < -5)'), [
     'sum(rate({a="b"} | n > 1 or m > 1 [1m]))',
     '<',
@@ -36,6 +36,10 @@ it('proposes a condition that fits the query', () => {
     ruleOf(newDraft('logs', '{a="b"} | json | n > 5')).expr,
     'sum by (service_name) (count_over_time({a="b"} | json | n > 5 | drop __error__, __error_details__ [5m])) > 0',
   );
+});
+
+it('notices a long window', () => {
+  assert.deepEqual(['rate(a{b="[1d]"}[5m])', 'rate(a[120m])'].map(longWindowIn), [undefined, '120m']);
 });
 
 it('names the field of a rule that has a fault', () => {

@@ -10,6 +10,7 @@ import { DeliveryNotice, FROM_FILE, ReadOnlyHint } from './notices';
 import { RuleCard } from './rule-card';
 import { RuleGraph } from './rule-graph';
 import { isGroupOf, useRuleKey } from './rule-key';
+import { useSilenceDialog } from './silence-dialog';
 
 /** A rule that was just saved takes a moment to start, so the page asks more often at its start. */
 const EVERY_MS_FIRST = 1000;
@@ -22,31 +23,36 @@ export function AlertPage() {
     const timer = setTimeout(() => setEveryMs(EVERY_MS), EVERY_MS);
     return () => clearTimeout(timer);
   }, []);
-  const loaded = useRuleGroups(everyMs);
+  const filter = { type: 'alert', 'file[]': key.namespace, 'rule_group[]': key.group, 'rule_name[]': key.rule };
+  const loaded = useRuleGroups(filter, everyMs);
   const alerting = useAlerting();
+  const { dialog, open } = useSilenceDialog();
   const group = loaded.data?.find((one) => isGroupOf(key, one));
   const rule = group?.rules.filter(({ name }) => name === key.rule)[key.twin];
   return (
-    <Result of={loaded}>
-      {() =>
-        group && rule?.type === 'alerting' ? (
-          <>
-            <DeliveryNotice of={alerting} />
-            <RuleCard group={group} rule={rule} alerting={alertingOf(alerting, group.tenant)} />
-            <Card title="Graph">
-              <RuleGraph tenant={group.tenant} signal={group.signal} condition={conditionOf(rule.query)} />
-            </Card>
-            <History group={group} rule={rule} />
-            {isFile(group.file) && <p class="dim">{FROM_FILE}</p>}
-            <ReadOnlyHint />
-          </>
-        ) : (
-          <Empty>
-            This rule is not running. A new rule appears here within seconds.{' '}
-            <a href={link('alerts')}>Show all alerts</a>.
-          </Empty>
-        )
-      }
-    </Result>
+    <>
+      <Result of={loaded}>
+        {() =>
+          group && rule?.type === 'alerting' ? (
+            <>
+              <DeliveryNotice of={alerting} />
+              <RuleCard group={group} rule={rule} onSilence={open} alerting={alertingOf(alerting, group.tenant)} />
+              <Card title="Graph">
+                <RuleGraph tenant={group.tenant} signal={group.signal} condition={conditionOf(rule.query)} />
+              </Card>
+              <History key={JSON.stringify(key)} group={group} rule={rule} />
+              {isFile(group.file) && <p class="dim">{FROM_FILE}</p>}
+              <ReadOnlyHint />
+            </>
+          ) : (
+            <Empty>
+              This rule is not running. A new rule appears here within seconds.{' '}
+              <a href={link('alerts')}>Show all alerts</a>.
+            </Empty>
+          )
+        }
+      </Result>
+      {dialog}
+    </>
   );
 }

@@ -9,14 +9,16 @@ import { DeliveryNotice, ReadOnlyHint } from './notices';
 import { RuleCard } from './rule-card';
 import { ruleParams } from './rule-key';
 import { NoRules } from './rules';
+import { useSilenceDialog } from './silence-dialog';
 
 const STATES = ['firing', 'pending', 'unknown', 'inactive'];
 
 export function AlertsPage() {
-  const loaded = useRuleGroups();
+  const loaded = useRuleGroups({ type: 'alert' });
   const matches = useFilter('search');
   const state = useParam('state');
   const alerting = useAlerting();
+  const { dialog, open } = useSilenceDialog();
   const all = alertingRules(loaded.data);
   const shown = all
     .filter(({ group, rule }) => (!state || rule.state === state) && matches(group.name, rule.name))
@@ -33,37 +35,41 @@ export function AlertsPage() {
     <RuleCard
       key={JSON.stringify(ruleParams(source))}
       {...source}
+      onSilence={open}
       alerting={alertingOf(alerting, source.group.tenant)}
     />
   );
   return (
-    <Result of={loaded}>
-      {() => (
-        <>
-          <DeliveryNotice of={alerting} />
-          <div class="stats">
-            {stat('Rules firing', 'bad', (rule) => rule.state === 'firing')}
-            {stat('Pending', 'warn', (rule) => rule.state === 'pending')}
-            {stat('Inactive', 'good', (rule) => rule.state === 'inactive')}
-            {stat('With an error', 'bad', (rule) => rule.health === 'err')}
-          </div>
-          <div class="tools">
-            <Filter parameter="search" label="Filter alerts" />
-            <Choice
-              parameter="state"
-              label="State"
-              options={[
-                ['', 'All states'],
-                ['firing', 'Firing'],
-                ['pending', 'Pending'],
-                ['inactive', 'Inactive'],
-              ]}
-            />
-            <ReadOnlyHint />
-          </div>
-          {shown.length === 0 ? <NoRules /> : <Paged items={shown}>{card}</Paged>}
-        </>
-      )}
-    </Result>
+    <>
+      <Result of={loaded}>
+        {() => (
+          <>
+            <DeliveryNotice of={alerting} />
+            <div class="stats">
+              {stat('Rules firing', 'bad', (rule) => rule.state === 'firing')}
+              {stat('Pending', 'warn', (rule) => rule.state === 'pending')}
+              {stat('Inactive', 'good', (rule) => rule.state === 'inactive')}
+              {stat('With an error', 'bad', (rule) => rule.health === 'err')}
+            </div>
+            <div class="tools">
+              <Filter parameter="search" label="Filter alerts" />
+              <Choice
+                parameter="state"
+                label="State"
+                options={[
+                  ['', 'All states'],
+                  ['firing', 'Firing'],
+                  ['pending', 'Pending'],
+                  ['inactive', 'Inactive'],
+                ]}
+              />
+              <ReadOnlyHint />
+            </div>
+            {shown.length === 0 ? <NoRules /> : <Paged items={shown}>{card}</Paged>}
+          </>
+        )}
+      </Result>
+      {dialog}
+    </>
   );
 }

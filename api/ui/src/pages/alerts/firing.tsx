@@ -15,7 +15,7 @@ const SHOWN_MAX = 5;
 const COUNT_EVERY_MS = 15_000;
 
 export function FiringAlerts() {
-  const { data, error } = useRuleGroups(useView().refreshMs);
+  const { data, error } = useRuleGroups({ type: 'alert' }, useView().refreshMs);
   if (error) return <Notices tone="warn" texts={[`The alerts could not be loaded. ${error.message}`]} />;
   const rules = alertingRules(data);
   return rules.length > 0 ? <FiringCard rules={rules} /> : null;

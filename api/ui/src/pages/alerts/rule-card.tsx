@@ -12,14 +12,17 @@ import { useReadOnlyReason } from './notices';
 import { unitOfRule } from './rule-graph';
 import { ruleParams } from './rule-key';
 import { EditLink, Expression } from './rules';
-import { SilenceDialog } from './silence-dialog';
 
 const ALERTS_FIRST = 10;
 const ALERTS_MORE = 100;
 
-export function RuleCard({ group, rule, alerting }: GroupRule & { alerting?: Alerting }) {
+export function RuleCard({
+  group,
+  rule,
+  alerting,
+  onSilence,
+}: GroupRule & { alerting?: Alerting; onSilence(labels: Labels): void }) {
   const { link, path } = useView();
-  const [silencing, setSilencing] = useState<Labels>();
   const [shown, setShown] = useState(ALERTS_FIRST);
   const maySilence = !useReadOnlyReason() && Boolean(alerting?.alertmanagers);
   const alerts = rule.alerts ?? [];
@@ -55,14 +58,13 @@ export function RuleCard({ group, rule, alerting }: GroupRule & { alerting?: Ale
               alert={alert}
               alerting={alerting}
               unit={unitOfRule(group.signal, rule.query)}
-              onSilence={maySilence ? setSilencing : undefined}
+              onSilence={maySilence ? onSilence : undefined}
             />
           ))}
         </ul>
       )}
       {alerts.length === 0 && path === 'ui/alert' && <Annotations annotations={rule.annotations ?? {}} />}
       <More hidden={alerts.length - shown} onClick={() => setShown(shown + ALERTS_MORE)} />
-      {silencing && <SilenceDialog labels={silencing} onClose={() => setSilencing(undefined)} />}
     </Card>
   );
 }

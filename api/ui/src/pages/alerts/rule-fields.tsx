@@ -81,7 +81,11 @@ export function NotificationFields(props: Props) {
   return (
     <Card title="Notification">
       <Field label="Summary">
-        <input {...bound(props, 'summary')} placeholder="Example: {{ $labels.pod }} is at {{ $value | humanize }}" />
+        <textarea
+          rows={2}
+          {...bound(props, 'summary')}
+          placeholder="Example: {{ $labels.pod }} is at {{ $value | humanize }}"
+        />
       </Field>
       <div class="form">
         <Field label="Severity">

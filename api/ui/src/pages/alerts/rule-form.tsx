@@ -14,6 +14,9 @@ import { GroupFields, NotificationFields, RuleFields } from './rule-fields';
 import { isGroupOf, keyParams, useRuleKey } from './rule-key';
 import { RulePreview } from './rule-preview';
 
+const JOINS =
+  'The rule moves into another group, whose interval, query_offset and limit then apply. It keeps its labels.';
+
 export function RuleFormPage() {
   const key = useRuleKey();
   const query = useParam('q');
@@ -44,20 +47,26 @@ const durationText = (timeS: number): string => {
 };
 
 function RuleForm({ first, original }: { first: Draft; original?: Original }) {
-  const { link } = useView();
+  const { link, range } = useView();
   const { tenant, signal } = useRuleKey();
   const [draft, setDraft] = useState(first);
   const action = useAction();
-  const alerting = useAlerting();
+  const alerting = useAlerting(0);
   const target = { tenant, signal, namespace: draft.namespace.trim(), group: draft.group.trim() || draft.name.trim() };
-  const existing = useRuleGroups(0).data?.find((group) => isGroupOf(target, group));
+  const existing = useRuleGroups({ exclude_alerts: 'true' }, 0).data?.find((group) => isGroupOf(target, group));
   const interval = existing ? durationText(existing.interval) : (original?.group.interval ?? INTERVAL_DEFAULT);
+  const joins = original && existing && !isGroupOf(original.key, existing);
   const fields = { draft, set: (changes: Partial<Draft>) => setDraft((old) => ({ ...old, ...changes })) };
   const save = async () => {
     const fault = faultOf(draft);
     if (fault) throw new Error(fault);
     const saved = await saveRule(target, ruleOf(draft, original?.rule), draft.interval.trim(), original);
-    go(draft.isAlert ? link('ui/alert', keyParams(saved)) : link('rules', { search: saved.rule }), true);
+    // The preview may have been of a past incident, but the rule's alerts begin now.
+    const present = range.to === 'now' ? {} : { from: '', to: '' };
+    go(
+      draft.isAlert ? link('ui/alert', { ...keyParams(saved), ...present }) : link('rules', { search: saved.rule }),
+      true,
+    );
   };
   const remove = (stored: Original) => action.run(() => deleteRule(stored).then(() => go(link('rules'), true)));
   return (
@@ -73,6 +82,7 @@ function RuleForm({ first, original }: { first: Draft; original?: Original }) {
         <div class="stack">
           {draft.isAlert && <NotificationFields {...fields} />}
           <GroupFields {...fields} existing={existing} interval={interval} />
+          {joins && <Notices tone="warn" texts={[JOINS]} />}
           <Notices tone="bad" texts={[action.error]} />
           <div class="tools">
             <button type="submit" class="primary" disabled={action.busy}>

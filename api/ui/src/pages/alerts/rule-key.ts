@@ -6,14 +6,16 @@ import { useView } from '../../core/view';
 
 export const keyParams = (key: RuleKey): Changes => ({
   ...key,
+  kind: key.kind === 'record' ? 'record' : '',
   signal: key.signal === 'logs' ? 'logs' : '',
   twin: key.twin > 0 ? String(key.twin) : '',
 });
 
 export function ruleParams({ group, rule }: GroupRule): Changes {
   const { tenant, signal, file: namespace } = group;
-  const twin = group.rules.filter(({ name }) => name === rule.name).indexOf(rule);
-  return keyParams({ tenant, signal, namespace, group: group.name, rule: rule.name, twin });
+  const twin = group.rules.filter(({ name, type }) => name === rule.name && type === rule.type).indexOf(rule);
+  const kind = rule.type === 'recording' ? 'record' : 'alert';
+  return keyParams({ tenant, signal, namespace, group: group.name, kind, rule: rule.name, twin });
 }
 
 export function useRuleKey(): RuleKey {
@@ -25,6 +27,7 @@ export function useRuleKey(): RuleKey {
     signal,
     namespace: read('namespace'),
     group: read('group'),
+    kind: read('kind') === 'record' ? 'record' : 'alert',
     rule: read('rule'),
     twin: Number(read('twin')),
   };

@@ -6,8 +6,9 @@ import type { Signal } from '../../api/rules';
 import { counted, dateTime, seconds } from '../../core/format';
 import { useLoad } from '../../core/load';
 import { useView } from '../../core/view';
+import { expressionOf, longWindowIn } from '../../model/condition';
 import { type Draft, faultOf, ruleOf } from '../../model/rule-draft';
-import { Card, Notices, Result } from '../../parts/basics';
+import { Card, Notices, Result, Text } from '../../parts/basics';
 import { Table } from '../../parts/table';
 import { AlertLabels } from './alert-parts';
 import { RuleGraph } from './rule-graph';
@@ -28,6 +29,8 @@ export function RulePreview({ signal, draft: typed, group }: { signal: Signal; d
   const { tenant } = useView();
   // Names and annotations change no result, so typing them starts no backtest.
   const draft = useDebounced<Draft>({ ...typed, name: 'preview', summary: '', runbook: '', annotations: [] });
+  const expression = expressionOf(typed);
+  const longWindow = draft.isAlert && longWindowIn(draft.query);
   const fault = faultOf(draft);
   const tried = { ...group, name: 'preview', interval: draft.interval, rules: [ruleOf(draft)] };
   const loaded = useLoad([tried], (ask) => backtest(ask, signal, tried), {
@@ -36,6 +39,19 @@ export function RulePreview({ signal, draft: typed, group }: { signal: Signal; d
   });
   return (
     <Card title="Preview">
+      {expression && (
+        <pre class="rule-expression">
+          <Text value={expression} max={4000} />
+        </pre>
+      )}
+      {longWindow && (
+        <Notices
+          tone="warn"
+          texts={[
+            `The query has a window of ${longWindow}, so the alert may start and end late. A window of 5m reacts sooner.`,
+          ]}
+        />
+      )}
       <RuleGraph tenant={tenant} signal={signal} condition={draft} />
       <Notices tone="info" texts={[fault]} />
       <Result of={loaded}>{(result) => <Episodes {...result} />}</Result>

@@ -62,8 +62,8 @@ export function NoRules() {
 }
 
 export function RulesPage() {
-  const loaded = useRuleGroups();
-  const alerting = useAlerting();
+  const loaded = useRuleGroups({ exclude_alerts: 'true' });
+  const alerting = useAlerting(0);
   const matches = useFilter('search');
   const health = useParam('health');
   const isShown = (group: Group, rule: Rule) =>

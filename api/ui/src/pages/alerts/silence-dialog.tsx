@@ -14,7 +14,13 @@ import { Dialog } from '../../parts/dialog';
 import { Field, onFields } from '../../parts/forms';
 import { PairsInput } from './pairs-input';
 
-export function SilenceDialog({ labels, onClose }: { labels: Labels; onClose(): void }) {
+/** The page must draw `dialog` outside of its loaded data, so that a failed refresh does not close it. */
+export function useSilenceDialog() {
+  const [labels, open] = useState<Labels>();
+  return { open, dialog: labels && <SilenceDialog labels={labels} onClose={() => open(undefined)} /> };
+}
+
+function SilenceDialog({ labels, onClose }: { labels: Labels; onClose(): void }) {
   const { tenant } = useView();
   const hasToken = Boolean(useOverview()?.access.token);
   const [pairs, setPairs] = useState(Object.entries(labels));

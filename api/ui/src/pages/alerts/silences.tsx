@@ -1,5 +1,4 @@
 // Active and pending silences of the chosen tenants.
-import { useState } from 'preact/hooks';
 import { type Alerting, expireSilence, type Matcher, type Silence, useAlerting } from '../../api/alerting';
 import { nowMs } from '../../core/clock';
 import { counted, dateTime } from '../../core/format';
@@ -10,7 +9,7 @@ import { Badge, Card, Empty, Notices, Result, Text } from '../../parts/basics';
 import { Confirm, Filter, useFilter } from '../../parts/forms';
 import { Paged } from '../../parts/table';
 import { DeliveryNotice, ReadOnlyHint, useReadOnlyReason } from './notices';
-import { SilenceDialog } from './silence-dialog';
+import { useSilenceDialog } from './silence-dialog';
 
 function matcherText({ name, value, isRegex, isEqual = true }: Matcher): string {
   const [equal, unequal] = isRegex ? ['=~', '!~'] : ['=', '!='];
@@ -20,7 +19,7 @@ function matcherText({ name, value, isRegex, isEqual = true }: Matcher): string 
 export function SilencesPage() {
   const loaded = useAlerting();
   const matches = useFilter('search');
-  const [isAdding, setAdding] = useState(false);
+  const { dialog, open } = useSilenceDialog();
   const mayAdd = !useReadOnlyReason() && Boolean(loaded.data?.[0]?.alertmanagers);
   const shown = (loaded.data ?? [])
     .flatMap((alerting) => alerting.silences.map((silence) => ({ alerting, silence })))
@@ -32,7 +31,7 @@ export function SilencesPage() {
       <div class="tools">
         <Filter parameter="search" label="Filter silences" />
         {mayAdd && (
-          <button type="button" onClick={() => setAdding(true)}>
+          <button type="button" onClick={() => open({ alertname: '' })}>
             New silence
           </button>
         )}
@@ -49,7 +48,7 @@ export function SilencesPage() {
           )
         }
       </Result>
-      {isAdding && <SilenceDialog labels={{ alertname: '' }} onClose={() => setAdding(false)} />}
+      {dialog}
     </>
   );
 }
