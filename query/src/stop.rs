@@ -39,6 +39,20 @@ impl Stop {
         if Instant::now() >= self.deadline { Err(Error::Timeout) } else { Ok(()) }
     }
 
+    /// Returns a check for tight loops. It takes the number of samples that come next, and seldom reads the clock.
+    pub(crate) fn paced(&self) -> impl FnMut(usize) -> Result<()> {
+        const SAMPLES_PER_CHECK: usize = 1 << 16;
+        let mut unchecked = 0;
+        move |samples| {
+            unchecked += samples;
+            if unchecked < SAMPLES_PER_CHECK {
+                return Ok(());
+            }
+            unchecked = 0;
+            self.check()
+        }
+    }
+
     /// Cancels when it is dropped: held by whoever waits for work on another thread.
     pub fn on_drop(&self) -> StopOnDrop {
         StopOnDrop(self.clone())

@@ -110,7 +110,11 @@ impl Notifier {
     /// Returns a client for each group of Alertmanagers.
     pub(super) fn clients(&self) -> Vec<client::Client> {
         let current = self.current.load_full();
-        current.groups.iter().map(|group| client::Client { current: current.clone(), group: group.clone() }).collect()
+        current
+            .groups
+            .iter()
+            .map(|group| client::Client { current: current.clone(), group: group.clone(), is_changing: false })
+            .collect()
     }
 
     /// URLs of all Alertmanagers.

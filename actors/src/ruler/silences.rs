@@ -219,6 +219,12 @@ impl Ruler {
         self.notifier.clients().into_iter().map(|client| Scope { client, tenant, is_named }).collect()
     }
 
+    fn changing_scopes<'a>(&self, tenant: &'a str) -> Vec<Scope<'a>> {
+        let mut scopes = self.scopes(tenant);
+        scopes.iter_mut().for_each(|scope| scope.client.is_changing = true);
+        scopes
+    }
+
     /// Returns the labels of the alerts that have reached a state.
     async fn alerts(&self, tenant: &str, state: AlertState) -> Vec<Labels> {
         let rules = self.states(tenant).await.groups.into_iter().flat_map(|group| group.rules);
@@ -268,7 +274,7 @@ impl Ruler {
         let mut outcome =
             Err(SilenceError::Invalid { reason: "relabelling drops this alert, so it needs no silence".into() });
         let mut planned = Vec::new();
-        for scope in self.scopes(tenant) {
+        for scope in self.changing_scopes(tenant) {
             match scope.confined(&new.matchers, &alerts, covers_all).await {
                 Err(error @ SilenceError::Unreachable { .. }) => outcome = Err(error),
                 confined => planned.extend(confined?.map(|matchers| (scope.client, matchers))),
@@ -282,7 +288,7 @@ impl Ruler {
 
     /// Also expires the copies of the silence in the other groups.
     pub(crate) async fn expire_silence(&self, tenant: &str, id: &str) -> Result<(), SilenceError> {
-        let (scopes, mut all, mut failure) = (self.scopes(tenant), BTreeMap::new(), SilenceError::Unknown);
+        let (scopes, mut all, mut failure) = (self.changing_scopes(tenant), BTreeMap::new(), SilenceError::Unknown);
         for scope in &scopes {
             match scope.silences().await {
                 Ok(own) => all.extend(own.into_iter().map(|silence| (silence.id.clone(), (&scope.client, silence)))),

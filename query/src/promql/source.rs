@@ -190,11 +190,20 @@ impl SeriesSource for StoreSource<'_> {
             let mut reader = FloatReader::new(memory);
             for series in selected.map_err(read_error)? {
                 // The columns keep the size of the longest series so far.
-                let reserve = &mut |count: u64| Ok(decoded.set((count * SAMPLE_BYTES).max(decoded.bytes()))?);
+                let reserve =
+                    &mut |count: u64| tsdb::Result::Ok(decoded.set((count * SAMPLE_BYTES).max(decoded.bytes()))?);
                 samples.clear();
                 let has_histograms = native::HISTOGRAMS.iter().any(|kind| series.has(*kind));
                 let has_starts = wants.starts && series.has(SampleKind::StartTimestamp);
                 let summary = wants.summary.filter(|_| !has_histograms && !has_starts);
+                if summary.is_some() && samples.times_ms.capacity() == 0 {
+                    // Rollups keep about a tenth of the samples. Columns that grow with each block would be copied many times.
+                    let count = series.samples_max().map_err(read_error)? / 8;
+                    if reserve(count).is_ok() {
+                        samples.times_ms.reserve(count as usize);
+                        samples.values.reserve(count as usize);
+                    }
+                }
                 let floats = (&mut samples.times_ms, &mut samples.values);
                 series.read_summarized(summary, &mut reader, floats, &mut samples.gaps, reserve).map_err(read_error)?;
                 if has_histograms {

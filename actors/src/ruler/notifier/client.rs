@@ -85,6 +85,7 @@ fn unix_ms<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error> {
 pub(crate) struct Client {
     pub(super) current: Arc<Current>,
     pub(super) group: Arc<Group>,
+    pub is_changing: bool,
 }
 
 impl Client {
@@ -130,7 +131,8 @@ impl Client {
 
     async fn ask(&self, method: Method, path: &str, body: Bytes) -> Result<Bytes, AskError> {
         let in_turns = async {
-            let _place = self.group.asking.acquire().await;
+            let places = if self.is_changing { &self.group.changing } else { &self.group.reading };
+            let _place = places.acquire().await;
             let mut outcome = Err(AskError::NoMember);
             let members = self.group.members();
             let urls = members.active.keys().enumerate().cycle().skip(self.group.preferred.load(Relaxed));

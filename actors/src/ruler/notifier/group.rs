@@ -37,8 +37,9 @@ pub(super) struct Members {
 pub(super) struct Group {
     pub(super) config: AlertmanagerConfig,
     pub(super) client: Arc<HttpClient>,
-    /// Places for requests about silences, whose answers may be large.
-    pub(super) asking: Semaphore,
+    /// Places for reads, whose answers may be large. Changes have their own, so that open pages never delay a silence.
+    pub(super) reading: Semaphore,
+    pub(super) changing: Semaphore,
     /// Position of the member that gets these requests first. It moves on after each failure.
     pub(super) preferred: AtomicUsize,
     members: Arc<ArcSwap<Members>>,
@@ -65,7 +66,8 @@ impl Group {
         Ok(Self {
             config: config.clone(),
             client,
-            asking: Semaphore::new(2),
+            reading: Semaphore::new(2),
+            changing: Semaphore::new(1),
             preferred: AtomicUsize::new(0),
             members,
             _task: task,

@@ -1,11 +1,13 @@
 //! The meaning of each limit, and the bound that applies while it is off.
 use trine_actors::meta::Setting;
 use trine_api::ApiConfig;
+use trine_query::memory::QueryMemory;
 
 /// Returns the node's own bound, in the unit of the setting.
-pub(super) fn own_bound(setting: Setting, config: &ApiConfig) -> Option<u64> {
+pub(super) fn own_bound(setting: Setting, config: &ApiConfig, memory: &QueryMemory) -> Option<u64> {
     let bound = match setting {
         Setting::MetricsQuerySamples => config.query_samples_max,
+        Setting::MetricsQueryBytes => memory.account().bytes_max() >> 20 << 20,
         Setting::LogsLabels => config.stream_labels_max as u64,
         Setting::LogsLabelNameBytes => config.label_name_bytes_max as u64,
         Setting::LogsLabelValueBytes => config.label_value_bytes_max as u64,

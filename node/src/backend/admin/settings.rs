@@ -45,7 +45,9 @@ impl SettingsAdmin for ClusterBackend {
             tenant: tenant.cloned(),
             name: setting.name().to_owned(),
             description: description(setting).to_owned(),
-            applies: own_bound(setting, config).filter(|_| value == "off").map(|bound| setting.text(bound)),
+            applies: own_bound(setting, config, self.cluster.query_memory())
+                .filter(|_| value == "off")
+                .map(|bound| setting.text(bound)),
             value,
             used: None,
         };

@@ -28,7 +28,7 @@ impl Evaluator {
             self.stop.check()?;
             self.hold_columns(1, grid)?;
             self.count_windows(&raw.samples, &call.windows);
-            out.push(self.apply(call, &mut slider, raw.labels, &raw.samples, &params));
+            out.push(self.apply(call, &mut slider, raw.labels, &raw.samples, &params)?);
         }
         self.finish_range(call, &params, out)
     }
@@ -54,7 +54,7 @@ impl Evaluator {
             let mut samples = points(&s, inner_grid);
             self.count_points(&samples, &call.windows);
             samples.histograms.iter_mut().for_each(forget_hint);
-            let mut applied = self.apply(call, &mut slider, s.labels, &samples, &params);
+            let mut applied = self.apply(call, &mut slider, s.labels, &samples, &params)?;
             applied.drop_name |= s.drop_name;
             out.push(applied);
         }
@@ -85,7 +85,7 @@ impl Evaluator {
     /// For series of at most `longest` samples.
     fn slider(&mut self, call: &RangeCall, grid: &Grid, longest: usize) -> Result<Slider> {
         self.hold(Slider::bytes(grid.count, longest as u64))?;
-        Ok(Slider::new(call.function, call.windows))
+        Ok(Slider::new(call.function, call.windows, self.stop.clone()))
     }
 
     fn apply(
@@ -95,16 +95,16 @@ impl Evaluator {
         labels: Labels,
         samples: &Samples,
         params: &[Vec<f64>],
-    ) -> Series {
+    ) -> Result<Series> {
         let params = |step: usize| params[step].as_slice();
         let metric = labels.get(METRIC_NAME).unwrap_or_default();
         let column = if samples.is_plain() {
             let mut column = Column { values: Vec::with_capacity(call.windows.count), ..Column::default() };
-            slider.eval_into(&samples.times_ms, &samples.values, params, &mut column.values);
+            slider.eval_into(&samples.times_ms, &samples.values, params, &mut column.values)?;
             column
         } else {
             let mut notes = Notes::default();
-            let column = native::eval_steps(call.function, samples, &call.windows, params, &mut notes);
+            let column = native::eval_steps(call.function, samples, &call.windows, params, &mut notes, &self.stop)?;
             self.annotations.notes(&mut notes, metric, call.span);
             column
         };
@@ -115,7 +115,7 @@ impl Evaluator {
         {
             self.annotations.possible_non_counter(metric, call.span);
         }
-        Series::from_column(labels, !call.function.keeps_name(), column)
+        Ok(Series::from_column(labels, !call.function.keeps_name(), column))
     }
 
     fn finish_range(&mut self, call: &RangeCall, params: &[Vec<f64>], mut out: Vec<Series>) -> Result<Vec<Series>> {

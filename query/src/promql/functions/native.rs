@@ -12,6 +12,7 @@ use super::extended::Extension;
 use super::is_absent;
 use super::range::{RangeFn, Window, Windows};
 use crate::promql::histogram::{Histogram, HistogramColumn, Outcome};
+use crate::stop::Stop;
 pub(in crate::promql) use over_time::Running;
 
 /// What a function has to say of a series besides its result; worded where the query's text is known. On the wire: never
@@ -293,13 +294,16 @@ pub(in crate::promql) fn eval_steps<'p>(
     windows: &Windows,
     params: impl Fn(usize) -> &'p [f64],
     notes: &mut Notes,
-) -> Column {
+    stop: &Stop,
+) -> crate::error::Result<Column> {
+    let mut check = stop.paced();
     let mut out = Column { values: Vec::with_capacity(windows.count), histograms: HistogramColumn::default() };
     let mut at = [0; 4];
     for step in 0..windows.count {
         let window = windows.at(step);
         let (after, end) = windows.reach(&window);
         let points = samples.window(&mut at, after, end);
+        check(points.len())?;
         let result = match windows.extension {
             Extension::None => eval(function, &points, &window, params(step), notes),
             Extension::Anchored | Extension::Smoothed => {
@@ -315,7 +319,7 @@ pub(in crate::promql) fn eval_steps<'p>(
             }
         }
     }
-    out
+    Ok(out)
 }
 
 fn eval(f: RangeFn, points: &Points<'_>, window: &Window, params: &[f64], notes: &mut Notes) -> Option<Out> {

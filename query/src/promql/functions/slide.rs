@@ -14,6 +14,8 @@ use super::range::{RangeFn, Windows};
 use super::rate::Drops;
 use super::rollup::{fill_gaps, left_out};
 use super::{ABSENT, over_time};
+use crate::error::Result;
+use crate::stop::Stop;
 
 /// Evaluates one function over a grid of steps.
 #[derive(Clone, Debug)]
@@ -28,13 +30,14 @@ pub struct Slider {
     spans: Vec<Range<u32>>,
     /// Of each step, where the function extrapolates.
     edges: EdgesColumn,
+    stop: Stop,
 }
 
 impl Slider {
-    pub fn new(function: RangeFn, windows: Windows) -> Self {
+    pub fn new(function: RangeFn, windows: Windows, stop: Stop) -> Self {
         let reaches = (0..windows.count).map(|step| windows.reach(&windows.at(step))).collect();
         let edges = EdgesColumn::new(windows.range_ms, function == RangeFn::Rate);
-        Self { function, windows, reaches, times_ms: Vec::new(), spans: Vec::new(), edges }
+        Self { function, windows, reaches, times_ms: Vec::new(), spans: Vec::new(), edges, stop }
     }
 
     /// Memory for series of at most `samples` samples, in bytes.
@@ -45,24 +48,43 @@ impl Slider {
 
     /// Appends the function's result at every step over the series with the times `ts`, which rise strictly, and the values `vs`;
     /// [`ABSENT`] where it has none. `params(step)` gives its parameters.
-    pub fn eval_into<'p>(&mut self, ts: &[i64], vs: &[f64], params: impl Fn(usize) -> &'p [f64], out: &mut Vec<f64>) {
+    pub fn eval_into<'p>(
+        &mut self,
+        ts: &[i64],
+        vs: &[f64],
+        params: impl Fn(usize) -> &'p [f64],
+        out: &mut Vec<f64>,
+    ) -> Result<()> {
         if self.times_ms != ts || self.spans.is_empty() {
             ts.clone_into(&mut self.times_ms);
             self.lay_over(ts, &[]);
         }
-        self.eval_spans(ts, vs, params, out);
+        self.eval_spans(ts, vs, params, out)
     }
 
     /// The spans must be those of `ts`.
-    fn eval_spans<'p>(&mut self, ts: &[i64], vs: &[f64], params: impl Fn(usize) -> &'p [f64], out: &mut Vec<f64>) {
-        let Self { function, windows, spans, edges, .. } = self;
+    fn eval_spans<'p>(
+        &mut self,
+        ts: &[i64],
+        vs: &[f64],
+        params: impl Fn(usize) -> &'p [f64],
+        out: &mut Vec<f64>,
+    ) -> Result<()> {
+        let Self { function, windows, spans, edges, stop, .. } = self;
+        // Long windows at many steps can take hours for one series.
+        let mut check = stop.paced();
         let (function, extension) = (*function, windows.extension);
         let steps = spans.iter().map(|span| span.start as usize..span.end as usize);
         match function {
-            _ if extension != Extension::None => out.extend(steps.zip(0..).map(|(span, step)| {
-                let window = windows.at(step);
-                extended::eval(function, extension, &ts[span.clone()], &vs[span], &window).unwrap_or(ABSENT)
-            })),
+            _ if extension != Extension::None => {
+                for (step, span) in steps.enumerate() {
+                    check(span.len())?;
+                    out.push(
+                        extended::eval(function, extension, &ts[span.clone()], &vs[span], &windows.at(step))
+                            .unwrap_or(ABSENT),
+                    );
+                }
+            }
             RangeFn::Rate | RangeFn::Increase | RangeFn::Delta => {
                 let is_counter = function != RangeFn::Delta;
                 // What looks at all samples of a window to find few that matter finds those once.
@@ -83,15 +105,20 @@ impl Slider {
                 let best = |new: f64, old: f64| if function == RangeFn::Max { new > old } else { new < old };
                 out.extend(steps.map(|span| extremes.of(vs, span, best).unwrap_or(ABSENT)));
             }
-            _ => out.extend(steps.zip(0..).map(|(span, step)| {
-                let window = windows.at(step);
-                function.eval(&ts[span.clone()], &vs[span], &window, params(step)).unwrap_or(ABSENT)
-            })),
+            _ => {
+                for (step, span) in steps.enumerate() {
+                    check(span.len())?;
+                    out.push(
+                        function.eval(&ts[span.clone()], &vs[span], &windows.at(step), params(step)).unwrap_or(ABSENT),
+                    );
+                }
+            }
         }
+        Ok(())
     }
 
     /// Appends the result of every step over samples with gaps.
-    pub(in crate::promql) fn eval_rollup(&mut self, samples: &mut Samples, out: &mut Vec<f64>) {
+    pub(in crate::promql) fn eval_rollup(&mut self, samples: &mut Samples, out: &mut Vec<f64>) -> Result<()> {
         let Samples { times_ms: ts, values: vs, gaps, .. } = samples;
         if matches!(self.function, RangeFn::Min | RangeFn::Max | RangeFn::Sum | RangeFn::Avg) {
             fill_gaps(ts, vs, gaps);
@@ -111,10 +138,11 @@ impl Slider {
                 }
             }));
         } else {
-            self.eval_spans(ts, vs, |_| &[], out);
+            self.eval_spans(ts, vs, |_| &[], out)?;
         }
         // The next series may have the same times and other gaps.
         self.spans.clear();
+        Ok(())
     }
 
     /// Finds the windows in other times.
@@ -161,6 +189,8 @@ impl Cursor {
 
 #[cfg(test)]
 mod tests {
+    use std::time::{Duration, Instant};
+
     use proptest::prelude::*;
 
     use super::*;
@@ -179,16 +209,30 @@ mod tests {
         }
     }
 
+    #[expect(clippy::disallowed_methods, reason = "a deadline needs the time")]
+    fn slider(function: RangeFn, windows: Windows) -> Slider {
+        Slider::new(function, windows, Stop::at(Instant::now() + Duration::from_secs(3600)))
+    }
+
+    #[test]
+    fn a_stop_ends_the_work_within_one_series() {
+        let mut slider = slider(RangeFn::Deriv, Windows { count: 1_000, ..grid(10_000, 100_000) });
+        slider.stop.cancel();
+        let mut out = Vec::new();
+        let outcome = slider.eval_into(&Vec::from_iter(0..10_000), &vec![1.0; 10_000], |_| &[], &mut out);
+        assert!(outcome.is_err() && out.len() < 10, "{} steps", out.len());
+    }
+
     fn eval(slider: &mut Slider, ts: &[i64], vs: &[f64]) -> Vec<f64> {
         let mut out = Vec::new();
-        slider.eval_into(ts, vs, |_| &[], &mut out);
+        slider.eval_into(ts, vs, |_| &[], &mut out).unwrap();
         out
     }
 
     #[test]
     fn windows_are_open_on_the_left() {
         let windows = grid(20, 10);
-        let counts = eval(&mut Slider::new(RangeFn::Count, windows), &[10, 20, 25, 30], &[1.0; 4]);
+        let counts = eval(&mut slider(RangeFn::Count, windows), &[10, 20, 25, 30], &[1.0; 4]);
         assert_eq!(counts[..2], [1.0, 2.0]);
         assert!(is_absent(counts[2]));
         assert_eq!(windows.span_ms(), (11, 40));
@@ -196,7 +240,7 @@ mod tests {
 
     #[test]
     fn a_stale_marker_ends_an_instant_selector() {
-        let got = eval(&mut Slider::new(RangeFn::Instant, grid(10, 300)), &[5, 15], &[7.0, ABSENT]);
+        let got = eval(&mut slider(RangeFn::Instant, grid(10, 300)), &[5, 15], &[7.0, ABSENT]);
         assert_eq!(got[0], 7.0);
         assert!(is_absent(got[1]) && is_absent(got[2]));
     }
@@ -216,7 +260,7 @@ mod tests {
                 ..grid(30, range_ms)
             };
             for function in [RangeFn::Rate, RangeFn::Increase, RangeFn::Delta, RangeFn::Instant, RangeFn::Max, RangeFn::Min, RangeFn::Deriv] {
-                let mut slider = Slider::new(function, windows);
+                let mut slider = slider(function, windows);
                 for (column, values) in &series {
                     let ts: Vec<i64> = columns[column % columns.len()].iter().copied().collect();
                     let vs = &values[..ts.len()];

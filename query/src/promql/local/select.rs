@@ -17,6 +17,7 @@ use crate::promql::functions::rollup::summary_for;
 use crate::promql::functions::slide::Slider;
 use crate::promql::histogram::HistogramColumn;
 use crate::promql::source::{SeriesSource, Wants};
+use crate::stop::Stop;
 
 /// What a fragment asks of each shard, decoded once.
 #[derive(Debug)]
@@ -235,7 +236,7 @@ impl Run<'_, '_> {
     ) -> Result<Evaluated> {
         let mut evaluated = Evaluated { groups, samples: 0, is_plain: true, has_notes: false };
         let memory = &self.limits.memory;
-        let mut lane = Lane::new(pushed, pushed.windows, memory)?;
+        let mut lane = Lane::new(pushed, pushed.windows, memory, &self.limits.stop)?;
         source.for_each(&select.matchers, select.range, select.wants, memory, &mut |labels, samples| {
             evaluated.is_plain &= samples.is_plain();
             self.series(position, &mut lane, (labels, samples), &mut evaluated)
@@ -255,7 +256,7 @@ impl Run<'_, '_> {
         let memory = &self.limits.memory;
         let groups = select.groups_at(windows.count, memory.open())?;
         let mut evaluated = Evaluated { groups, samples: 0, is_plain: true, has_notes: false };
-        let mut lane = Lane::new(pushed, windows, memory)?;
+        let mut lane = Lane::new(pushed, windows, memory, &self.limits.stop)?;
         let range = windows.span_ms();
         let ran = source.for_each(&select.matchers, range, select.wants, memory, &mut |labels, samples| {
             if !samples.is_plain() {
@@ -311,6 +312,7 @@ struct Lane<'p> {
     pushed: &'p Pushed,
     windows: Windows,
     slider: Slider,
+    stop: &'p Stop,
     notes: Notes,
     /// Values of the column before.
     buffer: Vec<f64>,
@@ -318,21 +320,21 @@ struct Lane<'p> {
 }
 
 impl<'p> Lane<'p> {
-    fn new(pushed: &'p Pushed, windows: Windows, memory: &Account) -> Result<Self> {
+    fn new(pushed: &'p Pushed, windows: Windows, memory: &Account, stop: &'p Stop) -> Result<Self> {
         let mut held = memory.open();
         held.add((windows.count * size_of::<f64>()) as u64)?;
-        let (slider, buffer) = (Slider::new(pushed.function, windows), Vec::with_capacity(windows.count));
-        Ok(Self { pushed, windows, slider, notes: Notes::default(), buffer, held })
+        let (slider, buffer) = (Slider::new(pushed.function, windows, stop.clone()), Vec::with_capacity(windows.count));
+        Ok(Self { pushed, windows, slider, stop, notes: Notes::default(), buffer, held })
     }
 
     fn eval(&mut self, samples: &mut Samples) -> Result<Column> {
-        let Self { pushed, windows, slider, notes, buffer, held } = self;
+        let Self { pushed, windows, slider, stop, notes, buffer, held } = self;
         let (function, params) = (pushed.function, &pushed.params);
         if !function.wants_stale_markers() || windows.extension != Extension::None {
             samples.drop_stale();
         }
         if !samples.is_plain() {
-            return Ok(native::eval_steps(function, samples, windows, |_| params, notes));
+            return native::eval_steps(function, samples, windows, |_| params, notes, stop);
         }
         let bytes = (windows.count * size_of::<f64>()) as u64;
         let bytes = bytes + Slider::bytes(windows.count, samples.times_ms.len() as u64);
@@ -340,9 +342,9 @@ impl<'p> Lane<'p> {
         let mut values = std::mem::take(buffer);
         values.clear();
         if samples.gaps.is_empty() {
-            slider.eval_into(&samples.times_ms, &samples.values, |_| params, &mut values);
+            slider.eval_into(&samples.times_ms, &samples.values, |_| params, &mut values)?;
         } else {
-            slider.eval_rollup(samples, &mut values);
+            slider.eval_rollup(samples, &mut values)?;
         }
         Ok(Column { values, histograms: HistogramColumn::default() })
     }
