@@ -1,4 +1,5 @@
 //! `trine silence`: the silences of a tenant, which a node keeps in its Alertmanagers.
+use trine_protocol::text::plural::counted;
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use trine_protocol::alerting::{Alerting, CreatedSilence, Matcher, NewSilence, Silence};
@@ -49,6 +50,7 @@ enum SilenceCommand {
         json: bool,
     },
     /// End silences now.
+#[command(alias = "delete")]
     Expire {
         /// Ids of the silences.
         #[arg(required = true, value_name = "ID")]
@@ -62,12 +64,24 @@ pub fn run(flags: SilenceFlags) -> Result<(), Error> {
         SilenceCommand::Add { matchers, duration, comment } => {
             let created_by = std::env::var("USER").ok().filter(|name| !name.is_empty());
             let silence = NewSilence { matchers, duration_ms: (duration * 1000.0) as u64, comment, created_by };
-            let CreatedSilence { id } = block_on(node.ask(node.request(Method::POST, SILENCES).json(&silence)))?;
-            out::line(id)
-        }
+            block_on(add(&node, &silence))
+}
         SilenceCommand::List { json } => block_on(list(&node, json)),
         SilenceCommand::Expire { ids } => block_on(expire(&node, &ids)),
     }
+}
+
+async fn add(node: &Node, silence: &NewSilence) -> Result<(), Error> {
+let CreatedSilence { id } = node.ask(node.request(Method::POST, SILENCES).json(silence)).await?;
+out::line(&id)?;
+// The silence exists, so a failure to read it back must not fail the command.
+let Alerting { alerts, silences, .. } = node.ask(node.get("/trine/v1/alerting")).await.unwrap_or_default();
+let Some(made) = silences.iter().find(|silence| silence.id == id) else { return Ok(()) };
+let end = utc(made.ends_ms, "%FT%TZ");
+match alerts.iter().filter(|alert| alert.silenced_by.contains(&id)).count() {
+0 => out::note(format_args!("warning: the silence lasts until {end}, but matches no firing alert; check the matchers and --tenant")),
+count => out::note(format_args!("silenced {} until {end}", counted(count, "alert[s]"))),
+}
 }
 
 async fn list(node: &Node, is_json: bool) -> Result<(), Error> {

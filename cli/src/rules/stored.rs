@@ -107,5 +107,5 @@ fn mark(language: Language) -> String {
 
 pub(super) fn is_marked(text: &str, language: Language) -> bool {
     let mark = mark(language);
-    text.lines().any(|line| line.trim_end() == mark)
+    text.lines().any(|line| line.trim_start_matches('\u{feff}').trim_end() == mark)
 }

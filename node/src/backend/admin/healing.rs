@@ -24,7 +24,7 @@ impl HealingAdmin for ClusterBackend {
         }
         for (node, answer) in answers {
             match answer {
-                Ok(records) => view.records.extend(records.into_iter().map(|r| record(&node, r))),
+                Ok(records) => view.records.extend(records.into_iter().map(|r| record(&meta, &node, r))),
                 Err(_) => view.silent.push(node),
             }
         }
@@ -39,7 +39,9 @@ fn name_of(meta: &MetaState, node: u64) -> String {
     known.or_else(gone).unwrap_or_else(|| format!("a node that is not known any more (id {node})"))
 }
 
-fn record(node: &str, r: HealingRecord) -> AdminHealingRecord {
+fn record(meta: &MetaState, node: &str, r: HealingRecord) -> AdminHealingRecord {
+// A replica knows the other nodes only by their ids.
+let detail = meta.nodes.values().fold(r.detail, |text, known| text.replace(&format!("node {}", known.id), &format!("node {}", known.name)));
     AdminHealingRecord {
         id: r.id,
         node: node.to_owned(),
@@ -50,7 +52,7 @@ fn record(node: &str, r: HealingRecord) -> AdminHealingRecord {
         shard: r.shard,
         what: r.what,
         reason: r.reason,
-        detail: r.detail,
+        detail,
         files: Some(r.kept).filter(|kept| !kept.is_empty()),
     }
 }

@@ -40,7 +40,11 @@ export function SilencesPage() {
       <Result of={loaded}>
         {() =>
           shown.length === 0 ? (
-            <Empty>No silences to show. A silence stops the notifications of matching alerts for a time.</Empty>
+            <Empty>
+              {loaded.data?.some(({ problem }) => problem)
+                ? 'The silences cannot be read without an Alertmanager.'
+                : 'No silences to show. A silence stops the notifications of matching alerts for a time.'}
+            </Empty>
           ) : (
             <Paged items={shown}>
               {(item) => <SilenceCard key={item.alerting.tenant + item.silence.id} {...item} />}
