@@ -1,9 +1,9 @@
 //! `trine silence`: the silences of a tenant, which a node keeps in its Alertmanagers.
-use trine_protocol::text::plural::counted;
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use trine_protocol::alerting::{Alerting, CreatedSilence, Matcher, NewSilence, Silence};
 use trine_protocol::text::columns::listed;
+use trine_protocol::text::plural::counted;
 
 use crate::client::block_on;
 use crate::client::connection::Connection;
@@ -50,7 +50,7 @@ enum SilenceCommand {
         json: bool,
     },
     /// End silences now.
-#[command(alias = "delete")]
+    #[command(alias = "delete")]
     Expire {
         /// Ids of the silences.
         #[arg(required = true, value_name = "ID")]
@@ -65,23 +65,25 @@ pub fn run(flags: SilenceFlags) -> Result<(), Error> {
             let created_by = std::env::var("USER").ok().filter(|name| !name.is_empty());
             let silence = NewSilence { matchers, duration_ms: (duration * 1000.0) as u64, comment, created_by };
             block_on(add(&node, &silence))
-}
+        }
         SilenceCommand::List { json } => block_on(list(&node, json)),
         SilenceCommand::Expire { ids } => block_on(expire(&node, &ids)),
     }
 }
 
 async fn add(node: &Node, silence: &NewSilence) -> Result<(), Error> {
-let CreatedSilence { id } = node.ask(node.request(Method::POST, SILENCES).json(silence)).await?;
-out::line(&id)?;
-// The silence exists, so a failure to read it back must not fail the command.
-let Alerting { alerts, silences, .. } = node.ask(node.get("/trine/v1/alerting")).await.unwrap_or_default();
-let Some(made) = silences.iter().find(|silence| silence.id == id) else { return Ok(()) };
-let end = utc(made.ends_ms, "%FT%TZ");
-match alerts.iter().filter(|alert| alert.silenced_by.contains(&id)).count() {
-0 => out::note(format_args!("warning: the silence lasts until {end}, but matches no firing alert; check the matchers and --tenant")),
-count => out::note(format_args!("silenced {} until {end}", counted(count, "alert[s]"))),
-}
+    let CreatedSilence { id } = node.ask(node.request(Method::POST, SILENCES).json(silence)).await?;
+    out::line(&id)?;
+    // The silence exists, so a failure to read it back must not fail the command.
+    let Alerting { alerts, silences, .. } = node.ask(node.get("/trine/v1/alerting")).await.unwrap_or_default();
+    let Some(made) = silences.iter().find(|silence| silence.id == id) else { return Ok(()) };
+    let end = utc(made.ends_ms, "%FT%TZ");
+    match alerts.iter().filter(|alert| alert.silenced_by.contains(&id)).count() {
+        0 => out::note(format_args!(
+            "warning: the silence lasts until {end}, but matches no firing alert; check the matchers and --tenant"
+        )),
+        count => out::note(format_args!("silenced {} until {end}", counted(count, "alert[s]"))),
+    }
 }
 
 async fn list(node: &Node, is_json: bool) -> Result<(), Error> {

@@ -134,6 +134,6 @@ mod tests {
         assert!(places(&text, None).unwrap_err().contains("--language"));
         let marked = format!("# language: promql\n{text}\n---\n# language: logql\n{text}");
         assert_eq!(places(&marked, None).unwrap(), ["PromQL shop", "LogQL shop"]);
-assert_eq!(places(&format!("\u{feff}# language: logql\n{text}"), None).unwrap(), ["LogQL shop"]);
+        assert_eq!(places(&format!("\u{feff}# language: logql\n{text}"), None).unwrap(), ["LogQL shop"]);
     }
 }

@@ -66,7 +66,7 @@ agent:
   extraVolumeMounts: [{name: system, mountPath: /var/log, readOnly: true}]
 grafana:
   namespace: grafana
-  datasources: {labels: {grafana_datasource: "yes"}, tokenVariable: READ_TOKEN}
+  datasources: {demo: true, labels: {grafana_datasource: "yes"}, tokenVariable: READ_TOKEN}
   dashboards: {labels: {grafana_dashboard: "yes"}, annotations: {grafana_folder: Trine}}
 podAntiAffinity: soft
 affinity:

@@ -40,8 +40,11 @@ fn name_of(meta: &MetaState, node: u64) -> String {
 }
 
 fn record(meta: &MetaState, node: &str, r: HealingRecord) -> AdminHealingRecord {
-// A replica knows the other nodes only by their ids.
-let detail = meta.nodes.values().fold(r.detail, |text, known| text.replace(&format!("node {}", known.id), &format!("node {}", known.name)));
+    // A replica knows the other nodes only by their ids.
+    let detail = meta
+        .nodes
+        .values()
+        .fold(r.detail, |text, known| text.replace(&format!("node {}", known.id), &format!("node {}", known.name)));
     AdminHealingRecord {
         id: r.id,
         node: node.to_owned(),

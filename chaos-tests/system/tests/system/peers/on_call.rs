@@ -105,7 +105,7 @@ async fn a_tenant_sees_and_silences_only_its_own_alerts() {
     let token = admin(http, "", Method::POST, "/admin/v1/tokens", token).await;
     admin(http, "", Method::PATCH, "/admin/v1/settings", json!({"settings": {"access.mode": "required"}})).await;
     until("the refusal", TIMEOUT, || async {
-        let asked = request(http, Method::POST, "/trine/v1/silences").bearer_auth(text(&token["value"]));
+        let asked = request(http, Method::POST, "/trine/v1/silences").bearer_auth(text(&token["token"]));
         let answer = asked.json(&silence_of(&about_b)).send().await.unwrap().text().await.unwrap();
         answer.contains("a token for all tenants").then_some(()).ok_or(answer)
     })
