@@ -20,7 +20,7 @@ const OWNER_MARK: &str = ", tenant ";
 const TENANT_BYTES_MAX: usize = 2 << 20;
 const OVERHEAD_BYTES: usize = 64;
 
-/// Why alerts reach nobody, or why a silence was not changed. The texts are for people.
+/// Failure to reach the Alertmanagers, or to change a silence. The texts are for people.
 #[derive(Debug, thiserror::Error)]
 pub enum SilenceError {
     #[error(

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct Alerting {
     /// 0: alerts go nowhere.
     pub alertmanagers: usize,
-    /// Why alerts may reach nobody, with the remedy.
+    /// The reason why alerts may reach nobody, with the remedy.
     pub problem: Option<String>,
     /// Firing alerts that an Alertmanager has.
     pub alerts: Vec<SentAlert>,
