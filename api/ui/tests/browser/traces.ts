@@ -8,6 +8,13 @@ import { cellsOf, numberOf } from './support/figures';
 import { until } from './support/nodes';
 import type { Shop } from './support/shop';
 
+/** Sets the max range of graphs. A node applies it within a second, so this waits for the status of a graph of two days. */
+async function limitGraphs(shop: Shop, max: string, status: number): Promise<void> {
+  await shop.node.set({ 'traces.max_metrics_duration': max });
+  const graph = new URL('api/metrics/query_range?since=48h&q={}|rate()', shop.base);
+  await until(`the limit ${max}`, async () => (await fetch(graph)).status === status);
+}
+
 export function tracesTests(shop: Shop): void {
   incidentTests(shop);
 
@@ -30,12 +37,12 @@ export function tracesTests(shop: Shop): void {
         await link(page, 'Show all').click();
         await sees(page, 'Newest 50 traces');
 
-        await shop.node.set({ 'traces.max_metrics_duration': '1d' });
+        await limitGraphs(shop, '1d', 400);
         await page.goto('ui/traces?tenant=demo&from=now-2d&cell=x&show=groups&by=a,b');
         for (const text of ['This search has no graphs', 'parameter “cell”', 'parameter “by”']) await sees(page, text);
         await link(page, 'List').click();
         await sees(page, 'Newest 50 traces');
-        await shop.node.set({ 'traces.max_metrics_duration': 'off' });
+        await limitGraphs(shop, 'off', 200);
       },
       { failures: /status of 400/ },
     ));
