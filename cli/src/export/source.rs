@@ -5,22 +5,18 @@ use prost::Message;
 use reqwest::Method;
 use serde_json::Value as Json;
 use trine_protocol::chunk::{Split, split};
-use trine_protocol::remote_read::{ChunkedReadResponse, LabelMatcher, Query, ReadRequest};
-use trine_store::index::{MatchOp, Matcher};
+use trine_protocol::remote_read::ChunkedReadResponse;
+use trine_store::index::Matcher;
 
 use super::Range;
 use super::exemplar::{Exemplar, Pending};
-use super::family::{escaped, is_spelled};
 use super::series::Labels;
 use super::wire::ReadResponse;
 use crate::client::sign_in::SignIn;
 use crate::client::{Client, Http};
 use crate::error::{Error, root_cause};
+use crate::transfer::remote_read::{self, Form, external_labels, selector, times};
 use crate::transfer::remote_write::Metadata;
-
-/// Forms of the answer to a remote read.
-const SAMPLES: i32 = 0;
-const STREAMED_CHUNKS: i32 = 1;
 
 /// A node, over HTTP.
 #[derive(Debug)]
@@ -94,7 +90,7 @@ impl Source {
 
     /// The samples that match. The inner error is the node's refusal.
     pub(super) async fn read(&self, matchers: &[Matcher], range: Range) -> Result<Result<Stream, String>, Error> {
-        let reply = self.remote_read(&[matchers.to_vec()], range, STREAMED_CHUNKS).await?;
+        let reply = self.remote_read(&[matchers.to_vec()], range, Form::StreamedChunks).await?;
         Ok(reply.map(|reply| Stream { reply, url: self.node.url.clone(), buffer: Vec::new() }))
     }
 
@@ -106,7 +102,7 @@ impl Source {
         range: Range,
         bytes_max: usize,
     ) -> Result<Result<(ReadResponse, usize), String>, Error> {
-        let mut reply = match self.remote_read(sets, range, SAMPLES).await? {
+        let mut reply = match self.remote_read(sets, range, Form::Samples).await? {
             Ok(reply) => reply,
             Err(refusal) => return Ok(Err(refusal)),
         };
@@ -129,20 +125,9 @@ impl Source {
         &self,
         sets: &[Vec<Matcher>],
         range: Range,
-        form: i32,
+        form: Form,
     ) -> Result<Result<reqwest::Response, String>, Error> {
-        let matcher = |m: &Matcher| LabelMatcher { kind: kind(m.op), name: m.name.clone(), value: m.value.clone() };
-        let query = |set: &Vec<Matcher>| Query {
-            start_timestamp_ms: range.start_ms,
-            end_timestamp_ms: range.end_ms,
-            matchers: set.iter().map(matcher).collect(),
-        };
-        let body = ReadRequest { queries: sets.iter().map(query).collect(), accepted_response_types: vec![form] }
-            .encode_to_vec();
-        let body = snap::raw::Encoder::new().compress_vec(&body);
-        let body = body.map_err(|e| Error::Export(format!("compress a request: {e}")))?;
-        let request = self.node.request(Method::POST, "/api/v1/read").body(body);
-        let request = request.header("content-type", "application/x-protobuf").header("content-encoding", "snappy");
+        let request = remote_read::request(self.node.request(Method::POST, "/api/v1/read"), sets, range, form);
         let reply = self.send(request).await?;
         if !reply.status().is_success() {
             let (status, text) = (reply.status(), reply.text().await.map_err(|e| self.lost(&e))?);
@@ -151,45 +136,11 @@ impl Source {
         Ok(Ok(reply))
     }
 
-    /// An answer of Tempo's API in protobuf. The inner error is the node's refusal of the parameters.
-    pub(super) async fn message<M: Message + Default>(
-        &self,
-        path: &str,
-        query: &[(&'static str, String)],
-    ) -> Result<Result<M, String>, Error> {
-        let url = format!("{}{path}", self.node.url);
-        let reply = self
-            .send(self.node.request(Method::GET, path).query(query).header("accept", "application/protobuf"))
-            .await?;
-        let status = reply.status();
-        let body = reply.bytes().await.map_err(|e| self.lost(&e))?;
-        if status.is_success() {
-            return M::decode(body).map(Ok).map_err(|e| Error::Export(format!("{url} sent a damaged answer: {e}")));
-        }
-        let refusal = format!("{url} answered {status}: {}", String::from_utf8_lossy(&body).trim());
-        if status == reqwest::StatusCode::BAD_REQUEST { Ok(Err(refusal)) } else { Err(Error::Export(refusal)) }
-    }
-
-    /// An answer in JSON without an envelope.
-    pub(super) async fn json(&self, path: &str) -> Result<Json, Error> {
-        let reply = self.send(self.node.request(Method::GET, path)).await?;
-        let (status, text) = (reply.status(), reply.text().await.map_err(|e| self.lost(&e))?);
-        if !status.is_success() {
-            return Err(Error::Export(format!("{}{path} answered {status}: {}", self.node.url, text.trim())));
-        }
-        serde_json::from_str(&text).map_err(|e| self.unexpected(path, &e))
-    }
-
-    /// A request for [`Self::send`].
-    pub(super) fn post(&self, path: &str) -> reqwest::RequestBuilder {
-        self.node.request(Method::POST, path)
-    }
-
-    pub(super) async fn send(&self, request: reqwest::RequestBuilder) -> Result<reqwest::Response, Error> {
+    async fn send(&self, request: reqwest::RequestBuilder) -> Result<reqwest::Response, Error> {
         request.send().await.map_err(|e| self.lost(&e))
     }
 
-    pub(super) async fn data(&self, path: &str, query: &[(&'static str, String)]) -> Result<Json, Error> {
+    async fn data(&self, path: &str, query: &[(&'static str, String)]) -> Result<Json, Error> {
         self.ask(path, query).await?.map_err(Error::Export)
     }
 
@@ -205,43 +156,13 @@ impl Source {
         Ok(Err(format!("{}{path} answered {status}: {said}", self.node.url)))
     }
 
-    pub(super) fn lost(&self, error: &reqwest::Error) -> Error {
+    fn lost(&self, error: &reqwest::Error) -> Error {
         Error::Export(self.node.unreachable(error))
     }
 
-    pub(super) fn unexpected(&self, what: &str, error: &serde_json::Error) -> Error {
+    fn unexpected(&self, what: &str, error: &serde_json::Error) -> Error {
         Error::Export(format!("{} returned {what} in an unexpected form: {error}", self.node.url))
     }
-}
-
-fn times(range: Range) -> Vec<(&'static str, String)> {
-    let text = |ms: i64| format!("{:.3}", ms as f64 / 1000.0);
-    vec![("start", text(range.start_ms)), ("end", text(range.end_ms))]
-}
-
-fn selector(matchers: &[Matcher]) -> String {
-    let name = |name: &str| {
-        if is_spelled(name) && !name.contains(':') { name.to_owned() } else { format!("\"{}\"", escaped(name)) }
-    };
-    let text: Vec<String> =
-        matchers.iter().map(|m| format!("{}{}\"{}\"", name(&m.name), operator(m.op), escaped(&m.value))).collect();
-    format!("{{{}}}", text.join(","))
-}
-
-/// Labels that a configuration of Prometheus adds to all series.
-fn external_labels(yaml: &str) -> Vec<(String, String)> {
-    #[derive(Default, serde::Deserialize)]
-    #[serde(default)]
-    struct Configuration {
-        global: Global,
-    }
-    #[derive(Default, serde::Deserialize)]
-    #[serde(default)]
-    struct Global {
-        external_labels: Labels,
-    }
-    let configuration: Configuration = trine_query::go::yaml::read(yaml).unwrap_or_default();
-    configuration.global.external_labels.into_iter().collect()
 }
 
 /// The exemplars of a series as the node has them.
@@ -266,19 +187,6 @@ impl FoundExemplar {
         let time_ms = (self.timestamp * 1000.0).round() as i64;
         Some(Exemplar { labels: self.labels, value: self.value.parse().ok()?, time_ms })
     }
-}
-
-fn kind(op: MatchOp) -> i32 {
-    match op {
-        MatchOp::Eq => 0,
-        MatchOp::NotEq => 1,
-        MatchOp::Regex => 2,
-        MatchOp::NotRegex => 3,
-    }
-}
-
-fn operator(op: MatchOp) -> &'static str {
-    ["=", "!=", "=~", "!~"][kind(op) as usize]
 }
 
 /// Frames as they come.
@@ -321,14 +229,6 @@ impl Stream {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn labels_that_are_added_are_known() {
-        let yaml = "global:\n  scrape_interval: 1m\n  external_labels:\n    \"cluster\": \"ea\\\"st\"\n    \"b\": \"\"\nother: x\n";
-        let pairs = [("b", ""), ("cluster", "ea\"st")].map(|(n, v)| (n.to_owned(), v.to_owned()));
-        assert_eq!(external_labels(yaml), pairs);
-        assert_eq!(external_labels("global:\n  scrape_interval: 1m\n"), []);
-    }
 
     #[test]
     fn exemplars_are_read_as_the_node_writes_them() {

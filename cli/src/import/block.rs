@@ -4,6 +4,7 @@
 //! so memory does not grow with the block. Layouts: `tsdb/docs/format` of Prometheus.
 mod chunks;
 mod fault;
+mod folder;
 mod index;
 mod paged;
 mod symbols;
@@ -15,13 +16,13 @@ use std::io::Read;
 use std::path::Path;
 
 use serde::Deserialize;
-use trine_protocol::chunk::histogram::Histograms;
-use trine_protocol::chunk::{self, Encoding};
 
 use self::chunks::Chunks;
 use self::fault::Fault;
+pub(super) use self::folder::Folder;
 use self::index::{Index, Next, Series};
 use self::tombstones::{Stone, Tombstones};
+use super::chunk;
 use super::intake::Intake;
 use super::tally::Place;
 use crate::error::Error;
@@ -29,8 +30,8 @@ use crate::transfer::Range;
 use crate::transfer::remote_write::Metadata;
 
 /// Longest `meta.json` that is read. It lists the blocks that were merged.
-const META_BYTES_MAX: u64 = 16 << 20;
-const UNREADABLE: &str = "block[s] that cannot be read";
+pub(super) const META_BYTES_MAX: u64 = 16 << 20;
+pub(super) const UNREADABLE: &str = "block[s] that cannot be read";
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -51,16 +52,20 @@ pub(super) fn read(dir: &Path, from: Place, intake: &mut Intake) -> Result<(), E
     if times(dir).is_some_and(|times| intake.range().overlap(times).is_none()) {
         return Ok(());
     }
-    let mut index = match Index::open(&dir.join("index"), from.offset) {
+    read_folder(&dir, from, intake)
+}
+
+pub(super) fn read_folder(folder: &dyn Folder, from: Place, intake: &mut Intake) -> Result<(), Error> {
+    let mut index = match folder.open("index")?.map_err(Fault::Io).and_then(|file| Index::open(file, from.offset)) {
         Ok(index) => index,
         Err(fault) => return intake.damage(UNREADABLE, format_args!("index: {fault}")),
     };
     // Without its tombstones a block would bring deleted samples back.
-    let mut tombstones = match Tombstones::open(&dir.join("tombstones")) {
+    let mut tombstones = match Tombstones::open(folder.open("tombstones")?) {
         Ok(tombstones) => tombstones,
         Err(fault) => return intake.damage(UNREADABLE, format_args!("tombstones: {fault}")),
     };
-    let mut chunks = Chunks::new(dir.join("chunks"));
+    let mut chunks = Chunks::new(folder);
     let mut series = Series::default();
     loop {
         match index.next(&mut series) {
@@ -76,6 +81,7 @@ pub(super) fn read(dir: &Path, from: Place, intake: &mut Intake) -> Result<(), E
                     Ok(stones) => stones,
                     Err(fault) => return intake.damage(UNREADABLE, format_args!("tombstones: {fault}")),
                 };
+                folder.labels().iter().for_each(|(name, value)| series.labels.set(name, value));
                 let first = if series.offset == from.offset { from.units } else { 0 };
                 read_series(&series, first, stones, &mut chunks, index.share(), intake)?;
             }
@@ -88,56 +94,33 @@ fn read_series(
     series: &Series,
     first: u64,
     stones: &[Stone],
-    chunks: &mut Chunks,
+    chunks: &mut Chunks<'_>,
     share: f64,
     intake: &mut Intake,
 ) -> Result<(), Error> {
+    let takes = |intake: &mut Intake, time_ms| {
+        let is_deleted = stones.iter().any(|stone| stone.covers(time_ms));
+        if is_deleted {
+            intake.deleted();
+        }
+        !is_deleted
+    };
     intake.series(series.labels.as_slice(), &Metadata::default());
     for (units, (times, reference)) in (1..).zip(&series.chunks).filter(|(units, _)| *units > first) {
         if intake.range().overlap(*times).is_some() {
-            let fault = match chunks.read(*reference) {
-                Ok((encoding, data)) => read_chunk(encoding, data, stones, intake)?.err(),
+            let fault = match chunks.read(*reference)? {
+                Ok(chunk) => chunk::deliver(chunk, intake, takes)?.err().map(Fault::from),
                 Err(fault) => Some(fault),
             };
             if let Some(fault) = fault {
-                let reason = if matches!(fault, Fault::Encoding(_)) {
-                    "chunk[s] of an unknown encoding"
-                } else {
-                    "damaged chunk[s]"
-                };
-                intake.damage(reason, format_args!("{}, a chunk of {series}: {fault}", chunks::place(*reference)))?;
+                let reason = if matches!(fault, Fault::Encoding(_)) { chunk::UNKNOWN } else { chunk::DAMAGED };
+                intake.damage(
+                    reason,
+                    format_args!("{}, a chunk of {}: {fault}", chunks::place(*reference), series.labels),
+                )?;
             }
         }
         intake.reached(Place { offset: series.offset, units }, share)?;
     }
     Ok(())
-}
-
-/// The inner error is damage of the chunk.
-fn read_chunk(
-    encoding: Encoding,
-    data: &[u8],
-    stones: &[Stone],
-    intake: &mut Intake,
-) -> Result<Result<(), Fault>, Error> {
-    let is_deleted = |time_ms: i64| stones.iter().any(|stone| stone.covers(time_ms));
-    if encoding == Encoding::Xor {
-        let decoded = chunk::decode(data, |time_ms, value| match is_deleted(time_ms) {
-            true => intake.deleted(),
-            false => drop(intake.sample(time_ms, value)),
-        });
-        return Ok(decoded.map_err(|_| Fault::Invalid("sample")));
-    }
-    let mut histograms = match Histograms::new(data, encoding == Encoding::FloatHistogram) {
-        Ok(histograms) => histograms,
-        Err(damage) => return Ok(Err(damage.into())),
-    };
-    loop {
-        match histograms.read() {
-            Ok(Some(histogram)) if is_deleted(histogram.timestamp) => intake.deleted(),
-            Ok(Some(histogram)) => intake.histogram(histogram)?,
-            Ok(None) => return Ok(Ok(())),
-            Err(damage) => return Ok(Err(damage.into())),
-        }
-    }
 }

@@ -16,7 +16,7 @@ const ROUNDS: u64 = 1_000;
 pub(super) fn of_path(path: &Path) -> Result<(Seen, Tally), Error> {
     let inputs = [Input::open(path)?];
     let mut intake = Intake::new(Pass::Check, &inputs, Position::new(Range { start_ms: i64::MIN, end_ms: i64::MAX }));
-    let seen = super::read(0, &inputs[0], Place::default(), &mut intake)?;
+    let seen = super::files::read(0, &inputs[0], Place::default(), &mut intake)?;
     Ok((seen, intake.finish()?))
 }
 
@@ -27,7 +27,7 @@ pub(super) fn of_bytes(bytes: &[u8]) -> Result<(Seen, Tally), Error> {
 }
 
 /// Mutations of `whole`. The number of each one is its seed.
-pub(super) fn mutations(whole: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+pub(crate) fn mutations(whole: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     let rounds =
         std::env::var("TRINE_MUTATIONS").map_or(ROUNDS, |count| count.parse().expect("TRINE_MUTATIONS is a count"));
     (0..rounds).map(move |seed| {

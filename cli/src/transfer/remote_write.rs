@@ -1,5 +1,6 @@
 //! Requests of remote write 2.0, built series by series in buffers that the next request uses again.
 use std::collections::HashMap;
+use std::fmt;
 
 use prost::Message;
 use reqwest::header::HeaderMap;
@@ -23,6 +24,8 @@ const SAMPLE: u8 = 0x12;
 const HISTOGRAM: u8 = 0x1a;
 const EXEMPLAR: u8 = 0x22;
 const METADATA: u8 = 0x2a;
+/// Labels that a message shows.
+const SHOWN_MAX: usize = 8;
 
 /// Type, help and unit of a metric.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize)]
@@ -64,12 +67,30 @@ impl Pairs {
         slot.1.push_str(value);
     }
 
+    /// Adds or replaces a label among sorted ones.
+    pub(crate) fn set(&mut self, name: &str, value: &str) {
+        match self.as_slice().binary_search_by(|(other, _)| other.as_str().cmp(name)) {
+            Ok(index) => value.clone_into(&mut self.slots[index].1),
+            Err(index) => {
+                self.push(name, value);
+                self.slots[index..self.len].rotate_right(1);
+            }
+        }
+    }
+
     pub(crate) fn sort(&mut self) {
         self.slots[..self.len].sort_unstable();
     }
 
     pub(crate) fn as_slice(&self) -> &[(String, String)] {
         &self.slots[..self.len]
+    }
+}
+
+impl fmt::Display for Pairs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let labels = self.as_slice().iter().take(SHOWN_MAX).map(|(name, value)| format!("{name:.60}=\"{value:.60}\""));
+        write!(f, "{{{}}}", labels.collect::<Vec<_>>().join(", "))
     }
 }
 

@@ -4,54 +4,59 @@
 //! file   magic (4)  version (1)  padding (3)  chunk ...
 //! chunk  varint length of the data  encoding (1)  data  CRC-32C (4) of encoding and data
 //! ```
-use std::path::PathBuf;
-
 use trine_protocol::chunk::Encoding;
 
 use super::fault::Fault;
+use super::folder::Folder;
 use super::paged::{Paged, SEQUENTIAL_BYTES};
+use crate::error::Error;
+use crate::import::chunk;
 
 pub(super) const FORMAT: (u32, u8) = (0x85bd_40dd, 1);
 /// Longest chunk. Prometheus aims at a kilobyte.
 const CHUNK_BYTES_MAX: u64 = 16 << 20;
 
-pub(super) struct Chunks {
-    dir: PathBuf,
+pub(super) struct Chunks<'a> {
+    folder: &'a dyn Folder,
     /// The file of the last chunk, with its number. Chunks lie in the order of their series.
-    open: Option<(u64, Paged)>,
+    open: Option<(u64, Result<Paged, Fault>)>,
     bytes: Vec<u8>,
 }
 
-impl Chunks {
-    pub(super) fn new(dir: PathBuf) -> Self {
-        Self { dir, open: None, bytes: Vec::new() }
+/// Encoding and data of a chunk whose checksum fits.
+type Checked<'a> = Result<(Encoding, &'a [u8]), Fault>;
+
+impl<'a> Chunks<'a> {
+    pub(super) fn new(folder: &'a dyn Folder) -> Self {
+        Self { folder, open: None, bytes: Vec::new() }
     }
 
-    /// The data of a chunk whose checksum fits.
-    pub(super) fn read(&mut self, reference: u64) -> Result<(Encoding, &[u8]), Fault> {
-        let (number, mut offset) = split(reference);
-        let file = match &mut self.open {
-            Some((open, file)) if *open == number => file,
-            other => {
-                &mut other
-                    .insert((number, Paged::open(&self.dir.join(format!("{number:06}")), FORMAT, SEQUENTIAL_BYTES)?))
-                    .1
+    pub(super) fn read(&mut self, reference: u64) -> Result<Checked<'_>, Error> {
+        let (number, offset) = split(reference);
+        // A fetched file frees its room before the next one takes any.
+        self.open.take_if(|(open, _)| *open != number);
+        let (_, file) = match &mut self.open {
+            Some(open) => open,
+            none => {
+                let file = self.folder.open(&format!("chunks/{number:06}"))?.map_err(Fault::Io);
+                none.insert((number, file.and_then(|file| Paged::open(file, FORMAT, SEQUENTIAL_BYTES))))
             }
         };
-        let len = file.uvarint(&mut offset)?;
-        if len > CHUNK_BYTES_MAX {
-            return Err(Fault::Invalid("length"));
-        }
-        file.verify(offset, len + 1)?;
-        file.read(offset, len + 1, &mut self.bytes)?;
-        let encoding = match self.bytes[0] {
-            1 => Encoding::Xor,
-            2 => Encoding::Histogram,
-            3 => Encoding::FloatHistogram,
-            other => return Err(Fault::Encoding(other)),
-        };
-        Ok((encoding, &self.bytes[1..]))
+        Ok(match file {
+            Ok(file) => read_at(file, offset, &mut self.bytes),
+            Err(fault) => Err(Fault::File(fault.to_string())),
+        })
     }
+}
+
+fn read_at<'a>(file: &mut Paged, mut offset: u64, bytes: &'a mut Vec<u8>) -> Checked<'a> {
+    let len = file.uvarint(&mut offset)?;
+    if len > CHUNK_BYTES_MAX {
+        return Err(Fault::Invalid("length"));
+    }
+    file.verify(offset, len + 1)?;
+    file.read(offset, len + 1, bytes)?;
+    Ok((chunk::encoding(bytes[0].into()).ok_or(Fault::Encoding(bytes[0]))?, &bytes[1..]))
 }
 
 /// File and offset of a chunk, for messages.

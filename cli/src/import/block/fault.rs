@@ -5,6 +5,9 @@ use trine_protocol::chunk::Damaged;
 pub(super) enum Fault {
     #[error("{0}")]
     Io(#[from] std::io::Error),
+    /// The fault of a whole file, which each of its chunks has.
+    #[error("{0}")]
+    File(String),
     #[error("the data ends too early")]
     Short,
     #[error("the checksum is wrong")]

@@ -4,8 +4,7 @@
 //! file    magic (4)  version (1)  symbols  series ...  other sections  six offsets of sections (8 each)  CRC-32C (4)
 //! series  at a multiple of 16: varint length, labels and chunks, CRC-32C (4)
 //! ```
-use std::fmt;
-use std::path::Path;
+use std::fs::File;
 
 use trine_store::codec::Reader;
 
@@ -24,8 +23,6 @@ const ENTRY_BYTES_MAX: u64 = 2 << 20;
 /// Most labels of a series, and their most bytes. The cluster refuses far fewer.
 const LABELS_MAX: u64 = 10_000;
 const LABEL_BYTES_MAX: usize = 1 << 20;
-/// Labels that a message shows.
-const SHOWN_MAX: usize = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct Series {
@@ -39,17 +36,6 @@ impl Series {
     /// The number by which tombstones name the series.
     pub(super) fn id(&self) -> u64 {
         self.offset / ALIGNMENT
-    }
-}
-
-impl fmt::Display for Series {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let labels = self.labels.as_slice().iter().take(SHOWN_MAX);
-        write!(
-            f,
-            "{{{}}}",
-            labels.map(|(name, value)| format!("{name:.60}=\"{value:.60}\"")).collect::<Vec<_>>().join(", ")
-        )
     }
 }
 
@@ -76,8 +62,8 @@ pub(super) struct Index {
 
 impl Index {
     /// Opens an index at the series with the offset `from`, or at its first one.
-    pub(super) fn open(path: &Path, from: u64) -> Result<Self, Fault> {
-        let mut file = Paged::open(path, FORMAT, SEQUENTIAL_BYTES)?;
+    pub(super) fn open(index: File, from: u64) -> Result<Self, Fault> {
+        let mut file = Paged::open(index.try_clone()?, FORMAT, SEQUENTIAL_BYTES)?;
         let contents = file.len.checked_sub(CONTENTS_BYTES + CHECKSUM_BYTES).ok_or(Fault::Short)?;
         file.verify(contents, CONTENTS_BYTES)?;
         let mut entry = Vec::new();
@@ -88,7 +74,7 @@ impl Index {
         }
         // An absent section has the offset 0.
         let end = sections[2..].iter().copied().filter(|offset| *offset >= sections[1]).min().unwrap_or(contents);
-        let symbols = Symbols::open(Paged::open(path, FORMAT, SYMBOL_CACHE_BYTES)?, sections[0])?;
+        let symbols = Symbols::open(Paged::open(index, FORMAT, SYMBOL_CACHE_BYTES)?, sections[0])?;
         let start = sections[1].next_multiple_of(ALIGNMENT);
         Ok(Self { file, symbols, start, end, next: start.max(from), entry })
     }

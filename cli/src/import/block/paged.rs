@@ -1,7 +1,6 @@
 //! A file that is read by range through a cache of a fixed size. Every range is checked against the size of the file.
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
 
 use super::fault::Fault;
 
@@ -19,8 +18,7 @@ pub(super) struct Paged {
 
 impl Paged {
     /// Opens a file that begins with a magic number and a version.
-    pub(super) fn open(path: &Path, (magic, known): (u32, u8), cache_bytes: u64) -> Result<Self, Fault> {
-        let file = File::open(path)?;
+    pub(super) fn open(file: File, (magic, known): (u32, u8), cache_bytes: u64) -> Result<Self, Fault> {
         let len = file.metadata()?.len();
         let slots = vec![Default::default(); cache_bytes.min(len).div_ceil(PAGE_BYTES).max(1) as usize];
         let mut paged = Self { file, len, slots };

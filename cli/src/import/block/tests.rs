@@ -83,10 +83,11 @@ fn more_symbols_and_tombstones_than_memory_keeps_are_read() {
     write(dir.path(), 1_100_000, |_| {});
     let (seen, tally) = of_path(dir.path()).unwrap();
     assert_eq!((seen.facts, tally.deleted, tally.missing.len()), (SERIES * (SAMPLES - 2), SERIES * 2, 0));
-    let (mut index, mut series) = (index::Index::open(&dir.path().join("index"), 0).unwrap(), index::Series::default());
+    let file = std::fs::File::open(dir.path().join("index")).unwrap();
+    let (mut index, mut series) = (index::Index::open(file, 0).unwrap(), index::Series::default());
     for number in 0..SERIES {
         assert!(matches!(index.next(&mut series), index::Next::Series));
-        assert_eq!(series.to_string(), format!("{{__name__=\"m{number}\"}}"));
+        assert_eq!(series.labels.to_string(), format!("{{__name__=\"m{number}\"}}"));
     }
 }
 

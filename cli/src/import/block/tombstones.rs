@@ -5,7 +5,8 @@
 //! ```text
 //! magic (4)  version (1)  { varint series, signed varint first time, signed varint last time } ...  CRC-32C (4) of the entries
 //! ```
-use std::path::Path;
+use std::fs::File;
+use std::io;
 
 use super::fault::Fault;
 use super::paged::{CHECKSUM_BYTES, Paged, SEQUENTIAL_BYTES};
@@ -37,8 +38,11 @@ pub(super) struct Tombstones {
 }
 
 impl Tombstones {
-    pub(super) fn open(path: &Path) -> Result<Self, Fault> {
-        let mut file = path.try_exists()?.then(|| Paged::open(path, FORMAT, SEQUENTIAL_BYTES)).transpose()?;
+    pub(super) fn open(file: io::Result<File>) -> Result<Self, Fault> {
+        let mut file = match file {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            file => Some(Paged::open(file?, FORMAT, SEQUENTIAL_BYTES)?),
+        };
         if let Some(file) = &mut file {
             file.verify(HEADER_BYTES, file.len.checked_sub(HEADER_BYTES + CHECKSUM_BYTES).ok_or(Fault::Short)?)?;
         }

@@ -6,15 +6,15 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use trine_test_kit::mock::{Body, Request, Response, reply};
 use trine_test_kit::{Mock, own_address};
 
-pub(super) struct Proxy {
-    pub(super) server: Mock,
+pub(crate) struct Proxy {
+    pub(crate) server: Mock,
     faults: Arc<Mutex<Faults>>,
 }
 
 #[derive(Default)]
-pub(super) struct Faults {
+pub(crate) struct Faults {
     /// Requests with this text in their path get 503.
-    pub(super) outage: Option<&'static str>,
+    pub(crate) outage: Option<&'static str>,
     /// Number of requests that pass before the outage or the trap.
     pub(super) spared_count: usize,
     /// Whether the first write of each object gets 503, and its first read is cut or has a flipped bit.
@@ -40,7 +40,7 @@ impl Faults {
 }
 
 impl Proxy {
-    pub(super) fn start(store: SocketAddr) -> Self {
+    pub(crate) fn start(store: SocketAddr) -> Self {
         let faults = Arc::<Mutex<Faults>>::default();
         let shared = faults.clone();
         // The kit's client installs the provider of TLS, without which no client is built.
@@ -51,7 +51,7 @@ impl Proxy {
         Self { server, faults }
     }
 
-    pub(super) fn faults(&self) -> MutexGuard<'_, Faults> {
+    pub(crate) fn faults(&self) -> MutexGuard<'_, Faults> {
         self.faults.lock().unwrap()
     }
 }

@@ -8,9 +8,9 @@ use tempfile::TempDir;
 use trine_bucket::ObjectStoreConfig;
 use trine_test_kit::{Program, localhost_ports, own_ip, target_dir, until_blocking};
 
-pub(super) const USER: &str = "tester";
+pub(crate) const USER: &str = "tester";
 /// Base64, because Azure demands that.
-pub(super) const SECRET: &str = "bm90LWZvci10aGUtbG9ncy0x";
+pub(crate) const SECRET: &str = "bm90LWZvci10aGUtbG9ncy0x";
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Creates a container with a signed request. The arguments are URL, account and key.
 const CREATE_CONTAINER: &str = r#"
@@ -21,17 +21,17 @@ const headers = {"x-ms-date": date, "x-ms-version": "2023-11-03", authorization:
 fetch(`${url}?restype=container`, {method: "PUT", headers}).then(answer => process.exit(answer.ok ? 0 : 1));
 "#;
 
-pub(super) struct Store {
+pub(crate) struct Store {
     program: Option<Program>,
-    pub(super) address: SocketAddr,
+    pub(crate) address: SocketAddr,
     /// The section of a node that uses the store.
-    pub(super) config: ObjectStoreConfig,
+    pub(crate) config: ObjectStoreConfig,
     pub(super) dir: TempDir,
 }
 
 impl Store {
     /// Starts the store that `TRINE_STORE` names. The default is MinIO.
-    pub(super) fn start() -> Self {
+    pub(crate) fn start() -> Self {
         match std::env::var("TRINE_STORE").as_deref().unwrap_or("minio") {
             "minio" => Self::new().minio(&[]),
             "seaweedfs" => Self::new().seaweedfs(),

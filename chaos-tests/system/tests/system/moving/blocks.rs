@@ -23,14 +23,19 @@ fn old_blocks(dir: &Path, start_ms: i64) {
                 .unwrap();
         }
     }
+    make_blocks(dir, text, "prometheus");
+}
+
+/// Turns lines of OpenMetrics into blocks of two hours, in a folder of `dir`.
+pub(crate) fn make_blocks(dir: &Path, text: String, folder: &str) {
     std::fs::write(dir.join("old.om"), text + "# EOF\n").unwrap();
-    let words = ["tsdb", "create-blocks-from", "openmetrics", "old.om", "prometheus"];
+    let words = ["tsdb", "create-blocks-from", "openmetrics", "old.om", folder];
     output_of(Command::new(installed("promtool", "prometheus")).args(words).current_dir(dir));
 }
 
-async fn start_prometheus(dir: &Path) -> (Http, Program) {
+pub(crate) async fn start_prometheus(dir: &Path, global: &str) -> (Http, Program) {
     let address = own_address().to_string();
-    std::fs::write(dir.join("prometheus.yml"), "global: {}\n").unwrap();
+    std::fs::write(dir.join("prometheus.yml"), format!("global: {{{global}}}\n")).unwrap();
     let mut command = Command::new(installed("prometheus", "prometheus"));
     command.current_dir(dir).args(["--config.file=prometheus.yml", "--storage.tsdb.path=prometheus"]);
     command.args([
@@ -45,7 +50,7 @@ async fn start_prometheus(dir: &Path) -> (Http, Program) {
 }
 
 /// Series of 150 samples that end with a stale marker. The histograms reset once, and get a negative bucket later.
-fn newest(start_ms: i64) -> WriteRequest {
+pub(crate) fn newest(start_ms: i64) -> WriteRequest {
     let labels = |name: &str| vec![Label { name: "__name__".into(), value: name.into() }];
     let times = || (0..150).map(|n| (n, start_ms + n * 10_000 + n % 7));
     let histogram = |n: i64, time_ms, is_float: bool| match data::histogram(n % 100, time_ms, is_float) {
@@ -68,7 +73,7 @@ fn newest(start_ms: i64) -> WriteRequest {
 }
 
 /// An answer with its numbers as floats, because the last digit of a bucket's bound is a matter of rounding.
-async fn answer(http: &Http, query: &str, time_ms: i64) -> Value {
+pub(crate) async fn answer(http: &Http, query: &str, time_ms: i64) -> Value {
     fn rounded(value: &mut Value) {
         match value {
             Value::Array(items) => items.iter_mut().for_each(rounded),
@@ -92,7 +97,7 @@ async fn a_snapshot_gives_the_samples_of_its_prometheus() {
     let (dir, now_ms) = (node.dir(), now_ms());
     let (old_ms, new_ms) = ((now_ms / HOUR_MS - 30) * HOUR_MS, now_ms - HOUR_MS);
     old_blocks(dir, old_ms);
-    let (theirs, _prometheus) = start_prometheus(dir).await;
+    let (theirs, _prometheus) = start_prometheus(dir, "").await;
     let body = snappy::body(&newest(new_ms));
     data::post(&theirs, "", "/api/v1/write", "application/x-protobuf", body).await;
     // Few enough that Prometheus does not rewrite the blocks: one hour of one series, which is 120 samples.
