@@ -174,6 +174,7 @@ fn logs() -> [Vec<Command>; 2] {
         Command::SetMaintenance { node: 9, until_ms: 4, beside: BTreeSet::new() },
         Command::ConfigureNode { node: 1, options: meta::NodeOptions::default() },
         Command::SetLeaders { leaders: [(0, 1)].into() },
+        Command::UseNewDefaults,
         Command::SetView { tenant: "t".to_owned(), id: "i".to_owned(), view: Some(meta::SavedView::default()) },
         Command::ChangeTier(meta::TierChange::Enable { folder: "/f".to_owned() }),
         Command::ChangeTier(meta::TierChange::BeginSweep { round: 1, nonce: 2, at_ms: 3 }),

@@ -13,6 +13,7 @@ pub mod notifier;
 mod outage;
 mod past;
 mod places;
+mod progress;
 mod restore;
 mod results;
 mod saved;
@@ -32,8 +33,9 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tracing::warn;
-use trine_collect::config::Loaded;
+use trine_collect::config::{Loaded, RemoteWrites};
 use trine_collect::live::Configuration;
+use trine_collect::scrape::Unstored;
 use trine_query::go::template::url_encode;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup, Surroundings};
 use trine_query::rules::group::{Group, Kind, Language, read_group};
@@ -95,6 +97,8 @@ impl Around {
 pub(crate) struct Wanted {
     groups: BTreeMap<GroupKey, Arc<PlannedGroup>>,
     around: Arc<Around>,
+    /// The receivers of the same configuration as the groups and the external labels.
+    remote_write: Arc<RemoteWrites>,
 }
 
 /// Evaluates the groups that this node owns.
@@ -110,6 +114,8 @@ pub(crate) struct Ruler {
     past_places: Arc<Semaphore>,
     pub(crate) configuration: Configuration,
     pub(crate) notifier: Notifier,
+    /// Stale markers of deleted groups.
+    pub(crate) unstored: Unstored,
     wanted: ArcSwap<Wanted>,
     started_ms: i64,
     outage: ArcSwapOption<Outage>,
@@ -157,6 +163,7 @@ impl Ruler {
                 .fold(Configuration::new(config.config_file.clone()), Configuration::with_kubernetes)
                 .with_kubeconfig(config.kubeconfig_file.clone()),
             notifier: Notifier::new(QueueLimits::default()),
+            unstored: Unstored::default(),
             wanted: ArcSwap::default(),
             started_ms: config.clock.now_ms(),
             outage: ArcSwapOption::empty(),
@@ -265,7 +272,7 @@ impl Ruler {
         };
         // The same value lets running groups continue.
         let around = if *before.around == around { before.around.clone() } else { Arc::new(around) };
-        self.wanted.store(Arc::new(Wanted { groups, around }));
+        self.wanted.store(Arc::new(Wanted { groups, around, remote_write: Arc::new(loaded.remote_write.clone()) }));
         if self.is_unheard() && !was_unheard {
             warn!("{}", SilenceError::NotConfigured);
         }
@@ -343,6 +350,7 @@ impl Ruler {
             Err(error) => warn!(group = key.name, %error, "the state of a deleted group stays"),
         }
         let ended_ms = self.clock().now_ms();
+        let _promise = self.unstored.promise(ended_ms);
         let now_ms = ended_ms + 2 * interval_ms as i64;
         self.clock().reach(now_ms).await;
         let series = state.rules.iter().flat_map(|rule| &rule.written);

@@ -15,6 +15,7 @@ pub mod http;
 mod load;
 mod merge;
 mod notices;
+mod remote_write;
 mod scrape;
 mod size;
 #[cfg(test)]
@@ -32,6 +33,7 @@ pub use self::global::GlobalConfig;
 pub use self::http::HttpClientConfig;
 pub(crate) use self::load::load_right_files;
 pub use self::load::{FileError, LoadError, Loaded, RuleFile, load, parse};
+pub use self::remote_write::{QueueConfig, RemoteWriteConfig, RemoteWrites};
 pub use self::scrape::{ScrapeConfig, ScrapeProtocol};
 pub use self::size::Size;
 pub use super::secret::Secret;
@@ -53,6 +55,9 @@ section! {
         pub scrape_config_files: Vec<String>,
         #[serde(skip_serializing_if = "empty")]
         pub scrape_configs: Vec<ScrapeConfig>,
+        /// [`Loaded::remote_write`] has the content.
+        #[serde(skip)]
+        pub remote_write: Ignored,
         /// The other sections are about a server that Trine replaces.
         #[serde(skip)]
         pub runtime: Ignored,
@@ -62,8 +67,6 @@ section! {
         pub tracing: Ignored,
         #[serde(skip)]
         pub otlp: Ignored,
-        #[serde(skip)]
-        pub remote_write: Ignored,
         #[serde(skip)]
         pub remote_read: Ignored,
     }

@@ -3,7 +3,7 @@
 //! Start at [`scrape`]. Nothing here knows a cluster or stores a sample: the caller implements [`scrape::ScrapeEnv`].
 //!
 //! ```text
-//! scrape exposition              schedule scrapes; parse their pages
+//! scrape exposition remote_write schedule scrapes; parse their pages; encode their samples
 //! live operator manifests        the configuration in force; the operator's objects; Helm values
 //! discovery relabel              find targets; change labels
 //! kubernetes http certificate    clients
@@ -23,5 +23,6 @@ pub mod manifests;
 pub mod names;
 mod operator;
 pub mod relabel;
+pub mod remote_write;
 pub mod scrape;
 mod secret;

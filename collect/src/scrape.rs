@@ -19,6 +19,7 @@ mod simulation;
 mod status;
 mod target;
 mod times;
+mod unstored;
 mod writer;
 
 use std::collections::{BTreeMap, HashMap};
@@ -40,6 +41,7 @@ use self::listing::{Lister, Listing};
 pub use self::memory::{Held, Memory};
 pub use self::samples::{Item, Samples};
 pub use self::target::Target;
+pub use self::unstored::{Promise, Unstored};
 use trine_store::error_chain;
 
 use self::times::Unscheduled;
@@ -65,6 +67,7 @@ pub struct Scraper<G> {
     memory: Memory,
     counts: Counts,
     writer: Writer,
+    unstored: Unstored,
     unscheduled: Unscheduled,
     queries: Semaphore,
     pools: Mutex<BTreeMap<String, Pool>>,
@@ -136,6 +139,7 @@ impl<G: ScrapeEnv> Scraper<G> {
             memory: Memory::new(memory_bytes),
             counts: Counts::default(),
             writer: Writer::default(),
+            unstored: Unstored::default(),
             unscheduled: Unscheduled::default(),
             queries: Semaphore::new(QUERIES_AT_ONCE),
             pools: Mutex::default(),
@@ -155,6 +159,11 @@ impl<G: ScrapeEnv> Scraper<G> {
 
     pub fn env(&self) -> &G {
         &self.env
+    }
+
+    /// The scrapes and stale markers that are not stored yet.
+    pub fn unstored(&self) -> &Unstored {
+        &self.unstored
     }
 
     pub fn has_jobs(&self) -> bool {

@@ -57,9 +57,9 @@ groups:
           summary: "The disk of {{ $labels.instance }} will be full within a day."
 
       - alert: TrineRequestsFail
-        # 501 is the answer to requests for parts of an API that Trine does not have.
+        # 501 is the answer to requests for parts of an API that Trine does not have. 508 is the answer to its own remote_write.
         expr: |
-          sum by (instance) (rate(trine_api_requests_total{code=~"5..", code!="501"}[5m]))
+          sum by (instance) (rate(trine_api_requests_total{code=~"5..", code!~"501|508"}[5m]))
             / sum by (instance) (rate(trine_api_requests_total[5m])) > 0.01
         for: 10m
         labels:
@@ -257,6 +257,28 @@ groups:
           severity: warning
         annotations:
           summary: "The upload backlog of {{ $labels.instance }} has not shrunk for three hours."
+
+      - alert: TrineRemoteWriteBehind
+        expr: max by (job, remote_name, url) (trine_remote_write_behind_seconds) > 300
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "remote_write to {{ $labels.url }} is {{ $value | humanizeDuration }} behind."
+
+      - alert: TrineRemoteWriteIncomplete
+        # trine_node_ready leaves out the servers of Prometheus, which have the same metric.
+        expr: |
+          (
+            rate(prometheus_remote_storage_samples_failed_total[5m]) > 0
+            or rate(trine_remote_write_late_samples_total[5m]) > 0
+            or trine_remote_write_unusable_entries > 0
+          ) and on (instance) trine_node_ready
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "remote_write of {{ $labels.instance }} leaves samples out."
 
       - alert: TrineCertificateExpiresSoon
         expr: trine_certificate_expiry_time_seconds - time() < 14 * 86400

@@ -95,3 +95,24 @@ tests:
             exp_annotations: {summary: "The upload backlog of stuck has not shrunk for three hours."}
           - exp_labels: {severity: warning, instance: growing}
             exp_annotations: {summary: "The upload backlog of growing has not shrunk for three hours."}
+
+  - name: forwarding must keep up and be complete
+    interval: 1m
+    input_series:
+      - {series: 'trine_remote_write_behind_seconds{url="down"}', values: 0+60x20}
+      - {series: 'trine_remote_write_behind_seconds{url="up"}', values: 30+0x20}
+      - {series: 'trine_node_ready{instance="a"}', values: 1+0x20}
+      - {series: 'prometheus_remote_storage_samples_failed_total{instance="a"}', values: 0+1x20}
+      - {series: 'prometheus_remote_storage_samples_failed_total{instance="prometheus"}', values: 0+1x20}
+    alert_rule_test:
+      - {alertname: TrineRemoteWriteBehind, eval_time: 9m, exp_alerts: []}
+      - alertname: TrineRemoteWriteBehind
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, url: down}
+            exp_annotations: {summary: "remote_write to down is 12m 0s behind."}
+      - alertname: TrineRemoteWriteIncomplete
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations: {summary: "remote_write of a leaves samples out."}

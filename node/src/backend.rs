@@ -71,6 +71,10 @@ fn over_rate(over: trine_actors::ingest::limits::OverRate) -> OverRate {
 
 #[async_trait]
 impl Ingest for ClusterBackend {
+    fn is_cluster(&self, id: &str) -> bool {
+        self.cluster.meta().cluster == id
+    }
+
     fn shard_of(&self, slot: Slot) -> u32 {
         self.cluster.shard_of(slot)
     }

@@ -27,6 +27,9 @@ pub const VALUE_BYTES_MAX: usize = 64 << 10;
 /// holds them. The bound is low enough for a manifest, which is written as a whole at each seal and travels in one
 /// message.
 pub const SHARD_BYTES_MAX: u64 = 16 << 20;
+/// First byte of the keys of registers that say how far a job has worked through the whole shard. Both halves of a split
+/// inherit such a register. Feature level 3.
+pub const PROGRESS_TAG: u8 = 0x80;
 /// Memory that a register takes besides its key and value.
 const OVERHEAD_BYTES: u64 = 128;
 /// Deletions that are remembered. They are forgotten in their order.
@@ -141,10 +144,10 @@ impl Registers {
         registers.take_while(move |register| register.key.starts_with(prefix))
     }
 
-    /// The registers that have one of these slots.
+    /// The registers that have one of these slots, and those of [`PROGRESS_TAG`].
     pub(crate) fn within(&self, slots: SlotRange) -> Self {
         let mut table = Table::clone(&self.0);
-        table.by_key.retain(|_, register| slots.contains(Slot(register.slot)));
+        table.by_key.retain(|key, register| key.starts_with(&[PROGRESS_TAG]) || slots.contains(Slot(register.slot)));
         table.bytes = table.by_key.values().map(Register::bytes).sum();
         Self(Arc::new(table))
     }

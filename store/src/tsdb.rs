@@ -25,5 +25,5 @@ pub use estimate::{Estimate, Probe, SelectorKey};
 pub use head::{FreezeJob, Frozen, HeadConfig, HeadStats, HeadView, MetricsHead, SeriesRef};
 pub use rollup::{Gap, Summary, fits_rollups};
 pub use view::{
-    CountSeries, FamilyMetadata, FloatReader, MetricsView, Presence, Series, SeriesSet, TextSet, ViewStats,
+    Batch, CountSeries, FamilyMetadata, FloatReader, MetricsView, Presence, Series, SeriesSet, TextSet, ViewStats,
 };

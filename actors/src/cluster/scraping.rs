@@ -16,9 +16,14 @@ impl Cluster {
         self.services.scraper.relabel_steps(pool, labels)
     }
 
-    /// Reasons why jobs may lack targets on this node.
+    /// Reasons why jobs may lack targets on this node, and why `remote_write` fails.
     pub fn scrape_troubles(&self) -> Vec<String> {
-        self.services.scraper.troubles()
+        [self.services.scraper.troubles(), self.services.forwarder.troubles()].concat()
+    }
+
+    /// Metrics of `remote_write` on this node.
+    pub fn forwarding_counts(&self) -> Vec<CountRow> {
+        self.services.forwarder.counts()
     }
 
     /// Metrics of the scrapes of this node.

@@ -21,10 +21,11 @@ use crate::rpc::proto::node_server::{Node, NodeServer};
 use crate::rpc::proto::{
     AccessReply, AccessRequest, AddCountsRequest, Addressed, BlockChunk, DeleteReply, DeleteRequest, FlushReply,
     FlushRequest, FragmentReply, FragmentRequest, HealingReply, HealingRequest, JoinReply, JoinRequest, LedgerReply,
-    LedgerRequest, LimitsReply, LimitsRequest, ListBlocksReply, ListBlocksRequest, PartResult, ProposeReply,
-    ProposeRequest, QueriesReply, QueriesRequest, ReadBlockRequest, RulesReply, RulesRequest, ScrubReply, ScrubRequest,
-    SettingsReply, SettingsRequest, StandingReply, StandingRequest, StatusReply, StatusRequest, StepReply, StepRequest,
-    SubmitReply, SubmitRequest, TargetsReply, TargetsRequest, UpgradeReply, UpgradeRequest,
+    LedgerRequest, LimitsReply, LimitsRequest, ListBlocksReply, ListBlocksRequest, PartResult, ProgressReply,
+    ProgressRequest, ProposeReply, ProposeRequest, QueriesReply, QueriesRequest, ReadBlockRequest, RulesReply,
+    RulesRequest, ScrubReply, ScrubRequest, SettingsReply, SettingsRequest, StandingReply, StandingRequest,
+    StatusReply, StatusRequest, StepReply, StepRequest, SubmitReply, SubmitRequest, TargetsReply, TargetsRequest,
+    UpgradeReply, UpgradeRequest,
 };
 use crate::rpc::proto::{SubmitManyReply, SubmitManyRequest};
 use crate::scatter::{self, Reply};
@@ -230,6 +231,11 @@ impl Node for NodeService {
         Ok(Response::new(TargetsReply {
             targets: targets.map_err(|error| Status::internal(error.to_string()))?.into(),
         }))
+    }
+
+    async fn progress(&self, request: Request<ProgressRequest>) -> Result<Response<ProgressReply>, Status> {
+        self.check(request.get_ref().to.as_ref())?;
+        Ok(Response::new(self.services.forwarder.progress()))
     }
 
     async fn scrub(&self, request: Request<ScrubRequest>) -> Result<Response<ScrubReply>, Status> {

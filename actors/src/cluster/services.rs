@@ -18,6 +18,7 @@ use crate::reconciler::salvage::Salvage;
 use crate::ruler::Ruler;
 use crate::scatter::ClusterScatter;
 use crate::scraper::ClusterEnv;
+use crate::scraper::forward::Forwarder;
 use crate::shard::{Expiry, HotStreams, Merges, NewBlocks, Room};
 use crate::tier::Keeper;
 
@@ -38,6 +39,7 @@ pub(crate) struct Services {
     pub(super) new_blocks: Arc<NewBlocks>,
     pub(super) ruler: Arc<Ruler>,
     pub(super) scraper: Arc<Scraper<ClusterEnv>>,
+    pub(super) forwarder: Arc<Forwarder>,
     pub(super) limits: Arc<Limits>,
     pub(super) generators: Arc<Generators>,
     pub(super) archiver: Arc<Archiver>,
@@ -80,18 +82,16 @@ impl Services {
             limits: limits.clone(),
             room: room.clone(),
         };
+        let scraper = Arc::new(Scraper::new(env, &config.ruler.tenant, context.budget.shares.scrape));
+        let ruler =
+            Arc::new(Ruler::new(context.clone(), router.clone(), ledger.clone(), scatter.clone(), spreader.clone()));
         Self {
             archiver: Arc::new(Archiver::new(context.clone())),
             tier: Arc::new(Keeper::new(context.clone())),
             salvage: Arc::new(Salvage::new(context.clone(), router.clone(), ledger.clone())),
-            scraper: Arc::new(Scraper::new(env, &config.ruler.tenant, context.budget.shares.scrape)),
-            ruler: Arc::new(Ruler::new(
-                context.clone(),
-                router.clone(),
-                ledger.clone(),
-                scatter.clone(),
-                spreader.clone(),
-            )),
+            forwarder: Arc::new(Forwarder::new(scraper.clone(), ruler.clone())),
+            scraper,
+            ruler,
             limits,
             generators,
             registers: ClusterRegisters::new(context.clone()),

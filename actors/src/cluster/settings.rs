@@ -53,8 +53,7 @@ impl Cluster {
     /// Changes settings. A change that deletes data waits, and can be undone until it is in force.
     pub async fn change_settings(&self, change: SettingsChange) -> Result<TakenChange, SettingsError> {
         self.settings().await?;
-        if self.context.meta().level < Level::THIRD && Setting::TIER.iter().any(|name| change.values.contains_key(name))
-        {
+        if self.context.meta().level < Level::THIRD && change.values.keys().copied().any(Setting::needs_third_level) {
             return Err(unfinished(&self.context).await.into());
         }
         let made_ms =

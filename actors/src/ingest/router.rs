@@ -22,6 +22,7 @@ use crate::context::NodeContext;
 use crate::error::{PeerError, WriteError};
 use crate::host::level::Level;
 use crate::ingest::generator::Generators;
+use crate::ingest::late::LateSamples;
 use crate::ingest::limits::Limits;
 use crate::rpc::outcome::from_proto;
 use crate::rpc::{answer, proto};
@@ -53,6 +54,7 @@ pub(crate) struct Router {
     limits: Arc<Limits>,
     generators: Arc<Generators>,
     tick: Arc<Tick>,
+    pub(crate) late: Arc<LateSamples>,
 }
 
 impl Router {
@@ -62,7 +64,7 @@ impl Router {
         limits: Arc<Limits>,
         generators: Arc<Generators>,
     ) -> Self {
-        Self { context, hot, limits, generators, tick: Arc::default() }
+        Self { context, hot, limits, generators, tick: Arc::default(), late: Arc::default() }
     }
 
     /// Hands a part to a shard's replica on this node.
@@ -89,6 +91,7 @@ impl Router {
             Some(left_out) => left_out.complete(outcome),
             None => outcome,
         };
+        self.late.took(handle.shard, &part, &self.context.config.ruler.tenant, outcome.accepted);
         if outcome.accepted > 0 && self.context.config.spread_bytes_per_second > 0 {
             self.hot.took(handle.shard, &part);
         }

@@ -228,6 +228,8 @@ pub enum Command {
         id: String,
         view: Option<SavedView>,
     },
+    /// Turns on the switches that are off after an upgrade. Only a founding proposes it.
+    UseNewDefaults,
 }
 
 /// Answer to a command.

@@ -110,7 +110,10 @@ pub(crate) fn decode_export(bytes: &[u8]) -> io::Result<Export> {
         Some(&LEVELLED_VERSION) => {
             let body = enveloped(body);
             let without_views = |_| decode_parts(&body).map(|parts| (parts, Arc::default()));
-            let (((mut export, later, last, third), tier), views) = decode("export", &body).or_else(without_views)?;
+            let upgraded = |_| decode("export", &body).or_else(without_views).map(|parts| (parts, false));
+            let ((((mut export, later, last, third), tier), views), is_new) =
+                decode("export", &body).or_else(upgraded)?;
+            export.state.has_new_defaults = is_new;
             export.state.views = views;
             export.state.tier = tier;
             export.state.stops = third.stops;
@@ -167,7 +170,9 @@ pub(crate) fn encode_export(export: &Export) -> Vec<u8> {
         let last = Last { backups, restored, splits, origins, aside };
         let MetaState { is_founding, restore_allows_missing, .. } = export.state;
         let third = Third { stops: export.state.stops.clone(), is_founding, restore_allows_missing };
-        body = if *level >= Level::THIRD && export.state.views.changes > 0 {
+        body = if *level >= Level::THIRD && export.state.has_new_defaults {
+            encode(&(export, later, last, third, &export.state.tier, &export.state.views, true))
+        } else if *level >= Level::THIRD && export.state.views.changes > 0 {
             encode(&(export, later, last, third, &export.state.tier, &export.state.views))
         } else if *level >= Level::THIRD && export.state.tier != Tier::default() {
             encode(&(export, later, last, third, &export.state.tier))
@@ -426,6 +431,13 @@ mod tests {
             hex(&bytes)
         );
         assert_eq!(decode_export(&bytes).unwrap(), export);
+
+        assert_eq!(export.state.setting(crate::meta::Setting::RemoteWriteEnabled), 0, "an upgrade leaves it off");
+        export.state.apply(Command::UseNewDefaults);
+        assert_eq!(export.state.setting(crate::meta::Setting::RemoteWriteEnabled), 1);
+        let new = encode_export(&export);
+        assert_eq!(new[..new.len() - 32], [&bytes[..bytes.len() - 32], &[1]].concat());
+        assert_eq!(decode_export(&new).unwrap(), export);
     }
 
     #[test]
@@ -435,6 +447,7 @@ mod tests {
             (Command::SetStopPermit { node: 7, permit, changes: 8 }, "2a070104050608"),
             (Command::BeginFounding, "2b"),
             (Command::EndFounding, "2c"),
+            (Command::UseNewDefaults, "30"),
             (Command::NoteMissing { id: "op".into(), blocks: vec!["b".into()] }, "2d026f70010162"),
         ] {
             // The first byte is the version of the envelope.

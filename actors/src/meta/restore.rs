@@ -66,6 +66,7 @@ impl MetaState {
         let reply = self.start_operation(operation)?;
         if !is_repeated {
             self.restore_allows_missing = backup.restore_allows_missing;
+            self.has_new_defaults &= backup.has_new_defaults;
             self.tier.pinned.extend(backup.tier.pinned.iter().cloned());
             if let Some(folder) = backup.tier.folder.clone() {
                 self.change_tier(super::TierChange::Enable { folder });

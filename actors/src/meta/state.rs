@@ -226,6 +226,9 @@ pub struct MetaState {
     pub tier: Tier,
     #[serde(skip)]
     pub views: Arc<SavedViews>,
+    /// Whether the cluster was founded at level 3 or later.
+    #[serde(skip)]
+    pub has_new_defaults: bool,
 }
 
 impl MetaState {

@@ -139,7 +139,10 @@ impl Tier {
 impl MetaState {
     /// The cluster's value of a setting that is a number.
     pub fn setting(&self, setting: Setting) -> u64 {
-        self.settings.as_ref().map_or_else(|| setting.first_value(), |table| table.rows.get(None, setting))
+        let own = self.settings.as_ref().and_then(|table| table.rows.cluster.get(&setting)?.number());
+        own.unwrap_or_else(|| {
+            if setting.is_off_after_upgrade() && !self.has_new_defaults { 0 } else { setting.first_value() }
+        })
     }
 
     /// Age up to which blocks stay on the disks, in ms.

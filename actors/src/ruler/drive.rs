@@ -28,7 +28,7 @@ use crate::ruler::env::RuleEnv;
 /// Longest time that a query of a rule may take, whatever the interval. Prometheus has the same.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(120);
 /// Evaluation times up to this age are caught up.
-const CATCH_UP_MS: i64 = 60 * 60 * 1000;
+pub(super) const CATCH_UP_MS: i64 = 60 * 60 * 1000;
 /// The times in a hole are caught up for one interval, and at least for so long. Alerts wait meanwhile.
 const HOLE_CATCH_UP_MS_MIN: i64 = 15 * 1000;
 

@@ -14,6 +14,11 @@ pub trait Ingest: Send + Sync + 'static {
     /// Returns the shard that owns a slot now. Splits a request into one part builder a shard.
     fn shard_of(&self, slot: Slot) -> u32;
 
+    /// Whether this is the id of the cluster.
+    fn is_cluster(&self, _id: &str) -> bool {
+        false
+    }
+
     /// Returns the slots of log entries, as far as this node knows them.
     fn spreads(&self) -> Spreads;
 

@@ -1,7 +1,7 @@
 //! Remote write 1.0 and 2.0: `/api/v1/write` (204) and Mimir's `/api/v1/push` (200).
 use std::sync::Arc;
 
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::header::RETRY_AFTER;
 use http::{HeaderValue, StatusCode};
@@ -24,6 +24,8 @@ use crate::request::reply;
 use crate::state::Api;
 
 const FAMILY: Family = Family::RemoteWrite;
+/// Header with the id of the cluster whose `remote_write` has sent the request.
+const CLUSTER_HEADER: &str = "x-trine-forwarded-by";
 
 /// Which of the two paths was asked; they differ in the success status and in what they enforce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +52,11 @@ pub(super) async fn push(call: Call) -> Outcome {
 }
 
 async fn store(call: Call, flavor: Flavor) -> Outcome {
+    let sender = call.header(CLUSTER_HEADER);
+    if !sender.is_empty() && call.api.ingest().is_cluster(sender) {
+        let text = "this cluster has forwarded these samples itself, so it has them already\n";
+        return Ok((StatusCode::LOOP_DETECTED, [(CLUSTER_HEADER, sender)], text).into_response());
+    }
     let attempt = call.header("retry-attempt").parse().unwrap_or(0);
     let now_ns = call.api.now_ns();
     let version = check_media_type(&call, flavor)?;

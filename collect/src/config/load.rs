@@ -13,7 +13,7 @@ use trine_store::model::signal::key_hash;
 use super::check::Checker;
 use super::faulty::{self, Sources};
 use super::foreign::misplaced_file;
-use super::{PrometheusConfig, ScrapeFile, environment, foreign_file};
+use super::{PrometheusConfig, RemoteWrites, ScrapeFile, environment, foreign_file};
 
 /// Size of the largest file that is read.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -27,6 +27,7 @@ pub struct Loaded {
     /// Every setting has its value, and the jobs of `scrape_config_files` are among the others.
     pub config: PrometheusConfig,
     pub rule_files: Vec<RuleFile>,
+    pub remote_write: RemoteWrites,
     /// Parts of the configuration that have no effect.
     pub notices: Vec<String>,
     /// Jobs that cannot run, and the reasons. All other jobs can.
@@ -89,9 +90,9 @@ fn load_parts(path: &Path) -> (Loaded, Vec<FileError>) {
     let mut loader = Loader::default();
     let config = loader.config(path);
     let rule_files = loader.rule_files(&config.rule_files);
-    let Loader { errors, notices, environment_labels, digest, .. } = loader;
+    let Loader { errors, remote_write, notices, environment_labels, digest, .. } = loader;
     let unsupported = unsupported(&config);
-    (Loaded { config, rule_files, notices, unsupported, environment_labels, digest }, errors)
+    (Loaded { config, rule_files, remote_write, notices, unsupported, environment_labels, digest }, errors)
 }
 
 /// Reads a configuration without the files that it names.
@@ -123,6 +124,7 @@ fn lines(errors: &[yaml::Error]) -> Vec<u64> {
 
 #[derive(Default)]
 struct Loader {
+    remote_write: RemoteWrites,
     errors: Vec<FileError>,
     notices: Vec<String>,
     environment_labels: BTreeSet<String>,
@@ -134,7 +136,8 @@ struct Loader {
 impl Loader {
     fn config(&mut self, path: &Path) -> PrometheusConfig {
         let directory = path.parent().unwrap_or(Path::new(""));
-        let (mut config, unread) = self.document::<PrometheusConfig>(path, |config| {
+        let text = self.text(path);
+        let (mut config, unread) = self.document::<PrometheusConfig>(path, text.as_deref(), |config| {
             let alertmanagers = config.alerting.alertmanagers.iter_mut().map(|section| &mut section.discovery);
             config.scrape_configs.iter_mut().map(|job| &mut job.discovery).chain(alertmanagers).collect()
         });
@@ -142,12 +145,14 @@ impl Loader {
         self.note(path, settle(&mut config, &unread, &path.display().to_string(), &mut jobs));
         self.expand_labels(&mut config);
         config.set_directory(directory);
-        if config.remote_write.0 {
-            self.notices.push("remote_write has no effect, because this cluster stores the samples itself".to_owned());
+        if let Some(text) = text.filter(|_| config.remote_write.0) {
+            self.remote_write = RemoteWrites::read(&text, directory, config.global.metric_name_validation_scheme);
+            self.notices.extend(self.remote_write.notices());
         }
         self.notices.extend(config.ignored_sections());
         for path in self.matches(&config.scrape_config_files) {
-            let (mut file, unread) = self.document::<ScrapeFile>(&path, |file| {
+            let text = self.text(&path);
+            let (mut file, unread) = self.document::<ScrapeFile>(&path, text.as_deref(), |file| {
                 file.scrape_configs.iter_mut().map(|job| &mut job.discovery).collect()
             });
             let mut checker = Checker::new(&unread);
@@ -174,14 +179,19 @@ impl Loader {
     }
 
     /// Reads a document, and gives the lines of the fields that it could not read.
-    fn document<T: DeserializeOwned + Default>(&mut self, path: &Path, sources: Sources<T>) -> (T, Vec<u64>) {
-        let Some(text) = self.text(path) else { return (T::default(), vec![0]) };
-        let (document, errors) = yaml::read_all::<T>(&text);
-        if let Some(document) = errors.first().and_then(|_| faulty::read_around(&text, sources)) {
+    fn document<T: DeserializeOwned + Default>(
+        &mut self,
+        path: &Path,
+        text: Option<&str>,
+        sources: Sources<T>,
+    ) -> (T, Vec<u64>) {
+        let Some(text) = text else { return (T::default(), vec![0]) };
+        let (document, errors) = yaml::read_all::<T>(text);
+        if let Some(document) = errors.first().and_then(|_| faulty::read_around(text, sources)) {
             return (document, Vec::new());
         }
         let lines = lines(&errors);
-        let foreign = errors.first().and_then(|_| foreign_file(&text).or_else(|| misplaced_file(&text)));
+        let foreign = errors.first().and_then(|_| foreign_file(text).or_else(|| misplaced_file(text)));
         self.note(path, foreign.map_or(errors, |error| vec![error]));
         (document.unwrap_or_default(), lines)
     }

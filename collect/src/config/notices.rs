@@ -5,7 +5,7 @@ use super::{Discovery, PrometheusConfig};
 use crate::relabel::Rule;
 
 impl PrometheusConfig {
-    /// A sentence for each section that neither a node nor the agent reads. Each of them adds its own for `remote_write`.
+    /// A sentence for each section that neither a node nor the agent reads.
     pub fn ignored_sections(&self) -> Vec<String> {
         let has_query_log = !self.global.query_log_file.is_empty();
         let sections = [

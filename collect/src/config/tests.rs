@@ -51,7 +51,7 @@ remote_write: [{url: http://localhost/}]
 storage: {tsdb: {out_of_order_time_window: 5m}}
 ";
     fs::write(path("prometheus.yml"), text).unwrap();
-    let Loaded { config, rule_files, notices, .. } = load(&path("prometheus.yml")).unwrap();
+    let Loaded { config, rule_files, notices, remote_write, .. } = load(&path("prometheus.yml")).unwrap();
     let labels: Vec<&str> = config.global.external_labels.values().map(String::as_str).collect();
     assert_eq!(labels, ["3.20", "$", "0b11", "x"]);
     let files: Vec<PathBuf> = rule_files.iter().map(|file| file.path.clone()).collect();
@@ -65,7 +65,7 @@ storage: {tsdb: {out_of_order_time_window: 5m}}
     assert_eq!(a.discovery.static_configs[0].labels["version"], "1.10");
     assert_eq!(a.scrape_protocols, ScrapeProtocol::DEFAULTS[1..]);
     assert_eq!(more.http.tls_config.as_ref().unwrap().ca_file, path("ca.pem").to_str().unwrap());
-    assert_eq!(notices.len(), 3, "{notices:?}");
+    assert_eq!((notices.len(), remote_write.entries.len()), (2, 1), "{notices:?}");
 }
 
 #[test]

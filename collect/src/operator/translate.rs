@@ -22,7 +22,7 @@ use crate::relabel::Rule;
 
 /// Settings of the `Prometheus` object that users would expect to have an effect, and the reasons why they have none.
 const IGNORED: [(&str, &str); 2] = [
-    ("remoteWrite", "this cluster stores the samples itself"),
+    ("remoteWrite", "Trine reads remote_write only from prometheus.yml"),
     ("apiserverConfig", "targets are found in the cluster of the object"),
 ];
 

@@ -44,6 +44,11 @@ impl<'a> LabelPairs<'a> {
         self.pairs.retain(|(name, _)| is_kept(name));
     }
 
+    /// Orders the pairs by name.
+    pub fn sort(&mut self) {
+        self.pairs.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+    }
+
     /// Pairs in the order in which they were added.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.pairs.iter().map(|(name, value)| (&**name, &**value))

@@ -188,6 +188,7 @@ impl<G: ScrapeEnv> Drive<G> {
         let (scraper, owned) = (self.scraper.clone(), self.owned.clone());
         let (Scraper { env, memory, counts, .. }, Owned { job, target, .. }) = (&*scraper, &*owned);
         let (open, began, time_ms) = (scraper.writer.open(), Instant::now(), target.times.stamp(env.now_ms()));
+        let promise = scraper.unstored.promise(time_ms);
         let (targets, limit) = (job.target_count.load(Ordering::Relaxed), job.config.target_limit);
         let body = match limit > 0 && targets > limit {
             true => Err(Failure::TargetLimit { targets, limit }),
@@ -210,7 +211,7 @@ impl<G: ScrapeEnv> Drive<G> {
         let families = known.families.clone();
         self.known = Some(known);
         let before_ms = self.last_ms.replace(time_ms);
-        if !open.store(owned.lead(), target.tenant.clone(), samples, target.times.next(time_ms)).await {
+        if !open.store(owned.lead(), target.tenant.clone(), samples, promise, target.times.next(time_ms)).await {
             self.last_ms = before_ms;
             self.known.iter_mut().for_each(|known| known.go_back(&stored));
             return false;
@@ -227,6 +228,7 @@ impl<G: ScrapeEnv> Drive<G> {
         let (Scraper { env, writer, .. }, target) = (&*self.scraper, &self.owned.target);
         let mut markers = known.markers(target, target.times.next(last_ms));
         drop(known);
+        let promise = self.scraper.unstored.promise(target.times.next(last_ms));
         env.reach(env.now_ms() + 2 * target.times.interval_ms).await;
         let (selectors, covered) = selectors(&target.labels, &markers);
         let mut newer = HashSet::new();
@@ -238,7 +240,7 @@ impl<G: ScrapeEnv> Drive<G> {
         if !markers.others.is_empty() {
             writer
                 .open()
-                .store(self.owned.lead(), target.tenant.clone(), markers, target.times.next(env.now_ms()))
+                .store(self.owned.lead(), target.tenant.clone(), markers, promise, target.times.next(env.now_ms()))
                 .await;
         }
     }

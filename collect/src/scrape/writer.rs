@@ -7,8 +7,8 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::Scraper;
 use super::samples::Samples;
+use super::{Promise, Scraper};
 use crate::scrape::env::ScrapeEnv;
 
 /// Longest time that a scrape waits for others that have begun.
@@ -41,6 +41,7 @@ struct Waiting {
     lead: Lead,
     tenant: Arc<str>,
     samples: Samples,
+    promise: Promise,
     until_ms: i64,
     is_owner: oneshot::Sender<bool>,
 }
@@ -57,12 +58,19 @@ impl Drop for Open<'_> {
 
 impl Open<'_> {
     /// Hands the samples over. Returns whether the node still has that lead, before they are stored.
-    pub(super) async fn store(self, lead: Lead, tenant: Arc<str>, samples: Samples, until_ms: i64) -> bool {
+    pub(super) async fn store(
+        self,
+        lead: Lead,
+        tenant: Arc<str>,
+        samples: Samples,
+        promise: Promise,
+        until_ms: i64,
+    ) -> bool {
         let (is_owner, answer) = oneshot::channel();
         {
             let mut state = self.0.state();
             state.samples += samples.count();
-            state.waiting.push(Waiting { lead, tenant, samples, until_ms, is_owner });
+            state.waiting.push(Waiting { lead, tenant, samples, promise, until_ms, is_owner });
         }
         drop(self);
         answer.await.unwrap_or(false)
@@ -127,13 +135,16 @@ async fn write<G: ScrapeEnv>(scraper: Arc<Scraper<G>>, scrapes: Vec<Waiting>) {
     shards.dedup();
     let terms = scraper.writer.confirm(&scraper.env, &shards).await;
     let mut by_tenant: BTreeMap<Arc<str>, (Vec<Samples>, i64)> = BTreeMap::new();
-    for Waiting { lead: (shard, term), tenant, samples, until_ms, is_owner } in scrapes {
+    // The promises end with the write.
+    let mut promises = Vec::new();
+    for Waiting { lead: (shard, term), tenant, samples, promise, until_ms, is_owner } in scrapes {
         let leads = terms.get(&shard) == Some(&term);
         // The target's task may have ended meanwhile.
         is_owner.send(leads).unwrap_or_default();
         if leads {
             let (all, latest_ms) = by_tenant.entry(tenant).or_default();
             all.push(samples);
+            promises.push(promise);
             *latest_ms = until_ms.max(*latest_ms);
         }
     }

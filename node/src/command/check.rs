@@ -140,6 +140,9 @@ fn summary(file: &Path, loaded: &Loaded) -> String {
     ] {
         line(&mut text, format_args!("  {}", counted(count, noun)));
     }
+    for entry in &loaded.remote_write.entries {
+        line(&mut text, format_args!("  remote_write to {}", entry.shown_url()));
+    }
     for file in rule_files {
         let (path, groups) = (file.path.display(), file.groups.len());
         line(

@@ -15,6 +15,7 @@ use std::sync::Arc;
 pub use count::CountSeries;
 pub use presence::Presence;
 pub use reader::FloatReader;
+pub use selection::Batch;
 pub use series::{Series, SeriesSet};
 pub use texts::TextSet;
 
@@ -24,7 +25,7 @@ use crate::limits::Limits;
 use crate::memory::Account;
 use crate::part::SampleKind;
 pub(super) use from_block::{BlockSource, forget};
-use selection::{Batch, Selection};
+use selection::Selection;
 
 /// Heads being sealed, the open head, and sealed blocks of one shard: a consistent cut.
 ///
@@ -111,6 +112,16 @@ impl MetricsView {
     ) -> Result<impl Iterator<Item = Result<SeriesSet>> + use<'a>> {
         let selection = Selection::new(self, tenant, matchers, range, memory)?;
         Ok(selection.batches().map(move |batch| selection.list(batch, &ALL_KINDS)))
+    }
+
+    /// Divides all series of a tenant into batches for [`Self::select_batch`]. Without series there is no batch.
+    pub fn batches(&self, tenant: &str, range: (i64, i64), memory: &Account) -> Result<Vec<Batch>> {
+        Ok(Selection::new(self, tenant, &[], range, memory)?.batches().collect())
+    }
+
+    /// Selects all series of one batch. The batch may be from an earlier view, so a slow reader need not keep that view.
+    pub fn select_batch(&self, tenant: &str, batch: Batch, range: (i64, i64), memory: &Account) -> Result<SeriesSet> {
+        Selection::new(self, tenant, &[], range, memory)?.list(batch, &ALL_KINDS)
     }
 
     /// Estimates a selection from the indexes that are in memory. Reads no file.

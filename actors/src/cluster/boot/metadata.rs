@@ -120,8 +120,9 @@ async fn found(
             let close = first_voters::are_expected(&context.config, level).then_some(Command::BeginFounding);
             // Nothing is there yet that an older release could lose.
             let raise = (level > Level::FIRST).then_some(Command::RaiseLevel { level: level.number() });
+            let defaults = (level >= Level::THIRD).then_some(Command::UseNewDefaults);
             let done = async {
-                for command in start.iter().chain(&close).chain([&command]).chain(&raise) {
+                for command in start.iter().chain(&close).chain([&command]).chain(&raise).chain(&defaults) {
                     group.propose(crate::meta::encode(command).into())?.await?;
                 }
                 Ok::<_, trine_raft::ProposeError>(())

@@ -103,6 +103,7 @@ pub(super) async fn run_services(context: Arc<NodeContext>, services: Arc<Servic
         tokio::spawn(services.tier.clone().run()),
         tokio::spawn(snapshots::expire(context.clone())),
         tokio::spawn(services.clone().generate()),
+        tokio::spawn(services.forwarder.clone().run()),
         tokio::spawn(services.scraper.clone().run(services.ruler.configuration.subscribe())),
     ];
     let scrubbing = tokio::spawn(services.scrubber.clone().schedule());

@@ -108,12 +108,7 @@ fn bytes(text: &str) -> Option<u64> {
 
 /// Ends a sentence, with the setting whose name is nearest to a wrong one.
 pub(super) fn nearest_hint(name: &str) -> String {
-    let all = Setting::ALL
-        .into_iter()
-        .chain(Setting::limits())
-        .chain(Setting::GENERATOR)
-        .chain(Setting::TIER)
-        .map(Setting::name);
+    let all = Setting::every().map(Setting::name);
     let near = all.map(|known| (strsim::jaro_winkler(known, name), known)).filter(|(near, _)| *near >= NEAR);
     // The originals' names have no signal in front.
     let same_key =

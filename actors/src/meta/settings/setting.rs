@@ -152,7 +152,7 @@ pub enum Setting {
     SplitBytes,
     /// The same for the bytes a second that a shard takes.
     SplitLoad,
-    /// Age up to which samples stay on the disks, in ms. This and what follows are [`Setting::TIER`], of level 3.
+    /// Age up to which samples stay on the disks, in ms. This and the next six are [`Setting::TIER`]. Level 3 begins here.
     TierLocalMetrics,
     TierLocalLogs,
     TierLocalTraces,
@@ -164,6 +164,10 @@ pub enum Setting {
     TierSweepInterval,
     /// Time between the sweep that notes an unused object and the one that deletes it, in ms.
     TierDeleteDelay,
+    /// Whether the section `remote_write` of Prometheus' file has an effect. This and the next are [`Setting::REMOTE_WRITE`].
+    RemoteWriteEnabled,
+    /// Time by which forwarding stays behind the present, in ms.
+    RemoteWriteDelay,
 }
 
 /// Values that a setting takes.
@@ -211,7 +215,7 @@ fn parse_hours(text: &str) -> Option<u64> {
 /// Refusal of a setting or its value, in words for the operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingError {
-    #[error("there is no setting {name:?}{} The settings are {}, those below metrics_generator and tier, and the limits that `trine admin limits show` lists", nearest_hint(name), Setting::ALL.map(Setting::name).join(", "))]
+    #[error("there is no setting {name:?}{} The settings are {}, those below metrics_generator, remote_write and tier, and the limits that `trine admin limits show` lists", nearest_hint(name), Setting::ALL.map(Setting::name).join(", "))]
     Unknown { name: String },
     #[error("name at least one setting, such as retention.logs=14d")]
     Nothing,
@@ -267,6 +271,24 @@ impl Setting {
         Self::TierDeleteDelay,
     ];
 
+    /// A table has these only after a change.
+    pub const REMOTE_WRITE: [Self; 2] = [Self::RemoteWriteEnabled, Self::RemoteWriteDelay];
+
+    /// Whether nodes of 0.2.0 cannot read a change of the setting.
+    pub(crate) fn needs_third_level(self) -> bool {
+        self >= Self::TierLocalMetrics
+    }
+
+    /// Whether the setting is a switch that an upgrade leaves off, although its default is on.
+    pub(in crate::meta) fn is_off_after_upgrade(self) -> bool {
+        self == Self::RemoteWriteEnabled
+    }
+
+    /// The settings of all groups.
+    pub(super) fn every() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().chain(Self::limits()).chain(Self::GENERATOR).chain(Self::TIER).chain(Self::REMOTE_WRITE)
+    }
+
     /// Name, form, and value of a new cluster whose nodes say nothing about the setting.
     fn row(self) -> (&'static str, Form, u64) {
         match self {
@@ -294,6 +316,8 @@ impl Setting {
             Self::TierQueryBytes => ("tier.max_bytes_per_query", Form::Size(1 << 20), 100 << 30),
             Self::TierSweepInterval => ("tier.sweep_interval", Form::Time(1_000, 12 * HOUR_MS), 6 * HOUR_MS),
             Self::TierDeleteDelay => ("tier.delete_delay", Form::Time(0, 30 * DAY_MS), DAY_MS),
+            Self::RemoteWriteEnabled => ("remote_write.enabled", SWITCH, 1),
+            Self::RemoteWriteDelay => ("remote_write.delay", Form::Time(1_000, HOUR_MS / 2), 60_000),
             other => other.generator_row().or_else(|| other.logs_row()).unwrap_or_else(|| {
                 let (name, form) = other.limit_row();
                 (name, Form::Limit(form), 0)
@@ -316,12 +340,7 @@ impl Setting {
     }
 
     pub fn from_name(name: &str) -> Result<Self, SettingError> {
-        let known = Self::ALL
-            .into_iter()
-            .chain(Self::limits())
-            .chain(Self::GENERATOR)
-            .chain(Self::TIER)
-            .find(|setting| setting.name() == name);
+        let known = Self::every().find(|setting| setting.name() == name);
         known.ok_or_else(|| SettingError::Unknown { name: name.to_owned() })
     }
 

@@ -14,6 +14,7 @@ use trine_api::credentials::SCOPES;
 use trine_protocol::admin::{
     AdminChangeState, AdminLimit, AdminLimits, AdminSettings, AdminSettingsChange, SettingsRequest,
 };
+use trine_store::level::Level;
 use trine_store::model::Signal;
 
 use super::limits::{description, own_bound};
@@ -31,8 +32,12 @@ impl SettingsAdmin for ClusterBackend {
         let tier = Setting::TIER.into_iter().filter(|_| self.cluster.meta().tier.folder.is_some());
         let defaults =
             tier.chain(Setting::GENERATOR).map(|setting| (setting.name().to_owned(), rows.text(None, setting)));
+        let meta = self.cluster.meta();
+        // A script that writes the listed values back must not meet a setting that the cluster still refuses.
+        let forwarding = Setting::REMOTE_WRITE.into_iter().filter(|_| meta.level >= Level::THIRD);
+        let forwarding = forwarding.map(|setting| (setting.name().to_owned(), setting.text(meta.setting(setting))));
         Ok(AdminSettings {
-            cluster: defaults.chain(texts(&rows.cluster)).collect(),
+            cluster: defaults.chain(forwarding).chain(texts(&rows.cluster)).collect(),
             tenants: rows.tenants.iter().map(|(tenant, row)| (tenant.clone(), texts(row))).collect(),
             changes: changes.into_iter().map(|record| document(record, Vec::new())).collect(),
         })

@@ -1,4 +1,4 @@
-//! Metrics of scrapes and discovery, under the names that Prometheus gives them. A node without jobs has none.
+//! Metrics of scrapes, discovery and `remote_write`, under Prometheus' names. A node without jobs and receivers has none.
 use trine_actors::Cluster;
 use trine_api::metrics::MetricKind::{Counter, Gauge};
 use trine_api::metrics::{Metric, Reading};
@@ -38,9 +38,31 @@ metrics! {
     Counter "prometheus_target_scrapes_sample_out_of_bounds_total" [] "Scraped samples that were too old or too far in the future.";
     Counter "prometheus_target_scrapes_sample_out_of_order_total" [] "Always 0, because Trine takes samples in any order.";
     Gauge "trine_scrape_memory_bytes" [] "Memory of this node's targets, pages and samples, in bytes.";
+    Counter "prometheus_remote_storage_samples_total" ["remote_name", "url"] "Samples that the receiver has accepted.";
+    Counter "prometheus_remote_storage_histograms_total" ["remote_name", "url"] "Native histograms that the receiver has accepted.";
+    Counter "prometheus_remote_storage_exemplars_total" ["remote_name", "url"] "Exemplars that the receiver has accepted.";
+    Counter "prometheus_remote_storage_metadata_total" ["remote_name", "url"] "Metadata entries that the receiver has accepted.";
+    Counter "prometheus_remote_storage_bytes_total" ["remote_name", "url"] "Compressed bytes of samples that the receiver has accepted.";
+    Counter "prometheus_remote_storage_samples_failed_total" ["remote_name", "url"] "Samples in requests that the receiver has refused.";
+    Counter "prometheus_remote_storage_histograms_failed_total" ["remote_name", "url"] "Native histograms in requests that the receiver has refused.";
+    Counter "prometheus_remote_storage_exemplars_failed_total" ["remote_name", "url"] "Exemplars in requests that the receiver has refused.";
+    Counter "prometheus_remote_storage_metadata_failed_total" ["remote_name", "url"] "Metadata entries in requests that the receiver has refused.";
+    Counter "prometheus_remote_storage_samples_retried_total" ["remote_name", "url"] "Samples in requests that had to be retried.";
+    Counter "prometheus_remote_storage_samples_dropped_total" ["reason", "remote_name", "url"] "Samples that relabelling or `sample_age_limit` has dropped.";
+    Counter "prometheus_remote_storage_histograms_dropped_total" ["reason", "remote_name", "url"] "Native histograms with custom buckets, which remote write 1.0 cannot carry.";
+    Counter "prometheus_remote_storage_sent_batch_duration_seconds_count" ["remote_name", "url"] "Requests to the receiver.";
+    Counter "prometheus_remote_storage_sent_batch_duration_seconds_sum" ["remote_name", "url"] "Time of the requests to the receiver, in seconds.";
+    Gauge "prometheus_remote_storage_highest_timestamp_in_seconds" [] "The present, in Unix seconds. Alerts of Prometheus compare it with the sent time.";
+    Gauge "prometheus_remote_storage_queue_highest_timestamp_seconds" ["remote_name", "url"] "The present, in Unix seconds, for the alerts of newer versions of Prometheus.";
+    Gauge "prometheus_remote_storage_queue_highest_sent_timestamp_seconds" ["remote_name", "url"] "Time up to which all of this node's shards are forwarded, in Unix seconds.";
+    Gauge "trine_remote_write_behind_seconds" ["remote_name", "url"] "Time by which forwarding is behind, beyond `remote_write.delay`.";
+    Counter "trine_remote_write_repeated_samples_total" ["remote_name", "url"] "Samples that the receiver had already, after a retry or a new leader.";
+    Counter "trine_remote_write_late_samples_total" [] "Samples that are stored but not forwarded, because their time was forwarded before they came.";
+    Gauge "trine_remote_write_unusable_entries" [] "Entries of `remote_write` that send nothing because of an error in the file.";
 }
 
 fn readings(cluster: &Cluster, name: &str) -> Vec<Reading> {
-    let rows = cluster.scrape_counts().into_iter().filter(|row| row.0 == name);
+    let rows = if name.contains("_remote_") { cluster.forwarding_counts() } else { cluster.scrape_counts() };
+    let rows = rows.into_iter().filter(|row| row.0 == name);
     rows.map(|(_, labels, value)| (labels.into_iter().map(|(_, value)| value).collect(), value)).collect()
 }

@@ -10,7 +10,7 @@ use super::series::{Part, Sources};
 use super::{MetricsView, SeriesSet};
 use crate::index::{Matcher, compare_labels};
 use crate::memory::{Account, Charge};
-use crate::model::{Labels, Slot};
+use crate::model::{Labels, SLOTS, Slot};
 use crate::part::SampleKind;
 use crate::tsdb::{Block, Result, SelectorKey};
 
@@ -21,13 +21,19 @@ const BATCHES_MAX: u64 = 32;
 
 /// The series whose slots leave one remainder. A series has the same slot in every block and head.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Batch {
+pub struct Batch {
     number: u16,
     count: u16,
 }
 
 impl Batch {
     pub(super) const WHOLE: Self = Self { number: 0, count: 1 };
+
+    /// Two batches that have the same series together. `None` for a batch of a single slot.
+    pub fn halves(self) -> Option<[Self; 2]> {
+        let Self { number, count } = self;
+        (number + count < SLOTS).then(|| [number, number + count].map(|number| Self { number, count: count * 2 }))
+    }
 
     pub(super) fn has(self, slot: Slot) -> bool {
         slot.0 % self.count == self.number

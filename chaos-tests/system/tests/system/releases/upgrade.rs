@@ -88,6 +88,11 @@ async fn upgrade(kept: &Kept, second: &Kept) {
     for http in nodes.all_http() {
         let settings = until("settings on every node", TIMEOUT, || http.try_json("/admin/v1/settings", &[])).await;
         assert_eq!(settings["cluster"]["replication_factor"], "3", "{settings}");
+        let forwarding = until("the settings of level 3", TIMEOUT, || async {
+            let settings = http.try_json("/admin/v1/settings", &[]).await?;
+            settings["cluster"].get("remote_write.enabled").cloned().ok_or(settings.to_string())
+        });
+        assert_eq!(forwarding.await, "false", "0.2.0 has ignored remote_write");
     }
     // An earlier release ends at once and changes nothing.
     if kept.level == Level::FIRST {

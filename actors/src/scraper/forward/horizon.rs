@@ -1,0 +1,96 @@
+//! The time up to which the samples of all shards are complete, as far as the nodes can know.
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::Instant;
+
+use super::Forwarder;
+use crate::error::PeerError;
+use crate::host::clock::unix_ms;
+use crate::rpc::answer;
+use crate::rpc::proto::{ProgressReply, ProgressRequest, TimeOf};
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Answers serve all shards for so long.
+pub(super) const FRESH_FOR: Duration = Duration::from_millis(500);
+/// Longest wait for a node that does not answer, for a shard without a majority, or for a scrape.
+const WAIT_MS_MAX: i64 = 30 * 60_000;
+/// A shard may be so far ahead of the slowest one. Receivers refuse samples that are an hour older than their newest one.
+const LEAD_MS_MAX: i64 = 15 * 60_000;
+
+pub(super) struct Horizon {
+    answered: Instant,
+    complete_ms: i64,
+    /// Position of the slowest shard of each node, with the id of the receiver.
+    sent: Vec<TimeOf>,
+}
+
+impl Forwarder {
+    /// The part of this node, for itself and for the others.
+    pub(crate) fn progress(&self) -> ProgressReply {
+        let configured = self.configured.load();
+        let sent =
+            configured.receivers.iter().filter_map(|receiver| Some((receiver.id, receiver.state().slowest_ms()?)));
+        let time_of = |(id, time_ms)| TimeOf { id, time_ms };
+        ProgressReply {
+            unstored_ms: self.scraper.unstored().oldest_ms().into_iter().chain(self.ruler.unstored.oldest_ms()).min(),
+            evaluated: self.ruler.evaluated().into_iter().map(time_of).collect(),
+            sent: sent.map(time_of).collect(),
+        }
+    }
+
+    /// The newest time that may go to a receiver now.
+    pub(super) async fn horizon_ms(&self, receiver: u64) -> Option<i64> {
+        let mut kept = self.horizon.lock().await;
+        if kept.as_ref().is_none_or(|kept| kept.answered.elapsed() >= FRESH_FOR) {
+            *kept = self.ask_all().await;
+        }
+        let Horizon { complete_ms, sent, .. } = kept.as_ref()?;
+        let sent = sent.iter().filter(|sent| sent.id == receiver);
+        Some(sent.map(|sent| sent.time_ms.saturating_add(LEAD_MS_MAX)).fold(*complete_ms, i64::min))
+    }
+
+    /// The time of the cluster. One clock that is ahead would make all samples late.
+    pub(super) fn now_ms(&self) -> Option<i64> {
+        self.context.clocks.median_ms(self.context.meta().nodes_in_use()).map(|now_ms| now_ms as i64)
+    }
+
+    async fn ask_all(&self) -> Option<Horizon> {
+        let now_ms = self.now_ms()?;
+        let due_ms = now_ms - self.delay_ms();
+        let meta = self.context.meta();
+        let others = self
+            .context
+            .live()
+            .into_iter()
+            .filter(|(node, peer)| peer.ready && *node != self.context.node_id() && meta.nodes.contains_key(node));
+        let answers = join_all(others.map(|(node, _)| self.ask(node))).await;
+        // After an outage, clients get one delay to send what they have kept.
+        let must_wait =
+            answers.iter().any(Result::is_err) || self.ruler.had_outage_since(unix_ms() as i64 - self.delay_ms());
+        let answers: Vec<ProgressReply> = answers.into_iter().flatten().chain([self.progress()]).collect();
+
+        let mut evaluated: BTreeMap<u64, i64> = BTreeMap::new();
+        for group in answers.iter().flat_map(|answer| &answer.evaluated) {
+            // Two nodes may name a group while it moves.
+            let known_ms = evaluated.entry(group.id).or_default();
+            *known_ms = group.time_ms.max(*known_ms);
+        }
+        let unstored = answers.iter().filter_map(|answer| answer.unstored_ms).chain(must_wait.then_some(0));
+        let coming = unstored
+            .map(|time_ms| time_ms.max(due_ms - WAIT_MS_MAX))
+            .chain(self.ruler.next_result_ms(&evaluated, now_ms));
+        let complete_ms = coming.map(|time_ms| time_ms.saturating_sub(1)).fold(due_ms, i64::min);
+        Some(Horizon {
+            answered: Instant::now(),
+            complete_ms,
+            sent: answers.into_iter().flat_map(|answer| answer.sent).collect(),
+        })
+    }
+
+    async fn ask(&self, node: u64) -> Result<ProgressReply, PeerError> {
+        let mut client = self.context.peers.client(node)?;
+        answer(ANSWER_TIMEOUT, client.progress(ProgressRequest { to: self.context.peers.to(node) })).await
+    }
+}
