@@ -7,6 +7,7 @@
 //! query tail targets rules     questions to a cluster; checks and tests of rules
 //! silence                      silences of alerts
 //! export import transfer       data out and in; the progress and the batches of both
+//! compare                      answers of an old system beside those of a cluster
 //! inspect                      contents of a block file
 //! grafana free_replicas        set-up of Grafana; a step of the Helm chart
 //! bench demo peers             measurements; the simulated shop; nodes as child processes
@@ -17,6 +18,7 @@
 pub mod admin;
 pub mod bench;
 mod client;
+pub mod compare;
 pub mod completions;
 pub mod demo;
 mod error;

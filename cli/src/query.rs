@@ -5,7 +5,7 @@ pub(crate) mod lines;
 mod logs;
 mod nothing;
 mod output;
-mod plot;
+pub(crate) mod plot;
 mod span_metrics;
 mod table;
 mod traces;

@@ -125,6 +125,14 @@ fn read_each(path: &Path, language: RulesLanguage, options: ReadOptions) -> Resu
     })
 }
 
+/// The groups of each rule file that a file holds, or its errors. Fields of other rulers are ignored.
+pub(crate) fn groups_in(path: &Path) -> Vec<Result<(Language, Vec<Group>), Error>> {
+    match read_each(path, RulesLanguage::Auto, ReadOptions { ignore_unknown_fields: true }) {
+        Ok(parts) => parts.into_iter().map(|(_, read)| read.map_err(|errors| located(path, &errors))).collect(),
+        Err(error) => vec![Err(error)],
+    }
+}
+
 fn read_text(found: &RuleText, language: RulesLanguage, options: ReadOptions) -> Read {
     let read = |language| read_file(&found.text, language, options).map(|groups| (language, groups));
     let read = match language {

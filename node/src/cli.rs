@@ -11,6 +11,7 @@ use trine_cli::NodeAddress;
 use trine_cli::admin::backups::BackupFlags;
 use trine_cli::admin::{AdminFlags, StatusFlags, with_groups};
 use trine_cli::bench::BenchCommand;
+use trine_cli::compare::CompareFlags;
 use trine_cli::completions::{CandidatesFlags, CompletionsFlags};
 use trine_cli::demo::DemoFlags;
 use trine_cli::export::ExportFlags;
@@ -125,8 +126,10 @@ pub(crate) enum Command {
     Inspect(InspectFlags),
     /// Export metrics, logs and traces to files or to a receiver.
     Export(Box<ExportFlags>),
-    /// Import the files of an export, or the blocks of a Prometheus.
-    Import(ImportFlags),
+    /// Import from Prometheus, Mimir, Thanos, Loki or Tempo, or the files of an export.
+    Import(Box<ImportFlags>),
+    /// Compare the answers of an old system and of Trine to your dashboards and rules.
+    Compare(Box<CompareFlags>),
     /// Give Grafana data sources, links and dashboards for a running cluster.
     Grafana(Box<GrafanaFlags>),
     /// Check a configuration, rule files, or a running cluster.

@@ -89,6 +89,7 @@ fn run_command(command: Command) -> Result<(), Error> {
         Command::Inspect(flags) => trine_cli::inspect::run(&flags)?,
         Command::Export(flags) => trine_cli::export::run(&flags)?,
         Command::Import(flags) => trine_cli::import::run(&flags)?,
+        Command::Compare(flags) => trine_cli::compare::run(&flags)?,
         Command::Grafana(flags) => trine_cli::grafana::run(&flags)?,
         Command::Check(flags) => command::check::run(flags)?,
         Command::Bench(flags) => trine_cli::bench::run(flags)?,

@@ -1,7 +1,7 @@
 //! A range as lines of braille dots, with axes and a legend. Two by four dots a character.
 //!
 //! Our own: what there is on crates.io either draws one series without times on its axis or wants the whole screen.
-mod scale;
+pub(crate) mod scale;
 
 use std::fmt::Write;
 

@@ -2,7 +2,7 @@
 
 /// What values are counted in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unit {
+pub(crate) enum Unit {
     None,
     Bytes,
     Seconds,
@@ -13,7 +13,7 @@ const TICKS: f64 = 5.0;
 
 /// From a round number to a round number.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Scale {
+pub(crate) struct Scale {
     from: f64,
     to: f64,
     step: f64,
@@ -22,7 +22,7 @@ pub(super) struct Scale {
 
 impl Scale {
     /// The least scale of round numbers that holds all from `min` to `max`, which are finite.
-    pub(super) fn around(min: f64, max: f64, unit: Unit) -> Self {
+    pub(crate) fn around(min: f64, max: f64, unit: Unit) -> Self {
         let (min, max) =
             if min < max { (min, max) } else { ((min - half(min)).max(f64::MIN), (max + half(max)).min(f64::MAX)) };
         // Halves, so that the difference of the largest numbers is one.
@@ -38,21 +38,25 @@ impl Scale {
     }
 
     /// Where a value is, from 0 to 1.
-    pub(super) fn part(&self, value: f64) -> f64 {
+    pub(crate) fn part(&self, value: f64) -> f64 {
         let all = self.to / 2.0 - self.from / 2.0;
         if all > 0.0 { ((value / 2.0 - self.from / 2.0) / all).clamp(0.0, 1.0) } else { 0.5 }
     }
 
+    /// The round numbers, from the lowest.
+    pub(crate) fn ticks(&self) -> impl Iterator<Item = f64> {
+        let count = ((self.to - self.from) / self.step).round();
+        (0..=(count.clamp(0.0, 2.0 * TICKS) as usize)).map(|i| self.from + i as f64 * self.step)
+    }
+
     /// The tick that is nearest to the middle of a row of so many, the first row being the top.
     pub(super) fn tick_at(&self, row: usize, rows: usize) -> Option<f64> {
-        let count = ((self.to - self.from) / self.step).round();
-        let mut ticks = (0..=(count.clamp(0.0, 2.0 * TICKS) as usize)).map(|i| self.from + i as f64 * self.step);
         let row_of = |tick: f64| ((1.0 - self.part(tick)) * (rows - 1) as f64).round() as usize;
-        ticks.find(|tick| row_of(*tick) == row)
+        self.ticks().find(|tick| row_of(*tick) == row)
     }
 
     /// A value in four digits and a unit.
-    pub(super) fn text(&self, value: f64) -> String {
+    pub(crate) fn text(&self, value: f64) -> String {
         // What rounding leaves of zero.
         let value = if value.abs() < self.step * 1e-9 { 0.0 } else { value };
         let (base, prefixes): (f64, &[&str]) = match self.unit {
