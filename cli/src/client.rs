@@ -1,11 +1,14 @@
 //! Requests to one server, with errors that say what to do next.
+pub(crate) mod access;
 pub(crate) mod connection;
+pub(crate) mod remote;
 pub(crate) mod sign_in;
 pub(crate) mod url;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use reqwest::header::{HeaderMap, RETRY_AFTER};
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
 use trine_protocol::tenant::TENANT_HEADER;
@@ -17,9 +20,11 @@ use crate::error::{Error, io, root_cause};
 
 /// Characters of a server's error text that a message quotes.
 const QUOTED_CHARS_MAX: usize = 500;
+/// Header that makes a query fail unless every shard answers.
+const STRICT_HEADER: &str = "x-trine-strict";
 
 /// A failed request.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum Failure {
     #[error("no answer from {url}: {cause}; check {flag}")]
     Silent { url: String, flag: &'static str, cause: String },
@@ -27,6 +32,8 @@ pub(crate) enum Failure {
     Refused { url: String, status: StatusCode, text: String },
     #[error("the answer of {url} has an unknown form: {cause}")]
     Unreadable { url: String, cause: String },
+    #[error("the answer of {url} is incomplete: {cause}")]
+    Incomplete { url: String, cause: String },
 }
 
 impl Failure {
@@ -35,7 +42,16 @@ impl Failure {
         match self {
             Self::Silent { .. } => true,
             Self::Refused { status, .. } => [429, 502, 503, 504].contains(&status.as_u16()),
-            Self::Unreadable { .. } => false,
+            Self::Unreadable { .. } | Self::Incomplete { .. } => false,
+        }
+    }
+
+    /// Whether a request for less data may work.
+    pub(crate) fn wants_less(&self) -> bool {
+        match self {
+            Self::Silent { .. } => false,
+            Self::Refused { status, .. } => [400, 413, 422, 500, 504].contains(&status.as_u16()),
+            Self::Unreadable { .. } | Self::Incomplete { .. } => true,
         }
     }
 
@@ -59,7 +75,10 @@ impl From<Failure> for Error {
 #[derive(Debug)]
 pub(crate) struct Answer {
     url: String,
+    pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
+    /// Time from the start of the last try to the end of the body.
+    pub(crate) took: Duration,
     /// Shards that answered, such as `14/16`, unless all did.
     pub(crate) partial: Option<String>,
     /// The reason why the first of the other shards is incomplete.
@@ -67,6 +86,13 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
+    fn new(url: String, reply: &mut reqwest::Response, body: Bytes, started: Instant) -> Self {
+        let partial = partial(reply);
+        let headers = std::mem::take(reply.headers_mut());
+        let warning = headers.get("x-trine-warning").and_then(|text| text.to_str().ok()).map(printable);
+        Self { url, headers, body, took: started.elapsed(), partial, warning }
+    }
+
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Failure> {
         serde_json::from_slice(&self.body).map_err(|error| self.unreadable(&error))
     }
@@ -76,7 +102,7 @@ impl Answer {
     }
 
     fn unreadable(&self, cause: &dyn std::error::Error) -> Failure {
-        Failure::Unreadable { url: self.url.clone(), cause: cause.to_string() }
+        Failure::Unreadable { url: self.url.clone(), cause: quoted(cause.to_string().as_bytes()) }
     }
 }
 
@@ -101,18 +127,22 @@ impl<'a> Http<'a> {
     }
 
     pub(crate) fn build(self) -> Result<reqwest::Client, Error> {
+        let tls = self.sign_in.unwrap_or(&SignIn::default()).tls().map_err(Error::Query)?;
+        self.builder(tls)?.build().map_err(|error| Error::Query(format!("make a client: {error}")))
+    }
+
+    fn builder(self, tls: rustls::ClientConfig) -> Result<reqwest::ClientBuilder, Error> {
         let headers = self.sign_in.map(SignIn::headers).transpose().map_err(Error::Query)?;
         let mut builder = reqwest::Client::builder()
             .default_headers(headers.unwrap_or_default())
             .user_agent(concat!("trine/", env!("CARGO_PKG_VERSION")))
-            .tls_backend_preconfigured(self.sign_in.unwrap_or(&SignIn::default()).tls().map_err(Error::Query)?)
+            .tls_backend_preconfigured(tls)
             .pool_max_idle_per_host(if self.keeps_one_connection { 1 } else { usize::MAX })
             .http1_only();
         if let Some(timeout) = self.timeout {
             builder = builder.timeout(timeout);
         }
-        let builder = if self.follows_proxy { builder } else { builder.no_proxy() };
-        builder.build().map_err(|error| Error::Query(format!("make a client: {error}")))
+        Ok(if self.follows_proxy { builder } else { builder.no_proxy() })
     }
 }
 
@@ -169,7 +199,7 @@ impl Client {
 
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
         let request = self.http.request(method, format!("{}{path}", self.url));
-        let request = if self.is_strict { request.header("x-trine-strict", "true") } else { request };
+        let request = if self.is_strict { request.header(STRICT_HEADER, "true") } else { request };
         match &self.tenant {
             Some(tenant) => request.header(TENANT_HEADER, tenant),
             None => request,
@@ -183,15 +213,14 @@ impl Client {
             flag: self.flag,
             cause: root_cause(&error.without_url()),
         };
-        let reply = request.send().await.map_err(silent)?;
+        let started = Instant::now();
+        let mut reply = request.send().await.map_err(silent)?;
         let status = reply.status();
-        let partial = partial(&reply);
-        let warning = reply.headers().get("x-trine-warning").and_then(|text| text.to_str().ok()).map(printable);
-        let body = reply.bytes().await.map_err(silent)?;
+        let body = body(&mut reply, usize::MAX).await.map_err(silent)?;
         if !status.is_success() {
             return Err(Failure::Refused { url, status, text: quoted(&body) });
         }
-        Ok(Answer { url, body, partial, warning })
+        Ok(Answer::new(url, &mut reply, body.into(), started))
     }
 
     /// The JSON answer to a `GET`.
@@ -204,6 +233,22 @@ impl Client {
 pub(crate) fn partial(reply: &reqwest::Response) -> Option<String> {
     let text = reply.headers().get("x-trine-completeness")?.to_str().ok()?;
     text.split_once('/').is_some_and(|(answered, all)| answered != all).then(|| text.to_owned())
+}
+
+/// Reads a body to its end, or until it has more than `bytes_max` bytes.
+async fn body(reply: &mut reqwest::Response, bytes_max: usize) -> Result<Vec<u8>, reqwest::Error> {
+    let mut body = Vec::new();
+    while body.len() <= bytes_max
+        && let Some(chunk) = reply.chunk().await?
+    {
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body)
+}
+
+/// The wait that a server asks for.
+pub(crate) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok().map(Duration::from_secs)
 }
 
 /// The start of a server's text, safe for a terminal.

@@ -127,8 +127,8 @@ pub fn run(flags: &ExportFlags) -> Result<(), Error> {
             let summary = match (signal, &flags.to) {
                 (Signal::Metrics, None) => openmetrics::export(&source, flags, output, &mut job).await?,
                 (Signal::Metrics, Some(url)) => remote::export(&source, flags, url, &mut job).await?,
-                (Signal::Logs, _) => logs::export(&source, flags, output, &mut job).await?,
-                (Signal::Traces, _) => traces::export(&source, flags, output, &mut job).await?,
+                (Signal::Logs, _) => logs::export(flags, output, &mut job).await?,
+                (Signal::Traces, _) => traces::export(flags, output, &mut job).await?,
             };
             job.end_signal(summary)?;
         }

@@ -1,7 +1,10 @@
-//! Parts that `trine export` and `trine import` share: the progress bar, the saved position, and remote write 2.0.
+//! Parts that `trine export` and `trine import` share: the progress bar, the saved position, readers, and remote write 2.0.
 pub(crate) mod bar;
 pub(crate) mod checkpoint;
+pub(crate) mod logs;
+pub(crate) mod remote_read;
 pub(crate) mod remote_write;
+pub(crate) mod traces;
 
 use std::path::PathBuf;
 
@@ -30,6 +33,7 @@ pub(crate) struct Range {
 
 /// Length below which a range is not split.
 const WINDOW_MS_MIN: i64 = 60_000;
+pub(crate) const DAY_MS: i64 = 86_400_000;
 
 impl Range {
     /// Its two halves, unless it is short.
@@ -46,10 +50,27 @@ impl Range {
         (start_ms <= end_ms).then_some(Self { start_ms, end_ms })
     }
 
+    /// Its part of each day in UTC, oldest first.
+    pub(crate) fn days(self) -> impl Iterator<Item = Self> {
+        let from = move |start_ms| self.overlap(Self { start_ms, end_ms: day_of(start_ms).saturating_add(DAY_MS - 1) });
+        std::iter::successors(from(self.start_ms), move |day| from(day.end_ms.checked_add(1)?))
+    }
+
+    /// The flags that select exactly this range.
+    pub(crate) fn flags(self) -> String {
+        let [start, end] = [self.start_ms, self.end_ms].map(|time_ms| utc(time_ms, "%Y-%m-%dT%H:%M:%S%.fZ"));
+        format!("--start {start} --end {end}")
+    }
+
     /// Share of the range that lies before a time, from 0 to 1.
     pub(crate) fn share_before(self, time_ms: i64) -> f64 {
         ((time_ms as f64 - self.start_ms as f64) / (self.end_ms as f64 - self.start_ms as f64 + 1.0)).clamp(0.0, 1.0)
     }
+}
+
+/// The start of the day in UTC that has a time.
+pub(crate) fn day_of(time_ms: i64) -> i64 {
+    time_ms.saturating_sub(time_ms.rem_euclid(DAY_MS))
 }
 
 /// A time as messages show it.
@@ -68,6 +89,13 @@ mod tests {
         assert_eq!((a.start_ms, a.end_ms + 1, b.end_ms), (0, b.start_ms, 600_000));
         assert_eq!(Range { start_ms: 5, end_ms: 60_000 }.halves(), None);
         assert!(Range { start_ms: i64::MIN, end_ms: i64::MAX }.halves().is_some());
+    }
+
+    #[test]
+    fn days_end_at_midnight() {
+        let days: Vec<_> = Range { start_ms: 1000, end_ms: DAY_MS }.days().map(Range::flags).collect();
+        let first = "--start 1970-01-01T00:00:01Z --end 1970-01-01T23:59:59.999Z";
+        assert_eq!(days, [first, "--start 1970-01-02T00:00:00Z --end 1970-01-02T00:00:00Z"]);
     }
 
     #[test]

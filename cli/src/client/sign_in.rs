@@ -70,6 +70,8 @@ struct Trusted {
     known: Vec<CertificateDer<'static>>,
     /// Source of the authorities, as messages name it.
     origin: String,
+    /// Start of the flag that names them.
+    prefix: &'static str,
 }
 
 impl Trusted {
@@ -79,8 +81,8 @@ impl Trusted {
             // A certificate that is an authority itself is none of a server.
             rustls::Error::InvalidCertificate(Wrong::UnknownIssuer | Wrong::BadSignature | Wrong::Other(_)) => {
                 rustls::Error::General(format!(
-                    "the server shows a certificate that no CA in {} has signed; name the right one with --ca-file",
-                    self.origin
+                    "the server shows a certificate that no CA in {} has signed; name the right one with {}-ca-file",
+                    self.origin, self.prefix
                 ))
             }
             error => error,
@@ -153,6 +155,11 @@ impl SignIn {
     }
 
     pub(super) fn tls(&self) -> Result<ClientConfig, String> {
+        self.tls_of_flags("-")
+    }
+
+    /// Messages name flags such as `{prefix}-ca-file`.
+    pub(super) fn tls_of_flags(&self, prefix: &'static str) -> Result<ClientConfig, String> {
         let (mut roots, mut known) = (RootCertStore::empty(), Vec::new());
         match &self.ca_file {
             // Those that cannot be read are left out, as in browsers.
@@ -175,13 +182,13 @@ impl SignIn {
             let origin = self.ca_file.as_ref().map_or_else(|| "this system".to_owned(), |f| f.display().to_string());
             let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build();
             let authorities = authorities.map_err(|error| format!("make a client: {error}"))?;
-            tls.dangerous().with_custom_certificate_verifier(Arc::new(Trusted { authorities, known, origin }))
+            tls.dangerous().with_custom_certificate_verifier(Arc::new(Trusted { authorities, known, origin, prefix }))
         };
         let Some(file) = &self.certificate_file else { return Ok(tls.with_no_client_auth()) };
         let name = file.display();
         let key = PrivateKeyDer::from_pem_file(file).map_err(|error| match error {
             pem::Error::NoItemsFound => format!(
-                "{name} has no private key in PEM; --certificate-file needs the certificate and its key in one file"
+                "{name} has no private key in PEM; {prefix}-certificate-file needs the certificate and its key in one file"
             ),
             error => format!("{name}: {error}"),
         })?;

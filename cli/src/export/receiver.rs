@@ -3,9 +3,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use reqwest::Url;
-use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
+use reqwest::header::HeaderMap;
 
 use crate::client::Http;
+use crate::client::access::header;
 use crate::error::{Error, root_cause};
 
 /// Statuses after which OTLP allows another try. Loki's agents try again after them, too.
@@ -29,11 +30,7 @@ impl Receiver {
         if url.path() == "/" {
             url.set_path(path);
         }
-        let header = |text: &String| -> Option<(HeaderName, HeaderValue)> {
-            let (name, value) = text.split_once(':')?;
-            Some((name.parse().ok()?, value.trim().parse().ok()?))
-        };
-        let headers = headers.iter().map(header).collect::<Option<_>>();
+        let headers = headers.iter().map(|text| header(text)).collect::<Option<_>>();
         let headers = headers.ok_or_else(|| Error::Usage("--to-header must have the form `Name: value`".into()))?;
         // The receiver must not see the credentials for the cluster.
         Ok(Self { http: Http::default().timeout(TIMEOUT).build()?, url, headers })

@@ -1,6 +1,7 @@
 //! The place where all readers deliver. It keeps the facts of the range, counts them, names damage, and moves the progress bar.
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::time::{Duration, Instant};
 
 use opentelemetry_proto::tonic::trace::v1::ResourceSpans;
 use trine_protocol::text::columns::printable;
@@ -8,18 +9,22 @@ use trine_protocol::text::plural::counted;
 use trine_query::promql::histogram::wire::HistogramMessage;
 
 use super::input::Input;
-use super::tally::{Place, Position, Seen, Signal, Tally};
+use super::tally::{LeftOut, Place, Position, Seen, Signal, Tally};
 use super::upload::Upload;
 use crate::error::Error;
-use crate::transfer::Range;
 use crate::transfer::bar::{Bar, Done};
 use crate::transfer::remote_write::Metadata;
+use crate::transfer::{DAY_MS, Range, day_of};
 
 /// Problems of one input that are named. Later ones are only counted.
 const NAMED_MAX: u32 = 20;
 /// Units between two moves of the bar.
 const UNITS_PER_MOVE: u32 = 256;
 const NS_PER_MS: u64 = 1_000_000;
+/// Longest time between two saved positions of a running system whose facts fill no request.
+const SAVE_INTERVAL: Duration = Duration::from_secs(2);
+/// Max days that have a count of their own. A damaged file may have any times.
+const DAYS_MAX: usize = 40_000;
 
 /// The purpose of reading.
 pub(super) enum Pass {
@@ -37,6 +42,12 @@ pub(super) struct Intake {
     /// Share of all bytes that lies before each input, and behind the last one.
     shares: Vec<f64>,
     current: Current,
+    /// Start of the day of the latest facts, and the number of those that the tally's days lack.
+    day: (i64, u64),
+    /// The time from which the next mark is saved.
+    save_at: Instant,
+    /// Whether nothing was delivered since the last mark.
+    is_at_mark: bool,
 }
 
 /// The input that is being read.
@@ -45,6 +56,8 @@ struct Current {
     name: String,
     signal: Option<Signal>,
     seen: Seen,
+    /// Whether its facts stay out of the tally's days, because another input may have them, too.
+    is_uncounted: bool,
     problems: u32,
     units: u32,
 }
@@ -55,13 +68,43 @@ impl Intake {
         let mut shares = vec![0.0];
         inputs.iter().for_each(|input| shares.push(shares[shares.len() - 1] + input.bytes as f64 / all));
         let title = if matches!(pass, Pass::Send(_)) { "importing" } else { "checking" };
-        let bar = Bar::new(title, Done { share: position.share, facts: position.tally.facts.iter().sum() });
-        Self { pass, position, bar, shares, current: Current::default() }
+        let bar = Bar::new(
+            title,
+            Done { share: position.share, facts: position.tally.facts.iter().sum::<u64>() + position.tally.stored },
+        );
+        Self {
+            pass,
+            position,
+            bar,
+            shares,
+            current: Current::default(),
+            day: (0, 0),
+            save_at: Instant::now(),
+            is_at_mark: false,
+        }
+    }
+
+    /// An intake for a running system, whose reader calls [`Self::mark`] in place of [`Self::reached`].
+    pub(super) fn of_system(pass: Pass, name: &str, signal: Signal, position: Position) -> Self {
+        let current = Current { name: name.to_owned(), signal: Some(signal), ..Current::default() };
+        Self { current, ..Self::new(pass, &[], position) }
+    }
+
+    pub(super) fn position(&self) -> &Position {
+        &self.position
     }
 
     pub(super) fn begin(&mut self, number: usize, input: &Input) {
         self.position.input = number;
         self.current = Current { name: input.name(), signal: input.kind.signal(), ..Current::default() };
+    }
+
+    /// Begins a block of a bucket as the only input. It lies between two `shares` of all work, and `state` identifies it.
+    pub(super) fn begin_block(&mut self, name: String, state: serde_json::Value, shares: [f64; 2], is_counted: bool) {
+        self.position.input = 0;
+        self.position.state = state;
+        self.shares = shares.to_vec();
+        self.current = Current { name, signal: Some(Signal::Metrics), is_uncounted: !is_counted, ..Current::default() };
     }
 
     /// Times of the facts that are wanted.
@@ -121,10 +164,27 @@ impl Intake {
         }
     }
 
+    pub(super) fn leave_out(&mut self, lines: LeftOut) {
+        self.is_at_mark = false;
+        self.position.tally.stored += lines.stored;
+        *self.position.tally.twice.entry(day_of(lines.time_ms)).or_default() += lines.twice;
+    }
+
     /// Takes the spans that start in the range.
-    pub(super) fn spans(&mut self, mut group: ResourceSpans) {
+    pub(super) fn spans(&mut self, group: ResourceSpans) {
+        self.spans_if(group, |intake, time_ms| intake.admit(Signal::Traces, time_ms));
+    }
+
+    /// Takes spans that are counted elsewhere.
+    pub(super) fn spans_again(&mut self, group: ResourceSpans) {
+        self.spans_if(group, |intake, time_ms| {
+            intake.is_wanted(time_ms) && !intake.has_expired(Signal::Traces, time_ms)
+        });
+    }
+
+    fn spans_if(&mut self, mut group: ResourceSpans, takes: impl Fn(&mut Self, i64) -> bool) {
         for scope in &mut group.scope_spans {
-            scope.spans.retain(|span| self.admit(Signal::Traces, (span.start_time_unix_nano / NS_PER_MS) as i64));
+            scope.spans.retain(|span| takes(self, (span.start_time_unix_nano / NS_PER_MS) as i64));
         }
         group.scope_spans.retain(|scope| !scope.spans.is_empty());
         if let (false, Pass::Send(upload)) = (group.scope_spans.is_empty(), &mut self.pass) {
@@ -134,8 +194,58 @@ impl Intake {
 
     /// Counts one damaged thing under `reason`, and names it by `detail`.
     pub(super) fn damage(&mut self, reason: &str, detail: impl Display) -> Result<(), Error> {
+        self.is_at_mark = false;
         self.position.tally.miss(1, reason);
         self.name_problem(detail)
+    }
+
+    /// Names a range that a running system has not returned completely.
+    pub(super) fn gap(&mut self, range: Range, reason: String) -> Result<(), Error> {
+        self.is_at_mark = false;
+        if self.position.tally.gap(range, &printable(&reason)) {
+            self.name_problem(format_args!("skipping {}: {reason}", range.flags()))?;
+        }
+        Ok(())
+    }
+
+    /// Prints a line above the progress bar.
+    pub(super) fn note(&self, text: impl Display) -> Result<(), Error> {
+        self.bar.note(text)
+    }
+
+    /// Sends a request if one is full. The position waits for the next mark.
+    pub(super) fn send_if_full(&mut self) -> Result<(), Error> {
+        if matches!(&self.pass, Pass::Send(upload) if upload.is_full()) {
+            self.send()?;
+            self.save_at = Instant::now();
+            self.show();
+        }
+        Ok(())
+    }
+
+    /// Notes that some days are delivered, and everything before `state` in the next one. That is `share` of all work.
+    pub(super) fn mark(&mut self, days: usize, state: serde_json::Value, share: f64) -> Result<(), Error> {
+        self.position.input = days;
+        self.position.state = state;
+        self.position.share = share;
+        self.is_at_mark = true;
+        if Instant::now() >= self.save_at {
+            self.send()?;
+            self.save()?;
+            self.save_at = Instant::now() + SAVE_INTERVAL;
+        }
+        self.show();
+        Ok(())
+    }
+
+    /// Sends the last facts of a running system. The saved position stays.
+    pub(super) fn close(mut self) -> Result<Tally, Error> {
+        self.send()?;
+        // The next run reads the facts behind the mark again, and would count them twice.
+        if self.is_at_mark {
+            self.save()?;
+        }
+        Ok(self.position.tally)
     }
 
     /// Notes that everything before `place` is delivered, which is `share` of the input. Sends a request if one is full.
@@ -149,12 +259,18 @@ impl Intake {
             self.send()?;
             self.save()?;
         }
-        if let Some(signal) = self.current.signal.filter(|_| is_full || self.current.units % UNITS_PER_MOVE == 1) {
-            let facts = self.position.tally.facts;
-            let noun = if facts[signal as usize] == facts.iter().sum::<u64>() { signal.noun() } else { "records" };
-            self.bar.show(Done { share: self.position.share, facts: facts.iter().sum() }, noun);
+        if is_full || self.current.units % UNITS_PER_MOVE == 1 {
+            self.show();
         }
         Ok(())
+    }
+
+    fn show(&self) {
+        let Some(signal) = self.current.signal else { return };
+        let Tally { facts, stored, .. } = self.position.tally;
+        let all: u64 = facts.iter().sum();
+        let noun = if facts[signal as usize] == all { signal.noun() } else { "records" };
+        self.bar.show(Done { share: self.position.share, facts: all + stored }, noun);
     }
 
     /// Ends the input, and returns its facts.
@@ -176,20 +292,42 @@ impl Intake {
 
     /// Whether a fact of this time is taken.
     fn admit(&mut self, signal: Signal, time_ms: i64) -> bool {
-        let Position { range, tally, .. } = &mut self.position;
-        if time_ms < range.start_ms || time_ms > range.end_ms {
+        if !self.is_wanted(time_ms) {
             return false;
         }
-        if matches!(&self.pass, Pass::Send(upload) if upload.has_expired(signal, time_ms)) {
-            tally.expired += 1;
+        self.is_at_mark = false;
+        if self.has_expired(signal, time_ms) {
+            self.position.tally.expired += 1;
             return false;
         }
-        tally.facts[signal as usize] += 1;
+        self.position.tally.facts[signal as usize] += 1;
+        if !(0..DAY_MS).contains(&time_ms.saturating_sub(self.day.0)) {
+            self.count_day();
+            self.day.0 = day_of(time_ms);
+        }
+        self.day.1 += 1;
         let seen = &mut self.current.seen;
         seen.facts += 1;
         let times = seen.times.get_or_insert(Range { start_ms: time_ms, end_ms: time_ms });
         (times.start_ms, times.end_ms) = (times.start_ms.min(time_ms), times.end_ms.max(time_ms));
         true
+    }
+
+    fn is_wanted(&self, time_ms: i64) -> bool {
+        (self.position.range.start_ms..=self.position.range.end_ms).contains(&time_ms)
+    }
+
+    fn has_expired(&self, signal: Signal, time_ms: i64) -> bool {
+        matches!(&self.pass, Pass::Send(upload) if upload.has_expired(signal, time_ms))
+    }
+
+    /// Moves the count of the latest facts into the tally.
+    fn count_day(&mut self) {
+        let facts = std::mem::take(&mut self.day.1);
+        let days = &mut self.position.tally.days;
+        if facts > 0 && days.len() < DAYS_MAX {
+            *days.entry(self.day.0).or_default() += if self.current.is_uncounted { 0 } else { facts };
+        }
     }
 
     fn send(&mut self) -> Result<(), Error> {
@@ -200,7 +338,7 @@ impl Intake {
         if refused.facts == 0 {
             return Ok(());
         }
-        tally.facts[signal as usize] -= refused.facts;
+        tally.facts[signal as usize] = tally.facts[signal as usize].saturating_sub(refused.facts);
         tally.miss(
             refused.facts,
             &format!("{} that the cluster refused; `trine admin ledger` has its reasons", signal.unit()),
@@ -213,6 +351,7 @@ impl Intake {
     }
 
     fn save(&mut self) -> Result<(), Error> {
+        self.count_day();
         let Pass::Send(upload) = &mut self.pass else { return Ok(()) };
         upload.checkpoint.save(&self.position)
     }

@@ -18,12 +18,18 @@ const GROWTH: f64 = 1.002;
 pub(super) struct Pace {
     rate: f64,
     rate_max: f64,
+    rests: bool,
 }
 
 impl Pace {
     pub(super) fn new(rate_max: Option<u32>) -> Self {
         let rate_max = rate_max.map_or(f64::INFINITY, f64::from);
-        Self { rate: rate_max, rate_max }
+        Self { rate: rate_max, rate_max, rests: true }
+    }
+
+    /// The same pace, which only waits for its rate unless it `rests`.
+    pub(super) fn resting(self, rests: bool) -> Self {
+        Self { rests, ..self }
     }
 
     /// Number of facts at which a request is full.
@@ -35,7 +41,7 @@ impl Pace {
     pub(super) fn answered(&mut self, facts: u64, took: Duration) -> Duration {
         let by_rate = Duration::from_secs_f64(facts as f64 / self.rate).saturating_sub(took);
         self.rate = (self.rate * GROWTH).min(self.rate_max);
-        took.max(by_rate)
+        if self.rests { took.max(by_rate) } else { by_rate }
     }
 
     /// Notes that the cluster had no room for a request of `facts`, and asked to `wait`.
@@ -62,6 +68,7 @@ mod tests {
     #[test]
     fn the_import_rests_as_long_as_the_cluster_works_or_as_its_rate_demands() {
         assert_eq!(Pace::new(None).answered(20_000, 3 * SECOND), 3 * SECOND);
+        assert_eq!(Pace::new(None).resting(false).answered(20_000, SECOND), Duration::ZERO);
         assert_eq!(Pace::new(Some(100)).answered(500, SECOND), 4 * SECOND);
         assert_eq!([None, Some(100), Some(1)].map(|rate| Pace::new(rate).request_facts()), [20_000, 25, 1]);
     }

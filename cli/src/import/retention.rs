@@ -3,7 +3,6 @@ use reqwest::StatusCode;
 use serde_json::Value as Json;
 use trine_query::promql::{format_duration_ms, parse_duration_ms};
 
-use super::input::Input;
 use super::sender::Sender;
 use super::tally::Signal;
 use crate::client::Failure;
@@ -21,8 +20,9 @@ const FOREVER: u64 = 0;
 pub(super) struct Retention([u64; 3]);
 
 impl Retention {
-    /// Asks the cluster about the signals of the inputs. Fails if the cluster does not answer, or refuses token or tenant.
-    pub(super) fn ask(sender: &Sender, tenant: Option<&str>, inputs: &[Input]) -> Result<Self, Error> {
+    /// Asks the cluster about some signals. Fails if the cluster does not answer, or refuses token or tenant.
+    pub(super) fn ask(sender: &Sender, tenant: Option<&str>, signals: &[Signal]) -> Result<Self, Error> {
+        let tenant = tenant.filter(|name| !name.is_empty());
         let metrics = match sender.get("/api/v1/user_limits") {
             Ok(limits) => limits["compactor_blocks_retention_period"].as_u64().map(|s| s.saturating_mul(1000)),
             Err(failure) if failure.has_status(StatusCode::FORBIDDEN) || failure.has_status(StatusCode::NOT_FOUND) => {
@@ -31,9 +31,7 @@ impl Retention {
             Err(failure) => return Err(failure.into()),
         };
         let mut retention = [FOREVER; 3];
-        for signal in
-            Signal::ALL.into_iter().filter(|signal| inputs.iter().any(|input| input.kind.signal() == Some(*signal)))
-        {
+        for signal in Signal::ALL.into_iter().filter(|signal| signals.contains(signal)) {
             let found = match signal {
                 Signal::Metrics => metrics,
                 Signal::Logs => {

@@ -2,14 +2,14 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use reqwest::header::{HeaderMap, RETRY_AFTER};
+use reqwest::header::HeaderMap;
 use reqwest::{Method, StatusCode};
 use serde_json::Value as Json;
 use tokio::runtime::{Builder, Runtime};
 use trine_protocol::text::columns::printable;
 
 use super::pace::Pace;
-use crate::client::{Client, Failure};
+use crate::client::{Client, Failure, retry_after};
 use crate::error::{Error, io, root_cause};
 use crate::import::ImportFlags;
 use crate::transfer::bar::Bar;
@@ -42,10 +42,6 @@ impl Reply {
         let start: String = String::from_utf8_lossy(&self.body).trim().chars().take(QUOTED_CHARS_MAX).collect();
         printable(&start.replace('\n', "; "))
     }
-
-    fn retry_after(&self) -> Option<Duration> {
-        self.headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok().map(Duration::from_secs)
-    }
 }
 
 pub(super) struct Sender {
@@ -60,7 +56,7 @@ impl Sender {
     pub(super) fn new(flags: &ImportFlags) -> Result<Self, Error> {
         let runtime = Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
         let client = Client::new(&flags.url, &flags.sign_in, TIMEOUT)?.for_tenant(flags.tenant.as_deref());
-        Ok(Self { runtime, client, pace: Pace::new(flags.rate), rested_at: Instant::now() })
+        Ok(Self { runtime, client, pace: Pace::new(flags.rate).resting(!flags.full_speed), rested_at: Instant::now() })
     }
 
     pub(super) fn get(&self, path: &str) -> Result<Json, Failure> {
@@ -85,7 +81,7 @@ impl Sender {
                 }
                 Ok(reply) => (
                     Failure::Refused { url: self.client.url.clone(), status: reply.status, text: reply.text() },
-                    reply.retry_after(),
+                    retry_after(&reply.headers),
                 ),
                 Err(error) => (
                     Failure::Silent {

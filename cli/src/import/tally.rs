@@ -7,6 +7,9 @@ use trine_protocol::text::plural::counted;
 use crate::error::Error;
 use crate::transfer::Range;
 
+/// Max gaps that are listed. Further ones widen the last one.
+const GAPS_MAX: usize = 1000;
+
 /// A signal. Its number is the position in lists that have a value for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Signal {
@@ -23,7 +26,7 @@ impl Signal {
     }
 
     /// Name of its facts.
-    pub(super) fn noun(self) -> &'static str {
+    pub(super) const fn noun(self) -> &'static str {
         ["samples", "lines", "spans"][self as usize]
     }
 
@@ -47,9 +50,12 @@ pub(super) struct Place {
 pub(super) struct Position {
     /// Times such as `-1d` keep the meaning that they had in the first run.
     pub(super) range: Range,
-    /// Number of the inputs that are complete.
+    /// Number of the inputs, or of the days of a running system, that are complete.
     pub(super) input: usize,
     pub(super) place: Place,
+    /// The place of a reader that needs more than a [`Place`].
+    #[serde(default)]
+    pub(super) state: serde_json::Value,
     /// Share of all bytes, from 0 to 1.
     pub(super) share: f64,
     pub(super) tally: Tally,
@@ -57,7 +63,14 @@ pub(super) struct Position {
 
 impl Position {
     pub(super) fn new(range: Range) -> Self {
-        Self { range, input: 0, place: Place::default(), share: 0.0, tally: Tally::default() }
+        Self {
+            range,
+            input: 0,
+            place: Place::default(),
+            state: serde_json::Value::Null,
+            share: 0.0,
+            tally: Tally::default(),
+        }
     }
 }
 
@@ -68,7 +81,19 @@ pub(super) struct Seen {
     pub(super) times: Option<Range>,
 }
 
+/// Lines of one day that need not be sent.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LeftOut {
+    /// Any time of the day.
+    pub(super) time_ms: i64,
+    /// Lines that the cluster has.
+    pub(super) stored: u64,
+    /// Further copies of lines that the old system has several times.
+    pub(super) twice: u64,
+}
+
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct Tally {
     /// Facts that are taken, by signal.
     pub(super) facts: [u64; 3],
@@ -79,9 +104,29 @@ pub(super) struct Tally {
     pub(super) deleted: u64,
     /// Counts by a text with the unit and the reason, such as `damaged line[s]`.
     pub(super) missing: BTreeMap<String, u64>,
+    /// Ranges that a running system has not returned completely, with the reasons.
+    gaps: Vec<(Range, String)>,
+    /// Facts that are taken, by the start of their day in ms.
+    pub(super) days: BTreeMap<i64, u64>,
+    /// The sum of [`LeftOut::stored`].
+    pub(super) stored: u64,
+    /// The sums of [`LeftOut::twice`], by the start of their day in ms.
+    pub(super) twice: BTreeMap<i64, u64>,
 }
 
 impl Tally {
+    /// Adds a gap. Returns false if it only widens another one.
+    pub(super) fn gap(&mut self, range: Range, reason: &str) -> bool {
+        let is_full = self.gaps.len() >= GAPS_MAX;
+        let near = Range { start_ms: range.start_ms.saturating_sub(1), end_ms: range.end_ms.saturating_add(1) };
+        let Some((other, _)) = self.gaps.iter_mut().rfind(|(other, _)| is_full || other.overlap(near).is_some()) else {
+            self.gaps.push((range, reason.to_owned()));
+            return true;
+        };
+        *other = Range { start_ms: other.start_ms.min(range.start_ms), end_ms: other.end_ms.max(range.end_ms) };
+        false
+    }
+
     pub(super) fn miss(&mut self, count: u64, reason: &str) {
         *self.missing.entry(reason.to_owned()).or_default() += count;
     }
@@ -98,6 +143,8 @@ impl Tally {
         );
         for (count, reason) in [
             (self.deleted, "sample[s] that Prometheus has deleted"),
+            (self.stored, "line[s] that the cluster had already"),
+            (self.twice.values().sum(), "duplicate line[s] of the old system"),
             (
                 self.expired,
                 "sample[s], line[s] or span[s] that reached the end of [its|their] retention during the import",
@@ -108,11 +155,12 @@ impl Tally {
             }
         }
         text.extend(self.missing.iter().map(|(reason, count)| format!("missing: {}\n", counted(count, reason))));
+        text.extend(self.gaps.iter().map(|(range, reason)| format!("not read: {}: {reason}\n", range.flags())));
         text
     }
 
     /// Fails with `text` if anything is missing.
     pub(super) fn complete(&self, text: &str) -> Result<(), Error> {
-        if self.missing.is_empty() { Ok(()) } else { Err(Error::Import(text.to_owned())) }
+        if self.missing.is_empty() && self.gaps.is_empty() { Ok(()) } else { Err(Error::Import(text.to_owned())) }
     }
 }

@@ -18,7 +18,7 @@ pub(crate) const NEW: &str = ".new";
 /// Size above which a file is no checkpoint.
 const BYTES_MAX: u64 = 16 << 20;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Checkpoint {
     /// `None` if the position is not kept.
     path: Option<PathBuf>,

@@ -8,9 +8,9 @@ use serde_json::json;
 use super::super::partial::Partial;
 use super::super::receiver::Receiver;
 use super::Position;
-use super::page::Page;
 use crate::error::{Error, io};
 use crate::export::ExportFlags;
+use crate::transfer::logs::page::Page;
 
 /// Most bytes of a push, unless one line has more. Loki's agents send as much.
 const PUSH_BYTES: usize = 1 << 20;

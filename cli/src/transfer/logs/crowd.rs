@@ -3,16 +3,14 @@
 //! The query gives each line a key that has its text, labels and metadata. Ranges of keys are then halved until each fits.
 use serde_json::Value;
 
-use super::Reader;
 use super::page::Page;
-use crate::error::Error;
 
 /// The label with the key.
 const KEY: &str = "trine_export_key";
 
 /// Keys from `from` to before `to`.
 #[derive(Clone, Debug, Default)]
-struct Keys {
+pub(super) struct Keys {
     from: String,
     /// `None`: no end.
     to: Option<String>,
@@ -23,8 +21,20 @@ impl Keys {
         key >= self.from.as_str() && self.to.as_deref().is_none_or(|to| key < to)
     }
 
+    /// The keys of a page's lines. `None` if the server has not applied [`Self::query`] to one of them.
+    pub(super) fn of<'a>(&self, page: &'a Page) -> Option<Vec<&'a str>> {
+        let keys = page.entries().map(|(_, entry)| entry.more.parsed.get(KEY).map(String::as_str));
+        keys.map(|key| key.filter(|key| self.contains(key))).collect()
+    }
+
+    /// Two ranges that each have some lines of the page. `None` if its lines cannot be told apart.
+    pub(super) fn halves(self, page: &Page) -> Option<[Self; 2]> {
+        let middle = middle(self.of(page)?)?.to_owned();
+        Some([Self { from: self.from, to: Some(middle.clone()) }, Self { from: middle, to: self.to }])
+    }
+
     /// The query for the lines with these keys. It keeps a line whose template fails, so that the caller notices.
-    fn query(&self, query: &str) -> String {
+    pub(super) fn query(&self, query: &str) -> String {
         // Go and LogQL read the escapes of JSON.
         let quoted = |text: &str| Value::from(text).to_string();
         let behind = self.to.as_deref().map_or_else(|| "false".to_owned(), |to| format!("(ge .{KEY} {})", quoted(to)));
@@ -44,41 +54,6 @@ fn middle(mut keys: Vec<&str>) -> Option<&str> {
     let (before, behind) = (keys.get(half.checked_sub(1)?)?, keys[half]);
     let shared = before.bytes().zip(behind.bytes()).take_while(|(a, b)| a == b).count();
     Some(&behind[..behind.ceil_char_boundary(shared + 1)])
-}
-
-impl Reader<'_> {
-    /// Exports all lines of one time.
-    pub(super) async fn crowd(&mut self, query: &str, time_ns: i64) -> Result<(), Error> {
-        let mut left = vec![Keys::default()];
-        while let Some(keys) = left.pop() {
-            let page =
-                match Page::read(self.source, &keys.query(query), (time_ns, time_ns + 1), self.page_lines).await? {
-                    Ok(page) => page,
-                    Err(refused) => {
-                        self.shrink(refused)?;
-                        left.push(keys);
-                        continue;
-                    }
-                };
-            let stuck = || {
-                let lines = page.len();
-                Error::Export(format!(
-                    "{lines} or more lines of the time {time_ns} cannot be told apart; raise the limit logs.max_entries_limit_per_query"
-                ))
-            };
-            let found = page.entries().map(|(_, entry)| entry.more.parsed.get(KEY).map(String::as_str));
-            let found: Option<Vec<&str>> = found.map(|key| key.filter(|key| keys.contains(key))).collect();
-            let found = found.ok_or_else(stuck)?;
-            if found.len() < self.page_lines {
-                self.write(&page).await?;
-                continue;
-            }
-            let middle = middle(found).ok_or_else(stuck)?.to_owned();
-            left.push(Keys { from: middle.clone(), to: keys.to });
-            left.push(Keys { from: keys.from, to: Some(middle) });
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,71 @@
+//! Flags that name a running system, and sign in there.
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use trine_protocol::tenant::TENANT_HEADER;
+
+use crate::client::remote::{Access, Remote};
+use crate::error::Error;
+use crate::moment::seconds_or_none;
+
+const OLD: &str = "Old system";
+
+#[derive(Debug, Args)]
+#[group(conflicts_with = "paths")]
+pub(crate) struct FromFlags {
+    /// Base URL of a Loki.
+    #[arg(long, value_name = "URL", group = "input", requires = "start", help_heading = OLD)]
+    pub(crate) from_loki: Option<String>,
+    /// Base URL of a Tempo.
+    #[arg(long, value_name = "URL", group = "input", requires = "start", help_heading = OLD)]
+    pub(crate) from_tempo: Option<String>,
+    /// Base URL of a Prometheus, Mimir or Thanos.
+    #[arg(long, value_name = "URL", group = "input", requires = "start", help_heading = OLD)]
+    pub(crate) from_prometheus: Option<String>,
+    /// Tenant to read from.
+    #[arg(long, value_name = "TENANT", help_heading = OLD)]
+    from_tenant: Option<String>,
+    /// Header to send, as `Name: value`. May be repeated.
+    #[arg(long, value_name = "HEADER", help_heading = OLD)]
+    from_header: Vec<String>,
+    /// File with a bearer token, or the password of --from-user.
+    #[arg(long, value_name = "FILE", help_heading = OLD)]
+    from_token_file: Option<PathBuf>,
+    /// User of basic authentication.
+    #[arg(long, value_name = "NAME", requires = "from_token_file", help_heading = OLD)]
+    from_user: Option<String>,
+    /// PEM file with the server's CA.
+    #[arg(long, value_name = "FILE", help_heading = OLD)]
+    from_ca_file: Option<PathBuf>,
+    /// PEM file with a client certificate and its key.
+    #[arg(long, value_name = "FILE", help_heading = OLD)]
+    from_certificate_file: Option<PathBuf>,
+    /// Max wait while the server throttles or is down.
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = seconds_or_none, help_heading = OLD)]
+    from_retry: f64,
+}
+
+impl FromFlags {
+    pub(super) fn remote(&self, flag: &'static str, url: &str) -> Result<Remote, Error> {
+        Remote::old(flag, url, &self.access(), Duration::try_from_secs_f64(self.from_retry).unwrap_or(Duration::MAX))
+    }
+
+    /// The flags that choose the data. Secrets are left out, so an import continues with a renewed token.
+    pub(super) fn identity(&self) -> Result<String, Error> {
+        let headers = self.access().header_map()?;
+        Ok(format!("{:?}", (headers.get(TENANT_HEADER), &self.from_user, &self.from_token_file)))
+    }
+
+    fn access(&self) -> Access {
+        Access {
+            prefix: "--from",
+            headers: self.from_header.clone(),
+            token_file: self.from_token_file.clone(),
+            user: self.from_user.clone(),
+            tenant: self.from_tenant.clone(),
+            ca_file: self.from_ca_file.clone(),
+            certificate_file: self.from_certificate_file.clone(),
+        }
+    }
+}
