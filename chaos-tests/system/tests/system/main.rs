@@ -21,4 +21,5 @@ mod peers;
 mod promqltest;
 mod releases;
 mod rules;
+mod switching;
 mod tools;
