@@ -110,7 +110,7 @@ impl Keeper {
         {
             trail::keep(own_tenant, streams, ages, Arc::make_mut(&mut rules));
         }
-        self.expiry.set(ages.map(Arc::<RetentionPeriods>::new).zip(now_ms), rules);
+        self.expiry.set(ages.map(Arc::<RetentionPeriods>::new).zip(now_ms), rules, meta.next_replica);
         if let Some(table) = &meta.settings
             && !std::mem::replace(&mut self.told, true)
         {

@@ -148,7 +148,7 @@ async fn look(
     unexpired: &mut Unexpired,
 ) -> Result<(), SubmitError> {
     let view = handle.view();
-    let agreed = config.expiry.agreed();
+    let agreed = config.expiry.agreed(handle.replica);
     let now_ms = agreed.as_ref().map_or_else(unix_ms, |(_, now_ms)| *now_ms);
     for signal in Signal::ALL {
         let found = match &agreed {

@@ -26,6 +26,7 @@ struct Agreed {
     /// Unix ms.
     now_ms: u64,
     at: Instant,
+    next_replica: u64,
 }
 
 impl Expiry {
@@ -41,8 +42,18 @@ impl Expiry {
     }
 
     /// Sets the retention, the rules for log streams, and the time of now in Unix ms.
-    pub(crate) fn set(&self, agreed: Option<(Arc<RetentionPeriods>, u64)>, streams: Arc<RulesByTenant>) {
-        self.agreed.store(agreed.map(|(ages, now_ms)| Arc::new(Agreed { ages, streams, now_ms, at: Instant::now() })));
+    ///
+    /// They apply to the replicas below `next_replica` of the same metadata. A later one may be from a restore, which
+    /// brings its own retention.
+    pub(crate) fn set(
+        &self,
+        agreed: Option<(Arc<RetentionPeriods>, u64)>,
+        streams: Arc<RulesByTenant>,
+        next_replica: u64,
+    ) {
+        self.agreed.store(
+            agreed.map(|(ages, now_ms)| Arc::new(Agreed { ages, streams, now_ms, at: Instant::now(), next_replica })),
+        );
     }
 
     /// The rules for log streams. They count only while [`Self::agreed`] has a retention.
@@ -52,9 +63,24 @@ impl Expiry {
 
     /// The retention, and the time of now in Unix ms. This node's clock may have jumped, so only the time since the last news is
     /// added.
-    pub(crate) fn agreed(&self) -> Option<(Arc<RetentionPeriods>, u64)> {
-        let agreed = self.agreed.load_full()?;
+    pub(crate) fn agreed(&self, replica: u64) -> Option<(Arc<RetentionPeriods>, u64)> {
+        let agreed = self.agreed.load_full().filter(|agreed| replica < agreed.next_replica)?;
         let since = agreed.at.elapsed();
         (since < FRESH).then(|| (agreed.ages.clone(), agreed.now_ms.saturating_add(since.as_millis() as u64)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_retention_from_before_a_replica_does_not_apply_to_it() {
+        let expiry = Expiry::default();
+        let ages = Arc::new(RetentionPeriods { all_ms: [1000; 3], tenants_ms: Default::default() });
+        expiry.set(Some((ages.clone(), 1)), Arc::default(), 6);
+        assert!(expiry.agreed(5).is_some() && expiry.agreed(6).is_none());
+        expiry.set(Some((ages, 2)), Arc::default(), 7);
+        assert!(expiry.agreed(6).is_some());
     }
 }
