@@ -2,6 +2,7 @@
 //!
 //! Each silence gets a matcher for the label `tenant`, and its author ends with the tenant's name.
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use trine_collect::discovery::Labels;
@@ -19,6 +20,8 @@ const OWNER_MARK: &str = ", tenant ";
 /// Bytes of the texts of a tenant's silences in one group of Alertmanagers.
 const TENANT_BYTES_MAX: usize = 2 << 20;
 const OVERHEAD_BYTES: usize = 64;
+/// Backoff while a group moves to another node. No node has its alerts meanwhile.
+const MOVE_WAITS_MS: [u64; 5] = [50, 100, 200, 500, 1000];
 
 /// Failure to reach the Alertmanagers, or to change a silence. The texts are for people.
 #[derive(Debug, thiserror::Error)]
@@ -227,7 +230,15 @@ impl Ruler {
 
     /// Returns the labels of the alerts that have reached a state.
     async fn alerts(&self, tenant: &str, state: AlertState) -> Vec<Labels> {
-        let rules = self.states(tenant).await.groups.into_iter().flat_map(|group| group.rules);
+        let mut groups = self.states(tenant).await.groups;
+        for wait_ms in MOVE_WAITS_MS {
+            if groups.iter().all(|group| group.last_evaluation_ms != 0) {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(wait_ms)).await;
+            groups = self.states(tenant).await.groups;
+        }
+        let rules = groups.into_iter().flat_map(|group| group.rules);
         let alerts = rules.filter_map(|rule| rule.alerting).flat_map(|rule| rule.alerts);
         alerts.filter(|alert| alert.state >= state).map(|alert| alert.labels).collect()
     }

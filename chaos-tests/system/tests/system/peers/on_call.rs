@@ -113,6 +113,30 @@ async fn a_tenant_sees_and_silences_only_its_own_alerts() {
 }
 
 #[tokio::test]
+async fn an_alert_stays_listed_while_its_group_moves() {
+    let (dir, address, webhook) = (memory_dir(), own_address(), Mock::start(|_| reply(200, &[], "")));
+    let _alertmanager = start_alertmanager(address, &webhook, dir.path());
+    let cluster = Cluster::three(&[&format!("prometheus.alertmanagers=[\"http://{address}\"]")]).await;
+    cluster.settle().await;
+    until_settings(&cluster).await;
+    fire(&cluster.http, "default", "Full", json!({})).await;
+    sent(&cluster.http, "default", "Full").await;
+    for node in ["node-1", "node-2", "node-3"] {
+        output_of(&mut trine(cluster.first(), &["admin", "maintenance", node]));
+        until("the move of the leaders", TIMEOUT, || async {
+            let shards = cluster.http.try_json("/admin/v1/shards", &[]).await?;
+            let all = get(&cluster.http, "default", "alerting").await;
+            assert_eq!(items(&all["alerts"]).len(), 1, "{all}");
+            let has_moved = |shard: &Value| shard["leader"].as_str().is_some_and(|leader| leader != node);
+            items(&shards).iter().all(has_moved).then_some(()).ok_or_else(|| shards.to_string())
+        })
+        .await;
+        output_of(&mut trine(cluster.first(), &["admin", "activate", node]));
+        cluster.settle().await;
+    }
+}
+
+#[tokio::test]
 async fn without_an_alertmanager_the_commands_and_the_log_say_so() {
     let mut cluster = Cluster::one(&[]).await;
     until_settings(&cluster).await;
