@@ -105,12 +105,12 @@ tests:
       - {series: 'prometheus_remote_storage_samples_failed_total{instance="a"}', values: 0+1x20}
       - {series: 'prometheus_remote_storage_samples_failed_total{instance="prometheus"}', values: 0+1x20}
     alert_rule_test:
-      - {alertname: TrineRemoteWriteBehind, eval_time: 9m, exp_alerts: []}
+      - {alertname: TrineRemoteWriteBehind, eval_time: 10m, exp_alerts: []}
       - alertname: TrineRemoteWriteBehind
-        eval_time: 12m
+        eval_time: 15m
         exp_alerts:
           - exp_labels: {severity: warning, url: down}
-            exp_annotations: {summary: "remote_write to down is 12m 0s behind."}
+            exp_annotations: {summary: "remote_write to down is 15m 0s behind."}
       - alertname: TrineRemoteWriteIncomplete
         eval_time: 20m
         exp_alerts:
