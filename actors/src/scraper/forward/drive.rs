@@ -28,7 +28,7 @@ const SLEEP_MAX: Duration = Duration::from_secs(5);
 const READ_PAUSE: Duration = Duration::from_secs(1);
 /// Time for which a shard waits for damaged blocks to heal. It then goes on without them.
 const HEALING_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-/// A batch that needs more memory is halved.
+/// Memory of one batch for each receiver together. A batch that needs more is halved.
 const BATCH_BYTES_MAX: u64 = 32 << 20;
 
 pub(super) struct Drive {
@@ -78,8 +78,13 @@ impl Drive {
             if config.send && Instant::now() >= metadata_due && !self.receiver.is_skipped() {
                 metadata_due = Instant::now() + Duration::from_millis(config.send_interval.0);
                 let families_max = config.max_samples_per_send as usize;
+                let _turn = self.receiver.turns.acquire().await;
+                let memory = self.forwarder.context.budget.queries.account();
                 let requests = self.read(move |view, tenant| encode::metadata(view, tenant, families_max)).await?;
-                self.receiver.send_metadata(requests).await;
+                match memory.charge(requests.iter().map(|(request, _)| request.capacity() as u64).sum()) {
+                    Ok(_held) => self.receiver.send_metadata(requests).await,
+                    Err(error) => debug!(shard = self.shard, %error, "metadata waits for the next interval"),
+                }
             }
         }
     }
@@ -162,7 +167,9 @@ impl Drive {
     /// Returns the halves of a batch that is too large.
     async fn encode(&self, batch: Batch, stretch: Position) -> Result<Result<Encoded, [Batch; 2]>, Stop> {
         let queries = &self.forwarder.context.budget.queries;
-        let bytes_max = BATCH_BYTES_MAX.min(queries.bytes_max() / 16);
+        // Receivers that are down keep their batches, so all receivers share one bound.
+        let receivers = self.forwarder.configured.load().receivers.len().max(1) as u64;
+        let bytes_max = BATCH_BYTES_MAX.min(queries.bytes_max() / 16) / receivers;
         let memory = if batch.halves().is_some() { queries.account_within(bytes_max) } else { queries.account() };
         let receiver = self.receiver.clone();
         self.read(move |view, tenant| {
