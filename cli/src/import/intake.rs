@@ -10,7 +10,7 @@ use trine_query::promql::histogram::wire::HistogramMessage;
 
 use super::input::Input;
 use super::tally::{LeftOut, Place, Position, Seen, Signal, Tally};
-use super::upload::Upload;
+use super::upload::{Refused, Upload};
 use crate::error::Error;
 use crate::transfer::bar::{Bar, Done};
 use crate::transfer::remote_write::Metadata;
@@ -213,10 +213,10 @@ impl Intake {
         self.bar.note(text)
     }
 
-    /// Sends a request if one is full. The position waits for the next mark.
+    /// Starts a request if one is full. The position waits for the next mark.
     pub(super) fn send_if_full(&mut self) -> Result<(), Error> {
         if matches!(&self.pass, Pass::Send(upload) if upload.is_full()) {
-            self.send()?;
+            self.count_refused(Upload::start)?;
             self.save_at = Instant::now();
             self.show();
         }
@@ -330,9 +330,15 @@ impl Intake {
         }
     }
 
+    /// Returns once the cluster has answered for all facts, so that the position may be saved.
     fn send(&mut self) -> Result<(), Error> {
+        self.count_refused(Upload::start)?;
+        self.count_refused(Upload::finish)
+    }
+
+    fn count_refused(&mut self, step: fn(&mut Upload, Signal, &Bar) -> Result<Refused, Error>) -> Result<(), Error> {
         let (Pass::Send(upload), Some(signal)) = (&mut self.pass, self.current.signal) else { return Ok(()) };
-        let refused = upload.send(signal, &self.bar)?;
+        let refused = step(upload, signal, &self.bar)?;
         let tally = &mut self.position.tally;
         tally.exemplars -= refused.exemplars;
         if refused.facts == 0 {

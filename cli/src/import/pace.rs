@@ -34,7 +34,8 @@ impl Pace {
 
     /// Number of facts at which a request is full.
     pub(super) fn request_facts(self) -> u64 {
-        (self.rate / REQUESTS_PER_SECOND).clamp(1.0, REQUEST_FACTS_MAX) as u64
+        // Each request waits for a sync. So at full speed, only its bytes bound it.
+        (self.rate / REQUESTS_PER_SECOND).clamp(1.0, if self.rests { REQUEST_FACTS_MAX } else { f64::MAX }) as u64
     }
 
     /// Notes an answered request, and returns the rest before the next one.

@@ -3,9 +3,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use reqwest::header::HeaderMap;
-use reqwest::{Method, StatusCode};
+use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::Value as Json;
 use tokio::runtime::{Builder, Runtime};
+use tokio::task::JoinHandle;
 use trine_protocol::text::columns::printable;
 
 use super::pace::Pace;
@@ -23,11 +24,19 @@ const ABOUT_FACTS: [u16; 4] = [400, 409, 413, 422];
 /// Characters of an answer that a message quotes.
 const QUOTED_CHARS_MAX: usize = 500;
 
-pub(super) struct Request<'a> {
-    pub(super) path: &'a str,
-    pub(super) headers: &'a [(&'a str, &'a str)],
+pub(super) struct Request {
+    pub(super) path: &'static str,
+    pub(super) headers: &'static [(&'static str, &'static str)],
     pub(super) body: Bytes,
     pub(super) facts: u64,
+}
+
+/// A request on its way. The next one is built meanwhile.
+pub(super) struct Sent {
+    pub(super) request: Request,
+    started: Instant,
+    /// The outcome of the running try, and its duration.
+    outcome: JoinHandle<(Result<Reply, reqwest::Error>, Duration)>,
 }
 
 pub(super) struct Reply {
@@ -54,7 +63,8 @@ pub(super) struct Sender {
 
 impl Sender {
     pub(super) fn new(flags: &ImportFlags) -> Result<Self, Error> {
-        let runtime = Builder::new_current_thread().enable_all().build().map_err(io("start the runtime"))?;
+        let runtime =
+            Builder::new_multi_thread().worker_threads(1).enable_all().build().map_err(io("start the runtime"))?;
         let client = Client::new(&flags.url, &flags.sign_in, TIMEOUT)?.for_tenant(flags.tenant.as_deref());
         Ok(Self { runtime, client, pace: Pace::new(flags.rate).resting(!flags.full_speed), rested_at: Instant::now() })
     }
@@ -67,16 +77,25 @@ impl Sender {
         self.pace.request_facts()
     }
 
-    /// Sends a request until the cluster has stored its facts, or has refused some for good. Repeating it adds nothing (P3).
-    pub(super) fn send(&mut self, request: &Request<'_>, bar: &Bar) -> Result<Reply, Error> {
+    /// Starts a try once the pace allows it.
+    pub(super) fn start(&self, request: Request) -> Sent {
         std::thread::sleep(self.rested_at.saturating_duration_since(Instant::now()));
+        let post = self.client.request(Method::POST, request.path).body(request.body.clone());
+        let post = request.headers.iter().fold(post, |post, (name, value)| post.header(*name, *value));
+        let started = Instant::now();
+        Sent { request, started, outcome: self.runtime.spawn(async move { (try_once(post).await, started.elapsed()) }) }
+    }
+
+    /// Retries a request until the cluster has stored its facts, or has refused some for good. A retry adds nothing (P3).
+    pub(super) fn finish(&mut self, mut sent: Sent, bar: &Bar) -> Result<Reply, Error> {
         let deadline = Instant::now() + PATIENCE;
         let mut tries = 0;
         loop {
-            let started = Instant::now();
-            let (failure, asked) = match self.runtime.block_on(self.try_once(request)) {
+            let Sent { request, started, outcome } = sent;
+            let (outcome, took) = self.runtime.block_on(outcome).map_err(|error| io("send a request")(error.into()))?;
+            let (failure, asked) = match outcome {
                 Ok(reply) if reply.status.is_success() || ABOUT_FACTS.contains(&reply.status.as_u16()) => {
-                    self.rested_at = Instant::now() + self.pace.answered(request.facts, started.elapsed());
+                    self.rested_at = started + took + self.pace.answered(request.facts, took);
                     return Ok(reply);
                 }
                 Ok(reply) => (
@@ -103,15 +122,14 @@ impl Sender {
                 bar.note(format_args!("waiting, and slowing down: {failure}"))?;
             }
             tries += 1;
-            std::thread::sleep(wait);
+            self.rested_at = Instant::now() + wait;
+            sent = self.start(request);
         }
     }
+}
 
-    async fn try_once(&self, request: &Request<'_>) -> Result<Reply, reqwest::Error> {
-        let post = self.client.request(Method::POST, request.path).body(request.body.clone());
-        let mut reply =
-            request.headers.iter().fold(post, |post, (name, value)| post.header(*name, *value)).send().await?;
-        let (status, headers) = (reply.status(), std::mem::take(reply.headers_mut()));
-        Ok(Reply { status, headers, body: reply.bytes().await? })
-    }
+async fn try_once(post: RequestBuilder) -> Result<Reply, reqwest::Error> {
+    let mut reply = post.send().await?;
+    let (status, headers) = (reply.status(), std::mem::take(reply.headers_mut()));
+    Ok(Reply { status, headers, body: reply.bytes().await? })
 }

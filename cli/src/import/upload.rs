@@ -8,7 +8,7 @@ use reqwest::StatusCode;
 use trine_store::codec::put_uvarint;
 
 use super::retention::Retention;
-use super::sender::{Reply, Request, Sender};
+use super::sender::{Reply, Request, Sender, Sent};
 use super::tally::Signal;
 use crate::error::Error;
 use crate::moment::now_ms;
@@ -27,6 +27,8 @@ pub(super) struct Upload {
     pub(super) spans: SpanBatch,
     pub(super) checkpoint: Checkpoint,
     sender: Sender,
+    /// The request whose answer is not counted yet, and the number of its exemplars.
+    sent: Option<(Sent, u64)>,
     retention: Retention,
     /// By signal: older facts would expire before they arrive.
     horizons_ms: [i64; 3],
@@ -45,7 +47,7 @@ impl Upload {
     pub(super) fn new(sender: Sender, retention: Retention, checkpoint: Checkpoint) -> Self {
         let horizons_ms = retention.horizons_ms(now_ms());
         let (samples, lines, spans) = Default::default();
-        Self { samples, lines, spans, checkpoint, sender, retention, horizons_ms }
+        Self { samples, lines, spans, checkpoint, sender, sent: None, retention, horizons_ms }
     }
 
     pub(super) fn has_expired(&self, signal: Signal, time_ms: i64) -> bool {
@@ -63,45 +65,67 @@ impl Upload {
         self.samples.bytes() >= 4 * REQUEST_BYTES
     }
 
-    /// Sends the facts of a signal, if there are any.
-    pub(super) fn send(&mut self, signal: Signal, bar: &Bar) -> Result<Refused, Error> {
-        let refused = match signal {
-            Signal::Metrics if self.samples.counts().samples > 0 => self.send_samples(bar)?,
-            Signal::Logs if self.lines.count > 0 => self.send_lines(bar)?,
-            Signal::Traces if self.spans.count > 0 => self.send_spans(bar)?,
-            _ => Refused::default(),
-        };
+    /// Starts to send the facts of a signal, if there are any. Returns the outcome of the request before.
+    pub(super) fn start(&mut self, signal: Signal, bar: &Bar) -> Result<Refused, Error> {
+        let exemplars = self.samples.counts().exemplars;
+        let next = self.take_request(signal)?;
+        let refused = self.finish(signal, bar)?;
+        self.sent = next.map(|request| (self.sender.start(request), exemplars));
+        Ok(refused)
+    }
+
+    /// Waits for the outcome of the last request.
+    pub(super) fn finish(&mut self, signal: Signal, bar: &Bar) -> Result<Refused, Error> {
+        let mut refused = Refused::default();
+        if let Some((sent, exemplars)) = self.sent.take() {
+            let facts = sent.request.facts;
+            let reply = self.sender.finish(sent, bar)?;
+            match signal {
+                Signal::Metrics => refused = refused_samples(&reply, Counts { samples: facts, exemplars }),
+                Signal::Logs if reply.status.is_success() => {}
+                Signal::Logs => {
+                    refused.facts = refused_lines(&reply.body).unwrap_or(facts).min(facts);
+                    refused.text = reply.text();
+                }
+                Signal::Traces => refused = refused_spans(&reply, facts),
+            }
+        }
         self.horizons_ms = self.retention.horizons_ms(now_ms());
         Ok(refused)
     }
 
-    fn send_samples(&mut self, bar: &Bar) -> Result<Refused, Error> {
-        let (body, sent) = self.samples.take().map_err(|e| Error::Import(format!("compress a request: {e}")))?;
-        let request =
-            Request { path: "/api/v1/write", headers: &remote_write::HEADERS, body: body.into(), facts: sent.samples };
-        let reply = self.sender.send(&request, bar)?;
-        // With 202 the cluster drops the samples of a replica that is not elected, and counts them as written all the same.
-        let written =
-            Counts::written(&reply.headers).filter(|_| reply.status != StatusCode::ACCEPTED).unwrap_or_default();
-        let facts = sent.samples.saturating_sub(written.samples);
-        Ok(Refused { facts, exemplars: sent.exemplars.saturating_sub(written.exemplars), text: reply.text() })
+    fn take_request(&mut self, signal: Signal) -> Result<Option<Request>, Error> {
+        Ok(Some(match signal {
+            Signal::Metrics if self.samples.counts().samples > 0 => {
+                let (body, counts) =
+                    self.samples.take().map_err(|e| Error::Import(format!("compress a request: {e}")))?;
+                Request {
+                    path: "/api/v1/write",
+                    headers: &remote_write::HEADERS,
+                    body: body.into(),
+                    facts: counts.samples,
+                }
+            }
+            Signal::Logs if self.lines.count > 0 => {
+                let lines = std::mem::take(&mut self.lines);
+                let headers = &[("content-type", "application/json")];
+                Request { path: "/loki/api/v1/push", headers, body: lines.body().into(), facts: lines.count }
+            }
+            Signal::Traces if self.spans.count > 0 => {
+                let SpanBatch { body, count } = std::mem::take(&mut self.spans);
+                let headers = &[("content-type", "application/x-protobuf")];
+                Request { path: "/v1/traces", headers, body: body.into(), facts: count }
+            }
+            _ => return Ok(None),
+        }))
     }
+}
 
-    fn send_lines(&mut self, bar: &Bar) -> Result<Refused, Error> {
-        let lines = std::mem::take(&mut self.lines);
-        let headers = &[("content-type", "application/json")];
-        let request = Request { path: "/loki/api/v1/push", headers, body: lines.body().into(), facts: lines.count };
-        let reply = self.sender.send(&request, bar)?;
-        let facts = if reply.status.is_success() { 0 } else { refused_lines(&reply.body).unwrap_or(lines.count) };
-        Ok(Refused { facts: facts.min(lines.count), exemplars: 0, text: reply.text() })
-    }
-
-    fn send_spans(&mut self, bar: &Bar) -> Result<Refused, Error> {
-        let SpanBatch { body, count } = std::mem::take(&mut self.spans);
-        let headers = &[("content-type", "application/x-protobuf")];
-        let reply = self.sender.send(&Request { path: "/v1/traces", headers, body: body.into(), facts: count }, bar)?;
-        Ok(refused_spans(&reply, count))
-    }
+fn refused_samples(reply: &Reply, sent: Counts) -> Refused {
+    // With 202 the cluster drops the samples of a replica that is not elected, and counts them as written all the same.
+    let written = Counts::written(&reply.headers).filter(|_| reply.status != StatusCode::ACCEPTED).unwrap_or_default();
+    let facts = sent.samples.saturating_sub(written.samples);
+    Refused { facts, exemplars: sent.exemplars.saturating_sub(written.exemplars), text: reply.text() }
 }
 
 /// The count in the last line of a refusal, such as `2 of 7 entries rejected`. Loki's protocol has no other place for it.

@@ -147,12 +147,12 @@ impl WriteBatch {
 
     pub(crate) fn sample(&mut self, time_ms: i64, value: f64) {
         self.begin_sample(SAMPLE);
-        self.scratch.clear();
-        self.scratch.push(0x09);
-        self.scratch.extend_from_slice(&value.to_le_bytes());
-        self.scratch.push(0x10);
-        put_uvarint(&mut self.scratch, time_ms as u64);
-        put_bytes(&mut self.open, &self.scratch);
+        let start = self.open.len();
+        let [a, b, c, d, e, f, g, h] = value.to_le_bytes();
+        self.open.extend_from_slice(&[0, 0x09, a, b, c, d, e, f, g, h, 0x10]);
+        put_uvarint(&mut self.open, time_ms as u64);
+        // A sample has at most 20 bytes, so its length takes one.
+        self.open[start] = (self.open.len() - start - 1) as u8;
     }
 
     pub(crate) fn histogram(&mut self, histogram: &HistogramMessage) {

@@ -39,15 +39,28 @@ impl<'a> Bits<'a> {
     }
 
     /// The next bits, at most 64.
+    #[inline(always)]
     pub(super) fn take(&mut self, width: u32) -> Result<u64, Damaged> {
+        if self.count < width {
+            self.refill(width)?;
+        }
+        self.count -= width;
+        Ok((self.buffer >> self.count & ((1 << width) - 1)) as u64)
+    }
+
+    fn refill(&mut self, width: u32) -> Result<(), Damaged> {
+        if let Some(word) = self.bytes[self.read..].first_chunk() {
+            self.buffer = self.buffer << 64 | u128::from(u64::from_be_bytes(*word));
+            self.read += 8;
+            self.count += 64;
+        }
         while self.count < width {
             let byte = self.bytes.get(self.read).ok_or(Damaged { at: self.read * 8, invalid: None })?;
             self.buffer = self.buffer << 8 | u128::from(*byte);
             self.read += 1;
             self.count += 8;
         }
-        self.count -= width;
-        Ok((self.buffer >> self.count & ((1 << width) - 1)) as u64)
+        Ok(())
     }
 
     pub(super) fn float(&mut self) -> Result<f64, Damaged> {
