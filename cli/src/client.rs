@@ -102,7 +102,10 @@ impl Answer {
     }
 
     fn unreadable(&self, cause: &dyn std::error::Error) -> Failure {
-        Failure::Unreadable { url: self.url.clone(), cause: quoted(cause.to_string().as_bytes()) }
+        let is_page = self.body.trim_ascii_start().starts_with(b"<");
+        let cause =
+            if is_page { "it is a web page; check the URL and the credentials".to_owned() } else { cause.to_string() };
+        Failure::Unreadable { url: self.url.clone(), cause: quoted(cause.as_bytes()) }
     }
 }
 

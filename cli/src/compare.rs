@@ -135,7 +135,10 @@ pub fn run(flags: &CompareFlags) -> Result<(), Error> {
     // A wrong path must show before the long work.
     let create = |path: &PathBuf| File::create(path).map_err(io(format!("create {}", path.display())));
     let page = flags.html.as_ref().map(create).transpose()?;
-    let report = block_on(async { Ok(compare(flags, input, &sides, timing).await) })?;
+    let report = block_on(async {
+        sides.trine.remote.check_is_trine().await?;
+        Ok(compare(flags, input, &sides, timing).await)
+    })?;
     if let Some(mut page) = page.map(BufWriter::new) {
         write!(page, "{}", Html(&report)).and_then(|()| page.flush()).map_err(io("write the file of --html"))?;
     }
@@ -204,10 +207,7 @@ impl CompareFlags {
         for (language, url) in Language::ALL.into_iter().zip([&self.old_prometheus, &self.old_loki, &self.old_tempo]) {
             let Some(url) = url else { continue };
             let remote = Remote::old(language.flag(), url, &access, RETRY_FOR)?;
-            // The default of --url is also the usual address of Prometheus.
-            if remote.url() == trine.url() && self.old_tenant.as_deref() == self.node.tenant() {
-                return Err(Error::Usage(format!("{} and --url are equal; give Trine's with --url", language.flag())));
-            }
+            remote.check_differs_from(&trine)?;
             old.push((language, Side::new(remote)));
         }
         Ok(Sides { old, trine: Side::new(trine) })

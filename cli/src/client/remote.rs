@@ -120,6 +120,32 @@ impl Remote {
         self.0.prefix.is_none()
     }
 
+    /// Fails if the server says that it is not Trine. The default of `--url` is also the usual address of Prometheus.
+    pub(crate) async fn check_is_trine(&self) -> Result<(), Error> {
+        for (api, name) in [("/api/v1", "Prometheus"), ("/loki/api/v1", "Loki"), ("/api", "Tempo")] {
+            // A proxy may hide this page, and the next request reports any other trouble.
+            let Ok(mut reply) = self.try_once(&self.get(&format!("{api}/status/buildinfo"))).await else { continue };
+            let bytes = body(&mut reply, REFUSAL_BYTES_MAX).await.unwrap_or_default();
+            let json: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
+            match json.get("data").unwrap_or(&json)["branch"].as_str() {
+                Some("trine") => break,
+                Some(_) => {
+                    return Err(Error::Usage(format!("{} is a {name}; give Trine's URL with --url", self.url())));
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if the old system is the same tenant at the same URL.
+    pub(crate) fn check_differs_from(&self, trine: &Self) -> Result<(), Error> {
+        if self.url() == trine.url() && self.0.headers.get(TENANT_HEADER) == trine.0.headers.get(TENANT_HEADER) {
+            return Err(Error::Usage(format!("{} and --url are equal; give Trine's with --url", self.0.flag)));
+        }
+        Ok(())
+    }
+
     pub(crate) fn get(&self, path: &str) -> RequestBuilder {
         self.request(Method::GET, path)
     }
@@ -202,7 +228,7 @@ impl Remote {
             Ok(reply) => reply,
             // Servers also close the connection when their own timeout has passed.
             Err(error) if started.elapsed() >= SLOW && !error.is_connect() => return Err((self.lost(error), None)),
-            Err(error) => return Err(silent(root_cause(&error.without_url()))),
+            Err(error) => return Err(silent(self.with_tls_advice(root_cause(&error.without_url())))),
         };
         self.0.has_answered.store(true, Ordering::Relaxed);
         match reply.status() {
@@ -220,7 +246,27 @@ impl Remote {
         match (status.as_u16(), self.0.prefix) {
             (300..=399, _) => format!("; redirects are not followed, so give the final URL in {}", self.0.flag),
             (401 | 403, Some(prefix)) => format!("; check {prefix}-tenant, {prefix}-token-file and {prefix}-header"),
+            (404, Some(_)) if self.0.flag.ends_with("prometheus") => {
+                format!("; check {}; the URL of a Mimir ends in /prometheus", self.0.flag)
+            }
+            (404, Some(_)) => format!("; check that {} is the base URL of that system", self.0.flag),
             _ => String::new(),
+        }
+    }
+
+    fn with_tls_advice(&self, cause: String) -> String {
+        if ["alert: CertificateRequired", "alert: UnknownCA", "alert: BadCertificate"]
+            .iter()
+            .any(|text| cause.contains(text))
+        {
+            format!(
+                "{cause}; give a client certificate that the server trusts with {}-certificate-file",
+                self.0.prefix.unwrap_or("-")
+            )
+        } else if cause.contains("InvalidContentType") {
+            format!("{cause}; the port has no TLS, so try http://")
+        } else {
+            cause
         }
     }
 

@@ -71,7 +71,7 @@ impl Pair<'_> {
 }
 
 pub(super) struct Side {
-    remote: Remote,
+    pub(super) remote: Remote,
     version: OnceCell<Option<String>>,
     outages: Cell<u32>,
     last_outage: RefCell<Option<Failure>>,

@@ -70,6 +70,8 @@ pub(super) fn run(flags: &ImportFlags, url: &str, range: Range, now_ms: i64) -> 
 fn import(flags: &ImportFlags, store: &Store, choice: &Choice, range: Range, now_ms: i64) -> Result<(), Error> {
     let tenant = flags.tenant.as_deref();
     note_tenant_of_environment(tenant)?;
+    let trine = Remote::trine(&flags.url, &flags.sign_in, tenant, CLUSTER_RETRY)?;
+    block_on(trine.check_is_trine())?;
     let sender = Sender::new(flags)?;
     let retention = Retention::ask(&sender, tenant, &[Signal::Metrics])?;
     let from = (store.identity(), &flags.selectors, &flags.drop_labels);
@@ -90,7 +92,6 @@ fn import(flags: &ImportFlags, store: &Store, choice: &Choice, range: Range, now
     let (tally, progress) = copy(store, choice, plan, intake)?;
     out::print(tally.text("imported") + &progress.text())?;
 
-    let trine = Remote::trine(&flags.url, &flags.sign_in, tenant, CLUSTER_RETRY)?;
     let proof = block_on(prove(&trine, &tally, range, retention))?;
     let complete = tally.complete("the import lacks the data that is listed as missing; everything else is stored");
     // If only a count has failed, the next run need not read everything again.

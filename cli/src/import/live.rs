@@ -70,6 +70,11 @@ fn show<S: Source>(task: Task) -> Result<(), Error> {
 fn import<S: Source>(flags: &ImportFlags, task: Task, now_ms: i64) -> Result<(), Error> {
     let tenant = flags.tenant.as_deref();
     note_tenant_of_environment(tenant)?;
+    let trine = Remote::trine(&flags.url, &flags.sign_in, tenant, CLUSTER_RETRY)?;
+    // The sender has a runtime of its own, so it must not be dropped within this one.
+    let runtime = crate::client::runtime()?;
+    task.old.check_differs_from(&trine)?;
+    runtime.block_on(trine.check_is_trine())?;
     let sender = Sender::new(flags)?;
     let retention = Retention::ask(&sender, tenant, &[S::SIGNAL])?;
     let from = (S::NAME, task.old.url(), flags.from.identity()?, &task.selectors, &task.drop_labels, &task.keep_labels);
@@ -83,10 +88,7 @@ fn import<S: Source>(flags: &ImportFlags, task: Task, now_ms: i64) -> Result<(),
         }
     };
     let range = position.range;
-    let trine = Remote::trine(&flags.url, &flags.sign_in, tenant, CLUSTER_RETRY)?;
     let upload = Upload::new(sender, retention, checkpoint.clone());
-    // The sender has a runtime of its own, so it must not be dropped within this one.
-    let runtime = crate::client::runtime()?;
     let mut source = runtime.block_on(S::open(Task { range, trine: Some(trine.clone()), ..task }))?;
     let intake = Intake::of_system(Pass::Send(Box::new(upload)), S::NAME, S::SIGNAL, position);
     let tally = runtime.block_on(copy(&mut source, intake))?;

@@ -362,7 +362,8 @@ impl Setting {
             Form::Age => "a duration from 1s to 36500d, such as 14d or 36h, nor `forever`".to_owned(),
             Form::Time(0, ms_max) => format!("a duration of up to {}, such as 1h", self.text(ms_max)),
             Form::Time(ms_min, ms_max) => {
-                format!("a duration from {} to {}, such as 1h", self.text(ms_min), self.text(ms_max))
+                let [min, max, example] = [ms_min, ms_max, HOUR_MS.clamp(ms_min, ms_max)].map(|ms| self.text(ms));
+                format!("a duration from {min} to {max}, such as {example}")
             }
             Form::Copies => "1, 3 or 5".to_owned(),
             Form::Percent(least, most) => format!("a percentage from {least}% to {most}%"),

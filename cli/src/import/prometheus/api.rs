@@ -55,8 +55,7 @@ impl Api {
             Err(failure) => return Err(failure.into()),
         };
         if !api.has_chunks {
-            let advice = "check --from-prometheus; the URL of a Mimir ends in /prometheus";
-            api.read(&nothing, range).await.map_err(|failure| Error::Import(format!("{failure}; {advice}")))?;
+            api.read(&nothing, range).await?;
             out::note(format_args!(
                 "warning: {} has no remote read with chunks, so the import uses queries, which lack stale markers",
                 api.remote.url()

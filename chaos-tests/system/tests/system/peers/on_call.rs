@@ -2,10 +2,10 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 use trine_test_kit::mock::reply;
-use trine_test_kit::{Cluster, Http, Mock, memory_dir, output_of, own_address, until};
+use trine_test_kit::{Cluster, Http, Mock, memory_dir, now_ms, output_of, own_address, until};
 
 use super::prometheus::start_alertmanager;
-use super::{TIMEOUT, admin, items, request, text, trine, until_settings};
+use super::{TIMEOUT, admin, data, items, request, text, trine, until_settings};
 
 /// A label value that must pass through a URL and through Alertmanager's syntax of matchers.
 const DISK: &str = r#"C:\new "a,b"}&tenant=b"#;
@@ -123,12 +123,17 @@ async fn an_alert_stays_listed_while_its_group_moves() {
     sent(&cluster.http, "default", "Full").await;
     for node in ["node-1", "node-2", "node-3"] {
         output_of(&mut trine(cluster.first(), &["admin", "maintenance", node]));
-        until("the move of the leaders", TIMEOUT, || async {
-            let shards = cluster.http.try_json("/admin/v1/shards", &[]).await?;
+        let moved_s = std::cell::OnceCell::new();
+        until("an evaluation after the move of the leaders", TIMEOUT, || async {
             let all = get(&cluster.http, "default", "alerting").await;
             assert_eq!(items(&all["alerts"]).len(), 1, "{all}");
-            let has_moved = |shard: &Value| shard["leader"].as_str().is_some_and(|leader| leader != node);
-            items(&shards).iter().all(has_moved).then_some(()).ok_or_else(|| shards.to_string())
+            let shards = cluster.http.try_json("/admin/v1/shards", &[]).await?;
+            if items(&shards).iter().any(|shard| shard["leader"] == node) {
+                return Err(shards.to_string());
+            }
+            let query = format!("timestamp(ALERTS) > {}", moved_s.get_or_init(|| now_ms() / 1000 + 1));
+            let found = data(&cluster.http, "/api/v1/query", &[("query", &query)]).await?;
+            found["result"].get(0).map(drop).ok_or(query)
         })
         .await;
         output_of(&mut trine(cluster.first(), &["admin", "activate", node]));

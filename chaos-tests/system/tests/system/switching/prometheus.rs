@@ -136,8 +136,8 @@ async fn ten_kills_and_an_hour_in_both_systems_lose_and_double_nothing() {
     let gate = Source::before(&it.node.url).await;
     let import = || it.import_to(&gate.url, "--rate 2000");
     for _ in 0..10 {
-        // Three requests come before the first write.
-        gate.kill_after(import(), 5).await;
+        // Four requests come before the first write.
+        gate.kill_after(import(), 6).await;
     }
     gate.requests();
     let text = run(import(), 0).await;

@@ -107,7 +107,13 @@ async fn a_free_choice_is_no_difference_and_a_closed_system_is_given_up() {
     new.requests();
     new.fault(|_| Some(Fault::Status(403, "closed".into())));
     let found = compare(&(0..20).map(|n| format!("up > {n}\n")).collect::<String>()).await;
-    assert_eq!((found.iter().filter(|entry| entry["failed"] == true).count(), new.requests().len()), (20, 5));
+    assert_eq!(
+        (
+            found.iter().filter(|entry| entry["failed"] == true).count(),
+            new.requests().iter().filter(|request| !request.target.ends_with("buildinfo")).count()
+        ),
+        (20, 5)
+    );
 }
 
 /// Answers with the known differences that the planted data lacks. The side 0 is the old system.

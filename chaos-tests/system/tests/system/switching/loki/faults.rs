@@ -198,9 +198,23 @@ async fn a_wrong_command_line_says_what_to_change() {
         (format!("{from} --from-token-file hunter2"), 1, "read the file of --from-token-file"),
         (from.replace("//", "//me:hunter2@"), 2, "sign in with --from-user"),
         (format!("{from} --match {{a=\"b\"}}|json"), 2, "expected a selector and filters"),
-        (from.clone(), 1, "has an unknown form"),
+        (from.clone(), 1, "it is a web page"),
     ] {
         let text = run(trine(dir.path(), &format!("import --dry-run {words}")), status).await;
         assert!(text.contains(part) && !text.contains("hunter2"), "{words}: {text}");
+    }
+}
+
+#[tokio::test]
+async fn another_system_is_not_taken_for_trine() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("a.txt"), "up").unwrap();
+    let info = r#"{"status":"success","data":{"version":"3.5.0","branch":"HEAD"}}"#;
+    let other = Source::answering(move |_| Answer { status: 200, headers: Vec::new(), body: info.into() }).await;
+    for command in ["import --start -1h --from-loki", "compare --queries a.txt --old-prometheus"] {
+        for (path, part) in [("", "and --url are equal"), ("/old", "is a Prometheus; give Trine's URL")] {
+            let text = run(trine(dir.path(), &format!("{command} {0}{path} --url {0}", other.url)), 2).await;
+            assert!(text.contains(part), "{text}");
+        }
     }
 }
