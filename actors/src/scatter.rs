@@ -21,6 +21,7 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::BoxStream;
 use tokio::sync::mpsc;
+use trine_query::fragment::filter::Filter;
 use trine_query::fragment::{Fragment, FragmentLimits, Language};
 use trine_query::promql::{Cost, Demand, SegmentCache};
 use trine_query::scatter::{Item, QueryContext, Scatter, ShardAnswer};
@@ -31,6 +32,7 @@ use trine_store::slots::SlotRange;
 
 use crate::context::NodeContext;
 use crate::error::PeerError;
+use crate::meta::Setting;
 use crate::rpc::{answer, proto};
 use crate::shard::ShardHandle;
 use accounts::{Checklist, accounted};
@@ -92,6 +94,15 @@ impl Scatter for ClusterScatter {
 
     fn scatter_trace(&self, ctx: &QueryContext, id: &[u8; 16], fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         self.scatter_to(Some(slot_of_trace(&ctx.tenant, id)), ctx, fragment)
+    }
+
+    /// The setting needs feature level 3, so no node ignores the sets.
+    fn check_filters(&self, first: &Filter) -> Result<()> {
+        if self.context.meta().setting(Setting::QueryAcrossSignals) == 1 {
+            return Ok(());
+        }
+        let remedy = "`trine admin settings set query.across_signals=true` turns it on";
+        Err(Error::Parse { message: format!("the filter {} is turned off; {remedy}", first.language.label()) })
     }
 }
 

@@ -1,5 +1,4 @@
 //! Loki: push, the query API, rules and status.
-mod blocked;
 mod collect;
 mod delete;
 mod detected;
@@ -9,7 +8,6 @@ mod patterns;
 mod push;
 pub(crate) mod push_decode;
 mod query;
-mod query_limits;
 pub mod relay;
 mod render;
 mod status;

@@ -1,9 +1,12 @@
 //! The steps around every request: connection, headers, tenant, parameters and reply.
+mod blocked;
 pub(crate) mod call;
 pub(crate) mod completeness;
 pub(crate) mod connection;
+mod inner_queries;
 pub(crate) mod params;
 pub(crate) mod prefixes;
+pub(crate) mod query_limits;
 pub mod relay;
 pub(crate) mod reply;
 pub mod tenant;

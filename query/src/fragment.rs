@@ -1,8 +1,13 @@
 //! A fragment: the question that a query sends to every shard of a node, in one message, and the limits of its answer.
+pub mod filter;
+pub mod set;
+
+use std::borrow::Cow;
 use std::time::Instant;
 
 use bytes::Bytes;
 
+use self::set::Sets;
 use crate::error::Result;
 use crate::helpers::Helpers;
 use crate::memory::Account;
@@ -19,8 +24,10 @@ pub enum Language {
 }
 
 impl Language {
+    const ALL: [Self; 3] = [Self::PromQl, Self::LogQl, Self::TraceQl];
+
     pub fn from_u8(v: u8) -> Option<Self> {
-        [Self::PromQl, Self::LogQl, Self::TraceQl].into_iter().find(|l| *l as u8 == v)
+        Self::ALL.into_iter().find(|l| *l as u8 == v)
     }
 }
 
@@ -48,13 +55,30 @@ pub struct FragmentLimits {
     pub read_samples_max: u64,
     /// Unix time of the node. A search does not trust the end of a span that lies far beyond it.
     pub now_ns: i64,
+    /// The values that filters across signals let through.
+    pub sets: Sets,
 }
 
 impl FragmentLimits {
     /// Limits of a fragment that may run until `deadline`, on the thread that calls alone.
     pub fn new(reply_bytes_max: u64, deadline: Instant, memory: Account) -> Self {
         let (stop, helpers) = (Stop::at(deadline), Helpers::none());
-        Self { reply_bytes_max, memory, stop, helpers, segments: None, read_samples_max: u64::MAX, now_ns: i64::MAX }
+        Self {
+            reply_bytes_max,
+            memory,
+            stop,
+            helpers,
+            segments: None,
+            read_samples_max: u64::MAX,
+            now_ns: i64::MAX,
+            sets: Sets::default(),
+        }
+    }
+
+    /// The same with the sets that a fragment carries.
+    pub(crate) fn for_fragment(&self, fragment: &Fragment) -> Result<Cow<'_, Self>> {
+        let sets = Sets::of_payload(&fragment.payload, &self.memory)?;
+        Ok(if sets.is_empty() { Cow::Borrowed(self) } else { Cow::Owned(Self { sets, ..self.clone() }) })
     }
 
     /// The same with threads that may take shards over.

@@ -6,6 +6,7 @@
 //!
 //! ```text
 //! promql logql traceql             the languages
+//! across                           filters across signals
 //! rules targets                    rule groups and alerts; the states of scrape targets
 //! scatter fragment run tenants     the way to the shards; answers of several tenants
 //! completeness memory stop         missing shards; accounts; early ends
@@ -14,6 +15,7 @@
 //! go                               Go's templates, regular expressions, durations and YAML
 //! ```
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests may read clocks"))]
+pub mod across;
 pub mod cold;
 pub mod completeness;
 pub mod dotted;

@@ -5,6 +5,7 @@
 pub mod answer;
 pub mod ast;
 pub mod engine;
+mod filters;
 pub mod fragment;
 mod lexer;
 pub mod local;
@@ -26,6 +27,7 @@ pub use engine::{
     Arrival, PatternSeries, Patterns, Tail, TailLine, index_stats, index_volume, instant, instant_within, label_values,
     labels, patterns, query_range, query_range_within, series,
 };
+pub use filters::scatter_of_selector;
 pub use metadata_name::metadata_name;
 pub use parser::{check_storable, parse, parse_selector};
 pub use pipeline::{ANSI, Digest, Host, LineSelector, StageScope, StageTemplate, TemplateError, logfmt_pairs};

@@ -16,6 +16,7 @@ mod engine;
 mod eval;
 pub mod exemplar;
 mod fetch;
+mod filters;
 pub mod fragment;
 pub mod functions;
 pub mod histogram;
@@ -42,6 +43,7 @@ pub use engine::{InstantQuery, RangeQuery, instant, instant_within, range, range
 pub use metadata::{FamilyMetadata, Metadata, label_names, label_values, metric_metadata, series};
 pub use parser::parse_selector;
 pub use plan::reach_ms;
+pub(crate) use plan::shortest_window_ms;
 pub use records::{Found, SeriesRecords, latest, records, selectors};
 pub use value::{Answer, MatrixSeries, Phases, Stats, Value, VectorSample};
 

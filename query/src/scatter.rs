@@ -3,12 +3,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use trine_store::index::Matcher;
 
 pub use crate::completeness::{Completeness, ShardAnswer};
 use crate::error::Result;
 use crate::fragment::Fragment;
+use crate::fragment::filter::{Filter, not_allowed};
 use crate::memory::Account;
 
 /// Who asks, and until when.
@@ -62,4 +64,28 @@ pub trait Scatter: Send + Sync + 'static {
     fn splits_series(&self, _matchers: &[Matcher]) -> bool {
         false
     }
+
+    /// Fails if the cluster or the request allows no filters across signals.
+    fn check_filters(&self, _first: &Filter) -> Result<()> {
+        Ok(())
+    }
+
+    /// Runs the inner queries of some filters over a closed range in Unix ns. Returns a scatter whose fragments carry their sets.
+    fn resolve(self: Arc<Self>, _ctx: &QueryContext, filters: Vec<Filter>, _range_ns: (i64, i64)) -> Resolving<'_> {
+        Box::pin(async move { Err(not_allowed(filters[0].language, "this request")) })
+    }
+}
+
+pub type Resolving<'a> = BoxFuture<'a, Result<Arc<dyn Scatter>>>;
+
+/// The scatter for a query that has these filters, and reads a closed range in Unix ns.
+pub(crate) async fn filtered(
+    scatter: &Arc<dyn Scatter>,
+    ctx: &QueryContext,
+    filters: Vec<Filter>,
+    range_ns: (i64, i64),
+) -> Result<Arc<dyn Scatter>> {
+    let Some(first) = filters.first() else { return Ok(scatter.clone()) };
+    scatter.check_filters(first)?;
+    scatter.clone().resolve(ctx, filters, range_ns).await
 }

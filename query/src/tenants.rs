@@ -11,6 +11,7 @@ use trine_store::index::Matcher;
 use trine_store::model::Labels;
 
 use crate::error::{Error, Result};
+use crate::fragment::filter::{Filter, not_allowed};
 use crate::fragment::{Fragment, Language};
 use crate::scatter::{Item, QueryContext, Scatter};
 
@@ -108,6 +109,10 @@ impl Scatter for Tenants {
 
     fn scatter_trace(&self, ctx: &QueryContext, id: &[u8; 16], fragment: Fragment) -> BoxStream<'static, Result<Item>> {
         self.ask(ctx, &fragment, |ctx, fragment| self.behind.scatter_trace(ctx, id, fragment))
+    }
+
+    fn check_filters(&self, first: &Filter) -> Result<()> {
+        Err(not_allowed(first.language, "a query of several tenants"))
     }
 
     /// The asking node puts everything together, because only it knows the label.

@@ -9,6 +9,7 @@ mod counting;
 pub mod engine;
 mod eval;
 pub mod filter;
+pub(crate) mod filters;
 pub(crate) mod fragment;
 mod legacy;
 pub(crate) mod lenient;

@@ -13,9 +13,10 @@ use trine_store::model::Labels;
 use self::line::Parser;
 use self::value_type::ValueType;
 use super::metadata::required_query;
-use super::{params, query_limits};
+use super::params;
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
+use crate::request::query_limits;
 use crate::request::reply;
 use crate::text::json::{push_json_list, push_json_str, push_json_strs};
 

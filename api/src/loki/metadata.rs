@@ -3,9 +3,10 @@ use trine_query::logql::ast::Expr;
 use trine_query::logql::{self, Metadata, VolumeBy, VolumeQuery};
 use trine_query::scatter::QueryContext;
 
-use super::{params, query_limits, render};
+use super::{params, render};
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
+use crate::request::query_limits;
 use crate::request::reply;
 use crate::request::writer::Writer;
 use crate::text::json::{push_json_list, push_json_map, push_json_str};
@@ -187,6 +188,7 @@ async fn volumes(call: Call, over_time: bool) -> Outcome {
 pub(super) async fn detected_labels(call: Call) -> Outcome {
     let (start_ns, end_ns) = params::range(&call)?;
     let (scatter, ctx, selector) = (call.scatter(), query_limits::context(&call)?, selector(&call)?);
+    let scatter = logql::scatter_of_selector(&scatter, &ctx, selector.unwrap_or_default(), (start_ns, end_ns)).await?;
     let names = logql::labels(&scatter, &ctx, selector, start_ns, end_ns).await?;
     let mut detected: Vec<(String, usize)> = Vec::new();
     for name in names.value.into_iter().take(DETECTED_LABELS_MAX) {

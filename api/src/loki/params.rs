@@ -1,10 +1,10 @@
 //! Parameters of Loki's query endpoints.
 use trine_query::logql::{Direction, SeriesLimit};
 
-use super::query_limits;
 use crate::decode::time::{loki_time_ns, prom_duration_ms, seconds_or_duration_ms};
 use crate::error::ApiError;
 use crate::request::call::Call;
+use crate::request::query_limits;
 use crate::text::units::{self, Unit};
 
 const NS: i64 = 1_000_000_000;

@@ -2,8 +2,9 @@
 use trine_query::logql;
 
 use super::metadata::{check_selector, required_query};
-use super::{params, query_limits, render};
+use super::{params, render};
 use crate::request::call::{Call, Outcome};
+use crate::request::query_limits;
 use crate::text::json::{push_json_list, push_json_str};
 
 const NS: i64 = 1_000_000_000;
@@ -16,7 +17,7 @@ pub(super) async fn patterns(call: Call) -> Outcome {
     let selector = check_selector(required_query(&call)?)?;
     let step_ns = (params::step_ms(&call, start_ns, end_ns)? / 1000).max(STEP_S_MIN).saturating_mul(NS);
     let ctx = query_limits::context(&call)?;
-    super::query::check_bytes(&call, &ctx, &logql::parse(selector)?, (start_ns, end_ns)).await?;
+    query_limits::check_bytes((&call).into(), &ctx, &logql::parse(selector)?, (start_ns, end_ns)).await?;
     let found = logql::patterns(&call.scatter(), &ctx, selector, (start_ns, end_ns, step_ns)).await?;
     let mut writer = render::open(&ctx);
     writer.list(&found.series, |out, series| {

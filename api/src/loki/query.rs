@@ -4,14 +4,15 @@ use std::time::Instant;
 
 use http::StatusCode;
 use trine_query::dotted;
-use trine_query::logql::ast::{Expr, LogExpr};
+use trine_query::logql::ast::Expr;
 use trine_query::logql::{self, LogAnswer, LogInstant, LogQuery, LogStats, LogValue};
 use trine_query::scatter::{Completeness, QueryContext};
 
-use super::{params, query_limits, render};
+use super::{params, render};
 use crate::decode::time::rfc3339_text;
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
+use crate::request::query_limits;
 use crate::request::reply;
 use crate::request::writer::Writer;
 use crate::text::json::{push_json_list, push_json_str};
@@ -43,7 +44,7 @@ pub(super) async fn instant(call: Call) -> Outcome {
         if matches!(expr, Expr::Metric(_)) && query.time_ns < query_limits::oldest_ns(&call)? {
             return render::answer(&ctx, &empty(&ctx, LogValue::Vector(Vec::new())), false, started.elapsed());
         }
-        check_bytes(&call, &ctx, &expr, (query.time_ns, query.time_ns)).await?;
+        query_limits::check_bytes((&call).into(), &ctx, &expr, (query.time_ns, query.time_ns)).await?;
     }
     let found = logql::instant_within(&call.scatter(), &ctx, &query, params::series_limit(&call)).await;
     let mut answer = found.map_err(|error| dotted::of_query(error, &query.query))?;
@@ -82,7 +83,7 @@ async fn run_range(call: &Call, ctx: &QueryContext, query: String) -> Result<Log
             Expr::Log(_) => params::check_lines(call, query.limit)?,
             Expr::Metric(_) => (query.start_ns, query.end_ns) = params::to_steps((start_ns, end_ns), query.step_ms),
         }
-        check_bytes(call, ctx, &expr, (query.start_ns, query.end_ns)).await?;
+        query_limits::check_bytes(call.into(), ctx, &expr, (query.start_ns, query.end_ns)).await?;
     }
     let found = logql::query_range_within(&call.scatter(), ctx, &query, params::series_limit(call)).await;
     Ok(found.map_err(|error| dotted::of_query(error, &query.query))?)
@@ -92,33 +93,6 @@ async fn run_range(call: &Call, ctx: &QueryContext, query: String) -> Result<Log
 fn empty(ctx: &QueryContext, value: LogValue) -> LogAnswer {
     let held = Arc::new(ctx.memory.open());
     LogAnswer { value, stats: LogStats::default(), warnings: Vec::new(), completeness: Completeness::default(), held }
-}
-
-/// Refuses a query whose streams have more bytes in its time range than the tenant may read.
-pub(super) async fn check_bytes(
-    call: &Call,
-    ctx: &QueryContext,
-    expr: &Expr,
-    times_ns: (i64, i64),
-) -> Result<(), ApiError> {
-    let limit = query_limits::bounds(call)?.logs_query_bytes;
-    if limit == 0 {
-        return Ok(());
-    }
-    let (start_ns, end_ns) = times_ns;
-    let mut bytes = 0u64;
-    for (log, back_ns) in expr.logs() {
-        let selector = LogExpr { matchers: log.matchers.clone(), stages: Vec::new() }.to_string();
-        let from_ns = start_ns.saturating_sub(back_ns);
-        let stats = logql::index_stats(&call.scatter(), ctx, &selector, from_ns, end_ns.saturating_add(1)).await?;
-        bytes = bytes.saturating_add(stats.value.bytes);
-    }
-    if bytes <= limit {
-        return Ok(());
-    }
-    Err(ApiError::BadRequest(format!(
-        "the query would read too many bytes (query: {bytes} B, limit: {limit} B); consider adding more specific stream selectors or reduce the time range of the query"
-    )))
 }
 
 /// `/api/prom/query`: log selectors only.

@@ -18,11 +18,12 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use trine_query::logql::{Arrival, Tail};
 
 use self::backlog::Backlog;
-use super::{params, query_limits};
+use super::params;
 use crate::access;
 use crate::credentials::CertifiedNames;
 use crate::error::ApiError;
 use crate::request::call::{Call, Outcome, scatter_of};
+use crate::request::query_limits;
 use crate::request::websocket::{self, Handshake, WebSocket};
 use crate::state::Api;
 use crate::state::stopping::Stopping;

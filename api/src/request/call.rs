@@ -22,6 +22,7 @@ use crate::decode::budget::Held;
 use crate::error::{ApiError, Family};
 use crate::request::completeness::is_strict;
 use crate::request::connection::Connection;
+use crate::request::inner_queries::InnerQueries;
 use crate::request::params::Params;
 use crate::request::reply;
 use crate::request::tenant::tenants_of;
@@ -78,7 +79,7 @@ impl Call {
     }
 
     pub(crate) fn scatter(&self) -> Arc<dyn Scatter> {
-        scatter_of(&self.api, &self.tenant)
+        scatter_with(&self.api, &self.tenant, &self.headers)
     }
 
     /// Context of this query; `timeout_ms` is what the client asked for.
@@ -92,10 +93,13 @@ impl Call {
 
 /// The shards as queries of a tenant see them, or of several as `a|b`.
 pub(crate) fn scatter_of(api: &Api, tenants: &str) -> Arc<dyn Scatter> {
-    let scatter = api.read().scatter();
+    scatter_with(api, tenants, &HeaderMap::new())
+}
+
+fn scatter_with(api: &Api, tenants: &str, headers: &HeaderMap) -> Arc<dyn Scatter> {
     match tenants.contains('|') {
-        true => Arc::new(Tenants::new(scatter, tenants.split('|').map(Arc::from).collect())),
-        false => scatter,
+        true => Arc::new(Tenants::new(api.read().scatter(), tenants.split('|').map(Arc::from).collect())),
+        false => Arc::new(InnerQueries::new(api, headers)),
     }
 }
 

@@ -47,6 +47,9 @@ async fn a_missing_shard_is_said_and_refused_when_strict() {
     let client = Client::new();
     *client.cluster.missing.lock().unwrap() = Some(1);
     let missing = "shard 1 is missing from this answer (node n1): down";
+    // The inner query of a filter across signals is always strict.
+    let filtered = client.get("/api/v1/query?query=up%7B__traceql__=%60on(job)%7B%7D%60%7D").await;
+    assert!(filtered.status == 503 && filtered.text().contains(missing), "{}", filtered.text());
     // Whether the trace exists is not known: a 404 would be a lie.
     let unknown = client.get("/api/traces/2").await;
     assert_eq!((unknown.status.as_u16(), unknown.text().as_str()), (503, missing));

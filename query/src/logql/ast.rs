@@ -1,5 +1,9 @@
 //! The syntax tree of LogQL. `Display` prints one line that parses back to the same tree.
+use std::sync::Arc;
+
 use trine_store::index::Matcher;
+
+use crate::fragment::set::Set;
 
 /// A whole query.
 #[derive(Clone, Debug, PartialEq)]
@@ -11,26 +15,30 @@ pub enum Expr {
 impl Expr {
     /// Every log query within the expression, with the time in ns that it reaches back from a step.
     pub fn logs(&self) -> Vec<(&LogExpr, i64)> {
-        let mut found = Vec::new();
         match self {
-            Self::Log(log) => found.push((log, 0)),
-            Self::Metric(metric) => metric.add_logs(&mut found),
+            Self::Log(log) => vec![(log, 0)],
+            Self::Metric(metric) => metric
+                .ranges()
+                .into_iter()
+                .map(|range| (&range.log, range.range_ns.saturating_add(range.offset_ns)))
+                .collect(),
         }
-        found
     }
 }
 
 impl MetricExpr {
-    fn add_logs<'e>(&'e self, found: &mut Vec<(&'e LogExpr, i64)>) {
-        match self {
-            Self::Range(range) => found.push((&range.log, range.range_ns.saturating_add(range.offset_ns))),
-            Self::Aggregate { expr, .. } | Self::LabelReplace { expr, .. } => expr.add_logs(found),
-            Self::Binary(binary) => {
-                binary.lhs.add_logs(found);
-                binary.rhs.add_logs(found);
+    /// All range aggregations, from left to right.
+    pub fn ranges(&self) -> Vec<&RangeExpr> {
+        let (mut found, mut left) = (Vec::new(), vec![self]);
+        while let Some(next) = left.pop() {
+            match next {
+                Self::Range(range) => found.push(range),
+                Self::Aggregate { expr, .. } | Self::LabelReplace { expr, .. } => left.push(expr),
+                Self::Binary(binary) => left.extend([&binary.rhs, &binary.lhs]),
+                Self::Literal(_) | Self::Vector(_) => {}
             }
-            Self::Literal(_) | Self::Vector(_) => {}
         }
+        found
     }
 }
 
@@ -155,6 +163,16 @@ pub enum LabelFilter {
     Duration { label: String, op: Compare, ns: i64 },
     Bytes { label: String, op: Compare, bytes: u64 },
     Ip { label: String, negated: bool, pattern: String },
+    In(InSet),
+}
+
+/// A filter across signals with its values. It takes the place of its matcher beside the data.
+#[derive(Clone, Debug, PartialEq)]
+pub struct InSet {
+    pub(super) written: Matcher,
+    /// The first of these labels that has a value is tested.
+    pub(super) labels: Vec<String>,
+    pub(super) set: Arc<Set>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,6 +9,7 @@ use prost::Message;
 use trine_store::index::Matcher;
 
 use crate::error::{Error, Result};
+use crate::fragment::filter::Filter;
 use crate::fragment::{Fragment, Language};
 
 /// Version of requests and frames that this build writes and reads.
@@ -26,7 +27,7 @@ pub const FRAME_BYTES: usize = 1 << 20;
 pub struct Request {
     #[prost(uint32, tag = "1")]
     pub version: u32,
-    #[prost(oneof = "Ask", tags = "2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "Ask", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub ask: Option<Ask>,
 }
 
@@ -47,6 +48,25 @@ pub enum Ask {
     Tail(TailAsk),
     #[prost(message, tag = "8")]
     Patterns(PatternsAsk),
+    /// Needs feature level 3.
+    #[prost(message, tag = "9")]
+    Values(ValuesAsk),
+}
+
+/// The distinct values of a key among the entries of `start_ns <= t < end_ns`.
+#[derive(Clone, PartialEq, Message)]
+pub struct ValuesAsk {
+    #[prost(string, tag = "1")]
+    pub query: String,
+    #[prost(sfixed64, tag = "2")]
+    pub start_ns: i64,
+    #[prost(sfixed64, tag = "3")]
+    pub end_ns: i64,
+    /// The first of these labels that has a value counts.
+    #[prost(string, repeated, tag = "4")]
+    pub labels: Vec<String>,
+    #[prost(bool, tag = "5")]
+    pub has_ids: bool,
 }
 
 /// Counts of the lines of `start_ns <= t < end_ns` that each pattern matches.
@@ -160,9 +180,13 @@ impl VolumeAsk {
     /// Whether volumes are grouped by a stream label: by the labels that the request names. Without any, by all labels if the
     /// groups are labels, and by those of the selector if the groups are series.
     pub fn groups_by(&self, name: &str, matchers: &[Matcher]) -> bool {
+        let is_about = |m: &Matcher| {
+            m.name == name
+                || matches!(Filter::of_matcher(m), Ok(Some(filter)) if filter.outer.trim_matches('"') == name)
+        };
         match self.target_labels.is_empty() {
             false => self.target_labels.iter().any(|target| target == name),
-            true => self.by_label || matchers.is_empty() || matchers.iter().any(|m| m.name == name),
+            true => self.by_label || matchers.is_empty() || matchers.iter().any(is_about),
         }
     }
 }

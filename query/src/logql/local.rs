@@ -14,6 +14,7 @@ mod rounds;
 mod select;
 mod streams;
 mod tail;
+mod values;
 
 use std::sync::Arc;
 
@@ -43,6 +44,7 @@ pub fn run(
         Ask::Stats(ask) => streams::stats(&mut job, ask)?,
         Ask::Volume(ask) => streams::volume(&mut job, ask)?,
         Ask::Patterns(ask) => patterns::run(&mut job, ask)?,
+        Ask::Values(ask) => values::run(&mut job, ask)?,
         Ask::Tail(ask) => tail::run(&mut job, ask)?,
     }
     let cost = job.cost;

@@ -29,7 +29,7 @@ pub(super) use self::line::{LineMatcher, text_of};
 pub use self::logfmt::logfmt_pairs;
 pub(super) use self::parser::{Need, Parser};
 pub(super) use self::pattern::Pattern;
-pub(super) use self::required::{Required, required_labels};
+pub(super) use self::required::{Required, required_labels, stored_sets};
 pub use self::selector::LineSelector;
 pub use self::template::{Digest, Host, StageScope, StageTemplate, TemplateError};
 use self::template::{Failed, Template};
@@ -359,6 +359,7 @@ pub(super) fn filter_names(filter: &LabelFilter, names: &mut BTreeSet<String>) {
         LabelFilter::Match(matcher) => {
             names.insert(matcher.name.clone());
         }
+        LabelFilter::In(filter) => names.extend(filter.labels.iter().cloned()),
         LabelFilter::Number { label, .. }
         | LabelFilter::Duration { label, .. }
         | LabelFilter::Bytes { label, .. }

@@ -10,6 +10,12 @@ pub(super) struct Grid {
 }
 
 impl Grid {
+    /// The first and last time of the lines that a range aggregation reads.
+    pub(super) fn read_by(&self, range: &RangeExpr) -> (i64, i64) {
+        let start_ns = self.start_ns.saturating_sub(range.offset_ns).saturating_sub(range.range_ns);
+        (start_ns.saturating_add(1), self.time_ns(self.steps.saturating_sub(1)).saturating_sub(range.offset_ns))
+    }
+
     pub(super) fn time_ns(&self, step: usize) -> i64 {
         self.start_ns.saturating_add(self.step_ns.saturating_mul(step as i64))
     }

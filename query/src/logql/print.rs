@@ -200,6 +200,7 @@ impl Display for LabelFilter {
             Self::And(a, b) => write!(f, "({a} and {b})"),
             Self::Or(a, b) => write!(f, "({a} or {b})"),
             Self::Match(matcher) => Match(matcher).fmt(f),
+            Self::In(filter) => Match(&filter.written).fmt(f),
             Self::Number { label, op, value } => write!(f, "{label}{}{value}", op.as_str()),
             Self::Duration { label, op, ns } => write!(f, "{label}{}{}", op.as_str(), format_duration(*ns)),
             // `0B` would begin a binary number.

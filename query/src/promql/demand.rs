@@ -62,7 +62,7 @@ impl Demand {
         if fragment.language != Language::PromQl || fragment.payload.len() > PAYLOAD_BYTES_MAX {
             return None;
         }
-        let request = Request::decode(&fragment.payload[..]).ok()?;
+        let request = Request::decode(&fragment.payload[..]).ok().filter(|request| request.sets.is_empty())?;
         match request.lookup {
             Some(lookup) => Self::from_lookup(lookup),
             None if request.records.is_some() || request.census.is_some() => None,

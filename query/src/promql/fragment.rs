@@ -43,6 +43,9 @@ pub struct Request {
     pub records: Option<Records>,
     #[prost(message, optional, tag = "21")]
     pub census: Option<Census>,
+    /// The encoded [`crate::fragment::set::Sets`].
+    #[prost(bytes = "bytes", repeated, tag = "100")]
+    pub sets: Vec<Bytes>,
 }
 
 /// Asks for records as they are stored: for exemplars, remote read and federation.

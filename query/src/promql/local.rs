@@ -63,7 +63,7 @@ pub fn run_over(
     if !request.asks_for_samples() {
         return run_other(&request, sources, limits, sink);
     }
-    let selects = Selects::decode(&request)?;
+    let selects = Selects::decode(&request, &limits.sets)?;
     let (left, limits) = (Left::new(&request, limits), limits_of(&request, limits));
     let mut merged = selects.merge(&limits)?;
     for (shard, source) in sources {
@@ -134,7 +134,7 @@ impl Run<'_, '_> {
             what: "PromQL fragment",
             reason: format!("unknown lookup {}", lookup.kind),
         })?;
-        let decode = |set: &MatcherSet| fragment::get_matchers(&set.matchers);
+        let decode = |set: &MatcherSet| self.limits.sets.bind(fragment::get_matchers(&set.matchers)?);
         let mut sets: Vec<Vec<Matcher>> = lookup.sets.iter().map(decode).collect::<Result<_>>()?;
         if sets.is_empty() {
             sets.push(Vec::new());

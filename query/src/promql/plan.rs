@@ -208,6 +208,12 @@ pub fn reach_ms(query: &str, lookback_ms: i64) -> Result<i64> {
     Ok(selects.map(|select| select.windows.span_ms().0.saturating_neg()).max().unwrap_or(0).max(0))
 }
 
+/// The shortest window of any selector, in ms. That of a plain selector is the lookback.
+pub(crate) fn shortest_window_ms(query: &str, lookback_ms: i64) -> Result<Option<i64>> {
+    let request = Request { start_ms: 0, end_ms: 0, step_ms: 0, lookback_ms, samples_max: SAMPLES_MAX };
+    Ok(plan(&parser::parse(query)?, &request, &|_| true)?.selects.iter().map(|select| select.windows.range_ms).min())
+}
+
 struct Planner<'a> {
     request: Request,
     is_split: IsSplit<'a>,

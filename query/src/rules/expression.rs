@@ -116,6 +116,11 @@ pub(super) fn calls(expr: &str, function: &str) -> bool {
     })
 }
 
+/// Whether an expression may have a filter whose inner query reads metrics.
+pub(super) fn filters_by_metrics(expr: &str) -> bool {
+    expr.contains(crate::fragment::Language::PromQl.label())
+}
+
 /// The expression in one line, in its normal form.
 pub(super) fn normal(language: Language, expr: &str) -> String {
     let normal = match language {
@@ -146,6 +151,9 @@ pub(super) enum Reads {
 
 impl Reads {
     pub(super) fn of(language: Language, expr: &str) -> Self {
+        if filters_by_metrics(expr) {
+            return Self::All;
+        }
         if language == Language::LogQl {
             return Self::Names(Vec::new());
         }

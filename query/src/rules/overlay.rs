@@ -11,7 +11,9 @@ use trine_store::index::{MatchOp, Matcher};
 use trine_store::model::{Labels, STALE_NAN_BITS};
 
 use super::Sample;
+use crate::across::{self, InnerLimits};
 use crate::error::Result;
+use crate::fragment::filter::{Filter, is_filter};
 use crate::fragment::{Fragment, FragmentLimits, Language};
 use crate::memory::Account;
 use crate::promql::functions::native::Samples;
@@ -19,7 +21,7 @@ use crate::promql::histogram::Histogram;
 use crate::promql::local::run_over;
 use crate::promql::source::{SeriesSource, Visit, Wants, settle_histograms};
 use crate::promql::{FamilyMetadata, MatrixSeries};
-use crate::scatter::{Item, QueryContext, Scatter};
+use crate::scatter::{Item, QueryContext, Resolving, Scatter};
 
 pub use hidden::Hidden;
 
@@ -111,9 +113,11 @@ impl Overlay {
         let limits = FragmentLimits::new(REPLY_BYTES_MAX, ctx.deadline, ctx.memory.clone());
         let sources: [(u32, &dyn SeriesSource); 1] = [(u32::MAX, &*series)];
         let mut frames = Vec::new();
-        let done = run_over(&fragment.payload, &sources, &limits, &mut |frame| {
-            frames.push(Ok(Item::Frame(frame)));
-            Ok(())
+        let done = limits.for_fragment(fragment).and_then(|limits| {
+            run_over(&fragment.payload, &sources, &limits, &mut |frame| {
+                frames.push(Ok(Item::Frame(frame)));
+                Ok(())
+            })
         });
         frames.extend(done.err().map(Err));
         frames
@@ -133,6 +137,21 @@ impl Scatter for Overlay {
             Some((behind, fragment)) => behind.scatter(ctx, fragment).chain(frames).boxed(),
             None => frames.boxed(),
         }
+    }
+
+    fn check_filters(&self, first: &Filter) -> Result<()> {
+        self.behind.as_ref().map_or(Ok(()), |behind| behind.check_filters(first))
+    }
+
+    fn resolve(self: Arc<Self>, ctx: &QueryContext, filters: Vec<Filter>, range_ns: (i64, i64)) -> Resolving<'_> {
+        Box::pin(async move {
+            if let Some(filter) =
+                filters.iter().find(|filter| self.behind.is_none() && filter.language != Language::PromQl)
+            {
+                return Err(filter.language.misuse("needs stored data; try the rule with `trine rules backtest`"));
+            }
+            across::resolve(self, ctx, filters, range_ns, InnerLimits::default()).await
+        })
     }
 
     fn splits_series(&self, matchers: &[Matcher]) -> bool {
@@ -157,7 +176,8 @@ impl Series {
             None => self.0.range(..),
         };
         candidates.filter_map(move |((_, labels), history)| {
-            let matches = matchers.iter().all(|m| m.matches(labels.get(&m.name).unwrap_or_default()));
+            // While a query is planned, its filters have no values yet, so any series may pass.
+            let matches = matchers.iter().all(|m| is_filter(m) || m.matches(labels.get(&m.name).unwrap_or_default()));
             matches.then_some((labels, history))
         })
     }

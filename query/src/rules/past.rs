@@ -218,6 +218,9 @@ impl Past {
 
 /// Time before an evaluation from which on it may read results of rules.
 fn reach_ms(language: Language, expr: &str) -> i64 {
+    if super::expression::filters_by_metrics(expr) {
+        return i64::MAX;
+    }
     // A time that an expression names can be any.
     if language == Language::LogQl {
         0

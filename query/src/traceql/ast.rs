@@ -1,4 +1,7 @@
 //! The syntax tree of TraceQL. Built by [`super::parser`], checked by [`super::validate`], printed by [`super::print`].
+use std::sync::Arc;
+
+use crate::fragment::set::Set;
 
 /// A whole query.
 #[derive(Clone, Debug, PartialEq)]
@@ -153,8 +156,21 @@ pub enum AggregateOp {
 pub enum FieldExpr {
     Static(Static),
     Field(Field),
-    Unary { op: UnaryOp, expr: Box<FieldExpr> },
-    Binary { op: BinaryOp, left: Box<FieldExpr>, right: Box<FieldExpr> },
+    Unary {
+        op: UnaryOp,
+        expr: Box<FieldExpr>,
+    },
+    Binary {
+        op: BinaryOp,
+        left: Box<FieldExpr>,
+        right: Box<FieldExpr>,
+    },
+    /// A filter across signals with its values. It takes the place of its comparison beside the data.
+    In {
+        field: Field,
+        set: Arc<Set>,
+        negated: bool,
+    },
 }
 
 impl FieldExpr {
@@ -162,7 +178,7 @@ impl FieldExpr {
     pub fn fields<'a>(&'a self, each: &mut impl FnMut(&'a Field)) {
         match self {
             Self::Static(_) => {}
-            Self::Field(field) => each(field),
+            Self::Field(field) | Self::In { field, .. } => each(field),
             Self::Unary { expr, .. } => expr.fields(each),
             Self::Binary { left, right, .. } => {
                 left.fields(each);
@@ -245,6 +261,8 @@ pub enum Field {
 }
 
 impl Field {
+    pub(crate) const TRACE_ID: Self = Self::Intrinsic { intrinsic: Intrinsic::TraceId, scoped: true };
+
     /// The name under which a search result shows the field: without scope.
     pub fn bare_name(&self) -> &str {
         match self {

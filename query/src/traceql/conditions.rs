@@ -79,8 +79,23 @@ pub(crate) fn of_expr(expr: &FieldExpr) -> Needed {
             _ => None,
         },
         FieldExpr::Field(field) => of_comparison(field, BinaryOp::Eq, &Static::Bool(true)),
-        FieldExpr::Static(_) | FieldExpr::Unary { .. } => None,
+        FieldExpr::In { field: field @ Field::Attribute { .. }, set, negated: false } => of_texts(field, set.few()?),
+        FieldExpr::Static(_) | FieldExpr::Unary { .. } | FieldExpr::In { .. } => None,
     }
+}
+
+/// Conditions for an attribute that has one of some texts. A number or a boolean counts with its text, too.
+fn of_texts(field: &Field, texts: Vec<String>) -> Needed {
+    if texts.iter().any(|text| text.parse::<f64>().is_ok() || text.parse::<bool>().is_ok()) {
+        return None;
+    }
+    let mut needed = of_comparison(field, BinaryOp::Eq, &Static::Str(texts.first()?.clone()))?;
+    for condition in needed.iter_mut().flatten() {
+        if let AttrTest::StrIn(wanted) = &mut condition.test {
+            wanted.clone_from(&texts);
+        }
+    }
+    Some(needed)
 }
 
 fn either(left: Needed, right: Needed) -> Needed {

@@ -18,6 +18,7 @@ use crate::traceql::wire;
 use crate::traceql::zipkin::untangle;
 
 pub use metrics::{Exemplar, MetricsAnswer, MetricsRequest, MetricsSeries, metrics, metrics_in_slices};
+pub(crate) use search::values;
 pub use search::{search, search_in_slices};
 pub use slices::OnSlice;
 pub use tags::{INTRINSIC_TAGS, tag_values, tag_values_v1, tags, tags_v1};

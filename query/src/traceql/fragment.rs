@@ -11,7 +11,7 @@ pub(crate) const VERSION: u32 = 1;
 pub(crate) struct Request {
     #[prost(uint32, tag = "1")]
     pub(crate) version: u32,
-    #[prost(oneof = "Ask", tags = "2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "Ask", tags = "2, 3, 4, 5, 6, 7, 8")]
     pub(crate) ask: Option<Ask>,
 }
 
@@ -30,6 +30,20 @@ pub(crate) enum Ask {
     TagValues(TagValues),
     #[prost(message, tag = "7")]
     Series(Series),
+    /// Needs feature level 3.
+    #[prost(message, tag = "8")]
+    Values(Values),
+}
+
+/// The distinct values of a field among the spans that a search selects.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Values {
+    #[prost(string, tag = "1")]
+    pub(crate) query: String,
+    #[prost(message, required, tag = "2")]
+    pub(crate) bounds: Bounds,
+    #[prost(string, tag = "3")]
+    pub(crate) field: String,
 }
 
 /// Series of a metrics query, in buckets `start_ns < t <= start_ns + step_ns` and so on.

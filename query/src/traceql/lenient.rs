@@ -38,7 +38,7 @@ fn alternatives(expr: &FieldExpr) -> usize {
         FieldExpr::Binary { op: BinaryOp::Or, left, right } => alternatives(left) + alternatives(right),
         FieldExpr::Binary { left, right, .. } => alternatives(left).max(alternatives(right)),
         FieldExpr::Unary { expr, .. } => alternatives(expr),
-        FieldExpr::Static(_) | FieldExpr::Field(_) => 1,
+        FieldExpr::Static(_) | FieldExpr::Field(_) | FieldExpr::In { .. } => 1,
     }
 }
 

@@ -4,6 +4,7 @@ mod frames;
 mod search;
 mod series;
 mod tags;
+mod values;
 mod visit;
 
 use std::sync::Arc;
@@ -39,7 +40,9 @@ pub(crate) fn run(
             })?;
             search::trace(&id, shards, &mut frames)?;
         }
-        Ask::Search(ask) => search::search(searched(&parse(&ask.query)?)?, None, ask.bounds, shards, &mut frames)?,
+        Ask::Search(ask) => {
+            search::search(searched(&parse(&ask.query)?.bound(&limits.sets)?)?, None, ask.bounds, shards, &mut frames)?
+        }
         Ask::TagSearch(ask) => {
             let tags = TagMatch {
                 tags: ask.tags.into_iter().map(|pair| (pair.key, pair.value)).collect(),
@@ -49,6 +52,7 @@ pub(crate) fn run(
             search::search(&tags.candidates(), Some(tags), ask.bounds, shards, &mut frames)?;
         }
         Ask::Series(ask) => series::series(&ask, shards, &mut frames)?,
+        Ask::Values(ask) => values::values(&ask, shards, &mut frames)?,
         Ask::Tags(ask) => tags::names(&ask, shards, &mut frames)?,
         Ask::TagValues(ask) => tags::values(&ask, shards, &mut frames)?,
     }

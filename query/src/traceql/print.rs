@@ -134,11 +134,16 @@ impl Display for FieldExpr {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let operand = |f: &mut Formatter<'_>, expr: &Self| match expr {
             Self::Static(_) | Self::Field(_) => write!(f, "{expr}"),
-            Self::Unary { .. } | Self::Binary { .. } => write!(f, "({expr})"),
+            Self::Unary { .. } | Self::Binary { .. } | Self::In { .. } => write!(f, "({expr})"),
         };
         match self {
             Self::Static(value) => value.fmt(f),
             Self::Field(field) => field.fmt(f),
+            Self::In { set, negated, .. } => {
+                let filter = &set.filter;
+                let text = Static::Str(format!("on({}={}) {}", filter.outer, filter.inner, filter.query));
+                write!(f, ".{} {} {text}", filter.language.label(), if *negated { "!=" } else { "=" })
+            }
             Self::Unary { op, expr } => {
                 f.write_str(match op {
                     UnaryOp::Not => "!",

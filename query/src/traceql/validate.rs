@@ -161,6 +161,7 @@ fn field_type(expr: &FieldExpr) -> Result<Type> {
                 Field::Intrinsic { intrinsic, .. } => intrinsic_type(*intrinsic),
             })
         }
+        FieldExpr::In { field: key, .. } => field(key).map(|()| Type::Bool),
         FieldExpr::Unary { op, expr: operand } => {
             let t = field_type(operand)?;
             let fits = match op {

@@ -164,10 +164,12 @@ pub enum Setting {
     TierSweepInterval,
     /// Time between the sweep that notes an unused object and the one that deletes it, in ms.
     TierDeleteDelay,
-    /// Whether the section `remote_write` of Prometheus' file has an effect. This and the next are [`Setting::REMOTE_WRITE`].
+    /// Whether the section `remote_write` of Prometheus' file has an effect. This and the following are [`Setting::FEATURES`].
     RemoteWriteEnabled,
     /// Time by which forwarding stays behind the present, in ms.
     RemoteWriteDelay,
+    /// Whether queries may have filters across signals.
+    QueryAcrossSignals,
 }
 
 /// Values that a setting takes.
@@ -272,7 +274,7 @@ impl Setting {
     ];
 
     /// A table has these only after a change.
-    pub const REMOTE_WRITE: [Self; 2] = [Self::RemoteWriteEnabled, Self::RemoteWriteDelay];
+    pub const FEATURES: [Self; 3] = [Self::RemoteWriteEnabled, Self::RemoteWriteDelay, Self::QueryAcrossSignals];
 
     /// Whether nodes of 0.2.0 cannot read a change of the setting.
     pub(crate) fn needs_third_level(self) -> bool {
@@ -281,12 +283,12 @@ impl Setting {
 
     /// Whether the setting is a switch that an upgrade leaves off, although its default is on.
     pub(in crate::meta) fn is_off_after_upgrade(self) -> bool {
-        self == Self::RemoteWriteEnabled
+        matches!(self, Self::RemoteWriteEnabled | Self::QueryAcrossSignals)
     }
 
     /// The settings of all groups.
     pub(super) fn every() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().chain(Self::limits()).chain(Self::GENERATOR).chain(Self::TIER).chain(Self::REMOTE_WRITE)
+        Self::ALL.into_iter().chain(Self::limits()).chain(Self::GENERATOR).chain(Self::TIER).chain(Self::FEATURES)
     }
 
     /// Name, form, and value of a new cluster whose nodes say nothing about the setting.
@@ -318,6 +320,7 @@ impl Setting {
             Self::TierDeleteDelay => ("tier.delete_delay", Form::Time(0, 30 * DAY_MS), DAY_MS),
             Self::RemoteWriteEnabled => ("remote_write.enabled", SWITCH, 1),
             Self::RemoteWriteDelay => ("remote_write.delay", Form::Time(1_000, HOUR_MS / 2), 60_000),
+            Self::QueryAcrossSignals => ("query.across_signals", SWITCH, 1),
             other => other.generator_row().or_else(|| other.logs_row()).unwrap_or_else(|| {
                 let (name, form) = other.limit_row();
                 (name, Form::Limit(form), 0)

@@ -3,6 +3,7 @@ use std::cmp::Reverse;
 
 use serde::Deserialize;
 use serde_json::Value;
+use trine_query::fragment::filter::refuse_in;
 use trine_query::logql::{check_storable, parse_selector};
 use trine_store::limits::{DeleteSeries, StreamAge, StreamRules};
 
@@ -40,6 +41,7 @@ pub(super) fn read_all(json: &str) -> Result<Vec<StreamAge>, DocumentError> {
 fn read(rule: Value) -> Result<(i64, StreamAge), DocumentError> {
     let written: Written = from_value(rule)?;
     let matchers = check_storable(&written.selector).and_then(|()| parse_selector(&written.selector));
+    let matchers = matchers.and_then(|all| refuse_in(&all, "a rule of retention").map(|()| all));
     let matchers = matchers.map_err(|error| shape(format!("selector: {error}")))?;
     if matchers.len() > DeleteSeries::MATCHERS_MAX {
         return Err(shape(format!("a selector may have {} matchers", DeleteSeries::MATCHERS_MAX)));

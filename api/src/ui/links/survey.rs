@@ -3,6 +3,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use trine_protocol::links::TraceId;
+use trine_query::fragment::filter::TRACE_ID_LABELS;
 use trine_query::logql::{self, Direction, LogQuery, LogValue};
 use trine_query::scatter::{Completeness, QueryContext, Scatter};
 use trine_query::{Result, promql, traceql};
@@ -22,8 +23,6 @@ const LINES_NS: i64 = 15 * 60 * 1_000_000_000;
 const EXEMPLAR_METRICS_MAX: usize = 8;
 const EXEMPLARS_MS: i64 = 5 * 60 * 1000;
 const EXEMPLARS_MAX: u64 = 10_000;
-/// Usual names of a trace id, the likeliest first.
-const TRACE_IDS: [&str; 5] = ["trace_id", "traceID", "traceId", "traceid", "TraceID"];
 
 /// Questions about one tenant and time range.
 pub(super) struct Survey {
@@ -135,7 +134,7 @@ impl Survey {
 
     /// Finds the names under which lines and exemplars have trace ids.
     pub(super) async fn trace_id(&mut self) -> Result<TraceId> {
-        let log_field = TRACE_IDS.into_iter().find(|field| !self.of_lines(field).is_empty());
+        let log_field = TRACE_ID_LABELS.into_iter().find(|field| !self.of_lines(field).is_empty());
         let exemplar_label = self.exemplar_label().await?;
         Ok(TraceId { log_field: log_field.map(str::to_owned), exemplar_label: exemplar_label.map(str::to_owned) })
     }
@@ -153,12 +152,12 @@ impl Survey {
             let kinds = [SampleKind::Exemplar];
             let found = match promql::records(&self.scatter, &self.context, &sets, range, &kinds, EXEMPLARS_MAX).await {
                 // The metric has more exemplars than are read here, so the usual name is the best guess.
-                Err(trine_query::Error::Limit { .. }) => return Ok(Some(TRACE_IDS[0])),
+                Err(trine_query::Error::Limit { .. }) => return Ok(Some(TRACE_ID_LABELS[0])),
                 found => found?,
             };
             for (_, bytes) in found.series.iter().flat_map(|series| series.blobs(SampleKind::Exemplar)) {
                 let labels = Exemplar::decode(bytes).map(|exemplar| exemplar.labels).unwrap_or_default();
-                if let Some(label) = TRACE_IDS.into_iter().find(|id| labels.iter().any(|(name, _)| name == id)) {
+                if let Some(label) = TRACE_ID_LABELS.into_iter().find(|id| labels.iter().any(|(name, _)| name == id)) {
                     return Ok(Some(label));
                 }
             }

@@ -30,6 +30,23 @@ async function pushFailures(shop: Shop, tenant: string, names: string[], text: s
 }
 
 export function incidentTests(shop: Shop): void {
+  it('leads from a query to its partners in the other signals', () =>
+    visit(shop.base, async (page) => {
+      await page.goto(`ui/traces?tenant=demo&q=${encodeURIComponent('{ status = error }')}`);
+      await link(page, 'Logs of these traces').click();
+      await rows(page, 'Lines').first().waitFor();
+      assert.match(parameter(page, 'q') ?? '', /__traceql__/);
+      await page.goto(`ui/logs?tenant=demo&q=${encodeURIComponent('{service_name="payment"}')}`);
+      await link(page, 'Traces of these lines').click();
+      await page.locator('a[href*="ui/trace/"]').first().waitFor();
+      await page.goBack();
+      await link(page, 'Metrics of these pods').click();
+      await page.locator('main canvas').first().waitFor();
+      await page.goto('graph?tenant=demo&g0.expr=container_memory_working_set_bytes');
+      await link(page, 'Logs of these pods').click();
+      await rows(page, 'Lines').first().waitFor();
+    }));
+
   it('leads by clicks from the graph on Home to the failing pod, its logs, its metrics and its whole error', () =>
     visit(shop.base, async (page) => {
       await page.goto('?tenant=demo');

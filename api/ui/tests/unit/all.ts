@@ -1,4 +1,5 @@
 // All unit tests. `.ci/ui` runs them.
+import './across';
 import './alerts';
 import './figures';
 import './links';

@@ -4,6 +4,7 @@
 //! A test writes through the first node and asks every node. Tests of a protocol have one node, or as many as
 //! `TRINE_PEER_NODES` says. Tests of the cluster always have three.
 mod access;
+mod across;
 mod deletion;
 mod grafana_clients;
 mod grafana_first_contact;

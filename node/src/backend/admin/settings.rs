@@ -34,10 +34,10 @@ impl SettingsAdmin for ClusterBackend {
             tier.chain(Setting::GENERATOR).map(|setting| (setting.name().to_owned(), rows.text(None, setting)));
         let meta = self.cluster.meta();
         // A script that writes the listed values back must not meet a setting that the cluster still refuses.
-        let forwarding = Setting::REMOTE_WRITE.into_iter().filter(|_| meta.level >= Level::THIRD);
-        let forwarding = forwarding.map(|setting| (setting.name().to_owned(), setting.text(meta.setting(setting))));
+        let features = Setting::FEATURES.into_iter().filter(|_| meta.level >= Level::THIRD);
+        let features = features.map(|setting| (setting.name().to_owned(), setting.text(meta.setting(setting))));
         Ok(AdminSettings {
-            cluster: defaults.chain(forwarding).chain(texts(&rows.cluster)).collect(),
+            cluster: defaults.chain(features).chain(texts(&rows.cluster)).collect(),
             tenants: rows.tenants.iter().map(|(tenant, row)| (tenant.clone(), texts(row))).collect(),
             changes: changes.into_iter().map(|record| document(record, Vec::new())).collect(),
         })

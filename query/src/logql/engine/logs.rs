@@ -8,14 +8,16 @@ use trine_store::model::Labels;
 use super::ask::ask;
 use super::series::by_pairs;
 use crate::error::Result;
+use crate::fragment::filter::Filter;
+use crate::fragment::set::ValueSet;
 use crate::logql::answer::{
     Direction, LogAnswer, LogEntry, LogQuery, LogStream, LogValue, labels_text, order_ties, stream_order,
 };
 use crate::logql::ast::LogExpr;
-use crate::logql::fragment::{Ask, Entries, Entry, LogsAsk, Reply, corrupt};
+use crate::logql::fragment::{Ask, Entries, Entry, LogsAsk, Reply, ValuesAsk, corrupt};
 use crate::logql::pipeline::{Pipeline, Wanted};
 use crate::memory::{Charge, labels_bytes};
-use crate::scatter::{QueryContext, Scatter};
+use crate::scatter::{QueryContext, Scatter, filtered};
 
 /// Entries that may wait beyond the limit before they are sorted and cut.
 const SLACK: usize = 4096;
@@ -39,6 +41,7 @@ pub(super) async fn query(
     if query.limit == 0 || query.start_ns >= query.end_ns {
         return Ok(super::ask::Account::default().answer(LogValue::Streams(Vec::new()), ctx.memory.open()));
     }
+    let scatter = &filtered(scatter, ctx, log.filters()?, (query.start_ns, query.end_ns - 1)).await?;
     let account = ask(scatter, ctx, Ask::Logs(request), |reply| match reply {
         Reply::Entries(entries) => merge.add(entries),
         _ => Err(corrupt("LogQL reply", "not entries")),
@@ -46,6 +49,30 @@ pub(super) async fn query(
     .await?;
     let (streams, held) = merge.finish(query)?;
     Ok(account.answer(LogValue::Streams(streams), held))
+}
+
+/// Adds the values that the inner query of a filter finds in a closed range.
+pub(crate) async fn values(
+    scatter: &Arc<dyn Scatter>,
+    ctx: &QueryContext,
+    (filter, log): (&Filter, &LogExpr),
+    range_ns: (i64, i64),
+    set: &mut ValueSet,
+) -> Result<()> {
+    Pipeline::compile(&log.stages, Wanted::All)?;
+    let scatter = &filtered(scatter, ctx, log.filters()?, range_ns).await?;
+    let request = ValuesAsk {
+        query: log.to_string(),
+        start_ns: range_ns.0,
+        end_ns: range_ns.1.saturating_add(1),
+        labels: filter.line_labels(&filter.inner)?,
+        has_ids: filter.has_ids(),
+    };
+    let take = |reply| match reply {
+        Reply::Texts(found) => set.extend(found.texts.iter().map(String::as_str)),
+        _ => Err(corrupt("LogQL reply", "not texts")),
+    };
+    ask(scatter, ctx, Ask::Values(request), take).await.map(drop)
 }
 
 struct Merge {

@@ -11,6 +11,7 @@ use super::ask::{Account, ask};
 use super::binary::binary;
 use super::series::{Collector, Series, Work, without_empty};
 use crate::error::{Error, Result};
+use crate::fragment::filter::is_filter;
 use crate::go::regex::GoRegex;
 use crate::logql::ast::{MetricExpr, RangeExpr, RangeOp};
 use crate::logql::fragment::{Ask, KEEPS_EMPTY, MetricAsk, Reply, SeriesPart, corrupt};
@@ -19,7 +20,7 @@ use crate::logql::plan::{Grid, RangePlan, StateKind};
 use crate::logql::series_labels::SeriesLabels;
 use crate::logql::state::{Cells, SAMPLE_BYTES, SeriesState};
 use crate::memory::Charge;
-use crate::scatter::{QueryContext, Scatter};
+use crate::scatter::{QueryContext, Scatter, filtered};
 use crate::stop::{Stop, off_thread};
 
 #[derive(Clone, Debug)]
@@ -37,6 +38,13 @@ pub(super) async fn evaluate(
 ) -> Result<(Evaluated, Charge, Account)> {
     let mut leaves = Vec::new();
     plan_leaves(expr, &mut leaves)?;
+    let (mut filters, mut range_ns) = (Vec::new(), (i64::MAX, i64::MIN));
+    for Leaf { plan, .. } in &leaves {
+        let (start_ns, end_ns) = grid.read_by(&plan.range);
+        range_ns = (range_ns.0.min(start_ns), range_ns.1.max(end_ns));
+        filters.extend(plan.range.filters()?);
+    }
+    let scatter = &filtered(scatter, ctx, filters, range_ns).await?;
     let asked = leaves.iter().map(|leaf| ask_leaf(scatter, ctx, leaf, grid));
     let mut account = Account::default();
     let mut answers = Vec::with_capacity(leaves.len());
@@ -157,7 +165,7 @@ fn absent(range: &RangeExpr, present: &[Series], steps: usize) -> Vec<Series> {
     let matchers = &range.log.matchers;
     let fixed = matchers
         .iter()
-        .filter(|m| m.op == MatchOp::Eq && matchers.iter().filter(|o| o.name == m.name).count() == 1)
+        .filter(|m| m.op == MatchOp::Eq && !is_filter(m) && matchers.iter().filter(|o| o.name == m.name).count() == 1)
         .map(|m| (m.name.as_str(), m.value.as_str()));
     let labels = SeriesLabels::from_pairs(fixed).unwrap_or_else(|_| SeriesLabels::empty());
     let value = |step: usize| present.iter().all(|s| s.values[step].is_none()).then_some(1.0);

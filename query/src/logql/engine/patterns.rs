@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::ask::ask;
 use crate::error::Result;
 use crate::logql::ast::LogExpr;
+use crate::logql::filters::scatter_of_selector;
 use crate::logql::fragment::{Ask, PatternsAsk, Reply, corrupt};
 use crate::logql::parser::parse_selector;
 use crate::logql::templates;
@@ -55,6 +56,7 @@ pub async fn patterns(
     selector: &str,
     (start_ns, end_ns, step_ns): (i64, i64, i64),
 ) -> Result<Patterns> {
+    let scatter = &scatter_of_selector(scatter, ctx, selector, (start_ns, end_ns)).await?;
     let selector = LogExpr { matchers: parse_selector(selector)?, stages: Vec::new() }.to_string();
     let mut request = PatternsAsk { selector, start_ns, end_ns, step_ns, patterns: Vec::new(), is_first_look: true };
     let mut last = pass(scatter, ctx, &request).await?;

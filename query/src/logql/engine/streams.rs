@@ -10,15 +10,17 @@ use super::ask::{Account, ask};
 use super::metric::{Evaluated, evaluate};
 use super::series::{Series, by_pairs};
 use crate::error::{Error, Result};
+use crate::fragment::filter::Filter;
 use crate::logql::answer::{IndexStats, Metadata, Volume, VolumeBy, VolumeQuery};
 use crate::logql::ast::{AggregateOp, Grouping, LogExpr, MetricExpr, RangeExpr, RangeOp};
+use crate::logql::filters::scatter_of_selector;
 use crate::logql::fragment::{
     Ask, Reply, StatsAsk, StreamsAsk, VolumeAsk, WANT_LABEL_SETS, WANT_NAMES, WANT_VALUES, corrupt,
 };
 use crate::logql::parser::parse_selector;
 use crate::logql::plan::Grid;
 use crate::memory::{Charge, labels_bytes, text_bytes};
-use crate::scatter::{QueryContext, Scatter};
+use crate::scatter::{QueryContext, Scatter, filtered};
 
 const NS_PER_MS: i64 = 1_000_000;
 /// What a group weighs besides its texts and points.
@@ -70,6 +72,7 @@ pub async fn labels(
     start_ns: i64,
     end_ns: i64,
 ) -> Result<Metadata<Vec<String>>> {
+    let scatter = &scatter_of_selector(scatter, ctx, selector.unwrap_or_default(), (start_ns, end_ns)).await?;
     let selectors = selectors(selector)?;
     texts(scatter, ctx, StreamsAsk { selectors, start_ns, end_ns, want: WANT_NAMES, name: String::new() }).await
 }
@@ -83,6 +86,7 @@ pub async fn label_values(
     start_ns: i64,
     end_ns: i64,
 ) -> Result<Metadata<Vec<String>>> {
+    let scatter = &scatter_of_selector(scatter, ctx, selector.unwrap_or_default(), (start_ns, end_ns)).await?;
     let selectors = selectors(selector)?;
     texts(scatter, ctx, StreamsAsk { selectors, start_ns, end_ns, want: WANT_VALUES, name: name.to_owned() }).await
 }
@@ -95,6 +99,8 @@ pub async fn series(
     start_ns: i64,
     end_ns: i64,
 ) -> Result<Metadata<Vec<Labels>>> {
+    let scatter =
+        &filtered(scatter, ctx, Filter::of_selector(&sets.concat())?, (start_ns, end_ns.saturating_sub(1))).await?;
     let selectors = sets.iter().map(|m| selector_text(m)).collect();
     let request = StreamsAsk { selectors, start_ns, end_ns, want: WANT_LABEL_SETS, name: String::new() };
     let mut found: BTreeSet<Labels> = BTreeSet::new();
@@ -126,6 +132,7 @@ pub async fn index_stats(
     start_ns: i64,
     end_ns: i64,
 ) -> Result<Metadata<IndexStats>> {
+    let scatter = &scatter_of_selector(scatter, ctx, selector, (start_ns, end_ns)).await?;
     let selector = selector_text(&parse_selector(selector)?);
     let mut total = IndexStats::default();
     // A stream that is spread is in several shards.
@@ -166,6 +173,7 @@ pub async fn index_volume(
         let has_label = Matcher::new(name.clone(), MatchOp::NotEq, "");
         matchers.push(has_label.map_err(|e| Error::Execution { message: e.to_string() })?);
     }
+    let scatter = &scatter_of_selector(scatter, ctx, &query.query, (query.start_ns, query.end_ns)).await?;
     let (mut volumes, held, account) = match query.step_ms {
         None => total_volumes(scatter, ctx, query, &matchers).await?,
         Some(step_ms) => bucket_volumes(scatter, ctx, query, &matchers, step_ms).await?,

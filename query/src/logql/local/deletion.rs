@@ -52,6 +52,7 @@ pub fn check_deletion(query: &str) -> Result<bool> {
         let message = r#"a metric query names no lines; send a selector with filters, such as {app="a"} |= "text""#;
         return Err(Error::Parse { message: message.to_owned() });
     }
+    parse_log(query)?.refuse_filters("a deletion")?;
     check_storable(query)?;
     let deletion = Deletion::compile(query)?;
     // Such a template fails for every line, and nodes of older releases refuse it.

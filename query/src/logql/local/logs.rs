@@ -30,7 +30,7 @@ const ARRIVAL_BITS: u32 = 48;
 
 pub(super) fn run(job: &mut Job<'_, '_>, ask: &LogsAsk) -> Result<()> {
     let limits = job.replies.limits();
-    let selector = Selector::compile(&parse_log(&ask.query)?, Wanted::All)?;
+    let selector = Selector::compile(&parse_log(&ask.query)?.bound(&limits.sets)?, Wanted::All)?;
     let scan = selector.scan(job.tenant, (ask.start_ns, ask.end_ns), &limits.memory);
     let hidden = Hidden::of(job.tenant, job.shards, (ask.start_ns, ask.end_ns), limits)?;
     let direction = if ask.backward { Direction::Backward } else { Direction::Forward };

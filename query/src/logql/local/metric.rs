@@ -32,21 +32,21 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &MetricAsk) -> Result<()> {
     let Expr::Metric(expr) = parse_unchecked(&ask.query)? else {
         return Err(Error::Execution { message: "the fragment is not a metric query".to_owned() });
     };
-    let Some(plan) = RangePlan::of(&expr) else {
+    let Some(mut plan) = RangePlan::of(&expr) else {
         return Err(Error::Unsupported { what: format!("fragment {}", ask.query) });
     };
     let limits = job.replies.limits();
+    plan.range = plan.range.bound(&limits.sets)?;
     let grid = Grid { start_ns: ask.start_ns, step_ns: ask.step_ns, steps: ask.steps as usize };
-    let start_ns = grid.start_ns.saturating_sub(plan.range.offset_ns).saturating_sub(plan.range.range_ns);
-    let end_ns = grid.time_ns(grid.steps.saturating_sub(1)).saturating_sub(plan.range.offset_ns);
+    let (start_ns, end_ns) = grid.read_by(&plan.range);
     let sampling = Sampling::new(plan, ask.query.ends_with(KEEPS_EMPTY))?;
-    let range = (start_ns.saturating_add(1), end_ns.saturating_add(1));
+    let range = (start_ns, end_ns.saturating_add(1));
     let scan = sampling.selector.scan(job.tenant, range, &limits.memory);
     let hidden = Hidden::of(job.tenant, job.shards, range, limits)?;
     // First and last values depend on the order of all chunks, and a template may read the clock.
     let is_kept = !matches!(sampling.plan.kind, StateKind::First | StateKind::Last | StateKind::Samples)
         && !sampling.selector.pipeline.has_templates();
-    let kept_as = (is_kept && !ask.no_cache).then(|| ask.query.clone());
+    let kept_as = (is_kept && !ask.no_cache).then(|| limits.sets.in_key(ask.query.clone().into_bytes()));
     let counting = Counting { hidden, sampling, grid, kept_as, limits: limits.clone() };
     let mut table = counting.table();
     rounds::run(counting, (job.shards, &scan), limits, |lane| {
@@ -61,7 +61,7 @@ struct Counting {
     hidden: Hidden,
     grid: Grid,
     /// Names the query among kept tallies; `None` if they are not used.
-    kept_as: Option<String>,
+    kept_as: Option<Vec<u8>>,
     limits: FragmentLimits,
 }
 
@@ -132,8 +132,8 @@ impl Counting {
 }
 
 /// Everything that the tally of a chunk depends on. The grid is no part of it, so a dashboard that moves finds it again.
-fn question(query: &str, mask: &Mask, segments: &[Segment]) -> Vec<u8> {
-    let mut question = query.as_bytes().to_vec();
+fn question(query: &[u8], mask: &Mask, segments: &[Segment]) -> Vec<u8> {
+    let mut question = query.to_vec();
     mask.push_key(&mut question);
     question.extend(segments.iter().flat_map(|s| [s.positions.start, s.positions.end]).flat_map(u32::to_le_bytes));
     question

@@ -37,7 +37,7 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &PatternsAsk) -> Result<()> {
     if ask.step_ns <= 0 {
         return Err(corrupt("LogQL request", "a step of 0"));
     }
-    let selector = Selector::compile(&parse_log(&ask.selector)?, Wanted::All)?;
+    let selector = Selector::compile(&parse_log(&ask.selector)?.bound(&limits.sets)?, Wanted::All)?;
     let scan = selector.scan(job.tenant, (ask.start_ns, ask.end_ns), &limits.memory);
     let search = Search {
         hidden: Hidden::of(job.tenant, job.shards, (ask.start_ns, ask.end_ns), limits)?,

@@ -1,15 +1,15 @@
 //! Makes the scan of a log query, and removes lines by the conditions that need no pipeline.
 use memchr::memmem::Finder;
 use trine_store::index::Matcher;
-use trine_store::model::ValueType;
-use trine_store::rows::{LogChunk, Mask, Needles, RowScan, StreamSelector};
+use trine_store::model::{Scope, ValueType};
+use trine_store::rows::{LogChunk, Mask, Needles, RowScan, StreamSelector, ValueRef};
 
 use super::field_filter;
 use crate::error::Result;
-use crate::logql::ast::LogExpr;
+use crate::logql::ast::{InSet, LogExpr};
 use crate::logql::fragment::Cost;
 use crate::logql::metadata_name;
-use crate::logql::pipeline::{LineMatcher, Pipeline, Required, Wanted, required_labels};
+use crate::logql::pipeline::{LineMatcher, Pipeline, Required, Wanted, required_labels, stored_sets};
 use crate::memory::Account;
 
 /// A pipeline that is split into conditions on columns and the stages that see the remaining lines.
@@ -19,6 +19,7 @@ pub(super) struct Selector {
     filters: Vec<LineMatcher>,
     /// Each label that must have certain values, and these values for the word filter.
     required: Vec<(Required, Needles)>,
+    sets: Vec<InSet>,
     /// The first parser and its label filters, for the columns of fields.
     field_filter: Option<Pipeline>,
     /// The other stages.
@@ -32,7 +33,14 @@ impl Selector {
         filters.sort_by_key(|filter| !filter.is_literal());
         let required = required_labels(&log.stages).into_iter().map(with_needles).collect();
         let field_filter = Pipeline::field_filter(&log.stages)?;
-        Ok(Self { matchers: log.matchers.clone(), filters, required, field_filter, pipeline })
+        Ok(Self {
+            matchers: log.matchers.clone(),
+            filters,
+            required,
+            sets: stored_sets(&log.stages),
+            field_filter,
+            pipeline,
+        })
     }
 
     pub(super) fn scan(&self, tenant: &str, range: (i64, i64), memory: &Account) -> RowScan {
@@ -88,6 +96,7 @@ impl Selector {
                 _ => {}
             }
         }
+        self.sets.iter().try_for_each(|filter| retain_in_set(filter, chunk, mask))?;
         self.filters.iter().try_for_each(|filter| retain_passing(filter, chunk, mask))?;
         let passed =
             self.field_filter.as_ref().map(|filter| field_filter::narrow(filter, chunk, mask)).transpose()?.flatten();
@@ -97,6 +106,26 @@ impl Selector {
         passed.iter().for_each(|passed| mask.add(passed));
         Ok(())
     }
+}
+
+/// Tests each value of the metadata once. Keys that several labels or columns may have are left to the pipeline.
+fn retain_in_set(filter: &InSet, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<()> {
+    if mask.is_empty() || filter.labels.iter().any(|name| has_label(chunk, name)) {
+        return Ok(());
+    }
+    let mut columns = chunk.metadata_columns();
+    columns.retain(|(key, _)| filter.labels.iter().any(|name| metadata_name(key) == *name));
+    match columns[..] {
+        [] if !filter.keeps("") => mask.clear(),
+        [(key, ValueType::Str)] => {
+            let (values, (ids, count)) = (chunk.columns().values(Scope::Record, key)?, chunk.metadata_ids(key)?);
+            mask.retain_by_id(&ids, count, |id| {
+                filter.keeps(if let Some(ValueRef::Str(text)) = values.get(id) { text } else { "" })
+            });
+        }
+        _ => {}
+    }
+    Ok(())
 }
 
 fn has_label(chunk: &LogChunk<'_>, name: &str) -> bool {

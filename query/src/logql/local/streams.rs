@@ -25,8 +25,14 @@ const ITEM_BYTES: u64 = 56;
 /// What a group weighs besides its texts.
 const GROUP_BYTES: u64 = 64;
 
+impl Job<'_, '_> {
+    fn selector(&self, text: &str) -> Result<Vec<Matcher>> {
+        self.replies.limits().sets.bind(parse_selector(text)?)
+    }
+}
+
 pub(super) fn run(job: &mut Job<'_, '_>, ask: &StreamsAsk) -> Result<()> {
-    let mut sets: Vec<Vec<Matcher>> = ask.selectors.iter().map(|s| parse_selector(s)).collect::<Result<_>>()?;
+    let mut sets: Vec<Vec<Matcher>> = ask.selectors.iter().map(|s| job.selector(s)).collect::<Result<_>>()?;
     if sets.is_empty() {
         sets.push(Vec::new());
     }
@@ -81,7 +87,7 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &StreamsAsk) -> Result<()> {
 }
 
 pub(super) fn stats(job: &mut Job<'_, '_>, ask: &StatsAsk) -> Result<()> {
-    let matchers = parse_selector(&ask.selector)?;
+    let matchers = job.selector(&ask.selector)?;
     let hidden = Hidden::of(job.tenant, job.shards, (ask.start_ns, ask.end_ns), job.replies.limits())?;
     let scan = scan_of(job.tenant, &matchers, (ask.start_ns, ask.end_ns), job.replies.memory());
     for (number, slice) in slices(job.shards, &scan)? {
@@ -127,7 +133,7 @@ fn measure(
 }
 
 pub(super) fn volume(job: &mut Job<'_, '_>, ask: &VolumeAsk) -> Result<()> {
-    let matchers = parse_selector(&ask.selector)?;
+    let matchers = job.selector(&ask.selector)?;
     let mut groups: BTreeMap<Vec<String>, u64> = BTreeMap::new();
     let memory = job.replies.memory();
     let mut held = memory.open();

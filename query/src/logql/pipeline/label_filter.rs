@@ -1,7 +1,7 @@
 //! Label filters: text, numbers, durations, sizes, addresses.
 use trine_store::index::{MatchOp, Matcher};
 
-use super::super::ast::{Compare, LabelFilter, Stage};
+use super::super::ast::{Compare, InSet, LabelFilter, Stage};
 use super::ip::IpSet;
 use super::{Checked, ERROR_DETAILS_LABEL, ERROR_LABEL, EntryLabels};
 use crate::error::Result;
@@ -16,6 +16,7 @@ pub(in super::super) enum Filter {
     And(Box<Filter>, Box<Filter>),
     Or(Box<Filter>, Box<Filter>),
     Match(Matcher),
+    In(InSet),
     /// `=~""` keeps every entry and `!~""` none, whatever the label has.
     Always(bool),
     Number {
@@ -55,6 +56,7 @@ impl Filter {
                 MatchOp::NotRegex if matcher.value.is_empty() => Self::Always(false),
                 _ => Self::Match(matcher.clone()),
             },
+            LabelFilter::In(filter) => Self::In(filter.clone()),
             LabelFilter::Number { label, op, value } => Self::Number { label: label.clone(), op: *op, value: *value },
             LabelFilter::Duration { label, op, ns } => Self::Duration { label: label.clone(), op: *op, ns: *ns },
             LabelFilter::Bytes { label, op, bytes } => Self::Bytes { label: label.clone(), op: *op, bytes: *bytes },
@@ -81,6 +83,7 @@ impl Filter {
                 }
                 keeps
             }
+            Self::In(filter) => filter.keeps(labels.first_of(&filter.labels)),
             Self::Always(keeps) => *keeps,
             Self::Number { label, op, value } => typed(labels, label, go::values::number, |v| op.holds(&v, value)),
             Self::Duration { label, op, ns } => typed(labels, label, go::duration::value_ns, |v| op.holds(&v, ns)),

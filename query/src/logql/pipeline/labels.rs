@@ -182,6 +182,11 @@ impl EntryLabels {
         metadata.or_else(|| self.stream.get(name))
     }
 
+    /// The first value that one of some labels has, or an empty one.
+    pub(in super::super) fn first_of(&self, names: &[String]) -> &str {
+        names.iter().filter_map(|name| self.get(name)).find(|value| !value.is_empty()).unwrap_or_default()
+    }
+
     /// Whether a parser has found the label under this name. One of the stream or the metadata does not count, because the line
     /// may have the name, too.
     pub(super) fn is_parsed(&self, name: &str) -> bool {

@@ -1,5 +1,5 @@
 //! Labels that every entry which passes a pipeline has. Columns test them before the pipeline runs.
-use super::super::ast::{LabelFilter, Stage};
+use super::super::ast::{InSet, LabelFilter, Stage};
 use super::{ERROR_DETAILS_LABEL, ERROR_LABEL, EXTRACTED};
 
 /// A label with its possible values, none of which is empty.
@@ -42,10 +42,14 @@ fn required_by(filter: &LabelFilter, may_be_parsed: bool, found: &mut Vec<Requir
             required_by(a, may_be_parsed, found);
             required_by(b, may_be_parsed, found);
         }
-        // A name with this suffix may stand for another one that clashes with a label of the stream.
-        LabelFilter::Match(m)
-            if m.name != ERROR_LABEL && m.name != ERROR_DETAILS_LABEL && !m.name.ends_with(EXTRACTED) =>
-        {
+        LabelFilter::In(filter) if !filter.keeps("") && is_plain(&filter.labels[0]) => {
+            found.extend(filter.set.few().map(|values| Required {
+                name: filter.labels[0].clone(),
+                values,
+                may_be_parsed,
+            }));
+        }
+        LabelFilter::Match(m) if is_plain(&m.name) => {
             if let Some(values) = m.literal_set().filter(|values| values.iter().all(|v| !v.is_empty())) {
                 let values = values.into_iter().map(str::to_owned).collect();
                 found.push(Required { name: m.name.clone(), values, may_be_parsed });
@@ -53,4 +57,19 @@ fn required_by(filter: &LabelFilter, may_be_parsed: bool, found: &mut Vec<Requir
         }
         _ => {}
     }
+}
+
+/// The filters across signals that see only the labels of the stream and the metadata.
+pub(in super::super) fn stored_sets(stages: &[Stage]) -> Vec<InSet> {
+    let first = stages.iter().take_while(|stage| matches!(stage, Stage::LineFilter(_) | Stage::LabelFilter(_)));
+    let in_set = |stage: &Stage| match stage {
+        Stage::LabelFilter(LabelFilter::In(filter)) if is_plain(&filter.labels[0]) => Some(filter.clone()),
+        _ => None,
+    };
+    first.filter_map(in_set).collect()
+}
+
+/// Whether a label is stored under its name. One with the suffix may stand for another that clashes with a label of the stream.
+fn is_plain(name: &str) -> bool {
+    name != ERROR_LABEL && name != ERROR_DETAILS_LABEL && !name.ends_with(EXTRACTED)
 }

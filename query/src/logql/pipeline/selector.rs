@@ -17,6 +17,7 @@ impl LineSelector {
     /// Fails with [`Error::Parse`], also for a stage that is no line filter.
     pub fn parse(text: &str) -> Result<Self> {
         let log = parse_log(text)?;
+        log.refuse_filters("a selector of lines that are not stored yet")?;
         let filters = log.stages.iter().map(|stage| match stage {
             Stage::LineFilter(filter) => {
                 LineMatcher::compile(filter).map_err(|refused| Error::Parse { message: refused.0 })

@@ -21,7 +21,7 @@ const COUNT_BYTES: u64 = 16;
 
 impl Run<'_, '_> {
     pub(super) fn census(&mut self, census: &Census, sources: &[(u32, &dyn SeriesSource)]) -> Result<()> {
-        let matchers = fragment::get_matchers(&census.matchers)?;
+        let matchers = self.limits.sets.bind(fragment::get_matchers(&census.matchers)?)?;
         let (range, memory) = ((census.min_ms, census.max_ms), self.limits.memory.clone());
         let mut held = memory.open();
         for (shard, source) in sources {

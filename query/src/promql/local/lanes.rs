@@ -50,7 +50,7 @@ pub(super) fn run(
     sink: &mut Sink<'_>,
 ) -> Result<()> {
     let job = Job {
-        selects: Selects::decode(request)?,
+        selects: Selects::decode(request, &limits.sets)?,
         tenant: Arc::from(tenant),
         shards: shards.to_vec(),
         limits: super::limits_of(request, limits),
@@ -233,7 +233,7 @@ mod tests {
         let request = Request { version: fragment::VERSION, selects, samples_max, ..Request::default() };
         let request = Request::decode(request.encode_to_vec().as_slice()).unwrap();
         Job {
-            selects: Selects::decode(&request).unwrap(),
+            selects: Selects::decode(&request, &limits.sets).unwrap(),
             tenant: Arc::from(TENANT),
             shards: shards.to_vec(),
             limits: limits.clone(),

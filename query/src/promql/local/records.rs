@@ -40,8 +40,11 @@ fn keep_last(recorded: &mut Recorded) {
 impl Run<'_, '_> {
     pub(super) fn records(&mut self, records: &Records, sources: &[(u32, &dyn SeriesSource)]) -> Result<()> {
         let kinds = kinds_of(&records.kinds)?;
-        let sets: Vec<Vec<Matcher>> =
-            records.sets.iter().map(|set| fragment::get_matchers(&set.matchers)).collect::<Result<_>>()?;
+        let sets: Vec<Vec<Matcher>> = records
+            .sets
+            .iter()
+            .map(|set| self.limits.sets.bind(fragment::get_matchers(&set.matchers)?))
+            .collect::<Result<_>>()?;
         let (range, memory) = ((records.min_ms, records.max_ms), &self.limits.memory);
         for (shard, source) in sources {
             self.frames.begin(*shard)?;

@@ -6,6 +6,7 @@ use super::frames::Frames;
 use super::groups::Groups;
 use super::{Left, Run, segments};
 use crate::error::{Error, Result};
+use crate::fragment::set::Sets;
 use crate::fragment::{FragmentLimits, Sink};
 use crate::memory::{Account, Charge};
 use crate::promql::counts::StepCounts;
@@ -79,11 +80,11 @@ pub(super) struct Counted {
 pub(super) struct Merged(ShardDone);
 
 impl Selects {
-    pub(super) fn decode(request: &Request) -> Result<Self> {
+    pub(super) fn decode(request: &Request, sets: &Sets) -> Result<Self> {
         let all = request
             .selects
             .iter()
-            .map(|select| Prepared::decode(select, request.count_steps))
+            .map(|select| Prepared::decode(select, sets, request.count_steps))
             .collect::<Result<_>>()?;
         Ok(Self { all, count_steps: request.count_steps })
     }
@@ -166,7 +167,7 @@ impl Merged {
 }
 
 impl Prepared {
-    fn decode(select: &Select, counts_samples: bool) -> Result<Self> {
+    fn decode(select: &Select, sets: &Sets, counts_samples: bool) -> Result<Self> {
         let pushed = match &select.steps {
             Some(steps) => {
                 let (function, windows) = steps.decode()?;
@@ -181,8 +182,8 @@ impl Prepared {
             .and_then(|pushed| summary_for(pushed.function, &pushed.windows));
         let is_grouped = pushed.is_some() && select.group.is_some();
         Ok(Self {
-            question: if is_grouped { segments::question(select) } else { Vec::new() },
-            matchers: fragment::get_matchers(&select.matchers)?,
+            question: if is_grouped { sets.in_key(segments::question(select)) } else { Vec::new() },
+            matchers: sets.bind(fragment::get_matchers(&select.matchers)?)?,
             range: (select.min_ms, select.max_ms),
             wants: Wants { starts, stats_only: select.stats_only, any_order: is_grouped, summary },
             pushed,

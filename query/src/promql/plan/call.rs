@@ -4,6 +4,7 @@ use trine_store::model::Labels;
 
 use super::{Grid, Node, Planner, RangeCall, SelectKind, unsupported};
 use crate::error::{Error, Result};
+use crate::fragment::filter::is_filter;
 use crate::promql::ast::{AggregateOp, Expr, Selector, Span};
 use crate::promql::functions::extended::Extension;
 use crate::promql::functions::range::RangeFn;
@@ -146,7 +147,7 @@ fn absent_labels(arg: &Expr) -> Labels {
     };
     let mut out = Labels::empty();
     let mut seen: Vec<&str> = Vec::new();
-    for m in matchers.iter().filter(|m| m.name != METRIC_NAME) {
+    for m in matchers.iter().filter(|m| m.name != METRIC_NAME && !is_filter(m)) {
         if m.op == MatchOp::Eq && !seen.contains(&m.name.as_str()) {
             out = labels::set(&out, &m.name, &m.value);
             seen.push(&m.name);

@@ -6,6 +6,7 @@ use trine_store::index::{MatchOp, Matcher};
 use super::select::SelectKind;
 use super::{Grid, InfoPlan, Node, Planner, unsupported};
 use crate::error::Result;
+use crate::fragment::filter::refuse_in;
 use crate::promql::ast::{Expr, Selector, Shift};
 use crate::promql::functions::range::RangeFn;
 use crate::promql::parser::METRIC_NAME;
@@ -17,6 +18,7 @@ impl Planner<'_> {
             Some(_) => return unsupported("info() with a second argument that is not a selector"),
             None => Vec::new(),
         };
+        refuse_in(&data, "the second argument of info()")?;
         let (names, data): (Vec<Matcher>, Vec<Matcher>) = data.into_iter().partition(|m| m.name == METRIC_NAME);
         let Some(names) = effective_names(names) else { return unsupported("this selection of info metrics") };
         let base = self.node(&args[0], grid)?;

@@ -6,6 +6,7 @@ use trine_store::model::Labels;
 
 use super::Steps;
 use crate::error::{Error, Result};
+use crate::fragment::filter::may_have_filter;
 use crate::promql::MatrixSeries;
 use crate::rules::evaluate::Surroundings;
 use crate::rules::expression;
@@ -43,6 +44,11 @@ pub(super) async fn evaluate(
     // The earliest one last.
     let mut left = vec![steps];
     while let Some(next) = left.pop() {
+        // A range query has one set for all its steps, but each evaluation of a rule has its own.
+        if let Some((first, second)) = next.halves().filter(|_| may_have_filter(expr)) {
+            left.extend([second, first]);
+            continue;
+        }
         match expression::evaluate_at(language, &scatter, &around.query(), expr, next).await {
             Ok(series) => parts.push(series),
             Err(error) if error.is_passing() => return Err(error),

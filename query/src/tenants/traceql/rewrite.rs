@@ -100,7 +100,7 @@ fn spanset(expr: &mut SpansetExpr, tenant: &str) -> bool {
 /// Rewrites an expression. Returns its truth, if that is the same for all spans of the tenant.
 fn condition(expr: &mut FieldExpr, tenant: &str) -> Option<bool> {
     let truth = match expr {
-        FieldExpr::Static(_) => None,
+        FieldExpr::Static(_) | FieldExpr::In { .. } => None,
         FieldExpr::Field(field) if is_tenant(field) => {
             *expr = FieldExpr::Static(Static::Str(tenant.to_owned()));
             None

@@ -118,7 +118,7 @@ impl Test {
     }
 
     fn apply(&self, chunk: &SpanChunk<'_>, traces: Traces, rows: &mut Mask) -> Result<bool> {
-        if traces == Traces::Split && !self.fields.iter().all(is_own) {
+        if traces == Traces::Split && !self.fields.iter().all(|field| is_own(field) || *field == Field::TRACE_ID) {
             if self.is_root_test {
                 chunk.retain_roots(rows)?;
             }

@@ -12,10 +12,11 @@ use super::gather::gather;
 use super::slices::{OnSlice, Slices};
 use crate::error::{Error, Result};
 use crate::memory::Charge;
-use crate::scatter::{Completeness, QueryContext, Scatter};
+use crate::scatter::{Completeness, QueryContext, Scatter, filtered};
 use crate::stop::off_thread;
 use crate::traceql::ast::{Body, MetricsExpr, MetricsFunction, Query, Static};
 use crate::traceql::counting::{Grid, Sum, counted};
+use crate::traceql::filters;
 use crate::traceql::fragment::{Ask, Series, SeriesMessage};
 use crate::traceql::model::SearchMetrics;
 use crate::traceql::parser::parse;
@@ -91,6 +92,7 @@ pub async fn metrics(
     request: &MetricsRequest,
 ) -> Result<MetricsAnswer> {
     let mut run = Run::new(ctx, request)?;
+    let scatter = &run.scatter(scatter).await?;
     run.count(scatter, run.grid, 0).await?;
     run.finish().await
 }
@@ -104,6 +106,7 @@ pub async fn metrics_in_slices(
     report: &mut OnSlice<'_, MetricsAnswer>,
 ) -> Result<MetricsAnswer> {
     let mut run = Run::new(ctx, request)?;
+    let scatter = &run.scatter(scatter).await?;
     let whole = run.grid;
     let has_steps = whole.count > 1;
     let shows_slices = has_steps && request.series_max == 0 && is_final_by_step(&run.expr);
@@ -164,6 +167,11 @@ impl<'a> Run<'a> {
             metrics: SearchMetrics::default(),
             completeness: Completeness::default(),
         })
+    }
+
+    async fn scatter(&self, scatter: &Arc<dyn Scatter>) -> Result<Arc<dyn Scatter>> {
+        let range_ns = (self.grid.start_ns.saturating_add(1), self.grid.end_ns());
+        filtered(scatter, self.ctx, filters::of_text(&self.request.query)?, range_ns).await
     }
 
     /// Adds the counts over `grid` to the query's buckets from `first` on.

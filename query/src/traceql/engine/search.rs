@@ -5,9 +5,12 @@ use super::gather::gather;
 use super::merge::Hits;
 use super::slices::{OnSlice, Slices};
 use crate::error::{Error, Result};
-use crate::scatter::{Completeness, QueryContext, Scatter};
+use crate::fragment::filter::Filter;
+use crate::fragment::set::ValueSet;
+use crate::scatter::{Completeness, QueryContext, Scatter, filtered};
 use crate::traceql::eval::Plan;
-use crate::traceql::fragment::{Ask, Bounds, Pair, Search, TagSearch};
+use crate::traceql::filters;
+use crate::traceql::fragment::{Ask, Bounds, Pair, Search, TagSearch, Values};
 use crate::traceql::model::{SearchAnswer, SearchMetrics, SearchQuery, SearchRequest, TraceHit};
 use crate::traceql::parser::parse;
 use crate::traceql::table::Table;
@@ -19,6 +22,7 @@ const SPARE_HITS: usize = 256;
 /// Traces that match, newest first. Errors of the query come before any shard is asked: [`Error::Parse`] in Tempo's words,
 /// [`Error::Unsupported`] for what is not evaluated.
 pub async fn search(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, request: &SearchRequest) -> Result<SearchAnswer> {
+    let scatter = &scatter_of(scatter, ctx, request).await?;
     let mut run = Run::new(scatter, ctx, request);
     run.ask((request.start_ns, request.end_ns), request.limit).await?;
     run.finish().await
@@ -31,6 +35,7 @@ pub async fn search_in_slices(
     request: &SearchRequest,
     report: &mut OnSlice<'_, SearchAnswer>,
 ) -> Result<SearchAnswer> {
+    let scatter = &scatter_of(scatter, ctx, request).await?;
     let mut run = Run::new(scatter, ctx, request);
     let mut slices = Slices::new(request.end_ns.saturating_sub(request.start_ns).saturating_add(1), 1);
     let mut table = Table::default();
@@ -52,6 +57,32 @@ pub async fn search_in_slices(
         limit = request.limit.saturating_sub(found);
     }
     run.finish().await
+}
+
+async fn scatter_of(
+    scatter: &Arc<dyn Scatter>,
+    ctx: &QueryContext,
+    request: &SearchRequest,
+) -> Result<Arc<dyn Scatter>> {
+    let filters = if let SearchQuery::TraceQl(text) = &request.query { filters::of_text(text)? } else { Vec::new() };
+    filtered(scatter, ctx, filters, (request.start_ns, request.end_ns)).await
+}
+
+/// Adds the values that the inner search of a filter finds in the spans that start in a closed range.
+pub(crate) async fn values(
+    scatter: &Arc<dyn Scatter>,
+    ctx: &QueryContext,
+    filter: &Filter,
+    (start_ns, end_ns): (i64, i64),
+    set: &mut ValueSet,
+) -> Result<()> {
+    Plan::new(&parse(&filter.query)?)?;
+    let scatter = &filtered(scatter, ctx, filters::of_text(&filter.query)?, (start_ns, end_ns)).await?;
+    let bounds = Bounds { start_ns, end_ns, limit: 0, spans_per_set: 0 };
+    let ask = Values { query: filter.query.clone(), bounds, field: filters::field(filter, &filter.inner)?.to_string() };
+    gather(scatter, ctx, Ask::Values(ask), &mut |frame| set.extend(frame.values.iter().map(|found| &*found.value)))
+        .await?;
+    Ok(())
 }
 
 /// A search with the hits that the shards have sent.

@@ -7,8 +7,8 @@ use trine_store::model::Scope;
 use super::gather::gather;
 use crate::error::{Error, Result};
 use crate::memory::text_bytes;
-use crate::scatter::{QueryContext, Scatter};
-use crate::traceql::ast::{AttributeScope, Field, Intrinsic, Kind, Status};
+use crate::scatter::{QueryContext, Scatter, filtered};
+use crate::traceql::ast::{AttributeScope, Field, Intrinsic, Kind, Query, Status};
 use crate::traceql::fragment::{Ask, Bounds, TagValues, Tags};
 use crate::traceql::lenient;
 use crate::traceql::model::{ScopeTags, TagScope, TagType, TagValue, TagValuesAnswer, TagsAnswer};
@@ -56,7 +56,7 @@ pub async fn tags(
     end_ns: i64,
     limit: usize,
 ) -> Result<TagsAnswer> {
-    lenient::filter(query)?;
+    let filters = lenient::filter(query)?.map_or(Ok(Vec::new()), Query::filters)?;
     let wanted = match scope {
         TagScope::Any => None,
         TagScope::Resource => Some(Scope::Resource),
@@ -68,6 +68,7 @@ pub async fn tags(
         TagScope::Trace => return Ok(TagsAnswer::default()),
     };
     let bounds = Bounds { start_ns, end_ns, limit: limit as u64, spans_per_set: 0 };
+    let scatter = &filtered(scatter, ctx, filters, (start_ns, end_ns)).await?;
     let ask = Ask::Tags(Tags { scope: wanted.map(|s| s as u32), filter: query.to_owned(), bounds });
     let mut names: BTreeMap<u32, BTreeSet<String>> = BTreeMap::new();
     let mut held = ctx.memory.open();
@@ -130,11 +131,12 @@ pub async fn tag_values(
 ) -> Result<TagValuesAnswer> {
     let field =
         parse_field(tag).map_err(|_| Error::Parse { message: format!("please provide a valid tagName: {tag}") })?;
-    lenient::filter(query)?;
+    let filters = lenient::filter(query)?.map_or(Ok(Vec::new()), Query::filters)?;
     if let Some(values) = fixed(&field) {
         return Ok(TagValuesAnswer { values, ..TagValuesAnswer::default() });
     }
     let bounds = Bounds { start_ns, end_ns, limit: limit as u64, spans_per_set: 0 };
+    let scatter = &filtered(scatter, ctx, filters, (start_ns, end_ns)).await?;
     values(scatter, ctx, scoped(&field), query, bounds).await
 }
 

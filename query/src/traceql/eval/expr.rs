@@ -1,9 +1,12 @@
 //! Expressions over one span, with their regexes compiled.
+use std::sync::Arc;
+
 use regex::Regex;
 
 use super::lookup::At;
 use super::value::{Val, arithmetic, compare, matches};
 use crate::error::{Error, Result};
+use crate::fragment::set::Set;
 use crate::traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Static, UnaryOp};
 use crate::traceql::validate::compile;
 
@@ -12,6 +15,11 @@ use crate::traceql::validate::compile;
 pub(crate) enum Expr {
     Static(Static),
     Field(Field),
+    In {
+        field: Field,
+        set: Arc<Set>,
+        negated: bool,
+    },
     Not(Box<Expr>),
     Neg(Box<Expr>),
     /// `first`, then each step applied to what the steps before it gave.
@@ -93,6 +101,9 @@ impl Expr {
         Ok(match expr {
             FieldExpr::Static(value) => Self::Static(value.clone()),
             FieldExpr::Field(field) => Self::Field(field.clone()),
+            FieldExpr::In { field, set, negated } => {
+                Self::In { field: field.clone(), set: set.clone(), negated: *negated }
+            }
             FieldExpr::Unary { op: UnaryOp::Not, expr } => Self::Not(Box::new(Self::compile(expr)?)),
             FieldExpr::Unary { op: UnaryOp::Neg, expr } => Self::Neg(Box::new(Self::compile(expr)?)),
             FieldExpr::Binary { .. } => Self::compile(expr)?,
@@ -120,6 +131,11 @@ impl Expr {
         Ok(match self {
             Self::Static(value) => Val::from_static(value),
             Self::Field(field) => at.field(field),
+            Self::In { field, set, negated } => {
+                let mut is_in = false;
+                at.field(field).each_text(&mut |_, text| is_in |= set.contains(text));
+                Val::Bool(is_in != *negated)
+            }
             Self::Not(expr) => match expr.eval(at)? {
                 Val::Bool(b) => Val::Bool(!b),
                 _ => Val::Nil,

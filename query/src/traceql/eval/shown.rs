@@ -151,7 +151,7 @@ fn literal_type(comparison: &FieldExpr) -> Option<ValueType> {
             }
             _ => None,
         },
-        FieldExpr::Static(_) | FieldExpr::Unary { .. } => None,
+        FieldExpr::Static(_) | FieldExpr::Unary { .. } | FieldExpr::In { .. } => None,
     }
 }
 

@@ -7,6 +7,7 @@ use trine_store::model::Value;
 use crate::error::{Error, Result};
 use crate::go::template::Duration;
 use crate::traceql::ast::{BinaryOp, Kind, Static, Status};
+use crate::traceql::model::TagType;
 use crate::traceql::scalar;
 
 /// A value of a span's field or of an expression.
@@ -31,6 +32,21 @@ pub(crate) enum Val<'a> {
 }
 
 impl<'a> Val<'a> {
+    /// Visits the value, or the elements of a list, as the query editor shows them.
+    pub(crate) fn each_text(&self, each: &mut dyn FnMut(TagType, &str)) {
+        match self {
+            Self::Str(s) => each(TagType::String, s),
+            Self::Int(i) => each(TagType::Int, &i.to_string()),
+            Self::Float(f) => each(TagType::Float, &f.to_string()),
+            Self::Bool(b) => each(TagType::Bool, &b.to_string()),
+            Self::Duration(ns) => each(TagType::Duration, &Duration(*ns).to_string()),
+            Self::Status(s) => each(TagType::Keyword, s.as_str()),
+            Self::Kind(k) => each(TagType::Keyword, k.as_str()),
+            Self::List(items) => items.iter().for_each(|item| item.each_text(each)),
+            Self::Nil | Self::Nowhere | Self::Other(_) => {}
+        }
+    }
+
     pub(crate) fn from_static(value: &'a Static) -> Self {
         match value {
             Static::Nil => Self::Nil,

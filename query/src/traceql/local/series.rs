@@ -21,7 +21,7 @@ use crate::traceql::wire::encode_metrics;
 
 /// Sends the partial series of all first-stage functions. The asking node merges those of threads as those of nodes.
 pub(super) fn series(ask: &Series, shards: Shards<'_>, frames: &mut Frames<'_, '_>) -> Result<()> {
-    let query = parse(&ask.query)?;
+    let query = parse(&ask.query)?.bound(&frames.limits.sets)?;
     let Body::Metrics(expr) = &query.body else {
         return Err(Error::Unsupported { what: "series of a search".to_owned() });
     };

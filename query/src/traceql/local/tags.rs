@@ -17,7 +17,7 @@ use crate::traceql::eval::pipeline::searched;
 use crate::traceql::eval::value::Val;
 use crate::traceql::fragment::{NameMessage, TagValues, Tags};
 use crate::traceql::lenient;
-use crate::traceql::model::{SearchMetrics, TagType, TagValue};
+use crate::traceql::model::{SearchMetrics, TagValue};
 use crate::traceql::parser::{parse, parse_field};
 use crate::traceql::wire::{encode_metrics, encode_value};
 
@@ -85,7 +85,7 @@ impl Weighed for TagValue {
 pub(super) fn names(ask: &Tags, shards: Shards<'_>, frames: &mut Frames<'_, '_>) -> Result<()> {
     let scopes = SCOPES.into_iter().filter(|scope| ask.scope.is_none_or(|wanted| wanted == *scope as u32)).collect();
     let names = Names { scopes, limit: ask.bounds.limit() };
-    let filter = or_all(lenient::filter(&ask.filter)?)?;
+    let filter = or_all(lenient::filter(&ask.filter)?)?.bound(&frames.limits.sets)?;
     let mut metrics = SearchMetrics::default();
     let partials = visit(names, searched(&filter)?, (shards, ask.bounds.range()), frames.limits, &mut metrics)?;
     let mut truncated = false;
@@ -104,7 +104,7 @@ pub(super) fn values(ask: &TagValues, shards: Shards<'_>, frames: &mut Frames<'_
     let range = ask.bounds.range();
     let filter = lenient::filter(&ask.filter)?;
     let is_filtered = filter.is_some();
-    let filter = or_all(filter)?;
+    let filter = or_all(filter)?.bound(&limits.sets)?;
     let mut metrics = SearchMetrics::default();
     let mut partials = Vec::new();
     for field in &ask.fields {
@@ -258,18 +258,6 @@ impl Visitor for FieldValues {
     }
 }
 
-/// The value, or the elements of a list, as the query editor shows them.
 fn each_value(value: &Val<'_>, each: &mut dyn FnMut(TagValue)) {
-    let (tag_type, value) = match value {
-        Val::Str(s) => (TagType::String, s.to_string()),
-        Val::Int(i) => (TagType::Int, i.to_string()),
-        Val::Float(f) => (TagType::Float, f.to_string()),
-        Val::Bool(b) => (TagType::Bool, b.to_string()),
-        Val::Duration(ns) => (TagType::Duration, crate::go::template::Duration(*ns).to_string()),
-        Val::Status(s) => (TagType::Keyword, s.as_str().to_owned()),
-        Val::Kind(k) => (TagType::Keyword, k.as_str().to_owned()),
-        Val::List(items) => return items.iter().for_each(|item| each_value(item, each)),
-        Val::Nil | Val::Nowhere | Val::Other(_) => return,
-    };
-    each(TagValue { tag_type, value });
+    value.each_text(&mut |tag_type, text| each(TagValue { tag_type, value: text.to_owned() }));
 }

@@ -13,6 +13,7 @@ import { unitOfLogql } from '../../model/units';
 import { Card, Notices, Result, Tabs } from '../../parts/basics';
 import { Choice } from '../../parts/forms';
 import { QueryHistory } from '../../parts/history';
+import { Partners } from '../../parts/partners';
 import { QueryInput } from '../../parts/query';
 import { AlertOnQuery } from '../alerts/alert-on-query';
 import { SeriesView } from '../metrics/series';
@@ -78,6 +79,7 @@ export function LogsPage() {
             tabs={TABS.map(([id, name]) => ({ name, href: here({ tab: id, line: '' }), current: id === tab }))}
           />
           {!tab && lines.data && <LineTools lines={lines.data} isFull={lines.data.length >= limit} forward={forward} />}
+          {!tab && Boolean(lines.data?.length) && <Partners language="logql" query={query} />}
         </div>
       )}
       {givesLines && (!tab || isRefused) && (

@@ -12,6 +12,7 @@ import { unitOfPromql } from '../../model/units';
 import { Card, Notices, Result, Tabs } from '../../parts/basics';
 import { FilterLinks } from '../../parts/filters';
 import { QueryHistory } from '../../parts/history';
+import { Partners } from '../../parts/partners';
 import { QueryInput } from '../../parts/query';
 import { AlertOnQuery } from '../alerts/alert-on-query';
 import { Buckets, InstantTable } from './answers';
@@ -110,6 +111,7 @@ function Graph({ prefix, query, frame, recipe }: { prefix: string; query: string
         return <FilterLinks name={recipe.by} value={value} hrefOf={hrefOf} />;
       }
     : undefined;
+  const names = Object.keys(frame.series[0]?.labels ?? {});
   const unit = hasNativeHistograms(frame) ? 'number' : unitOfPromql(query);
   return (
     <SeriesView
@@ -120,6 +122,11 @@ function Graph({ prefix, query, frame, recipe }: { prefix: string; query: string
       marks={marks}
       filters={filters}
     >
+      {names.length > 0 && (
+        <div class="bar">
+          <Partners language="promql" query={query} labels={names} />
+        </div>
+      )}
       {list}
     </SeriesView>
   );

@@ -1,4 +1,5 @@
-// All metrics of one pod or service, as small graphs. Memory and CPU come first.
+// All metrics of one pod, of a service, or of the pods that a filter across signals finds, as small graphs.
+// Memory and CPU come first.
 import { findLinks } from '../../api/links';
 import { metadata, metricNames } from '../../api/metrics';
 import type { Ask } from '../../core/http';
@@ -15,9 +16,9 @@ import { Help, SmallGraph } from './small';
 /** A rate needs several samples, and most scrapes are at most 30 s apart. */
 const WINDOW_MINUTES_MIN = 2;
 
-async function loadPanels(ask: Ask, origin: Origin) {
+async function loadPanels(ask: Ask, origin: Origin, filter: string) {
   const [links, types] = await Promise.all([findLinks(ask), metadata(ask)]);
-  const candidates = metricMatchers(links, origin);
+  const candidates = filter ? [[filter]] : metricMatchers(links, origin);
   const names = await Promise.all(candidates.map((matchers) => metricNames(ask, `{${matchers.join(', ')}}`)));
   const window = windowFor(ask.range, WINDOW_MINUTES_MIN);
   const podLabel = origin.pod ? undefined : links.pod.metrics[0]?.label;
@@ -33,8 +34,10 @@ async function loadPanels(ask: Ask, origin: Origin) {
 
 export function RelatedMetricsPage() {
   const origin = { pod: useParam('pod'), service: useParam('service'), namespace: useParam('namespace') };
-  const name = origin.pod || origin.service;
-  const panels = useLoad([origin], (ask) => loadPanels(ask, origin), { skip: !name });
+  const filter = useParam('filter');
+  const name = filter || origin.pod || origin.service;
+  const noun = filter ? 'Filter' : origin.pod ? 'Pod' : 'Service';
+  const panels = useLoad([origin, filter], (ask) => loadPanels(ask, origin, filter), { skip: !name });
   const matches = useFilter('metric');
   const { link } = useView();
   const hrefOf = (recipe: Recipe) =>
@@ -45,14 +48,14 @@ export function RelatedMetricsPage() {
     <>
       <div class="heading">
         <h2>
-          <span class="dim">{origin.pod ? 'Pod' : 'Service'}</span> <Text value={name} max={120} />
+          <span class="dim">{noun}</span> <Text value={name} max={120} />
         </h2>
         <Filter parameter="metric" label="Filter metrics" />
       </div>
       <Result of={panels}>
         {() =>
           found.length === 0 ? (
-            <Empty>No metric of this {origin.pod ? 'pod' : 'service'} has samples in this range.</Empty>
+            <Empty>No metric of this {noun.toLowerCase()} has samples in this range.</Empty>
           ) : (
             <div class="small-graphs">
               <Paged items={found}>

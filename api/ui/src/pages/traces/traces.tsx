@@ -10,6 +10,7 @@ import { cellCondition, parseCell } from '../../model/durations';
 import { asTraceId } from '../../model/links';
 import { FORM_FIELDS, isMetricsQuery, narrowed, queryOfForm, type SearchForm } from '../../model/traceql';
 import { Card, Notices, Result, Tabs } from '../../parts/basics';
+import { Partners } from '../../parts/partners';
 import { QueryInput } from '../../parts/query';
 import { SeriesView } from '../metrics/series';
 import { Results } from './results';
@@ -81,6 +82,11 @@ function Search({ query, form, fault }: { query: string; form?: SearchForm; faul
           <SearchFields form={form} />
         ) : (
           <QueryInput language="TraceQL" query={query} answer={givesNumbers ? graph : hits} onRun={run} />
+        )}
+        {query && !givesNumbers && (
+          <div class="bar">
+            <Partners language="traceql" query={query} />
+          </div>
         )}
         <Notices tone="bad" texts={faults} />
         <Result of={graph} parameter="q">

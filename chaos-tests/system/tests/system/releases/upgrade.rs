@@ -93,6 +93,8 @@ async fn upgrade(kept: &Kept, second: &Kept) {
             settings["cluster"].get("remote_write.enabled").cloned().ok_or(settings.to_string())
         });
         assert_eq!(forwarding.await, "false", "0.2.0 has ignored remote_write");
+        let filtered = http.get("/api/v1/query", &[("query", "up{__promql__=`on(job) up`}")]).await.text();
+        assert!(filtered.contains("query.across_signals=true"), "{filtered}");
     }
     // An earlier release ends at once and changes nothing.
     if kept.level == Level::FIRST {

@@ -1,8 +1,10 @@
 //! The limits of one LogQL request: the strictest ones of its tenants and of its header `X-Loki-Query-Limits`.
+use http::HeaderMap;
 use serde::Deserialize;
 use serde_json::Value;
-use trine_query::logql::ast::{Expr, LogExpr, MetricExpr};
-use trine_query::logql::parse_bytes;
+use trine_query::fragment::filter::is_filter;
+use trine_query::logql::ast::{Expr, LogExpr};
+use trine_query::logql::{index_stats, parse_bytes};
 use trine_query::promql::format_duration_ms;
 use trine_query::scatter::QueryContext;
 
@@ -10,11 +12,29 @@ use super::blocked::is_blocked;
 use crate::backend::TenantLimits;
 use crate::decode::time::prom_duration_ms;
 use crate::error::ApiError;
-use crate::request::call::Call;
+use crate::request::call::{Call, scatter_of};
+use crate::state::Api;
 use crate::text::json_body;
 
 const HEADER: &str = "X-Loki-Query-Limits";
+const TAGS: &str = "x-query-tags";
+/// The headers that decide about the limits.
+pub(super) const HEADERS: [&str; 2] = ["x-loki-query-limits", TAGS];
 const HEADER_BYTES_MAX: usize = 4 << 10;
+
+/// The parts of a request that decide about its limits.
+#[derive(Clone, Copy)]
+pub(crate) struct Asker<'a> {
+    pub(super) api: &'a Api,
+    pub(super) tenant: &'a str,
+    pub(super) headers: &'a HeaderMap,
+}
+
+impl<'a> From<&'a Call> for Asker<'a> {
+    fn from(call: &'a Call) -> Self {
+        Self { api: &call.api, tenant: &call.tenant, headers: &call.headers }
+    }
+}
 
 /// The header. Unknown keys are ignored, because later releases of Loki add some.
 #[derive(Debug, Default, Deserialize)]
@@ -58,7 +78,7 @@ fn bytes(key: &str, value: &Value) -> Result<u64, ApiError> {
 }
 
 impl Header {
-    fn from_call(call: &Call) -> Result<Self, ApiError> {
+    fn from_call(call: Asker<'_>) -> Result<Self, ApiError> {
         match call.headers.get(HEADER).map_or(&[][..], |value| value.as_bytes()) {
             [] => Ok(Self::default()),
             json if json.len() > HEADER_BYTES_MAX => {
@@ -82,24 +102,26 @@ impl Header {
 }
 
 /// The upper bounds of a request. The node's own ones are in them, so that the header cannot raise any.
-pub(super) fn bounds(call: &Call) -> Result<TenantLimits, ApiError> {
-    let config = call.api.config_of(&call.tenant);
+pub(crate) fn bounds<'a>(call: impl Into<Asker<'a>>) -> Result<TenantLimits, ApiError> {
+    let call = call.into();
+    let config = call.api.config_of(call.tenant);
     let of_node = TenantLimits {
         logs_range_ms: u64::try_from(config.log_query_range_ms_max).unwrap_or(0),
         logs_query_entries: config.log_entries_max as u64,
         logs_timeout_ms: config.query_timeout_ms,
         ..TenantLimits::default()
     };
-    Ok(call.api.limits_of(&call.tenant).and(of_node).and(Header::from_call(call)?.bounds()?))
+    Ok(call.api.limits_of(call.tenant).and(of_node).and(Header::from_call(call)?.bounds()?))
 }
 
 /// Context of a query, with its time limit.
-pub(super) fn context(call: &Call) -> Result<QueryContext, ApiError> {
+pub(crate) fn context(call: &Call) -> Result<QueryContext, ApiError> {
     Ok(call.context(i64::try_from(bounds(call)?.logs_timeout_ms).ok().filter(|ms| *ms > 0)))
 }
 
 /// Time of the oldest lines that a request may see, in ns.
-pub(super) fn oldest_ns(call: &Call) -> Result<i64, ApiError> {
+pub(crate) fn oldest_ns<'a>(call: impl Into<Asker<'a>>) -> Result<i64, ApiError> {
+    let call = call.into();
     Ok(match bounds(call)?.logs_lookback_ms {
         0 => i64::MIN,
         ms => call.api.now_ns().saturating_sub_unsigned(ms.saturating_mul(1_000_000)),
@@ -107,13 +129,21 @@ pub(super) fn oldest_ns(call: &Call) -> Result<i64, ApiError> {
 }
 
 /// The pairs of the header `X-Query-Tags`.
-pub(super) fn tags(call: &Call) -> impl Iterator<Item = (&str, &str)> {
-    let pairs = call.header("x-query-tags").split(',').filter_map(|tag| tag.split_once('='));
+pub(crate) fn tags<'a>(call: impl Into<Asker<'a>>) -> impl Iterator<Item = (&'a str, &'a str)> {
+    let call = call.into();
+    let pairs = call
+        .headers
+        .get(TAGS)
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default()
+        .split(',')
+        .filter_map(|tag| tag.split_once('='));
     pairs.map(|(name, value)| (name.trim(), value.trim()))
 }
 
 /// Refuses a query that is blocked, that selects too broadly, or that aggregates over too long a range.
-pub(super) fn check_query(call: &Call, text: &str, expr: &Expr) -> Result<(), ApiError> {
+pub(crate) fn check_query<'a>(call: impl Into<Asker<'a>>, text: &str, expr: &Expr) -> Result<(), ApiError> {
+    let call = call.into();
     let header = Header::from_call(call)?;
     let mut matchers_min = count("minimumLabelsNumber", &header.minimum_labels_number)?;
     let mut required = header.required_labels.unwrap_or_default();
@@ -130,12 +160,42 @@ pub(super) fn check_query(call: &Call, text: &str, expr: &Expr) -> Result<(), Ap
     expr.logs().into_iter().try_for_each(|(log, _)| check_matchers(log, &required, matchers_min))?;
     let Expr::Metric(metric) = expr else { return Ok(()) };
     let limit_ms = bounds(call)?.logs_interval_ms;
-    let range_ms = longest_range_ns(metric).unsigned_abs() / 1_000_000;
+    let range_ms = metric.ranges().iter().map(|range| range.range_ns.unsigned_abs()).max().unwrap_or(0) / 1_000_000;
     if limit_ms == 0 || range_ms <= limit_ms {
         return Ok(());
     }
     let [range, limit] = [range_ms, limit_ms].map(format_duration_ms);
     Err(ApiError::BadRequest(format!("[interval] value exceeds limit: [{range}] > [{limit}]")))
+}
+
+/// Refuses a query whose streams have more bytes in its time range than the tenant may read.
+pub(crate) async fn check_bytes(
+    call: Asker<'_>,
+    ctx: &QueryContext,
+    expr: &Expr,
+    times_ns: (i64, i64),
+) -> Result<(), ApiError> {
+    let limit = bounds(call)?.logs_query_bytes;
+    if limit == 0 {
+        return Ok(());
+    }
+    let (start_ns, end_ns) = times_ns;
+    let mut bytes = 0u64;
+    for (log, back_ns) in expr.logs() {
+        // The bytes count without filters across signals, whose queries must run only once.
+        let matchers = log.matchers.iter().filter(|matcher| !is_filter(matcher)).cloned().collect();
+        let selector = LogExpr { matchers, stages: Vec::new() }.to_string();
+        let from_ns = start_ns.saturating_sub(back_ns);
+        let stats =
+            index_stats(&scatter_of(call.api, call.tenant), ctx, &selector, from_ns, end_ns.saturating_add(1)).await?;
+        bytes = bytes.saturating_add(stats.value.bytes);
+    }
+    if bytes <= limit {
+        return Ok(());
+    }
+    Err(ApiError::BadRequest(format!(
+        "the query would read too many bytes (query: {bytes} B, limit: {limit} B); consider adding more specific stream selectors or reduce the time range of the query"
+    )))
 }
 
 fn check_matchers(log: &LogExpr, required: &[String], matchers_min: u64) -> Result<(), ApiError> {
@@ -149,13 +209,4 @@ fn check_matchers(log: &LogExpr, required: &[String], matchers_min: u64) -> Resu
         return Ok(());
     };
     Err(ApiError::BadRequest(format!("stream selector {reason}; it names [{}]", present.join(", "))))
-}
-
-fn longest_range_ns(expr: &MetricExpr) -> i64 {
-    match expr {
-        MetricExpr::Range(range) => range.range_ns,
-        MetricExpr::Aggregate { expr, .. } | MetricExpr::LabelReplace { expr, .. } => longest_range_ns(expr),
-        MetricExpr::Binary(binary) => longest_range_ns(&binary.lhs).max(longest_range_ns(&binary.rhs)),
-        MetricExpr::Literal(_) | MetricExpr::Vector(_) => 0,
-    }
 }

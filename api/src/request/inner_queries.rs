@@ -1,0 +1,96 @@
+//! Runs the inner queries of filters across signals within the limits that their own routes have.
+use std::sync::Arc;
+
+use futures::stream::BoxStream;
+use http::{HeaderMap, HeaderName};
+use trine_query::across::{self, InnerLimits};
+use trine_query::fragment::filter::Filter;
+use trine_query::fragment::{Fragment, Language};
+use trine_query::promql::format_duration_ms;
+use trine_query::scatter::{Item, QueryContext, Resolving, Scatter};
+use trine_query::{Error, Result, logql};
+use trine_store::index::Matcher;
+
+use super::query_limits::{self, Asker};
+use crate::error::ApiError;
+use crate::state::Api;
+
+/// The shards as a request of one tenant sees them.
+pub(super) struct InnerQueries {
+    behind: Arc<dyn Scatter>,
+    api: Api,
+    headers: HeaderMap,
+}
+
+impl InnerQueries {
+    pub(super) fn new(api: &Api, all: &HeaderMap) -> Self {
+        let sent = |name| all.get(name).map(|value| (HeaderName::from_static(name), value.clone()));
+        let headers = query_limits::HEADERS.into_iter().filter_map(sent).collect();
+        Self { behind: api.read().scatter(), api: api.clone(), headers }
+    }
+}
+
+impl Scatter for InnerQueries {
+    fn scatter(&self, ctx: &QueryContext, fragment: Fragment) -> BoxStream<'static, Result<Item>> {
+        self.behind.scatter(ctx, fragment)
+    }
+
+    fn scatter_trace(&self, ctx: &QueryContext, id: &[u8; 16], fragment: Fragment) -> BoxStream<'static, Result<Item>> {
+        self.behind.scatter_trace(ctx, id, fragment)
+    }
+
+    fn splits_series(&self, matchers: &[Matcher]) -> bool {
+        self.behind.splits_series(matchers)
+    }
+
+    fn check_filters(&self, first: &Filter) -> Result<()> {
+        self.behind.check_filters(first)
+    }
+
+    fn resolve(self: Arc<Self>, ctx: &QueryContext, filters: Vec<Filter>, range_ns: (i64, i64)) -> Resolving<'_> {
+        Box::pin(async move {
+            let asker = Asker { api: &self.api, tenant: &ctx.tenant, headers: &self.headers };
+            let config = self.api.config_of(&ctx.tenant);
+            let limits = InnerLimits {
+                lookback_ms: config.lookback_ms,
+                samples_max: config.query_samples_max,
+                series_max: self.api.limits_of(&ctx.tenant).metrics_query_series,
+                oldest_line_ns: query_limits::oldest_ns(asker).map_err(refused)?,
+            };
+            let filters = across::distinct(filters)?;
+            for filter in &filters {
+                check(asker, ctx, filter, range_ns).await.map_err(|error| across::in_filter(error, filter))?;
+            }
+            across::resolve(self.behind.clone(), ctx, filters, range_ns, limits).await
+        })
+    }
+}
+
+async fn check(asker: Asker<'_>, ctx: &QueryContext, filter: &Filter, range_ns: (i64, i64)) -> Result<()> {
+    let bounds = query_limits::bounds(asker).map_err(refused)?;
+    let limit_ms = match filter.language {
+        Language::PromQl => bounds.metrics_range_ms,
+        Language::LogQl => bounds.logs_range_ms,
+        Language::TraceQl => {
+            asker.api.config_of(asker.tenant).trace_search_range_s_max.unsigned_abs().saturating_mul(1000)
+        }
+    };
+    if (1..range_ns.1.abs_diff(range_ns.0) / 1_000_000).contains(&limit_ms) {
+        let limit = format_duration_ms(limit_ms);
+        let message = format!("the time range exceeds the limit of {limit}; give a start and an end that are closer");
+        return Err(Error::Limit { message });
+    }
+    if filter.language == Language::LogQl {
+        let expr = logql::parse(&filter.query)?;
+        query_limits::check_query(asker, &filter.query, &expr).map_err(refused)?;
+        query_limits::check_bytes(asker, ctx, &expr, range_ns).await.map_err(refused)?;
+    }
+    Ok(())
+}
+
+fn refused(error: ApiError) -> Error {
+    match error {
+        ApiError::BadRequest(message) | ApiError::Limit(message) => Error::Limit { message },
+        other => Error::Overloaded { reason: other.to_string() },
+    }
+}

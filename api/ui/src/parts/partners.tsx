@@ -1,0 +1,18 @@
+// Links from a query to its partners in the other signals.
+import { useLinks } from '../api/links';
+import { useView } from '../core/view';
+import { type Language, partnersOf } from '../model/across';
+
+export function Partners({ language, query, labels }: { language: Language; query: string; labels?: string[] }) {
+  const { link } = useView();
+  const links = useLinks().data;
+  return (
+    <>
+      {(links ? partnersOf(links, language, query, labels) : []).map(({ name, path, params }) => (
+        <a key={name} class="button" href={link(path, params)}>
+          {name}
+        </a>
+      ))}
+    </>
+  );
+}
