@@ -4,10 +4,8 @@ import { readFileSync } from 'node:fs';
 import { it } from 'node:test';
 import { parser as logql } from '@grafana/lezer-logql';
 import { parser as traceql } from '@grafana/lezer-traceql';
-import { LanguageType, promQLLanguage } from '@prometheus-io/codemirror-promql';
+import { parser as promql } from '@prometheus-io/lezer-promql';
 import { type Language, partnersOf } from '../../src/model/across';
-
-const promql = promQLLanguage(LanguageType.PromQL).parser;
 
 function assertParses(language: string, query: string): void {
   assert.doesNotMatch({ logql, traceql, promql }[language as Language].parse(query).toString(), /⚠/, query);
