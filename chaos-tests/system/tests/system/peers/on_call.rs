@@ -112,7 +112,7 @@ async fn a_tenant_sees_and_silences_only_its_own_alerts() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_alert_stays_listed_while_its_group_moves() {
     let (dir, address, webhook) = (memory_dir(), own_address(), Mock::start(|_| reply(200, &[], "")));
     let _alertmanager = start_alertmanager(address, &webhook, dir.path());
@@ -121,12 +121,14 @@ async fn an_alert_stays_listed_while_its_group_moves() {
     until_settings(&cluster).await;
     fire(&cluster.http, "default", "Full", json!({})).await;
     sent(&cluster.http, "default", "Full").await;
+    // The other requests wait during a move, so this one has a task of its own.
+    let http = cluster.http.clone();
+    let watcher =
+        tokio::spawn(async move { while items(&get(&http, "default", "alerting").await["alerts"]).len() == 1 {} });
     for node in ["node-1", "node-2", "node-3"] {
         output_of(&mut trine(cluster.first(), &["admin", "maintenance", node]));
         let moved_s = std::cell::OnceCell::new();
         until("an evaluation after the move of the leaders", TIMEOUT, || async {
-            let all = get(&cluster.http, "default", "alerting").await;
-            assert_eq!(items(&all["alerts"]).len(), 1, "{all}");
             let shards = cluster.http.try_json("/admin/v1/shards", &[]).await?;
             if items(&shards).iter().any(|shard| shard["leader"] == node) {
                 return Err(shards.to_string());
@@ -139,6 +141,8 @@ async fn an_alert_stays_listed_while_its_group_moves() {
         output_of(&mut trine(cluster.first(), &["admin", "activate", node]));
         cluster.settle().await;
     }
+    assert!(!watcher.is_finished(), "the alert was missing");
+    watcher.abort();
 }
 
 #[tokio::test]
