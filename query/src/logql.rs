@@ -16,7 +16,7 @@ mod plan;
 mod print;
 mod series_labels;
 mod state;
-mod templates;
+pub mod templates;
 mod units;
 
 pub use answer::{

@@ -25,7 +25,7 @@ use crate::memory::Charge;
 use crate::scatter::{QueryContext, Scatter};
 
 pub(crate) use self::logs::values;
-pub use self::patterns::{PatternSeries, Patterns, patterns};
+pub use self::patterns::{PatternSeries, Patterns, count_patterns, patterns};
 pub use self::streams::{index_stats, index_volume, label_values, labels, series};
 pub use self::tail::{Arrival, Tail, TailLine};
 

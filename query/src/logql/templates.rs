@@ -28,7 +28,7 @@ fn is_delimiter(byte: u8) -> bool {
 }
 
 /// The start of a text, cut between two characters.
-pub(super) fn start_of(text: &str, bytes_max: usize) -> &str {
+pub fn start_of(text: &str, bytes_max: usize) -> &str {
     &text[..(0..=bytes_max.min(text.len())).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0)]
 }
 
@@ -76,7 +76,7 @@ fn text_of(tokens: &[Token<'_>]) -> String {
 }
 
 /// The pattern of one line alone. Lines with equal shapes need only one sample.
-pub(super) fn shape(line: &str) -> String {
+pub fn shape(line: &str) -> String {
     text_of(&tokens(line))
 }
 
@@ -111,7 +111,7 @@ impl Cluster<'_> {
 }
 
 /// The patterns of lines with weights, the heaviest first. Lines without a constant word have none.
-pub(super) fn patterns<'a>(samples: impl IntoIterator<Item = (&'a str, u64)>) -> Vec<String> {
+pub fn patterns<'a>(samples: impl IntoIterator<Item = (&'a str, u64)>) -> Vec<String> {
     let mut by_delimiters: BTreeMap<Vec<Token<'a>>, Vec<Cluster<'a>>> = BTreeMap::new();
     let mut samples: Vec<_> = samples.into_iter().collect();
     samples.sort_by_key(|(_, weight)| Reverse(*weight));

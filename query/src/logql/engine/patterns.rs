@@ -36,6 +36,8 @@ pub struct Patterns {
     pub series: Vec<PatternSeries>,
     /// Lines that no pattern matches.
     pub unmatched: u64,
+    /// Some of these lines, each with the number of lines that it stands for.
+    pub samples: BTreeMap<String, u64>,
     pub completeness: Completeness,
     _held: Charge,
 }
@@ -73,14 +75,33 @@ pub async fn patterns(
         drop(last);
         last = pass(scatter, ctx, &request).await?;
     }
-    let mut series = Vec::new();
+    finish(&request, last)
+}
+
+/// Counts the lines of known patterns in one pass, as [`patterns`] does. Without patterns, it only takes samples of some chunks.
+pub async fn count_patterns(
+    scatter: &Arc<dyn Scatter>,
+    ctx: &QueryContext,
+    selector: &str,
+    (start_ns, end_ns, step_ns): (i64, i64, i64),
+    patterns: Vec<String>,
+) -> Result<Patterns> {
+    let scatter = &scatter_of_selector(scatter, ctx, selector, (start_ns, end_ns)).await?;
+    let (selector, is_first_look) = (selector.to_owned(), patterns.is_empty());
+    let request = PatternsAsk { selector, start_ns, end_ns, step_ns, patterns, is_first_look };
+    finish(&request, pass(scatter, ctx, &request).await?)
+}
+
+fn finish(request: &PatternsAsk, last: Pass) -> Result<Patterns> {
+    let (mut series, step_ns) = (Vec::new(), request.step_ns);
     for ((number, level), counts) in last.counts {
         let pattern = request.patterns.get(number as usize).ok_or_else(|| corrupt("LogQL reply", "unknown pattern"))?;
         let counts = counts.into_iter().map(|(step, count)| (step.saturating_mul(step_ns), count)).collect();
         series.push(PatternSeries { pattern: pattern.clone(), level, counts });
     }
     series.sort_by_cached_key(|series| Reverse(series.counts.iter().map(|(_, count)| count).sum::<u64>()));
-    Ok(Patterns { series, unmatched: last.unmatched, completeness: last.completeness, _held: last.held })
+    let Pass { unmatched, samples, completeness, held, .. } = last;
+    Ok(Patterns { series, unmatched, samples, completeness, _held: held })
 }
 
 async fn pass(scatter: &Arc<dyn Scatter>, ctx: &QueryContext, request: &PatternsAsk) -> Result<Pass> {

@@ -2,6 +2,7 @@
 mod compare;
 mod counts;
 mod measure;
+mod once;
 mod weights;
 
 use self::compare::Compare;

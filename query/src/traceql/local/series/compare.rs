@@ -56,6 +56,8 @@ pub(super) struct Compare {
 struct Alike<'t> {
     is_selected: bool,
     count: f64,
+    /// Positions of their traces, for the hint `per_trace`.
+    traces: &'t [u32],
     time_ns: i64,
     trace_id: &'t dyn Fn() -> Result<TraceId>,
 }
@@ -87,13 +89,24 @@ impl Compare {
     ) -> Result<()> {
         let times = chunk.times()?;
         let weight = self.weights.of_rows(chunk)?;
-        let mut cells: HashMap<_, (f64, u32)> = HashMap::new();
+        let table = (self.weights == Weights::PerTrace).then(|| chunk.traces()).transpose()?;
+        // Count, first row and last row of each cell. `before` links its rows.
+        let mut cells: HashMap<_, (f64, u32, u32)> = HashMap::new();
+        let (mut before, mut traces) = (vec![0; ids.len()], Vec::new());
         for row in rows.iter() {
             let key = (ids[row as usize], selected.contains(row), self.grid.bucket(times[row as usize]));
-            cells.entry(key).or_insert((0.0, row)).0 += weight(row);
+            let (count, _, last) = cells.entry(key).or_insert((0.0, row, row));
+            *count += weight(row);
+            before[row as usize] = std::mem::replace(last, row);
         }
-        cells.into_iter().try_for_each(|((id, is_selected, _), (count, row))| {
-            each(id, Alike { is_selected, count, time_ns: times[row as usize], trace_id: &|| Ok(chunk.trace_id(row)?) })
+        cells.into_iter().try_for_each(|((id, is_selected, _), (count, first, last))| {
+            if let Some(table) = &table {
+                let rows = std::iter::successors(Some(last), |row| (*row != first).then(|| before[*row as usize]));
+                traces.clear();
+                traces.extend(rows.map(|row| table.trace_of[row as usize]));
+            }
+            let time_ns = times[first as usize];
+            each(id, Alike { is_selected, count, traces: &traces, time_ns, trace_id: &|| Ok(chunk.trace_id(first)?) })
         })
     }
 }
@@ -117,6 +130,9 @@ impl Visitor for Compare {
         if !self.filter.apply(chunk, Traces::Whole, &mut selected)? {
             return Ok(());
         }
+        if self.weights == Weights::PerTrace {
+            counts.once.get_or_insert_default().begin_chunk();
+        }
         let masks = (&*rows, &selected);
         for (field, name) in &self.intrinsics {
             let Some(column) = FieldColumn::read(chunk, field)? else { continue };
@@ -136,11 +152,19 @@ impl Visitor for Compare {
     }
 
     fn span(&self, at: At<'_>, trace_id: TraceId, counts: &mut Counts) -> Result<()> {
+        if self.weights == Weights::PerTrace {
+            counts.once.get_or_insert_default().enter(trace_id);
+        }
         let row = &at.span.row;
         let is_selected = (self.range.0..=self.range.1).contains(&row.time_ns)
             && self.condition.as_ref().map_or(Ok(true), |condition| condition.holds(at))?;
-        let span =
-            Alike { is_selected, count: self.weights.of_span(at), time_ns: row.time_ns, trace_id: &|| Ok(trace_id) };
+        let span = Alike {
+            is_selected,
+            count: self.weights.of_span(at),
+            traces: &[0],
+            time_ns: row.time_ns,
+            trace_id: &|| Ok(trace_id),
+        };
         self.intrinsics.iter().try_for_each(|(field, name)| count(["", name], &at.field(field), span, counts))?;
         count_attrs(&row.attrs, span, counts)?;
         count_attrs(&row.stream.attrs, span, counts)
@@ -177,6 +201,9 @@ fn count(name: [&str; 2], value: &Val<'_>, alike: Alike<'_>, counts: &mut Counts
             return count(name, &shown, alike, counts);
         }
         _ => {}
+    }
+    if let Some(once) = &mut counts.once {
+        alike.traces.clone_into(&mut once.traces);
     }
     let kind = if alike.is_selected { "selection" } else { "baseline" };
     let spans = Spans { count: alike.count, value: 0.0, power: 0, example: (alike.time_ns, 0.0) };

@@ -4,6 +4,7 @@ use hashbrown::hash_map::{Entry, EntryRef};
 use trine_store::model::Value;
 use trine_store::rows::TraceId;
 
+use super::once::Once;
 use crate::error::Result;
 use crate::memory::{Account, Charge};
 use crate::traceql::counting::{Grid, Sum};
@@ -33,6 +34,7 @@ pub(super) struct Spans {
 /// One series, or one bucket of a histogram.
 #[derive(Debug, Default)]
 struct Counting {
+    number: u32,
     labels: Labels,
     power: i32,
     /// Count and value by bucket of time.
@@ -45,6 +47,8 @@ pub(super) struct Counts {
     pub(super) key: Vec<u8>,
     /// Number of values that `compare` has seen, by attribute.
     pub(super) compared: HashMap<String, usize>,
+    /// Set while traces are counted instead of spans.
+    pub(super) once: Option<Once>,
     series: HashMap<Vec<u8>, Counting>,
     grid: Grid,
     sum: Sum,
@@ -61,6 +65,7 @@ impl Counts {
         Self {
             key: Vec::new(),
             compared: HashMap::new(),
+            once: None,
             series: HashMap::new(),
             grid,
             sum,
@@ -78,20 +83,24 @@ impl Counts {
     /// Adds spans to the series of `key`. `trace_id` gives the trace of their example.
     pub(super) fn add(
         &mut self,
-        spans: Spans,
+        mut spans: Spans,
         labels: impl FnOnce() -> Labels,
         trace_id: impl FnOnce() -> Result<TraceId>,
     ) -> Result<()> {
         let (time_ns, value) = spans.example;
         let Some(bucket) = self.grid.bucket(time_ns) else { return Ok(()) };
-        let has_few_series = self.series.len() < self.exemplars as usize;
+        let number = self.series.len() as u32;
+        let has_few_series = number < self.exemplars;
         let series = match self.series.entry_ref(&self.key[..]) {
             EntryRef::Occupied(known) => known.into_mut(),
             EntryRef::Vacant(place) => {
                 self.held.add((2 * self.key.len() + SERIES_BYTES) as u64)?;
-                place.insert(Counting { labels: labels(), power: spans.power, ..Counting::default() })
+                place.insert(Counting { number, labels: labels(), power: spans.power, ..Counting::default() })
             }
         };
+        if let Some(once) = &mut self.once {
+            spans.count = once.count(series.number, bucket);
+        }
         match series.cells.entry(bucket) {
             Entry::Occupied(known) => {
                 let (count, value) = known.into_mut();
@@ -113,7 +122,7 @@ impl Counts {
     }
 
     pub(super) fn send(self, function: u32, frames: &mut Frames<'_, '_>) -> Result<()> {
-        for Counting { labels, power, cells, mut exemplars } in self.series.into_values() {
+        for Counting { labels, power, cells, mut exemplars, .. } in self.series.into_values() {
             let mut cells: Vec<(u32, (f64, f64))> = cells.into_iter().collect();
             cells.sort_unstable_by_key(|(bucket, _)| *bucket);
             exemplars.sort_unstable_by_key(|exemplar| exemplar.time_ns);

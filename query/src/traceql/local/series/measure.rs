@@ -1,7 +1,7 @@
 //! All first-stage functions but `compare`: counts, sums, extremes and histograms, by labels.
 use std::sync::Arc;
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use trine_store::rows::{Mask, SpanChunk, TraceId};
 
 use super::counts::{Counts, Labels, SERIES_BYTES, Spans};
@@ -65,6 +65,7 @@ impl Measure {
             matches!(function, MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_));
         let is_precise = ask.is_precise && matches!(function, MetricsFunction::QuantileOverTime(..));
         let measured = measured(function).cloned();
+        let weights = if weights == Weights::PerTrace && measured.is_some() { Weights::One } else { weights };
         let sum = Sum::of(function);
         let name = format!("{:?}", (by, &measured, is_histogram, is_precise, sum, weights));
         let mut needs = Needs::default();
@@ -129,6 +130,12 @@ impl Measure {
         let weight = self.weights.of_rows(chunk)?;
         // Plain counts get their own copy of the loop, which then moves no value through memory.
         tally.cells = match measured.first() {
+            None if self.weights == Weights::PerTrace => {
+                let (table, mut firsts, mut seen) = (chunk.traces()?, rows.clone(), HashSet::new());
+                let cell = |row: usize| (table.trace_of[row], groups[row], self.grid.bucket(times[row]));
+                firsts.retain(|row| seen.insert(cell(row as usize)));
+                self.cells(&firsts, &groups, |row| Ok(Some(unmeasured(times[row as usize], 1.0))))?
+            }
             None => self.cells(rows, &groups, |row| Ok(Some(unmeasured(times[row as usize], weight(row)))))?,
             Some(column) => self.cells(rows, &groups, |row| {
                 Ok(self.one_span(times[row as usize], weight(row), Some(column.at(row)?)))
@@ -202,7 +209,9 @@ impl Visitor for Measure {
     type Partial = Counts;
 
     fn fields(&self) -> Vec<Field> {
-        self.by.iter().chain(&self.measured).cloned().collect()
+        // This field makes each trace come whole.
+        let of_trace = (self.weights == Weights::PerTrace).then_some(Field::TRACE_ID);
+        self.by.iter().chain(&self.measured).cloned().chain(of_trace).collect()
     }
 
     fn stored_fields(&self) -> &'static [&'static str] {
@@ -227,6 +236,8 @@ impl Visitor for Measure {
                 tally
             }
         };
+        // A tally has each trace once already.
+        counts.once = None;
         for &(group, row, spans) in &tally.cells {
             let (key, labels) = &tally.groups[group as usize];
             counts.key.clone_from(key);
@@ -239,6 +250,9 @@ impl Visitor for Measure {
 
     fn span(&self, at: At<'_>, trace_id: TraceId, counts: &mut Counts) -> Result<()> {
         let at = self.choice.apply(at)?;
+        if self.weights == Weights::PerTrace {
+            counts.once.get_or_insert_default().enter(trace_id);
+        }
         let found = self.measured.as_ref().map(|field| at.first(field));
         let Some(span) = self.one_span(at.span.row.time_ns, self.weights.of_span(at), found) else { return Ok(()) };
         let values: Vec<Val<'_>> = self.by.iter().map(|field| at.first(field)).collect();

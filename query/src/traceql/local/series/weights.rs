@@ -12,11 +12,17 @@ use crate::traceql::eval::lookup::At;
 pub(super) enum Weights {
     One,
     TraceState,
+    /// The hint `per_trace`: the spans of a trace count as one.
+    PerTrace,
 }
 
 impl Weights {
     pub(super) fn of_query(query: &Query) -> Self {
-        if query.hint("extrapolate") == Some(&Static::Bool(true)) { Self::TraceState } else { Self::One }
+        match ["per_trace", "extrapolate"].map(|hint| query.hint(hint) == Some(&Static::Bool(true))) {
+            [true, _] => Self::PerTrace,
+            [false, true] => Self::TraceState,
+            [false, false] => Self::One,
+        }
     }
 
     pub(super) fn stored_fields(self) -> &'static [&'static str] {
