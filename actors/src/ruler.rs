@@ -38,7 +38,7 @@ use trine_collect::live::Configuration;
 use trine_collect::scrape::Unstored;
 use trine_query::go::template::url_encode;
 use trine_query::rules::evaluate::{GroupState, PlannedGroup, Surroundings};
-use trine_query::rules::group::{Group, Kind, Language, read_group};
+use trine_query::rules::group::{Group, Kind, Language, read_stored_group};
 use trine_query::rules::overlay::Overlay;
 use trine_query::scatter::QueryContext;
 
@@ -250,7 +250,7 @@ impl Ruler {
         }
         for stored in stored.iter() {
             let language = if stored.language == LOGQL { Language::LogQl } else { Language::PromQl };
-            match read_group(&stored.text, language) {
+            match read_stored_group(&stored.text, language) {
                 Ok(group) => {
                     let source = Source::Api(language, stored.namespace.clone());
                     let key = GroupKey { tenant: Arc::from(stored.tenant.as_str()), source, name: stored.name.clone() };

@@ -211,7 +211,7 @@ fn is_of_other_site(request: &Request) -> bool {
 }
 
 /// Whether a page of another origin sends the request. Browsers send `Sec-Fetch-Site` only over HTTPS and to localhost.
-fn has_other_origin(request: &Request) -> bool {
+pub(crate) fn has_other_origin(request: &Request) -> bool {
     let headers = request.headers();
     let host = request.uri().authority().map_or_else(|| header(headers, HOST.as_str()), Authority::as_str);
     match (header(headers, "sec-fetch-site"), header(headers, ORIGIN.as_str())) {

@@ -324,6 +324,10 @@ impl Read for Cluster {
     fn query_memory(&self) -> &QueryMemory {
         &self.queries
     }
+
+    fn serves_mcp(&self) -> bool {
+        true
+    }
 }
 
 impl Health for Cluster {

@@ -5,8 +5,10 @@
 //!
 //! ```text
 //! server access credentials                listeners; the rights of routes; tokens
+//! mcp                                      tools for assistants, over the queries of the protocols
 //! prom loki tempo otlp receivers syslog    one protocol each
 //! admin ruler ui                           the admin REST; stored rules; the web UI
+//! explain                                  differences from the time before
 //! ingest request                           checks of writes; the steps around every request
 //! state config metrics                     the values that all requests share
 //! decode text                              pieces of decoders and of replies
@@ -20,6 +22,7 @@ pub mod config;
 pub mod credentials;
 pub mod decode;
 pub mod error;
+mod explain;
 #[cfg(debug_assertions)]
 #[doc(hidden)]
 pub mod fake;
@@ -27,6 +30,7 @@ pub mod fake;
 pub mod fuzz;
 mod ingest;
 pub mod loki;
+mod mcp;
 pub mod metrics;
 pub mod otlp;
 pub mod prom;

@@ -2,12 +2,12 @@
 mod collect;
 mod delete;
 mod detected;
-mod metadata;
+pub(crate) mod metadata;
 mod params;
-mod patterns;
+pub(crate) mod patterns;
 mod push;
 pub(crate) mod push_decode;
-mod query;
+pub(crate) mod query;
 pub mod relay;
 mod render;
 mod status;

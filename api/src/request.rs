@@ -3,7 +3,7 @@ mod blocked;
 pub(crate) mod call;
 pub(crate) mod completeness;
 pub(crate) mod connection;
-mod inner_queries;
+pub(crate) mod inner_queries;
 pub(crate) mod params;
 pub(crate) mod prefixes;
 pub(crate) mod query_limits;

@@ -34,7 +34,7 @@ use crate::request::reply;
 use crate::ruler::{shown_rules, silences};
 use crate::state::Api;
 use crate::ui::{self, home, links};
-use crate::{access, loki, otlp, prom, receivers, tempo};
+use crate::{access, explain, loki, mcp, otlp, prom, receivers, tempo};
 
 /// Every API path of every protocol: the main port, and again where Loki, Tempo and Mimir clients expect it.
 pub fn main_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
@@ -43,12 +43,14 @@ pub fn main_router(api: &Api, admin: Arc<dyn Admin>) -> Router {
         .merge(loki::routes())
         .route("/api/prom/push", shared_push())
         .merge(tempo::routes())
+        .merge(mcp::routes())
         .merge(otlp::routes())
         .merge(admin::routes(api, admin))
         .merge(admin::health_routes())
         .merge(home::routes())
         .merge(ui::routes())
         .merge(links::routes())
+        .merge(explain::routes())
         .merge(silences::routes())
         .merge(access::routes());
     let port = Port { api: api.clone(), has_ui: true };

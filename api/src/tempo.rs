@@ -1,14 +1,14 @@
 //! Tempo: trace by id, search, tags, over HTTP and streaming gRPC.
 mod accept;
 mod json;
-mod metrics;
+pub(crate) mod metrics;
 mod otlp;
 mod params;
 mod pb;
-mod search;
+pub(crate) mod search;
 mod status;
 mod stream;
-mod tags;
+pub(crate) mod tags;
 mod trace;
 
 use axum::Router;

@@ -69,6 +69,9 @@ pub struct GrafanaFlags {
     /// URL at which Grafana reaches the cluster. In files it may be a variable of Grafana, such as `$TRINE_URL` [default: --url].
     #[arg(long, value_name = "URL")]
     pub(crate) source_url: Option<String>,
+    /// URL at which browsers reach the cluster, for links to Explain [default: --url].
+    #[arg(long, value_name = "URL", value_parser = with_scheme)]
+    pub(crate) ui_url: Option<String>,
     /// Tenant that gets data sources, beside `default`. May be repeated [default: all tenants with data].
     #[arg(long = "tenant", value_name = "TENANT")]
     pub(crate) tenants: Vec<String>,
@@ -106,6 +109,8 @@ pub fn run(flags: &GrafanaFlags) -> Result<(), Error> {
 async fn provide(flags: &GrafanaFlags) -> Result<(), Error> {
     let url = source_url(flags)?;
     let client = Client::new(&flags.url, &flags.sign_in, PATIENCE)?.strict(true);
+    // The client checks the URL, and refuses a password in it.
+    let ui = Client::of_other_server("--ui-url", flags.ui_url.as_deref().unwrap_or(&flags.url), PATIENCE)?;
     let grafana = match &flags.grafana_url {
         Some(url) => Some(api::Grafana::connect(url, flags).await?),
         None => None,
@@ -128,7 +133,7 @@ async fn provide(flags: &GrafanaFlags) -> Result<(), Error> {
         tenants.push(Tenant { name, ways });
     }
     let watched = watched_tenant(&client, &tenants, &overview, range_ms).await?;
-    let dashboards = dashboards::all(&sources::uid("metrics", watched));
+    let dashboards = dashboards::all(watched, &ui.url);
     let token_variable = flags.token_variable.as_deref().or(overview.access.required.then_some(TOKEN_VARIABLE));
     let connection = Connection { url, token_variable, tenant_variable: flags.tenant_variable.as_deref() };
     if let Some(grafana) = grafana {

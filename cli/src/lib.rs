@@ -5,6 +5,7 @@
 //! ```text
 //! admin                        `trine admin` and `trine backup`, one file for each topic
 //! query tail targets rules     questions to a cluster; checks and tests of rules
+//! explain                      differences between a time range and its baseline
 //! silence                      silences of alerts
 //! export import transfer       data out and in; the progress and the batches of both
 //! compare                      answers of an old system beside those of a cluster
@@ -22,6 +23,7 @@ pub mod compare;
 pub mod completions;
 pub mod demo;
 mod error;
+pub mod explain;
 pub mod export;
 pub mod free_replicas;
 pub mod grafana;

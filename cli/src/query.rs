@@ -8,7 +8,7 @@ mod output;
 pub(crate) mod plot;
 mod span_metrics;
 mod table;
-mod traces;
+pub(crate) mod traces;
 mod waterfall;
 
 use std::io::{IsTerminal, stdout};
@@ -104,7 +104,7 @@ async fn promql(flags: &PromqlFlags) -> Result<(), Error> {
 }
 
 /// Prints series. `json` is the node's answer, and `answer` reads the series from it.
-fn show(json: &Json, answer: fn(&Json) -> Option<Answer>, output: &Output, is_range: bool) -> Result<(), Error> {
+fn show(json: &Json, answer: impl Fn(&Json) -> Option<Answer>, output: &Output, is_range: bool) -> Result<(), Error> {
     let default = if is_range && stdout().is_terminal() { QueryFormat::Plot } else { QueryFormat::Table };
     match (output.format().unwrap_or(default), answer(json)) {
         (QueryFormat::Json, _) => out::line(format_args!("{json:#}")),

@@ -157,6 +157,10 @@ impl Read for ClusterBackend {
     fn query_memory(&self) -> &QueryMemory {
         self.cluster.query_memory()
     }
+
+    fn serves_mcp(&self) -> bool {
+        self.cluster.meta().setting(meta::Setting::McpEnabled) == 1
+    }
 }
 
 impl Health for ClusterBackend {

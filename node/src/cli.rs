@@ -14,6 +14,7 @@ use trine_cli::bench::BenchCommand;
 use trine_cli::compare::CompareFlags;
 use trine_cli::completions::{CandidatesFlags, CompletionsFlags};
 use trine_cli::demo::DemoFlags;
+use trine_cli::explain::ExplainFlags;
 use trine_cli::export::ExportFlags;
 use trine_cli::grafana::GrafanaFlags;
 use trine_cli::import::ImportFlags;
@@ -114,6 +115,8 @@ pub(crate) enum Command {
     Backup(BackupFlags),
     /// Query a cluster from the terminal.
     Query(Box<QueryFlags>),
+    /// Rank what has changed in spans, logs and metrics.
+    Explain(Box<ExplainFlags>),
     /// Show log lines as they arrive.
     Tail(Box<TailFlags>),
     /// List the targets that a cluster scrapes, and those that it has dropped.

@@ -83,6 +83,7 @@ fn run_command(command: Command) -> Result<(), Error> {
         Command::Silence(flags) => trine_cli::silence::run(flags)?,
         Command::Backup(flags) => trine_cli::admin::backups::run(flags)?,
         Command::Query(flags) => trine_cli::query::run(&flags)?,
+        Command::Explain(flags) => trine_cli::explain::run(&flags)?,
         Command::Tail(flags) => trine_cli::tail::run(&flags)?,
         Command::Targets(flags) => trine_cli::targets::run(&flags)?,
         Command::Rules(flags) => trine_cli::rules::run(&flags)?,

@@ -48,8 +48,10 @@ pub(crate) fn expect_stop() {
 
 /// Starts logging to the terminal, and captures what [`ingest`] will keep.
 pub(crate) fn init(config: &TelemetryConfig) -> Result<Captured, Error> {
-    // That library logs each retry, and its callers log the failure.
-    let quiet = if config.log.is_empty() || config.log.contains("object_store") { "" } else { ",object_store=off" };
+    // These libraries log each retry or request, and their callers report the failures.
+    let quiet =
+        ["object_store", "rmcp"].into_iter().filter(|name| !config.log.is_empty() && !config.log.contains(name));
+    let quiet: String = quiet.flat_map(|name| [",", name, "=off"]).collect();
     let filter = EnvFilter::try_new(format!("{}{quiet}", config.log))
         .map_err(|e| Error::Config { key: "telemetry.log".into(), reason: format!(": {e}") })?;
     let stderr =

@@ -1,4 +1,5 @@
 //! Filters across signals: runs their inner queries, and sends the values along with the outer query (ADR 0050).
+mod check;
 mod series;
 
 use std::sync::Arc;
@@ -8,6 +9,7 @@ use futures::future::try_join_all;
 use futures::stream::{self, BoxStream, StreamExt};
 use trine_store::index::Matcher;
 
+pub(crate) use self::check::check;
 use crate::error::{Error, Result};
 use crate::fragment::filter::Filter;
 use crate::fragment::set::ValueSet;
@@ -86,6 +88,15 @@ pub fn in_filter(mut error: Error, filter: &Filter) -> Error {
     error
 }
 
+fn nested(filter: &Filter) -> Error {
+    filter.language.misuse("is not allowed in another filter; put both into the outer query")
+}
+
+/// Whether a query of TraceQL is a metrics query.
+pub fn has_span_metrics(query: &str) -> Result<bool> {
+    Ok(matches!(traceql::parser::parse(query)?.body, traceql::ast::Body::Metrics(_)))
+}
+
 /// The surroundings of the inner queries.
 struct Inner {
     scatter: Arc<dyn Scatter>,
@@ -114,11 +125,7 @@ impl Inner {
                     logql::ast::Expr::Metric(expr) => self.of_log_metrics(filter, &expr, range_ns, set).await,
                 }
             }
-            Language::TraceQl
-                if matches!(traceql::parser::parse(&filter.query)?.body, traceql::ast::Body::Metrics(_)) =>
-            {
-                self.of_span_metrics(filter, set).await
-            }
+            Language::TraceQl if has_span_metrics(&filter.query)? => self.of_span_metrics(filter, set).await,
             Language::TraceQl => traceql::engine::values(scatter, ctx, filter, *range_ns, set).await,
         }
     }
@@ -147,9 +154,7 @@ impl Scatter for WithSets {
     fn resolve(self: Arc<Self>, _: &QueryContext, filters: Vec<Filter>, _: (i64, i64)) -> Resolving<'_> {
         Box::pin(async move {
             match filters.iter().find(|filter| !self.filters.contains(filter)) {
-                Some(nested) => {
-                    Err(nested.language.misuse("is not allowed in another filter; put both into the outer query"))
-                }
+                Some(filter) => Err(nested(filter)),
                 None => Ok(self as Arc<dyn Scatter>),
             }
         })

@@ -1,6 +1,7 @@
 //! A fragment: the question that a query sends to every shard of a node, in one message, and the limits of its answer.
 pub mod filter;
 pub mod set;
+mod trace_id;
 
 use std::borrow::Cow;
 use std::time::Instant;

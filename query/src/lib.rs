@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! promql logql traceql             the languages
-//! across                           filters across signals
+//! across explain                   filters across signals; differences from the time before
 //! rules targets                    rule groups and alerts; the states of scrape targets
 //! scatter fragment run tenants     the way to the shards; answers of several tenants
 //! completeness memory stop         missing shards; accounts; early ends
@@ -20,6 +20,7 @@ pub mod cold;
 pub mod completeness;
 pub mod dotted;
 pub mod error;
+pub mod explain;
 pub mod fragment;
 pub mod go;
 pub mod helpers;

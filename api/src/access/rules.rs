@@ -55,6 +55,7 @@ pub const RULES: &[(&str, Rule, Family)] = {
         ("/", R::AllTenants, F::Admin),
         ("/trine/v1/overview", R::AnyToken, F::Admin),
         ("/trine/v1/links", R::Read, F::Admin),
+        ("/trine/v1/explain", R::Read, F::Admin),
         ("/trine/v1/backtest", R::Read, F::Admin),
         ("/trine/v1/alerting", R::Rules, F::Admin),
         ("/trine/v1/silences*", R::Rules, F::Admin),
@@ -98,6 +99,7 @@ pub const RULES: &[(&str, Rule, Family)] = {
         ("/api/search*", R::Read, F::Tempo),
         ("/api/metrics/*", R::Read, F::Tempo),
         ("/api/mcp", R::Read, F::Tempo),
+        ("/mcp", R::Read, F::Tempo),
         ("/tempopb.StreamingQuerier/*", R::Read, F::Grpc),
         // OpenTelemetry.
         ("/v1/traces", R::Export, F::Otlp { json: false }),

@@ -11,4 +11,7 @@ pub trait Read: Send + Sync + 'static {
 
     /// Returns the account of the queries on this node.
     fn query_memory(&self) -> &QueryMemory;
+
+    /// Whether the setting `mcp.enabled` is on.
+    fn serves_mcp(&self) -> bool;
 }

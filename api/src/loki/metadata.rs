@@ -56,19 +56,27 @@ fn is_everything(text: &str) -> bool {
     text.trim() == "{}"
 }
 
+/// Finds the values of `label`, or without one the names of all labels.
+pub(crate) async fn find_names(
+    call: &Call,
+    ctx: &QueryContext,
+    label: Option<&str>,
+) -> Result<Metadata<Vec<String>>, ApiError> {
+    let (start_ns, end_ns) = params::range(call)?;
+    Ok(match label {
+        Some(label) => logql::label_values(&call.scatter(), ctx, label, selector(call)?, start_ns, end_ns).await?,
+        None => logql::labels(&call.scatter(), ctx, selector(call)?, start_ns, end_ns).await?,
+    })
+}
+
 async fn names(call: Call, legacy: bool) -> Outcome {
-    let (start_ns, end_ns) = params::range(&call)?;
     let ctx = query_limits::context(&call)?;
-    let answer = logql::labels(&call.scatter(), &ctx, selector(&call)?, start_ns, end_ns).await?;
-    strings(&ctx, &answer, legacy)
+    strings(&ctx, &find_names(&call, &ctx, None).await?, legacy)
 }
 
 async fn values(call: Call, legacy: bool) -> Outcome {
-    let (start_ns, end_ns) = params::range(&call)?;
-    let name = call.path("name").to_owned();
     let ctx = query_limits::context(&call)?;
-    let answer = logql::label_values(&call.scatter(), &ctx, &name, selector(&call)?, start_ns, end_ns).await?;
-    strings(&ctx, &answer, legacy)
+    strings(&ctx, &find_names(&call, &ctx, Some(call.path("name"))).await?, legacy)
 }
 
 /// `/loki/api/v1/labels`.

@@ -1,8 +1,10 @@
 //! `GET /loki/api/v1/patterns`: the lines of some streams by pattern, level and step.
 use trine_query::logql;
+use trine_query::scatter::QueryContext;
 
 use super::metadata::{check_selector, required_query};
 use super::{params, render};
+use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
 use crate::request::query_limits;
 use crate::text::json::{push_json_list, push_json_str};
@@ -11,14 +13,19 @@ const NS: i64 = 1_000_000_000;
 /// Shortest step, as in Loki.
 const STEP_S_MIN: i64 = 10;
 
+/// Finds the patterns under the tenant's limits.
+pub(crate) async fn find(call: &Call, ctx: &QueryContext) -> Result<logql::Patterns, ApiError> {
+    let (start_ns, end_ns) = params::range(call)?;
+    params::check_range(call, start_ns, end_ns)?;
+    let selector = check_selector(required_query(call)?)?;
+    let step_ns = (params::step_ms(call, start_ns, end_ns)? / 1000).max(STEP_S_MIN).saturating_mul(NS);
+    query_limits::check_bytes(call.into(), ctx, &logql::parse(selector)?, (start_ns, end_ns)).await?;
+    Ok(logql::patterns(&call.scatter(), ctx, selector, (start_ns, end_ns, step_ns)).await?)
+}
+
 pub(super) async fn patterns(call: Call) -> Outcome {
-    let (start_ns, end_ns) = params::range(&call)?;
-    params::check_range(&call, start_ns, end_ns)?;
-    let selector = check_selector(required_query(&call)?)?;
-    let step_ns = (params::step_ms(&call, start_ns, end_ns)? / 1000).max(STEP_S_MIN).saturating_mul(NS);
     let ctx = query_limits::context(&call)?;
-    query_limits::check_bytes((&call).into(), &ctx, &logql::parse(selector)?, (start_ns, end_ns)).await?;
-    let found = logql::patterns(&call.scatter(), &ctx, selector, (start_ns, end_ns, step_ns)).await?;
+    let found = find(&call, &ctx).await?;
     let mut writer = render::open(&ctx);
     writer.list(&found.series, |out, series| {
         out.push_str("{\"pattern\":");

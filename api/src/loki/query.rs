@@ -32,24 +32,30 @@ pub(super) fn query_text(call: &Call) -> Result<String, ApiError> {
 /// `/loki/api/v1/query`.
 pub(super) async fn instant(call: Call) -> Outcome {
     let started = Instant::now();
-    let query = LogInstant {
-        query: query_text(&call)?,
-        time_ns: params::time(&call, "time", call.api.now_ns())?,
-        limit: params::line_limit(&call)?,
-        direction: params::direction(&call)?,
-    };
     let ctx = query_limits::context(&call)?;
-    if let Ok(expr) = logql::parse(&query.query) {
-        query_limits::check_query(&call, &query.query, &expr)?;
-        if matches!(expr, Expr::Metric(_)) && query.time_ns < query_limits::oldest_ns(&call)? {
-            return render::answer(&ctx, &empty(&ctx, LogValue::Vector(Vec::new())), false, started.elapsed());
-        }
-        query_limits::check_bytes((&call).into(), &ctx, &expr, (query.time_ns, query.time_ns)).await?;
-    }
-    let found = logql::instant_within(&call.scatter(), &ctx, &query, params::series_limit(&call)).await;
-    let mut answer = found.map_err(|error| dotted::of_query(error, &query.query))?;
-    answer.warnings.extend(params::wrong_units(&call));
+    let answer = run_instant(&call, &ctx).await?;
     render::answer(&ctx, &answer, params::categorize(&call), started.elapsed())
+}
+
+/// Runs an instant query under the tenant's limits.
+pub(crate) async fn run_instant(call: &Call, ctx: &QueryContext) -> Result<LogAnswer, ApiError> {
+    let query = LogInstant {
+        query: query_text(call)?,
+        time_ns: params::time(call, "time", call.api.now_ns())?,
+        limit: params::line_limit(call)?,
+        direction: params::direction(call)?,
+    };
+    if let Ok(expr) = logql::parse(&query.query) {
+        query_limits::check_query(call, &query.query, &expr)?;
+        if matches!(expr, Expr::Metric(_)) && query.time_ns < query_limits::oldest_ns(call)? {
+            return Ok(empty(ctx, LogValue::Vector(Vec::new())));
+        }
+        query_limits::check_bytes(call.into(), ctx, &expr, (query.time_ns, query.time_ns)).await?;
+    }
+    let found = logql::instant_within(&call.scatter(), ctx, &query, params::series_limit(call)).await;
+    let mut answer = found.map_err(|error| dotted::of_query(error, &query.query))?;
+    answer.warnings.extend(params::wrong_units(call));
+    Ok(answer)
 }
 
 /// `/loki/api/v1/query_range`.
@@ -61,7 +67,8 @@ pub(super) async fn range(call: Call) -> Outcome {
     render::answer(&ctx, &answer, params::categorize(&call), started.elapsed())
 }
 
-async fn run_range(call: &Call, ctx: &QueryContext, query: String) -> Result<LogAnswer, ApiError> {
+/// Runs a range query under the tenant's limits.
+pub(crate) async fn run_range(call: &Call, ctx: &QueryContext, query: String) -> Result<LogAnswer, ApiError> {
     let Some((start_ns, end_ns)) = params::visible_range(call)? else {
         let is_log = matches!(logql::parse(&query)?, Expr::Log(_));
         return Ok(empty(ctx, if is_log { LogValue::Streams(Vec::new()) } else { LogValue::Matrix(Vec::new()) }));

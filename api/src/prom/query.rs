@@ -18,6 +18,9 @@ use crate::state::slow::Watched;
 /// Most points of one series of a range query.
 const POINTS_MAX: i64 = 11_000;
 
+/// Renders an answer. Its time counts in the log of slow queries.
+type Respond<T> = fn(&Call, &QueryContext, Answer, (Instant, Grid)) -> Result<T, ApiError>;
+
 /// A time parameter, or `default` when it is absent.
 pub(super) fn time_param(params: &Params, name: &str, default: Option<i64>) -> Result<i64, ApiError> {
     let text = match (params.get(name), default) {
@@ -81,12 +84,17 @@ pub(super) fn query_error(error: trine_query::Error) -> ApiError {
 
 /// `/api/v1/query`. Of several bad parameters that is named which Prometheus looks at first.
 pub(super) async fn instant(call: Call) -> Outcome {
+    run_instant(&call, respond).await
+}
+
+/// Runs an instant query under the tenant's limits.
+pub(crate) async fn run_instant<T>(call: &Call, respond: Respond<T>) -> Result<T, ApiError> {
     let started = Instant::now();
     let p = &call.params;
     let limit = limit_param(p)?;
     let time_ms = time_param(p, "time", Some(call.api.now_ms()))?;
     let timeout_ms = duration_param(p, "timeout")?;
-    let query = InstantQuery { query: query_param(p), time_ms, lookback_ms: lookback_param(&call)?, limit };
+    let query = InstantQuery { query: query_param(p), time_ms, lookback_ms: lookback_param(call)?, limit };
     let ctx = call.context(timeout_ms);
     let config = call.api.config_of(&call.tenant);
     let mut watched = Watched::instant(&ctx.tenant, &query, started, config.slow_query_ms);
@@ -94,13 +102,18 @@ pub(super) async fn instant(call: Call) -> Outcome {
     let answer = found.map_err(|error| query_error(dotted::of_query(error, &query.query)))?;
     limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
     watched.answered(&answer.stats);
-    respond(&call, &ctx, answer, (started, Grid { start_ms: query.time_ms, step_ms: 0 }))
+    respond(call, &ctx, answer, (started, Grid { start_ms: query.time_ms, step_ms: 0 }))
 }
 
 /// `/api/v1/query_range`.
 pub(super) async fn range(call: Call) -> Outcome {
+    run_range(&call, respond).await
+}
+
+/// Runs a range query under the tenant's limits.
+pub(crate) async fn run_range<T>(call: &Call, respond: Respond<T>) -> Result<T, ApiError> {
     let started = Instant::now();
-    let (query, timeout_ms) = range_query(&call)?;
+    let (query, timeout_ms) = range_query(call)?;
     limits::check_metrics_range(&call.api, &call.tenant, query.end_ms.saturating_sub(query.start_ms))?;
     let ctx = call.context(timeout_ms);
     let config = call.api.config_of(&call.tenant);
@@ -109,7 +122,7 @@ pub(super) async fn range(call: Call) -> Outcome {
     let answer = found.map_err(|error| query_error(dotted::of_query(error, &query.query)))?;
     limits::check_metrics_series(&call.api, &call.tenant, answer.stats.series)?;
     watched.answered(&answer.stats);
-    respond(&call, &ctx, answer, (started, Grid { start_ms: query.start_ms, step_ms: query.step_ms }))
+    respond(call, &ctx, answer, (started, Grid { start_ms: query.start_ms, step_ms: query.step_ms }))
 }
 
 /// The query and its timeout in ms.
@@ -148,7 +161,7 @@ fn step_param(text: &str, range_ms: i64) -> Result<i64, ApiError> {
 
 /// Times of the steps of an answer.
 #[derive(Clone, Copy)]
-struct Grid {
+pub(crate) struct Grid {
     start_ms: i64,
     /// 0 for an instant query.
     step_ms: i64,

@@ -54,12 +54,23 @@ fn strings(call: &Call, ctx: &QueryContext, answer: &Metadata<Vec<String>>) -> O
 
 /// `/api/v1/labels`.
 pub(super) async fn labels(call: Call) -> Outcome {
+    let ctx = call.context(None);
+    strings(&call, &ctx, &find_names(&call, &ctx, None).await?)
+}
+
+/// Finds the values of `label`, or without one the names of all labels.
+pub(crate) async fn find_names(
+    call: &Call,
+    ctx: &QueryContext,
+    label: Option<&str>,
+) -> Result<Metadata<Vec<String>>, ApiError> {
     let limit = limit_param(&call.params)?;
     let (start_ms, end_ms) = time_range(&call.params)?;
     let sets = match_sets(&call.params)?;
-    let ctx = call.context(None);
-    let answer = promql::label_names(&call.scatter(), &ctx, &sets, start_ms, end_ms, limit).await?;
-    strings(&call, &ctx, &answer)
+    Ok(match label {
+        Some(label) => promql::label_values(&call.scatter(), ctx, label, &sets, start_ms, end_ms, limit).await?,
+        None => promql::label_names(&call.scatter(), ctx, &sets, start_ms, end_ms, limit).await?,
+    })
 }
 
 /// `/api/v1/label/<name>/values`.
@@ -68,12 +79,8 @@ pub(super) async fn label_values(call: Call) -> Outcome {
     if name.is_empty() {
         return Err(ApiError::BadRequest(format!("invalid label name: {:?}", call.path("name"))));
     }
-    let limit = limit_param(&call.params)?;
-    let (start_ms, end_ms) = time_range(&call.params)?;
-    let sets = match_sets(&call.params)?;
     let ctx = call.context(None);
-    let answer = promql::label_values(&call.scatter(), &ctx, &name, &sets, start_ms, end_ms, limit).await?;
-    strings(&call, &ctx, &answer)
+    strings(&call, &ctx, &find_names(&call, &ctx, Some(&name)).await?)
 }
 
 /// `/api/v1/series`.

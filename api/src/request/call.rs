@@ -63,6 +63,20 @@ pub(crate) struct Call {
 }
 
 impl Call {
+    /// Returns a request of the same client with other parameters, and without path and body.
+    pub(crate) fn with_params(&self, params: Params) -> Self {
+        Self {
+            api: self.api.clone(),
+            tenant: self.tenant.clone(),
+            headers: self.headers.clone(),
+            extensions: self.extensions.clone(),
+            params,
+            path: Vec::new(),
+            body: Bytes::new(),
+            held: self.held.beside(),
+        }
+    }
+
     /// A percent-decoded part of the path.
     pub(crate) fn path(&self, name: &str) -> &str {
         self.path.iter().find(|(n, _)| n == name).map_or("", |(_, v)| v)

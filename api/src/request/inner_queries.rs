@@ -1,4 +1,4 @@
-//! Runs the inner queries of filters across signals within the limits that their own routes have.
+//! Runs the inner queries of filters across signals, and those of Explain, within the limits that their own routes have.
 use std::sync::Arc;
 
 use futures::stream::BoxStream;
@@ -50,27 +50,41 @@ impl Scatter for InnerQueries {
     fn resolve(self: Arc<Self>, ctx: &QueryContext, filters: Vec<Filter>, range_ns: (i64, i64)) -> Resolving<'_> {
         Box::pin(async move {
             let asker = Asker { api: &self.api, tenant: &ctx.tenant, headers: &self.headers };
-            let config = self.api.config_of(&ctx.tenant);
-            let limits = InnerLimits {
-                lookback_ms: config.lookback_ms,
-                samples_max: config.query_samples_max,
-                series_max: self.api.limits_of(&ctx.tenant).metrics_query_series,
-                oldest_line_ns: query_limits::oldest_ns(asker).map_err(refused)?,
-            };
+            let limits = limits(asker).map_err(refused)?;
             let filters = across::distinct(filters)?;
             for filter in &filters {
-                check(asker, ctx, filter, range_ns).await.map_err(|error| across::in_filter(error, filter))?;
+                check(asker, ctx, (filter.language, &filter.query), range_ns)
+                    .await
+                    .map_err(|error| across::in_filter(error, filter))?;
             }
             across::resolve(self.behind.clone(), ctx, filters, range_ns, limits).await
         })
     }
 }
 
-async fn check(asker: Asker<'_>, ctx: &QueryContext, filter: &Filter, range_ns: (i64, i64)) -> Result<()> {
+/// The limits that the engines apply.
+pub(crate) fn limits(asker: Asker<'_>) -> std::result::Result<InnerLimits, ApiError> {
+    let config = asker.api.config_of(asker.tenant);
+    Ok(InnerLimits {
+        lookback_ms: config.lookback_ms,
+        samples_max: config.query_samples_max,
+        series_max: asker.api.limits_of(asker.tenant).metrics_query_series,
+        oldest_line_ns: query_limits::oldest_ns(asker)?,
+    })
+}
+
+/// Refuses a query that its own route would refuse.
+pub(crate) async fn check(
+    asker: Asker<'_>,
+    ctx: &QueryContext,
+    (language, query): (Language, &str),
+    range_ns: (i64, i64),
+) -> Result<()> {
     let bounds = query_limits::bounds(asker).map_err(refused)?;
-    let limit_ms = match filter.language {
+    let limit_ms = match language {
         Language::PromQl => bounds.metrics_range_ms,
         Language::LogQl => bounds.logs_range_ms,
+        Language::TraceQl if across::has_span_metrics(query)? => bounds.traces_metrics_range_ms,
         Language::TraceQl => {
             asker.api.config_of(asker.tenant).trace_search_range_s_max.unsigned_abs().saturating_mul(1000)
         }
@@ -80,9 +94,9 @@ async fn check(asker: Asker<'_>, ctx: &QueryContext, filter: &Filter, range_ns: 
         let message = format!("the time range exceeds the limit of {limit}; give a start and an end that are closer");
         return Err(Error::Limit { message });
     }
-    if filter.language == Language::LogQl {
-        let expr = logql::parse(&filter.query)?;
-        query_limits::check_query(asker, &filter.query, &expr).map_err(refused)?;
+    if language == Language::LogQl {
+        let expr = logql::parse(query)?;
+        query_limits::check_query(asker, query, &expr).map_err(refused)?;
         query_limits::check_bytes(asker, ctx, &expr, range_ns).await.map_err(refused)?;
     }
     Ok(())

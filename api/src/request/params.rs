@@ -71,6 +71,12 @@ impl Params {
     }
 }
 
+impl<'a> FromIterator<(&'a str, String)> for Params {
+    fn from_iter<I: IntoIterator<Item = (&'a str, String)>>(pairs: I) -> Self {
+        Self(pairs.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
+    }
+}
+
 /// Refuses what decoding would let pass as another text. A reader of such a text would look for what nobody asked for.
 fn check(encoded: &[u8]) -> Result<(), ApiError> {
     let escapes_ascii = |behind: &[u8]| matches!(behind, [b'0'..=b'7', low, ..] if low.is_ascii_hexdigit());

@@ -199,7 +199,8 @@ pub(crate) async fn check_bytes(
 }
 
 fn check_matchers(log: &LogExpr, required: &[String], matchers_min: u64) -> Result<(), ApiError> {
-    let present: Vec<&str> = log.matchers.iter().map(|matcher| matcher.name.as_str()).collect();
+    let present: Vec<&str> =
+        log.matchers.iter().filter(|matcher| !is_filter(matcher)).map(|matcher| matcher.name.as_str()).collect();
     let missing: Vec<&str> = required.iter().map(String::as_str).filter(|name| !present.contains(name)).collect();
     let reason = if !missing.is_empty() {
         format!("is missing required matchers [{}]", missing.join(", "))

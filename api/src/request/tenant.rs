@@ -24,7 +24,7 @@ pub fn tenant_of(headers: &HeaderMap, require_tenant: bool) -> Result<Arc<str>, 
 /// Most tenants that a request may name.
 const TENANTS_MAX: usize = 64;
 /// Operations that read data of several tenants at once.
-const SEVERAL: [&str; 33] = [
+const SEVERAL: [&str; 34] = [
     "links",
     "loki_detected_fields",
     "loki_detected_labels",
@@ -39,6 +39,7 @@ const SEVERAL: [&str; 33] = [
     "loki_series",
     "loki_volume",
     "loki_volume_range",
+    "mcp",
     "prom_exemplars",
     "prom_federate",
     "prom_label_values",

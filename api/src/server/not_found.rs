@@ -31,6 +31,7 @@ pub(super) const MAIN: &[&str] = &[
     "/otlp/v1/metrics",
     "/otlp/v1/logs",
     "/api/search",
+    "/api/mcp",
     "/admin/v1/cluster",
     "/admin/v1/nodes",
     "/admin/v1/shards",

@@ -2,6 +2,7 @@
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use trine_query::go::duration;
 use trine_query::promql::format_duration_ms;
+use trine_query::scatter::QueryContext;
 use trine_query::traceql::{self, Exemplar, MetricsAnswer, MetricsRequest, MetricsSeries};
 use trine_store::model::Value;
 
@@ -154,13 +155,23 @@ pub(super) async fn instant(call: Call) -> Outcome {
     answer(call, false).await
 }
 
-async fn answer(call: Call, is_range: bool) -> Outcome {
+/// Runs a query under the tenant's limits.
+pub(crate) async fn run(
+    call: &Call,
+    ctx: &QueryContext,
+    is_range: bool,
+) -> Result<(MetricsRequest, MetricsAnswer), ApiError> {
     let asked = Asked::of_url(&call.params, call.api.now_ns(), is_range)?;
     let request = asked.request(call.api.limits_of(&call.tenant).traces_metrics_range_ms)?;
-    let ctx = call.context(None);
     let mut watched = Watched::span_metrics(&ctx.tenant, &request, call.api.config().slow_query_ms);
-    let answer = traceql::metrics(&call.scatter(), &ctx, &request).await?;
+    let answer = traceql::metrics(&call.scatter(), ctx, &request).await?;
     watched.inspected(answer.metrics, answer.series.len());
+    Ok((request, answer))
+}
+
+async fn answer(call: Call, is_range: bool) -> Outcome {
+    let ctx = call.context(None);
+    let (request, answer) = run(&call, &ctx, is_range).await?;
     let _rendering = search::rendering(&ctx, answer.held.as_deref())?;
     let text = if is_range {
         json_of_range(&range_message(&answer, request.series_max))

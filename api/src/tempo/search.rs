@@ -9,17 +9,24 @@ use super::accept::{Accept, accept_of};
 use super::json::{Message, push_pair};
 use super::otlp::pair_of;
 use super::{params, pb};
+use crate::error::ApiError;
 use crate::request::call::{Call, Outcome};
 use crate::request::reply;
 use crate::state::slow::Watched;
 
+/// Runs a search under the tenant's limits.
+pub(crate) async fn run(call: &Call, ctx: &QueryContext) -> Result<SearchAnswer, ApiError> {
+    let request = params::search(&call.params, &call.api.config_of(&call.tenant), call.api.now_ns())?;
+    let mut watched = Watched::search(&ctx.tenant, &request, call.api.config().slow_query_ms);
+    let answer = traceql::search(&call.scatter(), ctx, &request).await?;
+    watched.inspected(answer.metrics, answer.traces.len());
+    Ok(answer)
+}
+
 /// `/api/search`.
 pub(super) async fn search(call: Call) -> Outcome {
-    let request = params::search(&call.params, &call.api.config_of(&call.tenant), call.api.now_ns())?;
     let ctx = call.context(None);
-    let mut watched = Watched::search(&ctx.tenant, &request, call.api.config().slow_query_ms);
-    let answer = traceql::search(&call.scatter(), &ctx, &request).await?;
-    watched.inspected(answer.metrics, answer.traces.len());
+    let answer = run(&call, &ctx).await?;
     let _rendering = rendering(&ctx, answer.held.as_deref())?;
     let response = response_of(&answer);
     let reply = match accept_of(&call.headers) {

@@ -15,7 +15,6 @@ pub(super) fn routes() -> Router<Api> {
     Router::new()
         .route("/api/echo", get(|| async { reply::text(StatusCode::OK, "echo") }))
         .route("/api/status/buildinfo", get(build_info))
-        .route("/api/mcp", any(|| async { reply::empty(StatusCode::NOT_FOUND) }))
         .route("/api/v2/traces/diff", any(|| async { reply::text(StatusCode::NOT_FOUND, NO_DIFF) }))
 }
 

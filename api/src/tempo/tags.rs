@@ -151,14 +151,18 @@ pub(super) async fn tags(call: Call) -> Outcome {
     }))
 }
 
-/// `/api/v2/search/tags`.
-pub(super) async fn tags_v2(call: Call) -> Outcome {
+/// Finds the names of attributes by scope.
+pub(crate) async fn find_names(call: &Call) -> Result<TagsAnswer, ApiError> {
     let scope = TagScope::parse(call.params.get("scope").unwrap_or_default())?;
     let (start_ns, end_ns) = params::range(&call.params, &call.api.config_of(&call.tenant), call.api.now_ns())?;
     let query = call.params.get("q").unwrap_or_default();
     params::check_query(query)?;
-    let answer =
-        traceql::tags(&call.scatter(), &call.context(None), scope, query, start_ns, end_ns, limit(&call)?).await?;
+    Ok(traceql::tags(&call.scatter(), &call.context(None), scope, query, start_ns, end_ns, limit(call)?).await?)
+}
+
+/// `/api/v2/search/tags`.
+pub(super) async fn tags_v2(call: Call) -> Outcome {
+    let answer = find_names(&call).await?;
     let message = tags_v2_message(&answer);
     let push_scope = |out: &mut String, s: &pb::SearchTagsV2Scope| {
         let mut m = Message::open(out);
@@ -183,14 +187,18 @@ pub(super) async fn values(call: Call) -> Outcome {
     }))
 }
 
-/// `/api/v2/search/tag/{tag}/values`.
-pub(super) async fn values_v2(call: Call) -> Outcome {
-    let tag = tag_of(&call)?;
+/// Finds the values of an attribute, whose name has its scope.
+pub(crate) async fn find_values(call: &Call, tag: &str) -> Result<TagValuesAnswer, ApiError> {
     let (start_ns, end_ns) = params::range(&call.params, &call.api.config_of(&call.tenant), call.api.now_ns())?;
     let query = call.params.get("q").unwrap_or_default();
     params::check_query(query)?;
     let (scatter, ctx) = (call.scatter(), call.context(None));
-    let answer = traceql::tag_values(&scatter, &ctx, &tag, query, start_ns, end_ns, limit(&call)?).await?;
+    Ok(traceql::tag_values(&scatter, &ctx, tag, query, start_ns, end_ns, limit(call)?).await?)
+}
+
+/// `/api/v2/search/tag/{tag}/values`.
+pub(super) async fn values_v2(call: Call) -> Outcome {
+    let answer = find_values(&call, &tag_of(&call)?).await?;
     let message = values_v2_message(&answer);
     let push_value = |out: &mut String, v: &pb::TagValue| {
         let mut m = Message::open(out);

@@ -86,3 +86,31 @@ async fn a_missing_shard_is_said_and_refused_when_strict() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_tool_of_mcp_names_a_missing_shard_and_fails_when_strict() {
+    let client = Client::new();
+    *client.cluster.missing.lock().unwrap() = Some(1);
+    for (tool, arguments) in [
+        ("traceql-search", r#"{"query": "{}"}"#),
+        ("traceql-metrics-range", r#"{"query": "{} | rate()"}"#),
+        ("get-trace", r#"{"trace_id": "2"}"#),
+        ("get-attribute-names", "{}"),
+        ("get-attribute-values", r#"{"name": "span.a"}"#),
+        ("promql", r#"{"query": "up"}"#),
+        ("logql", r#"{"query": "{a=`b`}"}"#),
+        ("log-patterns", r#"{"query": "{a=`b`}"}"#),
+        ("list-names", r#"{"kind": "metrics"}"#),
+        ("list-names", r#"{"kind": "labels", "signal": "logs"}"#),
+        ("list-names", r#"{"kind": "services"}"#),
+    ] {
+        let params = format!(r#"{{"name": "{tool}", "arguments": {arguments}}}"#);
+        let message = format!(r#"{{"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {params}}}"#);
+        for strict in ["false", "true"] {
+            let headers = [("content-type", "application/json"), ("x-trine-strict", strict)];
+            let reply = client.post("/mcp", &headers, message.clone().into_bytes()).await;
+            assert_eq!(reply.text().matches("shard 1 is missing").count(), 1, "{tool}: {}", reply.text());
+            assert_eq!(reply.json()["result"]["isError"], strict == "true" || tool == "get-trace", "{tool}");
+        }
+    }
+}

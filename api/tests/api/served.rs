@@ -87,6 +87,8 @@ async fn a_query_ends_with_its_clients_connection() {
          content-length: 8\r\n\r\nquery=up",
         "GET /loki/api/v1/query_range?query=%7Ba%3D%22b%22%7D HTTP/1.1\r\nhost: x\r\n\r\n",
         "GET /api/search?q=%7B%7D HTTP/1.1\r\nhost: x\r\n\r\n",
+        "POST /mcp HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\ncontent-length: 86\r\n\r\n\
+         {\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"tools/call\",\"params\":{\"name\":\"get-attribute-names\"}}",
     ];
     for (query, only_half) in queries.iter().flat_map(|query| [(query, false), (query, true)]) {
         let mut stream = TcpStream::connect(address).await.unwrap();

@@ -6,6 +6,7 @@ mod apply;
 mod cluster;
 mod engine;
 mod http;
+mod mcp;
 pub mod mutate;
 pub mod pack;
 mod query;
@@ -27,13 +28,14 @@ pub struct Target {
 
 /// All targets, by name.
 pub fn targets() -> Vec<Target> {
-    let lists: [&[Decoder]; 10] = [
+    let lists: [&[Decoder]; 11] = [
         &agent::TARGETS,
         &store::TARGETS,
         &apply::TARGETS,
         &query::TARGETS,
         &engine::TARGETS,
         &http::TARGETS,
+        &mcp::TARGETS,
         &trine_store::fuzz::TARGETS,
         &trine_api::fuzz::TARGETS,
         &trine_actors::fuzz::TARGETS,

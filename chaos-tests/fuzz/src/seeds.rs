@@ -22,7 +22,7 @@ use trine_store::shard::{BlockEntry, LogPosition, Manifest, ProposerTable};
 use trine_store::wal::{Mark, Wal, WalConfig};
 
 use crate::cluster::Here;
-use crate::{agent, engine, sample, split};
+use crate::{agent, engine, mcp, sample, split};
 
 /// The seeds of a target.
 pub fn of(target: &str) -> Vec<Vec<u8>> {
@@ -78,6 +78,7 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
             "search[]=martha&fuzz_alg=jarowinkler&fuzz_threshold=90&sort_by=alpha&sort_dir=dsc&batch_size=2&x=marhta",
         ]),
         "http_request" => requests(),
+        "mcp_message" => mcp::seeds(),
         "otlp_traces" => api::otlp_protobuf(target, OTLP_TRACES.as_bytes()).into_iter().collect(),
         "otlp_logs" => api::otlp_protobuf(target, OTLP_LOGS.as_bytes()).into_iter().collect(),
         "otlp_metrics" => api::otlp_protobuf(target, OTLP_METRICS.as_bytes()).into_iter().collect(),

@@ -9,12 +9,32 @@ pub(super) struct Pod {
     pub(super) name: &'static str,
     /// Memory in good health.
     pub(super) memory_mib: u32,
+    /// Only the pods of the large shop have one.
+    pub(super) place: Option<Place>,
+}
+
+/// Details of a pod's deployment.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Place {
+    pub(super) node: &'static str,
+    pub(super) address: &'static str,
+    pub(super) version: &'static str,
+    /// Traffic, relative to the other pods of the service.
+    pub(super) weight: usize,
+}
+
+impl Place {
+    /// Whether the pod has the newer one of its service's two versions.
+    pub(super) fn is_updated(&self) -> bool {
+        !self.version.ends_with(".0")
+    }
 }
 
 const fn pod(service: &'static str, name: &'static str, memory_mib: u32) -> Pod {
-    Pod { service, name, memory_mib }
+    Pod { service, name, memory_mib, place: None }
 }
 
+/// Pods of the small shop, whose incident repeats.
 pub(super) static PODS: [Pod; 8] = [
     pod("frontend", "frontend-6c9f7d54b8-h2x7q", 140),
     pod("frontend", "frontend-6c9f7d54b8-w9k4t", 146),
@@ -26,8 +46,37 @@ pub(super) static PODS: [Pod; 8] = [
     pod("shipping", "shipping-66d7f8b5c9-c6g9d", 48),
 ];
 
+/// Pods of the large shop, which gets planted incidents. No node or new version has only one pod.
+pub(super) static FLEET: [Pod; 21] = [
+    pod("frontend", "frontend-jsmvvcb5kj-9q5qw", 142).at("worker-1", "10.42.1.11", "4.12.0", 3),
+    pod("frontend", "frontend-jg7nb2g8c4-5kv7n", 146).at("worker-2", "10.42.2.18", "4.12.1", 1),
+    pod("frontend", "frontend-jg7nb2g8c4-n4q86", 141).at("worker-3", "10.42.3.25", "4.12.1", 1),
+    pod("frontend", "frontend-jg7nb2g8c4-brjx4", 144).at("worker-4", "10.42.4.32", "4.12.1", 1),
+    pod("catalog", "catalog-p5tspjm7bk-vxxls", 219).at("worker-5", "10.42.5.39", "2.7.0", 1),
+    pod("catalog", "catalog-p5tspjm7bk-tzh5t", 214).at("worker-1", "10.42.1.46", "2.7.0", 1),
+    pod("catalog", "catalog-frwrmc7bpp-fv2nt", 218).at("worker-2", "10.42.2.53", "2.7.1", 1),
+    pod("catalog", "catalog-frwrmc7bpp-69r9l", 211).at("worker-3", "10.42.3.60", "2.7.1", 1),
+    pod("cart", "cart-ds89kkx9mm-f6n6n", 73).at("worker-4", "10.42.4.67", "1.19.0", 1),
+    pod("cart", "cart-ds89kkx9mm-xd94k", 74).at("worker-5", "10.42.5.74", "1.19.0", 1),
+    pod("cart", "cart-zjl9ssbptb-vwcvq", 74).at("worker-1", "10.42.1.81", "1.19.1", 1),
+    pod("cart", "cart-zjl9ssbptb-7vkrt", 74).at("worker-2", "10.42.2.88", "1.19.1", 1),
+    pod("checkout", "checkout-bmvlvgh25k-4d49x", 98).at("worker-3", "10.42.3.95", "3.4.0", 1),
+    pod("checkout", "checkout-lj4jhpxdlm-5p6gm", 106).at("worker-4", "10.42.4.102", "3.4.1", 1),
+    pod("checkout", "checkout-lj4jhpxdlm-htk4b", 99).at("worker-5", "10.42.5.109", "3.4.1", 1),
+    pod("payment", "payment-l5t6m5dvtp-r5qwk", 129).at("worker-1", "10.42.1.116", "5.1.0", 1),
+    pod("payment", "payment-l5t6m5dvtp-p7gb8", 129).at("worker-2", "10.42.2.123", "5.1.0", 1),
+    pod("payment", "payment-9p88h25wsk-mjctk", 123).at("worker-3", "10.42.3.130", "5.1.1", 1),
+    pod("payment", "payment-9p88h25wsk-c7x77", 126).at("worker-4", "10.42.4.137", "5.1.1", 1),
+    pod("shipping", "shipping-tb2glwsp8v-mj6q4", 53).at("worker-5", "10.42.5.144", "0.9.0", 1),
+    pod("shipping", "shipping-tb2glwsp8v-hf6fj", 52).at("worker-1", "10.42.1.151", "0.9.0", 1),
+];
+
 impl Pod {
-    /// Whether this is the pod of the incident.
+    const fn at(self, node: &'static str, address: &'static str, version: &'static str, weight: usize) -> Self {
+        Self { place: Some(Place { node, address, version, weight }), ..self }
+    }
+
+    /// Whether this is the pod of the incident that repeats.
     pub(super) fn leaks(&self) -> bool {
         *self == PODS[6]
     }

@@ -9,31 +9,31 @@ use opentelemetry_proto::tonic::trace::v1::span::{Event, SpanKind};
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{self as trace, ResourceSpans, ScopeSpans, Status};
 
-use super::map::{NAMESPACE, PODS, Pod};
+use super::map::{FLEET, NAMESPACE, PODS, Pod};
 use super::visit::{Kind, Level, Line, Span};
 
 pub(super) fn traces(spans: &[Span]) -> ExportTraceServiceRequest {
     let of_pod = |pod: &Pod| {
-        let spans: Vec<_> = spans.iter().filter(|span| span.pod == pod).map(span).collect();
+        let spans: Vec<_> = spans.iter().filter(|span| std::ptr::eq(span.pod, pod)).map(span).collect();
         (!spans.is_empty()).then(|| ResourceSpans {
             resource: Some(resource(pod)),
             scope_spans: vec![ScopeSpans { scope: Some(scope()), spans, ..Default::default() }],
             ..Default::default()
         })
     };
-    ExportTraceServiceRequest { resource_spans: PODS.iter().filter_map(of_pod).collect() }
+    ExportTraceServiceRequest { resource_spans: PODS.iter().chain(&FLEET).filter_map(of_pod).collect() }
 }
 
 pub(super) fn logs(lines: &[Line]) -> ExportLogsServiceRequest {
     let of_pod = |pod: &Pod| {
-        let log_records: Vec<_> = lines.iter().filter(|line| line.pod == pod).map(record).collect();
+        let log_records: Vec<_> = lines.iter().filter(|line| std::ptr::eq(line.pod, pod)).map(record).collect();
         (!log_records.is_empty()).then(|| ResourceLogs {
             resource: Some(resource(pod)),
             scope_logs: vec![ScopeLogs { scope: Some(scope()), log_records, ..Default::default() }],
             ..Default::default()
         })
     };
-    ExportLogsServiceRequest { resource_logs: PODS.iter().filter_map(of_pod).collect() }
+    ExportLogsServiceRequest { resource_logs: PODS.iter().chain(&FLEET).filter_map(of_pod).collect() }
 }
 
 fn attribute(key: &str, value: Value) -> KeyValue {
@@ -49,8 +49,15 @@ fn scope() -> InstrumentationScope {
 }
 
 fn resource(pod: &Pod) -> Resource {
-    let attributes =
+    let mut attributes =
         vec![text("service.name", pod.service), text("k8s.namespace.name", NAMESPACE), text("k8s.pod.name", pod.name)];
+    if let Some(place) = &pod.place {
+        attributes.extend([
+            text("k8s.node.name", place.node),
+            text("k8s.pod.ip", place.address),
+            text("service.version", place.version),
+        ]);
+    }
     Resource { attributes, ..Default::default() }
 }
 
@@ -59,7 +66,7 @@ fn span(span: &Span) -> trace::Span {
         let status = attribute("http.response.status_code", Value::IntValue(span.status.into()));
         vec![text("http.request.method", method), place, status]
     };
-    let (kind, attributes) = match span.kind {
+    let (kind, mut attributes) = match span.kind {
         Kind::Server { endpoint } => (SpanKind::Server, http(endpoint.method, text("http.route", endpoint.route))),
         Kind::Client { endpoint } => {
             (SpanKind::Client, http(endpoint.method, text("server.address", endpoint.service)))
@@ -68,6 +75,10 @@ fn span(span: &Span) -> trace::Span {
             (SpanKind::Client, vec![text("db.system.name", system), text("db.query.text", statement)])
         }
     };
+    if let (SpanKind::Server, Some(customer)) = (kind, span.customer) {
+        let port = attribute("client.port", Value::IntValue(32_768 + (span.id % 28_000) as i64));
+        attributes.extend([text("customer.id", &customer.to_string()), text("request.id", &span.request_id()), port]);
+    }
     let exception = span.error.as_ref().filter(|_| kind == SpanKind::Server).map(|message| Event {
         time_unix_nano: span.end_ns.unsigned_abs(),
         name: "exception".into(),

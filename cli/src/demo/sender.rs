@@ -56,7 +56,7 @@ impl Sender {
 
     /// Time of the last samples of an earlier run. `None` also if the token may not read.
     pub(super) async fn last_scrape_ms(&self) -> Option<i64> {
-        let query = format!("max(max_over_time(timestamp({MEMORY}{{namespace=\"{NAMESPACE}\"}})[31m:15s]))");
+        let query = format!("max(max_over_time(timestamp({MEMORY}{{namespace=\"{NAMESPACE}\"}})[37m:15s]))");
         let answer: Json = self.client.get("/api/v1/query", &[("query", &query)]).await.ok()?;
         let seconds: f64 = answer["data"]["result"][0]["value"][1].as_str()?.parse().ok()?;
         Some((seconds * 1000.0) as i64)

@@ -4,10 +4,11 @@ use rand::{Rng, SeedableRng};
 use trine_protocol::remote_write::TimeSeries;
 
 use super::incident::Incidents;
-use super::map::{NAMESPACE, PODS, Pod};
+use super::map::{FLEET, NAMESPACE, PODS, Pod};
 use super::meter::Meter;
+use super::scenario::Scenario;
 use super::span_metrics;
-use super::visit::{Kind, Level, Line, Span, visit};
+use super::visit::{Conditions, Kind, Level, Line, Span, visit};
 
 pub(super) const SCRAPE_INTERVAL_MS: i64 = 15_000;
 pub(super) const MEMORY: &str = "container_memory_working_set_bytes";
@@ -30,6 +31,8 @@ pub(super) struct Batch {
 pub(super) struct Shop {
     rng: StdRng,
     incidents: Incidents,
+    /// Replaces the small shop and its incidents.
+    scenario: Option<Scenario>,
     /// End of the simulated time, a whole second.
     time_ms: i64,
     /// Metrics that the pods report.
@@ -46,10 +49,24 @@ impl Shop {
             // The time is part of the seed, because a later run must not repeat the trace ids of an earlier one.
             rng: StdRng::seed_from_u64(seed ^ time_ms.unsigned_abs()),
             incidents: Incidents::around(now_ms),
+            scenario: None,
             time_ms,
             meter: Meter::default(),
             history: (Meter::default(), now_ms - span_metrics::SLACK_MS),
         }
+    }
+
+    /// The large shop. A seed gives the same requests at any time.
+    pub(super) fn with_scenario(scenario: Scenario, seed: u64, start_ms: i64, now_ms: i64) -> Self {
+        Self { rng: StdRng::seed_from_u64(seed), scenario: Some(scenario), ..Self::new(seed, start_ms, now_ms) }
+    }
+
+    pub(super) fn scenario(&self) -> Option<&Scenario> {
+        self.scenario.as_ref()
+    }
+
+    fn pods(&self) -> &'static [Pod] {
+        if self.scenario.is_some() { &FLEET } else { &PODS }
     }
 
     pub(super) fn time_ms(&self) -> i64 {
@@ -80,13 +97,22 @@ impl Shop {
         Some(batch)
     }
 
-    /// Adds the visits that end in the next second: one on average.
+    /// Adds the visits that end in the next second.
     fn serve_visits(&mut self, batch: &mut Batch) {
-        let wave = (self.time_ms as f64 / WAVE_MS * std::f64::consts::TAU).sin();
-        let visits = (1.0 + 0.25 * wave + self.rng.random::<f64>()) as u32;
+        let (origin_ms, mean) =
+            self.scenario().map_or((0, 1.0), |scenario| (scenario.wave_start_ms, scenario.visits_per_s));
+        let wave = ((self.time_ms - origin_ms) as f64 / WAVE_MS * std::f64::consts::TAU).sin();
+        let visits = (mean * (1.0 + 0.25 * wave) + self.rng.random::<f64>()) as u32;
         for _ in 0..visits {
             let end_ns = self.time_ms * 1_000_000 + self.rng.random_range(0..1_000_000_000);
-            let trace = visit(&mut self.rng, end_ns, self.incidents.is_failing(self.time_ms));
+            let trace = match &mut self.scenario {
+                Some(scenario) => scenario.visit(&mut self.rng, end_ns, &mut batch.lines),
+                None => visit(
+                    &mut self.rng,
+                    end_ns,
+                    Conditions::Small { is_failing: self.incidents.is_failing(self.time_ms) },
+                ),
+            };
             for span in &trace {
                 self.count_request(span);
             }
@@ -107,19 +133,23 @@ impl Shop {
             ("http_response_status_code", status.as_str()),
         ];
         let pod = labels(span.pod);
-        self.meter.observe(DURATION, &[pod, request].concat(), &DURATION_BOUNDS, span, Some("trace_id"));
+        self.meter.observe(DURATION, &[&pod[..], &request[..]].concat(), &DURATION_BOUNDS, span, Some("trace_id"));
         self.meter.add(CPU, &pod, endpoint.work_ms / 200.0);
     }
 
     fn memory_mib(&self, pod: &Pod) -> f64 {
         let usual = f64::from(pod.memory_mib);
-        let leaked = if pod.leaks() { self.incidents.leaked(self.time_ms) } else { 0.0 };
+        let leaked = match &self.scenario {
+            Some(scenario) => scenario.leaked(pod, self.time_ms),
+            None if pod.leaks() => self.incidents.leaked(self.time_ms),
+            None => 0.0,
+        };
         usual + leaked * (MEMORY_LIMIT_MIB - usual)
     }
 
     /// The line that the leaking pod logs in this second outside any request.
     fn line_of_incident(&self) -> Option<Line> {
-        let pod = PODS.iter().find(|pod| pod.leaks())?;
+        let pod = self.pods().iter().find(|pod| pod.leaks())?;
         let age_s = self.incidents.age_ms(self.time_ms) / 1000;
         let memory = format!("used_mib={:.0} limit_mib={MEMORY_LIMIT_MIB}", self.memory_mib(pod));
         let (level, text) = match age_s {
@@ -134,7 +164,10 @@ impl Shop {
     }
 
     fn scrape(&mut self) {
-        for pod in &PODS {
+        for pod in self.pods() {
+            if self.scenario().is_some_and(|scenario| !scenario.is_running(pod, self.time_ms)) {
+                continue;
+            }
             let memory_mib = self.memory_mib(pod) + self.rng.random_range(-2.0..2.0);
             self.meter.set(MEMORY, &labels(pod), (memory_mib * 1_048_576.0).round());
             let is_collecting = pod.leaks() && self.incidents.is_failing(self.time_ms);
@@ -148,8 +181,12 @@ impl Shop {
     }
 }
 
-fn labels(pod: &Pod) -> [(&'static str, &'static str); 3] {
-    [("job", pod.service), ("namespace", NAMESPACE), ("pod", pod.name)]
+fn labels(pod: &Pod) -> Vec<(&'static str, &'static str)> {
+    let mut labels = vec![("job", pod.service), ("namespace", NAMESPACE), ("pod", pod.name)];
+    if let Some(place) = &pod.place {
+        labels.extend([("node", place.node), ("version", place.version)]);
+    }
+    labels
 }
 
 #[cfg(test)]

@@ -1,10 +1,15 @@
 //! Dashboards about the cluster and its tenants, from the nodes' own metrics (docs/metrics.md). Pure.
 use serde_json::{Value as Json, json};
+use trine_query::go::template::url_encode;
+
+use super::sources;
 
 /// A query that has a result wherever the metrics of the nodes are.
 pub(super) const SIGN_OF_NODES: &str = "count(trine_node_ready)";
 /// Width of Grafana's grid.
 const COLUMNS: u32 = 24;
+/// Window of the queries in links, where Grafana has no value for its intervals. It holds two scrapes of a minute.
+const LINK_WINDOW: &str = "2m";
 
 #[derive(Clone, Copy, Debug)]
 enum Look {
@@ -96,8 +101,11 @@ pub(super) fn panels() -> impl Iterator<Item = &'static Panel> {
     CLUSTER.iter().chain(TENANTS)
 }
 
-/// Both dashboards. They open on the data source with the given uid, and a variable chooses another.
-pub(super) fn all(source_uid: &str) -> [Dashboard; 2] {
+/// Both dashboards. They open on the tenant's data source, and link to the web UI. Variables can change both.
+pub(super) fn all(tenant: &str, ui_url: &str) -> [Dashboard; 2] {
+    let source_uid = sources::uid("metrics", tenant);
+    let ui = json!({"name": "ui", "label": "Web UI", "type": "textbox", "query": ui_url,
+        "current": {"text": ui_url, "value": ui_url}});
     [("cluster", CLUSTER), ("tenants", TENANTS)].map(|(name, panels)| {
         let source = json!({"name": "datasource", "label": "Data source", "type": "datasource", "query": "prometheus",
             "current": {"text": source_uid, "value": source_uid}});
@@ -110,15 +118,15 @@ pub(super) fn all(source_uid: &str) -> [Dashboard; 2] {
             "refresh": "30s",
             "time": {"from": "now-1h", "to": "now"},
             "links": [{"type": "dashboards", "title": "Trine", "tags": ["trine"], "keepTime": true, "includeVars": true}],
-            "templating": {"list": [source]},
-            "panels": laid_out(panels),
+            "templating": {"list": [source, ui]},
+            "panels": laid_out(panels, tenant),
         });
         Dashboard { name, document }
     })
 }
 
 /// The panels from left to right, and then from top to bottom.
-fn laid_out(panels: &[Panel]) -> Vec<Json> {
+fn laid_out(panels: &[Panel], tenant: &str) -> Vec<Json> {
     let (mut x, mut y) = (0, 0);
     let mut documents = Vec::new();
     for (id, panel) in (1..).zip(panels) {
@@ -126,10 +134,19 @@ fn laid_out(panels: &[Panel]) -> Vec<Json> {
         let mut document = document(panel);
         document["id"] = Json::from(id);
         document["gridPos"] = json!({"x": x, "y": y, "w": width, "h": height});
+        document["links"] = json!([explain_link(panel, tenant)]);
         documents.push(document);
         (x, y) = if x + width < COLUMNS { (x + width, y) } else { (0, y + height) };
     }
     documents
+}
+
+/// A link to Explain, for the panel's query and the dashboard's time range.
+fn explain_link(panel: &Panel, tenant: &str) -> Json {
+    let query = url_encode(&panel.query.replace("$__rate_interval", LINK_WINDOW).replace("$__range", LINK_WINDOW));
+    let tenant = url_encode(tenant);
+    let url = format!("${{ui:raw}}/ui/explain?tenant={tenant}&from=${{__from}}&to=${{__to}}&promql={query}");
+    json!({"title": "Explain this time range", "url": url, "targetBlank": true})
 }
 
 fn document(panel: &Panel) -> Json {

@@ -2,6 +2,7 @@
 //!
 //! Our own: what there is on crates.io either draws one series without times on its axis or wants the whole screen.
 pub(crate) mod scale;
+pub(crate) mod strip;
 
 use std::fmt::Write;
 
@@ -14,7 +15,7 @@ use crate::moment::utc;
 
 /// Characters of the area that is drawn on, and whether series are told apart by colours.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Canvas {
+pub(crate) struct Canvas {
     columns: usize,
     rows: usize,
     colours: bool,
@@ -31,7 +32,7 @@ const DAY_MS: i64 = 86_400_000;
 
 impl Canvas {
     /// As wide as the terminal, in colours if it has them.
-    pub(super) fn of_terminal() -> Self {
+    pub(crate) fn of_terminal() -> Self {
         let term = Term::stdout();
         let columns = term.size_checked().map_or(COLUMNS, |(_, columns)| usize::from(columns));
         Self {
@@ -160,14 +161,18 @@ fn coloured(canvas: &Canvas, number: usize, text: &str) -> String {
     }
 }
 
-/// The line under the dots, and three times.
-fn time_axis(out: &mut String, canvas: &Canvas, from_ms: i64, to_ms: i64) {
-    let span_ms = to_ms - from_ms;
-    let format = match () {
+fn time_format(span_ms: i64) -> &'static str {
+    match () {
         () if span_ms >= 7 * DAY_MS => "%F",
         () if span_ms >= DAY_MS => "%m-%d %H:%M",
         () => "%H:%M:%S",
-    };
+    }
+}
+
+/// The line under the dots, and three times.
+fn time_axis(out: &mut String, canvas: &Canvas, from_ms: i64, to_ms: i64) {
+    let span_ms = to_ms - from_ms;
+    let format = time_format(span_ms);
     let width = canvas.columns;
     let (first, middle, last) = (utc(from_ms, format), utc(from_ms + span_ms / 2, format), utc(to_ms, format));
     let line = format!("{:>9} └{}", "", "─".repeat(width));

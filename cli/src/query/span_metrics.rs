@@ -3,13 +3,18 @@ use serde_json::Value as Json;
 
 use super::answer::{Answer, Point, Series};
 
-/// Reads the JSON of `/api/metrics/query_range`, which leaves out zeros and empty lists.
-pub(super) fn answer(json: &Json) -> Option<Answer> {
+/// Reads the JSON of `/api/metrics/query_range`, which leaves out zeros and empty lists. With the time of an
+/// instant query, it reads that of `/api/metrics/query`.
+pub(super) fn answer(json: &Json, instant_ms: Option<i64>) -> Option<Answer> {
     let series = |series: &Json| {
         let labels = items(&series["labels"]).map(label).collect();
-        Some(Series { labels, points: items(&series["samples"]).map(point).collect::<Option<_>>()? })
+        let points = match instant_ms {
+            Some(time_ms) => vec![Point { time_ms, ..point(series)? }],
+            None => items(&series["samples"]).map(point).collect::<Option<_>>()?,
+        };
+        Some(Series { labels, points })
     };
-    Some(Answer { series: items(&json["series"]).map(series).collect::<Option<_>>()?, is_matrix: true })
+    Some(Answer { series: items(&json["series"]).map(series).collect::<Option<_>>()?, is_matrix: instant_ms.is_none() })
 }
 
 fn label(pair: &Json) -> (String, String) {

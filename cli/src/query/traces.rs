@@ -47,6 +47,9 @@ pub(crate) struct TraceqlFlags {
     /// Step of a metrics query, in seconds or as 1m30s [default: 1/120 of the range, but at least 1s].
     #[arg(long, value_parser = seconds)]
     pub(crate) step: Option<f64>,
+    /// Give one value for the whole range.
+    #[arg(long, conflicts_with_all = ["step", "waterfall"])]
+    pub(crate) instant: bool,
     /// Number of traces to list.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) limit: u32,
@@ -83,10 +86,20 @@ pub(super) async fn run(flags: &TraceqlFlags) -> Result<(), Error> {
     let range = [("start", start_ms / 1000), ("end", end_ms / 1000 + 1)];
     let get = |path| client.request(Method::GET, path).query(&[("q", query)]).query(&range);
     match parse(query).map(|query| query.body) {
+        Ok(Body::Metrics(_)) if flags.instant => {
+            // A count needs the exact times, which this route takes in ns.
+            let [start, end] = [start_ms, end_ms].map(|ms| format!("{ms}000000"));
+            let pairs = [("q", query), ("start", &start), ("end", &end)];
+            let request = client.request(Method::GET, "/api/metrics/query").query(&pairs);
+            show_series(flags, &client.send(request).await?.json()?, end_ms).await
+        }
+        Ok(_) if flags.instant => {
+            Err(Error::Usage("--instant needs a metrics query; add `| count_over_time()` to the search".into()))
+        }
         Ok(Body::Metrics(_)) => {
             let step_s = flags.step.unwrap_or_else(|| default_step_s(start_ms, end_ms));
             let request = get("/api/metrics/query_range").query(&[("step", step_s)]);
-            show_series(flags, &client.send(request).await?.json()?).await
+            show_series(flags, &client.send(request).await?.json()?, end_ms).await
         }
         Ok(_) if flags.output.format() == Some(QueryFormat::Plot) => {
             Err(Error::Usage("--format plot needs a metrics query; add `| rate()` to the search".into()))
@@ -99,14 +112,14 @@ pub(super) async fn run(flags: &TraceqlFlags) -> Result<(), Error> {
     }
 }
 
-async fn show_series(flags: &TraceqlFlags, found: &Json) -> Result<(), Error> {
+async fn show_series(flags: &TraceqlFlags, found: &Json, end_ms: i64) -> Result<(), Error> {
     if let Some(message) = found["message"].as_str() {
         out::note(format_args!("warning: {message}"))?;
     }
     if found["series"][0].is_null() {
         out::note(nothing::in_range(&flags.node, "spans", |tenant| tenant.spans).await)?;
     }
-    show(found, span_metrics::answer, &flags.output, true)
+    show(found, |json| span_metrics::answer(json, flags.instant.then_some(end_ms)), &flags.output, !flags.instant)
 }
 
 async fn show_traces(client: &Client, flags: &TraceqlFlags, found: &Json) -> Result<(), Error> {
@@ -132,7 +145,8 @@ fn is_trace_id(text: &str) -> bool {
     (1..=32).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-fn tell(answer: Answer) -> Result<Answer, Error> {
+/// Warns if shards are missing from the answer.
+pub(crate) fn tell(answer: Answer) -> Result<Answer, Error> {
     if let Some(partial) = &answer.partial {
         answer.warning.iter().try_for_each(|warning| out::note(format_args!("warning: {warning}")))?;
         out::note(format_args!(

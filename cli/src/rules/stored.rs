@@ -6,7 +6,7 @@ use reqwest::Method;
 use serde::Serialize;
 use serde_json::Value;
 use trine_query::go::yaml;
-use trine_query::rules::group::{Group, Language, read_group};
+use trine_query::rules::group::{Group, Language, read_stored_group};
 
 use super::name_of;
 use super::node::Node;
@@ -77,7 +77,7 @@ pub(super) async fn get(flags: &Selection) -> Result<(), Error> {
 
 /// Writes groups with their fields in the usual order.
 fn document(namespace: String, groups: &[Value], language: Language) -> Option<String> {
-    let groups = groups.iter().map(|group| read_group(&yaml::write(group).ok()?, language).ok());
+    let groups = groups.iter().map(|group| read_stored_group(&yaml::write(group).ok()?, language).ok());
     let text = yaml::write(&Document { namespace, groups: groups.collect::<Option<_>>()? }).ok()?;
     Some(format!("{}\n{text}", mark(language)))
 }

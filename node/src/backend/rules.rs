@@ -11,7 +11,7 @@ use trine_api::backend::{BacktestEvent, NotChanged, NotStored, Rules};
 use trine_collect::config::ScrapeConfig;
 use trine_protocol::alerting::{Alerting, NewSilence};
 use trine_query::go::yaml;
-use trine_query::rules::group::{Group, Language, read_group};
+use trine_query::rules::group::{Group, Language, read_stored_group};
 use trine_query::rules::status::{Alertmanagers, RuleStates};
 use trine_query::targets::{RelabelStep, TargetLabels, Targets, TargetsAsk};
 
@@ -68,7 +68,7 @@ impl Rules for ClusterBackend {
         let mut out: BTreeMap<String, Vec<Group>> = BTreeMap::new();
         let stored = self.cluster.rule_groups();
         for group in stored.iter().filter(|group| group.tenant == tenant && group.language == number(language)) {
-            match read_group(&group.text, language) {
+            match read_stored_group(&group.text, language) {
                 Ok(read) => out.entry(group.namespace.clone()).or_default().push(read),
                 Err(error) => warn!(group = group.name, ?error, "a stored rule group cannot be read"),
             }

@@ -1,5 +1,4 @@
 //! The values that the inner query of a filter has found, and their way to the shards (`docs/formats/filters.md`).
-use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
 use hashbrown::HashSet;
@@ -7,8 +6,8 @@ use prost::Message;
 use trine_store::index::{MatchOp, Matcher};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::Language;
 use super::filter::Filter;
+use super::{Language, trace_id};
 use crate::error::{Error, Result};
 use crate::memory::{Account, Charge, text_bytes};
 
@@ -16,67 +15,89 @@ const VALUES_MAX: usize = 100_000;
 const BYTES_MAX: usize = 8 << 20;
 /// A set of up to this size is looked up in the filters of blocks.
 const FEW: usize = 100;
-const ID_DIGITS: usize = 32;
+/// Bytes of a trace id as a text.
+const ID_BYTES: usize = 32;
 
 /// Distinct values, none of which is empty.
 #[derive(Debug)]
 pub(crate) struct ValueSet {
-    values: HashSet<String>,
+    /// Whether values that are trace ids go into `ids`. All others are in `texts`.
     has_ids: bool,
+    ids: HashSet<u128>,
+    texts: HashSet<String>,
     bytes: usize,
     held: Charge,
 }
 
 impl ValueSet {
     pub(crate) fn new(has_ids: bool, memory: &Account) -> Self {
-        Self { values: HashSet::new(), has_ids, bytes: 0, held: memory.open() }
+        Self { has_ids, ids: HashSet::new(), texts: HashSet::new(), bytes: 0, held: memory.open() }
     }
 
     /// Fails with [`Error::Limit`] if the set becomes too large.
     pub(crate) fn insert(&mut self, value: &str) -> Result<()> {
-        let value = self.canonical(value);
-        if value.is_empty() || self.values.contains(&*value) {
-            return Ok(());
+        if let Some(id) = self.id_of(value) {
+            return self.insert_id(id);
         }
-        self.bytes += value.len();
-        if self.values.len() == VALUES_MAX || self.bytes > BYTES_MAX {
+        if !value.is_empty() && !self.texts.contains(value) {
+            self.make_room(value.len())?;
+            self.texts.insert(value.to_owned());
+        }
+        Ok(())
+    }
+
+    /// The same for a trace id. Programs write zeros for no trace.
+    pub(crate) fn insert_id(&mut self, id: u128) -> Result<()> {
+        if id != 0 && !self.ids.contains(&id) {
+            self.make_room(ID_BYTES)?;
+            self.ids.insert(id);
+        }
+        Ok(())
+    }
+
+    fn make_room(&mut self, bytes: usize) -> Result<()> {
+        self.bytes += bytes;
+        if self.len() == VALUES_MAX || self.bytes > BYTES_MAX {
             let mib = BYTES_MAX >> 20;
             let message = format!(
                 "it finds more than {VALUES_MAX} values or {mib} MiB; narrow that query, or shorten the time range"
             );
             return Err(Error::Limit { message });
         }
-        self.held.add(text_bytes(&value))?;
-        self.values.insert(value.into_owned());
-        Ok(())
+        Ok(self.held.add(text_bytes("") + bytes as u64)?)
+    }
+
+    fn len(&self) -> usize {
+        self.ids.len() + self.texts.len()
+    }
+
+    fn id_of(&self, value: &str) -> Option<u128> {
+        if self.has_ids { trace_id::parse(value) } else { None }
     }
 
     pub(crate) fn extend<'v>(&mut self, values: impl IntoIterator<Item = &'v str>) -> Result<()> {
         values.into_iter().try_for_each(|value| self.insert(value))
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &str> {
-        self.values.iter().map(String::as_str)
+    pub(crate) fn absorb(&mut self, other: &Self) -> Result<()> {
+        other.ids.iter().try_for_each(|id| self.insert_id(*id))?;
+        self.extend(other.texts.iter().map(String::as_str))
     }
 
-    /// A trace id has 32 digits in lower case. Programs write zeros for no trace.
-    fn canonical<'v>(&self, value: &'v str) -> Cow<'v, str> {
-        if !self.has_ids {
-            return value.into();
-        }
-        match value.trim_start_matches('0') {
-            "" => "".into(),
-            _ if value.len() == ID_DIGITS && !value.bytes().any(|byte| byte.is_ascii_uppercase()) => value.into(),
-            digits => ("0".repeat(ID_DIGITS.saturating_sub(digits.len())) + &digits.to_ascii_lowercase()).into(),
-        }
+    /// A copy of each value.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = String> {
+        self.ids.iter().copied().map(trace_id::text).chain(self.texts.iter().cloned())
     }
 
     /// Appends the field that carries the set in a request of any language.
     pub(crate) fn encode(self, filter: Filter, out: &mut Vec<u8>) {
-        let mut values = Vec::from_iter(self.values);
+        let mut values = Vec::from_iter(self.texts);
         values.sort_unstable();
+        let mut ids = Vec::from_iter(self.ids);
+        ids.sort_unstable();
+        let ids = Vec::from_iter(ids.into_iter().map(u128::to_be_bytes)).into_flattened();
         let Filter { language, query, outer, inner } = filter;
-        let message = SetMessage { language: language as u32, query, outer, inner, values };
+        let message = SetMessage { language: language as u32, query, outer, inner, values, ids };
         out.append(&mut Carried { sets: vec![message.encode_to_vec().into()] }.encode_to_vec());
     }
 }
@@ -100,6 +121,8 @@ struct SetMessage {
     inner: String,
     #[prost(string, repeated, tag = "5")]
     values: Vec<String>,
+    #[prost(bytes = "vec", tag = "6")]
+    ids: Vec<u8>,
 }
 
 /// A filter with its values, beside the data.
@@ -108,7 +131,8 @@ pub struct Set {
     pub(crate) filter: Filter,
     values: ValueSet,
     digest: u128,
-    matcher: OnceLock<Matcher>,
+    matcher: OnceLock<(Matcher, Charge)>,
+    memory: Account,
 }
 
 impl PartialEq for Set {
@@ -120,36 +144,57 @@ impl PartialEq for Set {
 impl Set {
     fn decode(bytes: &[u8], memory: &Account) -> Result<Self> {
         let _decoding = crate::memory::decoding(memory, bytes.len())?;
-        let SetMessage { language, query, outer, inner, values: listed } =
+        let SetMessage { language, query, outer, inner, values: listed, ids } =
             SetMessage::decode(bytes).map_err(corrupt)?;
         let language = u8::try_from(language).ok().and_then(Language::from_u8);
         let filter = Filter { language: language.ok_or_else(|| corrupt("unknown language"))?, query, outer, inner };
         let mut values = ValueSet::new(filter.has_ids(), memory);
         values.extend(listed.iter().map(String::as_str))?;
-        // The matcher has a copy.
-        values.held.add(values.held.bytes())?;
-        Ok(Self { filter, values, digest: xxh3_128(bytes), matcher: OnceLock::new() })
+        let (ids, []) = ids.as_chunks::<16>() else { return Err(corrupt("a trace id is cut off")) };
+        ids.iter().try_for_each(|id| values.insert_id(u128::from_be_bytes(*id)))?;
+        Ok(Self { filter, values, digest: xxh3_128(bytes), matcher: OnceLock::new(), memory: memory.clone() })
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.values.len() == 0
     }
 
     pub(crate) fn contains(&self, value: &str) -> bool {
-        self.values.values.contains(&*self.values.canonical(value))
+        self.values.id_of(value).map_or_else(|| self.values.texts.contains(value), |id| self.contains_id(id))
     }
 
-    /// The values, if they are few and have one spelling each.
+    pub(crate) fn contains_id(&self, id: u128) -> bool {
+        self.values.ids.contains(&id)
+    }
+
+    /// All texts that the set contains, if it has few values.
     pub(crate) fn few(&self) -> Option<Vec<String>> {
-        let ValueSet { values, has_ids, .. } = &self.values;
-        (!has_ids && (1..=FEW).contains(&values.len())).then(|| values.iter().cloned().collect())
+        let spellings = self.few_ids()?.into_iter().flat_map(trace_id::spellings);
+        Some(spellings.chain(self.values.texts.iter().cloned()).collect())
+    }
+
+    /// The trace ids, if the set has few values.
+    pub(crate) fn few_ids(&self) -> Option<Vec<u128>> {
+        (self.values.len() <= FEW).then(|| self.values.ids.iter().copied().collect())
+    }
+
+    fn any_of(&self) -> Result<&Matcher> {
+        if let Some((known, _)) = self.matcher.get() {
+            return Ok(known);
+        }
+        let copy_bytes = self.values.held.bytes();
+        let held = self.memory.charge(copy_bytes)?;
+        // `Matcher::any_of` keeps one copy of `texts`. It makes two more for its regex, and escapes may double these.
+        let _building = self.memory.charge(2 * copy_bytes + 3 * self.values.bytes as u64)?;
+        let texts = Vec::from_iter(self.values.texts());
+        let mut any = Matcher::any_of(self.filter.label(&self.filter.outer)?, texts.iter().map(String::as_str));
+        // Caches use this text as a key. No valid regex equals it.
+        any.value = format!("({:x}", self.digest);
+        Ok(&self.matcher.get_or_init(|| (any, held)).0)
     }
 
     fn matcher(&self, is_negated: bool) -> Result<Matcher> {
-        let name = self.filter.label(&self.filter.outer)?;
-        let any = self.matcher.get_or_init(|| {
-            let mut any = Matcher::any_of(name, self.values.iter());
-            // Caches use this text as a key. No valid regex equals it.
-            any.value = format!("({:x}", self.digest);
-            any
-        });
-        let mut matcher = any.clone();
+        let mut matcher = self.any_of()?.clone();
         matcher.op = if is_negated { MatchOp::NotRegex } else { MatchOp::Regex };
         Ok(matcher)
     }
@@ -199,23 +244,37 @@ fn corrupt(reason: impl ToString) -> Error {
 mod tests {
     use super::*;
 
-    const FIXTURE: &[u8] = b"\xa2\x06\x12\x08\x01\x12\x02up\x1a\x01a\x22\x01b\x2a\x01x\x2a\x01y";
+    const FIXTURE: &[u8] = b"\xa2\x06\x2b\x08\x01\x12\x02up\x1a\x08trace:id\x22\x01b\x2a\x01x\x2a\x01y\
+        \x32\x10\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x0a\xbc";
 
     #[test]
     fn a_set_has_its_format_and_survives_any_changed_byte() {
-        let (filter, memory) = (Filter::parse(Language::PromQl, "on(a=b) up").unwrap(), Account::unbounded());
-        let (mut values, mut bytes) = (ValueSet::new(false, &memory), Vec::new());
-        values.extend(["y", "", "x", "y"]).unwrap();
+        let (filter, memory) = (Filter::parse(Language::PromQl, "on(trace:id=b) up").unwrap(), Account::unbounded());
+        let (mut values, mut bytes) = (ValueSet::new(true, &memory), Vec::new());
+        values.extend(["y", "", "x", "y", "ABC", "0abc", "00"]).unwrap();
         values.encode(filter.clone(), &mut bytes);
         assert_eq!(bytes, FIXTURE);
         let read = |bytes: Vec<u8>| Sets::of_payload(&bytes.into(), &memory)?.get(&filter);
         let set = read(bytes.clone()).unwrap();
-        assert_eq!(["x", "X", ""].map(|value| set.contains(value)), [true, false, false]);
+        assert_eq!(["x", "00ABC", "X", ""].map(|value| set.contains(value)), [true, true, false, false]);
         for (at, bits) in (0..bytes.len()).flat_map(|at| (1..=u8::MAX).map(move |bits| (at, bits))) {
             let mut changed = bytes.clone();
             changed[at] ^= bits;
             assert_ne!(read(changed).ok().as_ref(), Some(&set));
         }
+    }
+
+    #[test]
+    fn the_copies_for_a_matcher_are_charged() {
+        let filter = Filter::parse(Language::PromQl, "on(a) up").unwrap();
+        let (mut values, mut bytes) = (ValueSet::new(false, &Account::unbounded()), Vec::new());
+        values.insert(&".".repeat(1 << 20)).unwrap();
+        values.encode(filter.clone(), &mut bytes);
+        let fits = [6 << 20, 9 << 20].map(|max| {
+            let memory = crate::memory::QueryMemory::new(max, max).account();
+            Sets::of_payload(&bytes.clone().into(), &memory).unwrap().get(&filter).unwrap().matcher(false).is_ok()
+        });
+        assert_eq!(fits, [false, true]);
     }
 
     #[test]

@@ -3,8 +3,9 @@ use std::sync::Arc;
 
 use trine_store::index::MatchOp;
 
-use super::ast::{InSet, LabelFilter, LabelPick, LogExpr, RangeExpr, Stage};
+use super::ast::{Expr, InSet, LabelFilter, LabelPick, LogExpr, RangeExpr, Stage};
 use super::parser::parse_selector;
+use super::pipeline::{Pipeline, Wanted};
 use crate::error::Result;
 use crate::fragment::Language;
 use crate::fragment::filter::{Filter, ONLY_EQUALITY, not_allowed, refuse_in};
@@ -19,6 +20,22 @@ pub async fn scatter_of_selector(
     (start_ns, end_ns): (i64, i64),
 ) -> Result<Arc<dyn Scatter>> {
     filtered(scatter, ctx, Filter::of_selector(&parse_selector(selector)?)?, (start_ns, end_ns.saturating_sub(1))).await
+}
+
+impl Expr {
+    pub(crate) fn filters(&self) -> Result<Vec<Filter>> {
+        match self {
+            Self::Log(log) => log.filters(),
+            Self::Metric(metric) => {
+                Ok(metric.ranges().into_iter().map(RangeExpr::filters).collect::<Result<Vec<_>>>()?.concat())
+            }
+        }
+    }
+
+    /// Fails if a regex, pattern or template of a stage is wrong.
+    pub(crate) fn check_pipelines(&self) -> Result<()> {
+        self.logs().iter().try_for_each(|(log, _)| Pipeline::compile(&log.stages, Wanted::All).map(drop))
+    }
 }
 
 impl LogExpr {

@@ -422,3 +422,19 @@ fn check_version(version: u32) -> Result<()> {
 pub(super) fn corrupt(what: &'static str, reason: &str) -> Error {
     Error::Corrupt { what, reason: reason.to_owned() }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_for_values_has_its_format() {
+        let fixture = Bytes::from_static(
+            b"\x08\x01\x4a\x1e\x0a\x02{}\x11\x01\0\0\0\0\0\0\0\x19\x02\0\0\0\0\0\0\0\x22\x01a\x22\x01b\x28\x01",
+        );
+        let labels = vec!["a".to_owned(), "b".to_owned()];
+        let ask = Ask::Values(ValuesAsk { query: "{}".to_owned(), start_ns: 1, end_ns: 2, labels, has_ids: true });
+        assert_eq!(decode_request(&fixture).unwrap(), ask);
+        assert_eq!(encode_request(ask).payload, fixture);
+    }
+}

@@ -12,6 +12,7 @@ mod patterns;
 mod reply;
 mod rounds;
 mod select;
+mod sets;
 mod streams;
 mod tail;
 mod values;

@@ -29,7 +29,7 @@ pub(super) use self::line::{LineMatcher, text_of};
 pub use self::logfmt::logfmt_pairs;
 pub(super) use self::parser::{Need, Parser};
 pub(super) use self::pattern::Pattern;
-pub(super) use self::required::{Required, required_labels, stored_sets};
+pub(super) use self::required::{Required, are_verbatim, required_labels, required_sets, stored_sets};
 pub use self::selector::LineSelector;
 pub use self::template::{Digest, Host, StageScope, StageTemplate, TemplateError};
 use self::template::{Failed, Template};

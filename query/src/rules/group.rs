@@ -8,7 +8,7 @@ use serde_saphyr::Spanned;
 
 use crate::go::{template, yaml};
 use crate::promql::{format_duration_ms, parse_duration_ms};
-use crate::{logql, promql};
+use crate::{across, fragment, logql, promql};
 
 /// Language of a group's expressions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
@@ -99,17 +99,30 @@ pub fn read_file(text: &str, language: Language, options: ReadOptions) -> Result
             let message = format!("groupname: {:?} is repeated in the same file", raw.value.name);
             errors.push(yaml::Error::new(place, message));
         }
-        groups.push(group_of(raw.value, place, language, &mut errors));
+        groups.push(group_of(raw.value, place, language, check_with_filters, &mut errors));
     }
     if errors.is_empty() { Ok(groups) } else { Err(errors) }
 }
 
 /// Reads one group, as the rulers' APIs take it. Errors as [`read_file`].
 pub fn read_group(text: &str, language: Language) -> Result<Group, ReadGroupError> {
+    read_checked(text, language, check_with_filters)
+}
+
+/// Reads a group that a cluster has stored. A wrong filter across signals fails only its own rule, at each evaluation,
+/// because 0.2.0 took the names of filters for ordinary labels.
+pub fn read_stored_group(text: &str, language: Language) -> Result<Group, ReadGroupError> {
+    read_checked(text, language, check_expression)
+}
+
+/// Says why an expression is refused.
+type Check = fn(&str, Language) -> Result<(), String>;
+
+fn read_checked(text: &str, language: Language, check: Check) -> Result<Group, ReadGroupError> {
     let raw: Spanned<RawGroup> = yaml::read(text).map_err(ReadGroupError::Yaml)?;
     let mut errors = Vec::new();
     let place = place_of(&raw);
-    let group = group_of(raw.value, place, language, &mut errors);
+    let group = group_of(raw.value, place, language, check, &mut errors);
     if errors.is_empty() { Ok(group) } else { Err(ReadGroupError::Rules(errors)) }
 }
 
@@ -325,7 +338,13 @@ fn place_of<T>(raw: &Spanned<T>) -> (u64, u64) {
     (raw.referenced.line(), raw.referenced.column())
 }
 
-fn group_of(raw: RawGroup, place: (u64, u64), language: Language, errors: &mut Vec<yaml::Error>) -> Group {
+fn group_of(
+    raw: RawGroup,
+    place: (u64, u64),
+    language: Language,
+    check: Check,
+    errors: &mut Vec<yaml::Error>,
+) -> Group {
     let RawGroup { name, interval, query_offset, limit, labels, rules, evaluation_delay, _align, source_tenants } = raw;
     if !source_tenants.is_empty() {
         errors.push(yaml::Error::new(place, format!("group {name:?}: source_tenants is not supported")));
@@ -339,7 +358,7 @@ fn group_of(raw: RawGroup, place: (u64, u64), language: Language, errors: &mut V
     let mut out = Vec::with_capacity(rules.len());
     for (position, raw) in rules.into_iter().enumerate() {
         let place = place_of(&raw);
-        match rule_of(raw.value, place.0, language) {
+        match rule_of(raw.value, place.0, language, check) {
             Ok(rule) => out.push(rule),
             Err((rule, whys)) => {
                 errors.extend(whys.into_iter().map(|why| {
@@ -360,7 +379,7 @@ fn group_of(raw: RawGroup, place: (u64, u64), language: Language, errors: &mut V
 }
 
 /// The rule, or its name and all that is wrong with it.
-fn rule_of(raw: RawRule, line: u64, language: Language) -> Result<Rule, (String, Vec<String>)> {
+fn rule_of(raw: RawRule, line: u64, language: Language, check: Check) -> Result<Rule, (String, Vec<String>)> {
     let RawRule { record, alert, expr, for_, keep_firing_for, labels, annotations } = raw;
     let (record, alert) = (record.filter(|name| !name.is_empty()), alert.filter(|name| !name.is_empty()));
     let name = record.clone().or_else(|| alert.clone()).unwrap_or_default();
@@ -373,7 +392,7 @@ fn rule_of(raw: RawRule, line: u64, language: Language) -> Result<Rule, (String,
     let expr = expr.unwrap_or_default();
     if expr.trim().is_empty() {
         whys.push("field 'expr' must be set in rule".to_owned());
-    } else if let Err(why) = check_expression(&expr, language) {
+    } else if let Err(why) = check(&expr, language) {
         whys.push(format!("could not parse expression: {why}"));
     }
     if let Some(record) = &record {
@@ -429,6 +448,15 @@ fn check_expression(expr: &str, language: Language) -> Result<(), String> {
     }
 }
 
+fn check_with_filters(expr: &str, language: Language) -> Result<(), String> {
+    check_expression(expr, language)?;
+    let language = match language {
+        Language::PromQl => fragment::Language::PromQl,
+        Language::LogQl => fragment::Language::LogQl,
+    };
+    across::check(language, expr).map_err(|error| error.to_string())
+}
+
 /// Whether a rule may set a label of this name.
 fn is_label(name: &str) -> bool {
     !name.is_empty() && name != "__name__"
@@ -443,6 +471,13 @@ fn is_plain_name(name: &str, has_colons: bool) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_stored_group_loads_despite_a_wrong_filter() {
+        let text = "name: g\nrules: [{record: a, expr: 'up{__logql__=~`a`}'}]";
+        assert!(read_group(text, Language::PromQl).is_err());
+        assert_eq!(read_stored_group(text, Language::PromQl).unwrap().rules.len(), 1);
+    }
 
     #[test]
     fn nulls_are_empty_and_log_rules_have_plain_names() {

@@ -5,6 +5,7 @@ use trine_store::rows::{AttrCondition, AttrTest};
 use crate::traceql::ast::{
     AttributeScope, BinaryOp, Field, FieldExpr, Form, Intrinsic, Pipeline, SpansetExpr, SpansetOp, Stage, Static,
 };
+use crate::traceql::eval::condition::operands;
 use crate::traceql::eval::lookup::SERVICE_NAME;
 
 /// Alternatives of conjunctions, one of which some span of a match satisfies. `None`: nothing is known.
@@ -27,9 +28,10 @@ fn of_matching_set(expr: &SpansetExpr) -> Option<Vec<&FieldExpr>> {
         }
         SpansetExpr::Op { op: SpansetOp::Relation(_, Form::Not), right, .. } => of_matching_set(right),
         // Both sides must have spans, so either one will do.
-        SpansetExpr::Op { left, right, .. } => {
-            [of_matching_set(left), of_matching_set(right)].into_iter().flatten().max_by_key(|side| rarity(side))
-        }
+        SpansetExpr::Op { left, right, .. } => [of_matching_set(left), of_matching_set(right)]
+            .into_iter()
+            .flatten()
+            .max_by_key(|side| (trace_ids(side).is_some(), rarity(side))),
     }
 }
 
@@ -61,6 +63,20 @@ fn of_result_set(expr: &SpansetExpr) -> Option<Vec<&FieldExpr>> {
 
 fn first_set(pipeline: &Pipeline) -> Option<&SpansetExpr> {
     if let Stage::Spanset(expr) = pipeline.stages.first()? { Some(expr) } else { None }
+}
+
+/// The only traces whose spans may pass one of the filters, if filters across signals leave few.
+pub(crate) fn trace_ids(filters: &[&FieldExpr]) -> Option<Vec<u128>> {
+    let of_test = |test: &FieldExpr| match test {
+        FieldExpr::In { field, set, negated: false }
+            if set.is_empty() || *field == Field::TRACE_ID && set.filter.has_ids() =>
+        {
+            set.few_ids()
+        }
+        _ => None,
+    };
+    let of_each = filters.iter().map(|filter| operands(filter, BinaryOp::And).into_iter().find_map(of_test));
+    Some(of_each.collect::<Option<Vec<_>>>()?.concat())
 }
 
 /// Conditions for a span that passes one of the filters.

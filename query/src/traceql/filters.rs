@@ -5,9 +5,11 @@ use super::ast::{
     AttributeScope, BinaryOp, Body, Field, FieldExpr, MetricsExpr, MetricsFunction, Pipeline, Query, SpansetExpr,
     Stage, Static,
 };
+use super::eval::Plan;
 use super::eval::reads::Reads;
 use super::parser::{parse, parse_field};
 use super::scalar;
+use super::validate::validate;
 use crate::error::Result;
 use crate::fragment::Language;
 use crate::fragment::filter::{Filter, ONLY_EQUALITY, may_have_filter};
@@ -34,7 +36,14 @@ pub(crate) fn label_value(labels: &[(String, Value)], key: &Field) -> Option<Str
     Some(scalar::text(value)).filter(|text| text != "nil")
 }
 
-pub(super) fn of_text(query: &str) -> Result<Vec<Filter>> {
+/// Fails if the inner query of a filter or its key is wrong.
+pub(crate) fn check_inner(filter: &Filter) -> Result<()> {
+    let query = parse(&filter.query)?;
+    field(filter, &filter.inner)?;
+    if matches!(query.body, Body::Metrics(_)) { validate(&query) } else { Plan::new(&query).map(drop) }
+}
+
+pub(crate) fn of_text(query: &str) -> Result<Vec<Filter>> {
     if may_have_filter(query) { parse(query)?.filters() } else { Ok(Vec::new()) }
 }
 

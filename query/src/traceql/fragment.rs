@@ -326,3 +326,17 @@ impl Frame {
         check(frame.version).map(|()| frame)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_for_values_has_its_format() {
+        let fixture: &[u8] = b"\x08\x01\x42\x0e\x0a\x02{}\x12\x04\x08\x02\x10\x04\x1a\x02.a";
+        let bounds = Bounds { start_ns: 1, end_ns: 2, limit: 0, spans_per_set: 0 };
+        let ask = Ask::Values(Values { query: "{}".to_owned(), bounds, field: ".a".to_owned() });
+        assert_eq!(Request::read(fixture).unwrap(), ask);
+        assert_eq!(Request::new(ask).encode_to_vec(), fixture);
+    }
+}

@@ -170,6 +170,8 @@ pub enum Setting {
     RemoteWriteDelay,
     /// Whether queries may have filters across signals.
     QueryAcrossSignals,
+    /// Whether nodes serve the Model Context Protocol.
+    McpEnabled,
 }
 
 /// Values that a setting takes.
@@ -274,7 +276,8 @@ impl Setting {
     ];
 
     /// A table has these only after a change.
-    pub const FEATURES: [Self; 3] = [Self::RemoteWriteEnabled, Self::RemoteWriteDelay, Self::QueryAcrossSignals];
+    pub const FEATURES: [Self; 4] =
+        [Self::RemoteWriteEnabled, Self::RemoteWriteDelay, Self::QueryAcrossSignals, Self::McpEnabled];
 
     /// Whether nodes of 0.2.0 cannot read a change of the setting.
     pub(crate) fn needs_third_level(self) -> bool {
@@ -283,7 +286,7 @@ impl Setting {
 
     /// Whether the setting is a switch that an upgrade leaves off, although its default is on.
     pub(in crate::meta) fn is_off_after_upgrade(self) -> bool {
-        matches!(self, Self::RemoteWriteEnabled | Self::QueryAcrossSignals)
+        matches!(self, Self::RemoteWriteEnabled | Self::QueryAcrossSignals | Self::McpEnabled)
     }
 
     /// The settings of all groups.
@@ -321,6 +324,7 @@ impl Setting {
             Self::RemoteWriteEnabled => ("remote_write.enabled", SWITCH, 1),
             Self::RemoteWriteDelay => ("remote_write.delay", Form::Time(1_000, HOUR_MS / 2), 60_000),
             Self::QueryAcrossSignals => ("query.across_signals", SWITCH, 1),
+            Self::McpEnabled => ("mcp.enabled", SWITCH, 1),
             other => other.generator_row().or_else(|| other.logs_row()).unwrap_or_else(|| {
                 let (name, form) = other.limit_row();
                 (name, Form::Limit(form), 0)

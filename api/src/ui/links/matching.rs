@@ -3,6 +3,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use trine_protocol::links::{Label, Match};
+use trine_query::explain::SERVICE_LABELS;
 
 /// Usual names of one thing, the likeliest first.
 #[derive(Debug)]
@@ -13,10 +14,7 @@ pub(super) struct Names {
     pub(super) labels: &'static [&'static str],
 }
 
-pub(super) const SERVICE: Names = Names {
-    attributes: &["service.name"],
-    labels: &["service_name", "job", "app", "service", "app_kubernetes_io_name", "application", "container"],
-};
+pub(super) const SERVICE: Names = Names { attributes: &["service.name"], labels: SERVICE_LABELS };
 pub(super) const POD: Names = Names {
     // An SDK in a pod reports the name of the pod as that of the host.
     attributes: &["k8s.pod.name", "pod", "host.name"],

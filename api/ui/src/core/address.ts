@@ -7,8 +7,8 @@ export interface Address {
   params: URLSearchParams;
 }
 
-/** New values of parameters. An empty or undefined value removes the parameter. */
-export type Changes = Record<string, string | undefined>;
+/** New values of parameters. An empty or undefined value removes the parameter, and a list repeats it. */
+export type Changes = Record<string, string | string[] | undefined>;
 
 /** Address of the node's root, with a slash at its end. */
 export const ROOT = new URL('.', document.baseURI);
@@ -25,8 +25,10 @@ export const address = new Store(read());
 export function urlOf(path: string, changes: Changes = {}, kept?: URLSearchParams): string {
   const params = new URLSearchParams(kept);
   for (const [name, value] of Object.entries(changes)) {
-    if (value) params.set(name, value);
+    const [first, ...more] = [value].flat();
+    if (first) params.set(name, first);
     else params.delete(name);
+    for (const one of more) params.append(name, one ?? '');
   }
   const query = params.toString();
   return `${ROOT.href}${path}${query && `?${query}`}`;

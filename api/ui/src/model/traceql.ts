@@ -44,8 +44,10 @@ function attributeCondition(name: string, value: string): string {
   return /^(-?\d{1,18}(\.\d+)?|true|false)$/.test(value) ? `(${name} = ${value} || ${asText})` : asText;
 }
 
+export const METRICS_STAGE = /\|\s*(rate|compare|\w+_over_time)\s*\(/;
+
 /** Whether the query gives numbers. Otherwise it finds traces. */
-export const isMetricsQuery = (query: string): boolean => /\|\s*(rate|compare|\w+_over_time)\s*\(/.test(masked(query));
+export const isMetricsQuery = (query: string): boolean => METRICS_STAGE.test(masked(query));
 
 /** Whether the text is one intrinsic or attribute, and nothing more. */
 export const isField = (text: string): boolean => /^[\w.:/-]+("([^"\\]|\\.)*")?$/.test(text);

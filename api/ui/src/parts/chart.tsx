@@ -7,6 +7,9 @@ import { useView } from '../core/view';
 import { Empty, Text } from './basics';
 import { colorOf, dataOf, optionsOf, type Scene, type Shape } from './plot';
 import { beside, usePlot } from './use-plot';
+import type { Subject } from '../model/subject';
+import { ExplainRange } from './explain-link';
+import type { Range } from '../core/range';
 
 /** A point on the chart that is a link, such as an exemplar. */
 export interface Mark {
@@ -26,6 +29,10 @@ interface Props {
   marks?: Mark[];
   /** Time that gets a vertical line. */
   atMs?: number;
+  /** Range that is shaded. */
+  band?: Range;
+  /** Subject that Explain is offered for after a drag. */
+  subject?: Subject;
 }
 
 interface Cursor {
@@ -50,7 +57,7 @@ export function Chart(props: Props) {
   return props.frame.series.length > 0 ? <Plot {...props} /> : <Empty>No data in this range.</Empty>;
 }
 
-function Plot({ frame, label, unit = 'number', shape = 'lines', height = 180, marks = [], atMs }: Props) {
+function Plot({ frame, label, unit = 'number', shape = 'lines', height = 180, marks = [], atMs, band, subject }: Props) {
   const { utc } = useView();
   const [cursor, setCursor] = useState<Cursor>();
   const scene = useRef<Scene>({ frame, extraValues: [] });
@@ -60,7 +67,8 @@ function Plot({ frame, label, unit = 'number', shape = 'lines', height = 180, ma
 
   const hooks = { setCursor: [(plot: uPlot) => setCursor(cursorOf(plot))] };
   const options = () => ({ ...optionsOf(() => scene.current, shape, unit, utc), hooks, height });
-  const { box, isDrawn, percent } = usePlot(options, [colors, shape, unit, utc, height], data);
+  const name = JSON.stringify([label, subject]);
+  const { box, isDrawn, isDragged, percent } = usePlot(name, options, [colors, shape, unit, utc, height], data);
   const place = (value: number, scale: 'x' | 'y') => `${percent(value, scale)}%`;
   const isInRange = (timeMs = 0) => isDrawn && timeMs >= frame.range.startMs && timeMs <= frame.range.endMs;
   return (
@@ -70,6 +78,7 @@ function Plot({ frame, label, unit = 'number', shape = 'lines', height = 180, ma
       aria-label={`${label}: ${counted(frame.series.length, 'series', 'series')}`}
     >
       <div ref={box} />
+      {band && isDrawn && <div class="band" style={{ left: place(Math.max(band.startMs, frame.range.startMs), 'x'), right: `${100 - percent(band.endMs, 'x')}%` }} />}
       {atMs && isInRange(atMs) && <div class="moment" style={{ left: place(atMs, 'x') }} />}
       {marks
         .filter((mark) => isInRange(mark.timeMs))
@@ -87,6 +96,7 @@ function Plot({ frame, label, unit = 'number', shape = 'lines', height = 180, ma
           </a>
         ))}
       {cursor && <Tip frame={frame} cursor={cursor} unit={unit} />}
+      {isDragged && subject && <ExplainRange subject={subject} />}
     </figure>
   );
 }

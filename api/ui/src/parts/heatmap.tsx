@@ -8,6 +8,8 @@ import type { Cell, Heat } from '../model/heat';
 import { Empty } from './basics';
 import { AXIS, timeAxis, timeOptions } from './plot';
 import { beside, usePlot } from './use-plot';
+import type { Subject } from '../model/subject';
+import { ExplainRange } from './explain-link';
 
 interface Props {
   heat: Heat;
@@ -16,6 +18,8 @@ interface Props {
   formatBound(bound: number): string;
   formatValue?(value: number): string;
   height?: number;
+  /** Subject that Explain is offered for after a drag. */
+  subject?: Subject;
   /** Area that gets a frame. It may cover several cells. */
   selected?: Cell;
   /** Gets the cell of a click or of the key Enter, unless the cell is empty. */
@@ -123,16 +127,17 @@ export function HeatMap(props: Props) {
 }
 
 function Cells(props: Props) {
-  const { heat, label, height = 220, selected, onSelect, formatValue } = props;
+  const { heat, label, height = 220, selected, onSelect, formatValue, subject } = props;
   const { utc } = useView();
   const latest = useRef(props);
   latest.current = props;
   const [place, setPlace] = useState<Place>();
   const data = useMemo((): uPlot.AlignedData => [heat.timesMs, heat.timesMs.map(() => 0)], [heat]);
   const options = () => ({ ...optionsOf(() => latest.current, utc, setPlace), height });
-  const { box, percent } = usePlot(options, [utc, height], data);
+  const { box, isDragged, percent } = usePlot(JSON.stringify([label, subject]), options, [utc, height], data);
 
   const pressed = (event: KeyboardEvent) => {
+    if (event.target !== event.currentTarget) return;
     if (event.key === 'Enter') select(props, place);
     const move = MOVES[event.key];
     if (!move || event.altKey || event.metaKey) return;
@@ -175,6 +180,7 @@ function Cells(props: Props) {
           </div>
         )}
       </div>
+      {isDragged && subject && <ExplainRange subject={subject} />}
     </figure>
   );
 }

@@ -1,14 +1,19 @@
 // The life of a uPlot inside a component. Dragging over the plot sets the page's range.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
-import { textOf } from '../core/range';
-import { setRange } from '../core/view';
+import { type RangeText, textOf } from '../core/range';
+import { setRange, useView } from '../core/view';
 
-function zoom(plot: uPlot): void {
+/** The last drag. It outlives its plot, because a page may make a new plot for the new range. */
+let dragged: (RangeText & { name: string }) | undefined;
+
+function zoom(plot: uPlot, name: string): void {
   const { left, width } = plot.select;
   if (width === 0) return;
   const startMs = Math.floor(plot.posToVal(left, 'x'));
-  setRange(textOf({ startMs, endMs: Math.max(startMs + 1000, Math.ceil(plot.posToVal(left + width, 'x'))) }));
+  const endMs = Math.max(startMs + 1000, Math.ceil(plot.posToVal(left + width, 'x')));
+  dragged = { name, ...textOf({ startMs, endMs }) };
+  setRange(dragged);
   plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
 }
 
@@ -24,8 +29,12 @@ function onTheme(redraw: () => void): () => void {
   };
 }
 
-/** Draws into the element that gets `box`. New `inputs` make a new plot, and new data only a new drawing. */
-export function usePlot(optionsOf: () => Omit<uPlot.Options, 'width'>, inputs: unknown[], data: uPlot.AlignedData) {
+/**
+ * Draws into the element that gets `box`. New `inputs` make a new plot, and new data only a new drawing.
+ * `name` tells the plots of a page apart.
+ */
+export function usePlot(name: string, optionsOf: () => Omit<uPlot.Options, 'width'>, inputs: unknown[], data: uPlot.AlignedData) {
+  const { range } = useView();
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
   const [, setDrawings] = useState(0);
@@ -33,7 +42,8 @@ export function usePlot(optionsOf: () => Omit<uPlot.Options, 'width'>, inputs: u
     const element = box.current;
     if (!element) return;
     const options = optionsOf();
-    const plugins = [{ hooks: { setSelect: zoom, draw: () => setDrawings((drawings) => drawings + 1) } }];
+    const setSelect = (selected: uPlot) => zoom(selected, name);
+    const plugins = [{ hooks: { setSelect, draw: () => setDrawings((drawings) => drawings + 1) } }];
     const made = new uPlot({ ...options, plugins, width: element.clientWidth }, data, element);
     plot.current = made;
     const observer = new ResizeObserver(() => {
@@ -44,7 +54,7 @@ export function usePlot(optionsOf: () => Omit<uPlot.Options, 'width'>, inputs: u
       observer.disconnect();
       made.destroy();
     };
-  }, inputs);
+  }, [name, ...inputs]);
   useLayoutEffect(() => plot.current?.setData(data), [data]);
   useLayoutEffect(() => onTheme(() => plot.current?.redraw(false)), []);
 
@@ -53,7 +63,8 @@ export function usePlot(optionsOf: () => Omit<uPlot.Options, 'width'>, inputs: u
     const sizePx = (scale === 'x' ? plot.current?.width : plot.current?.height) || 1;
     return (100 * (plot.current?.valToPos(value, scale, true) ?? 0)) / uPlot.pxRatio / sizePx;
   };
-  return { box, isDrawn: plot.current !== undefined, percent };
+  const isDragged = dragged?.name === name && dragged.from === range.from && dragged.to === range.to;
+  return { box, isDragged, isDrawn: plot.current !== undefined, percent };
 }
 
 /** Returns the style that puts a tooltip on the wider side of a place. */

@@ -5,9 +5,12 @@ import { nowMs } from '../core/clock';
 import { parseDurationMs, RANGE_DEFAULT, rangeOfAddress } from '../core/range';
 import { firstTenant, isTenantList } from '../core/tenants';
 import type { View } from '../core/view';
+import { EXPLAIN_PATH } from '../model/subject';
 
 /** The cluster's own figures begin with its start, so a short range shows their curves sooner. */
 const RANGE_OWN = { from: 'now-5m', to: 'now' };
+/** The default of the route and of `trine explain`. */
+const RANGE_EXPLAIN = { from: 'now-10m', to: 'now' };
 const REFRESH_MS = { start: 10_000, own: 2000, min: 1000, max: 86_400_000 };
 
 export const isStart = (path: string): boolean => path === '' || path === 'ui';
@@ -39,11 +42,12 @@ export function viewOf({ path, params }: Address, tenant: string, isOwn: boolean
 
   const utc = zone === 'utc';
   const shared = { tenant, ...range.text, tz: utc ? 'utc' : undefined };
+  const usual = path === EXPLAIN_PATH ? RANGE_EXPLAIN : RANGE_DEFAULT;
   const view: View = {
     path,
     params,
     tenant,
-    range: range.text ?? (isOwn && isStart(path) ? RANGE_OWN : RANGE_DEFAULT),
+    range: range.text ?? (isOwn && isStart(path) ? RANGE_OWN : usual),
     utc,
     refreshMs,
     link: (target, changes) => urlOf(target, { ...shared, ...changes }),

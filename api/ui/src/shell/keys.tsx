@@ -7,6 +7,7 @@ import { Dialog } from '../parts/dialog';
 import { switchShortcuts, switchTheme, wantsShortcuts } from './preferences';
 import { moveRange } from './range-control';
 import { ROUTES } from './routes';
+import { followExplainLink } from '../parts/explain-link';
 
 export const showsKeys = new Store(false);
 
@@ -16,6 +17,7 @@ const KEYS: Record<string, [meaning: string, act: (view: View) => void]> = {
   '[': ['Earlier', ({ range }) => moveRange(range, -0.5, -0.5)],
   ']': ['Later', ({ range }) => moveRange(range, 0.5, 0.5)],
   '-': ['Zoom out', ({ range }) => moveRange(range, -0.5, 0.5)],
+  e: ['Explain the time range', followExplainLink],
   r: ['Refresh', reload],
   u: ['Switch between UTC and local time', ({ utc }) => change({ tz: utc ? '' : 'utc' })],
   d: ['Switch the theme', switchTheme],

@@ -7,6 +7,7 @@ import { setRange, useView } from '../core/view';
 import { Icon, Notices } from '../parts/basics';
 import { Dialog } from '../parts/dialog';
 import { Field, onFields } from '../parts/forms';
+import { isSinceAlert } from '../model/subject';
 
 const LENGTHS = ['5m', '15m', '30m', '1h', '3h', '6h', '12h', '24h', '2d', '7d', '14d', '30d'];
 
@@ -33,7 +34,7 @@ function titleOf({ from, to }: RangeText, utc: boolean): string {
 }
 
 export function RangeControl() {
-  const { range, utc } = useView();
+  const { range, utc, path, params } = useView();
   const [choosing, setChoosing] = useState(false);
   return (
     <>
@@ -42,7 +43,7 @@ export function RangeControl() {
           ‹
         </button>
         <button type="button" class="picker" id="range" title="Time range (t)" onClick={() => setChoosing(true)}>
-          {titleOf(range, utc)}
+          {isSinceAlert(path, params) ? 'Since the alert began' : titleOf(range, utc)}
         </button>
         <button
           type="button"

@@ -26,6 +26,7 @@ import { TracePage } from '../pages/traces/trace';
 import { TracesPage } from '../pages/traces/traces';
 import { OpenViewPage } from '../pages/views/open';
 import { ViewsPage } from '../pages/views/views';
+import { ExplainPage } from '../pages/explain/explain';
 
 export interface Route {
   /** A `*` at the end stands for any text. */
@@ -54,6 +55,7 @@ export const ROUTES: Route[] = [
   { ...DATA, path: 'graph', title: 'Metrics', page: MetricsPage, menu: 'Explore', key: 'm' },
   { ...DATA, path: 'ui/logs', title: 'Logs', page: LogsPage, menu: 'Explore', key: 'l' },
   { ...DATA, path: 'ui/traces', title: 'Traces', page: TracesPage, menu: 'Explore', key: 't' },
+  { ...DATA, path: 'ui/explain', title: 'Explain', page: ExplainPage, menu: 'Explore', key: 'e' },
   { ...TENANT, path: 'ui/views', title: 'Saved views', page: ViewsPage, menu: 'Explore', key: 'v' },
   { ...TENANT, path: 'ui/view/*', title: 'Saved view', page: OpenViewPage, below: 'ui/views' },
   { ...DATA, path: 'ui', title: 'Home', page: StartPage, below: '' },

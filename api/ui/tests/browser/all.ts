@@ -18,6 +18,7 @@ import { tierTests } from './tier';
 import { tracesTests } from './traces';
 import { upkeepTests } from './upkeep';
 import { viewsTests } from './views';
+import { explainTests } from './explain';
 
 function onShop(...tests: ((shop: Shop) => void)[]): void {
   // The tests are declared before the node runs, so they get an object that is filled later.
@@ -38,7 +39,7 @@ function demoTests(): void {
 
 const SUITES: Record<string, () => void> = {
   'first-minute': firstMinuteTests,
-  signals: () => onShop(servicesTests, metricsTests, logsTests),
+  signals: () => onShop(explainTests, servicesTests, metricsTests, logsTests),
   demo: demoTests,
   'on-call': onCallTests,
   cluster: clusterTests,

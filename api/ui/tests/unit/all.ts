@@ -8,5 +8,6 @@ import './metrics';
 import './queries';
 import './range';
 import './spans';
+import './subject';
 import './text';
 import './trace';

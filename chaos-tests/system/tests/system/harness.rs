@@ -11,5 +11,5 @@ pub(crate) use agent::Agent;
 pub(crate) use compare::assert_vectors_agree;
 pub(crate) use otlp::{Ids, Spans, spans_of};
 pub(crate) use otlp_json::json_of;
-pub(crate) use python::{grafana_modules, mcp_grafana, node_modules, old_python, sdk_python};
+pub(crate) use python::{grafana_modules, mcp_grafana, mcp_program, node_modules, old_python, sdk_python};
 pub(crate) use variables::{optional_program, setting};

@@ -11,6 +11,7 @@ mod differential_logs;
 mod differential_traces;
 mod disk;
 mod edges;
+mod explain;
 mod harness;
 mod host_names;
 mod logqltest;

@@ -14,6 +14,7 @@ mod limits;
 mod log_agents;
 mod log_clients;
 mod loghub_push;
+mod mcp;
 mod monitors;
 mod on_call;
 mod otel_sdk_traces;

@@ -62,6 +62,13 @@ async fn data_of_three_nodes_of_the_second_release_opens_whole() {
 }
 
 #[test]
+fn explain_asks_to_upgrade_a_node_of_the_second_release() {
+    let Some(kept) = Kept::of_second_release() else { return };
+    let refusal = Nodes::found(&[&kept.binary()]).run_with(&binary(), "explain --service a").unwrap_err();
+    assert!(refusal.contains("needs a release after 0.2.0"), "{refusal}");
+}
+
+#[test]
 fn a_backup_of_the_second_release_is_restored() {
     let Some(kept) = Kept::of_second_release() else { return };
     let dir = tempfile::tempdir().unwrap();

@@ -1,6 +1,7 @@
 //! `trine query`, `trine inspect` and `trine export` against one node, and Debian's promtool on what was exported.
 mod commands;
-mod demo;
+pub(crate) mod demo;
+mod explain;
 mod grafana;
 mod logs;
 pub(crate) mod metrics;

@@ -37,6 +37,11 @@ impl Scale {
         }
     }
 
+    /// The same scale with a tick at each end, and none between.
+    pub(super) fn ends_only(self) -> Self {
+        Self { step: self.to - self.from, ..self }
+    }
+
     /// Where a value is, from 0 to 1.
     pub(crate) fn part(&self, value: f64) -> f64 {
         let all = self.to / 2.0 - self.from / 2.0;

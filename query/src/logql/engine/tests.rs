@@ -3,6 +3,7 @@ mod agreement;
 mod columns;
 mod fields;
 mod memory;
+mod sets;
 mod templates;
 
 use std::sync::Arc;

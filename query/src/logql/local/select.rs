@@ -1,15 +1,15 @@
 //! Makes the scan of a log query, and removes lines by the conditions that need no pipeline.
-use memchr::memmem::Finder;
 use trine_store::index::Matcher;
-use trine_store::model::{Scope, ValueType};
-use trine_store::rows::{LogChunk, Mask, Needles, RowScan, StreamSelector, ValueRef};
+use trine_store::model::ValueType;
+use trine_store::rows::{LogChunk, Mask, Needles, RowScan, StreamSelector};
 
 use super::field_filter;
+use super::sets::{RequiredSet, has_label, retain_in_set, retain_with_value};
 use crate::error::Result;
 use crate::logql::ast::{InSet, LogExpr};
 use crate::logql::fragment::Cost;
 use crate::logql::metadata_name;
-use crate::logql::pipeline::{LineMatcher, Pipeline, Required, Wanted, required_labels, stored_sets};
+use crate::logql::pipeline::{LineMatcher, Pipeline, Required, Wanted, required_labels, required_sets, stored_sets};
 use crate::memory::Account;
 
 /// A pipeline that is split into conditions on columns and the stages that see the remaining lines.
@@ -19,6 +19,7 @@ pub(super) struct Selector {
     filters: Vec<LineMatcher>,
     /// Each label that must have certain values, and these values for the word filter.
     required: Vec<(Required, Needles)>,
+    required_sets: Vec<RequiredSet>,
     sets: Vec<InSet>,
     /// The first parser and its label filters, for the columns of fields.
     field_filter: Option<Pipeline>,
@@ -37,6 +38,7 @@ impl Selector {
             matchers: log.matchers.clone(),
             filters,
             required,
+            required_sets: required_sets(&log.stages).map(RequiredSet::new).collect(),
             sets: stored_sets(&log.stages),
             field_filter,
             pipeline,
@@ -61,6 +63,7 @@ impl Selector {
             .iter()
             .filter(|(required, _)| required.may_be_parsed && required.is_verbatim())
             .map(|(_, needles)| needles)
+            .chain(self.required_sets.iter().filter_map(RequiredSet::needles))
             .collect()
     }
 
@@ -73,11 +76,12 @@ impl Selector {
                 return Ok(true);
             }
         }
-        Ok(false)
+        self.required_sets.iter().try_fold(false, |is_out, set| Ok(is_out || set.rules_out(chunk)?))
     }
 
     /// Removes lines that cannot pass. The pipeline may drop more.
     pub(super) fn narrow(&self, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<()> {
+        self.required_sets.iter().try_for_each(|set| set.narrow(chunk, mask))?;
         let columns = if self.required.is_empty() { Vec::new() } else { chunk.metadata_columns() };
         let mut in_lines = Vec::new();
         for (required, needles) in &self.required {
@@ -102,37 +106,11 @@ impl Selector {
             self.field_filter.as_ref().map(|filter| field_filter::narrow(filter, chunk, mask)).transpose()?.flatten();
         // Lines that have passed by their columns need not be read.
         passed.iter().for_each(|passed| mask.subtract(passed));
-        in_lines.into_iter().try_for_each(|required| retain_with_value(chunk, mask, required))?;
+        in_lines.into_iter().try_for_each(|required| retain_with_value(chunk, mask, &required.values))?;
+        self.required_sets.iter().try_for_each(|set| set.search_lines(chunk, mask))?;
         passed.iter().for_each(|passed| mask.add(passed));
         Ok(())
     }
-}
-
-/// Tests each value of the metadata once. Keys that several labels or columns may have are left to the pipeline.
-fn retain_in_set(filter: &InSet, chunk: &LogChunk<'_>, mask: &mut Mask) -> Result<()> {
-    if mask.is_empty() || filter.labels.iter().any(|name| has_label(chunk, name)) {
-        return Ok(());
-    }
-    let mut columns = chunk.metadata_columns();
-    columns.retain(|(key, _)| filter.labels.iter().any(|name| metadata_name(key) == *name));
-    match columns[..] {
-        [] if !filter.keeps("") => mask.clear(),
-        [(key, ValueType::Str)] => {
-            let (values, (ids, count)) = (chunk.columns().values(Scope::Record, key)?, chunk.metadata_ids(key)?);
-            mask.retain_by_id(&ids, count, |id| {
-                filter.keeps(if let Some(ValueRef::Str(text)) = values.get(id) { text } else { "" })
-            });
-        }
-        _ => {}
-    }
-    Ok(())
-}
-
-fn has_label(chunk: &LogChunk<'_>, name: &str) -> bool {
-    chunk
-        .stretches()
-        .iter()
-        .any(|stretch| chunk.stream(stretch).labels().is_some_and(|labels| labels.get(name).is_some()))
 }
 
 /// A scan of the lines of some streams in a half-open range.
@@ -171,15 +149,6 @@ fn with_needles(required: Required) -> (Required, Needles) {
     let mut needles = Needles::default();
     needles.require_any_unescaped(required.values.iter().map(String::as_bytes));
     (required, needles)
-}
-
-/// Keeps the lines in which a parser may find one of the values.
-fn retain_with_value(chunk: &LogChunk<'_>, mask: &mut Mask, required: &Required) -> Result<()> {
-    let finders: Vec<Finder<'_>> = required.values.iter().map(Finder::new).collect();
-    // An escape may hide the value.
-    let may_have =
-        |line: &[u8]| finders.iter().any(|f| f.find(line).is_some()) || memchr::memchr(b'\\', line).is_some();
-    Ok(chunk.retain_lines(mask, may_have)?)
 }
 
 /// The cost of looking at some lines. Their bytes are the stretches' averages.

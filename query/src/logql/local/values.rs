@@ -24,13 +24,13 @@ pub(super) fn run(job: &mut Job<'_, '_>, ask: &ValuesAsk) -> Result<()> {
     let hidden = Hidden::of(job.tenant, job.shards, range, limits)?;
     let search = Search { selector, hidden, ask: ask.clone(), limits: limits.clone() };
     let mut all = search.begin();
-    rounds::run(search, (job.shards, &scan), limits, |found| all.extend(found.iter()))?;
-    let mut values = all.iter().peekable();
+    rounds::run(search, (job.shards, &scan), limits, |found| all.absorb(&found))?;
+    let mut values = all.texts().peekable();
     while values.peek().is_some() {
         let mut bytes = 0;
         let frame =
             std::iter::from_fn(|| values.next_if(|_| bytes < FRAME_BYTES).inspect(|value| bytes += value.len() + 4));
-        job.replies.send(Reply::Texts(Texts { texts: frame.map(str::to_owned).collect() }))?;
+        job.replies.send(Reply::Texts(Texts { texts: frame.collect() }))?;
     }
     Ok(())
 }

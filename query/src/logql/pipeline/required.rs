@@ -12,19 +12,51 @@ pub(in super::super) struct Required {
 }
 
 impl Required {
-    /// Whether a line without escapes must contain a value to give it. Parsers put blanks in the place of invalid bytes.
     pub(in super::super) fn is_verbatim(&self) -> bool {
-        self.values.iter().all(|value| !value.contains([' ', char::REPLACEMENT_CHARACTER]))
+        are_verbatim(&self.values)
     }
 }
 
-/// The labels of all filters up to the first stage that makes labels from anything but the stored line.
+/// Whether a line without escapes must contain a value to give it. Parsers put blanks in the place of invalid bytes.
+pub(in super::super) fn are_verbatim(values: &[String]) -> bool {
+    values.iter().all(|value| !value.contains([' ', char::REPLACEMENT_CHARACTER]))
+}
+
+/// The labels that filters restrict to a few values.
 pub(in super::super) fn required_labels(stages: &[Stage]) -> Vec<Required> {
+    let required = |(filter, may_be_parsed): (&LabelFilter, bool)| {
+        let (name, values) = match filter {
+            // A trace id has several names and spellings, so `required_sets` serves it.
+            LabelFilter::In(filter) if !filter.keeps("") && !filter.set.filter.has_ids() => {
+                (&filter.labels[0], filter.set.few()?)
+            }
+            LabelFilter::Match(m) => (&m.name, Vec::from_iter(m.literal_set()?.into_iter().map(str::to_owned))),
+            _ => return None,
+        };
+        (is_plain(name) && !values.iter().any(String::is_empty)).then(|| Required {
+            name: name.clone(),
+            values,
+            may_be_parsed,
+        })
+    };
+    conditions(stages).into_iter().filter_map(required).collect()
+}
+
+/// The filters across signals that keep only lines with a value of their set, and whether a parser comes before each.
+pub(in super::super) fn required_sets(stages: &[Stage]) -> impl Iterator<Item = (&InSet, bool)> {
+    conditions(stages).into_iter().filter_map(|(filter, may_be_parsed)| match filter {
+        LabelFilter::In(filter) if !filter.keeps("") && is_plain(&filter.labels[0]) => Some((filter, may_be_parsed)),
+        _ => None,
+    })
+}
+
+/// All filters up to the first stage that makes labels from anything but the stored line, and whether a parser comes before each.
+fn conditions(stages: &[Stage]) -> Vec<(&LabelFilter, bool)> {
     let mut found = Vec::new();
     let (mut may_be_parsed, mut is_line_changed) = (false, false);
     for stage in stages {
         match stage {
-            Stage::LabelFilter(filter) => required_by(filter, may_be_parsed, &mut found),
+            Stage::LabelFilter(filter) => add_operands(filter, may_be_parsed, &mut found),
             Stage::LineFilter(_) | Stage::Drop(_) | Stage::Keep(_) => {}
             Stage::LineFormat(_) | Stage::Decolorize => is_line_changed = true,
             Stage::Json(_) | Stage::Logfmt { .. } | Stage::Regexp(_) | Stage::Pattern(_) if !is_line_changed => {
@@ -36,26 +68,10 @@ pub(in super::super) fn required_labels(stages: &[Stage]) -> Vec<Required> {
     found
 }
 
-fn required_by(filter: &LabelFilter, may_be_parsed: bool, found: &mut Vec<Required>) {
+fn add_operands<'s>(filter: &'s LabelFilter, may_be_parsed: bool, found: &mut Vec<(&'s LabelFilter, bool)>) {
     match filter {
-        LabelFilter::And(a, b) => {
-            required_by(a, may_be_parsed, found);
-            required_by(b, may_be_parsed, found);
-        }
-        LabelFilter::In(filter) if !filter.keeps("") && is_plain(&filter.labels[0]) => {
-            found.extend(filter.set.few().map(|values| Required {
-                name: filter.labels[0].clone(),
-                values,
-                may_be_parsed,
-            }));
-        }
-        LabelFilter::Match(m) if is_plain(&m.name) => {
-            if let Some(values) = m.literal_set().filter(|values| values.iter().all(|v| !v.is_empty())) {
-                let values = values.into_iter().map(str::to_owned).collect();
-                found.push(Required { name: m.name.clone(), values, may_be_parsed });
-            }
-        }
-        _ => {}
+        LabelFilter::And(a, b) => [a, b].into_iter().for_each(|side| add_operands(side, may_be_parsed, found)),
+        _ => found.push((filter, may_be_parsed)),
     }
 }
 

@@ -108,6 +108,8 @@ impl Test {
             }
         });
         let hint = match conditions::of_expr(expr).as_deref() {
+            // The storage would compare each value with all texts of the set.
+            _ if matches!(expr, FieldExpr::In { .. }) => None,
             Some([all]) => all.iter().find(|hint| hint.is_of_rows() && hint.test != AttrTest::Exists).cloned(),
             _ => None,
         };
@@ -123,6 +125,16 @@ impl Test {
                 chunk.retain_roots(rows)?;
             }
             return Ok(self.is_root_test);
+        }
+        if let Expr::In { field, set, negated } = &self.expr
+            && *field == Field::TRACE_ID
+            && set.filter.has_ids()
+        {
+            let table = chunk.traces()?;
+            rows.retain_by_id(&table.trace_of, table.traces.len() as u32, |trace| {
+                set.contains_id(u128::from_be_bytes(table.traces[trace as usize].id)) != *negated
+            });
+            return Ok(true);
         }
         if let Some(AttrCondition { scope: Some(scope), key, test }) = &self.hint {
             chunk.values(*scope, key)?.narrow(test, rows);

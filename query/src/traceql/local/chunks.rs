@@ -1,9 +1,10 @@
 //! The chunks of a node's shards that a fragment reads, newest first.
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use trine_store::read_at::ReadAhead;
-use trine_store::rows::{Mask, RowScan, SpanChunk, SpanChunks};
+use trine_store::rows::{Mask, RowScan, RowsView, SpanChunk, SpanChunks};
 
 use super::Shards;
 use crate::cold::{WINDOW_BYTES_MAX, Window};
@@ -37,11 +38,23 @@ impl Chunks {
         let (min_ns, max_ns) = range.half_open();
         let conditions = needed.as_deref().and_then(conditions::of_any).unwrap_or_default();
         let scan = RowScan { conditions, memory: limits.memory.clone(), ..RowScan::new(shards.tenant, min_ns, max_ns) };
-        let shards: Vec<SpanChunks> =
-            shards.traces().map(|view| Ok(view.span_chunks(&scan)?)).collect::<Result<_>>()?;
+        let ids = needed.as_deref().and_then(conditions::trace_ids);
+        let mut listed = Vec::new();
         let mut order = Vec::new();
-        for (chunks, shard) in shards.iter().zip(0..) {
-            order.extend(chunks.latest_starts().zip(0..).map(|(latest_ns, at)| (latest_ns, shard, at)));
+        for (view, shard) in shards.traces().zip(0..) {
+            let chunks = view.span_chunks(&scan)?;
+            // A lookup reads a page of each block's index, which costs about as much as a chunk.
+            let ids = ids.as_ref().filter(|ids| ids.len() * view.blocks.len().max(1) < chunks.latest_starts().count());
+            let starts = ids.map(|ids| starts_of(view, shards.tenant, ids, limits)).transpose()?;
+            for (latest_ns, at) in chunks.latest_starts().zip(0u32..) {
+                let is_needed = match starts.as_ref().map(|(starts, _)| starts.range(..=latest_ns).next_back()) {
+                    Some(Some(start_ns)) => chunks.chunk(at as usize)?.time_range().0 <= *start_ns,
+                    Some(None) => false,
+                    None => true,
+                };
+                order.extend(is_needed.then_some((latest_ns, shard, at)));
+            }
+            listed.push(chunks);
         }
         order.sort_unstable_by_key(|chunk| Reverse(chunk.0));
         let needed = match needed {
@@ -50,7 +63,7 @@ impl Chunks {
         };
         Ok(Self {
             _held: limits.memory.charge(size_of_val(&order[..]) as u64)?,
-            shards,
+            shards: listed,
             order,
             needed,
             filtered: AtomicUsize::new(0),
@@ -107,4 +120,18 @@ impl Chunks {
     pub(super) fn bytes_decompressed(&self) -> u64 {
         self.shards.iter().map(SpanChunks::bytes_decompressed).sum()
     }
+}
+
+/// Looks traces up in the index, and returns the starts of their spans in ns.
+fn starts_of(view: &RowsView, tenant: &str, ids: &[u128], limits: &FragmentLimits) -> Result<(BTreeSet<i64>, Charge)> {
+    let mut starts = BTreeSet::new();
+    let mut held = limits.memory.open();
+    // One at a time, because a lookup keeps the granules of its spans open.
+    for id in ids {
+        limits.stop.check()?;
+        let spans = view.trace(tenant, &id.to_be_bytes(), &limits.memory)?;
+        held.add(3 * (spans.len() * size_of::<i64>()) as u64)?;
+        starts.extend(spans.rows().map(|span| span.time_ns()));
+    }
+    Ok((starts, held))
 }

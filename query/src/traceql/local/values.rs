@@ -9,7 +9,7 @@ use crate::fragment::set::ValueSet;
 use crate::memory::Account;
 use crate::traceql::ast::Field;
 use crate::traceql::columns::FieldColumn;
-use crate::traceql::eval::lookup::{At, hex};
+use crate::traceql::eval::lookup::At;
 use crate::traceql::eval::pipeline::searched;
 use crate::traceql::eval::value::Val;
 use crate::traceql::fragment::{ValueMessage, Values};
@@ -20,8 +20,8 @@ pub(super) fn values(ask: &Values, shards: Shards<'_>, frames: &mut Frames<'_, '
     let (key, query) = (Key(parse_field(&ask.field)?), parse(&ask.query)?);
     let spans = (shards, ask.bounds.range());
     let partials = visit(key, searched(&query)?, spans, frames.limits, &mut SearchMetrics::default())?;
-    let mut all = partials.iter().flat_map(ValueSet::iter);
-    all.try_for_each(|value| frames.value(ValueMessage { tag_type: 0, value: value.to_owned() }))
+    let mut all = partials.iter().flat_map(ValueSet::texts);
+    all.try_for_each(|value| frames.value(ValueMessage { tag_type: 0, value }))
 }
 
 struct Key(Field);
@@ -35,11 +35,14 @@ impl Visitor for Key {
     }
 
     fn begin(&self, memory: &Account) -> ValueSet {
-        ValueSet::new(false, memory)
+        ValueSet::new(self.0 == Field::TRACE_ID, memory)
     }
 
     fn columns(&self, chunk: &SpanChunk<'_>, rows: &mut Mask, found: &mut ValueSet) -> Result<()> {
-        if let Some(column) = FieldColumn::read(chunk, &self.0)? {
+        if self.0 == Field::TRACE_ID {
+            rows.iter().try_for_each(|row| found.insert_id(u128::from_be_bytes(chunk.trace_id(row)?)))?;
+            rows.clear();
+        } else if let Some(column) = FieldColumn::read(chunk, &self.0)? {
             rows.ids(column.ids(), column.count()).iter().try_for_each(|id| insert(&column.value(id)?, found))?;
             rows.clear();
         }
@@ -47,7 +50,11 @@ impl Visitor for Key {
     }
 
     fn span(&self, at: At<'_>, trace_id: TraceId, found: &mut ValueSet) -> Result<()> {
-        if self.0 == Field::TRACE_ID { found.insert(&hex(&trace_id)) } else { insert(&at.field(&self.0), found) }
+        if self.0 == Field::TRACE_ID {
+            found.insert_id(u128::from_be_bytes(trace_id))
+        } else {
+            insert(&at.field(&self.0), found)
+        }
     }
 }
 

@@ -233,6 +233,28 @@ fn a_selection_compared_with_the_rest() {
 }
 
 #[test]
+fn the_hint_per_trace_counts_a_trace_once_in_each_series_and_step() {
+    let spans = shop();
+    let counts = request("{} | count_over_time() by (resource.service.name) with (per_trace=true)", &spans);
+    let compared = request("{} | compare({}, 100) with (per_trace=true)", &spans);
+    let mut seen = std::collections::BTreeSet::new();
+    let is_first = |span: &&SpanRow| {
+        seen.insert((span.trace_id().to_vec(), span.stream.service_name().to_owned(), bucket_ms(&counts, span)))
+    };
+    let firsts: Vec<SpanRow> = spans.iter().filter(is_first).cloned().collect();
+    assert!(firsts.len() < spans.len());
+    let wanted =
+        by_hand(&counts, &firsts, |span| Some((format!("resource.service.name={}", span.stream.service_name()), 1.0)));
+    for scatter in clusters(&spans) {
+        let [counted, compared] = [&counts, &compared].map(|request| found(&ask(&scatter, request)));
+        for (labels, steps) in &wanted {
+            assert!(steps.iter().all(|(ms, traces)| counted[labels][ms] == traces.len() as f64), "{labels}");
+            assert_eq!(compared[&format!("__meta_type=selection,{labels}")], counted[labels]);
+        }
+    }
+}
+
+#[test]
 fn answers_are_bounded_and_wrong_queries_refused() {
     let spans = shop();
     let [scatter, _] = clusters(&spans);

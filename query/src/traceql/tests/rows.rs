@@ -17,6 +17,7 @@ use crate::error::Result;
 use crate::fragment::{Fragment, FragmentLimits};
 use crate::fragment_items;
 use crate::helpers::Helpers;
+use crate::rules::overlay::Overlay;
 use crate::scatter::{Item, QueryContext, Scatter};
 use crate::traceql::model::{SearchQuery, SearchRequest, SpanRow};
 use crate::traceql::search;
@@ -118,5 +119,22 @@ fn granules_are_not_skipped_when_an_array_matches() {
         let request = SearchRequest { query, start_ns: 0, end_ns: i64::MAX, limit: 100, spans_per_set: 3 };
         let answer = block_on(search(&scatter, &context(), &request)).unwrap();
         assert_eq!(answer.traces.len(), 9, "{:?}", request.query);
+    }
+}
+
+#[test]
+fn a_filter_by_a_few_trace_ids_reads_only_their_granules() {
+    let span = |n: i64| {
+        let span = SpanBuilder::new((n / 50 + 1) as u8, (n % 50 + 1) as u8, 0, "a");
+        span.at((n + 1) * 1_000_000, 1).attr("n", Value::Int(n)).build()
+    };
+    let cluster = RowsCluster::new(&Vec::from_iter((0..6000).map(span)), 1);
+    let scatter: Arc<dyn Scatter> = Arc::new(Overlay::before(Arc::new(cluster)));
+    for (inner, expected) in [(".n = 120 || .n = 3000 || .n = 5999", vec![120, 61, 3]), (".n < 0", vec![])] {
+        let query = SearchQuery::TraceQl(format!("{{ .n >= 0 && .__traceql__ = `{{ {inner} }}` }}"));
+        let request = SearchRequest { query, start_ns: 0, end_ns: 10_000_000_000, limit: 100, spans_per_set: 3 };
+        let answer = block_on(search(&scatter, &context(), &request)).unwrap();
+        assert_eq!(Vec::from_iter(answer.traces.iter().map(|hit| hit.trace_id[0])), expected);
+        assert!(answer.metrics.inspected_spans <= 400 * expected.len() as u64, "{:?}", answer.metrics);
     }
 }

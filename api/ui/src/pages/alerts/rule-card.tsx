@@ -12,6 +12,8 @@ import { useReadOnlyReason } from './notices';
 import { unitOfRule } from './rule-graph';
 import { ruleParams } from './rule-key';
 import { EditLink, Expression } from './rules';
+import { ExplainLink } from '../../parts/explain-link';
+import { alertSubject, type Subject } from '../../model/subject';
 
 const ALERTS_FIRST = 10;
 const ALERTS_MORE = 100;
@@ -22,7 +24,7 @@ export function RuleCard({
   alerting,
   onSilence,
 }: GroupRule & { alerting?: Alerting; onSilence(labels: Labels): void }) {
-  const { link, path } = useView();
+  const { link, path, range } = useView();
   const [shown, setShown] = useState(ALERTS_FIRST);
   const maySilence = !useReadOnlyReason() && Boolean(alerting?.alertmanagers);
   const alerts = rule.alerts ?? [];
@@ -45,6 +47,7 @@ export function RuleCard({
               Graph and history
             </a>
           )}
+{path === 'ui/alert' && alerts.length === 0 && <ExplainLink subject={{ alert: rule.name, tenant: group.tenant, ...range }} />}
           <EditLink group={group} rule={rule} />
         </div>
       }
@@ -56,6 +59,7 @@ export function RuleCard({
             <AlertItem
               key={labelsKey(alert.labels)}
               alert={alert}
+ subject={{ ...alertSubject(rule.name, alert.labels), tenant: group.tenant, from: '', to: '' }}
               alerting={alerting}
               unit={unitOfRule(group.signal, rule.query)}
               onSilence={maySilence ? onSilence : undefined}
@@ -71,11 +75,13 @@ export function RuleCard({
 
 function AlertItem({
   alert,
+  subject,
   unit,
   alerting,
   onSilence,
 }: {
   alert: Alert;
+  subject: Subject;
   unit: Unit;
   alerting?: Alerting;
   onSilence?(labels: Labels): void;
@@ -89,6 +95,7 @@ function AlertItem({
         <span class="dim">
           started <Ago timeMs={Date.parse(alert.activeAt)} /> · value {inUnit(Number(alert.value), unit)}
         </span>
+<ExplainLink subject={subject} />
         {isSilenced && (
           <a class="button" href={link('ui/silences')}>
             Show silences

@@ -14,6 +14,7 @@ import { unitOfLogql, unitOfPromql } from '../../model/units';
 import { Result } from '../../parts/basics';
 import { Chart, Legend } from '../../parts/chart';
 import { colorOf } from '../../parts/plot';
+import type { Subject } from '../../model/subject';
 
 const SERIES_MAX = 200;
 
@@ -28,15 +29,16 @@ export function RuleGraph({ tenant, signal, condition }: { tenant: string; signa
     return queryLogMetrics({ ...ask, tenant }, query);
   };
   const unit = unitOfRule(signal, query);
+  const subject = signal === 'logs' ? { tenant, logql: query } : { tenant, promql: query };
   const loaded = useLoad([tenant, signal, query], load, { skip: !query.trim() });
   return (
     <Result of={loaded}>
-      {(frame) => <Graph frame={frame} unit={unit} threshold={operator ? parseThreshold(threshold) : undefined} />}
+      {(frame) => <Graph frame={frame} subject={subject} unit={unit} threshold={operator ? parseThreshold(threshold) : undefined} />}
     </Result>
   );
 }
 
-function Graph({ frame, unit, threshold }: { frame: Frame; unit: Unit; threshold?: number }) {
+function Graph({ frame, subject, unit, threshold }: { frame: Frame; subject: Subject; unit: Unit; threshold?: number }) {
   const drawn = useMemo(() => {
     const series = frame.series.slice(0, SERIES_MAX).map((one, index) => ({ ...one, color: colorOf(one, index) }));
     if (threshold === undefined || series.length === 0) return { ...frame, series };
@@ -51,7 +53,7 @@ function Graph({ frame, unit, threshold }: { frame: Frame; unit: Unit; threshold
   }, [frame, threshold]);
   return (
     <>
-      <Chart frame={drawn} label="Query of the rule" unit={unit} height={240} />
+      <Chart frame={drawn} label="Query of the rule" subject={subject} unit={unit} height={240} />
       <Legend frame={drawn} />
       {frame.series.length > SERIES_MAX && (
         <p class="dim">

@@ -25,6 +25,7 @@ import { LiveLines } from './live';
 import { Patterns } from './patterns';
 import { Search } from './search';
 import { Volume } from './volume';
+import { ExplainLink } from '../../parts/explain-link';
 
 const LIMIT_DEFAULT = 1000;
 /** A node gives no more lines unless the limit logs.max_entries_limit_per_query is raised. */
@@ -63,12 +64,13 @@ export function LogsPage() {
           onRun={(text) => submit(withQuery(queryOfInput(text)))}
         >
           <QueryHistory language="logql" answered={answer.data && query} hrefOf={(text) => here(withQuery(text))} />
-          <AlertOnQuery language="logql" query={query} />
+          <ExplainLink subject={{ logql: query }} />
+<AlertOnQuery language="logql" query={query} />
         </QueryInput>
         <Notices tone="bad" texts={[isLimit ? undefined : 'The parameter “limit” must be a number from 1 to 5,000.']} />
         {givesLines && <Search query={query} />}
         <Result of={graph} parameter="q">
-          {(frame) => <SeriesView frame={frame} parameter="series" unit={unitOfLogql(query)} />}
+          {(frame) => <SeriesView frame={frame} subject={{ logql: query }} parameter="series" unit={unitOfLogql(query)} />}
         </Result>
         {givesLines && !isRefused && <Volume query={query} />}
       </Card>

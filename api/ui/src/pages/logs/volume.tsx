@@ -59,7 +59,7 @@ export function Volume({ query }: { query: string }) {
       <Result of={loaded}>
         {(frame) => (
           <>
-            <Chart frame={frame} label="Volume" shape="bars" height={104} />
+            <Chart frame={frame} label="Volume" subject={{ logql: query }} shape="bars" height={104} />
             <div class="legend">
               {frame.series.map((series) => (
                 <a key={series.name} href={hrefOf(series)}>

@@ -46,7 +46,7 @@ export function Buckets({ heat, query }: { heat: Heat; query: string }) {
   return (
     <HeatMap
       heat={heat}
-      label="Heat map"
+      label="Heat map" subject={{ promql: query }}
       height={320}
       formatBound={(bound) => inUnit(bound, boundUnit)}
       formatValue={(value) => inUnit(value, valueUnit)}

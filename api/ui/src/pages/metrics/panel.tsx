@@ -20,6 +20,7 @@ import { Breakdown, Builder, useLabels } from './builder';
 import { Catalog } from './catalog';
 import { useExemplars } from './exemplars';
 import { SeriesView } from './series';
+import { ExplainLink } from '../../parts/explain-link';
 
 const POINTS_MAX = 11_000;
 
@@ -116,6 +117,7 @@ function Graph({ prefix, query, frame, recipe }: { prefix: string; query: string
   return (
     <SeriesView
       frame={frame}
+      subject={{ promql: query }}
       parameter={`${prefix}series`}
       unit={unit}
       stacked={isStacked}
@@ -154,6 +156,7 @@ export function Panel({ prefix, isAlone }: { prefix: string; isAlone: boolean })
       <Card label={`Query ${Number.parseInt(prefix.slice(1), 10) + 1}`}>
         <QueryInput language="PromQL" query={query} answer={answer} onRun={(text) => submit(withQuery(prefix, text))}>
           <QueryHistory language="promql" answered={answer.data && query} hrefOf={hrefOf} />
+          {query && <ExplainLink subject={{ promql: query }} />}
           {query && <AlertOnQuery language="promql" query={query} />}
           {(query || prefix !== 'g0.') && (
             <a class="button" href={here(removal)}>

@@ -11,9 +11,11 @@ import { Chart, type Mark, Swatch } from '../../parts/chart';
 import { Download } from '../../parts/download';
 import { colorOf } from '../../parts/plot';
 import { Table } from '../../parts/table';
+import type { Subject } from '../../model/subject';
 
 interface Props {
   frame: Frame;
+  subject: Subject;
   /** Parameter that names the series to show alone. */
   parameter: string;
   unit?: Unit;
@@ -37,7 +39,7 @@ function csvOf({ series, timesMs }: Frame): string[] {
   return csvRows(series.map(({ labels, values }) => ({ labels, samples: values.flatMap(sampleAt) })));
 }
 
-export function SeriesView({ frame, parameter, unit = 'number', filters, stacked, marks, children }: Props) {
+export function SeriesView({ frame, subject, parameter, unit = 'number', filters, stacked, marks, children }: Props) {
   const alone = useParam(parameter);
   const all = useMemo(
     () => frame.series.map((series, index) => ({ ...series, color: colorOf(series, index) })),
@@ -60,7 +62,7 @@ export function SeriesView({ frame, parameter, unit = 'number', filters, stacked
   );
   return (
     <>
-      <Chart frame={drawn} label="Graph" unit={unit} height={320} shape={stacked ? 'stacked' : 'lines'} marks={marks} />
+      <Chart frame={drawn} label="Graph" subject={subject} unit={unit} height={320} shape={stacked ? 'stacked' : 'lines'} marks={marks} />
       {all.length > SERIES_MAX && (
         <p class="dim">
           The graph has the first {counted(SERIES_MAX, 'series', 'series')}. Narrow the query to see others.

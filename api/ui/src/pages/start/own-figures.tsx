@@ -50,12 +50,12 @@ function Figure({ title, unit, queryOf }: { title: string; unit: Unit; queryOf(w
   return (
     <Card title={title} tools={loaded.data && <a href={link('graph', { 'g0.expr': loaded.data.query })}>Query</a>}>
       <Result of={loaded}>
-        {({ frame }) =>
+        {({ frame, query }) =>
           frame.series.length === 0 ? (
             <Empty>Waiting for samples…</Empty>
           ) : (
             <>
-              <Chart frame={frame} label={title} unit={unit} height={150} />
+              <Chart frame={frame} label={title} subject={{ promql: query }} unit={unit} height={150} />
               <Legend frame={frame} />
             </>
           )

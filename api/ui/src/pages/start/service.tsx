@@ -20,6 +20,7 @@ import { ErrorShare } from '../traces/group-table';
 import { Errors } from './service-errors';
 import { Calls, Operations, Pods } from './service-groups';
 import { FailedTraces, SlowTraces } from './service-traces';
+import { ExplainLink } from '../../parts/explain-link';
 
 async function loadFigures(ask: Ask, spans: string) {
   const figures = await serviceFigures(ask, spans);
@@ -65,6 +66,7 @@ function ServiceView({ name }: { name: string }) {
         <h2>
           <Text value={name} max={120} />
         </h2>
+<ExplainLink subject={{ service: name }} />
         <a class="button" href={link('ui/traces', { service: name })}>
           Traces
         </a>
@@ -127,9 +129,10 @@ function Curve({
   unit: Unit;
   children: ComponentChildren;
 }) {
+  const service = useParam('service');
   return (
     <Card title={title} tools={<strong>{children}</strong>}>
-      <Chart frame={frame} label={title} unit={unit} height={130} />
+      <Chart frame={frame} label={title} subject={{ service }} unit={unit} height={130} />
     </Card>
   );
 }

@@ -18,6 +18,7 @@ import { Filter, useFilter } from '../../parts/forms';
 import { type Column, Table } from '../../parts/table';
 import { ErrorShare, NONE } from '../traces/group-table';
 import { GraphOfServices } from '../traces/service-graph';
+import type { Subject } from '../../model/subject';
 
 const CURVES_MAX = 8;
 
@@ -80,7 +81,8 @@ export function Services({ hasSpans, hasLines }: { hasSpans: boolean; hasLines: 
   const matches = useFilter('find');
   const label = useLinks().data?.service.logs.find(({ stream }) => stream) ?? SERVICE_NAME;
   const spans = useLoad([], (ask) => serviceFigures(ask, '{ }'), { skip: !hasSpans });
-  const loadVolume = (ask: Ask) => volumeBy(ask, label.label, `{${label.label}=~".+"}`, stepMsOf(ask.range, POINTS));
+  const streams = `{${label.label}=~".+"}`;
+  const loadVolume = (ask: Ask) => volumeBy(ask, label.label, streams, stepMsOf(ask.range, POINTS));
   const volume = useLoad([label.label], loadVolume, { skip: !hasLines });
   const services = useMemo(() => servicesOf(spans.data, volume.data, label), [spans.data, volume.data]);
   const isLoading = spans.loading || volume.loading;
@@ -101,13 +103,13 @@ export function Services({ hasSpans, hasLines }: { hasSpans: boolean; hasLines: 
       {(spans.data || spans.error) && <GraphOfServices services={spans.data && services} />}
       <div class="charts pair">
         {spans.data && (
-          <Curves title="Requests" unit="rate" grid={spans.data.rates} services={services} field="rates" />
+          <Curves title="Requests" subject={{ traceql: '{ }' }} unit="rate" grid={spans.data.rates} services={services} field="rates" />
         )}
         {spans.data && (
-          <Curves title="Error rate" unit="rate" grid={spans.data.rates} services={services} field="errorRates" />
+          <Curves title="Error rate" subject={{ traceql: '{ status = error }' }} unit="rate" grid={spans.data.rates} services={services} field="errorRates" />
         )}
         {!hasSpans && volume.data && (
-          <Curves title="Log volume" unit="bytes" grid={volume.data} services={services} field="volumes" />
+          <Curves title="Log volume" subject={{ logql: streams }} unit="bytes" grid={volume.data} services={services} field="volumes" />
         )}
       </div>
     </>
@@ -116,13 +118,14 @@ export function Services({ hasSpans, hasLines }: { hasSpans: boolean; hasLines: 
 
 interface CurvesProps {
   title: string;
+  subject: Subject;
   unit: Unit;
   grid: Frame;
   services: Service[];
   field: 'rates' | 'errorRates' | 'volumes';
 }
 
-function Curves({ title, unit, grid, services, field }: CurvesProps) {
+function Curves({ title, subject, unit, grid, services, field }: CurvesProps) {
   const frame = useMemo(() => {
     // A service has the same colour in all curves, wherever the table puts it.
     const first = services.slice(0, CURVES_MAX).sort((a, b) => a.name.localeCompare(b.name));
@@ -136,7 +139,7 @@ function Curves({ title, unit, grid, services, field }: CurvesProps) {
   }, [grid, services]);
   return (
     <Card title={title} tools={services.length > CURVES_MAX && <span class="dim">first {CURVES_MAX} services</span>}>
-      <Chart frame={frame} label={title} unit={unit} height={150} shape={field === 'rates' ? 'lines' : 'bars'} />
+      <Chart frame={frame} label={title} subject={subject} unit={unit} height={150} shape={field === 'rates' ? 'lines' : 'bars'} />
       <Legend frame={frame} />
     </Card>
   );

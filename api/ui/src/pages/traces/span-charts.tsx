@@ -15,6 +15,7 @@ import { piped } from '../../model/traceql';
 import { Card, Notices, Result } from '../../parts/basics';
 import { Chart, Legend } from '../../parts/chart';
 import { HeatMap } from '../../parts/heatmap';
+import { spansSubject } from '../../model/subject';
 
 const HEIGHT_PX = 170;
 
@@ -30,6 +31,7 @@ async function load(ask: Ask, query: string) {
 }
 
 export function SpanCharts({ query, cell }: { query: string; cell?: Cell }) {
+  const subject = spansSubject(query);
   const loaded = useLoad([query], (ask) => load(ask, query));
   // The search itself may still work, because its range has another limit.
   if (loaded.error) return <Notices tone="info" texts={[`This search has no graphs: ${loaded.error.message}`]} />;
@@ -39,7 +41,7 @@ export function SpanCharts({ query, cell }: { query: string; cell?: Cell }) {
         <Result of={loaded}>
           {({ rates }) => (
             <>
-              <Chart frame={rates} label="Span rate" unit="rate" shape="bars" height={HEIGHT_PX} />
+              <Chart frame={rates} label="Span rate" subject={subject} unit="rate" shape="bars" height={HEIGHT_PX} />
               <Legend frame={rates} />
             </>
           )}
@@ -50,7 +52,7 @@ export function SpanCharts({ query, cell }: { query: string; cell?: Cell }) {
           {({ heat }) => (
             <HeatMap
               heat={heat}
-              label="Durations"
+              label="Durations" subject={subject}
               height={HEIGHT_PX}
               formatBound={seconds}
               formatValue={(value) => counted(value, 'span')}

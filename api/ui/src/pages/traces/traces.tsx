@@ -16,6 +16,8 @@ import { SeriesView } from '../metrics/series';
 import { Results } from './results';
 import { SearchFields } from './search-form';
 import { ServiceGraph } from './service-graph';
+import { ExplainLink } from '../../parts/explain-link';
+import { spansSubject } from '../../model/subject';
 
 const LIMIT_DEFAULT = 50;
 const POINTS = 120;
@@ -83,14 +85,15 @@ function Search({ query, form, fault }: { query: string; form?: SearchForm; faul
         ) : (
           <QueryInput language="TraceQL" query={query} answer={givesNumbers ? graph : hits} onRun={run} />
         )}
-        {query && !givesNumbers && (
+        {query && (
           <div class="bar">
-            <Partners language="traceql" query={query} />
+            <ExplainLink subject={spansSubject(query)} />
+            {!givesNumbers && <Partners language="traceql" query={query} />}
           </div>
         )}
         <Notices tone="bad" texts={faults} />
         <Result of={graph} parameter="q">
-          {(frame) => <SeriesView frame={frame} parameter="series" />}
+          {(frame) => <SeriesView frame={frame} subject={spansSubject(query)} parameter="series" />}
         </Result>
       </Card>
       {query && !givesNumbers && <Results query={query} form={form} hits={hits} limit={limit} cell={cell} />}

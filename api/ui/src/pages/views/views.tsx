@@ -10,6 +10,7 @@ import { Dialog } from '../../parts/dialog';
 import { Confirm, Filter, useFilter } from '../../parts/forms';
 import { Table } from '../../parts/table';
 import { Share } from './save';
+import { KINDS } from '../../model/subject';
 
 export function ViewsPage() {
   const tenants = useView().tenant.split('|');
@@ -29,7 +30,7 @@ export function ViewsPage() {
 function summaryOf({ address }: SavedView): string {
   const page = pageAt(address);
   if (!page) return 'Unknown page';
-  return [page.title, ...['q', 'g0.expr', 'service', 'pod'].flatMap((name) => page.params.get(name) || [])].join(' · ');
+  return [page.title, ...['q', 'g0.expr', ...Object.keys(KINDS), 'pod'].flatMap((name) => page.params.get(name) || [])].join(' · ');
 }
 
 function TenantViews({ tenant }: { tenant: string }) {

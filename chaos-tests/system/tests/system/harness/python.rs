@@ -23,6 +23,11 @@ pub(crate) fn mcp_grafana() -> PathBuf {
     environment("venv-grafana").join("bin/mcp-grafana")
 }
 
+/// Returns `python` with the official client of MCP, or the last `mcp-grafana` that offers the tools of data sources.
+pub(crate) fn mcp_program(name: &str) -> PathBuf {
+    environment("venv-mcp").join("bin").join(name)
+}
+
 /// Returns the directory with `@grafana/prometheus` and esbuild, for `NODE_PATH`.
 pub(crate) fn grafana_modules() -> PathBuf {
     environment("node-grafana").join("node_modules")

@@ -1,6 +1,7 @@
 //! Filters across signals. Each numbered row is a series, a line and a trace, with a pod and a class of its own in each signal.
 mod joins;
 mod routes;
+mod rules;
 
 use std::collections::BTreeSet;
 use std::ops::Range;

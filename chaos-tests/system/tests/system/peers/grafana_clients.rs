@@ -12,8 +12,8 @@ use trine_test_kit::{Cluster, Mock, now_ns, output_of};
 
 use super::{items, last, protocol_cluster, text, trine};
 
-const TENANT: &str = "shop";
-const TRACE_ID: &str = "0af7651916cd43dd8448eb211c80319c";
+pub(super) const TENANT: &str = "shop";
+pub(super) const TRACE_ID: &str = "0af7651916cd43dd8448eb211c80319c";
 const SECOND_NS: i64 = 1_000_000_000;
 
 /// Starts a cluster with the three signals of one service, and the stand-in for Grafana in front of it.
@@ -31,7 +31,7 @@ async fn start() -> (Cluster, Mock) {
     (cluster, grafana)
 }
 
-async fn fill(cluster: &Cluster) {
+pub(super) async fn fill(cluster: &Cluster) {
     let now_ns = now_ns();
     let ago = |seconds: i64| (now_ns - seconds * SECOND_NS).to_string();
     let attribute = |key: &str, value: &str| json!({"key": key, "value": {"stringValue": value}});
@@ -58,8 +58,11 @@ async fn fill(cluster: &Cluster) {
     }
 }
 
-/// Describes a data source, or forwards a request to it.
+/// Describes data sources, or forwards a request to one.
 async fn answer(sources: &[Value], request: Request) -> Response {
+    if request.path == "/api/datasources" {
+        return json_reply(200, &json!(sources));
+    }
     let path = request.path.strip_prefix("/api/datasources/").unwrap_or_default();
     let path = path.strip_prefix("proxy/").unwrap_or(path).strip_prefix("uid/").unwrap_or_default();
     let (uid, rest) = path.split_once('/').unwrap_or((path, ""));
@@ -72,7 +75,9 @@ async fn answer(sources: &[Value], request: Request) -> Response {
     let url = format!("{}/{}?{}", text(&source["url"]), rest.trim_start_matches("resources/"), request.query);
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let mut forwarded = client.request(request.method.parse().unwrap(), url).body(request.body.clone());
-    for name in ["accept", "content-type", "x-loki-response-encoding-flags"] {
+    for name in
+        ["accept", "content-type", "mcp-method", "mcp-name", "mcp-protocol-version", "x-loki-response-encoding-flags"]
+    {
         if let Some(value) = request.headers.get(name) {
             forwarded = forwarded.header(name, value);
         }

@@ -95,6 +95,8 @@ async fn upgrade(kept: &Kept, second: &Kept) {
         assert_eq!(forwarding.await, "false", "0.2.0 has ignored remote_write");
         let filtered = http.get("/api/v1/query", &[("query", "up{__promql__=`on(job) up`}")]).await.text();
         assert!(filtered.contains("query.across_signals=true"), "{filtered}");
+        let mcp = http.post("/api/mcp", &[], Vec::new()).await;
+        assert!(mcp.status == 404 && mcp.text().contains("mcp.enabled=true"), "{}", mcp.text());
     }
     // An earlier release ends at once and changes nothing.
     if kept.level == Level::FIRST {

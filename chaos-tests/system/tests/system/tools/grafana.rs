@@ -17,7 +17,9 @@ const FILES: [&str; 4] = [
     "dashboards/trine/tenants.json",
 ];
 /// Flags with which `deploy/grafana` is made. See docs/operations/grafana.md.
-const DEPLOY_FLAGS: [&str; 8] = [
+const DEPLOY_FLAGS: [&str; 10] = [
+    "--ui-url",
+    "http://127.0.0.1:9090",
     "--source-url",
     "$TRINE_URL",
     "--tenant-variable",
@@ -87,6 +89,10 @@ pub(crate) async fn each_panel_has_data(node: &Cluster) {
             let answer = data(node, "trine", "/api/v1/query", &[("query", &query)]).await;
             let value = answer["result"][0]["value"][1].as_str().and_then(|text| text.parse::<f64>().ok());
             assert!(value.is_some_and(f64::is_finite), "{}: {answer}", panel["title"]);
+            let (_, subject) = panel["links"][0]["url"].as_str().unwrap().rsplit_once('&').unwrap();
+            let headers = [("X-Scope-OrgID", "trine"), ("Content-Type", "application/x-www-form-urlencoded")];
+            let explained = node.http.post("/trine/v1/explain", &headers, subject.as_bytes().to_vec()).await;
+            assert_eq!(explained.status, 200, "{subject}: {}", explained.text());
         }
     }
 }

@@ -179,6 +179,7 @@ impl Route {
             "/admin/v1/tier/pins" => return vec![("cluster", "another".to_owned())],
             "/admin/v1/tier/folders" => return vec![("folder", "another".to_owned())],
             _ if starts(&["/admin/"]) => return Vec::new(),
+            "/trine/v1/explain" => &[("promql", "m")],
             "/loki/api/v1/query" => &[("query", r#"count_over_time({app="a"}[1h])"#)],
             "/loki/api/v1/index/shards" => &[("query", r#"{app="a"}"#), ("targetBytesPerShard", "1MB")],
             "/loki/api/v1/delete" => &[("query", r#"{app="other"}"#), ("request_id", "1")],
@@ -233,6 +234,10 @@ impl Route {
                 return Some((PROTOBUF.1, snappy::block(&request.encode_to_vec())));
             }
             _ if self.ends(&["/rules/x"]) => return Some(("application/yaml", GROUP.into())),
+            "/mcp" | "/api/mcp" => {
+                let params = json!({"name": "promql", "arguments": {"query": "m"}});
+                json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params})
+            }
             "/trine/v1/views" => json!({"name": "x", "address": "ui/logs"}),
             "/trine/v1/silences" => {
                 json!({"matchers": [{"name": "a", "value": "b"}], "duration_ms": 1000, "comment": ""})

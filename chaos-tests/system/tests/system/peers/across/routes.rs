@@ -9,7 +9,7 @@ use crate::peers::{TIMEOUT, admin, client, protocol_cluster, request, set, trine
 const BY_METRICS: &str = r#"__promql__=`on(pod) m{pod=".*"}`"#;
 const BY_LOGS: &str = r#"__logql__=`on(pod) {app="a", pod=".*"}`"#;
 
-async fn filled() -> (Cluster, Data) {
+pub(super) async fn filled() -> (Cluster, Data) {
     let (cluster, data) = (protocol_cluster(&[]).await, Data::new(1));
     until_settings(&cluster).await;
     data.push_series(&cluster.http).await;
@@ -99,6 +99,11 @@ async fn a_wrong_or_forbidden_filter_gets_advice() {
     set(&cluster, "default", json!({"logs.required_labels": "team", "traces.max_search_duration": "1m"})).await;
     refuses("default", METRICS, &selector, "missing required matchers [team]").await;
     refuses("default", LOGS, "{team=`a`} | __traceql__=`{}`", "exceeds the limit of 1m").await;
+    set(&cluster, "few", json!({"logs.minimum_labels_number": "2", "traces.max_metrics_duration": "2m"})).await;
+    refuses("few", LOGS, &format!("{{app=`a`, {BY_METRICS}}}"), "(1 of 2)").await;
+    let by_span_metrics = "m{__traceql__=`on(n) {} | rate() by (.n)`}";
+    refuses("few", METRICS, by_span_metrics, "exceeds the limit of 2m").await;
+    assert_eq!(data.rows(http, METRICS, by_span_metrics).await.len() as u64, ROWS);
     admin(http, "", Method::PATCH, "/admin/v1/settings", json!({"settings": {"query.across_signals": "false"}})).await;
     refuses("other", METRICS, &selector, "query.across_signals=true").await;
 }

@@ -1,20 +1,23 @@
-//! The tools of `mcp-grafana` that query the three APIs and parse their answers.
+//! The tools of `mcp-grafana` that query the three APIs and parse their answers, and those that it takes from Trine.
 use std::io::{BufRead, BufReader, Write};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
 use super::{TENANT, TRACE_ID, start, text};
-use crate::harness::mcp_grafana;
+use crate::harness::{mcp_grafana, mcp_program};
+use crate::peers::mcp::calls;
+use crate::peers::{items, until_settings};
 
 /// The server, spoken to over its standard input and output.
 struct Server(Child);
 
 impl Server {
-    /// Starts it with only the tools that ask `grafana_url`, and without usage reports.
-    fn start(grafana_url: &str) -> Self {
-        let mut command = Command::new(mcp_grafana());
-        command.args(["--transport=stdio", "--usage-stats=disabled", "--enabled-tools=prometheus,loki,tempo"]);
+    /// Starts it. `flags` must leave only the tools that ask `grafana_url`, and no usage reports.
+    fn start(program: PathBuf, flags: &[&str], grafana_url: &str) -> Self {
+        let mut command = Command::new(program);
+        command.arg("--transport=stdio").args(flags);
         command.env_clear().env("GRAFANA_URL", grafana_url).env("GRAFANA_SERVICE_ACCOUNT_TOKEN", "of-the-test");
         let mut server = Self(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
         let client = json!({"name": "test", "version": "1"});
@@ -56,7 +59,8 @@ impl Drop for Server {
 #[tokio::test]
 async fn the_tools_read_all_three_signals() {
     let (_cluster, grafana) = start().await;
-    let mut server = Server::start(&grafana.url);
+    let flags = ["--usage-stats=disabled", "--enabled-tools=prometheus,loki,tempo"];
+    let mut server = Server::start(mcp_grafana(), &flags, &grafana.url);
     let (slow, cart) = (r#"queue_length{queue="slow"}"#, r#"{app="cart"}"#);
     let range = json!({"expr": slow, "queryType": "range", "startTime": "now-5m", "endTime": "now", "stepSeconds": 10});
     let lines = format!("sum(count_over_time({cart}[1h]))");
@@ -95,4 +99,19 @@ async fn the_tools_read_all_three_signals() {
         wrong.push(format!("diff_tempo_traces: {diff:?}"));
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[tokio::test]
+async fn version_1_4_finds_the_tools_of_trine_behind_a_tempo_data_source() {
+    let (cluster, grafana) = start().await;
+    until_settings(&cluster).await;
+    // This version has no usage reports.
+    let mut server = Server::start(mcp_program("mcp-grafana"), &["--enabled-tools=proxied"], &grafana.url);
+    let listed = server.ask("tools/list", &json!({}));
+    for (tool, arguments, expected) in calls() {
+        let tool = format!("tempo_{tool}");
+        assert!(items(&listed["result"]["tools"]).iter().any(|found| found["name"] == tool), "{listed}");
+        let answer = server.call(&tool, arguments).unwrap();
+        assert!(answer.contains(expected), "{tool}: {answer}");
+    }
 }

@@ -1,0 +1,80 @@
+//! What the usual names of labels and attributes tell about their values.
+
+/// Labels of logs and metrics that name a service, the likeliest first.
+pub const SERVICE_LABELS: &[&str] =
+    &["service_name", "job", "app", "service", "app_kubernetes_io_name", "application", "container"];
+
+/// Words for where a request ran, the narrowest first.
+const PLACES: [&str; 8] = ["pod", "instance", "host", "hostname", "node", "version", "release", "zone"];
+/// Words for how a request ended. That failed requests have the status 500 is no news.
+const OUTCOMES: [&str; 22] = [
+    "status",
+    "statuscode",
+    "error",
+    "errors",
+    "err",
+    "exception",
+    "outcome",
+    "result",
+    "success",
+    "failed",
+    "failures",
+    "level",
+    "lvl",
+    "severity",
+    "msg",
+    "message",
+    "stack",
+    "stacktrace",
+    "duration",
+    "latency",
+    "elapsed",
+    "took",
+];
+
+/// Whether a name has one of some words. Capitals and punctuation divide words.
+pub(super) fn has_word(name: &str, words: &[&str]) -> bool {
+    let is_joined = |a: &u8, b: &u8| {
+        a.is_ascii_alphabetic() && b.is_ascii_alphabetic() && !(a.is_ascii_lowercase() && b.is_ascii_uppercase())
+    };
+    name.as_bytes().chunk_by(is_joined).any(|own| words.iter().any(|word| own.eq_ignore_ascii_case(word.as_bytes())))
+}
+
+pub(super) fn is_place(name: &str) -> bool {
+    has_word(name, &PLACES)
+}
+
+pub(super) fn is_outcome(name: &str) -> bool {
+    let is_code = name == "code" || has_word(name, &["code"]) && has_word(name, &["response", "http", "grpc", "exit"]);
+    is_code || has_word(name, &OUTCOMES)
+}
+
+/// Whether a value belongs to one request or one moment.
+pub(super) fn is_id(name: &str) -> bool {
+    let is_of_request = has_word(name, &["id"]) && has_word(name, &["trace", "span", "request", "req", "correlation"]);
+    is_of_request || has_word(name, &["traceid", "spanid", "traceparent", "ts", "time", "timestamp", "date"])
+}
+
+/// Orders labels that select the same rows: the one that people would look for comes first.
+pub(super) fn preference(name: &str) -> (bool, usize) {
+    let is_technical = has_word(
+        name,
+        &["ip", "uid", "uuid", "pid", "port", "root", "kind", "method", "instrumentation", "telemetry", "filename"],
+    );
+    (is_technical, PLACES.iter().position(|place| has_word(name, &[place])).unwrap_or(PLACES.len()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_count_by_whole_words() {
+        assert!(["http.response.status_code", "statusMessage", "grpc_code", "code"].into_iter().all(is_outcome));
+        assert!(!["country_code", "territory", "code.function"].into_iter().any(is_outcome));
+        assert!(is_id("traceID") && is_id("x-request-id") && !is_id("customer.id"));
+        assert!(
+            preference("k8s.pod.name") < preference("k8s.node.name") && preference("tenant") < preference("k8s.pod.ip")
+        );
+    }
+}

@@ -1,0 +1,131 @@
+//! The probe `neighbours`: reads the metrics of the subject's services and of suspected pods, and finds those that shifted.
+mod metric;
+
+use trine_store::index::{MatchOp, Matcher};
+
+use self::metric::Metric;
+use super::ask::{Asker, SERIES_MAX};
+use super::breakdown;
+use super::names::{has_word, is_place, preference};
+use super::report::{Probe, Signal};
+use super::rows::{alternatives, is_reserved, matcher, one_of, selector};
+use super::scope::Scope;
+use super::steps::best;
+use super::times::{Range, Times, duration};
+use crate::error::Result;
+use crate::promql::parser::parse;
+
+/// Metrics that repeat what another probe or another metric says.
+const REPEATING: &str = "ALERTS.*|traces_spanmetrics_.*|traces_service_graph_.*|scrape_.*|.*_bucket|.*_created";
+/// Series that stay free for the suspected pods.
+const SUSPECT_SERIES: usize = SERIES_MAX / 5;
+/// Window of a rate. It has two samples at the usual scrape intervals.
+const WINDOW_MS_MIN: i64 = 120_000;
+const SUSPECTS_MAX: usize = 3;
+const FINDINGS_MAX: usize = 8;
+/// Counters of errors that are broken down.
+const ERRORS_MAX: usize = 2;
+
+#[derive(Default)]
+pub(super) struct Neighbours {
+    /// Matchers that leave out all that has been read.
+    unread: Vec<Matcher>,
+    series: usize,
+}
+
+impl Neighbours {
+    pub(super) async fn of_scope(&mut self, ask: &Asker<'_>, scope: &Scope) -> Result<()> {
+        for (name, values) in scope.labels(ask, Signal::Metrics).await? {
+            self.read(ask, &name, &values, SERIES_MAX - SUSPECT_SERIES).await?;
+        }
+        self.of_hosts(ask, &scope.hosts).await
+    }
+
+    /// Reads the pods and nodes that the best findings name. Their exporters may not know the service.
+    pub(super) async fn of_suspects(&mut self, ask: &Asker<'_>) -> Result<()> {
+        let hosts: Vec<String> = {
+            let notes = ask.notes();
+            let suspects = notes.candidates.iter().filter(|candidate| !candidate.needs_support);
+            best(suspects, SUSPECTS_MAX, |candidate| candidate.finding.score)
+                .iter()
+                .flat_map(|c| c.places())
+                .map(str::to_owned)
+                .collect()
+        };
+        self.of_hosts(ask, &hosts).await
+    }
+
+    async fn of_hosts(&mut self, ask: &Asker<'_>, hosts: &[String]) -> Result<()> {
+        if hosts.is_empty() {
+            return Ok(());
+        }
+        let mut names = ask.labels(Signal::Metrics, None, ask.times.now).await?;
+        names.retain(|name| is_place(name) && !is_reserved(name) && !has_word(name, &["version", "release", "zone"]));
+        names.sort_by_key(|name| (preference(name), name.len()));
+        for name in names {
+            let mut values = ask.labels(Signal::Metrics, Some(&name), ask.times.now).await?;
+            values.retain(|value| {
+                hosts.iter().any(|host| host == value || value.rsplit_once(':').is_some_and(|(own, _)| own == host))
+            });
+            if !values.is_empty() {
+                self.read(ask, &name, &values, SERIES_MAX).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Looks at the series that have one of some values, until `series_max` have been read in all.
+    async fn read(&mut self, ask: &Asker<'_>, name: &str, values: &[String], series_max: usize) -> Result<()> {
+        let own = one_of(name, values)?;
+        let mut matchers =
+            [self.unread.clone(), vec![own.clone(), matcher("__name__", MatchOp::NotRegex, REPEATING)?]].concat();
+        let Times { now, before, step_ms } = ask.times;
+        let both =
+            Range { start_ms: now.start_ms.min(before.start_ms) - step_ms, end_ms: now.end_ms.max(before.end_ms) };
+        let census = ask.census(&matchers, both, &["__name__".to_owned()]).await?;
+        let mut sizes: Vec<(u64, &String)> =
+            census.labels.values().flatten().map(|(metric, series)| (*series, metric)).collect();
+        sizes.sort_unstable();
+        let mut fitting = Vec::new();
+        for (series, metric) in &sizes {
+            if self.series + *series as usize <= series_max {
+                self.series += *series as usize;
+                fitting.push((*metric).clone());
+            }
+        }
+        if fitting.len() < sizes.len() {
+            let left = sizes.len() - fitting.len();
+            ask.leave_unfinished(
+                Probe::Neighbours,
+                &format!("it reads max {SERIES_MAX} series, and left out the {left} largest metrics"),
+            );
+            matchers.push(one_of("__name__", &fitting)?);
+        } else {
+            self.unread.push(matcher(name, MatchOp::NotRegex, &alternatives(values))?);
+        }
+        if fitting.is_empty() {
+            return Ok(());
+        }
+        ask.notes().signals.insert(Signal::Metrics);
+        // The rate of a counter in the first step needs the value before it.
+        let [now, before] = [now, before].map(|range| Range { start_ms: range.start_ms - step_ms, ..range });
+        let table = ask.table_over(Signal::Metrics, &selector(&matchers), Times { now, before, step_ms }).await?;
+        report(ask, &Metric::all(table), &own).await
+    }
+}
+
+async fn report(ask: &Asker<'_>, metrics: &[Metric], own: &Matcher) -> Result<()> {
+    let shifted: Vec<_> = metrics.iter().filter_map(Metric::shifted).collect();
+    for shifted in best(shifted, FINDINGS_MAX, |shifted| shifted.strength) {
+        ask.report(shifted.finding(ask).await?);
+    }
+    let errors: Vec<_> = metrics.iter().filter_map(|metric| metric.risen_errors(ask.times)).collect();
+    for (mut matchers, _) in best(errors, ERRORS_MAX, |(_, rise)| rise.z) {
+        matchers.push(own.clone());
+        let query = format!("rate({}[{}])", selector(&matchers), duration(ask.times.step_ms.max(WINDOW_MS_MIN)));
+        for term in breakdown::terms(&parse(&query)?, &[])? {
+            breakdown::probe(ask, &term, true).await?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,103 @@
+//! The order of findings. Pure.
+use std::collections::BTreeSet;
+
+use super::names::is_place;
+use super::report::{Finding, Probe};
+
+/// Share of the distance to 1 that a score gains for each further signal that names its pod, version or node.
+const AGREEMENT: f64 = 0.4;
+/// Factors for each better finding of the same probe, and of another probe of the same signal. They keep the top varied.
+const SAME_PROBE: f64 = 0.75;
+const SAME_SIGNAL: f64 = 0.9;
+
+/// A finding before the ranking.
+#[derive(Clone, Debug)]
+pub(super) struct Candidate {
+    pub(super) finding: Finding,
+    /// Of a probe's candidates with one key, only the best stays.
+    pub(super) key: String,
+    /// Whether its values cover most of the difference.
+    pub(super) leads: bool,
+    /// Whether it counts only if another finding names the same place.
+    pub(super) needs_support: bool,
+}
+
+impl Candidate {
+    pub(super) fn new(finding: Finding) -> Self {
+        Self { key: finding.show.query.clone(), finding, leads: true, needs_support: false }
+    }
+
+    pub(super) fn places(&self) -> impl Iterator<Item = &str> {
+        self.finding.labels.iter().filter(|label| self.leads && is_place(&label.name)).map(|label| label.value.as_str())
+    }
+
+    fn agrees_with(&self, other: &Self) -> bool {
+        self.places().any(|own| other.places().any(|place| place == own))
+    }
+}
+
+/// Puts a strength from 0 to 1 on the common scale. To name a value tells more than to say that something rose.
+pub(super) fn score(probe: Probe, strength: f64) -> f64 {
+    let (min, max) = match probe {
+        Probe::Attributes => (0.6, 1.0),
+        Probe::Fields | Probe::Breakdown => (0.45, 0.85),
+        Probe::Origin => (0.45, 0.75),
+        Probe::Patterns => (0.35, 0.7),
+        Probe::Neighbours => (0.25, 0.6),
+    };
+    min + (max - min) * strength.clamp(0.0, 1.0)
+}
+
+pub(super) fn rank(all: Vec<Candidate>) -> Vec<Finding> {
+    let mut left = Vec::new();
+    for own in &all {
+        let agreeing = || all.iter().filter(|other| own.agrees_with(other));
+        if !own.needs_support || agreeing().any(|other| !other.needs_support) {
+            let signals: BTreeSet<_> = agreeing().map(|other| other.finding.signal).collect();
+            let mut own = own.clone();
+            own.finding.score =
+                1.0 - (1.0 - own.finding.score) * (1.0 - AGREEMENT).powi(signals.len().max(1) as i32 - 1);
+            left.push(own);
+        }
+    }
+    let mut ranked = Vec::new();
+    loop {
+        left.sort_by(|a, b| {
+            a.finding.score.total_cmp(&b.finding.score).then_with(|| b.finding.text.cmp(&a.finding.text))
+        });
+        let Some(Candidate { finding, key, .. }) = left.pop() else { return ranked };
+        left.retain(|other| other.finding.probe != finding.probe || other.key != key);
+        for other in left.iter_mut().map(|other| &mut other.finding).filter(|other| other.signal == finding.signal) {
+            other.score *= if other.probe == finding.probe { SAME_PROBE } else { SAME_SIGNAL };
+        }
+        ranked.push(finding);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::report::{Query, Signal};
+    use super::super::steps::label;
+    use super::*;
+
+    fn candidate(signal: Signal, probe: Probe, (name, value): (&str, &str), score: f64) -> Candidate {
+        let show = Query { query: value.to_owned(), start_ms: 0, end_ms: 1 };
+        let (text, labels) = (name.to_owned(), vec![label(name, value)]);
+        Candidate::new(Finding { signal, probe, text, score, labels, show, counts: Vec::new(), plot: None })
+    }
+
+    #[test]
+    fn a_pod_that_two_signals_name_comes_first_and_each_finding_once() {
+        let spans = |label, score| candidate(Signal::Spans, Probe::Attributes, label, score);
+        let burst = |label| Candidate { needs_support: true, ..candidate(Signal::Logs, Probe::Fields, label, 0.6) };
+        let all = vec![
+            spans(("route", "/"), 0.8),
+            spans(("k8s.pod.name", "a"), 0.7),
+            spans(("k8s.pod.name", "a"), 0.6),
+            burst(("pod", "a")),
+            burst(("host", "b")),
+        ];
+        let texts: Vec<String> = rank(all).into_iter().map(|finding| finding.text).collect();
+        assert_eq!(texts, ["k8s.pod.name", "pod", "route"]);
+    }
+}

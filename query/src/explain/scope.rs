@@ -1,0 +1,180 @@
+//! Leads from the subject of a question to the services and hosts whose data the probes read.
+use trine_store::model::labels::is_label_name;
+
+use super::ask::Asker;
+use super::breakdown;
+use super::names::{SERVICE_LABELS, has_word};
+use super::report::{Label, Probe, Signal};
+use super::rows::{Rows, SERVICE, is_reserved, matchers_of};
+use super::steps::{Labels, best, get};
+use crate::error::{Error, Result};
+use crate::logql::ast::{LogExpr, Stage};
+use crate::traceql::ast::{Body, MetricsExpr};
+use crate::{logql, promql, traceql};
+
+/// Services of the subject itself, and with those of their traces.
+const OWN_MAX: usize = 8;
+const SERVICES_MAX: usize = 50;
+/// Labels that are searched for a service if no usual one has it.
+const LABELS_MAX: usize = 30;
+
+/// What a question is about. The labels of an alert narrow its query.
+#[derive(Clone, Debug)]
+pub enum Subject {
+    Service(String),
+    PromQl(String, Vec<Label>),
+    LogQl(String, Vec<Label>),
+    TraceQl(String),
+}
+
+#[derive(Default)]
+pub(super) struct Scope {
+    /// Those of the subject come first.
+    pub(super) services: Vec<String>,
+    /// Pods and hosts that the subject's series name.
+    pub(super) hosts: Vec<String>,
+    pub(super) spans: Option<Rows>,
+    pub(super) lines: Option<LogExpr>,
+}
+
+impl Scope {
+    /// Fails if the subject is no valid query.
+    pub(super) async fn of(ask: &Asker<'_>, subject: &Subject) -> Result<Self> {
+        let mut scope = Self::default();
+        match subject {
+            Subject::Service(name) => scope.services.push(name.clone()),
+            Subject::PromQl(query, labels) => {
+                let terms = breakdown::terms(&promql::parser::parse(query)?, labels)?;
+                let series = ask.attempt(&[Probe::Breakdown], Box::pin(breakdown::of_subject(ask, &terms))).await?;
+                scope.name_after(&[series, vec![labels.clone()]].concat());
+            }
+            Subject::LogQl(query, labels) => scope.of_lines(ask, lines_of(query, labels)?).await?,
+            Subject::TraceQl(query) => {
+                let spans = spans_of(query)?;
+                scope.services = services_of(ask, &spans.text()).await?;
+                scope.services.truncate(OWN_MAX);
+                scope.spans = Some(spans);
+            }
+        }
+        if !scope.services.is_empty() {
+            let traces = format!("{} && {{}}", Rows::of_services(&scope.services).text());
+            let more = ask.attempt(&[Probe::Attributes, Probe::Origin], Box::pin(services_of(ask, &traces))).await?;
+            more.iter().for_each(|service| add(&mut scope.services, service, SERVICES_MAX));
+            if more.len() > SERVICES_MAX {
+                ask.leave_unfinished(
+                    Probe::Origin,
+                    &format!("it looked at the {SERVICES_MAX} busiest of {} services", more.len()),
+                );
+            }
+        }
+        Ok(scope)
+    }
+
+    async fn of_lines(&mut self, ask: &Asker<'_>, lines: LogExpr) -> Result<()> {
+        let query = Rows::new(Signal::Logs, lines.to_string()).count(&SERVICE_LABELS.join(", "), ask.times.now.ms());
+        let busiest = best(ask.instant(Signal::Logs, &query, ask.times.now).await?, OWN_MAX, |(_, count)| *count);
+        self.name_after(&busiest.into_iter().map(|(labels, _)| labels).collect::<Vec<_>>());
+        self.lines = Some(lines);
+        Ok(())
+    }
+
+    fn name_after(&mut self, series: &[Labels]) {
+        for labels in series {
+            // With any other name, the job is often that of an exporter for the whole cluster.
+            let names = SERVICE_LABELS.iter().filter(|name| **name != "job").chain(&["job"]);
+            let service = names.map(|name| get(labels, name)).find(|value| !matches!(*value, "" | "unknown_service"));
+            add(&mut self.services, service.map_or("", without_namespace), OWN_MAX);
+            let hosts = labels.iter().filter(|label| has_word(&label.name, &["pod", "instance", "host", "hostname"]));
+            add(
+                &mut self.hosts,
+                hosts.min_by_key(|label| !has_word(&label.name, &["pod"])).map_or("", |label| &label.value),
+                OWN_MAX,
+            );
+        }
+    }
+
+    /// The labels of streams or series that name the services, each with its values. The best label comes first.
+    pub(super) async fn labels(&self, ask: &Asker<'_>, signal: Signal) -> Result<Vec<(String, Vec<String>)>> {
+        let mut names = ask.labels(signal, None, ask.times.now).await?;
+        names.retain(|name| is_label_name(name) && !is_reserved(name) && !self.services.is_empty());
+        let usual = |name: &String| SERVICE_LABELS.iter().position(|known| known == name);
+        names.sort_by_key(|name| {
+            (usual(name).unwrap_or(usize::MAX), !has_word(name, &["service", "svc", "app", "component", "name"]))
+        });
+        let mut found = Vec::new();
+        for name in names.into_iter().take(LABELS_MAX) {
+            if usual(&name).is_none() && !found.is_empty() {
+                break;
+            }
+            let mut values = ask.labels(signal, Some(&name), ask.times.now).await?;
+            values.retain(|value| {
+                self.services.iter().any(|service| service == value || service == without_namespace(value))
+            });
+            if !values.is_empty() {
+                found.push((name, values));
+            }
+        }
+        Ok(best(found, usize::MAX, |(_, values)| values.len() as f64))
+    }
+}
+
+fn add(names: &mut Vec<String>, name: &str, max: usize) {
+    if !name.is_empty() && names.len() < max && !names.iter().any(|known| known == name) {
+        names.push(name.to_owned());
+    }
+}
+
+fn without_namespace(job: &str) -> &str {
+    job.rsplit('/').next().unwrap_or(job)
+}
+
+/// The services of some spans, the busiest first.
+async fn services_of(ask: &Asker<'_>, spans: &str) -> Result<Vec<String>> {
+    let counts =
+        ask.instant(Signal::Spans, &format!("{spans} | count_over_time() by ({SERVICE})"), ask.times.now).await?;
+    Ok(best(counts, usize::MAX, |(_, count)| *count)
+        .iter()
+        .map(|(labels, _)| get(labels, SERVICE).to_owned())
+        .collect())
+}
+
+/// The lines that a query reads first.
+fn lines_of(query: &str, labels: &[Label]) -> Result<LogExpr> {
+    let expr = logql::parse(query)?;
+    let mut lines = expr.logs().first().ok_or_else(|| selects_nothing("lines", r#"{app="shop"}"#))?.0.clone();
+    let is_parser =
+        |stage: &Stage| matches!(stage, Stage::Json(_) | Stage::Logfmt { .. } | Stage::Unpack | Stage::LabelFilter(_));
+    // A log query shows lines that do not parse, but a count fails on them.
+    let errors = ["__error__", "__error_details__"].map(|name| logql::ast::LabelPick::Name(name.to_owned()));
+    let drop = lines.stages.iter().any(is_parser).then(|| Stage::Drop(errors.into()));
+    let narrowing = matchers_of(labels).into_iter().filter(|matcher| is_label_name(&matcher.name));
+    lines
+        .stages
+        .extend(narrowing.map(|matcher| Stage::LabelFilter(logql::ast::LabelFilter::Match(matcher))).chain(drop));
+    Ok(lines)
+}
+
+/// The spans that a search selects, or that a metrics query counts first.
+fn spans_of(query: &str) -> Result<Rows> {
+    let query = traceql::parser::parse(query)?;
+    traceql::validate::validate(&query)?;
+    let text = match &query.body {
+        Body::Spans(pipeline) => Some(pipeline.to_string()),
+        Body::Metrics(expr) => counted(expr),
+        Body::ScalarPipelines { .. } => None,
+    };
+    Ok(Rows::new(Signal::Spans, text.ok_or_else(|| selects_nothing("spans", "{ status = error }"))?))
+}
+
+fn counted(expr: &MetricsExpr) -> Option<String> {
+    match expr {
+        MetricsExpr::Aggregate { pipeline, .. } => Some(pipeline.to_string()),
+        MetricsExpr::Rank { input, .. } | MetricsExpr::Filter { input, .. } => counted(input),
+        MetricsExpr::Math { left, right, .. } => counted(left).or_else(|| counted(right)),
+        MetricsExpr::Number(_) => None,
+    }
+}
+
+pub(super) fn selects_nothing(rows: &str, example: &str) -> Error {
+    Error::Parse { message: format!("the query selects no {rows} to explain; give one such as {example}") }
+}

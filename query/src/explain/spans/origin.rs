@@ -1,0 +1,117 @@
+//! The probe `origin`: finds the failed or slow spans that have no such span below them.
+use std::collections::BTreeMap;
+
+use super::Trouble;
+use super::operations::{Operation, Operations};
+use crate::error::Result;
+use crate::explain::ask::Asker;
+use crate::explain::contrast::{FACTOR, Profile, TESTS};
+use crate::explain::counts::{COUNT_MIN, Rise, Share, rise};
+use crate::explain::names::{is_outcome, preference};
+use crate::explain::rank::{Candidate, score};
+use crate::explain::report::{Finding, Probe, Signal};
+use crate::explain::rows::{self, Rows, Term};
+use crate::explain::steps::{Labels, best, label};
+use crate::explain::words;
+
+const ORIGINS_MAX: usize = 3;
+/// Min size of an origin, as a share of the largest one.
+const PART_MIN: f64 = 0.2;
+/// Share of an origin's additional traces that a value must have to describe it.
+const COMMON_SHARE: f64 = 0.8;
+const LABELS_MAX: usize = 10;
+
+/// Reports where the spans of a condition begin, and returns these services. `noun` names such spans.
+pub(super) async fn probe(
+    ask: &Asker<'_>,
+    operations: &Operations,
+    (any, noun): (&str, &str),
+    troubles: &[Trouble],
+) -> Result<Vec<String>> {
+    let deepest = Rows::new(Signal::Spans, format!("{{ {any} }} !<< {}", operations.rows.and(any).text()));
+    let counts = operations.count(ask, &deepest).await?;
+    let mut by_service: BTreeMap<&str, (&Operation, Rise)> = BTreeMap::new();
+    for (operation, hits) in &counts {
+        let Some(rise) = rise(hits, operations.spans(operation), FACTOR, counts.len().max(TESTS)) else { continue };
+        // The whole service comes first. A name takes its place if it has most of the rise.
+        let known = by_service.entry(&operation.service).or_insert((operation, rise));
+        if rise.excess > known.1.excess * if known.0.name.is_none() { COMMON_SHARE } else { 1.0 } {
+            *known = (operation, rise);
+        }
+    }
+    let mut origins = best(by_service.into_values(), ORIGINS_MAX, |(_, rise)| rise.excess);
+    let Some(largest) = origins.first().map(|(_, rise)| rise.excess) else { return Ok(Vec::new()) };
+    origins.retain(|(_, rise)| rise.excess >= PART_MIN * largest);
+    let everything = Profile::of(ask, &operations.rows, ask.times.now, &operations.total.now).await?;
+    for (operation, rise) in &origins {
+        let of_service = troubles.iter().filter(|trouble| trouble.operation.service == operation.service);
+        let Some(trouble) = of_service.min_by_key(|trouble| trouble.operation != **operation) else { continue };
+        let operation = if operation.name.is_some() { *operation } else { &trouble.operation };
+        let rise = Rise { strength: rise.strength * rise.excess / largest, ..*rise };
+        ask.report(Origin { operation, trouble, rise, noun }.finding(ask, &everything).await?);
+    }
+    Ok(origins.iter().map(|(operation, _)| operation.service.clone()).collect())
+}
+
+struct Origin<'a> {
+    operation: &'a Operation,
+    trouble: &'a Trouble,
+    rise: Rise,
+    noun: &'a str,
+}
+
+impl Origin<'_> {
+    async fn finding(&self, ask: &Asker<'_>, everything: &Profile) -> Result<Option<Candidate>> {
+        let Self { operation, trouble: Trouble { condition, verb, .. }, rise, noun } = self;
+        let (all, rows) = (operation.rows(), operation.rows().and(condition));
+        let mut counts = Vec::new();
+        for (range, when) in [(ask.times.now, ""), (ask.times.before, " in the baseline")] {
+            counts.push(ask.count(&format!("traces{when}"), &all, range).await?);
+            counts.push(ask.count(&format!("traces that {verb}{when}"), &rows, range).await?);
+        }
+        let [now, before] = [0, 2].map(|at| Share { part: counts[at + 1].value, whole: counts[at].value });
+        if now.part < COUNT_MIN || now.value() <= before.value() && !rise.recurs {
+            return Ok(None);
+        }
+        let steps = ask.steps(&rows).await?;
+        let profile = Profile::of(ask, &rows, ask.times.now, &steps.now).await?;
+        let share_min = (rise.excess / now.part).clamp(COMMON_SHARE, 1.0) * 0.95;
+        let common = common_labels(operation, &profile, everything, share_min);
+        let message = profile.terms().find(|term| term.label.name == "statusMessage" && profile.share(term) > 0.5);
+        let text = format!(
+            "{noun} begin in {operation}{}: {} of its {} traces {verb}, and {} in the baseline{}{}",
+            if common.is_empty() { String::new() } else { format!(" ({})", words::labels(&common)) },
+            words::percent(now),
+            now.whole,
+            words::percent(before),
+            message.map(|term| format!("; most say {}", words::quoted(&term.label.value))).unwrap_or_default(),
+            if rise.recurs { words::RECURS } else { "" },
+        );
+        let own = operation.name.iter().map(|name| label("name", name));
+        let finding = Finding {
+            signal: Signal::Spans,
+            probe: Probe::Origin,
+            text,
+            score: score(Probe::Origin, rise.strength),
+            labels: [label("service.name", &operation.service)].into_iter().chain(own).chain(common).collect(),
+            show: rows::query(rows.text(), ask.times.now),
+            counts,
+            plot: Some(ask.plot(&rows, &steps)),
+        };
+        Ok(Some(Candidate { key: operation.to_string(), needs_support: rise.recurs, ..Candidate::new(finding) }))
+    }
+}
+
+/// The values that nearly all spans of an origin have, the rarest first. They name its peer, or its only pod.
+fn common_labels(operation: &Operation, own: &Profile, everything: &Profile, share_min: f64) -> Labels {
+    let is_constant = |term: &Term| {
+        term.is_of_source && !everything.terms().any(|other| other.label.name == term.label.name && other != term)
+    };
+    let is_said = |term: &Term| term.label.value == operation.service || term.label.name == "name";
+    let mut terms: Vec<&Term> = own.terms().filter(|term| own.share(term) >= share_min).collect();
+    terms.retain(|term| {
+        !is_outcome(&term.label.name) && !preference(&term.label.name).0 && !is_said(term) && !is_constant(term)
+    });
+    terms.sort_by_key(|term| (term.is_of_source, preference(&term.label.name)));
+    best(terms, LABELS_MAX, |term| -everything.share(term)).into_iter().map(|term| term.label.clone()).collect()
+}
