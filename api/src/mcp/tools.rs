@@ -180,7 +180,7 @@ pub(super) static TOOLS: [Tool; 13] = [
     },
     Tool {
         name: "log-patterns",
-        description: "Counts all lines of some streams by pattern and level. In LogQL, |> `pattern` selects a pattern's lines.",
+        description: "Counts all lines of some streams by pattern and level. A line may match several. In LogQL, |> `pattern` selects a pattern's lines.",
         parameters: &[Parameter("query", Text, r#"A selector, such as {service_name="cart"}"#), START, END],
         required: &["query"],
         language: Some("logql"),

@@ -101,7 +101,8 @@ async fn the_examples_run_and_wrong_calls_get_advice() {
     let http = &cluster.http;
     assert_eq!(send(http, &[], "other", &json!({})).await.json()["error"]["code"], -32602);
     assert_eq!(send(http, &[], "promql", &json!({"query": " ".repeat(65 << 10)})).await.status, 413);
-    assert_eq!(http.post("/mcp", &[JSON], "{".into()).await.json()["error"]["code"], -32700);
+    let broken = http.post("/mcp", &[JSON], "{".into()).await;
+    assert!(broken.status == 400 && broken.text().contains("-32700"), "{}", broken.text());
     let saved = "\u{feff}{\"jsonrpc\": \"2.0\",\r\n\"id\": 1, \"method\": \"ping\"}\r\n";
     assert_eq!(http.post("/mcp", &[JSON], saved.into()).await.json()["result"], json!({}));
 }
